@@ -13,13 +13,13 @@ use tests::loopback::{Abp, Loopback};
 
 const DEVICES: u32 = 1_000;
 
-struct Field {
+struct Fleet {
     loopback: Loopback,
     devices: Vec<Abp>,
     sent: u32,
 }
 
-impl Field {
+impl Fleet {
     fn new() -> Self {
         let mut loopback = Loopback::new();
         let devices = (0..DEVICES).map(|number| loopback.add_device(number)).collect();
@@ -36,8 +36,8 @@ impl Field {
         }
         self.sent += 1;
         self.loopback.pass(Duration::from_secs(2));
-        assert_eq!(self.loopback.rows.len(), self.devices.len(), "each frame became one row");
-        self.loopback.rows.clear();
+        assert_eq!(self.loopback.events.len(), self.devices.len(), "each frame became one row");
+        self.loopback.events.clear();
         self.loopback.datagrams.clear();
         self.loopback.log.clear();
     }
@@ -48,8 +48,8 @@ fn ingest(criterion: &mut Criterion) {
     group.throughput(Throughput::Elements(u64::from(DEVICES)));
     group.sample_size(10);
     for (name, confirmed) in [("unconfirmed", false), ("confirmed", true)] {
-        let mut field = Field::new();
-        group.bench_function(name, |bencher| bencher.iter(|| field.round(confirmed)));
+        let mut fleet = Fleet::new();
+        group.bench_function(name, |bencher| bencher.iter(|| fleet.round(confirmed)));
     }
     group.finish();
 }

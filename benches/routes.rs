@@ -38,7 +38,7 @@ fn timed<T>(work: impl FnOnce() -> T) -> Duration {
 
 fn main() {
     let (before, mut table) = (resident_mb(), RouteTable::default());
-    let seat = table.take_seat().expect("an empty table");
+    let seat = table.take_slot().expect("an empty table");
     let insert = |number| {
         let filter = topic(number, if number % 10 == 0 { "#" } else { "state" });
         let filter = TopicFilter::parse(&filter).expect("a filter");

@@ -18,8 +18,8 @@ use lorawan::{DevEui, GatewayEui, TxStatus};
 use node::api::wire::Metric;
 use store::Command;
 
-use crate::oracle::{Answer, Fact, Reading, Seen};
-use waited::Waited;
+use crate::oracle::{CallOutcome, Fact, Observation, Reading};
+use waited::BufferedUplinks;
 
 /// Records one occurrence of a rare situation (a `Mark`) if the condition is true. The macro
 /// `sometimes!` always evaluates its condition.
@@ -33,12 +33,12 @@ macro_rules! sometimes {
 }
 
 macro_rules! marks {
-    ($($variant:ident $name:literal $(=> $metric:literal $reason:literal)? : $told:literal;)*) => {
+    ($($variant:ident $name:literal $(=> $metric:literal $reason:literal)? : $description:literal;)*) => {
         /// An edge case that the simulator counts to measure test coverage. Together, the long
         /// simulation runs must trigger every tracked edge case at least once.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Mark {
-            $(#[doc = $told] $variant,)*
+            $(#[doc = $description] $variant,)*
         }
 
         impl Mark {
@@ -53,9 +53,9 @@ macro_rules! marks {
             }
 
             /// Returns a short, human-readable description of this edge case.
-            pub const fn told(self) -> &'static str {
+            pub const fn description(self) -> &'static str {
                 match self {
-                    $(Self::$variant => $told,)*
+                    $(Self::$variant => $description,)*
                 }
             }
 
@@ -171,7 +171,7 @@ pub struct Marks {
     forgot: BTreeSet<DevEui>,
     /// The last value read from each metric, stored separately for each node process.
     seen: BTreeMap<(String, Mark), f64>,
-    waited: Waited,
+    buffered: BufferedUplinks,
 }
 
 impl Marks {
@@ -214,17 +214,17 @@ impl Marks {
 
     /// Checks a simulation event for edge cases, and updates the test coverage counts.
     #[expect(clippy::wildcard_enum_match_arm, reason = "most facts are no marks")]
-    pub fn observe(&mut self, seen: &Seen) {
-        self.waited.observe(&seen.fact).into_iter().for_each(|mark| self.hit(mark));
+    pub fn observe(&mut self, seen: &Observation) {
+        self.buffered.observe(&seen.fact).into_iter().for_each(|mark| self.hit(mark));
         match &seen.fact {
-            Fact::Heard { gateway, tmst, .. } => self.heard(seen.at, *gateway, *tmst),
+            Fact::GatewayReceived { gateway, tmst, .. } => self.heard(seen.at, *gateway, *tmst),
             Fact::CounterReset { gateway } => {
                 let under_way =
                     self.handed.get(gateway).is_some_and(|at| *at + UNDER_WAY > seen.at);
                 self.hit_if(Mark::CounterResetUnderWay, under_way);
                 self.last_tmst.remove(gateway);
             }
-            Fact::DownlinkHanded { how, device, f_cnt, acknowledges, .. } => {
+            Fact::DownlinkSent { how, device, f_cnt, acknowledges, .. } => {
                 self.handed.insert(how.gateway, seen.at);
                 let first = *self.sent.entry((*device, *f_cnt)).or_insert(how.gateway);
                 self.hit_if(Mark::SecondGateway, first != how.gateway);
@@ -241,19 +241,19 @@ impl Marks {
             Fact::Rebooted { device, memory_lost: true } => {
                 self.forgot.insert(*device);
             }
-            Fact::Decided { status, .. } => {
+            Fact::TxAcked { status, .. } => {
                 self.hit_if(Mark::TxTooLate, *status == TxStatus::TooLate);
                 self.hit_if(Mark::TxCollision, *status == TxStatus::CollisionPacket);
             }
             Fact::Accepted { session_epoch, event, .. } => {
                 self.accepted(event.reading.device, *session_epoch, event.reading.f_cnt);
             }
-            Fact::Queued { answer, .. } => {
-                self.hit_if(Mark::UnknownOutcome, *answer == Answer::Unknown);
+            Fact::Queued { outcome: answer, .. } => {
+                self.hit_if(Mark::UnknownOutcome, *answer == CallOutcome::Unknown);
             }
-            Fact::Cancelled { answer, .. } => {
-                self.hit_if(Mark::DownlinkCancelled, *answer == Answer::Done);
-                self.hit_if(Mark::CancelRefused, *answer == Answer::Refused);
+            Fact::Cancelled { outcome: answer, .. } => {
+                self.hit_if(Mark::DownlinkCancelled, *answer == CallOutcome::Done);
+                self.hit_if(Mark::CancelRefused, *answer == CallOutcome::Refused);
             }
             Fact::Connected { session_present, .. } => {
                 self.hit_if(Mark::SessionResumed, *session_present);
@@ -305,8 +305,8 @@ mod tests {
 
     use super::*;
 
-    fn seen(second: u64, fact: Fact) -> Seen {
-        Seen { at: Duration::from_secs(second), fact }
+    fn seen(second: u64, fact: Fact) -> Observation {
+        Observation { at: Duration::from_secs(second), fact }
     }
 
     #[test]
@@ -314,7 +314,7 @@ mod tests {
         let names: BTreeSet<&str> = Mark::ALL.iter().map(|mark| mark.name()).collect();
         assert_eq!(names.len(), Mark::ALL.len());
         assert!(Mark::ALL.iter().all(|mark| Mark::named(mark.name()) == Some(*mark)));
-        assert!(Mark::ALL.iter().all(|mark| mark.told().len() > 10));
+        assert!(Mark::ALL.iter().all(|mark| mark.description().len() > 10));
     }
 
     #[test]
@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn a_wrap_is_told_from_a_reset() {
         let gateway = GatewayEui::default();
-        let heard = |tmst| Fact::Heard {
+        let heard = |tmst| Fact::GatewayReceived {
             gateway,
             tmst,
             device: DevEui::default(),

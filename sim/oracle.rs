@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Modulation, TxStatus};
-use mac::Grant;
+use mac::FCntRange;
 use scenario::FaultKind;
 use store::Proposal;
 
 pub use frame::{Acceptance, FrameStep, UplinkId};
-pub use member::{Listed, MemberStep};
+pub use member::{ListedMember, MemberStep};
 pub use raft::RaftStep;
 pub use setting::{Permits, Setting};
 
@@ -56,7 +56,7 @@ pub struct Event {
 /// Specifies which bytes of a downlink a [`Ciphertext`] holds: FRMPayload, FOpts or the whole
 /// frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Field {
+pub enum FramePart {
     /// The FRMPayload field, which carries the application payload or MAC commands.
     FrmPayload,
     /// The FOpts field, which carries MAC commands. In LoRaWAN 1.1, the FOpts field is encrypted.
@@ -73,7 +73,7 @@ pub struct Ciphertext {
     /// simulated devices.
     pub key: [u8; 16],
     /// The part of the downlink that contains the encrypted bytes.
-    pub field: Field,
+    pub part: FramePart,
     /// The encrypted bytes of the downlink.
     pub bytes: Bytes,
 }
@@ -102,18 +102,18 @@ pub struct Transmission {
 }
 
 /// Identifies a PULL_RESP by its node, its gateway and its token.
-pub type Order = (String, GatewayEui, u16);
+pub type PullRespId = (String, GatewayEui, u16);
 
 impl Transmission {
     /// Returns the node, the gateway and the token of this PULL_RESP.
-    pub fn order(&self) -> Order {
+    pub fn id(&self) -> PullRespId {
         (self.node.clone(), self.gateway, self.token)
     }
 }
 
 /// The outcome of a request to a node, from the caller's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Answer {
+pub enum CallOutcome {
     /// The node has confirmed that it executed the request.
     Done,
     /// The node definitely did not execute the request.
@@ -183,7 +183,7 @@ pub enum Fact {
         memory_lost: bool,
     },
     /// A gateway has received a complete frame from a device.
-    Heard {
+    GatewayReceived {
         /// The gateway that received the frame.
         gateway: GatewayEui,
         /// Value of the gateway's microsecond counter at the end of the received frame.
@@ -214,14 +214,14 @@ pub enum Fact {
         modulation: Modulation,
     },
     /// A node has acknowledged a PUSH_DATA that contains an uplink.
-    Taken {
+    PushAcked {
         /// The node that has acknowledged the PUSH_DATA.
         node: String,
         /// The uplink in the PUSH_DATA.
         reading: Reading,
     },
     /// A node has sent a data downlink to a gateway.
-    DownlinkHanded {
+    DownlinkSent {
         /// The PULL_RESP that carried the downlink from the node to the gateway.
         how: Transmission,
         /// The destination device, which the simulator identifies by checking the MIC.
@@ -239,7 +239,7 @@ pub enum Fact {
         acknowledges: Option<Reading>,
     },
     /// A node has sent a join-accept to a gateway.
-    JoinAcceptHanded {
+    JoinAcceptSent {
         /// The PULL_RESP that carried the join-accept from the node to the gateway.
         how: Transmission,
         /// JoinEUI in the device's join-request.
@@ -255,9 +255,9 @@ pub enum Fact {
     },
     /// A gateway has accepted or rejected a node's transmit request (PULL_RESP). The simulator
     /// records the gateway's decision even if the TX_ACK is lost.
-    Decided {
+    TxAcked {
         /// The PULL_RESP that the gateway accepted or rejected.
-        order: Order,
+        pull_resp: PullRespId,
         /// The status in the gateway's TX_ACK.
         status: TxStatus,
     },
@@ -292,7 +292,7 @@ pub enum Fact {
         payload: Bytes,
     },
     /// The simulated operator or a simulated client is about to ask a node to queue a downlink.
-    QueueAsked {
+    EnqueueRequested {
         /// The device that will receive the downlink.
         device: DevEui,
         /// The downlink's application payload. No other downlink in the simulation has the same
@@ -316,7 +316,7 @@ pub enum Fact {
         /// The simulated time at which the request was issued.
         since: Duration,
         /// The outcome of the enqueue request.
-        answer: Answer,
+        outcome: CallOutcome,
     },
     /// An attempt to cancel a queued downlink has finished. The caller has either received a
     /// response or given up.
@@ -325,9 +325,9 @@ pub enum Fact {
         device: DevEui,
         /// The application's payload in the downlink.
         payload: Bytes,
-        /// The outcome of the cancellation request. If the cancellation succeeded (`Answer::Done`),
+        /// The outcome of the cancellation request. If the cancellation succeeded (`CallOutcome::Done`),
         /// no node is allowed to send the downlink.
-        answer: Answer,
+        outcome: CallOutcome,
     },
     /// A node is writing a Raft log entry to its disk. The simulator records this observation
     /// before the disk write completes.
@@ -359,7 +359,7 @@ pub enum Fact {
     },
     /// A node has applied a Raft log entry that reserves a range of downlink frame counters. Only
     /// one node is allowed to use the reserved counters in downlinks to the device.
-    Granted {
+    FCntsReserved {
         /// The node that applied the Raft log entry. The node that owns the reserved frame counters
         /// might be a different node.
         node: String,
@@ -370,11 +370,11 @@ pub enum Fact {
         /// The DevAddr of the device's session.
         dev_addr: DevAddr,
         /// The reserved range of frame counters, and the node that owns the range.
-        grant: Grant,
+        range: FCntRange,
     },
     /// A simulated attacker's connection to a node has been closed. The attacker connects to the
     /// port that nodes use to talk to each other, but does not know the cluster's shared secret.
-    Knocked {
+    StrangerConnected {
         /// The node that the attacker connected to.
         node: String,
         /// A description of the data that the attacker sent.
@@ -568,10 +568,10 @@ impl Fact {
     /// Returns whether nodes might receive corrupted or forged input from now on. Such input
     /// results from bit flips, forged frames, or two gateways that share an EUI. With corrupted or
     /// forged input, the simulator cannot always tell why a node behaves as it does.
-    pub const fn raises_doubt(&self) -> bool {
+    pub const fn may_tamper(&self) -> bool {
         matches!(
             self,
-            Self::Begins(Setting { doubtful: true, .. })
+            Self::Begins(Setting { tampered: true, .. })
                 | Self::Fault {
                     kind: FaultKind::Noise
                         | FaultKind::Replay
@@ -587,7 +587,7 @@ impl Fact {
 
 /// An observation, together with the simulated time at which the simulator made it.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct Observation {
     /// Simulated time since the start of the simulation.
     pub at: Duration,
     /// The observation itself.

@@ -102,11 +102,11 @@ pub fn cuts(fault: &Fault, nodes: &[String]) -> BTreeSet<Link> {
 pub fn with_sites(mut links: BTreeSet<Link>, sites: &[(&String, &String)]) -> BTreeSet<Link> {
     let between = links.clone();
     for (from, to) in between {
-        for (name, home) in sites {
-            if **home == from {
+        for (name, site) in sites {
+            if **site == from {
                 links.insert(((*name).clone(), to.clone()));
             }
-            if **home == to {
+            if **site == to {
                 links.insert((from.clone(), (*name).clone()));
             }
         }
@@ -250,18 +250,18 @@ mod tests {
     fn sites_share_the_fate_of_their_nodes_and_everything_spares_nobody() {
         let [gw1, gw2, n1, n2] = ["gw1", "gw2", "n1", "n2"].map(str::to_owned);
         let isolated = fault(Shape::Isolate, Some("n1"), &[]);
-        let told = |links: &BTreeSet<Link>| {
+        let describe = |links: &BTreeSet<Link>| {
             let texts = links.iter().map(|(from, to)| format!("{from}>{to}"));
             texts.collect::<Vec<_>>().join(" ")
         };
         let between = cuts(&isolated, &names(2));
         let sites = with_sites(between.clone(), &[(&gw1, &n1), (&gw2, &n2)]);
-        assert_eq!(told(&sites), "gw1>n2 gw2>n1 n1>gw2 n1>n2 n2>gw1 n2>n1");
+        assert_eq!(describe(&sites), "gw1>n2 gw2>n1 n1>gw2 n1>n2 n2>gw1 n2>n1");
         let all = with_everything(&isolated, between, &[&gw1, &gw2]);
-        assert_eq!(told(&all), "gw1>n1 gw2>n1 n1>gw1 n1>gw2 n1>n2 n2>n1");
+        assert_eq!(describe(&all), "gw1>n1 gw2>n1 n1>gw1 n1>gw2 n1>n2 n2>n1");
         let deaf = fault(Shape::OneWay, Some("n1"), &[]);
         let all = with_everything(&deaf, cuts(&deaf, &names(2)), &[&gw1]);
-        assert_eq!(told(&all), "gw1>n1 n2>n1");
+        assert_eq!(describe(&all), "gw1>n1 n2>n1");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use scenario::{Fault, FaultKind, Numbers, Scenario, Shape, SpanRange};
 
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 use crate::partition;
 
 /// A fault can be triggered by a node's message, such as an acknowledgement. By default, the
@@ -50,28 +50,28 @@ pub fn pinned(scenario: &Scenario, seed: Seed) -> Scenario {
 }
 
 fn draw(scenario: &Scenario, fault: &Fault, name: &str, seed: Seed) -> Vec<Fault> {
-    let mut dice = seed.stream(&format!("fault {name}"));
-    let happens = dice.chance(fault.chance.map_or(1.0, |share| share.0));
+    let mut rng = seed.stream(&format!("fault {name}"));
+    let happens = rng.chance(fault.chance.map_or(1.0, |share| share.0));
     let times = if happens { fault.times.unwrap_or(1) } else { 0 };
-    let once = |number: u32, dice: &mut Dice| {
+    let once = |number: u32, rng: &mut Rng| {
         let name = match fault.times {
             Some(_) => format!("{name} /{number}"),
             None => name.to_owned(),
         };
-        Fault { name: Some(name), ..draw_once(scenario, fault, dice) }
+        Fault { name: Some(name), ..draw_once(scenario, fault, rng) }
     };
-    (1..=times).map(|number| once(number, &mut dice)).collect()
+    (1..=times).map(|number| once(number, &mut rng)).collect()
 }
 
 /// Makes the random choices for one occurrence of a fault. Every call consumes the same number of
 /// values from the random number generator.
-fn draw_once(scenario: &Scenario, fault: &Fault, dice: &mut Dice) -> Fault {
-    let fixed = |range: &SpanRange, dice: &mut Dice| SpanRange::fixed(dice.between(&range.0));
-    let at = fixed(&fault.at, dice);
-    let aim = fixed(fault.aim.as_ref().unwrap_or(&SpanRange(AIM)), dice);
-    let lasts = fixed(fault.lasts.as_ref().unwrap_or(&SpanRange(LASTS)), dice);
-    let choice = dice.draw();
-    let place = dice.draw();
+fn draw_once(scenario: &Scenario, fault: &Fault, rng: &mut Rng) -> Fault {
+    let fixed = |range: &SpanRange, rng: &mut Rng| SpanRange::fixed(rng.between(&range.0));
+    let at = fixed(&fault.at, rng);
+    let aim = fixed(fault.aim.as_ref().unwrap_or(&SpanRange(AIM)), rng);
+    let lasts = fixed(fault.lasts.as_ref().unwrap_or(&SpanRange(LASTS)), rng);
+    let choice = rng.draw();
+    let place = rng.draw();
     let write = fault.write.as_ref().map(|write| {
         let width = write.0.end() - write.0.start() + 1;
         Numbers::fixed(write.0.start() + place % width.max(1))

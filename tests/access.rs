@@ -8,7 +8,7 @@ use mqtt::Qos::AtLeastOnce;
 use mqtt::ReasonCode::{NotAuthorized, Success};
 use mqtt::{ClientConfig, Version};
 use tests::Tern;
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 
 fn start(settings: &[(&str, &str)]) -> Tern {
     let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
@@ -29,8 +29,8 @@ fn rules_judge_each_message_and_a_change_ends_the_sessions() {
     let tern = start(&[]);
     let rules = ["--rule", "deny subscribe plant/+/key", "--rule", "allow all plant/%c/#"];
     let config = account(&tern, "pumps", &rules).persistent(60);
-    let mut pump = Talker::connect(tern.mqtt(), &config);
-    let mut all = Talker::connect(tern.mqtt(), &account(&tern, "all", &["--all", "--publish"]));
+    let mut pump = MqttClient::connect(tern.mqtt(), &config);
+    let mut all = MqttClient::connect(tern.mqtt(), &account(&tern, "all", &["--all", "--publish"]));
     assert_eq!(pump.subscribe("plant/c2/#", AtLeastOnce), Some(NotAuthorized));
     assert_eq!(pump.publish("plant/c2/a", "", AtLeastOnce), Some(NotAuthorized));
     assert_eq!(pump.publish("plant/c1/a", "", AtLeastOnce), Some(Success));
@@ -45,9 +45,12 @@ fn rules_judge_each_message_and_a_change_ends_the_sessions() {
         tern.call("PUT", "/api/v1/mqtt-users/pumps", r#"{"mqttUser":{"canPublish":false}}"#).0,
         200
     );
-    assert!(Talker::connect(tern.mqtt(), &config).resumed, "a request without rules keeps them");
+    assert!(
+        MqttClient::connect(tern.mqtt(), &config).resumed,
+        "a request without rules keeps them"
+    );
     tern.ok(&["mqtt-user", "update", "pumps", "--no-rules"]);
-    let mut pump = Talker::connect(tern.mqtt(), &config);
+    let mut pump = MqttClient::connect(tern.mqtt(), &config);
     assert!(!pump.resumed && pump.subscribe("#", AtLeastOnce) == Some(NotAuthorized));
     all.subscribe("$SYS/broker/clients/connected", AtLeastOnce).unwrap();
     assert_eq!(all.take(1), ["2"]);
@@ -58,12 +61,12 @@ fn an_anonymous_client_has_only_what_its_rules_allow_and_no_session() {
     let tern = start(&[("mqtt.anonymous", "mqtt")]);
     let config = ClientConfig::new(Version::V5, "guest").persistent(60);
     assert_eq!(
-        Talker::connect(tern.mqtt(), &config).subscribe("#", AtLeastOnce),
+        MqttClient::connect(tern.mqtt(), &config).subscribe("#", AtLeastOnce),
         Some(NotAuthorized)
     );
     let named = account(&tern, "$anonymous", &["--rule", "allow all #"]);
-    assert_eq!(Talker::knock(tern.mqtt(), named).answer(), None);
-    let mut guest = Talker::connect(tern.mqtt(), &config);
+    assert_eq!(MqttClient::begin_connect(tern.mqtt(), named).response(), None);
+    let mut guest = MqttClient::connect(tern.mqtt(), &config);
     assert_eq!(guest.subscribe("application/#", AtLeastOnce), Some(NotAuthorized));
     guest.subscribe("#", AtLeastOnce).unwrap();
     guest.publish("hall", "hello", AtLeastOnce).unwrap();
@@ -81,7 +84,11 @@ fn clients_keep_their_passwords_from_other_brokers() {
         let config = account(&tern, name, &["--all", "--password-hash", hash]);
         for (password, answer) in [("", None), (hash, None), ("pw", Some(Success))] {
             let config = config.clone().account(name, password);
-            assert_eq!(Talker::knock(tern.mqtt(), config).answer(), answer, "{name} {password}");
+            assert_eq!(
+                MqttClient::begin_connect(tern.mqtt(), config).response(),
+                answer,
+                "{name} {password}"
+            );
         }
     }
 }
@@ -171,10 +178,10 @@ fn clients_come_over_tls_and_websocket_with_passwords_or_certificates() {
         ("mqtt.anonymous", "mqtt_ws"),
         ("mqtt.origins", "https://panel.example.org"),
     ]);
-    let [tls, ws, wss] = ["mqtt_tls ", "mqtt_ws ", "mqtt_wss "].map(|door| {
-        tests::eventually(door, std::time::Duration::from_secs(30), || {
+    let [tls, ws, wss] = ["mqtt_tls ", "mqtt_ws ", "mqtt_wss "].map(|listener| {
+        tests::eventually(listener, std::time::Duration::from_secs(30), || {
             let log = Some(tern.log()).filter(|log| log.contains("  http  "))?;
-            Some(log.lines().find(|line| line.contains(door))?.rsplit(':').next()?.to_owned())
+            Some(log.lines().find(|line| line.contains(listener))?.rsplit(':').next()?.to_owned())
         })
     });
     let made = tern.json(&["mqtt-user", "add", "pump", "--rule", "allow all echo"]);

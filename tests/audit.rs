@@ -38,11 +38,11 @@ impl Contents {
 
 /// All downlinks of a run. The map's key consists of the DevAddr and the frame counter.
 #[derive(Debug, Default)]
-pub struct Numbers {
+pub struct DownlinkFCnts {
     seen: BTreeMap<(u32, u16), Vec<u8>>,
 }
 
-impl Numbers {
+impl DownlinkFCnts {
     /// Records a downlink that a gateway received. Only data frames have a frame counter.
     ///
     /// * Panics if an earlier downlink with the same counter value had different bytes.
@@ -94,7 +94,7 @@ mod tests {
         assert!(!contents.note("t", &event));
         assert!(contents.note("other", &event));
         assert!(!contents.note("t", &json!({"data": "x"})));
-        let mut numbers = Numbers::default();
+        let mut numbers = DownlinkFCnts::default();
         numbers.note(&frame(b"x"));
         numbers.note(&frame(b"x"));
         numbers.note(b"no frame");
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "is used twice")]
     fn a_number_with_two_byte_strings_is_found() {
-        let mut numbers = Numbers::default();
+        let mut numbers = DownlinkFCnts::default();
         numbers.note(&frame(b"x"));
         numbers.note(&frame(b"y"));
     }

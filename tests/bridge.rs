@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use mqtt::Qos::AtLeastOnce;
 use mqtt::{ClientConfig, Publish, Version};
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 use tests::{Tern, eventually};
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -38,8 +38,8 @@ impl Mosquitto {
         mosquitto
     }
 
-    fn client(&self, name: &str, filter: &str) -> Talker {
-        let mut client = Talker::connect(self.address, &ClientConfig::new(Version::V311, name));
+    fn client(&self, name: &str, filter: &str) -> MqttClient {
+        let mut client = MqttClient::connect(self.address, &ClientConfig::new(Version::V311, name));
         client.subscribe(filter, AtLeastOnce).unwrap();
         client
     }
@@ -66,7 +66,7 @@ fn a_bridge_of_mosquitto_makes_no_loop_and_carries_the_retain_flag() {
             ..Publish::new(topic.parse().unwrap(), text)
         };
         let config = ClientConfig::new(version, "here").account("all", password);
-        let mut here = Talker::connect(tern.mqtt(), &config);
+        let mut here = MqttClient::connect(tern.mqtt(), &config);
         here.send(retained(&topic, "bridged"), AtLeastOnce).unwrap();
         let mosquitto = Mosquitto::start(tern.mqtt(), password, name);
         let mut there = mosquitto.client("there", &format!("plant/{name}/#"));

@@ -8,7 +8,7 @@ use tests::Tern;
 use tests::traffic::{GATEWAY, TrafficConfig, provision};
 
 /// Number of clients that send requests at the same time. Each request searches all devices.
-const PEOPLE: usize = 8;
+const CLIENTS: usize = 8;
 /// Longest time that a packet forwarder waits for a PUSH_ACK before it counts the datagram as lost.
 const PUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The number of late acknowledgements that the test tolerates. Other tests run in parallel and can
@@ -29,7 +29,7 @@ fn people_who_search_do_not_delay_a_gateway() {
     provision(&tern, &[GATEWAY.to_owned()], config);
     let (over, answers) = (AtomicBool::new(false), AtomicU32::new(0));
     let times = std::thread::scope(|scope| {
-        for _ in 0..PEOPLE {
+        for _ in 0..CLIENTS {
             scope.spawn(|| {
                 while !over.load(Ordering::Relaxed) {
                     let path = "/api/devices?limit=100&search=zzz&orderBy=LAST_SEEN_AT";

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lorawan::{EU868, Region, US915};
 use radio::{AppUplink, Concentrator};
 use serde_json::{Value, json};
-use tests::foreign::ForeignDevice;
+use tests::foreign::LoraRsDevice;
 use tests::site::{Site, gateway, otaa};
 use tests::{Tern, eventually};
 
@@ -17,13 +17,13 @@ const DEVICE: &str = "70b3d57ed0001234";
 const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
 /// A node with an application, a device, and an MQTT account that can publish.
-struct Place {
+struct Fixture {
     tern: Tern,
     application: String,
     password: String,
 }
 
-impl Place {
+impl Fixture {
     fn start(region: &'static Region) -> Self {
         let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), region.name, &[]);
         tern.ok(&["gateway", "add", GATEWAY]);
@@ -43,7 +43,7 @@ impl Place {
     }
 
     /// Waits until the server knows the gateway's address for downlinks.
-    fn way_down(&self) {
+    fn wait_for_downlink_path(&self) {
         eventually("a PULL_DATA", Duration::from_secs(10), || {
             let gateway = self.tern.json(&["gateway", "get", GATEWAY]);
             gateway["pullAge"].as_f64().map(|_| ())
@@ -70,13 +70,13 @@ impl Place {
 }
 
 /// A client process that prints one line for each event.
-struct Lines {
+struct ClientProcess {
     child: Child,
     input: Option<ChildStdin>,
     output: BufReader<ChildStdout>,
 }
 
-impl Lines {
+impl ClientProcess {
     fn start(mut command: Command) -> Self {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
@@ -95,7 +95,7 @@ impl Lines {
     }
 }
 
-impl Drop for Lines {
+impl Drop for ClientProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -104,11 +104,11 @@ impl Drop for Lines {
 
 #[test]
 fn mosquitto_subscribes_publishes_and_is_refused() {
-    let place = Place::start(&EU868);
+    let place = Fixture::start(&EU868);
     let dev_eui = DEVICE.parse().unwrap();
     let mut subscribe = place.mosquitto("mosquitto_sub");
     subscribe.args(["-q", "1", "-v", "-V", "mqttv5", "-W", "60", "-t", &place.topic("event/+")]);
-    let mut subscriber = Lines::start(subscribe);
+    let mut subscriber = ClientProcess::start(subscribe);
     let site = Site::start(place.tern.udp(), GATEWAY, vec![otaa(&EU868, DEVICE, APP_KEY)]);
     site.join(dev_eui);
     assert!(subscriber.line().starts_with(&place.topic("event/join")));
@@ -124,11 +124,11 @@ fn mosquitto_subscribes_publishes_and_is_refused() {
     eventually("the downlink in the queue", Duration::from_secs(5), || {
         (place.tern.json(&["queue", "list", DEVICE])["totalCount"] == 1).then_some(())
     });
-    site.field.send(dev_eui, AppUplink::unconfirmed(2, "one")).unwrap();
+    site.fleet.send(dev_eui, AppUplink::unconfirmed(2, "one")).unwrap();
     let heard = site.delivered();
     assert_eq!((heard.f_port, &heard.payload[..], heard.confirmed), (10, &[1, 2][..], true));
     site.done();
-    site.field.send(dev_eui, AppUplink::confirmed(2, "two")).unwrap();
+    site.fleet.send(dev_eui, AppUplink::confirmed(2, "two")).unwrap();
     assert!(site.done(), "acknowledged");
     let mut kinds = Vec::new();
     while kinds.iter().filter(|kind| *kind == "up").count() < 2
@@ -156,17 +156,17 @@ fn mosquitto_subscribes_publishes_and_is_refused() {
 
 #[test]
 fn paho_keeps_its_session_over_a_restart_of_the_server() {
-    let mut place = Place::start(&EU868);
+    let mut place = Fixture::start(&EU868);
     let dev_eui = DEVICE.parse().unwrap();
     let mut python = Command::new("/usr/bin/python3");
     python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/paho_client.py"));
     let port = place.tern.mqtt().port().to_string();
     python.args([&port, "backend", &place.password, &place.topic("event/up")]);
-    let mut paho = Lines::start(python);
+    let mut paho = ClientProcess::start(python);
     assert_eq!(paho.line(), "subscribed, session present: 0");
     let site = Site::start(place.tern.udp(), GATEWAY, vec![otaa(&EU868, DEVICE, APP_KEY)]);
     site.join(dev_eui);
-    site.field.send(dev_eui, AppUplink::confirmed(2, "before")).unwrap();
+    site.fleet.send(dev_eui, AppUplink::confirmed(2, "before")).unwrap();
     assert!(site.done());
     assert_eq!(paho.line(), "up before");
 
@@ -174,7 +174,7 @@ fn paho_keeps_its_session_over_a_restart_of_the_server() {
     // then kills and restarts the server.
     paho.say("disconnect");
     assert_eq!(paho.line(), "disconnected");
-    site.field.send(dev_eui, AppUplink::confirmed(2, "meanwhile")).unwrap();
+    site.fleet.send(dev_eui, AppUplink::confirmed(2, "meanwhile")).unwrap();
     assert!(site.done());
     place.tern.kill();
     place.tern.start_again();
@@ -190,20 +190,20 @@ fn paho_keeps_its_session_over_a_restart_of_the_server() {
     eventually("the downlink in the queue", Duration::from_secs(5), || {
         (place.tern.json(&["queue", "list", DEVICE])["totalCount"] == 1).then_some(())
     });
-    place.way_down();
-    site.field.send(dev_eui, AppUplink::confirmed(2, "after")).unwrap();
+    place.wait_for_downlink_path();
+    site.fleet.send(dev_eui, AppUplink::confirmed(2, "after")).unwrap();
     assert_eq!(&site.delivered().payload[..], b"paho");
     assert_eq!(paho.line(), "up after");
 }
 
 #[test]
 fn paho_has_more_qos_2_messages_under_way_than_a_window() {
-    let place = Place::start(&EU868);
+    let place = Fixture::start(&EU868);
     let mut python = Command::new("/usr/bin/python3");
     python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/paho_client.py"));
     let port = place.tern.mqtt().port().to_string();
     python.args([&port, "backend", &place.password, &place.topic("event/up")]);
-    let mut paho = Lines::start(python);
+    let mut paho = ClientProcess::start(python);
     assert_eq!(paho.line(), "subscribed, session present: 0");
     paho.say(&format!("flood 500 {}", place.topic("state")));
     for number in 0..500 {
@@ -213,7 +213,7 @@ fn paho_has_more_qos_2_messages_under_way_than_a_window() {
 
 #[test]
 fn a_will_needs_the_permission_of_a_publish() {
-    let place = Place::start(&EU868);
+    let place = Fixture::start(&EU868);
     let reader = place.tern.json(&["mqtt-user", "add", "reader", "--application", "office"]);
     let port = place.tern.mqtt().port().to_string();
     let client = |user: &str, password: &str, version: &str, more: &[&str]| {
@@ -240,7 +240,7 @@ fn a_will_needs_the_permission_of_a_publish() {
             let dies = ["-t", &event, "-d", "--will-topic", will, "--will-payload", "lost"];
             let mut dies = client(user, password, version, &dies);
             dies.arg("--will-retain");
-            let mut dies = Lines::start(dies);
+            let mut dies = ClientProcess::start(dies);
             while !dies.line().contains("received SUBACK") {}
             drop(dies);
             let kept = ["-t", will, "-C", "1", "-W", "1"];
@@ -252,10 +252,10 @@ fn a_will_needs_the_permission_of_a_publish() {
 }
 
 fn foreign_device(region: &'static Region) {
-    let place = Place::start(region);
+    let place = Fixture::start(region);
     let gateway = gateway(region, Concentrator::Sx1302, GATEWAY);
     let site = Site::around(place.tern.udp(), gateway, vec![]);
-    let mut device = ForeignDevice::new(&site, region, DEVICE, APP_KEY);
+    let mut device = LoraRsDevice::new(&site, region, DEVICE, APP_KEY);
     device.join();
     eventually("the join event", Duration::from_secs(5), || {
         (place.events("join").len() == 1).then_some(())

@@ -57,13 +57,13 @@ fn shows_life(region: &str) {
         .stderr(errors.try_clone().unwrap())
         .spawn()
         .unwrap();
-    let (mut text, mut is_told) = (String::new(), false);
+    let (mut text, mut is_reported) = (String::new(), false);
     for line in BufReader::new(child.stdout.take().unwrap()).lines() {
         text += &line.unwrap();
         text.push('\n');
-        if !is_told && is_lively(&text) {
+        if !is_reported && is_lively(&text) {
             interrupt(&child);
-            is_told = true;
+            is_reported = true;
         }
     }
     let success = child.wait().unwrap().success();

@@ -55,19 +55,19 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
 
 /// A test node, initially stopped, and its settings. The test passes the same settings to the node
 /// and to `tern doctor`.
-struct Patient {
+struct TestNode {
     tern: Tern,
     settings: Vec<String>,
 }
 
-impl Patient {
+impl TestNode {
     fn new(name: &str) -> Self {
         let mut tern = Tern::prepare(BINARY.as_ref(), "EU868", &[]);
         tern.set("listen.peers", "127.0.0.1:6369");
         fs::write(tern.data().with_file_name("tern.toml"), SETTINGS).unwrap();
-        let mut patient = Self { tern, settings: Vec::new() };
-        patient.set("node.name", &format!("{name}@127.0.0.1"));
-        patient
+        let mut node = Self { tern, settings: Vec::new() };
+        node.set("node.name", &format!("{name}@127.0.0.1"));
+        node
     }
 
     fn set(&mut self, name: &str, value: &str) {
@@ -128,45 +128,45 @@ impl Report {
 
 #[test]
 fn before_the_first_start_the_doctor_finds_wrong_settings_and_taken_ports() {
-    let patient = Patient::new("n1");
-    let report = patient.examine(&[]);
+    let node = TestNode::new("n1");
+    let report = node.examine(&[]);
     report.failures(0).says("ok", "node", &["no node runs"]).says("ok", "rights", &["can create"]);
     for check in ["settings", "port", "name", "cookie"] {
         report.says("ok", check, &[]);
     }
-    let folder = fs::read_dir(patient.tern.data().parent().unwrap()).unwrap();
+    let folder = fs::read_dir(node.tern.data().parent().unwrap()).unwrap();
     assert_eq!(folder.count(), 1, "nothing but the settings");
 
-    patient.examine(&["listen.htp=1"]).failures(1).says("failure", "settings", &["listen.http"]);
-    let report = Report::of(patient.command(&[]).env_remove("TERN_REGION"));
+    node.examine(&["listen.htp=1"]).failures(1).says("failure", "settings", &["listen.http"]);
+    let report = Report::of(node.command(&[]).env_remove("TERN_REGION"));
     report.failures(0).says("ok", "settings", &[]).says("ok", "port", &[]);
-    let report = patient.examine(&["storage.reserve=99999999GiB"]);
+    let report = node.examine(&["storage.reserve=99999999GiB"]);
     report.failures(1).says("failure", "disk-space", &["storage.reserve"]);
-    let report = patient.examine(&["listen.https=127.0.0.1:0"]);
+    let report = node.examine(&["listen.https=127.0.0.1:0"]);
     report.says("failure", "settings", &["tls.certificate"]);
 
-    let _gateways = UdpSocket::bind(patient.tern.udp()).unwrap();
-    let _mqtt = TcpListener::bind(patient.tern.mqtt()).unwrap();
-    let _peers = TcpListener::bind(patient.tern.peers()).unwrap();
-    let (report, pid) = (patient.examine(&[]), format!("pid {}", std::process::id()));
+    let _gateways = UdpSocket::bind(node.tern.udp()).unwrap();
+    let _mqtt = TcpListener::bind(node.tern.mqtt()).unwrap();
+    let _peers = TcpListener::bind(node.tern.peers()).unwrap();
+    let (report, pid) = (node.examine(&[]), format!("pid {}", std::process::id()));
     for setting in ["listen.gateways", "listen.mqtt", "listen.peers"] {
         report.failures(3).says("failure", "port", &[setting, &pid]);
     }
-    patient.examine(&["listen.peers=127.0.0.1:6369-6469"]).says("ok", "port", &["listen.peers"]);
-    let text = String::from_utf8(patient.command(&[]).output().unwrap().stdout).unwrap();
+    node.examine(&["listen.peers=127.0.0.1:6369-6469"]).says("ok", "port", &["listen.peers"]);
+    let text = String::from_utf8(node.command(&[]).output().unwrap().stdout).unwrap();
     let mut lines = text.lines().skip_while(|line| !line.starts_with("FAIL  port "));
     assert!(lines.nth(1).unwrap().trim_start().starts_with("-> stop it"), "{text}");
 }
 
 #[test]
 fn the_doctor_finds_a_poor_machine_and_names_that_do_not_resolve() {
-    let (patient, files) = (Patient::new("n1"), tempfile::tempdir().unwrap());
+    let (node, files) = (TestNode::new("n1"), tempfile::tempdir().unwrap());
     let (source, library) = (files.path().join("poor.c"), files.path().join("poor.so"));
     fs::write(&source, POOR_MACHINE).unwrap();
     let built =
         Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status();
     assert!(built.unwrap().success());
-    let poor = |more: &[&str]| Report::of(patient.command(more).env("LD_PRELOAD", &library));
+    let poor = |more: &[&str]| Report::of(node.command(more).env("LD_PRELOAD", &library));
     poor(&["node.name=n1@own.invalid", "mqtt.connections_max=4000000000"])
         .failures(0)
         .says("warning", "udp-buffer", &["net.core.rmem_max=4194304"])
@@ -182,26 +182,25 @@ fn the_doctor_finds_a_poor_machine_and_names_that_do_not_resolve() {
     .says("failure", "name", &["seed a.invalid:6369"])
     .says("failure", "cookie", &["TERN_CLUSTER__COOKIE"]);
     poor(&["cluster.join=n2@b.invalid"]).says("failure", "name", &["b.invalid", "cluster.join"]);
-    let report = Report::of(patient.command(&[]).env("TERN_DATA", "/dev/shm/tern-never-made"));
+    let report = Report::of(node.command(&[]).env("TERN_DATA", "/dev/shm/tern-never-made"));
     report.says("warning", "disk-speed", &["tmpfs"]);
 
     // In the rest of this test, the expected results of `tern doctor` depend on the real machine.
-    let report = patient.examine(&["mqtt.connections_max=1", "http.connections_max=1"]);
+    let report = node.examine(&["mqtt.connections_max=1", "http.connections_max=1"]);
     report.says("ok", "open-files", &["258"]);
     if let Ok(limit) = fs::read_to_string("/proc/sys/net/core/rmem_max") {
         let is_enough = limit.trim().parse::<u64>().unwrap() >= 4 << 20;
         report.says(if is_enough { "ok" } else { "warning" }, "udp-buffer", &[]);
     }
     let disk = env!("CARGO_TARGET_TMPDIR");
-    let report =
-        Report::of(patient.command(&[]).env("TERN_DATA", disk).env("LD_PRELOAD", &library));
+    let report = Report::of(node.command(&[]).env("TERN_DATA", disk).env("LD_PRELOAD", &library));
     report.says("warning", "disk-speed", &["SSD"]);
     let free = rustix::fs::statvfs(disk).map(|disk| disk.f_bavail * disk.f_frsize).unwrap();
     if free > 2 << 30 {
         report.says("ok", "disk-space", &["free"]);
     }
     // Other tests keep the disk busy, so `tern doctor` might correctly report the disk as slow.
-    let report = Report::of(patient.command(&[]).env("TERN_DATA", disk));
+    let report = Report::of(node.command(&[]).env("TERN_DATA", disk));
     let checks = report.0["checks"].as_array().unwrap();
     let speed = checks.iter().find(|check| check["check"] == "disk-speed").unwrap();
     let ms: f64 = speed["text"].as_str().unwrap().rsplit(' ').nth(1).unwrap().parse().unwrap();
@@ -210,7 +209,7 @@ fn the_doctor_finds_a_poor_machine_and_names_that_do_not_resolve() {
 
 #[test]
 fn the_doctor_finds_certificates_near_their_end() {
-    let (patient, files) = (Patient::new("n1"), Files::new());
+    let (node, files) = (TestNode::new("n1"), Files::new());
     for (days, verdict, words) in [
         ([-1, 89], "ok", "is valid until"),
         ([-80, 10], "warning", "expires soon"),
@@ -221,8 +220,7 @@ fn the_doctor_finds_certificates_near_their_end() {
         fs::set_permissions(files.path("node.key"), Permissions::from_mode(0o644)).unwrap();
         let certificate = format!("tls.certificate={}", files.path("node.pem"));
         let key = format!("tls.key={}", files.path("node.key"));
-        patient
-            .examine(&["listen.https=127.0.0.1:0", &certificate, &key])
+        node.examine(&["listen.https=127.0.0.1:0", &certificate, &key])
             .says(verdict, "certificate", &[words])
             .says("warning", "rights", &["tls.key"]);
     }
@@ -230,9 +228,9 @@ fn the_doctor_finds_certificates_near_their_end() {
 
 #[test]
 fn beside_a_running_node_the_doctor_needs_no_region_and_finds_loose_files() {
-    let mut patient = Patient::new("n1");
-    patient.tern.start_again();
-    Report::of(patient.command(&[]).env_remove("TERN_REGION"))
+    let mut node = TestNode::new("n1");
+    node.tern.start_again();
+    Report::of(node.command(&[]).env_remove("TERN_REGION"))
         .failures(0)
         .says("ok", "node", &["ready"])
         .says("ok", "rights", &[])
@@ -240,24 +238,23 @@ fn beside_a_running_node_the_doctor_needs_no_region_and_finds_loose_files() {
         .says("ok", "peer", &["this node", "same cookie"]);
     // Run `tern doctor` with settings that do not match the running node: first a wrong port, then
     // a wrong cluster cookie. `tern doctor` must notice each mismatch.
-    let report = patient.examine(&["listen.http=127.0.0.1:8081"]);
+    let report = node.examine(&["listen.http=127.0.0.1:8081"]);
     report.failures(0).says("warning", "settings", &[]).says("skipped", "port", &[]);
-    let report = patient.examine(&[&format!("cluster.cookie={COOKIE}")]);
+    let report = node.examine(&[&format!("cluster.cookie={COOKIE}")]);
     report.failures(0).says("warning", "cookie", &["the running node"]);
 
-    let pid = patient.tern.pid().to_string();
+    let pid = node.tern.pid().to_string();
     assert!(Command::new("prlimit").args(["-p", &pid, "--nofile=300"]).status().unwrap().success());
-    fs::set_permissions(patient.tern.data().join("data.key"), Permissions::from_mode(0o644))
-        .unwrap();
-    patient.examine(&[]).failures(1).says("failure", "rights", &["chmod 600", "data.key"]).says(
+    fs::set_permissions(node.tern.data().join("data.key"), Permissions::from_mode(0o644)).unwrap();
+    node.examine(&[]).failures(1).says("failure", "rights", &["chmod 600", "data.key"]).says(
         "warning",
         "open-files",
         &["the running node may open 300"],
     );
     if rustix::process::geteuid().is_root() {
-        patient.tern.kill();
-        std::os::unix::fs::chown(patient.tern.data(), Some(4_711), None).unwrap();
-        patient.examine(&[]).says("warning", "rights", &["belongs to uid 4711"]).says(
+        node.tern.kill();
+        std::os::unix::fs::chown(node.tern.data(), Some(4_711), None).unwrap();
+        node.examine(&[]).says("warning", "rights", &["belongs to uid 4711"]).says(
             "failure",
             "rights",
             &["chown 4711", "node.key"],
@@ -278,11 +275,11 @@ fn silent_port() -> (SocketAddr, impl Sized) {
 #[test]
 fn while_a_node_forms_the_doctor_says_what_is_wrong_with_each_seed() {
     let [mut own, mut stranger, mut late, mut other, absent] =
-        ["n1", "n2", "n3", "n4", "n5"].map(Patient::new);
+        ["n1", "n2", "n3", "n4", "n5"].map(TestNode::new);
     let clock = WallClock::ahead_by(-90);
     late.tern.use_clock(&clock);
-    for patient in [&mut own, &mut late, &mut other] {
-        patient.set("cluster.cookie", COOKIE);
+    for node in [&mut own, &mut late, &mut other] {
+        node.set("cluster.cookie", COOKIE);
     }
     let mut running = [&mut stranger.tern, &mut late.tern, &mut other.tern];
     running.iter_mut().for_each(|tern| tern.spawn());
@@ -312,7 +309,7 @@ fn while_a_node_forms_the_doctor_says_what_is_wrong_with_each_seed() {
 
 #[test]
 fn the_doctor_checks_the_members_and_does_not_disturb_them() {
-    let [mut first, mut second] = ["n1", "n2"].map(Patient::new);
+    let [mut first, mut second] = ["n1", "n2"].map(TestNode::new);
     first.set("cluster.cookie", COOKIE);
     second.set("cluster.cookie", COOKIE);
     second.set("cluster.join", &first.tern.peers().to_string());
@@ -336,14 +333,14 @@ fn the_doctor_checks_the_members_and_does_not_disturb_them() {
 
 #[test]
 fn the_doctor_passes_on_what_discovery_says_and_checks_its_addresses() {
-    let [patient, absent] = ["n1", "n2"].map(Patient::new);
+    let [subject, absent] = ["n1", "n2"].map(TestNode::new);
     let closed = absent.tern.peers().to_string();
     let discovery = json!({
         "kind": "dns", "enabled": true, "error": "no such name", "advice": ["mend the zone"],
         "attempts": [{"address": closed, "name": null, "result": "refused", "live": false}],
     });
-    fs::create_dir(patient.tern.data()).unwrap();
-    let socket = UnixListener::bind(patient.tern.data().join("tern.sock")).unwrap();
+    fs::create_dir(subject.tern.data()).unwrap();
+    let socket = UnixListener::bind(subject.tern.data().join("tern.sock")).unwrap();
     // This thread mocks a node that is still trying to form a cluster. The mock's thread exits
     // after serving `/api/v1/discovery`, because `tern doctor` requests that path last.
     let node = std::thread::spawn(move || {
@@ -362,7 +359,7 @@ fn the_doctor_passes_on_what_discovery_says_and_checks_its_addresses() {
             }
         }
     });
-    patient
+    subject
         .examine(&[])
         .says("failure", "discovery", &["dns: no such name", "mend the zone"])
         .says("failure", "peer", &[&closed, "discovery", "refuses"]);

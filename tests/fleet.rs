@@ -15,11 +15,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use gateway::semtech::{
-    Downward, Head, TxReply, TxTiming, Version, encode_pull_data, parse_downward,
+    Downstream, Header, TxReply, TxTiming, Version, encode_pull_data, parse_downstream,
 };
 use lorawan::{Frame, GatewayEui, TxStatus};
 
-use crate::audit::Numbers;
+use crate::audit::DownlinkFCnts;
 use crate::traffic::{self, data, push};
 
 /// Time between two PULL_DATA datagrams of a gateway.
@@ -104,12 +104,12 @@ pub struct Uplink {
 
 /// A record of all uplinks, downlinks and events.
 #[derive(Debug, Default)]
-pub struct Ledger {
+pub struct FleetLog {
     /// The uplinks in the order in which they were sent.
     pub uplinks: Vec<Uplink>,
     /// The frame counters of all downlinks. The test fails if two different frames have the same
     /// counter value.
-    pub numbers: Numbers,
+    pub f_cnts: DownlinkFCnts,
     /// Number of times that a gateway switched to the next node.
     pub moves: u32,
     by_tmst: HashMap<u32, u32>,
@@ -117,7 +117,7 @@ pub struct Ledger {
 
 struct Gateway {
     eui: GatewayEui,
-    home: usize,
+    first_node: usize,
     socket: UdpSocket,
     node: AtomicUsize,
     /// The time at which this gateway last heard from the node that it is using. The value is in
@@ -129,7 +129,7 @@ struct Shared {
     config: FleetConfig,
     begun: Instant,
     gateways: Vec<Gateway>,
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<FleetLog>,
     stop: AtomicBool,
     quiet: AtomicBool,
 }
@@ -147,14 +147,14 @@ impl Fleet {
         assert!(config.copies <= COPIES_MAX.min(config.nodes.len()), "one gateway of each group");
         let mut gateways = Vec::new();
         for (number, eui) in config.gateways().iter().enumerate() {
-            let home = number / config.gateways_each;
+            let first_node = number / config.gateways_each;
             let socket = UdpSocket::bind(("127.0.0.1", 0)).expect("a socket");
             socket.set_read_timeout(Some(Duration::from_millis(50))).expect("a time limit");
             gateways.push(Gateway {
                 eui: eui.parse().expect("an EUI"),
-                home,
+                first_node,
                 socket,
-                node: AtomicUsize::new(home),
+                node: AtomicUsize::new(first_node),
                 heard_at: AtomicU64::new(0),
             });
         }
@@ -189,7 +189,7 @@ impl Fleet {
     }
 
     /// Returns the record of everything that has happened so far.
-    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub fn ledger(&self) -> MutexGuard<'_, FleetLog> {
         self.shared.ledger()
     }
 
@@ -201,7 +201,7 @@ impl Fleet {
     /// Moves gateways back to `node` if they started out on that node. This imitates a load
     /// balancer, which sends traffic to a node again after the node has restarted.
     pub fn back(&self, node: usize) {
-        for gateway in self.shared.gateways.iter().filter(|gateway| gateway.home == node) {
+        for gateway in self.shared.gateways.iter().filter(|gateway| gateway.first_node == node) {
             gateway.heard_at.store(micros(self.now()), Ordering::Release);
             gateway.node.store(node, Ordering::Release);
         }
@@ -209,7 +209,7 @@ impl Fleet {
 
     /// Returns a callback that records when the MQTT subscriber receives the event for an uplink.
     /// The callback takes the device's index and the frame counter as arguments.
-    pub fn witness(&self) -> impl Fn(u32, u32) + Send + use<> {
+    pub fn event_sink(&self) -> impl Fn(u32, u32) + Send + use<> {
         let shared = Arc::clone(&self.shared);
         move |device, fcnt| {
             let (at, devices) = (shared.begun.elapsed(), shared.config.devices);
@@ -235,7 +235,7 @@ fn micros(time: Duration) -> u64 {
 }
 
 impl Shared {
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    fn ledger(&self) -> MutexGuard<'_, FleetLog> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -302,7 +302,7 @@ fn pull(shared: &Shared) {
                 gateway.heard_at.store(now, Ordering::Release);
                 shared.ledger().moves += 1;
             }
-            let head = Head { version: Version::V2, token: 2, gateway: gateway.eui };
+            let head = Header { version: Version::V2, token: 2, gateway: gateway.eui };
             let _ = gateway.socket.send_to(&encode_pull_data(head), config.nodes[node]);
         }
         std::thread::sleep(PULL_EVERY);
@@ -324,23 +324,23 @@ fn hear(shared: &Shared, gateway: &Gateway) {
         if node == gateway.node.load(Ordering::Acquire) {
             gateway.heard_at.store(micros(now), Ordering::Release);
         }
-        match parse_downward(&buffer[..length]) {
-            Ok(Downward::PushAck { token }) => taken(&mut shared.ledger(), token, node, now),
-            Ok(Downward::PullResp { token, txpk }) => {
+        match parse_downstream(&buffer[..length]) {
+            Ok(Downstream::PushAck { token }) => taken(&mut shared.ledger(), token, node, now),
+            Ok(Downstream::PullResp { token, txpk }) => {
                 let (TxTiming::Counter(tmst), 0) = (txpk.timing, txpk.rf_chain) else { continue };
                 answered(shared, tmst, &txpk.phy_payload, now);
                 let reply = TxReply { status: TxStatus::Ok, power_used_dbm: None };
-                let head = Head { version: Version::V2, token, gateway: gateway.eui };
+                let head = Header { version: Version::V2, token, gateway: gateway.eui };
                 let _ = gateway.socket.send_to(&reply.encode(head), from);
             }
-            Ok(Downward::PullAck { .. }) | Err(_) => {}
+            Ok(Downstream::PullAck { .. }) | Err(_) => {}
         }
     }
 }
 
 /// Records a PUSH_ACK. The token of a PUSH_ACK is the low 16 bits of the uplink's sequence number.
 /// If several uplinks have the same token, the PUSH_ACK is attributed to the most recent uplink.
-fn taken(ledger: &mut Ledger, token: u16, node: usize, at: Duration) {
+fn taken(ledger: &mut FleetLog, token: u16, node: usize, at: Duration) {
     let Some(last) = ledger.uplinks.len().checked_sub(1) else { return };
     let mut number = (last & !0xFFFF) | usize::from(token);
     if number > last {
@@ -354,7 +354,7 @@ fn taken(ledger: &mut Ledger, token: u16, node: usize, at: Duration) {
 
 fn answered(shared: &Shared, tmst: u32, frame: &[u8], now: Duration) {
     let mut ledger = shared.ledger();
-    ledger.numbers.note(frame);
+    ledger.f_cnts.note(frame);
     let Ok(Frame::Data(data)) = Frame::parse(frame) else { return };
     let in_time = micros(now) < u64::from(tmst);
     for window in [1_u8, 2] {

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use demo::fleet::FieldEvent;
+use demo::fleet::FleetEvent;
 use lorawan::{CodeRate, Modulation, Region};
 use lorawan_device::nb_device::radio::{Event as RadioEvent, PhyRxTx, Response as RadioResponse};
 use lorawan_device::nb_device::radio::{RfConfig, RxQuality};
@@ -31,7 +31,7 @@ const SEED: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The result of one uplink of the device.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Heard {
+pub struct UplinkResult {
     /// Whether the network has acknowledged the uplink.
     pub acknowledged: bool,
     /// FPort and payload of the received downlink, if there was one.
@@ -39,9 +39,9 @@ pub struct Heard {
 }
 
 /// The random number generator that the lora-rs stack uses to choose nonces and channels.
-struct Dice(u64);
+struct StackRng(u64);
 
-impl RngCore for Dice {
+impl RngCore for StackRng {
     fn next_u32(&mut self) -> u32 {
         u32::try_from(self.next_u64() >> 32).expect("the upper half")
     }
@@ -66,7 +66,7 @@ impl RngCore for Dice {
 }
 
 /// The simulated radio of the device. The radio does not transmit or receive anything itself, but
-/// records what the lora-rs stack asks it to do. [`ForeignDevice`] later reads these requests and
+/// records what the lora-rs stack asks it to do. [`LoraRsDevice`] later reads these requests and
 /// carries them out in the simulation.
 #[derive(Debug, Default)]
 pub struct AirRadio {
@@ -136,16 +136,16 @@ impl Timings for AirRadio {
     }
 }
 
-type Stack = Device<AirRadio, default_crypto::DefaultFactory, Dice, 256>;
+type Stack = Device<AirRadio, default_crypto::DefaultFactory, StackRng, 256>;
 
 /// A simulated device that runs the lora-rs LoRaWAN stack.
-pub struct ForeignDevice<'a> {
+pub struct LoraRsDevice<'a> {
     site: &'a Site,
     stack: Stack,
     credentials: JoinMode,
 }
 
-impl<'a> ForeignDevice<'a> {
+impl<'a> LoraRsDevice<'a> {
     /// Creates a device that has never joined a network.
     pub fn new(site: &'a Site, region: &'static Region, dev_eui: &str, app_key: &str) -> Self {
         let configuration = match region.name {
@@ -156,7 +156,7 @@ impl<'a> ForeignDevice<'a> {
             }
             _ => Configuration::new(lorawan_device::Region::EU868),
         };
-        let mut stack = Stack::new(configuration, AirRadio::default(), Dice(SEED));
+        let mut stack = Stack::new(configuration, AirRadio::default(), StackRng(SEED));
         // Do not set a data rate for US915 here. In US915, the lora-rs stack sends join-requests at
         // SF10 regardless of the configured data rate, but computes RX1 from the configured data
         // rate.
@@ -189,7 +189,7 @@ impl<'a> ForeignDevice<'a> {
     }
 
     /// Sends an uplink. A confirmed uplink is not retransmitted if no acknowledgement arrives.
-    pub fn send(&mut self, payload: &[u8], f_port: u8, confirmed: bool) -> Heard {
+    pub fn send(&mut self, payload: &[u8], f_port: u8, confirmed: bool) -> UplinkResult {
         self.tell_time();
         let response = self.stack.send(payload, f_port, confirmed).expect("idle");
         let acknowledged = match self.exchange(response) {
@@ -198,11 +198,14 @@ impl<'a> ForeignDevice<'a> {
             other => panic!("{other:?} for an uplink"),
         };
         let downlink = self.stack.take_downlink();
-        Heard { acknowledged, downlink: downlink.map(|down| (down.fport, down.data.to_vec())) }
+        UplinkResult {
+            acknowledged,
+            downlink: downlink.map(|down| (down.fport, down.data.to_vec())),
+        }
     }
 
     fn now_ms(&self) -> u32 {
-        let since_start = self.site.field.now().since(clock::Instant::ZERO);
+        let since_start = self.site.fleet.now().since(clock::Instant::ZERO);
         u32::try_from(since_start.as_millis()).expect("a short test")
     }
 
@@ -222,10 +225,10 @@ impl<'a> ForeignDevice<'a> {
                 modulation: modulation(&rf),
                 inverted_polarity: false,
                 eirp_dbm: 14,
-                starts_at: self.site.field.now(),
+                starts_at: self.site.fleet.now(),
                 airtime,
             };
-            self.site.field.transmit(frame).expect("the field is there");
+            self.site.fleet.transmit(frame).expect("the field is there");
         }
         let mut due_ms = self.now_ms();
         loop {
@@ -245,9 +248,9 @@ impl<'a> ForeignDevice<'a> {
 
     /// Waits for a frame that the radio can receive, with `within` as the timeout.
     fn heard(&mut self, within: Duration) -> Option<Vec<u8>> {
-        let until = self.site.field.now() + within;
+        let until = self.site.fleet.now() + within;
         loop {
-            let left = until.since(self.site.field.now());
+            let left = until.since(self.site.fleet.now());
             let frame = self.site.radiated(left)?;
             let listening = self.stack.get_radio().listening;
             let tuned = listening.is_some_and(|rf| {
@@ -265,7 +268,7 @@ impl Site {
     /// frame.
     fn radiated(&self, within: Duration) -> Option<OnAir> {
         self.next(within, |event| match event {
-            FieldEvent::Radiated { frame, .. } => Some(frame.clone()),
+            FleetEvent::Transmitted { frame, .. } => Some(frame.clone()),
             _ => None,
         })
         .ok()

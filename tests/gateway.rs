@@ -96,7 +96,7 @@ fn a_gateway_of_ones_own_in_the_commands_of_the_manual() {
     let dev_eui = DEVICE.parse().unwrap();
     site.join(dev_eui);
     subscribed.wait_for(&format!("device/{DEVICE}/event/join"));
-    site.field.send(dev_eui, AppUplink::confirmed(2, "hello")).unwrap();
+    site.fleet.send(dev_eui, AppUplink::confirmed(2, "hello")).unwrap();
     let downlink = site.delivered();
     assert_eq!((downlink.f_port, &downlink.payload[..]), (10, &[1, 2][..]), "the queued downlink");
     assert!(site.done(), "and the acknowledgement with it");
@@ -123,9 +123,9 @@ fn a_device_with_a_wrong_key_is_told_apart_from_an_unknown_one() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tern-under-test"));
     command.arg("watch").env("TERN_DATA", tern.data());
     let watching = Listening::start(command);
-    site.field.join(unknown.parse().unwrap()).unwrap();
+    site.fleet.join(unknown.parse().unwrap()).unwrap();
     watching.wait_for(unknown);
     watching.wait_for("unknown DevEUI");
-    site.field.join(DEVICE.parse().unwrap()).unwrap();
+    site.fleet.join(DEVICE.parse().unwrap()).unwrap();
     watching.wait_for("check AppKey");
 }

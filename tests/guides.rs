@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use mqtt::{ClientConfig, Qos, Version};
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 use tests::{Tern, eventually};
 
 const ERLANG_COOKIE: &str = "TLKQWZNHBDXRUMAEYVGS";
@@ -60,7 +60,10 @@ fn a_broker_of_two_nodes_from_lines_flags_and_the_cookie_of_erlang() {
     let account = first.json(&["mqtt-user", "add", "app", "--rule", "allow all t/#"]);
     let client = |node: &Tern, name| {
         let config = ClientConfig::new(Version::V311, name);
-        Talker::connect(node.mqtt(), &config.account("app", account["password"].as_str().unwrap()))
+        MqttClient::connect(
+            node.mqtt(),
+            &config.account("app", account["password"].as_str().unwrap()),
+        )
     };
     let mut reader = client(&second, "reader");
     reader.subscribe("t/#", Qos::AtLeastOnce).unwrap();

@@ -3,7 +3,7 @@
 //! `tern watch`. The server must not write bad input to the Raft log, use unbounded memory, or
 //! flood its log output.
 //!
-//! Each test starts its own server. At the end, the test calls [`Picture::compare`] to check that
+//! Each test starts its own server. At the end, the test calls [`StateSnapshot::compare`] to check that
 //! the bad input has not changed the server's state. To rerun a single test, use a command like
 //! `cargo test -p tests --test main hostile::udp -- --nocapture`.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test ends by panicking, and tells")]
@@ -130,7 +130,7 @@ pub(crate) fn open_files(tern: &Tern) -> usize {
 }
 
 /// The parts of a server's state that bad input must not change.
-struct Picture {
+struct StateSnapshot {
     pid: u32,
     applied: Value,
     events: Value,
@@ -138,7 +138,7 @@ struct Picture {
     resident_kib: u64,
 }
 
-impl Picture {
+impl StateSnapshot {
     fn of(tern: &Tern) -> Self {
         let node = local_json(tern, "/api/v1/node");
         assert!(node["applied"].as_u64().is_some_and(|applied| applied > 0), "{node}");

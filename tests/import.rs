@@ -9,11 +9,11 @@ use tests::process::Tern;
 
 const KEY: &str = "00112233445566778899aabbccddeeff";
 
-struct Office {
+struct Fixture {
     tern: Tern,
 }
 
-impl Office {
+impl Fixture {
     fn empty() -> Self {
         Self { tern: Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]) }
     }
@@ -47,40 +47,40 @@ impl Office {
 
 #[test]
 fn a_list_of_keys_is_looked_at_then_written_whole() {
-    let office = Office::open();
-    office.tern.ok(&["device", "add", "70b3d57ed0000001", "--name", "hall"]);
+    let fixture = Fixture::open();
+    fixture.tern.ok(&["device", "add", "70b3d57ed0000001", "--name", "hall"]);
     let good = format!(
         "Name;DevEUI;AppKey;Colour\r\nkitchen;70B3D57ED0000001;{KEY};red\r\n\
          cellar;70B3D57ED0000002;{KEY};\r\n"
     );
-    let bad = office.file("bad.csv", format!("{good}loft;7.0B3D5E+15;{KEY};\r\n"));
-    let (done, text, error) = office.import(&bad, &[]);
-    assert!(!done && office.count() == 1, "{text}{error}");
+    let bad = fixture.file("bad.csv", format!("{good}loft;7.0B3D5E+15;{KEY};\r\n"));
+    let (done, text, error) = fixture.import(&bad, &[]);
+    assert!(!done && fixture.count() == 1, "{text}{error}");
     assert!(text.contains("line 4  -  DevEUI: a spreadsheet has turned it into"), "{text}");
     assert!(text.contains("line 2  70b3d57ed0000001  name `hall` -> `kitchen`, keys"), "{text}");
     assert!(text.contains("not used: Colour"), "{text}");
     assert!(error.contains("1 of 3 devices cannot be taken; nothing was written"), "{error}");
 
-    let good = office.file("good.csv", good);
-    let (done, text, _) = office.import(&good, &["--dry-run"]);
+    let good = fixture.file("good.csv", good);
+    let (done, text, _) = fixture.import(&good, &["--dry-run"]);
     assert!(done && text.contains("would register 1 and change 1"), "{text}");
-    assert_eq!(office.count(), 1);
-    let (done, text, _) = office.import(&good, &["--new-only"]);
+    assert_eq!(fixture.count(), 1);
+    let (done, text, _) = fixture.import(&good, &["--new-only"]);
     assert!(done && text.contains("1 imported, 0 failed"), "{text}");
-    let kept = office.tern.json(&["device", "get", "70b3d57ed0000001"]);
+    let kept = fixture.tern.json(&["device", "get", "70b3d57ed0000001"]);
     assert_eq!(kept["device"]["name"], "hall");
-    let (done, text, _) = office.import(&bad, &["--keep-going"]);
+    let (done, text, _) = fixture.import(&bad, &["--keep-going"]);
     assert!(!done && text.contains("1 imported, 1 failed"), "{text}");
-    let keys = office.tern.json(&["device", "keys", "70b3d57ed0000001"]);
+    let keys = fixture.tern.json(&["device", "keys", "70b3d57ed0000001"]);
     assert_eq!(keys["deviceKeys"]["nwkKey"], KEY);
-    let again = office.import(&good, &["--json"]).1;
+    let again = fixture.import(&good, &["--json"]).1;
     let again: Value = serde_json::from_str(&again).unwrap();
     assert_eq!((&again["imported"], &again["unchanged"]), (&json!(0), &json!(2)));
 }
 
 #[test]
 fn a_file_saved_on_windows_is_read() {
-    let office = Office::open();
+    let fixture = Fixture::open();
     let device = |eui: &str| {
         json!([{"device": {"devEui": eui, "name": "Büro", "applicationId": "office",
             "deviceProfileId": "sensor"}, "deviceKeys": {"nwkKey": KEY}}])
@@ -90,58 +90,58 @@ fn a_file_saved_on_windows_is_read() {
     let wide = format!("\u{feff}{}", device("70b3d57ed0008003"));
     let wide: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (name, bytes) in [("mark.json", mark.into_bytes()), ("wide.json", wide)] {
-        let (done, text, error) = office.import(&office.file(name, bytes), &[]);
+        let (done, text, error) = fixture.import(&fixture.file(name, bytes), &[]);
         assert!(done, "{name}: {text}{error}");
     }
-    assert_eq!(office.tern.json(&["device", "get", "70b3d57ed0008003"])["device"]["name"], "Büro");
+    assert_eq!(fixture.tern.json(&["device", "get", "70b3d57ed0008003"])["device"]["name"], "Büro");
 }
 
 #[test]
 fn thousands_go_in_by_pieces() {
-    let office = Office::open();
+    let fixture = Fixture::open();
     let rows: String =
         (0..3_000).map(|number| format!("70b3d57ed100{number:04x},{KEY}\n")).collect();
-    let file = office.file("many.csv", format!("dev_eui,app_key\n{rows}"));
-    let (done, text, error) = office.import(&file, &[]);
+    let file = fixture.file("many.csv", format!("dev_eui,app_key\n{rows}"));
+    let (done, text, error) = fixture.import(&file, &[]);
     assert!(done && text.starts_with("3000 imported, 0 failed"), "{text}{error}");
-    assert_eq!(office.count(), 3_000);
-    let exported = office.tern.ok(&["device", "export"]);
+    assert_eq!(fixture.count(), 3_000);
+    let exported = fixture.tern.ok(&["device", "export"]);
     let euis = exported.lines().skip(1).map(|line| line.split(',').next());
     assert!(euis.eq(rows.lines().map(|line| line.split(',').next())));
 }
 
 #[test]
 fn a_key_sheet_imported_again_takes_nothing_back() {
-    let office = Office::open();
+    let fixture = Fixture::open();
     let eui = "70b3d57ed0000001";
     let sheet =
         format!("SN,DevEUI,AppKey,DevAddr,NwkSKey,AppSKey\n17,{eui},{KEY},0a0b0c0d,{KEY},{KEY}");
-    let sheet = office.file("sheet.csv", sheet);
-    assert!(office.import(&sheet, &[]).0);
+    let sheet = fixture.file("sheet.csv", sheet);
+    assert!(fixture.import(&sheet, &[]).0);
     let other = "ab".repeat(16);
-    office.tern.ok(&["device", "update", "17", "--rename", "hall"]);
-    office.tern.ok(&["device", "keys", eui, "--app-key", &other]);
+    fixture.tern.ok(&["device", "update", "17", "--rename", "hall"]);
+    fixture.tern.ok(&["device", "keys", eui, "--app-key", &other]);
     let activate = ["device", "activate", eui, "--nwk-s-key", &other, "--app-s-key", &other];
-    office.tern.ok(&activate);
+    fixture.tern.ok(&activate);
     let activation =
-        || office.tern.json(&["device", "activation", "hall"])["deviceActivation"].take();
+        || fixture.tern.json(&["device", "activation", "hall"])["deviceActivation"].take();
     let live = activation();
-    let (done, text, _) = office.import(&sheet, &[]);
+    let (done, text, _) = fixture.import(&sheet, &[]);
     assert_eq!(activation(), live, "{text}");
     assert!(
         done && text.contains("kept its keys (--replace-keys takes the file's), session"),
         "{text}"
     );
-    office.tern.ok(&activate);
+    fixture.tern.ok(&activate);
     assert_eq!(activation(), live, "the same command draws no other address");
-    assert!(office.import(&sheet, &["--replace-session"]).0);
+    assert!(fixture.import(&sheet, &["--replace-session"]).0);
     assert_eq!(activation()["devAddr"], "0a0b0c0d");
-    assert_eq!(office.tern.json(&["device", "keys", eui])["deviceKeys"]["nwkKey"], other);
+    assert_eq!(fixture.tern.json(&["device", "keys", eui])["deviceKeys"]["nwkKey"], other);
 }
 
 #[test]
 fn foreign_names_plans_and_missing_keys_stop_an_import_until_an_option_decides() {
-    let office = Office::open();
+    let fixture = Fixture::open();
     for (column, value, reason, options) in [
         ("application", "theirs", "no application `theirs`", &["--application", "office"][..]),
         (
@@ -152,19 +152,19 @@ fn foreign_names_plans_and_missing_keys_stop_an_import_until_an_option_decides()
         ),
         ("name", "a\n70b3d57ed0000099,,b", "no key is given", &["--allow-keyless"]),
     ] {
-        let before = office.count();
+        let before = fixture.count();
         let file = format!("dev_eui,app_key,{column}\n70b3d57ed000000{before},{KEY},{value}\n");
-        let file = office.file("list.csv", file);
-        let (done, text, _) = office.import(&file, &[]);
-        assert!(!done && text.contains(reason) && office.count() == before, "{text}");
-        let (done, text, error) = office.import(&file, options);
-        assert!(done && office.count() > before, "{text}{error}");
+        let file = fixture.file("list.csv", file);
+        let (done, text, _) = fixture.import(&file, &[]);
+        assert!(!done && text.contains(reason) && fixture.count() == before, "{text}");
+        let (done, text, error) = fixture.import(&file, options);
+        assert!(done && fixture.count() > before, "{text}{error}");
     }
 }
 
 #[test]
 fn devices_move_from_one_new_server_to_another_by_export_and_import() {
-    let (old, eui) = (Office::empty(), "70b3d57ed0000001");
+    let (old, eui) = (Fixture::empty(), "70b3d57ed0000001");
     assert!(!old.tern.run(&["device", "add", "70b3", "--app-key", KEY]).status.success());
     assert_eq!(old.tern.json(&["profile", "list"])["totalCount"], 0);
     old.tern.ok(&["device", "add", eui, "--app-key", KEY, "--name", "=hall", "--tag", "floor=-1"]);
@@ -183,7 +183,7 @@ fn devices_move_from_one_new_server_to_another_by_export_and_import() {
     assert!(plain.contains(",'=hall,") && !plain.contains(KEY), "{plain}");
 
     let everything = ["device", "export", "--keys", "--sessions"];
-    let new = Office::empty();
+    let new = Fixture::empty();
     for name in ["all.csv", "all.json"] {
         let file = old.tern.data().join(name);
         let export = [&everything[..], &[file.to_str().unwrap()]].concat();

@@ -36,9 +36,9 @@ fn draw() -> [u8; 32] {
 /// one.
 struct Resolver;
 
-struct Dice;
+struct NoiseRng;
 
-impl Random for Dice {
+impl Random for NoiseRng {
     fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), snow::Error> {
         let drawn = draw();
         dest.iter_mut().zip(drawn).for_each(|(byte, drawn)| *byte = drawn);
@@ -48,7 +48,7 @@ impl Random for Dice {
 
 impl CryptoResolver for Resolver {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
-        Some(Box::new(Dice))
+        Some(Box::new(NoiseRng))
     }
 
     fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
@@ -84,21 +84,21 @@ pub fn portion(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// An encrypted connection after a successful handshake.
-pub struct Insider {
+pub struct PeerClient {
     stream: TcpStream,
     transport: TransportState,
 }
 
-impl std::fmt::Debug for Insider {
+impl std::fmt::Debug for PeerClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Insider(..)")
     }
 }
 
-impl Insider {
+impl PeerClient {
     /// Connects to a node, and completes the handshake using the key derived from the cluster
     /// cookie.
-    pub fn knock(to: SocketAddr, key: &[u8; 32]) -> Self {
+    pub fn connect(to: SocketAddr, key: &[u8; 32]) -> Self {
         let mut stream = TcpStream::connect(to).expect("the port is open");
         stream.set_read_timeout(Some(PATIENCE)).expect("a limit");
         stream.set_nodelay(true).expect("a socket");
@@ -114,9 +114,9 @@ impl Insider {
     }
 
     /// Encrypts and sends a message that fits into one record.
-    pub fn say(&mut self, message: &[u8]) {
+    pub fn send(&mut self, message: &[u8]) {
         let record = self.record(0, message);
-        self.say_raw(&record);
+        self.send_raw(&record);
     }
 
     /// Encrypts one part of a message, and returns it as a record that is ready to send.
@@ -132,12 +132,12 @@ impl Insider {
 
     /// Sends raw bytes, and ignores errors because the node might already have closed the
     /// connection.
-    pub fn say_raw(&mut self, bytes: &[u8]) {
+    pub fn send_raw(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
     }
 
     /// Receives the next message. Returns `None` if the node has closed the connection.
-    pub fn hear(&mut self) -> Option<Vec<u8>> {
+    pub fn receive(&mut self) -> Option<Vec<u8>> {
         let mut message = Vec::new();
         loop {
             let sealed = read_portion(&mut self.stream)?;
@@ -153,16 +153,16 @@ impl Insider {
     /// Sends a `Hello` message to the node. Returns a pair: whether the node accepted the `Hello`
     /// message, and the node's response as text.
     pub fn greet(&mut self, hello: &Hello) -> Option<(bool, String)> {
-        self.say(&hello.encode());
-        let answer = self.hear()?;
+        self.send(&hello.encode());
+        let answer = self.receive()?;
         let welcome = answer.starts_with(&[0x82, 0x00]);
         Some((welcome, String::from_utf8_lossy(&answer).into_owned()))
     }
 
     /// Sends a request to the node, and returns the body of the response.
-    pub fn ask(&mut self, number: u64, body: &[u8]) -> Option<Vec<u8>> {
-        self.say(&[&[0], &number.to_be_bytes()[..], body].concat());
-        let answer = self.hear()?;
+    pub fn request(&mut self, number: u64, body: &[u8]) -> Option<Vec<u8>> {
+        self.send(&[&[0], &number.to_be_bytes()[..], body].concat());
+        let answer = self.receive()?;
         assert_eq!(answer.first(), Some(&1), "an answer");
         assert_eq!(answer[1..9], number.to_be_bytes(), "to this question");
         Some(answer[9..].to_vec())

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use lorawan::Frame;
 use mqtt::{ClientConfig, Version};
 use serde_json::Value;
-use tests::audit::{Contents, Numbers};
+use tests::audit::{Contents, DownlinkFCnts};
 use tests::subscriber::{Delivery, Subscriber};
-use tests::traffic::{self, Down, Ledger, Sent, Traffic, TrafficConfig};
+use tests::traffic::{self, Down, Sent, Traffic, TrafficConfig, TrafficLog};
 use tests::{Tern, eventually};
 
 const TRAFFIC: TrafficConfig = TrafficConfig {
@@ -31,15 +31,15 @@ const REPLAYS: usize = 3;
 const SEED: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The topic of an event, and the event as JSON text with sorted keys.
-type Told = (String, String);
+type TopicEvent = (String, String);
 
-fn told(topic: &str, body: &Value) -> Told {
+fn topic_event(topic: &str, body: &Value) -> TopicEvent {
     (topic.to_owned(), body.to_string())
 }
 
-fn told_of(delivery: &Delivery) -> (Told, Value) {
+fn topic_event_of(delivery: &Delivery) -> (TopicEvent, Value) {
     let body: Value = serde_json::from_slice(&delivery.payload).expect("JSON");
-    (told(&delivery.topic, &body), body)
+    (topic_event(&delivery.topic, &body), body)
 }
 
 /// Returns whether the event might be an error notice. Nodes send error notices straight to MQTT
@@ -66,8 +66,10 @@ fn event_log(tern: &Tern) -> Vec<Value> {
 }
 
 fn check_events(log: &[Value], delivered: &[Delivery]) {
-    let logged: BTreeSet<Told> =
-        log.iter().map(|event| told(event["topic"].as_str().unwrap(), &event["body"])).collect();
+    let logged: BTreeSet<TopicEvent> = log
+        .iter()
+        .map(|event| topic_event(event["topic"].as_str().unwrap(), &event["body"]))
+        .collect();
     let mut contents = Contents::default();
     let mut rows = BTreeSet::new();
     for event in log {
@@ -78,7 +80,7 @@ fn check_events(log: &[Value], delivered: &[Delivery]) {
         }
     }
     for delivery in delivered {
-        let (event, body) = told_of(delivery);
+        let (event, body) = topic_event_of(delivery);
         contents.note(&delivery.topic, &body);
         assert!(is_notice(&body) || logged.contains(&event), "delivered, not logged: {event:?}");
     }
@@ -86,7 +88,7 @@ fn check_events(log: &[Value], delivered: &[Delivery]) {
 
 /// Checks that the event log contains every acknowledged uplink. Returns the number of acknowledged
 /// uplinks.
-fn check_acknowledgements(ledger: &Ledger, log: &[Value]) -> usize {
+fn check_acknowledgements(ledger: &TrafficLog, log: &[Value]) -> usize {
     let accepted: BTreeSet<(String, u64)> = log
         .iter()
         .filter(|event| event["event"] == "up")
@@ -121,8 +123,8 @@ fn check_acknowledgements(ledger: &Ledger, log: &[Value]) -> usize {
 }
 
 /// Checks that no two different downlink frames use the same frame counter.
-fn check_numbers(ledger: &Ledger) {
-    let mut numbers = Numbers::default();
+fn check_f_cnts(ledger: &TrafficLog) {
+    let mut numbers = DownlinkFCnts::default();
     ledger.downs.iter().for_each(|down| numbers.note(&down.bytes));
 }
 
@@ -133,7 +135,7 @@ fn join_nonce(sent: &Sent, down: &Down) -> Option<u32> {
 
 /// Checks that no DevNonce is accepted twice, and that no JoinNonce is used twice. Returns the
 /// number of joins.
-fn check_nonces(ledger: &Ledger) -> usize {
+fn check_nonces(ledger: &TrafficLog) -> usize {
     let mut by_dev_nonce: BTreeMap<(u32, u16), u32> = BTreeMap::new();
     let mut by_join_nonce: BTreeMap<(u32, u32), u16> = BTreeMap::new();
     for down in &ledger.downs {
@@ -187,7 +189,7 @@ fn kill_nine_under_load_takes_nothing_back() {
     let kills = std::env::var("TERN_KILLS").map_or(5, |text| text.parse().expect("a number"));
     let seed = std::env::var("TERN_SEED").map_or(SEED, |text| text.parse().expect("a number"));
     println!("TERN_SEED={seed} TERN_KILLS={kills}");
-    let mut dice = seed;
+    let mut rng = seed;
     let binary = env!("CARGO_BIN_EXE_tern-under-test").as_ref();
     let mut tern = Tern::start(binary, "EU868", &[]);
     let account = traffic::provision(&tern, &[traffic::GATEWAY.to_owned()], TRAFFIC);
@@ -196,7 +198,7 @@ fn kill_nine_under_load_takes_nothing_back() {
     let traffic = Traffic::start(tern.udp(), TRAFFIC);
     let mut next_tmst = 3_000_000_001;
     for kill in 1..=kills {
-        let life = LIVES_MS.start + draw(&mut dice) % (LIVES_MS.end - LIVES_MS.start);
+        let life = LIVES_MS.start + draw(&mut rng) % (LIVES_MS.end - LIVES_MS.start);
         std::thread::sleep(Duration::from_millis(life));
         tern.kill();
         let dead = Instant::now();
@@ -214,16 +216,18 @@ fn kill_nine_under_load_takes_nothing_back() {
         std::thread::sleep(Duration::from_secs(1));
         (event_log(&tern).len() == log.len()).then_some(log)
     });
-    let wanted: BTreeSet<Told> =
-        log.iter().map(|event| told(event["topic"].as_str().unwrap(), &event["body"])).collect();
+    let wanted: BTreeSet<TopicEvent> = log
+        .iter()
+        .map(|event| topic_event(event["topic"].as_str().unwrap(), &event["body"]))
+        .collect();
     eventually("every event at the persistent subscriber", Duration::from_secs(30), || {
-        let got: BTreeSet<Told> =
-            subscriber.deliveries().iter().map(|delivery| told_of(delivery).0).collect();
+        let got: BTreeSet<TopicEvent> =
+            subscriber.deliveries().iter().map(|delivery| topic_event_of(delivery).0).collect();
         wanted.is_subset(&got).then_some(())
     });
     check_events(&log, &subscriber.deliveries());
     let acknowledged = check_acknowledgements(&ledger, &log);
-    check_numbers(&ledger);
+    check_f_cnts(&ledger);
     let joined = check_nonces(&ledger);
     let kills: usize = kills;
     println!("{sent} sent, {} logged, {acknowledged} acknowledged, {joined} joins", log.len());
@@ -269,7 +273,7 @@ mod checks {
     fn what_is_as_it_should_be_passes() {
         check_events(&[logged(&up("x"))], &[delivered(&up("x")), delivered(&up("x"))]);
         let downs = vec![data_down(b"x", false), data_down(b"x", false)];
-        check_numbers(&Ledger { downs, ..Ledger::default() });
+        check_f_cnts(&TrafficLog { downs, ..TrafficLog::default() });
     }
 
     #[test]
@@ -294,14 +298,14 @@ mod checks {
     #[should_panic(expected = "is used twice")]
     fn a_number_with_two_byte_strings_is_found() {
         let downs = vec![data_down(b"x", false), data_down(b"y", false)];
-        check_numbers(&Ledger { downs, ..Ledger::default() });
+        check_f_cnts(&TrafficLog { downs, ..TrafficLog::default() });
     }
 
     #[test]
     #[should_panic(expected = "acknowledged, not logged")]
     fn an_acknowledged_uplink_that_is_missing_is_found() {
         let sent = [(4, Sent::Data { device: 0, fcnt: 1, confirmed: true })].into();
-        check_acknowledgements(&Ledger { sent, downs: vec![data_down(b"", true)] }, &[]);
+        check_acknowledgements(&TrafficLog { sent, downs: vec![data_down(b"", true)] }, &[]);
     }
 
     #[test]
@@ -321,6 +325,6 @@ mod checks {
             Down { tmst: 5_000_004, bytes: accept.encode_1_0(&traffic::key(0)) }
         };
         let sent = [(4, Sent::Join { device: 0, dev_nonce: 9 })].into();
-        check_nonces(&Ledger { sent, downs: vec![accept(1), accept(2)] });
+        check_nonces(&TrafficLog { sent, downs: vec![accept(1), accept(2)] });
     }
 }

@@ -14,9 +14,9 @@ use node::api::wire::{
 use node::api::{ApiError, ApiSettings, Credentials, Operation, Outcome};
 use node::broker::BrokerConfig;
 use node::vault::Vault;
-use node::{CallId, Config, Effect, Founding, Input, Node};
+use node::{BootstrapConfig, CallId, Config, Effect, Input, Node};
 use store::model::{PasswordHash, Tenant, User};
-use store::{Entry, EventRow, Id, Nameplate, NodeId};
+use store::{Entry, EventRecord, Id, NodeId, NodeIdentity};
 
 /// The node's initial wall-clock time, as a Unix timestamp in seconds (2026-11-20T17:46:40Z).
 const START: i64 = 1_795_196_800;
@@ -33,10 +33,10 @@ pub struct Loopback {
     /// The datagrams that the node has sent, in order.
     pub datagrams: Vec<(SocketAddr, Bytes)>,
     /// The events that the node has added to the event log.
-    pub rows: Vec<EventRow>,
+    pub events: Vec<EventRecord>,
     /// The entries of the replicated log, each with its index.
     pub log: Vec<(u64, Entry)>,
-    answers: Vec<Result<Outcome, ApiError>>,
+    responses: Vec<Result<Outcome, ApiError>>,
     application: String,
     profile: String,
 }
@@ -58,9 +58,9 @@ impl Loopback {
             index: 0,
             next_call: 0,
             datagrams: Vec::new(),
-            rows: Vec::new(),
+            events: Vec::new(),
             log: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             application: String::new(),
             profile: String::new(),
         };
@@ -129,7 +129,7 @@ impl Loopback {
         self.next_call += 1;
         let (call, credentials) = (CallId(self.next_call), Credentials::Local);
         self.input(Input::Call { call, credentials, operation });
-        self.answers.pop().expect("answered at once, the log being at hand")
+        self.responses.pop().expect("answered at once, the log being at hand")
     }
 
     fn created(&mut self, operation: Operation) -> String {
@@ -182,21 +182,21 @@ impl Loopback {
                     let entry =
                         Entry { wall: now.wall, elapsed_micros: 1, proposals: vec![proposal] };
                     let applied = self.node.apply(now, self.index, &entry);
-                    self.rows.extend(applied.expect("the log understands itself").rows);
+                    self.events.extend(applied.expect("the log understands itself").events);
                     self.log.push((self.index, entry));
                 }
-                Effect::PersistCursor { token, .. } => {
-                    self.node.handle(self.clock(), Input::CursorPersisted { token });
+                Effect::PersistRecord { token, .. } => {
+                    self.node.handle(self.clock(), Input::RecordPersisted { token });
                 }
-                Effect::Reply { result, .. } => self.answers.push(result),
-                Effect::Look { question, .. } => self.answers.push(question.answer()),
+                Effect::Reply { result, .. } => self.responses.push(result),
+                Effect::RunList { request: question, .. } => self.responses.push(question.run()),
                 Effect::Fatal(text) => panic!("{text}"),
                 Effect::Write { .. }
-                | Effect::Tell { .. }
+                | Effect::SendPeer { .. }
                 | Effect::MembersChanged
                 | Effect::Cluster { .. }
-                | Effect::HandOver
-                | Effect::ForgetCursor { .. }
+                | Effect::TransferLeadership
+                | Effect::DeleteRecord { .. }
                 | Effect::Restart
                 | Effect::Drained
                 | Effect::Withdraw(_)
@@ -296,9 +296,9 @@ fn config() -> Config {
         broker: BrokerConfig::new(node),
         api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
         ticktime: Duration::from_secs(10),
-        rules: node::rules::Rules::default(),
-        plate: Nameplate::default(),
-        founding: Some(Founding {
+        rules: node::rules::MemberSettings::default(),
+        identity: NodeIdentity::default(),
+        bootstrap: Some(BootstrapConfig {
             cluster_id: None,
             founders: Vec::new(),
             cluster_name: "loopback".into(),

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::page::hold;
+use crate::page::assert_current;
 
 const COMMAND: &str = "cargo test -p tests --test main manual";
 
@@ -174,7 +174,7 @@ fn page() -> String {
 
 #[test]
 fn the_page_of_invariants_is_what_their_files_say() {
-    hold("invariants.md", &page(), COMMAND);
+    assert_current("invariants.md", &page(), COMMAND);
 }
 
 #[test]

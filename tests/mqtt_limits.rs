@@ -2,7 +2,7 @@
 
 use mqtt::{ClientConfig, Publish, Qos, ReasonCode, Version};
 use tests::Tern;
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 
 #[test]
 fn the_limits_of_the_broker_are_settings_of_the_cluster() {
@@ -18,8 +18,8 @@ fn the_limits_of_the_broker_are_settings_of_the_cluster() {
     let made = tern.json(&["mqtt-user", "add", "home", "--rule", "allow all #"]);
     let password = made["password"].as_str().unwrap();
     let config = ClientConfig::new(Version::V5, "hub").account("home", password).persistent(60);
-    let mut client = Talker::connect(tern.mqtt(), &config);
-    let retain = |client: &mut Talker, topic: &str| {
+    let mut client = MqttClient::connect(tern.mqtt(), &config);
+    let retain = |client: &mut MqttClient, topic: &str| {
         let publish = Publish { retain: true, ..Publish::new(topic.parse().unwrap(), "on") };
         client.send(publish, Qos::AtLeastOnce).unwrap()
     };
@@ -34,7 +34,7 @@ fn the_limits_of_the_broker_are_settings_of_the_cluster() {
     tern.start_again();
 
     assert_eq!(tern.call("GET", path, "").1["maxWillBytes"], 3 << 20);
-    let mut client = Talker::connect(tern.mqtt(), &config);
+    let mut client = MqttClient::connect(tern.mqtt(), &config);
     assert_eq!(retain(&mut client, "c"), ReasonCode::QuotaExceeded);
     assert_eq!(client.subscribe("+", Qos::AtLeastOnce), Some(ReasonCode::GrantedQos1));
     assert_eq!(client.take(2), ["on", "on"], "the lower limit has deleted nothing");

@@ -9,7 +9,7 @@ use std::path::Path;
 ///
 /// * `command`: the shell command that regenerates the manual page. If the page is out of date, the
 ///   panic message tells the user to run this command.
-pub(crate) fn hold(name: &str, made: &str, command: &str) {
+pub(crate) fn assert_current(name: &str, made: &str, command: &str) {
     let folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     let root = folders.into_iter().find(|folder| folder.join("Cargo.lock").exists());
     let path = root.expect("a workspace has a lock file").join("docs").join(name);

@@ -298,7 +298,7 @@ impl Drop for Tern {
 
 /// Creates a command that does not inherit `TERN_` environment variables, such as `TERN_KILLS`. If
 /// a server inherited these test variables, it would try to interpret them as its own settings.
-/// `HOME` is removed as well, so that no test depends on the cookie or the login of its user.
+/// `OWNER` is removed as well, so that no test depends on the cookie or the login of its user.
 pub fn plain(program: &Path) -> Command {
     let mut command = Command::new(program);
     command.env_remove("HOME");

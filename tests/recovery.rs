@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use demo::fleet::FieldEvent;
+use demo::fleet::FleetEvent;
 use lorawan::{DevEui, EU868};
 use radio::{AppUplink, DeviceEffect};
 use serde_json::json;
-use tests::audit::Numbers;
+use tests::audit::DownlinkFCnts;
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually};
 
@@ -45,16 +45,16 @@ fn provision(node: &Tern) {
 
 /// All downlink frame counters and JoinNonces that the nodes have sent over the air.
 #[derive(Default)]
-struct Ledger {
-    numbers: Numbers,
+struct SentCounters {
+    f_cnts: DownlinkFCnts,
     join_nonces: BTreeSet<(DevEui, u32)>,
 }
 
-impl Ledger {
-    fn note(&mut self, event: &FieldEvent) {
+impl SentCounters {
+    fn note(&mut self, event: &FleetEvent) {
         match event {
-            FieldEvent::Radiated { frame, .. } => self.numbers.note(&frame.phy_payload),
-            FieldEvent::Device { dev_eui, effect: DeviceEffect::Joined { join_nonce, .. } } => {
+            FleetEvent::Transmitted { frame, .. } => self.f_cnts.note(&frame.phy_payload),
+            FleetEvent::Device { dev_eui, effect: DeviceEffect::Joined { join_nonce, .. } } => {
                 let is_new = self.join_nonces.insert((*dev_eui, join_nonce.0));
                 assert!(is_new, "JoinNonce {} of {dev_eui} is used twice", join_nonce.0);
             }
@@ -65,12 +65,12 @@ impl Ledger {
     fn join(&mut self, site: &Site, device: &str) {
         let dev_eui: DevEui = device.parse().unwrap();
         for _ in 0..3 {
-            site.field.join(dev_eui).unwrap();
+            site.fleet.join(dev_eui).unwrap();
             let joined = site.expect("the end of a join", EXCHANGE, |event| {
                 self.note(event);
                 match event {
-                    FieldEvent::Device { effect: DeviceEffect::Joined { .. }, .. } => Some(true),
-                    FieldEvent::Device { effect: DeviceEffect::JoinFailed, .. } => Some(false),
+                    FleetEvent::Device { effect: DeviceEffect::Joined { .. }, .. } => Some(true),
+                    FleetEvent::Device { effect: DeviceEffect::JoinFailed, .. } => Some(false),
                     _ => None,
                 }
             });
@@ -85,11 +85,11 @@ impl Ledger {
     fn uplink(&mut self, site: &Site, device: &str) {
         let dev_eui: DevEui = device.parse().unwrap();
         for number in 0..5 {
-            site.field.send(dev_eui, AppUplink::confirmed(10, vec![number])).unwrap();
+            site.fleet.send(dev_eui, AppUplink::confirmed(10, vec![number])).unwrap();
             let acked = site.expect("the end of an uplink", EXCHANGE, |event| {
                 self.note(event);
                 match event {
-                    FieldEvent::Device { effect: DeviceEffect::Done { acked, .. }, .. } => {
+                    FleetEvent::Device { effect: DeviceEffect::Done { acked, .. }, .. } => {
                         Some(*acked)
                     }
                     _ => None,
@@ -129,7 +129,7 @@ fn a_backup_and_its_passphrase_are_enough_on_an_empty_machine() {
         GATEWAY,
         DEVICES.iter().map(|device| otaa(&EU868, device, KEY)).collect(),
     );
-    let mut ledger = Ledger::default();
+    let mut ledger = SentCounters::default();
     ledger.join(&site, DEVICES[0]);
     ledger.uplink(&site, DEVICES[0]);
     old.ok(&["backup", &file, &option, &phrase]);
@@ -152,7 +152,7 @@ fn a_backup_and_its_passphrase_are_enough_on_an_empty_machine() {
     new.start_again();
     ledger.uplink(&site, DEVICES[0]);
     ledger.join(&site, DEVICES[1]);
-    assert!(ledger.numbers.len() >= 3 && ledger.join_nonces.len() == 3);
+    assert!(ledger.f_cnts.len() >= 3 && ledger.join_nonces.len() == 3);
     let login = json!({"email": "admin", "password": password.trim()}).to_string();
     assert_eq!(new.call("POST", "/api/internal/login", &login).0, 200, "{}", new.log());
     let (_, events) = new.call("GET", "/api/v1/events?after=0", "");
@@ -180,8 +180,8 @@ fn backup(folder: &Path) -> (Tern, PathBuf, [String; 2]) {
 fn a_file_that_is_no_whole_backup_is_refused_in_words() {
     let folder = tempfile::tempdir().unwrap();
     let (node, file, [option, phrase]) = backup(folder.path());
-    let told = node.json(&["backup", "verify", file.to_str().unwrap(), &option, &phrase]);
-    assert_eq!((&told["devices"], &told["passphraseChecked"]), (&json!(2), &json!(true)));
+    let verified = node.json(&["backup", "verify", file.to_str().unwrap(), &option, &phrase]);
+    assert_eq!((&verified["devices"], &verified["passphraseChecked"]), (&json!(2), &json!(true)));
     let whole = std::fs::read(&file).unwrap();
     assert!(!whole.windows(16).any(|bytes| bytes
         == [

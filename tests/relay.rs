@@ -18,7 +18,7 @@ const LOOK: Duration = Duration::from_millis(5);
 
 /// The direction in which a message travels through the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Direction {
     /// The message travels from the connecting node to the accepting node.
     Up,
     /// The message travels from the accepting node to the connecting node.
@@ -27,7 +27,7 @@ pub enum Way {
 
 /// A way in which the proxy can tamper with one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trick {
+pub enum Tamper {
     /// The proxy flips the bit at the given index in the message. Bits are counted from 0, starting
     /// at the message's length prefix. Negative indexes count from the end, so -1 is the message's
     /// last bit.
@@ -44,7 +44,7 @@ pub enum Trick {
 
 /// The network conditions that the proxy simulates for all messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Weather {
+pub struct Conditions {
     /// Minimum delay of every message.
     pub delay: Duration,
     /// Upper limit of the random time that is added to `delay` for each message.
@@ -61,46 +61,46 @@ pub struct Recording {
     pub up: Vec<Vec<u8>>,
     /// The messages that the accepting node sent, recorded before the proxy altered any of them.
     pub down: Vec<Vec<u8>>,
-    /// Which side closed the connection first. `Way::Up` means that the connecting node closed the
-    /// connection first, and `Way::Down` means that the accepting node did.
-    pub ended: Option<Way>,
+    /// Which side closed the connection first. `Direction::Up` means that the connecting node closed the
+    /// connection first, and `Direction::Down` means that the accepting node did.
+    pub ended: Option<Direction>,
     /// Whether the proxy tampered with a message on this connection.
     pub meddled: bool,
 }
 
 impl Recording {
     /// Returns all bytes that were sent in the given direction.
-    pub fn bytes(&self, way: Way) -> Vec<u8> {
-        match way {
-            Way::Up => self.up.concat(),
-            Way::Down => self.down.concat(),
+    pub fn bytes(&self, direction: Direction) -> Vec<u8> {
+        match direction {
+            Direction::Up => self.up.concat(),
+            Direction::Down => self.down.concat(),
         }
     }
 }
 
 struct Plan {
-    way: Way,
+    direction: Direction,
     at: usize,
-    trick: Trick,
+    tamper: Tamper,
 }
 
 struct Shared {
     to: SocketAddr,
-    weather: Mutex<Weather>,
+    conditions: Mutex<Conditions>,
     plan: Mutex<Option<Plan>>,
     recordings: Mutex<Vec<Recording>>,
     streams: Mutex<Vec<TcpStream>>,
-    dice: AtomicU64,
+    rng: AtomicU64,
     stop: AtomicBool,
 }
 
 /// A TCP proxy for the incoming connections of one node. Dropping this value stops the proxy.
-pub struct Relay {
+pub struct Proxy {
     shared: Arc<Shared>,
     address: SocketAddr,
 }
 
-impl std::fmt::Debug for Relay {
+impl std::fmt::Debug for Proxy {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Relay({} to {})", self.address, self.shared.to)
     }
@@ -110,7 +110,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Relay {
+impl Proxy {
     /// Starts a proxy that listens on the address `at` and forwards each connection to the address
     /// `to`. Port 0 in `at` selects any free port.
     pub fn start(at: SocketAddr, to: SocketAddr) -> Self {
@@ -118,11 +118,11 @@ impl Relay {
         let address = listener.local_addr().expect("it is bound");
         let shared = Arc::new(Shared {
             to,
-            weather: Mutex::default(),
+            conditions: Mutex::default(),
             plan: Mutex::default(),
             recordings: Mutex::default(),
             streams: Mutex::default(),
-            dice: AtomicU64::new(0x9E37_79B9_7F4A_7C15),
+            rng: AtomicU64::new(0x9E37_79B9_7F4A_7C15),
             stop: AtomicBool::new(false),
         });
         let mine = Arc::clone(&shared);
@@ -137,15 +137,15 @@ impl Relay {
 
     /// Sets the simulated network conditions (delay, jitter and blocking) for all subsequent
     /// messages.
-    pub fn weather(&self, weather: Weather) {
-        *locked(&self.shared.weather) = weather;
+    pub fn conditions(&self, conditions: Conditions) {
+        *locked(&self.shared.conditions) = conditions;
     }
 
-    /// Makes the proxy tamper with one message that travels in the given direction. `trick`
+    /// Makes the proxy tamper with one message that travels in the given direction. `tamper`
     /// specifies how the proxy alters the message. The messages of each connection are numbered
     /// from 0. The proxy alters the next message whose number is `at` or higher.
-    pub fn meddle(&self, way: Way, at: usize, trick: Trick) {
-        *locked(&self.shared.plan) = Some(Plan { way, at, trick });
+    pub fn tamper(&self, direction: Direction, at: usize, tamper: Tamper) {
+        *locked(&self.shared.plan) = Some(Plan { direction, at, tamper });
     }
 
     /// Returns the recordings of all connections since the proxy started.
@@ -173,7 +173,7 @@ impl Relay {
     }
 }
 
-impl Drop for Relay {
+impl Drop for Proxy {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::Release);
         self.cut();
@@ -203,14 +203,14 @@ fn carry(shared: &Arc<Shared>, caller: TcpStream) {
         recordings.push(Recording::default());
         recordings.len() - 1
     };
-    let pairs = [(Way::Up, &caller, &node), (Way::Down, &node, &caller)];
-    for (way, from, to) in pairs {
+    let pairs = [(Direction::Up, &caller, &node), (Direction::Down, &node, &caller)];
+    for (direction, from, to) in pairs {
         let _ = from.set_nodelay(true);
         let (Ok(from), Ok(to)) = (from.try_clone(), to.try_clone()) else { return };
         locked(&shared.streams).extend(from.try_clone());
         let (sender, receiver) = channel();
         let (reading, writing) = (Arc::clone(shared), Arc::clone(shared));
-        std::thread::spawn(move || read(&reading, number, way, from, &sender));
+        std::thread::spawn(move || read(&reading, number, direction, from, &sender));
         std::thread::spawn(move || write(&writing, to, &receiver));
     }
 }
@@ -219,7 +219,7 @@ fn carry(shared: &Arc<Shared>, caller: TcpStream) {
 fn read(
     shared: &Shared,
     number: usize,
-    way: Way,
+    direction: Direction,
     mut from: TcpStream,
     sender: &Sender<(Instant, Vec<u8>)>,
 ) {
@@ -230,7 +230,7 @@ fn read(
         }
         buffer.extend_from_slice(&chunk[..length]);
         while let Some(portion) = take_portion(&mut buffer) {
-            for bytes in shared.pass(number, way, portion) {
+            for bytes in shared.pass(number, direction, portion) {
                 let due = Instant::now() + shared.draw_delay();
                 if sender.send((due, bytes)).is_err() {
                     return;
@@ -239,7 +239,7 @@ fn read(
         }
     }
     let mut recordings = locked(&shared.recordings);
-    recordings[number].ended.get_or_insert(way);
+    recordings[number].ended.get_or_insert(direction);
     drop(recordings);
     let _ = sender.send((Instant::now(), buffer));
 }
@@ -267,49 +267,49 @@ fn write(shared: &Shared, mut to: TcpStream, receiver: &Receiver<(Instant, Vec<u
 
 impl Shared {
     fn wait_while_held(&self) {
-        while locked(&self.weather).blackhole && !self.stop.load(Ordering::Acquire) {
+        while locked(&self.conditions).blackhole && !self.stop.load(Ordering::Acquire) {
             std::thread::sleep(LOOK);
         }
     }
 
     fn draw_delay(&self) -> Duration {
-        let Weather { delay, jitter, .. } = *locked(&self.weather);
-        let drawn = self.dice.fetch_add(0x9E37_79B9_7F4A_7C15, Ordering::Relaxed);
+        let Conditions { delay, jitter, .. } = *locked(&self.conditions);
+        let drawn = self.rng.fetch_add(0x9E37_79B9_7F4A_7C15, Ordering::Relaxed);
         let mixed = (drawn ^ (drawn >> 31)).wrapping_mul(0xBF58_476D_1CE4_E5B9) >> 40;
         let share = f64::from(u32::try_from(mixed).expect("24 bits")) / f64::from(1 << 24);
         delay + jitter.mul_f64(share)
     }
 
     /// Records a message, applies any planned tampering to it, and returns the data to forward.
-    fn pass(&self, number: usize, way: Way, portion: Vec<u8>) -> Vec<Vec<u8>> {
+    fn pass(&self, number: usize, direction: Direction, portion: Vec<u8>) -> Vec<Vec<u8>> {
         let mut recordings = locked(&self.recordings);
         let recording = &mut recordings[number];
-        let side = if way == Way::Up { &mut recording.up } else { &mut recording.down };
+        let side = if direction == Direction::Up { &mut recording.up } else { &mut recording.down };
         let at = side.len();
         side.push(portion.clone());
         let mut plan = locked(&self.plan);
-        match plan.take_if(|plan| plan.way == way && plan.at <= at) {
+        match plan.take_if(|plan| plan.direction == direction && plan.at <= at) {
             None => vec![portion],
-            Some(Plan { trick, .. }) => {
+            Some(Plan { tamper, .. }) => {
                 recording.meddled = true;
-                play(trick, portion)
+                play(tamper, portion)
             }
         }
     }
 }
 
-fn play(trick: Trick, mut portion: Vec<u8>) -> Vec<Vec<u8>> {
-    match trick {
-        Trick::Flip(bit) => {
+fn play(tamper: Tamper, mut portion: Vec<u8>) -> Vec<Vec<u8>> {
+    match tamper {
+        Tamper::Flip(bit) => {
             let bits = isize::try_from(portion.len() * 8).expect("a portion is short");
             let bit = bit.rem_euclid(bits).unsigned_abs();
             portion[bit / 8] ^= 0x80 >> (bit % 8);
             vec![portion]
         }
-        Trick::Twice => vec![portion.clone(), portion],
-        Trick::Omit => Vec::new(),
-        Trick::Before(bytes) => vec![bytes, portion],
-        Trick::Cut(length) => {
+        Tamper::Twice => vec![portion.clone(), portion],
+        Tamper::Omit => Vec::new(),
+        Tamper::Before(bytes) => vec![bytes, portion],
+        Tamper::Cut(length) => {
             portion.truncate(length);
             vec![portion]
         }

@@ -19,7 +19,7 @@ use mqtt::{Client, ClientConfig, ClientEvent, Qos, Version};
 use serde_json::{Value, json};
 use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
 use tests::process::plain;
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 use tests::traffic::{self, Traffic, TrafficConfig};
 use tests::wall_clock::WallClock;
 use tests::{Tern, eventually};
@@ -281,7 +281,7 @@ impl Released {
     ///
     /// * `wills`: the wills that the end of the released server has caused.
     fn keeps_rules_groups_and_wills(&self, wills: &[&str]) {
-        let connect = |config: ClientConfig| Talker::connect(self.tern.mqtt(), &config);
+        let connect = |config: ClientConfig| MqttClient::connect(self.tern.mqtt(), &config);
         let mut imported = connect(self.client("moved", "moved"));
         imported.subscribe("state/door", Qos::AtLeastOnce).unwrap();
         assert_eq!(imported.take(1), ["open"]);
@@ -319,7 +319,7 @@ impl Released {
                 .to_string()
                 .contains("brief")
         };
-        let client = Talker::connect(self.tern.mqtt(), &config);
+        let client = MqttClient::connect(self.tern.mqtt(), &config);
         assert!(has_it());
         drop(client);
         eventually("the session ends", SOON, || (!has_it()).then_some(()));
@@ -377,7 +377,7 @@ fn the_released_version_runs_again_until_the_finish() {
     let account = released.tern.json(&["mqtt-user", "add", "writer", "--all", "--publish"]);
     let writer = ClientConfig::new(Version::V5, "writer");
     let writer = writer.account("writer", account["password"].as_str().unwrap());
-    Talker::connect(released.tern.mqtt(), &writer).cause_a_snapshot();
+    MqttClient::connect(released.tern.mqtt(), &writer).cause_a_snapshot();
     let sent = load.ledger().sent.len();
     eventually("more uplinks", SOON, || (load.ledger().sent.len() > sent + 200).then_some(()));
     released.tern.kill();

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use demo::fleet::{Field, FieldConfig, FieldDevice, FieldEvent};
+use demo::fleet::{Fleet, FleetConfig, FleetDevice, FleetEvent};
 use lorawan::{DevEui, EU868, GatewayEui, JoinEui, Key, Region};
 use radio::{
     AppDownlink, Concentrator, DeviceConfig, DeviceEffect, ForwarderConfig, GlobalConf, Signal,
@@ -27,8 +27,8 @@ thread_local! {
 #[derive(Debug)]
 pub struct Site {
     /// Accepts commands for the simulated devices, for example to send an uplink.
-    pub field: Field,
-    events: Receiver<FieldEvent>,
+    pub fleet: Fleet,
+    events: Receiver<FleetEvent>,
 }
 
 /// Returns the configuration of an OTAA device that sends its join-requests at SF7. In US915, the
@@ -50,7 +50,7 @@ pub fn otaa(region: &'static Region, dev_eui: &str, app_key: &str) -> DeviceConf
 /// Returns the configuration of a gateway that uses Semtech's stock settings for the given region.
 pub fn gateway(region: &Region, concentrator: Concentrator, eui: &str) -> ForwarderConfig {
     let eui: GatewayEui = eui.parse().expect("an EUI");
-    ForwarderConfig::new(eui, GlobalConf::stock(region, concentrator), [1; 32])
+    ForwarderConfig::new(eui, GlobalConf::reference(region, concentrator), [1; 32])
 }
 
 impl Site {
@@ -70,19 +70,19 @@ impl Site {
         devices: Vec<DeviceConfig>,
     ) -> Self {
         let near = Signal { rssi_dbm: -70, snr_ddb: 90 };
-        let device = |config| FieldDevice { config, signals: vec![Some(near)] };
+        let device = |config| FleetDevice { config, signals: vec![Some(near)] };
         // The gateway sends PULL_DATA at short intervals, so that a restarted server can soon send
         // downlinks again.
         forwarder.keepalive = Duration::from_secs(1);
-        let config = FieldConfig {
+        let config = FleetConfig {
             servers: vec![server],
             gateways: vec![forwarder],
             devices: devices.into_iter().map(device).collect(),
         };
         let (report, events) = channel();
         // Sending fails only when the test has ended, so the error is ignored.
-        let field = Field::start(config, move |event| drop(report.send(event)));
-        Self { field: field.expect("sockets on loopback"), events }
+        let fleet = Fleet::start(config, move |event| drop(report.send(event)));
+        Self { fleet: fleet.expect("sockets on loopback"), events }
     }
 
     /// Waits for the next event for which `pick` returns `Some`, and skips all earlier events.
@@ -92,8 +92,8 @@ impl Site {
     pub(crate) fn next<T>(
         &self,
         within: Duration,
-        mut pick: impl FnMut(&FieldEvent) -> Option<T>,
-    ) -> Result<T, Vec<FieldEvent>> {
+        mut pick: impl FnMut(&FleetEvent) -> Option<T>,
+    ) -> Result<T, Vec<FleetEvent>> {
         let since = Instant::now();
         let mut passed = Vec::new();
         loop {
@@ -112,7 +112,7 @@ impl Site {
         &self,
         what: &str,
         within: Duration,
-        pick: impl FnMut(&FieldEvent) -> Option<T>,
+        pick: impl FnMut(&FleetEvent) -> Option<T>,
     ) -> T {
         let picked = self.next(within, pick);
         picked.unwrap_or_else(|seen| panic!("{what}: not within {within:?}; seen: {seen:#?}"))
@@ -122,10 +122,10 @@ impl Site {
     /// lost.
     pub fn join(&self, dev_eui: DevEui) {
         for _ in 0..3 {
-            self.field.join(dev_eui).expect("the field is there");
+            self.fleet.join(dev_eui).expect("the field is there");
             let joined = self.expect("the end of a join", EXCHANGE, |event| match event {
-                FieldEvent::Device { effect: DeviceEffect::Joined { .. }, .. } => Some(true),
-                FieldEvent::Device { effect: DeviceEffect::JoinFailed, .. } => Some(false),
+                FleetEvent::Device { effect: DeviceEffect::Joined { .. }, .. } => Some(true),
+                FleetEvent::Device { effect: DeviceEffect::JoinFailed, .. } => Some(false),
                 _ => None,
             });
             if joined {
@@ -138,7 +138,7 @@ impl Site {
     /// Waits until a device receives a downlink from an application.
     pub fn delivered(&self) -> AppDownlink {
         self.expect("a downlink at the device", EXCHANGE, |event| match event {
-            FieldEvent::Device { effect: DeviceEffect::Delivered(downlink), .. } => {
+            FleetEvent::Device { effect: DeviceEffect::Delivered(downlink), .. } => {
                 Some(downlink.clone())
             }
             _ => None,
@@ -150,7 +150,7 @@ impl Site {
     /// * Returns whether the server has acknowledged the uplink.
     pub fn done(&self) -> bool {
         self.expect("the end of an uplink", EXCHANGE, |event| match event {
-            FieldEvent::Device { effect: DeviceEffect::Done { acked, .. }, .. } => Some(*acked),
+            FleetEvent::Device { effect: DeviceEffect::Done { acked, .. }, .. } => Some(*acked),
             _ => None,
         })
     }

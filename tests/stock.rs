@@ -1,7 +1,7 @@
 //! Checks that devices can join through a gateway that uses Semtech's stock configuration. The
 //! tests cover EU868 and a sub-band of US915, with the concentrators SX1301 and SX1302.
 
-use demo::fleet::FieldEvent;
+use demo::fleet::FleetEvent;
 use lorawan::{EU868, Region, US915};
 use radio::{AppUplink, Concentrator, DeviceEffect};
 use tests::Tern;
@@ -28,15 +28,15 @@ fn joins(region: &'static Region, concentrator: Concentrator, sub_band: Option<u
     let dev_eui = device.dev_eui;
     let site = Site::around(tern.udp(), gateway(region, concentrator, GATEWAY), vec![device]);
     site.join(dev_eui);
-    site.field.send(dev_eui, AppUplink::confirmed(2, "hello")).unwrap();
+    site.fleet.send(dev_eui, AppUplink::confirmed(2, "hello")).unwrap();
     let mut dropped = Vec::new();
     let acked =
         site.expect(
             "the end of an uplink",
             std::time::Duration::from_secs(12),
             |event| match event {
-                FieldEvent::Device { effect: DeviceEffect::Done { acked, .. }, .. } => Some(*acked),
-                FieldEvent::Dropped { why, .. } => {
+                FleetEvent::Device { effect: DeviceEffect::Done { acked, .. }, .. } => Some(*acked),
+                FleetEvent::Dropped { why, .. } => {
                     dropped.push(*why);
                     None
                 }

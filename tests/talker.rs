@@ -16,57 +16,63 @@ const NOW: clock::Instant = clock::Instant::ZERO;
 /// One MQTT client connection. Dropping this value closes the connection without sending a
 /// DISCONNECT.
 #[derive(Debug)]
-pub struct Talker {
+pub struct MqttClient {
     client: Client,
     stream: TcpStream,
-    answer: Option<ReasonCode>,
+    response: Option<ReasonCode>,
     /// Whether the broker resumed an existing session (the Session Present flag in the CONNACK).
     pub resumed: bool,
     /// The payloads of all received messages.
-    pub heard: Vec<String>,
+    pub received: Vec<String>,
     /// The reason why the connection was closed, or `None` while it is open.
     pub closed: Option<ClientClosed>,
 }
 
-impl Talker {
+impl MqttClient {
     /// Sends a CONNECT without waiting for the CONNACK.
-    pub fn knock(broker: SocketAddr, mut config: ClientConfig) -> Self {
+    pub fn begin_connect(broker: SocketAddr, mut config: ClientConfig) -> Self {
         config.connect.keep_alive_secs = 0;
         let stream = TcpStream::connect(broker).expect("a broker");
         stream.set_nodelay(true).expect("an open socket");
         stream.set_read_timeout(Some(PATIENCE)).expect("an open socket");
         let client = Client::new(NOW, config);
-        let mut talker =
-            Self { client, stream, answer: None, resumed: false, heard: Vec::new(), closed: None };
-        talker.flush();
-        talker
+        let mut this = Self {
+            client,
+            stream,
+            response: None,
+            resumed: false,
+            received: Vec::new(),
+            closed: None,
+        };
+        this.flush();
+        this
     }
 
     /// Connects to the broker, and retries until the broker accepts the client.
     pub fn connect(broker: SocketAddr, config: &ClientConfig) -> Self {
         crate::eventually("the broker accepts the client", PATIENCE, || {
-            let mut talker = Self::knock(broker, config.clone());
-            talker.answer().map(|_| talker)
+            let mut this = Self::begin_connect(broker, config.clone());
+            this.response().map(|_| this)
         })
     }
 
     /// Waits for the response to the last request, and returns its reason code. Returns `None` if
     /// the connection is closed first.
-    pub fn answer(&mut self) -> Option<ReasonCode> {
-        self.until(|talker| talker.answer.is_some());
-        self.answer.take()
+    pub fn response(&mut self) -> Option<ReasonCode> {
+        self.until(|this| this.response.is_some());
+        self.response.take()
     }
 
     /// Subscribes to a topic filter, and returns the broker's reason code.
     pub fn subscribe(&mut self, filter: &str, qos: Qos) -> Option<ReasonCode> {
         self.client.subscribe(NOW, &[(filter, qos)]).ok()?;
-        self.answer()
+        self.response()
     }
 
     /// Unsubscribes from a topic filter, and returns the broker's reason code.
     pub fn unsubscribe(&mut self, filter: &str) -> Option<ReasonCode> {
         self.client.unsubscribe(NOW, &[filter]).ok()?;
-        self.answer()
+        self.response()
     }
 
     /// Publishes a text message, and returns the broker's reason code. Returns `None` for QoS 0,
@@ -80,7 +86,7 @@ impl Talker {
     pub fn send(&mut self, publish: Publish, qos: Qos) -> Option<ReasonCode> {
         self.client.publish(NOW, publish, qos).ok()?;
         self.flush();
-        if qos == Qos::AtMostOnce { None } else { self.answer() }
+        if qos == Qos::AtMostOnce { None } else { self.response() }
     }
 
     /// Writes more than 32 MiB to the Raft log, which makes every node take a snapshot.
@@ -95,8 +101,8 @@ impl Talker {
     /// Waits for `count` messages. Returns all messages that have been received so far, and clears
     /// the list.
     pub fn take(&mut self, count: usize) -> Vec<String> {
-        self.until(|talker| talker.heard.len() >= count);
-        std::mem::take(&mut self.heard)
+        self.until(|this| this.received.len() >= count);
+        std::mem::take(&mut self.received)
     }
 
     /// Reads everything that the broker has sent so far. Returns whether the connection is open.
@@ -109,7 +115,7 @@ impl Talker {
         let (since, mut buffer) = (Instant::now(), [0; 16 << 10]);
         self.flush();
         while !is_done(self) && self.closed.is_none() {
-            assert!(since.elapsed() < PATIENCE, "waited in vain; heard {:?}", self.heard);
+            assert!(since.elapsed() < PATIENCE, "waited in vain; heard {:?}", self.received);
             match self.stream.read(&mut buffer) {
                 Ok(length @ 1..) => self.client.handle_bytes(NOW, &buffer[..length]),
                 Err(error)
@@ -127,14 +133,15 @@ impl Talker {
         while let Some(event) = self.client.poll_event() {
             match event {
                 ClientEvent::Connected(connack) => {
-                    (self.resumed, self.answer) = (connack.session_present, Some(connack.reason));
+                    (self.resumed, self.response) = (connack.session_present, Some(connack.reason));
                 }
                 ClientEvent::Message(one) => {
-                    self.heard.push(String::from_utf8_lossy(&one.payload).into())
+                    self.received.push(String::from_utf8_lossy(&one.payload).into())
                 }
-                ClientEvent::Published(_, reason) => self.answer = Some(reason),
+                ClientEvent::Published(_, reason) => self.response = Some(reason),
                 ClientEvent::Subscribed(ack) | ClientEvent::Unsubscribed(ack) => {
-                    self.answer = Some(ack.reasons.first().copied().unwrap_or(ReasonCode::Success));
+                    self.response =
+                        Some(ack.reasons.first().copied().unwrap_or(ReasonCode::Success));
                 }
                 ClientEvent::Closed(why) => self.closed = Some(why),
             }

@@ -16,7 +16,7 @@ const COMMAND: &str = concat!("cargo test -p ", env!("CARGO_PKG_NAME"), " --lib 
 /// * `template`: the path of the template, relative to the crate's folder.
 /// * `part`: a callback that receives the name of a `{{placeholder}}` and returns the replacement
 ///   text.
-pub(crate) fn hold(name: &str, template: &str, mut part: impl FnMut(&str) -> String) {
+pub(crate) fn check_page(name: &str, template: &str, mut part: impl FnMut(&str) -> String) {
     let mut made = String::new();
     for line in read(template).lines() {
         let named = line.strip_prefix("{{").and_then(|line| line.strip_suffix("}}"));
@@ -26,7 +26,7 @@ pub(crate) fn hold(name: &str, template: &str, mut part: impl FnMut(&str) -> Str
     let from = format!("src/{}/{template}", env!("CARGO_PKG_NAME"));
     writeln!(made, "\n<!-- Made from {from} and the code by `TERN_BLESS=1 {COMMAND}`. -->")
         .unwrap();
-    page::hold(name, &made, COMMAND);
+    page::assert_current(name, &made, COMMAND);
 }
 
 /// Reads a file in this package. The file is read when the test runs, so editing a template does

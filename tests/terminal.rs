@@ -2,7 +2,7 @@
 
 use mqtt::{ClientConfig, Qos, Version};
 use tests::process::Tern;
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 
 /// Reverses the text behind it.
 const OVERRIDE: char = '\u{202e}';
@@ -20,8 +20,8 @@ fn control_and_direction_characters_are_shown_as_escapes() {
     let account = tern.json(&["mqtt-user", "add", "pump", "--rule", "allow all #"]);
     let client = ClientConfig::new(Version::V5, &name);
     let client = client.account("pump", account["password"].as_str().unwrap());
-    let mut talker = Talker::connect(tern.mqtt(), &client);
-    talker.subscribe(&name, Qos::AtMostOnce);
+    let mut mqtt = MqttClient::connect(tern.mqtt(), &client);
+    mqtt.subscribe(&name, Qos::AtMostOnce);
     for command in [
         &["device", "list"][..],
         &["device", "get", eui],

@@ -20,7 +20,7 @@ const RUNTIME_FREE: [&str; 11] = [
 ];
 /// The crates that must not depend on a source of randomness. The list contains the `node` crate
 /// and all the lower-level server crates (see docs/architecture.md).
-const DICE_FREE: [&str; 10] =
+const RANDOM_FREE: [&str; 10] =
     ["clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "radio", "cluster", "node"];
 /// The maximum number of places in the code where one deliberate bug can be planted with
 /// `sabotage::planted`. A planted bug normally appears in exactly one place in the code. The test
@@ -445,7 +445,7 @@ fn only_the_runtime_imports_the_host() {
 
 #[test]
 fn the_floors_below_the_host_reach_no_dice() {
-    for floor in DICE_FREE {
+    for floor in RANDOM_FREE {
         assert!(!reaches(floor, "getrandom"), "{floor} reaches getrandom");
     }
     assert!(reaches("tern", "tokio"), "the check itself must be able to see a dependency");

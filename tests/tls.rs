@@ -106,7 +106,7 @@ impl Files {
         tern.set("tls.key", &self.path(&format!("{stem}.key")));
         tern.set("mqtt.client_ca", &self.path(client_ca));
         tern.start_again();
-        let addresses = ["https", "mqtt_tls"].map(|door| address_of(&tern, door));
+        let addresses = ["https", "mqtt_tls"].map(|listener| address_of(&tern, listener));
         (tern, addresses)
     }
 
@@ -137,12 +137,13 @@ struct Follower(Child, Receiver<String>);
 impl Follower {
     fn start(mut command: Command) -> Self {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (output, (tell, told)) = (BufReader::new(child.stdout.take().unwrap()), channel());
+        let (output, (sender, receiver)) =
+            (BufReader::new(child.stdout.take().unwrap()), channel());
         std::thread::spawn(move || {
             let mut lines = output.split(b'\n').map_while(Result::ok);
-            lines.try_for_each(|line| tell.send(String::from_utf8_lossy(&line).into_owned()))
+            lines.try_for_each(|line| sender.send(String::from_utf8_lossy(&line).into_owned()))
         });
-        Self(child, told)
+        Self(child, receiver)
     }
 
     fn prints(&self, text: &str) {

@@ -15,7 +15,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use gateway::semtech::{
-    Downward, Head, PushData, Rxpk, TxReply, TxTiming, Version, encode_pull_data, parse_downward,
+    Downstream, Header, PushData, Rxpk, TxReply, TxTiming, Version, encode_pull_data,
+    parse_downstream,
 };
 use lorawan::{
     Aes, CrcStatus, DataMessage, DevAddr, DevEui, DevNonce, Direction, EU868, FCtrl, Frame,
@@ -85,7 +86,7 @@ pub struct Down {
 
 /// A record of all uplinks and downlinks.
 #[derive(Debug, Default)]
-pub struct Ledger {
+pub struct TrafficLog {
     /// All uplinks. The map's key is the uplink's `tmst`: the value of the gateway's microsecond
     /// counter at reception.
     pub sent: BTreeMap<u32, Sent>,
@@ -93,7 +94,7 @@ pub struct Ledger {
     pub downs: Vec<Down>,
 }
 
-impl Ledger {
+impl TrafficLog {
     /// Finds the uplink that a downlink answers. The downlink's `tmst` must match one of the
     /// uplink's receive windows. The function ignores uplinks for which `fits` returns false.
     pub fn answered(&self, down: &Down, fits: impl Fn(&Sent) -> bool) -> Option<Sent> {
@@ -200,7 +201,7 @@ pub fn import_file(config: TrafficConfig, application: &str, profile: &str) -> S
 
 #[derive(Debug, Default)]
 struct Shared {
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<TrafficLog>,
     stop: AtomicBool,
 }
 
@@ -233,7 +234,7 @@ impl Traffic {
     }
 
     /// Returns the record of all uplinks and downlinks so far.
-    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub fn ledger(&self) -> MutexGuard<'_, TrafficLog> {
         self.shared.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -247,7 +248,7 @@ impl Traffic {
     }
 
     /// Stops the traffic, and returns the record of all uplinks and downlinks.
-    pub fn finish(mut self) -> Ledger {
+    pub fn finish(mut self) -> TrafficLog {
         self.end();
         std::mem::take(&mut *self.ledger())
     }
@@ -285,7 +286,7 @@ pub fn push(gateway: GatewayEui, token: u16, tmst: u32, phy_payload: Vec<u8>) ->
         tmst: Some(tmst),
         crc: CrcStatus::Ok,
     };
-    let head = Head { version: Version::V2, token, gateway };
+    let head = Header { version: Version::V2, token, gateway };
     PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(head)
 }
 
@@ -331,7 +332,7 @@ fn send(
             return;
         }
         if pull_at <= Instant::now() {
-            let head = Head { version: Version::V2, token: 2, gateway };
+            let head = Header { version: Version::V2, token: 2, gateway };
             // Sending fails while the server is down, so the error is ignored.
             let _ = down.send(&encode_pull_data(head));
             pull_at += PULL_EVERY;
@@ -366,7 +367,7 @@ fn hear(shared: &Shared, down: &UdpSocket, gateway: GatewayEui) {
     let mut buffer = [0; 4096];
     while !shared.stop.load(Ordering::Acquire) {
         let Ok(length) = down.recv(&mut buffer) else { continue };
-        let Ok(Downward::PullResp { token, txpk }) = parse_downward(&buffer[..length]) else {
+        let Ok(Downstream::PullResp { token, txpk }) = parse_downstream(&buffer[..length]) else {
             continue;
         };
         let (TxTiming::Counter(tmst), 0) = (txpk.timing, txpk.rf_chain) else { continue };
@@ -375,6 +376,6 @@ fn hear(shared: &Shared, down: &UdpSocket, gateway: GatewayEui) {
         ledger.downs.push(Down { tmst, bytes });
         drop(ledger);
         let reply = TxReply { status: TxStatus::Ok, power_used_dbm: None };
-        let _ = down.send(&reply.encode(Head { version: Version::V2, token, gateway }));
+        let _ = down.send(&reply.encode(Header { version: Version::V2, token, gateway }));
     }
 }

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 
-use gateway::semtech::{Downward, Head, Version, encode_pull_data, parse_downward};
+use gateway::semtech::{Downstream, Header, Version, encode_pull_data, parse_downstream};
 use tests::namespaces::Network;
 use tests::traffic::{self, GATEWAY, TrafficConfig};
 use tests::{Tern, eventually};
@@ -53,24 +53,24 @@ fn connected(node: &Tern, is_ipv6: bool) -> UdpSocket {
     socket
 }
 
-fn receive(socket: &UdpSocket) -> Option<Downward> {
+fn receive(socket: &UdpSocket) -> Option<Downstream> {
     let mut buffer = [0; 2_048];
     let length = socket.recv(&mut buffer).ok()?;
-    Some(parse_downward(&buffer[..length]).unwrap())
+    Some(parse_downstream(&buffer[..length]).unwrap())
 }
 
 /// Lets a device join through a gateway that sends frames to one node and PULL_DATA to another.
 fn join(device: u32, (up, down): (&Tern, &Tern), is_ipv6: bool) {
     let (up, down) = (connected(up, is_ipv6), connected(down, is_ipv6));
     let (gateway, mut nonce) = (GATEWAY.parse().unwrap(), 0);
-    down.send(&encode_pull_data(Head { version: Version::V2, token: 1, gateway })).unwrap();
-    assert!(matches!(receive(&down), Some(Downward::PullAck { token: 1 })));
+    down.send(&encode_pull_data(Header { version: Version::V2, token: 1, gateway })).unwrap();
+    assert!(matches!(receive(&down), Some(Downstream::PullAck { token: 1 })));
     eventually("a join-accept", SOON, || {
         nonce += 1;
         let tmst = device * 100_000_000 + u32::from(nonce) * 5_000_000;
         up.send(&traffic::push(gateway, 2, tmst, traffic::join_request(device, nonce))).unwrap();
-        assert!(matches!(receive(&up), Some(Downward::PushAck { token: 2 })));
-        let Downward::PullResp { txpk, .. } = receive(&down)? else { return None };
+        assert!(matches!(receive(&up), Some(Downstream::PushAck { token: 2 })));
+        let Downstream::PullResp { txpk, .. } = receive(&down)? else { return None };
         traffic::join_nonce(device, &txpk.phy_payload)
     });
 }

@@ -1,13 +1,13 @@
 //! Fuzzes the parsers of configuration files and of Erlang's flags. They must never panic, and an
 //! error must name a line. A line without quotes must mean what it means with quotes.
 
-use runtime::config::Source;
+use runtime::config::RawSettings;
 use runtime::config::file::{SyntaxError, parse};
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
     let Ok(text) = node::reading::text(bytes) else { return };
-    let _ = Source::defaults().add_erl_flags(&text);
+    let _ = RawSettings::defaults().add_erl_flags(&text);
     match parse(&text) {
         Ok(settings) => settings.iter().for_each(|(_, value)| reads_back(value)),
         Err(SyntaxError::TooLong) => {}

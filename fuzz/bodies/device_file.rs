@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use cli::device_file::{FileError, ReadOptions, Reading};
+use cli::device_file::{FileError, ParsedFile, ReadOptions};
 
 /// The maximum length of an error message in bytes. A message should be short enough to read in a
 /// terminal.
@@ -12,7 +12,7 @@ const MESSAGE_LEN_MAX: usize = 1_000;
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
-    let reading = match Reading::of(bytes, ReadOptions::default()) {
+    let reading = match ParsedFile::of(bytes, ReadOptions::default()) {
         Ok(reading) => reading,
         Err(error) => return refused(&error),
     };
@@ -35,7 +35,7 @@ pub fn run(bytes: &[u8]) {
         assert!(euis.insert(eui.clone()), "{eui} twice");
         let written = serde_json::to_vec(device).expect("plain values");
         let again =
-            Reading::of(&written, ReadOptions::default()).expect("what was read can be written");
+            ParsedFile::of(&written, ReadOptions::default()).expect("what was read can be written");
         let again = again.rows.first().and_then(|row| row.device.as_ref().ok());
         assert_eq!(again, Some(device), "{}", String::from_utf8_lossy(&written));
     }

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use openraft_rt_tokio::TokioRuntime;
 
 const PARTS: [Part; 6] =
-    [Part::Frame, Part::Hello, Part::Greeting, Part::Ask, Part::Answer, Part::Tell];
+    [Part::Frame, Part::Hello, Part::Greeting, Part::Request, Part::Response, Part::Notification];
 /// The first byte of a fuzz input selects the message type, and these constants name some of its
 /// values. The values 0 to 5 select the message types that are sent over the encrypted channel. If
 /// the first byte is 6 or 7, the remaining input is parsed as a message that nodes exchange to
@@ -40,7 +40,7 @@ pub fn run(data: &[u8]) {
         }
         DOOR => {
             let [piece, said @ ..] = rest else { return };
-            let (answer, let_in) = probe::knock(said, usize::from(*piece));
+            let (answer, let_in) = probe::feed_handshake(said, usize::from(*piece));
             assert!(answer.is_empty() && !let_in, "an answer without the cookie");
         }
         part => {
@@ -102,7 +102,7 @@ pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
         ("answer_rows", file(4, &[0x82, 8, 0x81, 0x81, 0x82, 1, 0x41, 0])),
         ("tell_node", file(5, &[0x82, 0, 0x81, 0x41, 7])),
         ("tell_founding", file(5, &[0x82, 1, 0x81, 0x42, 0x82, 0])),
-        ("founding_ask", file(FOUNDING, &Message::Ask.to_bytes())),
+        ("founding_ask", file(FOUNDING, &Message::Query.to_bytes())),
         ("founding_deep", file(FOUNDING, &[0x82; 3_000])),
         (
             "founding_endless",
@@ -145,7 +145,7 @@ fn ask_files() -> Vec<(&'static str, Vec<u8>)> {
 /// Returns corpus files containing valid examples of the messages that nodes exchange to create a
 /// new cluster.
 fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
-    use cluster::founding::{Ballot, Genesis, Vote, Voter};
+    use cluster::founding::{Ballot, BootstrapRecord, Vote, Voter};
     use cluster::identity::NodeKey;
     let ballot = Ballot { round: 3, by: NodeKey([2; 32]) };
     let voter = |raft_id: u8| Voter {
@@ -155,8 +155,8 @@ fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
         address: format!("h{raft_id}:6369"),
     };
     let voters = vec![voter(1), voter(2), voter(3)];
-    let genesis = Genesis { cluster_id: [9; 16], voters, sealed_key: vec![4; 72] };
-    let vote = Vote { ballot, genesis: genesis.clone() };
+    let genesis = BootstrapRecord { cluster_id: [9; 16], voters, sealed_key: vec![4; 72] };
+    let vote = Vote { ballot, record: genesis.clone() };
     let hello = Hello {
         name: "n1@h".into(),
         address: "h:6369".into(),
@@ -164,11 +164,11 @@ fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
         cluster: Some([9; 16]),
     };
     let promise = Message::Promise { ballot, accepted: Some(vote.clone()) };
-    let elsewhere = Message::Elsewhere { cluster_id: [9; 16], address: "h:6369".into() };
+    let elsewhere = Message::ClusterExists { cluster_id: [9; 16], address: "h:6369".into() };
     vec![
         ("founding_promise", file(FOUNDING, &promise.to_bytes())),
         ("founding_accept", file(FOUNDING, &Message::Accept { vote }.to_bytes())),
-        ("founding_decided", file(FOUNDING, &Message::Decided { genesis }.to_bytes())),
+        ("founding_decided", file(FOUNDING, &Message::Decided { record: genesis }.to_bytes())),
         ("founding_elsewhere", file(FOUNDING, &elsewhere.to_bytes())),
         ("founding_hello", file(FOUNDING_HELLO, &hello.to_bytes())),
     ]

@@ -17,9 +17,9 @@ use node::api::ApiSettings;
 use node::api::wire::NodeInfo;
 use node::broker::BrokerConfig;
 use node::vault::Vault;
-use node::{Config, Effect, Founding, Input, Node};
+use node::{BootstrapConfig, Config, Effect, Input, Node};
 use store::model::{PasswordHash, Tenant, User};
-use store::{Entry, Id, Nameplate, NodeId};
+use store::{Entry, Id, NodeId, NodeIdentity};
 
 /// The fuzzer runs at most this many steps per input.
 const STEPS_MAX: usize = 100;
@@ -46,7 +46,7 @@ pub fn run(data: &[u8]) {
             6 => {
                 let transit = Duration::from_millis(u64::from(*length));
                 let up = body.first().is_some_and(|byte| byte % 2 == 1);
-                world.input(Input::PeerLine { node: from, up, transit });
+                world.input(Input::PeerLink { node: from, up, transit });
             }
             _ => {
                 let sender = SocketAddr::from(([127, 0, 0, 1], 40_000));
@@ -71,7 +71,7 @@ impl Alone {
             Self { node: Node::new(config(), 1, [7; 32]), now: Duration::ZERO, index: 0 };
         world.input(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         for node in [2, 3] {
-            world.input(Input::PeerLine { node, up: true, transit: Duration::from_millis(1) });
+            world.input(Input::PeerLink { node, up: true, transit: Duration::from_millis(1) });
         }
         world
     }
@@ -110,8 +110,8 @@ impl Alone {
                         Entry { wall: now.wall, elapsed_micros: 1, proposals: vec![proposal] };
                     self.node.apply(now, self.index, &entry).expect("this binary wrote the entry");
                 }
-                Some(Effect::PersistCursor { token, .. }) => {
-                    self.node.handle(self.clock(), Input::CursorPersisted { token });
+                Some(Effect::PersistRecord { token, .. }) => {
+                    self.node.handle(self.clock(), Input::RecordPersisted { token });
                 }
                 Some(Effect::Fatal(text)) => panic!("a peer ends this node: {text}"),
                 Some(_) => {}
@@ -120,9 +120,9 @@ impl Alone {
     }
 }
 
-fn plate(number: u8) -> (NodeId, Nameplate) {
+fn plate(number: u8) -> (NodeId, NodeIdentity) {
     let (name, address) = (format!("n{number}@h"), format!("h{number}:6369"));
-    (NodeId(number.into()), Nameplate { key: [number; 32], name, address })
+    (NodeId(number.into()), NodeIdentity { key: [number; 32], name, address })
 }
 
 fn config() -> Config {
@@ -135,9 +135,9 @@ fn config() -> Config {
         broker: BrokerConfig::new(node),
         api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
         ticktime: Duration::from_secs(10),
-        rules: node::rules::Rules::default(),
-        plate: plate(1).1,
-        founding: Some(Founding {
+        rules: node::rules::MemberSettings::default(),
+        identity: plate(1).1,
+        bootstrap: Some(BootstrapConfig {
             cluster_id: None,
             founders: [1, 2, 3].map(plate).to_vec(),
             cluster_name: "fuzz".into(),

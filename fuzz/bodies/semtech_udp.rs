@@ -11,8 +11,8 @@ use std::net::SocketAddr;
 
 use clock::{Duration, Instant};
 use gateway::semtech::{
-    DATAGRAM_LEN_MAX, Downward, GatewaySettings, Output, PHY_PAYLOAD_LEN_MAX, PushData, RXPK_MAX,
-    Server, UNREGISTERED_MAX, Upward, Version, parse_downward, parse_upward,
+    DATAGRAM_LEN_MAX, Downstream, GatewaySettings, Output, PHY_PAYLOAD_LEN_MAX, PushData, RXPK_MAX,
+    Server, UNREGISTERED_MAX, Upstream, Version, parse_downstream, parse_upstream,
 };
 use lorawan::{
     CodeRate, CrcStatus, Downlink, DownlinkTiming, GatewayEui, Modulation, TxAck, Uplink,
@@ -29,13 +29,13 @@ pub fn run(data: &[u8]) {
 }
 
 fn upward(datagram: &[u8]) {
-    match parse_upward(datagram) {
+    match parse_upstream(datagram) {
         Err(error) => assert!(!error.reason().is_empty() && error.to_string().len() < 1_000),
-        Ok(Upward::PullData(_)) => assert!(datagram.len() >= 12),
-        Ok(Upward::TxAck(head, reply)) => {
-            assert_eq!(parse_upward(&reply.encode(head)), Ok(Upward::TxAck(head, reply)));
+        Ok(Upstream::PullData(_)) => assert!(datagram.len() >= 12),
+        Ok(Upstream::TxAck(head, reply)) => {
+            assert_eq!(parse_upstream(&reply.encode(head)), Ok(Upstream::TxAck(head, reply)));
         }
-        Ok(Upward::PushData(head, push)) => {
+        Ok(Upstream::PushData(head, push)) => {
             assert!(push.rxpks.len() + push.refused.len() <= RXPK_MAX + 1);
             for rxpk in &push.rxpks {
                 assert!((1..=PHY_PAYLOAD_LEN_MAX).contains(&rxpk.phy_payload.len()));
@@ -47,10 +47,13 @@ fn upward(datagram: &[u8]) {
             // Only the frames are compared after the round trip. The gateway's `stat` object might
             // change, because the encoder rounds its values.
             let written = PushData { rxpks: push.rxpks, ..PushData::default() };
-            assert_eq!(parse_upward(&written.encode(head)), Ok(Upward::PushData(head, written)));
+            assert_eq!(
+                parse_upstream(&written.encode(head)),
+                Ok(Upstream::PushData(head, written))
+            );
             let stat = PushData { stat: push.stat, ..PushData::default() };
             if stat.stat.is_some() {
-                let Ok(Upward::PushData(_, again)) = parse_upward(&stat.encode(head)) else {
+                let Ok(Upstream::PushData(_, again)) = parse_upstream(&stat.encode(head)) else {
                     panic!("what was written is no PUSH_DATA")
                 };
                 assert!(again.stat.is_some() && again.stat_refused.is_none());
@@ -60,9 +63,9 @@ fn upward(datagram: &[u8]) {
 }
 
 fn downward(datagram: &[u8]) {
-    let Ok(Downward::PullResp { token, txpk }) = parse_downward(datagram) else { return };
-    let again = parse_downward(&txpk.encode(Version::V2, token));
-    assert_eq!(again, Ok(Downward::PullResp { token, txpk }));
+    let Ok(Downstream::PullResp { token, txpk }) = parse_downstream(datagram) else { return };
+    let again = parse_downstream(&txpk.encode(Version::V2, token));
+    assert_eq!(again, Ok(Downstream::PullResp { token, txpk }));
 }
 
 /// Simulates an exchange of datagrams between gateways and a server. The fuzz input is a sequence
@@ -150,7 +153,8 @@ impl Talk {
     fn drain(&mut self) {
         while let Some(output) = self.server.poll_output() {
             match output {
-                Output::TxAck(TxAck { downlink_id, .. }) | Output::TxSilent { downlink_id, .. } => {
+                Output::TxAck(TxAck { downlink_id, .. })
+                | Output::TxAckTimeout { downlink_id, .. } => {
                     assert!(self.in_flight.remove(&downlink_id), "one outcome each");
                 }
                 Output::Uplink(Uplink { gateway, .. }) | Output::Stat { gateway, .. } => {
@@ -160,7 +164,7 @@ impl Talk {
                 | Output::Pulled { .. }
                 | Output::StrayTxAck { .. }
                 | Output::PathChanged { .. }
-                | Output::Twins { .. }
+                | Output::DuplicateEui { .. }
                 | Output::UnregisteredGateway { .. }
                 | Output::Refused { .. } => {}
             }

@@ -11,7 +11,7 @@ const TICKS_PER_S: f64 = 100.0;
 
 /// Options for a simulation run, other than the scenario and the seed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Extras {
+pub(super) struct RunOptions {
     /// The name of the deliberate bug to enable in the simulated nodes. If this is `None`, the
     /// scenario file determines which deliberate bug, if any, is enabled.
     pub(super) bug: Option<String>,
@@ -23,7 +23,11 @@ pub(super) struct Extras {
 /// report parsed from the last line of that output.
 ///
 /// Errors: a message explaining why the child process produced no report.
-pub(super) fn run(path: &Path, seed: u64, extras: &Extras) -> Result<(Vec<u8>, Report), String> {
+pub(super) fn run(
+    path: &Path,
+    seed: u64,
+    extras: &RunOptions,
+) -> Result<(Vec<u8>, Report), String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let mut command = Command::new(program);
     command.arg(path).arg("--seed").arg(seed.to_string()).arg("--json");

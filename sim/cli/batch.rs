@@ -6,10 +6,10 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Mutex;
 
-use super::apart::{self, Extras};
+use super::apart::{self, RunOptions};
 use super::tally::Tally;
-use super::{Code, complain, meta, say};
-use crate::runtime::held;
+use super::{ExitStatus, complain, meta, print_line};
+use crate::runtime::locked;
 use crate::world::Report;
 
 /// Roughly how many progress updates the command prints while it works through a range of seeds.
@@ -19,7 +19,7 @@ const PROGRESS_LINES: u64 = 10;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Options {
     /// The options that are passed to every simulation in the batch.
-    pub(super) extras: Extras,
+    pub(super) extras: RunOptions,
     /// Whether to print one JSON object per seed instead of text.
     pub(super) json: bool,
     /// Whether to continue with the remaining seeds after a failure.
@@ -41,7 +41,7 @@ struct Run {
 }
 
 /// Simulates all seeds of a range, and prints a summary of the results.
-pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> Code {
+pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> ExitStatus {
     let total = seeds.end - seeds.start;
     // The operating system's counter for the CPU time of child processes might not start at zero,
     // which would inflate the reported total. `cargo run` starts this program with `exec`, so the
@@ -55,31 +55,31 @@ pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> Code {
             scope.spawn(|| {
                 while let Some(seed) = next(&waiting) {
                     let run = run_one(path, seed, options);
-                    let mut tally = held(&tally);
+                    let mut tally = locked(&tally);
                     if !count(&mut tally, run, total, options) {
-                        held(&waiting).clear();
+                        locked(&waiting).clear();
                     }
                 }
             });
         }
     });
-    let mut tally = held(&tally);
+    let mut tally = locked(&tally);
     tally.cpu_s = apart::cpu_of_children() - before;
     if let Some(file) = &options.tally
         && let Err(error) = tally.write(file)
     {
         complain(&format!("{}: {error}", file.display()));
-        return Code::Unusable;
+        return ExitStatus::Unusable;
     }
     if !options.json {
-        say(&tally.speed());
+        print_line(&tally.speed());
     }
-    say(&tally.verdict());
+    print_line(&tally.verdict());
     tally.code()
 }
 
 fn next(waiting: &Mutex<VecDeque<u64>>) -> Option<u64> {
-    held(waiting).pop_front()
+    locked(waiting).pop_front()
 }
 
 fn run_one(path: &Path, seed: u64, options: &Options) -> Run {
@@ -110,15 +110,15 @@ fn count(tally: &mut Tally, run: Run, total: u64, options: &Options) -> bool {
         tally.doubles += 1;
         if let Err(why) = twin {
             tally.differ.push(run.seed);
-            say(&why);
+            print_line(&why);
         }
     }
     tally.take(&report);
     if options.json {
-        say(&serde_json::to_string(&report).unwrap_or_default());
+        print_line(&serde_json::to_string(&report).unwrap_or_default());
     } else {
         for text in report.violations.iter().map(|(_, text)| text).chain(&report.unmet) {
-            say(&format!("seed {}: {text}", run.seed));
+            print_line(&format!("seed {}: {text}", run.seed));
         }
         if tally.done.is_multiple_of((total / PROGRESS_LINES).max(1)) {
             complain(&format!("  {} of {total} seeds", tally.done));

@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use super::apart::{self, Extras};
-use super::{Code, complain, load, say};
+use super::apart::{self, RunOptions};
+use super::{ExitStatus, complain, load, print_line};
 
 /// The name and file of each benchmark scenario. Every benchmark scenario is simulated with seed 1.
 const PROFILES: [(&str, &str); 4] = [
@@ -15,8 +15,8 @@ const PROFILES: [(&str, &str); 4] = [
 ];
 
 /// Simulates each benchmark scenario `runs` times in sequence, and prints the median speeds.
-pub(super) fn run(runs: u32) -> Code {
-    say(&format!(
+pub(super) fn run(runs: u32) -> ExitStatus {
+    print_line(&format!(
         "{:<8} {:>5} {:>8} {:>8} {:>10} {:>9} {:>12} {:>14}",
         "profile",
         "nodes",
@@ -33,13 +33,13 @@ pub(super) fn run(runs: u32) -> Code {
             Ok(scenario) => scenario,
             Err(why) => {
                 complain(&why);
-                return Code::Unusable;
+                return ExitStatus::Unusable;
             }
         };
         let mut measured = Vec::new();
         for _ in 0..runs {
             let before = apart::cpu_of_children();
-            match apart::run(path, 1, &Extras::default()) {
+            match apart::run(path, 1, &RunOptions::default()) {
                 Ok((_, report)) if report.exit_code() == 0 => {
                     measured.push((apart::cpu_of_children() - before, report));
                 }
@@ -47,18 +47,18 @@ pub(super) fn run(runs: u32) -> Code {
                     let wrong = report.violations.iter().map(|(_, text)| text);
                     let why = wrong.chain(&report.unmet).next().map_or("", String::as_str);
                     complain(&format!("{} measures nothing: {why}", path.display()));
-                    return Code::Unusable;
+                    return ExitStatus::Unusable;
                 }
                 Err(why) => {
                     complain(&why);
-                    return Code::Unusable;
+                    return ExitStatus::Unusable;
                 }
             }
         }
         measured.sort_by(|a, b| a.0.total_cmp(&b.0));
         let Some((cpu, report)) = measured.get(measured.len() / 2) else { continue };
         let cpu = cpu.max(0.01);
-        say(&format!(
+        print_line(&format!(
             "{name:<8} {:>5} {:>8} {:>8} {:>8.0} s {cpu:>9.2} {:>12.0} {:>14.0}",
             scenario.nodes.count,
             scenario.gateways.total(),
@@ -68,5 +68,5 @@ pub(super) fn run(runs: u32) -> Code {
             report.deliveries as f64 / cpu
         ));
     }
-    Code::Fine
+    ExitStatus::Fine
 }

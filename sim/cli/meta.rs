@@ -5,27 +5,29 @@ use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
 
-use super::apart::{self, Extras};
-use super::{Code, complain, say};
+use super::apart::{self, RunOptions};
+use super::{ExitStatus, complain, print_line};
 use crate::world::Report;
 
 /// Runs the same scenario with the same seed in two processes, and prints whether their output is
 /// identical.
-pub(super) fn meta(path: &Path, seed: u64, extras: &Extras) -> Code {
+pub(super) fn meta(path: &Path, seed: u64, extras: &RunOptions) -> ExitStatus {
     match compare(path, seed, extras) {
         Ok((report, Ok(()))) => {
             let trace = &report.digest[..16.min(report.digest.len())];
             let lines = report.events;
-            say(&format!("seed {seed} in two processes: {lines} lines, byte-identical; {trace}"));
-            Code::Fine
+            print_line(&format!(
+                "seed {seed} in two processes: {lines} lines, byte-identical; {trace}"
+            ));
+            ExitStatus::Fine
         }
         Ok((_, Err(why))) => {
-            say(&why);
-            Code::Violated
+            print_line(&why);
+            ExitStatus::Violated
         }
         Err(why) => {
             complain(&why);
-            Code::Unusable
+            ExitStatus::Unusable
         }
     }
 }
@@ -38,9 +40,9 @@ pub(super) fn meta(path: &Path, seed: u64, extras: &Extras) -> Code {
 pub(super) fn compare(
     path: &Path,
     seed: u64,
-    extras: &Extras,
+    extras: &RunOptions,
 ) -> Result<(Report, Result<(), String>), String> {
-    let extras = Extras { log: true, ..extras.clone() };
+    let extras = RunOptions { log: true, ..extras.clone() };
     let (first, second) = std::thread::scope(|scope| {
         let first = scope.spawn(|| apart::run(path, seed, &extras));
         let second = apart::run(path, seed, &extras);

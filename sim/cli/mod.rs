@@ -30,7 +30,7 @@ use ::sabotage::Bug;
 use clap::{Args, Parser, Subcommand};
 
 use crate::marks::Mark;
-use apart::Extras;
+use apart::RunOptions;
 
 /// Runs complete Tern nodes in a simulated environment. The same scenario and seed always produce
 /// the same run, so every failure can be reproduced.
@@ -56,7 +56,7 @@ enum Verb {
     },
     /// Enable each deliberately planted bug in turn, and verify that the invariant checkers detect
     /// it.
-    Sabotage(sabotage::Ask),
+    Sabotage(sabotage::SabotageArgs),
     /// Test the invariant checkers: enable one deliberate bug that they should always detect.
     Canary,
     /// Search for the smallest scenario that fails in the same way as a given run.
@@ -188,14 +188,14 @@ fn parse_bug(text: &str) -> Result<Bug, NoSuchBug> {
 
 /// The exit codes of `cargo sim`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Code {
+enum ExitStatus {
     Fine = 0,
     Violated = 2,
     Unmet = 3,
     Unusable = 4,
 }
 
-impl Code {
+impl ExitStatus {
     /// Returns the more serious of two exit codes.
     fn worse(self, other: Self) -> Self {
         let weight = |code: Self| match code {
@@ -217,26 +217,26 @@ pub fn main() -> ExitCode {
             // code 0 in these cases. For usage errors, avoid clap's default exit code 2, which
             // `cargo sim` uses to report an invariant violation.
             let _ = error.print();
-            if error.use_stderr() { Code::Unusable } else { Code::Fine }
+            if error.use_stderr() { ExitStatus::Unusable } else { ExitStatus::Fine }
         }
     };
     ExitCode::from(code as u8)
 }
 
-fn dispatch(cli: Cli) -> Code {
+fn dispatch(cli: Cli) -> ExitStatus {
     match cli.verb {
-        Some(Verb::Meta { scenario, seed }) => meta::meta(&scenario, seed, &Extras::default()),
+        Some(Verb::Meta { scenario, seed }) => meta::meta(&scenario, seed, &RunOptions::default()),
         Some(Verb::Sabotage(ask)) => sabotage::run(&ask),
         Some(Verb::Canary) => sabotage::canary(),
         Some(Verb::Shrink { scenario, seed, bug, checker, out, runs }) => {
-            shrink::run(&shrink::Ask { scenario, seed, bug, checker, out, runs })
+            shrink::run(&shrink::ShrinkArgs { scenario, seed, bug, checker, out, runs })
         }
         Some(Verb::Bench { runs }) => bench::run(runs),
         Some(Verb::Marks) => {
             for mark in Mark::ALL {
-                say(&format!("{:<26} {}", mark.name(), mark.told()));
+                print_line(&format!("{:<26} {}", mark.name(), mark.description()));
             }
-            Code::Fine
+            ExitStatus::Fine
         }
         Some(Verb::Pinned { scenarios, seeds }) => pool::run(&scenarios, seeds),
         Some(Verb::Table { folder, each }) => tally::table(&folder, each),
@@ -244,20 +244,20 @@ fn dispatch(cli: Cli) -> Code {
     }
 }
 
-fn simulate(run: Run) -> Code {
+fn simulate(run: Run) -> ExitStatus {
     let Some(scenario) = run.scenario else {
         complain("which scenario? For example: cargo sim scenarios/first_light.toml");
-        return Code::Unusable;
+        return ExitStatus::Unusable;
     };
     if let Some(seeds) = run.seeds {
         // Validate the scenario file before spawning any child process, so that an error in the
         // file is reported only once.
         if let Err(why) = load::load(&scenario) {
             complain(&why);
-            return Code::Unusable;
+            return ExitStatus::Unusable;
         }
         let options = batch::Options {
-            extras: Extras { bug: run.bug.map(|bug| bug.name().to_owned()), log: false },
+            extras: RunOptions { bug: run.bug.map(|bug| bug.name().to_owned()), log: false },
             json: run.json,
             keep_going: run.keep_going,
             double: run.double,
@@ -265,13 +265,14 @@ fn simulate(run: Run) -> Code {
         };
         return batch::seeds(&scenario, seeds, &options);
     }
-    let wanted = once::Wanted { json: run.json, log: run.log, words: run.words, html: run.html };
+    let wanted =
+        once::OutputOptions { json: run.json, log: run.log, log_level: run.words, html: run.html };
     once::run(&scenario, run.seed, run.bug, &wanted)
 }
 
 /// Prints a line to standard output. Write errors are ignored, because the exit code is useful even
 /// if standard output is closed.
-fn say(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 

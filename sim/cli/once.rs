@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use sabotage::Bug;
 use scenario::Scenario;
 
-use super::{Code, complain, load, say};
+use super::{ExitStatus, complain, load, print_line};
 use crate::trace::{Format, Lanes, Trace};
 use crate::world::{self, Record, Report};
 
 /// The options that control the output of a run.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct OutputOptions {
     /// Whether to print one JSON object per line instead of text.
     pub(super) json: bool,
     /// A comma-separated list of the simulation components whose events are printed, or `all`.
@@ -23,18 +23,18 @@ pub(super) struct Wanted {
     pub(super) log: Option<String>,
     /// The minimum severity at which the nodes' own log messages are printed. If this is `None`, no
     /// log messages are printed.
-    pub(super) words: Option<tracing::Level>,
+    pub(super) log_level: Option<tracing::Level>,
     /// The file to which an HTML visualization of the run is written.
     pub(super) html: Option<PathBuf>,
 }
 
 /// Simulates a scenario with one seed, prints the report, and returns the exit code.
-pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &Wanted) -> Code {
+pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &OutputOptions) -> ExitStatus {
     let scenario = match load::load(path) {
         Ok(scenario) => scenario,
         Err(why) => {
             complain(&why);
-            return Code::Unusable;
+            return ExitStatus::Unusable;
         }
     };
     let bug = bug.or_else(|| scenario.plant.as_deref().and_then(load::bug));
@@ -45,8 +45,8 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &Wanted) -> 
     };
     let out: Box<dyn Write + Send> = Box::new(BufWriter::new(io::stdout()));
     let record = Record::new(Trace::new(format, out).only(lanes));
-    if let Some(level) = wanted.words {
-        record.note_words(level);
+    if let Some(level) = wanted.log_level {
+        record.trace_logs(level);
     }
     // Create the HTML file before the run, so that an invalid path is reported immediately.
     let page = match wanted.html.as_deref().map(File::create).transpose() {
@@ -54,7 +54,7 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &Wanted) -> 
         Err(error) => {
             let file = wanted.html.as_deref().unwrap_or(path).display();
             complain(&format!("{file}: {error}"));
-            return Code::Unusable;
+            return ExitStatus::Unusable;
         }
     };
     if page.is_some() {
@@ -72,26 +72,26 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &Wanted) -> 
         });
         if let Err(error) = written {
             complain(&format!("{}: {error}", file.display()));
-            return Code::Unusable;
+            return ExitStatus::Unusable;
         }
     }
     if wanted.json {
-        say(&serde_json::to_string(&report).unwrap_or_default());
+        print_line(&serde_json::to_string(&report).unwrap_or_default());
     } else {
-        tell(path, &scenario, &report);
+        print_report(path, &scenario, &report);
     }
     verdict(&scenario, &report)
 }
 
 /// Returns the exit code for a report. If the scenario's `violates` key names an invariant checker,
 /// the run succeeds only if that checker reports a violation.
-fn verdict(scenario: &Scenario, report: &Report) -> Code {
+fn verdict(scenario: &Scenario, report: &Report) -> ExitStatus {
     match (&scenario.violates, report.exit_code()) {
-        (Some(checker), _) if report.blames(checker) => Code::Fine,
-        (Some(_), _) => Code::Violated,
-        (None, 0) => Code::Fine,
-        (None, 2) => Code::Violated,
-        (None, _) => Code::Unmet,
+        (Some(checker), _) if report.blames(checker) => ExitStatus::Fine,
+        (Some(_), _) => ExitStatus::Violated,
+        (None, 0) => ExitStatus::Fine,
+        (None, 2) => ExitStatus::Violated,
+        (None, _) => ExitStatus::Unmet,
     }
 }
 
@@ -104,16 +104,16 @@ fn lanes(text: &str) -> Lanes {
 }
 
 /// Prints the report of a run as text.
-fn tell(path: &Path, scenario: &Scenario, report: &Report) {
+fn print_report(path: &Path, scenario: &Scenario, report: &Report) {
     let counts = &report.counts;
-    say(&format!("{}  (seed {})", report.title, report.seed));
-    say(&format!(
+    print_line(&format!("{}  (seed {})", report.title, report.seed));
+    print_line(&format!(
         "  {:.1} s simulated, {} events, trace {}",
         report.simulated_s,
         report.events,
         &report.digest[..16.min(report.digest.len())]
     ));
-    say(&format!(
+    print_line(&format!(
         "  {} devices joined; {} uplinks in {} transmissions: {} accepted, {} delivered, \
          {} acknowledged",
         counts.joined,
@@ -123,7 +123,7 @@ fn tell(path: &Path, scenario: &Scenario, report: &Report) {
         counts.delivered,
         counts.acknowledged
     ));
-    say(&format!(
+    print_line(&format!(
         "  {} of {} downlinks arrived; {} calls answered; {} restarts; {} nodes departed, \
          {} readmitted",
         counts.downlinks,
@@ -136,21 +136,21 @@ fn tell(path: &Path, scenario: &Scenario, report: &Report) {
     let faults: Vec<String> =
         report.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
     if !faults.is_empty() {
-        say(&format!("  faults: {}", faults.join(", ")));
+        print_line(&format!("  faults: {}", faults.join(", ")));
     }
     for (_, text) in &report.violations {
-        say(&format!("  {text}"));
+        print_line(&format!("  {text}"));
     }
     for text in &report.unmet {
-        say(&format!("  not met: {text}"));
+        print_line(&format!("  not met: {text}"));
     }
     if report.exit_code() != 0 {
         let (path, seed) = (path.display(), report.seed);
-        say(&format!("  see it:    cargo sim {path} --seed {seed} --html run.html"));
-        say(&format!("  read it:   cargo sim {path} --seed {seed} --log all"));
-        say(&format!("  shrink it: cargo sim shrink {path} --seed {seed}"));
+        print_line(&format!("  see it:    cargo sim {path} --seed {seed} --html run.html"));
+        print_line(&format!("  read it:   cargo sim {path} --seed {seed} --log all"));
+        print_line(&format!("  shrink it: cargo sim shrink {path} --seed {seed}"));
     }
-    say(match (&scenario.violates, report.exit_code()) {
+    print_line(match (&scenario.violates, report.exit_code()) {
         (Some(checker), _) if report.blames(checker) => "ok: violated, as it must be",
         (Some(_), _) => "NOT VIOLATED: the checkers have missed the planted bug",
         (None, 0) => "ok",

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use scenario::Scenario;
 
-use super::apart::{self, Extras};
-use super::{Code, complain, load, say};
-use crate::runtime::held;
+use super::apart::{self, RunOptions};
+use super::{ExitStatus, complain, load, print_line};
+use crate::runtime::locked;
 
 /// Roughly how many progress lines are printed over the whole batch of runs.
 const PROGRESS_LINES: usize = 10;
@@ -31,21 +31,21 @@ struct Job {
 /// The combined results of all runs completed so far.
 #[derive(Debug)]
 struct Outcome {
-    code: Code,
+    code: ExitStatus,
     done: usize,
     failed: usize,
     took: Vec<(Duration, String)>,
 }
 
 /// Simulates each scenario with the seeds listed in its file, plus any seeds in the `seeds` range.
-pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> Code {
+pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> ExitStatus {
     let mut jobs = Vec::new();
     for path in scenarios {
         match load::load(path) {
             Ok(scenario) => jobs.extend(jobs_of(path, &scenario, seeds.clone())),
             Err(why) => {
                 complain(&why);
-                return Code::Unusable;
+                return ExitStatus::Unusable;
             }
         }
     }
@@ -55,28 +55,28 @@ pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> Code {
     jobs.sort_by_key(|job| job.weight);
     let (total, since) = (jobs.len(), now());
     let waiting = Mutex::new(jobs);
-    let fresh = Outcome { code: Code::Fine, done: 0, failed: 0, took: Vec::new() };
+    let fresh = Outcome { code: ExitStatus::Fine, done: 0, failed: 0, took: Vec::new() };
     let outcome = Mutex::new(fresh);
     std::thread::scope(|scope| {
         for _ in 0..apart::workers() {
             scope.spawn(|| {
                 loop {
-                    let Some(job) = held(&waiting).pop() else { break };
+                    let Some(job) = locked(&waiting).pop() else { break };
                     let begun = now();
                     let said = judge(&job);
-                    held(&outcome).take(&job, said, begun.elapsed(), total);
+                    locked(&outcome).take(&job, said, begun.elapsed(), total);
                 }
             });
         }
     });
-    let mut outcome = held(&outcome);
+    let mut outcome = locked(&outcome);
     outcome.took.sort_by_key(|(took, _)| Reverse(*took));
     for (took, name) in outcome.took.iter().take(LONGEST) {
-        say(&format!("  {:>6.1} s {name}", took.as_secs_f64()));
+        print_line(&format!("  {:>6.1} s {name}", took.as_secs_f64()));
     }
     let (done, failed) = (outcome.done, outcome.failed);
     let (count, took) = (scenarios.len(), since.elapsed().as_secs());
-    say(&format!("{done} runs of {count} scenarios in {took} s: {failed} failed"));
+    print_line(&format!("{done} runs of {count} scenarios in {took} s: {failed} failed"));
     outcome.code
 }
 
@@ -99,14 +99,14 @@ fn jobs_of(path: &Path, scenario: &Scenario, seeds: Option<Range<u64>>) -> Vec<J
 
 /// Simulates one seed. Returns the run's exit code, and a message for each invariant violation and
 /// each unmet expectation.
-fn judge(job: &Job) -> (Code, Vec<String>) {
-    match apart::run(&job.path, job.seed, &Extras::default()) {
-        Err(why) => (Code::Unusable, vec![why]),
+fn judge(job: &Job) -> (ExitStatus, Vec<String>) {
+    match apart::run(&job.path, job.seed, &RunOptions::default()) {
+        Err(why) => (ExitStatus::Unusable, vec![why]),
         Ok((_, report)) => {
             let code = match report.exit_code() {
-                0 => Code::Fine,
-                2 => Code::Violated,
-                _ => Code::Unmet,
+                0 => ExitStatus::Fine,
+                2 => ExitStatus::Violated,
+                _ => ExitStatus::Unmet,
             };
             let violated = report.violations.into_iter().map(|(_, text)| text);
             (code, violated.chain(report.unmet).collect())
@@ -115,13 +115,19 @@ fn judge(job: &Job) -> (Code, Vec<String>) {
 }
 
 impl Outcome {
-    fn take(&mut self, job: &Job, (code, why): (Code, Vec<String>), took: Duration, total: usize) {
+    fn take(
+        &mut self,
+        job: &Job,
+        (code, why): (ExitStatus, Vec<String>),
+        took: Duration,
+        total: usize,
+    ) {
         let name = format!("{} --seed {}", job.path.display(), job.seed);
         for text in why {
-            say(&format!("cargo sim {name}: {text}"));
+            print_line(&format!("cargo sim {name}: {text}"));
         }
         self.done += 1;
-        self.failed += usize::from(code != Code::Fine);
+        self.failed += usize::from(code != ExitStatus::Fine);
         self.code = self.code.worse(code);
         self.took.push((took, name));
         if self.done.is_multiple_of((total / PROGRESS_LINES).max(1)) {

@@ -23,10 +23,10 @@ use ::sabotage::Bug;
 use clap::Args;
 use serde::Serialize;
 
-use super::apart::{self, Extras};
+use super::apart::{self, RunOptions};
 use super::meta;
-use super::{Code, complain, parse_bug, say};
-use crate::runtime::held;
+use super::{ExitStatus, complain, parse_bug, print_line};
+use crate::runtime::locked;
 use crate::world::Report;
 
 /// The default value of the `--tries` option.
@@ -48,7 +48,7 @@ const CANARY: (Bug, u64) = (Bug::DedupOff, 1);
 
 /// The options of `cargo sim sabotage`.
 #[derive(Args, Debug)]
-pub(super) struct Ask {
+pub(super) struct SabotageArgs {
     /// Test only the named bug instead of all deliberately planted bugs.
     #[arg(long, value_name = "NAME", value_parser = parse_bug)]
     bug: Option<Bug>,
@@ -71,14 +71,14 @@ pub(super) struct Ask {
 
 /// Records how quickly one checker detected a planted bug.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-struct Catches {
+struct CheckerDetection {
     checker: String,
     /// How many simulations this checker needed to detect the bug. The search is repeated several
     /// times, and each successful search adds one entry.
     seeds: Vec<u64>,
 }
 
-impl Catches {
+impl CheckerDetection {
     /// Returns the median number of simulation runs that this checker needed to detect the bug. For
     /// an even number of values, returns the lower of the two middle values.
     fn median(&self) -> Option<u64> {
@@ -90,14 +90,14 @@ impl Catches {
 
 /// The results of all detection trials for one planted bug.
 #[derive(Clone, Debug, Serialize)]
-struct Hunt {
+struct Detection {
     bug: String,
     breaks: String,
     scenario: String,
     /// The number of trials run so far. No further trials are run after a trial fails to detect the
     /// bug.
     tries: u64,
-    checkers: Vec<Catches>,
+    checkers: Vec<CheckerDetection>,
     /// Additional checkers that detected the bug, although they are not listed as required for this
     /// bug.
     also: BTreeSet<String>,
@@ -106,9 +106,10 @@ struct Hunt {
     last_seed: u64,
 }
 
-impl Hunt {
+impl Detection {
     fn of(bug: Bug) -> Self {
-        let blank = |checker: &&str| Catches { checker: (*checker).to_owned(), seeds: Vec::new() };
+        let blank =
+            |checker: &&str| CheckerDetection { checker: (*checker).to_owned(), seeds: Vec::new() };
         Self {
             bug: bug.name().to_owned(),
             breaks: bug.breaks().to_owned(),
@@ -127,7 +128,7 @@ impl Hunt {
     /// Runs one trial, with one simulation per seed. The trial stops as soon as all the expected
     /// checkers have detected the bug.
     ///
-    /// * `said`: a callback that simulates one seed. The callback returns the names of the checkers
+    /// * `violated_checkers`: a callback that simulates one seed. The callback returns the names of the checkers
     ///   that reported a failure.
     /// * Returns the number of seeds simulated. Call [`Self::is_caught`] to find out whether the
     ///   bug was detected.
@@ -135,13 +136,13 @@ impl Hunt {
     fn try_with(
         &mut self,
         seeds: impl IntoIterator<Item = u64>,
-        mut said: impl FnMut(u64) -> Result<BTreeSet<String>, String>,
+        mut violated_checkers: impl FnMut(u64) -> Result<BTreeSet<String>, String>,
     ) -> Result<u64, String> {
         self.tries += 1;
         let mut count = 0;
         for seed in seeds {
             (count, self.last_seed) = (count + 1, seed);
-            for name in said(seed)? {
+            for name in violated_checkers(seed)? {
                 match self.checkers.iter_mut().find(|one| one.checker == name) {
                     Some(one) if (one.seeds.len() as u64) < self.tries => one.seeds.push(count),
                     Some(_) => {}
@@ -164,19 +165,19 @@ fn path_of(bug: Bug) -> PathBuf {
 /// failure.
 ///
 /// Errors: the simulation exited without producing a report.
-fn said(bug: Bug, seed: u64) -> Result<BTreeSet<String>, String> {
+fn violated_checkers(bug: Bug, seed: u64) -> Result<BTreeSet<String>, String> {
     let path = path_of(bug);
-    let extras = Extras { bug: Some(bug.name().to_owned()), log: false };
+    let extras = RunOptions { bug: Some(bug.name().to_owned()), log: false };
     if bug.catchers().contains(&DETERMINISM) {
         let (_, compared) = meta::compare(&path, seed, &extras)?;
         return Ok(if compared.is_ok() { [].into() } else { [DETERMINISM.to_owned()].into() });
     }
-    apart::run(&path, seed, &extras).map(|(_, report)| speakers(&report))
+    apart::run(&path, seed, &extras).map(|(_, report)| checkers_of(&report))
 }
 
 /// Returns the names of all checkers that reported a failure in a run, such as `S7` or `V1`. An
 /// unmet expectation from the scenario file is listed under the name `expect`.
-fn speakers(report: &Report) -> BTreeSet<String> {
+fn checkers_of(report: &Report) -> BTreeSet<String> {
     let unmet = report.unmet.iter().map(|text| match text.split_once(':') {
         Some((name, _)) if name.starts_with('V') => name.to_owned(),
         Some(_) | None => "expect".to_owned(),
@@ -190,19 +191,20 @@ fn speakers(report: &Report) -> BTreeSet<String> {
 /// * `known`: a random seed that exposed this bug in the past. The first simulation run uses this
 ///   seed.
 /// * Errors: a simulation exited without producing a report.
-fn hunt(bug: Bug, tries: u64, known: Option<u64>) -> Result<Hunt, String> {
-    let mut hunt = Hunt::of(bug);
+fn detect(bug: Bug, tries: u64, known: Option<u64>) -> Result<Detection, String> {
+    let mut detect = Detection::of(bug);
     let mut first = 0;
-    while hunt.tries < tries && hunt.is_caught() {
-        let known = known.filter(|_| hunt.tries == 0);
+    while detect.tries < tries && detect.is_caught() {
+        let known = known.filter(|_| detect.tries == 0);
         let others = (first..first + SEEDS_MAX).filter(|seed| Some(*seed) != known);
-        let seeds = hunt.try_with(known.into_iter().chain(others), |seed| said(bug, seed))?;
-        let (name, tried) = (bug.name(), hunt.tries);
-        let outcome = if hunt.is_caught() { "caught" } else { "NOT CAUGHT" };
+        let seeds = detect
+            .try_with(known.into_iter().chain(others), |seed| violated_checkers(bug, seed))?;
+        let (name, tried) = (bug.name(), detect.tries);
+        let outcome = if detect.is_caught() { "caught" } else { "NOT CAUGHT" };
         complain(&format!("{name}: try {tried} of {tries}: {outcome} after {seeds} seeds"));
         first += seeds;
     }
-    Ok(hunt)
+    Ok(detect)
 }
 
 /// Loads the file that lists, for each deliberately planted bug, a random seed known to trigger
@@ -217,67 +219,69 @@ fn known_seeds() -> BTreeMap<String, u64> {
 }
 
 /// For each planted bug that was detected, saves the random seed that exposed it.
-fn record<'h>(hunts: impl Iterator<Item = &'h Hunt>) -> Code {
+fn record<'h>(detections: impl Iterator<Item = &'h Detection>) -> ExitStatus {
     let mut seeds = known_seeds();
     seeds.retain(|name, _| Bug::ALL.iter().any(|bug| bug.name() == name));
     seeds.extend(
-        hunts.filter(|hunt| hunt.is_caught()).map(|hunt| (hunt.bug.clone(), hunt.last_seed)),
+        detections
+            .filter(|detect| detect.is_caught())
+            .map(|detect| (detect.bug.clone(), detect.last_seed)),
     );
     let lines: String = seeds.iter().map(|(name, seed)| format!("{name} {seed}\n")).collect();
     match std::fs::write(SEEDS, lines) {
-        Ok(()) => Code::Fine,
+        Ok(()) => ExitStatus::Fine,
         Err(error) => {
             complain(&format!("{SEEDS}: {error}"));
-            Code::Unusable
+            ExitStatus::Unusable
         }
     }
 }
 
 /// Enables each planted bug in turn, and prints which checkers detected it.
-pub(super) fn run(ask: &Ask) -> Code {
-    let bugs: Vec<Bug> = match &ask.bug {
+pub(super) fn run(args: &SabotageArgs) -> ExitStatus {
+    let bugs: Vec<Bug> = match &args.bug {
         Some(bug) => vec![*bug],
         None => Bug::ALL.to_vec(),
     };
-    let tries = if ask.until_caught { 1 } else { ask.tries };
-    let known = if ask.until_caught { known_seeds() } else { BTreeMap::new() };
+    let tries = if args.until_caught { 1 } else { args.tries };
+    let known = if args.until_caught { known_seeds() } else { BTreeMap::new() };
     let next = Mutex::new(bugs.iter().enumerate());
-    let hunts = Mutex::new(Vec::new());
+    let detections = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..apart::workers() {
             scope.spawn(|| {
-                while let Some((place, bug)) = { held(&next).next() } {
-                    let result = hunt(*bug, tries, known.get(bug.name()).copied());
-                    held(&hunts).push((place, *bug, result));
+                while let Some((place, bug)) = { locked(&next).next() } {
+                    let result = detect(*bug, tries, known.get(bug.name()).copied());
+                    locked(&detections).push((place, *bug, result));
                 }
             });
         }
     });
-    let mut hunts = held(&hunts);
-    hunts.sort_by_key(|(place, ..)| *place);
-    let mut code = match ask.record {
-        true => record(hunts.iter().filter_map(|(_, _, result)| result.as_ref().ok())),
-        false => Code::Fine,
+    let mut detections = locked(&detections);
+    detections.sort_by_key(|(place, ..)| *place);
+    let mut code = match args.record {
+        true => record(detections.iter().filter_map(|(_, _, result)| result.as_ref().ok())),
+        false => ExitStatus::Fine,
     };
     let mut table = vec![head()];
-    for (_, bug, result) in hunts.iter() {
+    for (_, bug, result) in detections.iter() {
         match result {
-            Ok(hunt) => {
-                if !hunt.is_caught() && code == Code::Fine {
-                    code = Code::Violated;
+            Ok(detect) => {
+                if !detect.is_caught() && code == ExitStatus::Fine {
+                    code = ExitStatus::Violated;
                 }
-                match ask.json {
-                    true => say(&serde_json::to_string(hunt).unwrap_or_default()),
-                    false => table.extend(rows(hunt)),
+                match args.json {
+                    true => print_line(&serde_json::to_string(detect).unwrap_or_default()),
+                    false => table.extend(rows(detect)),
                 }
             }
             Err(why) => {
                 complain(&format!("{}: {why}", bug.name()));
-                code = Code::Unusable;
+                code = ExitStatus::Unusable;
             }
         }
     }
-    if !ask.json {
+    if !args.json {
         print(&table);
     }
     code
@@ -291,23 +295,23 @@ fn head() -> Row {
 }
 
 /// Returns one table row for each checker that is expected to detect the bug.
-fn rows(hunt: &Hunt) -> Vec<Row> {
-    let also: Vec<&str> = hunt.also.iter().map(String::as_str).collect();
-    let row = |one: &Catches| {
+fn rows(detect: &Detection) -> Vec<Row> {
+    let also: Vec<&str> = detect.also.iter().map(String::as_str).collect();
+    let row = |one: &CheckerDetection| {
         let figure = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |v| v.to_string());
-        let caught = one.seeds.len() as u64 == hunt.tries;
+        let caught = one.seeds.len() as u64 == detect.tries;
         let missed = if caught { String::new() } else { format!("NOT CAUGHT in {SEEDS_MAX}; ") };
         [
-            hunt.bug.clone(),
+            detect.bug.clone(),
             one.checker.clone(),
-            hunt.scenario.clone(),
-            format!("{}/{}", one.seeds.len(), hunt.tries),
+            detect.scenario.clone(),
+            format!("{}/{}", one.seeds.len(), detect.tries),
             figure(one.median()),
             figure(one.seeds.iter().max().copied()),
             missed + &also.join(" "),
         ]
     };
-    hunt.checkers.iter().map(row).collect()
+    detect.checkers.iter().map(row).collect()
 }
 
 /// Prints a table with aligned columns. Numbers are right-aligned.
@@ -318,30 +322,30 @@ fn print(table: &[Row]) {
         let line = format!(
             "{a:<bug$}  {b:<checker$}  {c:<scenario$}  {d:>caught$}  {e:>median$}  {f:>most$}  {g}"
         );
-        say(line.trim_end());
+        print_line(line.trim_end());
     }
 }
 
 /// Runs one simulation with a deliberate bug ([`CANARY`]) enabled, and verifies that the expected
 /// checker reports it.
-pub(super) fn canary() -> Code {
+pub(super) fn canary() -> ExitStatus {
     let (bug, seed) = CANARY;
     let checker = bug.catchers()[0];
     let about = format!("{} in {}, seed {seed}", bug.name(), path_of(bug).display());
-    match said(bug, seed) {
-        Ok(said) if said.contains(checker) => {
-            say(&format!("the checkers work: {checker} has caught {about}"));
-            Code::Fine
+    match violated_checkers(bug, seed) {
+        Ok(violated_checkers) if violated_checkers.contains(checker) => {
+            print_line(&format!("the checkers work: {checker} has caught {about}"));
+            ExitStatus::Fine
         }
-        Ok(said) => {
-            let heard = said.into_iter().collect::<Vec<_>>().join(" ");
+        Ok(violated_checkers) => {
+            let heard = violated_checkers.into_iter().collect::<Vec<_>>().join(" ");
             let heard = if heard.is_empty() { "none".to_owned() } else { heard };
             complain(&format!("{checker} has missed {about}; checkers that failed: {heard}"));
-            Code::Violated
+            ExitStatus::Violated
         }
         Err(why) => {
             complain(&why);
-            Code::Unusable
+            ExitStatus::Unusable
         }
     }
 }
@@ -361,34 +365,36 @@ mod tests {
 
     #[test]
     fn each_try_counts_from_where_the_last_one_ended() {
-        let mut hunt = Hunt::of(Bug::DedupOff);
+        let mut detect = Detection::of(Bug::DedupOff);
         let mut first = 1;
         for _ in 0..3 {
-            first += hunt.try_with(first.., every("S6", 5)).unwrap();
+            first += detect.try_with(first.., every("S6", 5)).unwrap();
         }
-        assert_eq!(hunt.checkers[0].seeds, [5, 5, 5]);
-        assert!(hunt.is_caught() && first == 16);
-        assert_eq!(hunt.try_with(first..first + 9, every("S7", 2)).unwrap(), 9);
-        assert!(!hunt.is_caught());
-        assert_eq!(hunt.also, ["S7".to_owned()].into());
-        assert!(rows(&hunt)[0][6].starts_with("NOT CAUGHT"), "{:?}", rows(&hunt));
+        assert_eq!(detect.checkers[0].seeds, [5, 5, 5]);
+        assert!(detect.is_caught() && first == 16);
+        assert_eq!(detect.try_with(first..first + 9, every("S7", 2)).unwrap(), 9);
+        assert!(!detect.is_caught());
+        assert_eq!(detect.also, ["S7".to_owned()].into());
+        assert!(rows(&detect)[0][6].starts_with("NOT CAUGHT"), "{:?}", rows(&detect));
     }
 
     #[test]
     fn a_bug_with_three_checkers_is_caught_when_all_have_seen_it() {
-        let mut hunt = Hunt::of(Bug::StaleDisk);
+        let mut detect = Detection::of(Bug::StaleDisk);
         let each = |seed: u64| {
             Ok([["S1", "S6", "S7"][usize::try_from(seed % 3).unwrap()].to_owned()].into())
         };
-        assert_eq!(hunt.try_with(0.., each).unwrap(), 3);
-        let needed: Vec<_> = hunt.checkers.iter().map(|one| one.seeds.clone()).collect();
+        assert_eq!(detect.try_with(0.., each).unwrap(), 3);
+        let needed: Vec<_> = detect.checkers.iter().map(|one| one.seeds.clone()).collect();
         assert_eq!(needed, [[1], [2], [3]]);
-        assert_eq!(rows(&hunt).len(), 3);
+        assert_eq!(rows(&detect).len(), 3);
     }
 
     #[test]
     fn the_median_is_the_lower_of_two() {
-        let of = |seeds: &[u64]| Catches { checker: String::new(), seeds: seeds.to_vec() }.median();
+        let of = |seeds: &[u64]| {
+            CheckerDetection { checker: String::new(), seeds: seeds.to_vec() }.median()
+        };
         assert_eq!(
             [of(&[]), of(&[7]), of(&[9, 1]), of(&[5, 1, 9])],
             [None, Some(7), Some(1), Some(5)]

@@ -16,15 +16,15 @@ use std::path::{Path, PathBuf};
 use sabotage::Bug;
 use scenario::Scenario;
 
-use super::apart::{self, Extras};
-use super::{Code, complain, load, say};
+use super::apart::{self, RunOptions};
+use super::{ExitStatus, complain, load, print_line};
 use crate::dice::Seed;
 use crate::plan;
 use crate::world::Report;
 
 /// The options of `cargo sim shrink`.
 #[derive(Clone, Debug)]
-pub(super) struct Ask {
+pub(super) struct ShrinkArgs {
     pub(super) scenario: PathBuf,
     pub(super) seed: u64,
     pub(super) bug: Option<Bug>,
@@ -39,7 +39,7 @@ pub(super) struct Ask {
 }
 
 /// The state of the search for the smallest scenario that still fails.
-struct Hunt {
+struct Search {
     folder: PathBuf,
     seed: u64,
     bug: Option<String>,
@@ -56,54 +56,54 @@ struct Hunt {
 }
 
 /// Searches for the smallest scenario that still fails, and writes this scenario to a file.
-pub(super) fn run(ask: &Ask) -> Code {
-    match shrink(ask) {
+pub(super) fn run(args: &ShrinkArgs) -> ExitStatus {
+    match shrink(args) {
         Ok(code) => code,
         Err(why) => {
             complain(&why);
-            Code::Unusable
+            ExitStatus::Unusable
         }
     }
 }
 
-fn shrink(ask: &Ask) -> Result<Code, String> {
-    let scenario = load::load(&ask.scenario)?;
-    let bug = ask.bug.map(|bug| bug.name().to_owned()).or_else(|| scenario.plant.clone());
+fn shrink(args: &ShrinkArgs) -> Result<ExitStatus, String> {
+    let scenario = load::load(&args.scenario)?;
+    let bug = args.bug.map(|bug| bug.name().to_owned()).or_else(|| scenario.plant.clone());
     let folder = std::env::temp_dir().join(format!("tern-shrink-{}", std::process::id()));
-    let told = |error: std::io::Error| format!("{}: {error}", folder.display());
-    fs::create_dir_all(&folder).map_err(told)?;
-    let pinned = plan::pinned(&scenario, Seed(ask.seed));
+    let describe = |error: std::io::Error| format!("{}: {error}", folder.display());
+    fs::create_dir_all(&folder).map_err(describe)?;
+    let pinned = plan::pinned(&scenario, Seed(args.seed));
     let plain = Scenario { violates: None, plant: None, seeds: Vec::new(), ..pinned };
-    let mut hunt = Hunt {
+    let mut search = Search {
         folder,
-        seed: ask.seed,
+        seed: args.seed,
         bug,
         checker: String::new(),
         runs: 0,
-        runs_max: ask.runs,
+        runs_max: args.runs,
         best: plain.clone(),
         report: Report::default(),
     };
-    let result = hunt.all(&plain, ask);
+    let result = search.all(&plain, args);
     // Ignore any error when removing the temporary folder, because leftover files are harmless.
-    let _ = fs::remove_dir_all(&hunt.folder);
+    let _ = fs::remove_dir_all(&search.folder);
     result
 }
 
-impl Hunt {
-    fn all(&mut self, plain: &Scenario, ask: &Ask) -> Result<Code, String> {
+impl Search {
+    fn all(&mut self, plain: &Scenario, args: &ShrinkArgs) -> Result<ExitStatus, String> {
         let first = self.judge(plain)?;
         let Some(checker) = first_checker(&first) else {
-            say(&format!("seed {} does not fail: there is nothing to shrink", ask.seed));
-            return Ok(Code::Fine);
+            print_line(&format!("seed {} does not fail: there is nothing to shrink", args.seed));
+            return Ok(ExitStatus::Fine);
         };
-        let checker = ask.checker.clone().unwrap_or(checker);
+        let checker = args.checker.clone().unwrap_or(checker);
         if !first.blames(&checker) {
             let names: BTreeSet<&str> = first.violations.iter().map(|(n, _)| n.as_str()).collect();
             let names = Vec::from_iter(names).join(", ");
-            return Err(format!("{checker} does not fail with seed {}, but: {names}", ask.seed));
+            return Err(format!("{checker} does not fail with seed {}, but: {names}", args.seed));
         }
-        say(&format!("{checker} fails; {} faults, shrinking ...", plain.fault.len()));
+        print_line(&format!("{checker} fails; {} faults, shrinking ...", plain.fault.len()));
         (self.checker, self.report) = (checker, first);
         loop {
             let before = steps::size(&self.best);
@@ -113,10 +113,10 @@ impl Hunt {
                 break;
             }
         }
-        let out = self.out(ask);
-        fs::write(&out, self.file(ask)?).map_err(|e| format!("{}: {e}", out.display()))?;
+        let out = self.out(args);
+        fs::write(&out, self.file(args)?).map_err(|e| format!("{}: {e}", out.display()))?;
         let best = &self.best;
-        say(&format!(
+        print_line(&format!(
             "{} of {} faults left, {} devices, {} gateways, {:?}, after {} runs",
             best.fault.len(),
             plain.fault.len(),
@@ -125,9 +125,13 @@ impl Hunt {
             best.duration.0,
             self.runs
         ));
-        say(&format!("written: {}", out.display()));
-        say(&format!("  see it: cargo sim {} --seed {} --html run.html", out.display(), ask.seed));
-        Ok(Code::Fine)
+        print_line(&format!("written: {}", out.display()));
+        print_line(&format!(
+            "  see it: cargo sim {} --seed {} --html run.html",
+            out.display(),
+            args.seed
+        ));
+        Ok(ExitStatus::Fine)
     }
 
     /// Simulates a candidate scenario and returns the run's report.
@@ -139,7 +143,7 @@ impl Hunt {
         let path = self.folder.join("candidate.toml");
         let text = scenario.to_toml().map_err(|error| error.to_string())?;
         fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))?;
-        let extras = Extras { bug: self.bug.clone(), log: false };
+        let extras = RunOptions { bug: self.bug.clone(), log: false };
         apart::run(&path, self.seed, &extras).map(|(_, report)| report)
     }
 
@@ -200,31 +204,31 @@ impl Hunt {
         Ok(())
     }
 
-    fn out(&self, ask: &Ask) -> PathBuf {
+    fn out(&self, args: &ShrinkArgs) -> PathBuf {
         let beside = || {
-            let stem = ask.scenario.file_stem().unwrap_or_default().to_string_lossy();
-            let name = format!("{stem}_{}_{}.toml", self.checker.to_lowercase(), ask.seed);
-            ask.scenario.parent().unwrap_or(Path::new(".")).join(name)
+            let stem = args.scenario.file_stem().unwrap_or_default().to_string_lossy();
+            let name = format!("{stem}_{}_{}.toml", self.checker.to_lowercase(), args.seed);
+            args.scenario.parent().unwrap_or(Path::new(".")).join(name)
         };
-        ask.out.clone().unwrap_or_else(beside)
+        args.out.clone().unwrap_or_else(beside)
     }
 
-    fn file(&self, ask: &Ask) -> Result<String, String> {
+    fn file(&self, args: &ShrinkArgs) -> Result<String, String> {
         let texts = self.report.violations.iter().filter(|(name, _)| *name == self.checker);
         let text = texts.map(|(_, text)| text).chain(&self.report.unmet).next();
         let text = text.map_or("", String::as_str);
         let short: String = text.chars().take(400).collect();
         let mut scenario = self.best.clone();
-        scenario.seeds = vec![ask.seed];
+        scenario.seeds = vec![args.seed];
         if self.bug.is_some() {
             (scenario.plant, scenario.violates) = (self.bug.clone(), Some(self.checker.clone()));
         }
         let body = scenario.to_toml().map_err(|error| error.to_string())?;
-        let from = ask.scenario.file_name().unwrap_or_default().to_string_lossy();
+        let from = args.scenario.file_name().unwrap_or_default().to_string_lossy();
         Ok(format!(
             "# The smallest scenario found that fails like {from} with seed {}:\n\
              # {}\n{body}",
-            ask.seed,
+            args.seed,
             wrapped(&short)
         ))
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use scenario::FaultKind;
 use serde::{Deserialize, Serialize};
 
-use super::{Code, complain, say};
+use super::{ExitStatus, complain, print_line};
 use crate::marks::Mark;
 use crate::world::Report;
 
@@ -95,15 +95,15 @@ impl Tally {
         line
     }
 
-    pub(super) fn code(&self) -> Code {
+    pub(super) fn code(&self) -> ExitStatus {
         if !self.without_report.is_empty() {
-            Code::Unusable
+            ExitStatus::Unusable
         } else if !self.violated.is_empty() || !self.differ.is_empty() {
-            Code::Violated
+            ExitStatus::Violated
         } else if !self.unmet.is_empty() {
-            Code::Unmet
+            ExitStatus::Unmet
         } else {
-            Code::Fine
+            ExitStatus::Fine
         }
     }
 
@@ -121,21 +121,21 @@ impl Tally {
 ///   over all runs. A nonzero minimum also turns on a second check: every rare situation that the
 ///   simulator tracks must have occurred at least once. `cargo sim marks` lists the rare situations
 ///   that the simulator tracks.
-pub(super) fn table(folder: &Path, each: u64) -> Code {
+pub(super) fn table(folder: &Path, each: u64) -> ExitStatus {
     let tallies = match read(folder) {
         Ok(tallies) if tallies.is_empty() => {
             complain(&format!("{}: no tally; write one with --tally FILE", folder.display()));
-            return Code::Unusable;
+            return ExitStatus::Unusable;
         }
         Ok(tallies) => tallies,
         Err(why) => {
             complain(&why);
-            return Code::Unusable;
+            return ExitStatus::Unusable;
         }
     };
     let mut sum = Report::default();
-    let mut code = Code::Fine;
-    say(&format!(
+    let mut code = ExitStatus::Fine;
+    print_line(&format!(
         "{:<44} {:>7} {:>6} {:>7} {:>7} {:>8} {:>9} {:>8}",
         "scenario", "seeds", "twice", "violat.", "not met", "restarts", "accepted", "sim s/s"
     ));
@@ -143,7 +143,7 @@ pub(super) fn table(folder: &Path, each: u64) -> Code {
         sum.add(&tally.sum);
         code = code.worse(tally.code());
         let name = Path::new(&tally.scenario).file_name().unwrap_or_default().to_string_lossy();
-        say(&format!(
+        print_line(&format!(
             "{:<44} {:>7} {:>6} {:>7} {:>7} {:>8} {:>9} {:>8.0}",
             format!("{name} {}..{}", tally.seeds.start, tally.seeds.end),
             tally.done,
@@ -161,8 +161,8 @@ pub(super) fn table(folder: &Path, each: u64) -> Code {
     let unmarked = counts("mark", marks, &sum.marks, each.min(1));
     for (what, names) in [("faults struck too rarely", missed), ("marks never hit", unmarked)] {
         if each > 0 && !names.is_empty() {
-            say(&format!("{what}: {}", names.join(", ")));
-            code = code.worse(Code::Unmet);
+            print_line(&format!("{what}: {}", names.join(", ")));
+            code = code.worse(ExitStatus::Unmet);
         }
     }
     code
@@ -178,11 +178,11 @@ fn counts<'a>(
     counts: &std::collections::BTreeMap<String, u64>,
     least: u64,
 ) -> Vec<&'a str> {
-    say(&format!("\n{head:<28} {:>9}", "times"));
+    print_line(&format!("\n{head:<28} {:>9}", "times"));
     let mut below = Vec::new();
     for name in names {
         let count = counts.get(name).copied().unwrap_or(0);
-        say(&format!("{name:<28} {count:>9}"));
+        print_line(&format!("{name:<28} {count:>9}"));
         if count < least {
             below.push(name);
         }
@@ -191,9 +191,9 @@ fn counts<'a>(
 }
 
 fn read(folder: &Path) -> Result<Vec<Tally>, String> {
-    let told = |error: io::Error| format!("{}: {error}", folder.display());
+    let describe = |error: io::Error| format!("{}: {error}", folder.display());
     let mut files: Vec<PathBuf> = fs::read_dir(folder)
-        .map_err(told)?
+        .map_err(describe)?
         .filter_map(|file| file.ok().map(|file| file.path()))
         .filter(|path| path.extension().is_some_and(|end| end == "json"))
         .collect();

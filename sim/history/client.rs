@@ -31,7 +31,7 @@ use std::time::Duration;
 use queues::Queues;
 use registers::Registers;
 
-use super::{Answer, CallId, HistoryEvent, Question};
+use super::{ApiRequest, ApiResponse, CallId, HistoryEvent};
 
 /// An action or observation by a simulated client, such as sending an API request or receiving an
 /// uplink. A client's actions and observations must be passed to the checker in chronological
@@ -135,7 +135,7 @@ struct Call {
     /// checker uses this number to work out which responses reached the client before this request
     /// was sent.
     turn: u64,
-    question: Question,
+    request: ApiRequest,
 }
 
 /// Says how a client learned the state of an object: by reading it, or by writing it. This
@@ -144,14 +144,14 @@ struct Call {
 /// the client's own write violates "read your writes". The error message reports which rule was
 /// violated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum How {
+enum Access {
     /// The client saw the object's state in an API response.
     Saw(String),
     /// The client made a change to the object, and the server acknowledged the change.
     Wrote(String),
 }
 
-impl fmt::Display for How {
+impl fmt::Display for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Saw(what) => write!(f, "after it saw {what}: monotonic reads"),
@@ -175,13 +175,13 @@ pub struct ClientOracle {
 impl ClientOracle {
     /// Creates the checker at the start of a run.
     ///
-    /// * `hands_out`: true if the server will transmit queued downlinks in this run. If the server
+    /// * `transmits`: true if the server will transmit queued downlinks in this run. If the server
     ///   transmits downlinks, items can disappear from a queue even though no client deleted them.
-    pub fn new(hands_out: bool) -> Self {
+    pub fn new(transmits: bool) -> Self {
         Self {
             calls: BTreeMap::new(),
             registers: Registers::default(),
-            queues: Queues::new(hands_out),
+            queues: Queues::new(transmits),
             sent: BTreeMap::new(),
             cursors: BTreeMap::new(),
             turn: 0,
@@ -227,29 +227,29 @@ impl ClientOracle {
 
     fn call(&mut self, event: &HistoryEvent) -> Vec<String> {
         match event {
-            HistoryEvent::Called { call, client, key, at, question } => {
-                let (client, key, question) = (client.clone(), key.clone(), question.clone());
-                let call = Call { id: *call, client, key, at: *at, turn: self.turn, question };
-                let wrong = match &call.question {
-                    Question::Register(input) => self.registers.called(&call, input),
-                    Question::Queue(input) => self.queues.called(&call, input),
+            HistoryEvent::Called { call, client, key, at, request } => {
+                let (client, key, request) = (client.clone(), key.clone(), request.clone());
+                let call = Call { id: *call, client, key, at: *at, turn: self.turn, request };
+                let wrong = match &call.request {
+                    ApiRequest::Register(input) => self.registers.called(&call, input),
+                    ApiRequest::Queue(input) => self.queues.called(&call, input),
                 };
                 self.calls.insert(call.id, call);
                 wrong.into_iter().collect()
             }
-            HistoryEvent::Returned { call, at, answer } => {
+            HistoryEvent::Returned { call, at, response } => {
                 let Some(call) = self.calls.remove(call) else { return Vec::new() };
-                let Some(answer) = answer else { return Vec::new() };
-                match (&call.question, answer) {
-                    (Question::Register(input), Answer::Register(output)) => {
+                let Some(response) = response else { return Vec::new() };
+                match (&call.request, response) {
+                    (ApiRequest::Register(input), ApiResponse::Register(output)) => {
                         self.registers.returned(&call, input, (*at, self.turn), output)
                     }
-                    (Question::Queue(input), Answer::Queue(output)) => {
+                    (ApiRequest::Queue(input), ApiResponse::Queue(output)) => {
                         self.queues.returned(&call, input, (*at, self.turn), output)
                     }
-                    (Question::Register(_), Answer::Queue(_))
-                    | (Question::Queue(_), Answer::Register(_)) => {
-                        panic!("an answer to another question: {answer:?}")
+                    (ApiRequest::Register(_), ApiResponse::Queue(_))
+                    | (ApiRequest::Queue(_), ApiResponse::Register(_)) => {
+                        panic!("an answer to another question: {response:?}")
                     }
                 }
             }

@@ -128,7 +128,7 @@ pub enum Limit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     /// The number of operations that received a response.
-    pub answered: usize,
+    pub completed: usize,
     /// The number of responses in the longest valid sequence of API calls that the checker found.
     pub placed: usize,
     /// The last few API calls that the checker managed to put in a valid order, formatted for
@@ -145,8 +145,8 @@ pub struct Explanation {
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { placed, answered, .. } = self;
-        writeln!(f, "the longest order found explains {placed} of {answered} answers")?;
+        let Self { placed, completed, .. } = self;
+        writeln!(f, "the longest order found explains {placed} of {completed} answers")?;
         for line in &self.last {
             writeln!(f, "  fits      {line}")?;
         }
@@ -178,11 +178,11 @@ pub fn check_within<M: Model>(
     // has started.
     let end = sorted.get(OPERATIONS_MAX).map(|operation| operation.call);
     sorted.truncate(OPERATIONS_MAX);
-    let answer = |operation: &Operation<M::Input, M::Output>| {
+    let response = |operation: &Operation<M::Input, M::Output>| {
         operation.ret.as_ref().is_some_and(|ret| end.is_none_or(|end| ret.at < end))
     };
-    let (answered, open) = sorted.into_iter().partition(|operation| answer(operation));
-    let verdict = Search::<M>::new(answered, open, steps_max).run(start);
+    let (completed, open) = sorted.into_iter().partition(|operation| response(operation));
+    let verdict = Search::<M>::new(completed, open, steps_max).run(start);
     if end.is_some() && matches!(verdict, Verdict::Linearizable { .. }) {
         let limit = Limit::Operations(operations.len());
         return Verdict::Undecided { limit, so_far: None };
@@ -230,41 +230,41 @@ impl Bits {
     }
 }
 
-/// A reference to an operation, stored as an index into one of two lists. `Answered` holds an index
-/// into `Search::answered`, the operations that received a response. `Open` holds an index into
+/// A reference to an operation, stored as an index into one of two lists. `Completed` holds an index
+/// into `Search::completed`, the operations that received a response. `Pending` holds an index into
 /// `Search::open`, the operations that never received a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pick {
-    Answered(usize),
-    Open(usize),
+    Completed(usize),
+    Pending(usize),
 }
 
 /// The set of API calls that the linearizability search has put in order so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Placed {
-    answered: Bits,
+    completed: Bits,
     open: Bits,
 }
 
 impl Placed {
     fn has(&self, pick: Pick) -> bool {
         match pick {
-            Pick::Answered(at) => self.answered.has(at),
-            Pick::Open(at) => self.open.has(at),
+            Pick::Completed(at) => self.completed.has(at),
+            Pick::Pending(at) => self.open.has(at),
         }
     }
 
     fn with(&self, pick: Pick) -> Self {
-        let Self { answered, open } = self;
+        let Self { completed, open } = self;
         match pick {
-            Pick::Answered(at) => Self { answered: answered.with(at), open: open.clone() },
-            Pick::Open(at) => Self { answered: answered.clone(), open: open.with(at) },
+            Pick::Completed(at) => Self { completed: completed.with(at), open: open.clone() },
+            Pick::Pending(at) => Self { completed: completed.clone(), open: open.with(at) },
         }
     }
 }
 
 /// An operation that received a response.
-struct Answered<'a, M: Model> {
+struct Completed<'a, M: Model> {
     operation: &'a Operation<M::Input, M::Output>,
     ret: &'a Return<M::Output>,
     /// The request, as simplified by [`Model::simplified`]. Values that cannot affect the
@@ -273,7 +273,7 @@ struct Answered<'a, M: Model> {
 }
 
 /// An operation that never received a response.
-struct Open<'a, M: Model> {
+struct Pending<'a, M: Model> {
     operation: &'a Operation<M::Input, M::Output>,
     /// The request, as simplified by [`Model::simplified`]. Values that cannot affect the
     /// linearizability check are replaced with a placeholder.
@@ -288,25 +288,26 @@ struct Open<'a, M: Model> {
 /// Records which API calls must precede others, judging by the server's responses. Each operation
 /// has a list of the operations that must come before it.
 struct Earlier {
-    answered: Vec<Vec<Pick>>,
+    completed: Vec<Vec<Pick>>,
     open: Vec<Vec<Pick>>,
 }
 
 fn earlier<M: Model>(
-    answered: &[Answered<'_, M>],
-    open: &[Open<'_, M>],
+    completed: &[Completed<'_, M>],
+    open: &[Pending<'_, M>],
     sequences: &[(M::Input, M::Input)],
 ) -> Earlier {
-    let answered_at = answered.iter().enumerate().map(|(at, one)| (&one.input, Pick::Answered(at)));
-    let open_at = open.iter().enumerate().map(|(at, one)| (&one.input, Pick::Open(at)));
-    let places: BTreeMap<_, _> = answered_at.chain(open_at).collect();
+    let completed_at =
+        completed.iter().enumerate().map(|(at, one)| (&one.input, Pick::Completed(at)));
+    let open_at = open.iter().enumerate().map(|(at, one)| (&one.input, Pick::Pending(at)));
+    let places: BTreeMap<_, _> = completed_at.chain(open_at).collect();
     let nothing = |operations| vec![Vec::new(); operations];
-    let mut earlier = Earlier { answered: nothing(answered.len()), open: nothing(open.len()) };
+    let mut earlier = Earlier { completed: nothing(completed.len()), open: nothing(open.len()) };
     for (first, second) in sequences {
         let Some(first) = places.get(first) else { continue };
         match places.get(second) {
-            Some(Pick::Answered(at)) => earlier.answered[*at].push(*first),
-            Some(Pick::Open(at)) => earlier.open[*at].push(*first),
+            Some(Pick::Completed(at)) => earlier.completed[*at].push(*first),
+            Some(Pick::Pending(at)) => earlier.open[*at].push(*first),
             None => {}
         }
     }
@@ -325,16 +326,16 @@ struct Frame<S> {
 /// received a response count towards the length of a sequence.
 struct Best<S> {
     picks: Vec<Pick>,
-    answered: usize,
+    completed: usize,
     placed: Placed,
     state: S,
 }
 
 struct Search<'a, M: Model> {
     /// The operations that received a response, sorted by invocation time.
-    answered: Vec<Answered<'a, M>>,
+    completed: Vec<Completed<'a, M>>,
     /// The operations that never received a response, sorted by invocation time.
-    open: Vec<Open<'a, M>>,
+    open: Vec<Pending<'a, M>>,
     earlier: Earlier,
     /// The memoization table of the depth-first search. Each entry records which API calls have
     /// been applied and which state they produced.
@@ -345,42 +346,42 @@ struct Search<'a, M: Model> {
 
 impl<'a, M: Model> Search<'a, M> {
     fn new(
-        answered: Vec<&'a Operation<M::Input, M::Output>>,
+        completed: Vec<&'a Operation<M::Input, M::Output>>,
         unanswered: Vec<&'a Operation<M::Input, M::Output>>,
         steps_max: u64,
     ) -> Self {
-        let answers = answered.iter().map(|one| (&one.input, one.ret.as_ref()));
+        let answers = completed.iter().map(|one| (&one.input, one.ret.as_ref()));
         let answers = answers.map(|(input, ret)| (input, ret.map(|ret| &ret.output)));
         let open = unanswered.iter().map(|one| (&one.input, None));
         let history: Vec<_> = answers.chain(open).collect();
         let met = M::met(&history);
-        let answered = answered.into_iter().filter_map(|operation| {
+        let completed = completed.into_iter().filter_map(|operation| {
             let input = M::simplified(&operation.input, &met);
-            Some(Answered { operation, ret: operation.ret.as_ref()?, input })
+            Some(Completed { operation, ret: operation.ret.as_ref()?, input })
         });
-        let answered: Vec<_> = answered.collect();
-        let mut open: Vec<Open<'a, M>> = Vec::new();
+        let completed: Vec<_> = completed.collect();
+        let mut open: Vec<Pending<'a, M>> = Vec::new();
         for operation in unanswered {
             let input = M::simplified(&operation.input, &met);
             if M::helps(&input) {
                 let twin = open.iter().rposition(|earlier| earlier.input == input);
-                open.push(Open { operation, input, twin });
+                open.push(Pending { operation, input, twin });
             }
         }
-        let earlier = earlier::<M>(&answered, &open, &M::sequences(&history));
+        let earlier = earlier::<M>(&completed, &open, &M::sequences(&history));
         let tried = BTreeSet::new();
-        Self { answered, open, earlier, tried, steps: 0, steps_max }
+        Self { completed, open, earlier, tried, steps: 0, steps_max }
     }
 
     fn run(&mut self, start: &M::State) -> Verdict {
         let nothing = Placed::default();
         let mut best =
-            Best { picks: Vec::new(), answered: 0, placed: nothing.clone(), state: start.clone() };
+            Best { picks: Vec::new(), completed: 0, placed: nothing.clone(), state: start.clone() };
         let next = self.next(&nothing, start).into_iter();
         let mut stack = vec![Frame { pick: None, placed: nothing, next }];
         let mut depth = 0;
         while let Some(top) = stack.last_mut() {
-            if depth == self.answered.len() {
+            if depth == self.completed.len() {
                 return Verdict::Linearizable { steps: self.steps };
             }
             if self.steps > self.steps_max {
@@ -388,7 +389,7 @@ impl<'a, M: Model> Search<'a, M> {
                 return Verdict::Undecided { limit, so_far: Some(self.explain(&best)) };
             }
             let Some((pick, state)) = top.next.next() else {
-                depth -= usize::from(matches!(top.pick, Some(Pick::Answered(_))));
+                depth -= usize::from(matches!(top.pick, Some(Pick::Completed(_))));
                 stack.pop();
                 continue;
             };
@@ -398,10 +399,10 @@ impl<'a, M: Model> Search<'a, M> {
             }
             let next = self.next(&placed, &state).into_iter();
             stack.push(Frame { pick: Some(pick), placed: placed.clone(), next });
-            depth += usize::from(matches!(pick, Pick::Answered(_)));
-            if depth > best.answered {
+            depth += usize::from(matches!(pick, Pick::Completed(_)));
+            if depth > best.completed {
                 let picks = stack.iter().filter_map(|frame| frame.pick).collect();
-                best = Best { picks, answered: depth, placed, state };
+                best = Best { picks, completed: depth, placed, state };
             }
         }
         Verdict::Broken(self.explain(&best))
@@ -416,17 +417,17 @@ impl<'a, M: Model> Search<'a, M> {
     fn ready(&self, placed: &Placed) -> (Vec<usize>, Duration) {
         let mut ready = Vec::new();
         let mut end = Duration::MAX;
-        for at in placed.answered.first_missing()..self.answered.len() {
-            let Answered { operation, ret, .. } = &self.answered[at];
+        for at in placed.completed.first_missing()..self.completed.len() {
+            let Completed { operation, ret, .. } = &self.completed[at];
             if operation.call > end {
                 break;
             }
-            if !placed.answered.has(at) {
+            if !placed.completed.has(at) {
                 end = end.min(ret.at);
                 ready.push(at);
             }
         }
-        ready.sort_by_key(|at| self.answered[*at].ret.at);
+        ready.sort_by_key(|at| self.completed[*at].ret.at);
         (ready, end)
     }
 
@@ -437,20 +438,20 @@ impl<'a, M: Model> Search<'a, M> {
         let (ready, end) = self.ready(placed);
         let mut next = Vec::new();
         for at in ready {
-            if !self.earlier.answered[at].iter().all(|pick| placed.has(*pick)) {
+            if !self.earlier.completed[at].iter().all(|pick| placed.has(*pick)) {
                 continue;
             }
-            let Answered { ret, input, .. } = &self.answered[at];
+            let Completed { ret, input, .. } = &self.completed[at];
             self.steps += 1;
-            let Some(after) = M::answered(state, input, &ret.output) else { continue };
+            let Some(after) = M::completed(state, input, &ret.output) else { continue };
             if after == *state && M::does_nothing(&ret.output) {
                 // This operation leaves the state unchanged, so it cannot affect the results of
                 // other operations. It is therefore safe to put this operation next in the order
                 // and skip all other candidates. The documentation of [`Model`] explains why this
                 // shortcut is valid.
-                return vec![(Pick::Answered(at), after)];
+                return vec![(Pick::Completed(at), after)];
             }
-            next.push((Pick::Answered(at), after));
+            next.push((Pick::Completed(at), after));
         }
         for (at, open) in self.open.iter().enumerate() {
             if open.operation.call > end {
@@ -463,25 +464,25 @@ impl<'a, M: Model> Search<'a, M> {
             }
             self.steps += 1;
             let after = M::unanswered(state, &open.input).filter(|after| after != state);
-            next.extend(after.map(|after| (Pick::Open(at), after)));
+            next.extend(after.map(|after| (Pick::Pending(at), after)));
         }
         next
     }
 
     fn operation(&self, pick: Pick) -> &'a Operation<M::Input, M::Output> {
         match pick {
-            Pick::Answered(at) => self.answered[at].operation,
-            Pick::Open(at) => self.open[at].operation,
+            Pick::Completed(at) => self.completed[at].operation,
+            Pick::Pending(at) => self.open[at].operation,
         }
     }
 
     fn explain(&self, best: &Best<M::State>) -> Explanation {
         let last = best.picks.len().saturating_sub(SHOWN_MAX);
         let (ready, _) = self.ready(&best.placed);
-        let stuck = ready.into_iter().map(Pick::Answered).take(SHOWN_MAX);
+        let stuck = ready.into_iter().map(Pick::Completed).take(SHOWN_MAX);
         Explanation {
-            answered: self.answered.len(),
-            placed: best.answered,
+            completed: self.completed.len(),
+            placed: best.completed,
             last: best.picks[last..].iter().map(|pick| self.operation(*pick).to_string()).collect(),
             state: format!("{:?}", best.state),
             stuck: stuck.map(|pick| self.operation(pick).to_string()).collect(),

@@ -2,8 +2,8 @@
 //! with a single sequential order of all API calls. After the server has acknowledged a change,
 //! every later response must reflect that change.
 //!
-//! * A [`Book`] stores the history of API calls for each device, gateway, application and downlink
-//!   queue. At the end of a run, [`Book`] checks that the recorded calls are linearizable (see
+//! * A [`History`] stores the history of API calls for each device, gateway, application and downlink
+//!   queue. At the end of a run, [`History`] checks that the recorded calls are linearizable (see
 //!   [`linear`]).
 //! * [`ClientOracle`] checks each response and event as soon as a client receives it. A client must
 //!   never see data that was never written, must never see older data after newer data, and must
@@ -30,7 +30,7 @@ pub use model::{Model, Register, RegisterInput, RegisterOutput};
 pub use queue::{Item, Queue, QueueInput, QueueOutput, QueueState};
 
 /// The maximum number of objects (devices, gateways, applications and downlink queues) for which a
-/// [`Book`] records API calls. If clients use more objects than this, the API calls on the excess
+/// [`History`] records API calls. If clients use more objects than this, the API calls on the excess
 /// objects are neither recorded nor checked.
 const KEYS_MAX: usize = 1_000;
 /// The maximum number of API calls recorded per object. To limit its work, the linearizability
@@ -38,16 +38,16 @@ const KEYS_MAX: usize = 1_000;
 /// overtake a checked call that is still in flight, and change its response. The checker therefore
 /// ignores all responses that arrive after the first unchecked call has started. That call is
 /// recorded too, so that the checker knows its start time.
-const KEPT_MAX: usize = linear::OPERATIONS_MAX + 1;
+const RECORDED_MAX: usize = linear::OPERATIONS_MAX + 1;
 
-/// Identifies an API call. Each ID passed to [`Book::observe`] must refer to only one API call in
+/// Identifies an API call. Each ID passed to [`History::observe`] must refer to only one API call in
 /// the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(pub u64);
 
 /// An API request made by a simulated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum ApiRequest {
     /// A request that targets a device, gateway or application.
     Register(RegisterInput),
     /// A request that targets a device's downlink queue.
@@ -56,7 +56,7 @@ pub enum Question {
 
 /// The response to an API call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ApiResponse {
     /// The response to a request that targets a device, gateway or application.
     Register(RegisterOutput),
     /// The response to a request that targets a device's downlink queue.
@@ -74,13 +74,13 @@ pub enum HistoryEvent {
         /// Name of the simulated client.
         client: String,
         /// The object that the request targets, for example "gateway 5e1f000000020001". All
-        /// requests for the same object must use the same variant, either [`Question::Register`] or
-        /// [`Question::Queue`].
+        /// requests for the same object must use the same variant, either [`ApiRequest::Register`] or
+        /// [`ApiRequest::Queue`].
         key: String,
         /// The simulated time at which the client sends the request.
         at: Duration,
         /// The client's request.
-        question: Question,
+        request: ApiRequest,
     },
     /// An API call has finished, with or without a response.
     Returned {
@@ -90,7 +90,7 @@ pub enum HistoryEvent {
         at: Duration,
         /// The server's response. `None` if the client gave up waiting. In that case, the outcome
         /// of the call is unknown.
-        answer: Option<Answer>,
+        response: Option<ApiResponse>,
     },
 }
 
@@ -99,28 +99,38 @@ type Queues = Vec<Operation<QueueInput, QueueOutput>>;
 
 /// The recorded API calls on one object.
 #[derive(Clone, Debug)]
-enum Page {
+enum ObjectHistory {
     Register(Registers),
     Queue(Queues),
 }
 
-impl Page {
-    fn add(&mut self, client: &str, key: &str, at: Duration, question: &Question) -> Option<usize> {
-        match (self, question) {
-            (Self::Register(all), Question::Register(input)) => begin(all, client, key, at, input),
-            (Self::Queue(all), Question::Queue(input)) => begin(all, client, key, at, input),
-            (Self::Register(_), Question::Queue(_)) | (Self::Queue(_), Question::Register(_)) => {
-                panic!("{key} is asked as what it is not: {question:?}")
+impl ObjectHistory {
+    fn add(
+        &mut self,
+        client: &str,
+        key: &str,
+        at: Duration,
+        request: &ApiRequest,
+    ) -> Option<usize> {
+        match (self, request) {
+            (Self::Register(all), ApiRequest::Register(input)) => {
+                begin(all, client, key, at, input)
+            }
+            (Self::Queue(all), ApiRequest::Queue(input)) => begin(all, client, key, at, input),
+            (Self::Register(_), ApiRequest::Queue(_))
+            | (Self::Queue(_), ApiRequest::Register(_)) => {
+                panic!("{key} is asked as what it is not: {request:?}")
             }
         }
     }
 
-    fn end(&mut self, place: usize, at: Duration, answer: &Answer) {
-        match (self, answer) {
-            (Self::Register(all), Answer::Register(output)) => end(all, place, at, output),
-            (Self::Queue(all), Answer::Queue(output)) => end(all, place, at, output),
-            (Self::Register(_), Answer::Queue(_)) | (Self::Queue(_), Answer::Register(_)) => {
-                panic!("an answer to another question: {answer:?}")
+    fn end(&mut self, place: usize, at: Duration, response: &ApiResponse) {
+        match (self, response) {
+            (Self::Register(all), ApiResponse::Register(output)) => end(all, place, at, output),
+            (Self::Queue(all), ApiResponse::Queue(output)) => end(all, place, at, output),
+            (Self::Register(_), ApiResponse::Queue(_))
+            | (Self::Queue(_), ApiResponse::Register(_)) => {
+                panic!("an answer to another question: {response:?}")
             }
         }
     }
@@ -133,7 +143,7 @@ fn begin<I: Clone, O>(
     call: Duration,
     input: &I,
 ) -> Option<usize> {
-    if all.len() >= KEPT_MAX {
+    if all.len() >= RECORDED_MAX {
         return None;
     }
     let (client, key, input) = (client.to_owned(), key.to_owned(), input.clone());
@@ -149,9 +159,9 @@ fn end<I, O: Clone>(all: &mut [Operation<I, O>], place: usize, at: Duration, out
 
 /// All recorded API calls of a run, grouped by object.
 #[derive(Clone, Debug)]
-pub struct Book {
-    hands_out: bool,
-    pages: BTreeMap<String, Page>,
+pub struct History {
+    transmits: bool,
+    pages: BTreeMap<String, ObjectHistory>,
     /// The API calls that are still waiting for a response. Each entry says where the call is
     /// recorded: a key into `pages`, and an index into that page's list of calls.
     calls: BTreeMap<CallId, (String, usize)>,
@@ -160,35 +170,35 @@ pub struct Book {
     left_out: usize,
 }
 
-impl Book {
+impl History {
     /// Creates an empty history of API calls.
     ///
-    /// * `hands_out`: true if the server will transmit queued downlinks in this run. If the server
+    /// * `transmits`: true if the server will transmit queued downlinks in this run. If the server
     ///   transmits downlinks, items can disappear from a queue even though no client deleted them.
-    pub fn new(hands_out: bool) -> Self {
-        Self { hands_out, pages: BTreeMap::new(), calls: BTreeMap::new(), left_out: 0 }
+    pub fn new(transmits: bool) -> Self {
+        Self { transmits, pages: BTreeMap::new(), calls: BTreeMap::new(), left_out: 0 }
     }
 
     /// Records the invocation or the completion of an API call.
     pub fn observe(&mut self, event: &HistoryEvent) {
         match event {
-            HistoryEvent::Called { call, client, key, at, question } => {
+            HistoryEvent::Called { call, client, key, at, request } => {
                 if self.pages.len() >= KEYS_MAX && !self.pages.contains_key(key) {
                     self.left_out += 1;
                     return;
                 }
-                let page = self.pages.entry(key.clone()).or_insert_with(|| match question {
-                    Question::Register(_) => Page::Register(Vec::new()),
-                    Question::Queue(_) => Page::Queue(Vec::new()),
+                let page = self.pages.entry(key.clone()).or_insert_with(|| match request {
+                    ApiRequest::Register(_) => ObjectHistory::Register(Vec::new()),
+                    ApiRequest::Queue(_) => ObjectHistory::Queue(Vec::new()),
                 });
-                if let Some(place) = page.add(client, key, *at, question) {
+                if let Some(place) = page.add(client, key, *at, request) {
                     self.calls.insert(*call, (key.clone(), place));
                 }
             }
-            HistoryEvent::Returned { call, at, answer } => {
+            HistoryEvent::Returned { call, at, response } => {
                 let Some((key, place)) = self.calls.remove(call) else { return };
-                if let (Some(page), Some(answer)) = (self.pages.get_mut(&key), answer) {
-                    page.end(place, *at, answer);
+                if let (Some(page), Some(response)) = (self.pages.get_mut(&key), response) {
+                    page.end(place, *at, response);
                 }
             }
         }
@@ -199,8 +209,10 @@ impl Book {
     pub fn judge(&self) -> Vec<(String, Verdict)> {
         let judged = self.pages.iter().map(|(key, page)| {
             let verdict = match page {
-                Page::Register(all) => linear::check::<Register>(&None, all),
-                Page::Queue(all) => linear::check::<Queue>(&QueueState::empty(self.hands_out), all),
+                ObjectHistory::Register(all) => linear::check::<Register>(&None, all),
+                ObjectHistory::Queue(all) => {
+                    linear::check::<Queue>(&QueueState::empty(self.transmits), all)
+                }
             };
             (key.clone(), verdict)
         });
@@ -214,11 +226,15 @@ impl Book {
     pub fn counts(&self) -> (usize, usize) {
         let mut counts = (0, 0);
         for page in self.pages.values() {
-            let (all, answered) = match page {
-                Page::Register(all) => (all.len(), all.iter().filter(|o| o.ret.is_some()).count()),
-                Page::Queue(all) => (all.len(), all.iter().filter(|o| o.ret.is_some()).count()),
+            let (all, completed) = match page {
+                ObjectHistory::Register(all) => {
+                    (all.len(), all.iter().filter(|o| o.ret.is_some()).count())
+                }
+                ObjectHistory::Queue(all) => {
+                    (all.len(), all.iter().filter(|o| o.ret.is_some()).count())
+                }
             };
-            counts = (counts.0 + all, counts.1 + answered);
+            counts = (counts.0 + all, counts.1 + completed);
         }
         counts
     }

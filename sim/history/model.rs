@@ -36,7 +36,7 @@ pub trait Model {
 
     /// Applies an operation whose response is known, and returns the new state. Returns `None` if a
     /// correct server could not have given this response in the given state.
-    fn answered(
+    fn completed(
         state: &Self::State,
         input: &Self::Input,
         output: &Self::Output,
@@ -130,7 +130,7 @@ impl Model for Register {
     type Input = RegisterInput;
     type Output = RegisterOutput;
 
-    fn answered(
+    fn completed(
         state: &Self::State,
         input: &Self::Input,
         output: &Self::Output,
@@ -242,7 +242,7 @@ mod tests {
         ];
         for (state, input, output, after) in cases {
             let text = format!("{state:?} {input:?} {output:?}");
-            assert_eq!(Register::answered(&state, &input, &output), after, "{text}");
+            assert_eq!(Register::completed(&state, &input, &output), after, "{text}");
         }
     }
 

@@ -63,7 +63,7 @@ pub struct Item {
 pub struct QueueState {
     /// Whether the server can transmit downlinks from this queue. If the simulated device sends no
     /// uplinks, it opens no Class A receive windows, so the server cannot transmit to it.
-    pub(super) hands_out: bool,
+    pub(super) transmits: bool,
     /// The queue items, oldest first. The list starts with the downlinks that are known to be in
     /// flight. These items are marked `pending`. The model can lag behind the server, so a downlink
     /// marked as pending might already have left the real queue. Likewise, if the server can
@@ -79,11 +79,11 @@ const UNMET: &str = "(never met)";
 impl QueueState {
     /// Returns the state of an empty downlink queue.
     ///
-    /// * `hands_out`: whether the server transmits queued downlinks to the device during this run.
+    /// * `transmits`: whether the server transmits queued downlinks to the device during this run.
     ///   Pass `false` if the device sends no uplinks, because the server sends a downlink only in
     ///   response to an uplink.
-    pub fn empty(hands_out: bool) -> Self {
-        Self { hands_out, items: Vec::new() }
+    pub fn empty(transmits: bool) -> Self {
+        Self { transmits, items: Vec::new() }
     }
 
     fn place(&self, name: &str) -> Option<usize> {
@@ -105,7 +105,7 @@ impl QueueState {
     /// in flight and survived the flush. The model then assumes that every downlink might have
     /// survived, and marks them all as pending.
     fn flushed(&self) -> Self {
-        if !self.hands_out {
+        if !self.transmits {
             return Self { items: Vec::new(), ..self.clone() };
         }
         let mut after = self.clone();
@@ -127,7 +127,7 @@ impl QueueState {
         let at = self.place(name)?;
         let mut after = self.clone();
         after.items[..=at].iter_mut().for_each(|item| item.pending = true);
-        self.hands_out.then(|| after.tidied())
+        self.transmits.then(|| after.tidied())
     }
 
     fn gone(&self, name: &str) -> Option<Self> {
@@ -135,7 +135,7 @@ impl QueueState {
         let mut after = self.clone();
         after.items[..at].iter_mut().for_each(|item| item.pending = true);
         after.items.remove(at);
-        self.hands_out.then(|| after.tidied())
+        self.transmits.then(|| after.tidied())
     }
 
     /// Simplifies the model's queue by removing leading items that no client ever observes. The
@@ -143,7 +143,7 @@ impl QueueState {
     /// their placeholder name, [`UNMET`]. No API response mentions these items, so removing them
     /// from the model cannot change the checker's verdict.
     fn tidied(mut self) -> Self {
-        if self.hands_out {
+        if self.transmits {
             let mut may_be_gone = true;
             self.items.retain(|item| {
                 may_be_gone &= item.pending || item.name == UNMET;
@@ -163,7 +163,7 @@ impl QueueState {
         let handed = self.items.len().checked_sub(waiting)?;
         let (before, after) = self.items.split_at(handed);
         let (pending, rest) = listed.split_at(listed.len() - waiting);
-        if rest != after || !(self.hands_out || before.is_empty()) {
+        if rest != after || !(self.transmits || before.is_empty()) {
             return None;
         }
         let mut left = before.iter();
@@ -179,7 +179,7 @@ impl Model for Queue {
     type Input = QueueInput;
     type Output = QueueOutput;
 
-    fn answered(
+    fn completed(
         state: &Self::State,
         input: &Self::Input,
         output: &Self::Output,
@@ -283,12 +283,12 @@ mod tests {
     /// Builds a model of a downlink queue from a string such as `"a* b c"`, in which each word
     /// names one queued downlink. A trailing `*` on a name marks the downlink as pending, which
     /// means that the server has started to send it. Other items are still waiting in the queue.
-    fn queue(hands_out: bool, text: &str) -> QueueState {
-        QueueState { hands_out, items: named(text) }
+    fn queue(transmits: bool, text: &str) -> QueueState {
+        QueueState { transmits, items: named(text) }
     }
 
     fn after(state: &QueueState, input: &I, output: &O) -> Option<String> {
-        let after = Queue::answered(state, input, output)?;
+        let after = Queue::completed(state, input, output)?;
         let words = after.items.iter().map(|item| {
             let mark = if item.pending { "*" } else { "" };
             format!("{}{mark}", item.name)
@@ -332,7 +332,7 @@ mod tests {
         assert_eq!(after(&two, &cancel, &O::AlreadyHandedOut).as_deref(), Some("a* b*"));
         assert_eq!(after(&two, &cancel, &O::NotFound).as_deref(), Some("a*"));
         assert_eq!(after(&queue(true, "a* b*"), &cancel, &O::Done), None);
-        let flushed = Queue::answered(&two, &I::Flush, &O::Done).unwrap();
+        let flushed = Queue::completed(&two, &I::Flush, &O::Done).unwrap();
         assert!(listed(&flushed, "").is_some() && listed(&flushed, "a*").is_some());
         assert!(listed(&flushed, "b").is_none(), "a flushed item waits no more");
         assert_eq!(after(&two, &I::Enqueue("a".to_owned()), &O::Done), None);
@@ -349,10 +349,10 @@ mod tests {
         assert!(!Queue::helps(&simple("c")) && simple("c") == simple("d"));
         let queued = |state: &QueueState, name| after(state, &simple(name), &O::Done);
         assert_eq!(queued(&queue(true, "a*"), "c").as_deref(), Some("a*"), "it may be gone");
-        let behind = Queue::answered(&queue(true, "a"), &simple("c"), &O::Done).unwrap();
+        let behind = Queue::completed(&queue(true, "a"), &simple("c"), &O::Done).unwrap();
         assert_eq!(behind.items.len(), 2);
         assert!(listed(&behind, "a").is_none() && listed(&behind, "a*").is_some());
-        let run = Queue::answered(&behind, &simple("d"), &O::Done).unwrap();
+        let run = Queue::completed(&behind, &simple("d"), &O::Done).unwrap();
         assert_eq!(run.items.len(), 3, "they wait behind one that may be listed");
     }
 

@@ -16,7 +16,7 @@ use crate::dice::Seed;
 /// implementation, one at a time.
 trait Object: Model<Output: PartialEq> {
     /// Executes one operation, and returns the response and the new state.
-    fn ask(state: &Self::State, input: &Self::Input) -> (Self::Output, Self::State);
+    fn call(state: &Self::State, input: &Self::Input) -> (Self::Output, Self::State);
     /// Returns every state that the server could reach by taking one action on its own, without an
     /// API call. For example, the server could send a queued downlink. Repeatedly calling this
     /// method on its own results must eventually produce an empty list.
@@ -28,7 +28,7 @@ trait Object: Model<Output: PartialEq> {
 impl Object for Register {
     const NOT_DONE: RegisterOutput = RegisterOutput::NotDone;
 
-    fn ask(state: &Option<String>, input: &RegisterInput) -> (RegisterOutput, Option<String>) {
+    fn call(state: &Option<String>, input: &RegisterInput) -> (RegisterOutput, Option<String>) {
         use {RegisterInput as I, RegisterOutput as O};
         match (state, input) {
             (None, I::Create(value)) | (Some(_), I::Update(value)) => {
@@ -49,7 +49,7 @@ impl Object for Register {
 impl Object for Queue {
     const NOT_DONE: QueueOutput = QueueOutput::NotDone;
 
-    fn ask(state: &QueueState, input: &QueueInput) -> (QueueOutput, QueueState) {
+    fn call(state: &QueueState, input: &QueueInput) -> (QueueOutput, QueueState) {
         use {QueueInput as I, QueueOutput as O};
         let mut after = state.clone();
         let output = match input {
@@ -76,7 +76,7 @@ impl Object for Queue {
 
     fn moves(state: &QueueState) -> Vec<QueueState> {
         let mut moves = Vec::new();
-        if !state.hands_out {
+        if !state.transmits {
             return moves;
         }
         for at in 0..state.items.len() {
@@ -131,7 +131,7 @@ fn lived<M: Object>(
             }
         }
         let input = input(place, *kind);
-        let (output, changed) = M::ask(&state, &input);
+        let (output, changed) = M::call(&state, &input);
         // The outcome of each call is random. The request can be lost (`fate` is 0), the response
         // can be lost (1), or the server can reject the request (2). In all other cases, the server
         // executes the operation and the client receives the response.
@@ -186,7 +186,7 @@ fn explained<M: Object>(state: &M::State, all: &Operations<M>, placed: u32) -> b
         if is_placed(at) || waits_for(one.call) {
             return false;
         }
-        let (output, after) = M::ask(state, &one.input);
+        let (output, after) = M::call(state, &one.input);
         let after = match &one.ret {
             Some(ret) if ret.output == M::NOT_DONE => state.clone(),
             Some(ret) if ret.output != output => return false,
@@ -205,7 +205,7 @@ fn agrees<M: Object<Output: Debug>>(start: &M::State, all: &Operations<M>) {
     assert!(fine || matches!(verdict, Verdict::Broken(_)), "{verdict:?}");
 }
 
-fn answered<M: Model>(all: &mut Operations<M>, which: usize) -> Option<&mut M::Output> {
+fn completed<M: Model>(all: &mut Operations<M>, which: usize) -> Option<&mut M::Output> {
     let count = all.iter().filter(|one| one.ret.is_some()).count();
     let mut answers = all.iter_mut().filter_map(|one| one.ret.as_mut());
     answers.nth(which % count.max(1)).map(|ret| &mut ret.output)
@@ -231,8 +231,8 @@ proptest! {
     }
 
     #[test]
-    fn queues_that_were_lived_are_accepted(draws in draws(120), hands_out in any::<bool>()) {
-        let start = QueueState::empty(hands_out);
+    fn queues_that_were_lived_are_accepted(draws in draws(120), transmits in any::<bool>()) {
+        let start = QueueState::empty(transmits);
         let all = lived::<Queue>(&start, &draws, queue_input);
         let verdict = check::<Queue>(&start, &all);
         prop_assert!(matches!(verdict, Verdict::Linearizable { .. }), "{:?}", verdict);
@@ -256,7 +256,7 @@ proptest! {
 /// calls on one device, gateway or application.
 fn alter_register(all: &mut Operations<Register>, which: usize, altered: usize) {
     use RegisterOutput as O;
-    if let Some(output) = answered::<Register>(all, which) {
+    if let Some(output) = completed::<Register>(all, which) {
         *output = match altered {
             0 => O::Done,
             1 => O::AlreadyExists,
@@ -273,7 +273,7 @@ fn alter_register(all: &mut Operations<Register>, which: usize, altered: usize) 
 /// the items.
 fn alter_queue(all: &mut Operations<Queue>, which: usize, altered: u8, items: &[(u8, bool)]) {
     use QueueOutput as O;
-    if let Some(output) = answered::<Queue>(all, which) {
+    if let Some(output) = completed::<Queue>(all, which) {
         *output = match (altered, &output) {
             (0, _) => O::Done,
             (1, _) => O::NotFound,
@@ -294,23 +294,23 @@ fn alter_queue(all: &mut Operations<Queue>, which: usize, altered: u8, items: &[
 /// arrives.
 fn complaints<M: Model>(
     all: &Operations<M>,
-    hands_out: bool,
-    question: fn(M::Input) -> Question,
-    answer: fn(M::Output) -> Answer,
+    transmits: bool,
+    request: fn(M::Input) -> ApiRequest,
+    response: fn(M::Output) -> ApiResponse,
 ) -> Vec<String> {
     let mut events = Vec::new();
     for (number, one) in (0..).zip(all) {
         let (call, at, client, key) =
             (CallId(number), one.call, one.client.clone(), one.key.clone());
-        let question = question(one.input.clone());
-        events.push((at, false, HistoryEvent::Called { call, client, key, at, question }));
+        let request = request(one.input.clone());
+        events.push((at, false, HistoryEvent::Called { call, client, key, at, request }));
         if let Some(Return { at, output }) = &one.ret {
-            let answer = Some(answer(output.clone()));
-            events.push((*at, true, HistoryEvent::Returned { call, at: *at, answer }));
+            let response = Some(response(output.clone()));
+            events.push((*at, true, HistoryEvent::Returned { call, at: *at, response }));
         }
     }
     events.sort_by_key(|(at, ends, _)| (*at, *ends));
-    let mut oracle = ClientOracle::new(hands_out);
+    let mut oracle = ClientOracle::new(transmits);
     let facts = events.into_iter().map(|(_, _, event)| ClientFact::Call(event));
     facts.flat_map(|fact| oracle.observe(&fact)).collect()
 }
@@ -335,9 +335,9 @@ proptest! {
         which in any::<usize>(),
         altered in 0..6_u8,
         items in proptest::collection::vec((0..6_u8, any::<bool>()), 0..4),
-        hands_out in any::<bool>(),
+        transmits in any::<bool>(),
     ) {
-        let start = QueueState::empty(hands_out);
+        let start = QueueState::empty(transmits);
         let mut all = lived::<Queue>(&start, &draws, queue_input);
         alter_queue(&mut all, which, altered, &items);
         agrees::<Queue>(&start, &all);
@@ -353,23 +353,23 @@ proptest! {
         which in any::<usize>(),
         altered in 0..45_usize,
         items in proptest::collection::vec((0..40_u8, any::<bool>()), 0..4),
-        hands_out in any::<bool>(),
+        transmits in any::<bool>(),
     ) {
         let mut all = lived::<Register>(&None, &draws, register_input);
-        let told =
-        |all: &_| complaints::<Register>(all, false, Question::Register, Answer::Register);
-        prop_assert_eq!(told(&all), Vec::<String>::new());
+        let complain =
+        |all: &_| complaints::<Register>(all, false, ApiRequest::Register, ApiResponse::Register);
+        prop_assert_eq!(complain(&all), Vec::<String>::new());
         alter_register(&mut all, which, altered);
         let fits = matches!(check::<Register>(&None, &all), Verdict::Linearizable { .. });
-        prop_assert!(!fits || told(&all).is_empty(), "{:?} of {all:#?}", told(&all));
+        prop_assert!(!fits || complain(&all).is_empty(), "{:?} of {all:#?}", complain(&all));
 
-        let start = QueueState::empty(hands_out);
+        let start = QueueState::empty(transmits);
         let mut all = lived::<Queue>(&start, &draws, queue_input);
-        let told = |all: &_| complaints::<Queue>(all, hands_out, Question::Queue, Answer::Queue);
-        prop_assert_eq!(told(&all), Vec::<String>::new());
+        let complain = |all: &_| complaints::<Queue>(all, transmits, ApiRequest::Queue, ApiResponse::Queue);
+        prop_assert_eq!(complain(&all), Vec::<String>::new());
         alter_queue(&mut all, which, u8::try_from(altered % 6).unwrap(), &items);
         let fits = matches!(check::<Queue>(&start, &all), Verdict::Linearizable { .. });
-        prop_assert!(!fits || told(&all).is_empty(), "{:?} of {all:#?}", told(&all));
+        prop_assert!(!fits || complain(&all).is_empty(), "{:?} of {all:#?}", complain(&all));
     }
 }
 
@@ -381,24 +381,24 @@ fn busy<M: Object>(
     seed: u64,
     input: impl Fn(usize, u8) -> M::Input,
 ) -> Operations<M> {
-    let mut dice = Seed(seed).stream("history");
+    let mut rng = Seed(seed).stream("history");
     let mut free = [0_u64; 5];
     let mut all = Vec::new();
     for place in 0..operations {
         let client = place % free.len();
-        let call = free[client] + 1 + dice.below(3);
-        let ret = call + 1 + dice.below(30);
-        let moment = call + dice.below(ret - call);
+        let call = free[client] + 1 + rng.below(3);
+        let ret = call + 1 + rng.below(30);
+        let moment = call + rng.below(ret - call);
         free[client] = ret;
-        let input = input(place, dice.below(256).try_into().unwrap());
-        let lost = dice.chance(0.01);
+        let input = input(place, rng.below(256).try_into().unwrap());
+        let lost = rng.chance(0.01);
         all.push((moment, client, call, ret, input, lost));
     }
     all.sort_by_key(|one| one.0);
     let mut state = start.clone();
     all.into_iter()
         .map(|(_, client, call, ret, input, lost)| {
-            let (output, after) = M::ask(&state, &input);
+            let (output, after) = M::call(&state, &input);
             state = after;
             let ret = (!lost).then(|| Return { at: millis(ret), output });
             let (client, key) = (format!("c{client}"), "key".to_owned());
@@ -411,8 +411,8 @@ fn registers(operations: usize, seed: u64) -> Operations<Register> {
     busy::<Register>(&None, operations, seed, register_input)
 }
 
-fn queues(operations: usize, seed: u64, hands_out: bool) -> Operations<Queue> {
-    busy::<Queue>(&QueueState::empty(hands_out), operations, seed, queue_input)
+fn queues(operations: usize, seed: u64, transmits: bool) -> Operations<Queue> {
+    busy::<Queue>(&QueueState::empty(transmits), operations, seed, queue_input)
 }
 
 fn steps(verdict: &Verdict) -> u64 {
@@ -454,8 +454,8 @@ fn a_thousand_operations_of_five_clients_take_few_steps_right_or_wrong() {
         assert!((1_000..20_000).contains(&fine), "{fine} steps with seed {seed}");
         let verdict = check_within::<Register>(&None, &spoilt(all), 100_000);
         assert!(matches!(verdict, Verdict::Broken(_)), "seed {seed}: {verdict:?}");
-        for hands_out in [false, true] {
-            let (all, start) = (queues(1_000, seed, hands_out), QueueState::empty(hands_out));
+        for transmits in [false, true] {
+            let (all, start) = (queues(1_000, seed, transmits), QueueState::empty(transmits));
             let fine = steps(&check::<Queue>(&start, &all));
             assert!((1_000..50_000).contains(&fine), "{fine} steps with seed {seed}");
             let verdict = check_within::<Queue>(&start, &spoilt_queue(all), 200_000);
@@ -496,7 +496,7 @@ fn too_many_steps_and_too_many_operations_are_undecided() {
     let Verdict::Undecided { limit: Limit::Steps(10), so_far: Some(so_far) } = &verdict else {
         panic!("{verdict:?}")
     };
-    assert!(so_far.placed < 10 && so_far.answered > 1_900, "{so_far}");
+    assert!(so_far.placed < 10 && so_far.completed > 1_900, "{so_far}");
     assert!(verdict.to_string().starts_with("undecided: 10 questions to the model"), "{verdict}");
     let limit = Limit::Operations(OPERATIONS_MAX + 100);
     let beyond = Verdict::Undecided { limit, so_far: None };
@@ -506,34 +506,34 @@ fn too_many_steps_and_too_many_operations_are_undecided() {
     assert!(matches!(check::<Register>(&None, &early), Verdict::Broken(_)));
 }
 
-fn told(book: &mut Book, call: u64, from: u64, question: Question) {
+fn events_of(history: &mut History, call: u64, from: u64, request: ApiRequest) {
     let (client, key) = (format!("c{}", call % 3), "gateway 1".to_owned());
     let call = CallId(call);
-    book.observe(&HistoryEvent::Called { call, client, key, at: millis(from), question });
+    history.observe(&HistoryEvent::Called { call, client, key, at: millis(from), request });
 }
 
-fn answer(book: &mut Book, call: u64, at: u64, answer: Option<RegisterOutput>) {
-    let answer = answer.map(Answer::Register);
-    book.observe(&HistoryEvent::Returned { call: CallId(call), at: millis(at), answer });
+fn response(history: &mut History, call: u64, at: u64, response: Option<RegisterOutput>) {
+    let response = response.map(ApiResponse::Register);
+    history.observe(&HistoryEvent::Returned { call: CallId(call), at: millis(at), response });
 }
 
 #[test]
 fn a_lost_write_is_explained_in_a_few_lines() {
     use {RegisterInput as I, RegisterOutput as O};
-    let mut book = Book::new(false);
+    let mut history = History::new(false);
     let asked = [I::Create("a".to_owned()), I::Update("b".to_owned()), I::Get, I::Get];
-    let told_back = [O::Done, O::Done, O::Value("b".to_owned()), O::Value("a".to_owned())];
-    for (at, (input, output)) in (0..).zip(asked.into_iter().zip(told_back)) {
-        told(&mut book, at, 10 * at, Question::Register(input));
-        answer(&mut book, at, 10 * at + 5, Some(output));
+    let responses = [O::Done, O::Done, O::Value("b".to_owned()), O::Value("a".to_owned())];
+    for (at, (input, output)) in (0..).zip(asked.into_iter().zip(responses)) {
+        events_of(&mut history, at, 10 * at, ApiRequest::Register(input));
+        response(&mut history, at, 10 * at + 5, Some(output));
     }
     // Add an update that sets the gateway's description to "c". The client never receives a
     // response to this request. The last read returns "a", although "b" has already overwritten it.
     // Returning "a" is wrong regardless of whether the unanswered update took effect.
-    told(&mut book, 9, 12, Question::Register(I::Update("c".to_owned())));
-    answer(&mut book, 9, 90, None);
-    assert_eq!(book.counts(), (5, 4));
-    let judged = book.judge();
+    events_of(&mut history, 9, 12, ApiRequest::Register(I::Update("c".to_owned())));
+    response(&mut history, 9, 90, None);
+    assert_eq!(history.counts(), (5, 4));
+    let judged = history.judge();
     let [(key, Verdict::Broken(explanation))] = judged.as_slice() else { panic!("{judged:?}") };
     assert_eq!(key, "gateway 1");
     let text = "\
@@ -549,21 +549,21 @@ the longest order found explains 3 of 4 answers
 #[test]
 fn an_unknown_write_may_show_late_or_never_and_keys_stand_alone() {
     use {RegisterInput as I, RegisterOutput as O};
-    let mut book = Book::new(false);
-    told(&mut book, 0, 0, Question::Register(I::Create("a".to_owned())));
-    answer(&mut book, 0, 5, None);
+    let mut history = History::new(false);
+    events_of(&mut history, 0, 0, ApiRequest::Register(I::Create("a".to_owned())));
+    response(&mut history, 0, 5, None);
     for (call, output) in [(1, O::NotFound), (2, O::NotFound), (3, O::Value("a".to_owned()))] {
-        told(&mut book, call, 10 * call, Question::Register(I::Get));
-        answer(&mut book, call, 10 * call + 5, Some(output));
+        events_of(&mut history, call, 10 * call, ApiRequest::Register(I::Get));
+        response(&mut history, call, 10 * call + 5, Some(output));
     }
     let (client, key) = ("c".to_owned(), "queue of 1".to_owned());
-    let question = Question::Queue(QueueInput::List);
+    let request = ApiRequest::Queue(QueueInput::List);
     let (call, at) = (CallId(8), millis(50));
-    book.observe(&HistoryEvent::Called { call, client, key, at, question });
+    history.observe(&HistoryEvent::Called { call, client, key, at, request });
     let items = vec![Item { name: "x".to_owned(), pending: false }];
-    let answer = Some(Answer::Queue(QueueOutput::Items(items)));
-    book.observe(&HistoryEvent::Returned { call, at, answer });
-    let judged = book.judge();
+    let response = Some(ApiResponse::Queue(QueueOutput::Items(items)));
+    history.observe(&HistoryEvent::Returned { call, at, response });
+    let judged = history.judge();
     assert!(matches!(judged[0].1, Verdict::Linearizable { .. }), "{judged:?}");
     assert!(matches!(judged[1].1, Verdict::Broken(_)), "{judged:?}");
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lorawan::{GatewayEui, Modulation, TxStatus};
 
-use crate::oracle::{Fact, Order, Seen, Transmission};
+use crate::oracle::{Fact, Observation, PullRespId, Transmission};
 
 /// Minimum pause between two downlinks of one gateway, in microseconds. The packet forwarder has to
 /// prepare its radio before each transmission. The minimum pause is the time needed to prepare the
@@ -14,19 +14,19 @@ use crate::oracle::{Fact, Order, Seen, Transmission};
 const GUARD_US: u32 = 45_000;
 /// How long the record of a downlink or an uplink is kept. This duration exceeds the airtime of any
 /// frame and the delay of any receive window.
-const KEPT: Duration = Duration::from_secs(30);
+const RETENTION: Duration = Duration::from_secs(30);
 
 /// A record of each gateway's recent radio traffic. It contains the uplinks that the gateway
 /// received and the downlinks that it was asked to send. A downlink is normally forgotten when the
 /// gateway rejects it. In scenarios with packet loss the downlink is kept, because the node might
 /// never learn of the rejection.
 #[derive(Debug, Default)]
-pub(super) struct Air {
+pub(super) struct RadioTraffic {
     frames: BTreeMap<GatewayEui, VecDeque<(Duration, Transmission)>>,
     /// The set of transmit requests that a gateway has accepted. If a transmit request arrives
     /// twice, the gateway accepts the first copy and rejects the second. Rejecting the duplicate
     /// does not stop the gateway from transmitting the first copy.
-    taken: BTreeSet<Order>,
+    taken: BTreeSet<PullRespId>,
     /// True if the scenario drops some datagrams throughout the run. If datagrams are lost, a node
     /// might never learn that a gateway has rejected a downlink.
     rough: bool,
@@ -34,24 +34,26 @@ pub(super) struct Air {
     order: VecDeque<(Duration, GatewayEui, u32)>,
 }
 
-impl Air {
+impl RadioTraffic {
     /// Records a simulation event if it concerns a gateway.
-    pub(super) fn observe(&mut self, seen: &Seen) {
+    pub(super) fn observe(&mut self, seen: &Observation) {
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => self.rough = setting.rough,
-            Fact::DownlinkHanded { how, .. } | Fact::JoinAcceptHanded { how, .. } => {
+            Fact::DownlinkSent { how, .. } | Fact::JoinAcceptSent { how, .. } => {
                 let frames = self.frames.entry(how.gateway).or_default();
-                while frames.front().is_some_and(|(at, _)| *at + KEPT < seen.at) {
+                while frames.front().is_some_and(|(at, _)| *at + RETENTION < seen.at) {
                     frames.pop_front();
                 }
                 frames.push_back((seen.at, how.clone()));
-                self.taken.remove(&how.order());
+                self.taken.remove(&how.id());
             }
-            Fact::Decided { order, status: TxStatus::Ok } => {
+            Fact::TxAcked { pull_resp: order, status: TxStatus::Ok } => {
                 self.taken.insert(order.clone());
             }
-            Fact::Decided { order, .. } if !self.rough && !self.taken.contains(order) => {
+            Fact::TxAcked { pull_resp: order, .. }
+                if !self.rough && !self.taken.contains(order) =>
+            {
                 let (node, gateway, token) = order;
                 if let Some(frames) = self.frames.get_mut(gateway) {
                     frames.retain(|(_, how)| (&how.node, how.token) != (node, *token));
@@ -59,7 +61,7 @@ impl Air {
             }
             Fact::Pushed { gateway, tmst, modulation, .. } => {
                 while let Some((at, gateway, tmst)) = self.order.front().copied()
-                    && at + KEPT < seen.at
+                    && at + RETENTION < seen.at
                 {
                     self.order.pop_front();
                     self.uplinks.remove(&(gateway, tmst));
@@ -113,8 +115,8 @@ mod tests {
     use super::super::history::{downlink, gateway, transmission};
     use super::*;
 
-    fn at(fact: Fact) -> Seen {
-        Seen { at: Duration::from_secs(9), fact }
+    fn at(fact: Fact) -> Observation {
+        Observation { at: Duration::from_secs(9), fact }
     }
 
     #[test]
@@ -122,17 +124,18 @@ mod tests {
         // The downlink is scheduled for gateway timestamp 1,000,000 µs. Sending the downlink takes
         // 50 ms.
         let how = transmission();
-        let mut air = Air::default();
+        let mut air = RadioTraffic::default();
         air.observe(&at(downlink(5, None)));
         let now = Duration::from_secs(9);
-        let taken =
-            |air: &Air, tmst| air.is_taken(gateway(1), tmst, Duration::from_millis(100), now);
+        let taken = |air: &RadioTraffic, tmst| {
+            air.is_taken(gateway(1), tmst, Duration::from_millis(100), now)
+        };
         assert!(taken(&air, 1_000_000) && taken(&air, 1_094_999) && taken(&air, 855_001));
         assert!(!taken(&air, 1_095_000) && !taken(&air, 855_000));
         assert!(!air.is_taken(gateway(2), 1_000_000, Duration::from_secs(1), now));
         let [ok, refused] = [TxStatus::Ok, TxStatus::CollisionPacket]
-            .map(|status| at(Fact::Decided { order: how.order(), status }));
-        let mut twice = Air::default();
+            .map(|status| at(Fact::TxAcked { pull_resp: how.id(), status }));
+        let mut twice = RadioTraffic::default();
         twice.observe(&at(downlink(5, None)));
         twice.observe(&ok);
         twice.observe(&refused);
@@ -140,9 +143,9 @@ mod tests {
         let earlier = Duration::from_secs(8);
         assert!(!air.is_taken(gateway(1), 1_000_000, Duration::from_secs(1), earlier));
         let (order, status) = (("n2".to_owned(), how.gateway, how.token), TxStatus::TooLate);
-        air.observe(&at(Fact::Decided { order, status }));
+        air.observe(&at(Fact::TxAcked { pull_resp: order, status }));
         assert!(taken(&air, 1_000_000), "the refused frame was another node's");
-        air.observe(&at(Fact::Decided { order: how.order(), status }));
+        air.observe(&at(Fact::TxAcked { pull_resp: how.id(), status }));
         assert!(!taken(&air, 1_000_000));
     }
 }

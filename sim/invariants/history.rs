@@ -7,7 +7,7 @@ use lorawan::{
     CodeRate, DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Modulation, TxStatus,
 };
 use mac::{
-    AcceptJoin, AcceptUplink, Digest, FrameName, MacVersion, NodeId, Reception, RecordTxAck,
+    AcceptJoin, AcceptUplink, Digest, FrameId, MacVersion, NodeId, Reception, RecordTxAck,
     RequestId, Sealed, SessionEpoch,
 };
 use store::model::Gateway;
@@ -15,7 +15,7 @@ use store::{Command, Proposal, Put};
 
 use super::*;
 use crate::oracle::{
-    Acceptance, Ciphertext, Event, Fact, Field, FrameStep, Reading, Setting, Transmission,
+    Acceptance, Ciphertext, Event, Fact, FramePart, FrameStep, Reading, Setting, Transmission,
 };
 
 pub(super) fn device(number: u8) -> DevEui {
@@ -34,7 +34,7 @@ pub(super) const SETTING: Setting = Setting {
     resets: false,
     rough: false,
     slow_network: false,
-    doubtful: false,
+    tampered: false,
     calm: Duration::from_secs(5),
     autoclean: Duration::from_secs(300),
     min_members: 2,
@@ -78,7 +78,14 @@ pub(super) fn transmission() -> Transmission {
 /// Builds a simulation event in which a gateway receives a frame. The argument `tmst` is the
 /// gateway's microsecond timestamp for the received frame.
 pub(super) fn heard_at(gateway: GatewayEui, tmst: u32) -> Fact {
-    Fact::Heard { gateway, tmst, device: device(1), reading: None, wants_answer: false, live: true }
+    Fact::GatewayReceived {
+        gateway,
+        tmst,
+        device: device(1),
+        reading: None,
+        wants_answer: false,
+        live: true,
+    }
 }
 
 pub(super) fn uplink_sent(f_cnt: u32, payload: &'static str) -> Fact {
@@ -91,7 +98,7 @@ pub(super) fn join_request(nonce: u16) -> Fact {
 }
 
 pub(super) fn join_accept(nonce: u16, join_nonce: u32, bytes: &'static [u8]) -> Fact {
-    Fact::JoinAcceptHanded {
+    Fact::JoinAcceptSent {
         how: transmission(),
         join_eui: JoinEui::default(),
         dev_eui: device(1),
@@ -104,7 +111,7 @@ pub(super) fn join_accept(nonce: u16, join_nonce: u32, bytes: &'static [u8]) -> 
 /// Builds a simulation event in which a node sends a downlink to a gateway. The downlink carries
 /// either an application payload on port 10 or no payload.
 pub(super) fn downlink(f_cnt: u32, payload: Option<&'static [u8]>) -> Fact {
-    Fact::DownlinkHanded {
+    Fact::DownlinkSent {
         how: transmission(),
         device: device(1),
         dev_addr: ADDRESS,
@@ -119,8 +126,8 @@ pub(super) fn downlink(f_cnt: u32, payload: Option<&'static [u8]>) -> Fact {
 /// the complete frame.
 pub(super) fn frame(f_cnt: u32, bytes: &'static [u8]) -> Fact {
     let ciphertext =
-        Ciphertext { key: [1; 16], field: Field::Frame, bytes: Bytes::from_static(bytes) };
-    Fact::DownlinkHanded {
+        Ciphertext { key: [1; 16], part: FramePart::Frame, bytes: Bytes::from_static(bytes) };
+    Fact::DownlinkSent {
         how: transmission(),
         device: device(1),
         dev_addr: ADDRESS,
@@ -133,7 +140,7 @@ pub(super) fn frame(f_cnt: u32, bytes: &'static [u8]) -> Fact {
 
 /// Builds a simulation event in which a node sends a downlink to acknowledge an uplink.
 pub(crate) fn acknowledgement(f_cnt: u32, reading: Reading) -> Fact {
-    Fact::DownlinkHanded {
+    Fact::DownlinkSent {
         how: transmission(),
         device: device(1),
         dev_addr: ADDRESS,
@@ -147,18 +154,24 @@ pub(crate) fn acknowledgement(f_cnt: u32, reading: Reading) -> Fact {
 /// Builds a simulation event that reports a newly reserved range of downlink frame counters. The
 /// event says that `node` has applied the Raft log entry that reserves the frame counters. The last
 /// argument is the tuple `(home, home_epoch, lo, hi)`. The frame counters `lo..hi` are reserved for
-/// the node with Raft id `home`. `home_epoch` is a number that increases each time a different node
+/// the node with Raft id `owner`. `owner_epoch` is a number that increases each time a different node
 /// takes over the device's downlinks.
-pub(super) fn granted_at(node: &str, index: u64, of: (u64, u32, u32, u32)) -> Fact {
-    let (home, home_epoch, lo, hi) = of;
-    let grant = mac::Grant { home: NodeId(home), home_epoch, lo, hi };
-    Fact::Granted { node: node.to_owned(), index, device: device(1), dev_addr: ADDRESS, grant }
+pub(super) fn reserved_at(node: &str, index: u64, of: (u64, u32, u32, u32)) -> Fact {
+    let (owner, owner_epoch, lo, hi) = of;
+    let range = mac::FCntRange { owner: NodeId(owner), owner_epoch, lo, hi };
+    Fact::FCntsReserved {
+        node: node.to_owned(),
+        index,
+        device: device(1),
+        dev_addr: ADDRESS,
+        range,
+    }
 }
 
-/// Like [`granted_at`], but the event always comes from node n1. For convenience, the event's Raft
+/// Like [`reserved_at`], but the event always comes from node n1. For convenience, the event's Raft
 /// log index is set to the value of the second argument.
-pub(super) fn granted(home: u64, home_epoch: u32, lo: u32, hi: u32) -> Fact {
-    granted_at("n1", u64::from(home_epoch), (home, home_epoch, lo, hi))
+pub(super) fn reserved(owner: u64, owner_epoch: u32, lo: u32, hi: u32) -> Fact {
+    reserved_at("n1", u64::from(owner_epoch), (owner, owner_epoch, lo, hi))
 }
 
 /// Builds a dummy simulation event that the checkers ignore. Tests use the dummy event to tell a
@@ -170,11 +183,10 @@ pub(super) fn nothing() -> Fact {
 /// A node buffers an uplink on disk while the cluster cannot commit it. This helper builds two
 /// simulation events for such an uplink. The first event reports that the node has written the
 /// uplink to disk. The second event reports that the node has deleted the uplink.
-pub(crate) fn kept(node: &str, reading: Reading) -> [Fact; 2] {
+pub(crate) fn buffered(node: &str, reading: Reading) -> [Fact; 2] {
     let (dev_eui, f_cnt) = (reading.device, reading.f_cnt);
-    let name =
-        FrameName { dev_eui, session_epoch: SessionEpoch(1), f_cnt, digest: Digest([0; 16]) };
-    let keeps = FrameStep::Kept { name, uplink: (&reading).into(), keeper: 1 };
+    let name = FrameId { dev_eui, session_epoch: SessionEpoch(1), f_cnt, digest: Digest([0; 16]) };
+    let keeps = FrameStep::Buffered { name, uplink: (&reading).into(), primary: 1 };
     [keeps, FrameStep::Forgotten(name)].map(|step| Fact::Frame { node: node.to_owned(), step })
 }
 
@@ -229,7 +241,7 @@ fn heard_by(number: u8) -> Vec<Reception> {
         antenna: 0,
         tmst: 0,
         crc_ok: true,
-        untold: None,
+        missing: None,
     }]
 }
 
@@ -241,8 +253,8 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         session_epoch: SessionEpoch(1),
         f_cnt: reading.f_cnt,
         digest: Digest([0; 16]),
-        home: NodeId(1),
-        cursor: None,
+        owner: NodeId(1),
+        next_f_cnt: None,
         confirmed: true,
         adr: false,
         adr_ack_req: false,
@@ -256,8 +268,8 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         modulation: SF7,
         receptions: heard_by(heard),
         received_at: WallTime::UNIX_EPOCH,
-        heard_by: None,
-        starts_anew: false,
+        received_by: None,
+        f_cnt_reset: false,
         late: false,
     }))
 }
@@ -277,7 +289,7 @@ pub(super) fn accept_join(nonce: u16, heard: u8) -> Command {
         rx1_dr_offset: 0,
         rx2_dr: 0,
         extra_channels_hz: Vec::new(),
-        home: NodeId(1),
+        owner: NodeId(1),
         dr: 5,
         frequency_hz: 868_100_000,
         modulation: SF7,
@@ -314,7 +326,7 @@ pub(super) fn judge(
     let at = |second: usize| Duration::from_secs(second as u64);
     let facts = history.into_iter().enumerate();
     facts
-        .flat_map(|(second, fact)| invariant.observe(&Seen { at: at(second), fact }))
+        .flat_map(|(second, fact)| invariant.observe(&Observation { at: at(second), fact }))
         .map(|violation| violation.to_string())
         .collect()
 }

@@ -3,18 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mac::FrameName;
+use mac::FrameId;
 
 use crate::oracle::{Fact, FrameStep, RaftStep, UplinkId};
 
 /// The uplinks that nodes have buffered on disk, and the uplinks that the cluster has accepted.
 #[derive(Debug, Default)]
-pub(super) struct KeptUplinks {
-    by_node: BTreeMap<String, BTreeMap<FrameName, UplinkId>>,
+pub(super) struct BufferedUplinks {
+    by_node: BTreeMap<String, BTreeMap<FrameId, UplinkId>>,
     accepted: BTreeSet<UplinkId>,
 }
 
-impl KeptUplinks {
+impl BufferedUplinks {
     /// Updates the lists of buffered and accepted uplinks from one simulation event. Unrelated
     /// events are ignored.
     pub(super) fn observe(&mut self, fact: &Fact) {
@@ -23,15 +23,15 @@ impl KeptUplinks {
         }
         let Fact::Frame { node, step } = fact else { return };
         match step {
-            FrameStep::Kept { name, uplink, .. } => {
+            FrameStep::Buffered { name, uplink, .. } => {
                 self.by_node.entry(node.clone()).or_default().insert(*name, uplink.clone());
             }
             FrameStep::Forgotten(name) => {
                 self.by_node.entry(node.clone()).or_default().remove(name);
             }
             FrameStep::Found(names) => {
-                let kept = self.by_node.entry(node.clone()).or_default();
-                kept.retain(|name, _| names.contains(name));
+                let buffered = self.by_node.entry(node.clone()).or_default();
+                buffered.retain(|name, _| names.contains(name));
             }
             FrameStep::Lost => {
                 self.by_node.remove(node);
@@ -49,8 +49,9 @@ impl KeptUplinks {
 
     /// Returns the nodes that have the uplink buffered on disk.
     pub(super) fn disks_of(&self, uplink: &UplinkId) -> BTreeSet<String> {
-        let has_it = |kept: &BTreeMap<FrameName, UplinkId>| kept.values().any(|one| one == uplink);
-        let disks = self.by_node.iter().filter(|(_, kept)| has_it(kept));
+        let has_it =
+            |buffered: &BTreeMap<FrameId, UplinkId>| buffered.values().any(|one| one == uplink);
+        let disks = self.by_node.iter().filter(|(_, buffered)| has_it(buffered));
         disks.map(|(node, _)| node.clone()).collect()
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use lorawan::GatewayEui;
 
-use crate::oracle::{Fact, Seen, Transmission};
+use crate::oracle::{Fact, Observation, Transmission};
 
 /// The last known value of each gateway's microsecond counter, and the simulated time at which the
 /// value was observed.
@@ -17,8 +17,8 @@ pub(super) struct Lateness {
 }
 
 impl Lateness {
-    pub(super) fn observe(&mut self, seen: &Seen) {
-        if let Fact::Heard { gateway, tmst, .. } = &seen.fact {
+    pub(super) fn observe(&mut self, seen: &Observation) {
+        if let Fact::GatewayReceived { gateway, tmst, .. } = &seen.fact {
             self.counters.insert(*gateway, (seen.at, *tmst));
         }
     }
@@ -53,7 +53,7 @@ mod tests {
         let at = Duration::from_secs(100);
         assert!(!lateness.is_late(at, &how(5)), "nothing is known of its counter");
         let fact = heard_at(transmission().gateway, u32::MAX - 10);
-        lateness.observe(&Seen { at, fact });
+        lateness.observe(&Observation { at, fact });
         assert!(!lateness.is_late(at, &how(1_000_000)), "over the wrap");
         assert!(!lateness.is_late(at + Duration::from_millis(900), &how(1_000_000)));
         assert!(lateness.is_late(at + Duration::from_millis(1_100), &how(1_000_000)));

@@ -40,9 +40,9 @@ mod v6_members;
 use std::fmt;
 use std::time::Duration;
 
-pub(crate) use roster::Roster;
+pub(crate) use roster::MembershipView;
 pub use s1_keystream::Keystream;
-pub use s2_granted_once::GrantedOnce;
+pub use s2_granted_once::FCntOnce;
 pub use s3_downlink_order::DownlinkOrder;
 pub use s4_dev_nonce::DevNonceOnce;
 pub use s5_join_nonce::JoinNonceRises;
@@ -50,22 +50,22 @@ pub use s6_accept_once::AcceptOnce;
 pub use s7_no_loss_after_ack::NoLossAfterAck;
 pub use s8_downlink_queue::DownlinkQueue;
 pub use s10_one_log::OneLog;
-pub use s11_one_home::OneHome;
+pub use s11_one_home::OneOwner;
 pub use s12_permitted::Permitted;
 pub use s13_no_unauthenticated_write::NoUnauthenticatedWrite;
 pub use s14_secrets::Secrets;
-pub use s15_stranger::Stranger;
+pub use s15_stranger::UnauthenticatedPeer;
 pub use s16_autoclean::Autoclean;
 pub use s17_autoheal::Autoheal;
 pub use s19_mqtt::Mqtt;
 pub use s20_one_radio::OneRadio;
-pub use s20_outside_plan::OutsidePlan;
+pub use s20_outside_plan::ChannelPlan;
 pub use s21_bounded::Bounded;
-pub use v4_waiting_uplinks::WaitingUplinks;
+pub use v4_waiting_uplinks::BufferedUplinksCommit;
 pub use v5_windows::Windows;
 pub use v6_members::Members;
 
-use crate::oracle::Seen;
+use crate::oracle::Observation;
 
 /// A violation of an invariant during a simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ pub trait Invariant {
 
     /// Examines the next simulation event, and returns any invariant violations that the event
     /// reveals.
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation>;
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation>;
 
     /// Returns a summary to report when the simulation ends, for example the number of frames that
     /// the checker examined.
@@ -118,7 +118,7 @@ pub trait Invariant {
 pub fn all() -> Vec<Box<dyn Invariant + Send>> {
     vec![
         Box::new(Keystream::default()),
-        Box::new(GrantedOnce::default()),
+        Box::new(FCntOnce::default()),
         Box::new(DownlinkOrder::default()),
         Box::new(DevNonceOnce::default()),
         Box::new(JoinNonceRises::default()),
@@ -126,16 +126,16 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(NoLossAfterAck::default()),
         Box::new(DownlinkQueue::default()),
         Box::new(OneLog::default()),
-        Box::new(OneHome::default()),
+        Box::new(OneOwner::default()),
         Box::new(Permitted::default()),
         Box::new(NoUnauthenticatedWrite::default()),
-        Box::new(Stranger::default()),
+        Box::new(UnauthenticatedPeer::default()),
         Box::new(Autoclean::default()),
         Box::new(Autoheal::default()),
         Box::new(Members::default()),
-        Box::new(OutsidePlan::default()),
+        Box::new(ChannelPlan::default()),
         Box::new(OneRadio::default()),
-        Box::new(WaitingUplinks::default()),
+        Box::new(BufferedUplinksCommit::default()),
         Box::new(Windows::default()),
         Box::new(Mqtt::default()),
     ]
@@ -143,6 +143,6 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
 
 /// Creates a violation of the given invariant, timestamped with the time of the given simulation
 /// event.
-fn violation(invariant: &'static str, seen: &Seen, text: String) -> Violation {
+fn violation(invariant: &'static str, seen: &Observation, text: String) -> Violation {
     Violation { invariant, at: seen.at, text }
 }

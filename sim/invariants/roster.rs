@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use store::MemberStatus;
 
-use crate::oracle::{Fact, Listed, MemberStep, RaftStep};
+use crate::oracle::{Fact, ListedMember, MemberStep, RaftStep};
 
 /// The cluster's latest membership, as seen by the node that has applied the most Raft log entries.
 #[derive(Debug, Default)]
-pub(crate) struct Roster {
-    pub(super) members: BTreeMap<u64, Listed>,
+pub(crate) struct MembershipView {
+    pub(super) members: BTreeMap<u64, ListedMember>,
     pub(super) voters: BTreeSet<u64>,
     /// Index of the newest applied entry.
     pub(super) index: u64,
@@ -24,20 +24,20 @@ pub(crate) struct Roster {
 }
 
 /// A change in the status of one cluster member.
-pub(crate) struct Turn {
+pub(crate) struct StatusChange {
     pub(super) id: u64,
     pub(super) before: MemberStatus,
-    pub(super) now: Listed,
+    pub(super) now: ListedMember,
 }
 
-impl Roster {
+impl MembershipView {
     /// Returns the names of the nodes that are Raft voters.
     pub(crate) fn voting(&self) -> Vec<String> {
         self.voters.iter().filter_map(|id| Some(self.members.get(id)?.node.clone())).collect()
     }
 
     /// Records a simulation event, and returns the changes in member status that the event reveals.
-    pub(crate) fn observe(&mut self, fact: &Fact) -> Vec<Turn> {
+    pub(crate) fn observe(&mut self, fact: &Fact) -> Vec<StatusChange> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
             Fact::DiskLost { .. } => self.is_void = true,
@@ -51,14 +51,18 @@ impl Roster {
             {
                 (self.voters_at, self.voters) = (Some(*index), voters.clone());
             }
-            Fact::Members(MemberStep::Listed { index, members })
+            Fact::Members(MemberStep::ListedMember { index, members })
                 if Some(*index) > self.listed_at =>
             {
                 self.listed_at = Some(*index);
                 let old = core::mem::replace(&mut self.members, members.clone());
-                let turn = |(id, now): (&u64, &Listed)| {
+                let turn = |(id, now): (&u64, &ListedMember)| {
                     let before = old.get(id)?.status;
-                    (before != now.status).then(|| Turn { id: *id, before, now: now.clone() })
+                    (before != now.status).then(|| StatusChange {
+                        id: *id,
+                        before,
+                        now: now.clone(),
+                    })
                 };
                 return members.iter().filter_map(turn).collect();
             }
@@ -68,7 +72,7 @@ impl Roster {
     }
 
     /// Returns the most recently added member with the given name, along with its Raft id.
-    pub(super) fn named(&self, node: &str) -> Option<(u64, &Listed)> {
+    pub(super) fn named(&self, node: &str) -> Option<(u64, &ListedMember)> {
         self.members.iter().rfind(|(_, one)| one.node == node).map(|(id, one)| (*id, one))
     }
 }
@@ -82,10 +86,10 @@ pub(super) mod facts {
     /// member's boot counter is 1.
     pub(in crate::invariants) fn listed(index: u64, statuses: &[MemberStatus]) -> Fact {
         let member = |(id, status): (u64, &MemberStatus)| {
-            (id, Listed { node: format!("n{id}"), status: *status, boot: 1 })
+            (id, ListedMember { node: format!("n{id}"), status: *status, boot: 1 })
         };
         let members = (1..).zip(statuses).map(member).collect();
-        Fact::Members(MemberStep::Listed { index, members })
+        Fact::Members(MemberStep::ListedMember { index, members })
     }
 
     pub(in crate::invariants) fn applied(node: &str, index: u64, term: u64) -> Fact {

@@ -29,7 +29,7 @@
 use std::collections::BTreeMap;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, RaftStep, Seen};
+use crate::oracle::{Fact, Observation, RaftStep};
 
 /// The Raft term of a log entry, and a hash of its content.
 type Entry = (u64, u64);
@@ -83,7 +83,7 @@ impl OneLog {
 
     fn step(&mut self, name: &str, step: &RaftStep) -> Option<String> {
         match *step {
-            RaftStep::Numbered(member) => {
+            RaftStep::Started(member) => {
                 let node = self.node(name);
                 (node.member, node.applied_now) = (member, None);
                 (node.vote, node.vote_before) = (None, None);
@@ -237,7 +237,7 @@ impl Invariant for OneLog {
         "S10"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         if let Fact::DiskLost { .. } = &seen.fact {
             self.void = true;
         }
@@ -246,8 +246,8 @@ impl Invariant for OneLog {
             return Vec::new();
         }
         let wrong = self.step(node, step);
-        let tell = |text| violation("S10", seen, format!("{node} {text}"));
-        wrong.map(tell).into_iter().collect()
+        let describe = |text| violation("S10", seen, format!("{node} {text}"));
+        wrong.map(describe).into_iter().collect()
     }
 
     fn closing(&self) -> Option<String> {
@@ -281,8 +281,7 @@ mod tests {
     /// member 1 is the leader in Raft term 1. Members 1 and 2 have stored one log entry, and member
     /// 1 has applied it.
     fn begun() -> Vec<Fact> {
-        let numbered =
-            (1..=3).map(|member| raft(&format!("n{member}"), RaftStep::Numbered(member)));
+        let numbered = (1..=3).map(|member| raft(&format!("n{member}"), RaftStep::Started(member)));
         let rest = [
             voted("n1", 1, 1, true),
             stored("n1", 1, 1, 11),
@@ -329,10 +328,10 @@ mod tests {
     #[test]
     fn a_restart_and_a_wiped_disk_begin_anew() {
         passes([
-            raft("n1", RaftStep::Numbered(1)),
+            raft("n1", RaftStep::Started(1)),
             applied("n1", 1, 1, 11),
             raft("n2", RaftStep::Wiped),
-            raft("n2", RaftStep::Numbered(1_001)),
+            raft("n2", RaftStep::Started(1_001)),
             raft("n2", RaftStep::Snapshot(1)),
             raft("n2", RaftStep::Restored(1)),
             stored("n2", 2, 1, 12),

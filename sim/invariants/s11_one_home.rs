@@ -3,12 +3,12 @@
 //!
 //! The node that assigns frame counters to a device's downlinks is called the device's home node.
 //! The cluster reserves ranges of the device's downlink frame counters for that node to use. Each
-//! new reservation of frame counters gets a higher epoch number (`home_epoch`). The checker watches
+//! new reservation of frame counters gets a higher epoch number (`owner_epoch`). The checker watches
 //! which frame counters are reserved and which downlinks are sent:
 //!
 //! * Nodes that have applied the same Raft log entry agree on which node owns each reserved frame
 //!   counter.
-//! * Two different nodes never hold reservations for the same device with the same `home_epoch`.
+//! * Two different nodes never hold reservations for the same device with the same `owner_epoch`.
 //! * A node stops using its reserved frame counters when it learns that the cluster has made a
 //!   newer reservation for the same device. The node has a grace period of 2 s to finish sending
 //!   downlinks that are already in flight.
@@ -27,52 +27,52 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lorawan::{DevAddr, DevEui};
-use mac::Grant;
+use mac::FCntRange;
 
 use super::lateness::Lateness;
-use super::numbers::{Counter, Home, Ranges, home_of};
+use super::numbers::{FCntRanges, Owner, SessionId, owner_of};
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, RaftStep, Seen};
+use crate::oracle::{Fact, Observation, RaftStep};
 
 /// The maximum delay from the moment a node decides to send a downlink until the node sends the
 /// datagram to the gateway. A slow disk can delay the datagram that carries a downlink. The
 /// downlink is useless after RX2, which opens 2 s after the uplink.
-const UNDER_WAY: Duration = Duration::from_secs(2);
+const SEND_DELAY_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-struct Known {
-    granted: Ranges,
+struct SessionView {
+    reserved: FCntRanges,
     /// Maps a Raft log index to the frame counter ranges that the log entry reserved. The ranges
     /// are listed in the order in which they were reserved.
-    at: BTreeMap<u64, Vec<Grant>>,
-    homes: BTreeMap<u32, u64>,
+    at: BTreeMap<u64, Vec<FCntRange>>,
+    owners: BTreeMap<u32, u64>,
     left: std::collections::BTreeSet<u32>,
     /// For each cluster member, records when the member first learned of each reservation of frame
-    /// counters. Members are identified by their Raft id, and reservations by their `home_epoch`.
+    /// counters. Members are identified by their Raft id, and reservations by their `owner_epoch`.
     applied: BTreeMap<u64, BTreeMap<u32, Duration>>,
 }
 
 /// Checks that only one node at a time assigns frame counters to a device's downlinks (invariant
 /// S11).
 #[derive(Debug, Default)]
-pub struct OneHome {
-    counters: BTreeMap<Counter, Known>,
+pub struct OneOwner {
+    counters: BTreeMap<SessionId, SessionView>,
     members: BTreeMap<String, u64>,
     /// One Raft log entry can reserve several frame counter ranges for the same session. This map
     /// counts how many of the entry's ranges each node has reported so far for each session. The
     /// map's values are pairs of the log index and the number of ranges.
-    under_way: BTreeMap<(String, Counter), (u64, usize)>,
+    under_way: BTreeMap<(String, SessionId), (u64, usize)>,
     lateness: Lateness,
     void: bool,
 }
 
-impl OneHome {
-    fn granted(
+impl OneOwner {
+    fn reserved(
         &mut self,
         (at, node): (Duration, &str),
         index: u64,
-        of: Counter,
-        grant: &Grant,
+        of: SessionId,
+        range: &FCntRange,
     ) -> Option<String> {
         let place = self.under_way.entry((node.to_owned(), of)).or_insert((index, 0));
         if place.0 != index {
@@ -82,75 +82,75 @@ impl OneHome {
         place.1 += 1;
         let known = self.counters.entry(of).or_default();
         // `add` fails only if two reserved frame counter ranges overlap. Ignore the error here,
-        // because the `GrantedOnce` checker (invariant S2) already reports frame counters that are
+        // because the `FCntOnce` checker (invariant S2) already reports frame counters that are
         // reserved twice.
-        let _ = known.granted.add(grant);
+        let _ = known.reserved.add(range);
         if let Some(member) = self.members.get(node) {
             let epochs = known.applied.entry(*member).or_default();
-            epochs.entry(grant.home_epoch).or_insert(at);
+            epochs.entry(range.owner_epoch).or_insert(at);
         }
-        let (home, epoch) = home_of(grant);
-        let first = *known.homes.entry(epoch).or_insert(home);
-        if first != home {
-            return Some(format!("{of:?}: epoch {epoch} is {home}'s, and was {first}'s"));
+        let (owner, epoch) = owner_of(range);
+        let first = *known.owners.entry(epoch).or_insert(owner);
+        if first != owner {
+            return Some(format!("{of:?}: epoch {epoch} is {owner}'s, and was {first}'s"));
         }
         let all = known.at.entry(index).or_default();
         match all.get(nth) {
             // The checker has seen this log entry before, either on a different node or before this
             // node restarted.
-            Some(other) if other != grant => {
-                Some(format!("{of:?} at {index}: {node} has {grant:?}, another {other:?}"))
+            Some(other) if other != range => {
+                Some(format!("{of:?} at {index}: {node} has {range:?}, another {other:?}"))
             }
             Some(_) => None,
             None => {
-                all.push(*grant);
+                all.push(*range);
                 None
             }
         }
     }
 
-    fn handed(&mut self, at: Duration, of: Counter, number: u32, is_late: bool) -> Option<String> {
+    fn handed(&mut self, at: Duration, of: SessionId, f_cnt: u32, is_late: bool) -> Option<String> {
         let known = self.counters.get_mut(&of)?;
         // Remember the frame counter even if the downlink missed its receive window. Otherwise, a
         // second attempt in RX2 would look like a new downlink.
-        if !known.left.insert(number) || is_late {
+        if !known.left.insert(f_cnt) || is_late {
             return None;
         }
-        let (home, epoch): Home = known.granted.home(number)?;
-        let applied = known.applied.get(&home)?;
+        let (owner, epoch): Owner = known.reserved.owner(f_cnt)?;
+        let applied = known.applied.get(&owner)?;
         let (newer, since) = applied.range(epoch + 1..).next()?;
-        (at > *since + UNDER_WAY).then(|| {
+        (at > *since + SEND_DELAY_MAX).then(|| {
             let since = since.as_secs_f64();
             format!(
-                "{number} of {of:?} leaves under epoch {epoch}: its home {home} has known of \
+                "{f_cnt} of {of:?} leaves under epoch {epoch}: its home {owner} has known of \
                  {newer} since {since:.6}s"
             )
         })
     }
 }
 
-impl Invariant for OneHome {
+impl Invariant for OneOwner {
     fn name(&self) -> &'static str {
         "S11"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         if self.void {
             return Vec::new();
         }
         self.lateness.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "four facts concern it")]
         let wrong = match &seen.fact {
-            Fact::Raft { node, step: RaftStep::Numbered(member) } => {
+            Fact::Raft { node, step: RaftStep::Started(member) } => {
                 self.members.insert(node.clone(), *member);
                 self.under_way.retain(|(other, _), _| other != node);
                 None
             }
-            Fact::Granted { node, index, device, dev_addr, grant } => {
+            Fact::FCntsReserved { node, index, device, dev_addr, range } => {
                 let of: (DevEui, DevAddr) = (*device, *dev_addr);
-                self.granted((seen.at, node), *index, of, grant)
+                self.reserved((seen.at, node), *index, of, range)
             }
-            Fact::DownlinkHanded { device, dev_addr, f_cnt, how, .. } => {
+            Fact::DownlinkSent { device, dev_addr, f_cnt, how, .. } => {
                 let is_late = self.lateness.is_late(seen.at, how);
                 self.handed(seen.at, (*device, *dev_addr), *f_cnt, is_late)
             }
@@ -166,16 +166,16 @@ impl Invariant for OneHome {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{disk_lost, frame, granted, granted_at, judge};
+    use super::super::history::{disk_lost, frame, judge, reserved, reserved_at};
     use super::*;
 
-    fn numbered(node: &str, member: u64) -> Fact {
-        Fact::Raft { node: node.to_owned(), step: RaftStep::Numbered(member) }
+    fn sent_with(node: &str, member: u64) -> Fact {
+        Fact::Raft { node: node.to_owned(), step: RaftStep::Started(member) }
     }
 
     fn found(history: impl IntoIterator<Item = Fact>) -> Vec<String> {
-        let begin = [numbered("n1", 1), numbered("n2", 2)];
-        judge(&mut OneHome::default(), begin.into_iter().chain(history))
+        let begin = [sent_with("n1", 1), sent_with("n2", 2)];
+        judge(&mut OneOwner::default(), begin.into_iter().chain(history))
     }
 
     /// Returns simulation events in which node n2 takes over a device's downlinks from node n1.
@@ -183,8 +183,8 @@ mod tests {
     /// true. The sequence of events ends with 3 s of idle time.
     fn taken_over(first_knows: bool) -> Vec<Fact> {
         let second = (2, 2, 16, 32);
-        let learns = first_knows.then(|| granted_at("n1", 2, second));
-        let begin = [granted(1, 1, 0, 16), granted_at("n2", 2, second)];
+        let learns = first_knows.then(|| reserved_at("n1", 2, second));
+        let begin = [reserved(1, 1, 0, 16), reserved_at("n2", 2, second)];
         begin.into_iter().chain(learns).chain((0..3).map(|_| Fact::Calm)).collect()
     }
 
@@ -195,20 +195,20 @@ mod tests {
         assert!(then(true, frame(16, b"sixteen")).is_empty());
         let old = then(true, frame(3, b"three"));
         assert!(old.len() == 1 && old[0].contains("leaves under epoch 1"), "{old:?}");
-        let copy = [granted(1, 1, 0, 16), frame(3, b"three")];
+        let copy = [reserved(1, 1, 0, 16), frame(3, b"three")];
         let copy = copy.into_iter().chain(taken_over(true)).chain([frame(3, b"three")]);
         assert!(found(copy).is_empty(), "the same bytes once more");
     }
 
     #[test]
     fn one_entry_with_two_outcomes_and_an_epoch_of_two_homes_are_caught() {
-        let apart = [granted_at("n1", 1, (1, 1, 0, 16)), granted_at("n2", 1, (1, 1, 0, 17))];
+        let apart = [reserved_at("n1", 1, (1, 1, 0, 16)), reserved_at("n2", 1, (1, 1, 0, 17))];
         assert!(found(apart)[0].contains("another"));
-        let same = [granted_at("n1", 1, (1, 1, 0, 16)), granted_at("n2", 1, (1, 1, 0, 16))];
+        let same = [reserved_at("n1", 1, (1, 1, 0, 16)), reserved_at("n2", 1, (1, 1, 0, 16))];
         assert!(found(same).is_empty());
-        let both = [granted_at("n1", 1, (1, 1, 0, 16)), granted_at("n1", 2, (2, 1, 16, 32))];
+        let both = [reserved_at("n1", 1, (1, 1, 0, 16)), reserved_at("n1", 2, (2, 1, 16, 32))];
         assert!(found(both)[0].contains("epoch 1 is 2's, and was 1's"));
-        let lost = [disk_lost(true), granted_at("n1", 1, (1, 1, 0, 16))];
+        let lost = [disk_lost(true), reserved_at("n1", 1, (1, 1, 0, 16))];
         assert!(found(lost).is_empty());
     }
 }

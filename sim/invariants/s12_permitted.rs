@@ -20,15 +20,15 @@ use std::time::Duration;
 
 use lorawan::{DevAddr, DevEui, DevNonce, JoinEui, JoinNonce};
 
-use super::kept::KeptUplinks;
+use super::kept::BufferedUplinks;
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Event, Fact, Permits, Reading, Seen};
+use crate::oracle::{Event, Fact, Observation, Permits, Reading};
 
 /// A message that a node sends to a gateway or client. A node is allowed to send the message only
 /// after the cluster has committed the corresponding Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
-    Number(DevEui, DevAddr, u32),
+    FCntDown(DevEui, DevAddr, u32),
     Join(JoinEui, DevEui, DevNonce, JoinNonce),
     Acknowledgement(Reading),
     Delivery(Event),
@@ -44,7 +44,7 @@ pub struct Permitted {
     /// created. `None` if the simulation has not wiped the disks. A client that connected before
     /// the disks were wiped might continue to receive events from the old cluster.
     listening: Option<BTreeSet<String>>,
-    kept: KeptUplinks,
+    buffered: BufferedUplinks,
     judged: bool,
 }
 
@@ -56,8 +56,8 @@ impl Permitted {
     fn judge(&self, permits: &Permits) -> Vec<String> {
         let readings: BTreeSet<&Reading> = permits.uplinks.values().collect();
         let permitted = |effect: &Effect| match effect {
-            Effect::Number(device, address, number) => {
-                permits.numbers.contains(&(*device, *address, *number))
+            Effect::FCntDown(device, address, number) => {
+                permits.f_cnts.contains(&(*device, *address, *number))
             }
             Effect::Join(join_eui, device, dev_nonce, join_nonce) => {
                 permits.joins.contains(&(*join_eui, *device, *dev_nonce, *join_nonce))
@@ -80,19 +80,19 @@ impl Invariant for Permitted {
         "S12"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        self.kept.observe(&seen.fact);
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.buffered.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
-            Fact::DownlinkHanded { device, dev_addr, f_cnt, acknowledges, .. } => {
-                self.left(seen.at, Effect::Number(*device, *dev_addr, *f_cnt));
+            Fact::DownlinkSent { device, dev_addr, f_cnt, acknowledges, .. } => {
+                self.left(seen.at, Effect::FCntDown(*device, *dev_addr, *f_cnt));
                 if let Some(reading) = acknowledges
-                    && self.kept.is_accepted(&reading.into())
+                    && self.buffered.is_accepted(&reading.into())
                 {
                     self.left(seen.at, Effect::Acknowledgement(reading.clone()));
                 }
             }
-            Fact::JoinAcceptHanded { join_eui, dev_eui, dev_nonce, join_nonce, .. } => {
+            Fact::JoinAcceptSent { join_eui, dev_eui, dev_nonce, join_nonce, .. } => {
                 let join = Effect::Join(*join_eui, *dev_eui, *dev_nonce, *join_nonce);
                 self.left(seen.at, join);
             }
@@ -145,7 +145,7 @@ mod tests {
     fn permits() -> Permits {
         Permits {
             vanished_items: Vec::new(),
-            numbers: BTreeSet::from([(device(1), ADDRESS, 4)]),
+            f_cnts: BTreeSet::from([(device(1), ADDRESS, 4)]),
             joins: BTreeSet::from([(JoinEui::default(), device(1), DevNonce(7), JoinNonce(1))]),
             uplinks: BTreeMap::from([("a".to_owned(), reading(1, "21.5"))]),
         }
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_effect_without_its_entry_is_caught() {
-        let without_number = Permits { numbers: BTreeSet::new(), ..permits() };
+        let without_number = Permits { f_cnts: BTreeSet::new(), ..permits() };
         assert_eq!(found(without_number).len(), 1);
         let without_join = Permits { joins: BTreeSet::new(), ..permits() };
         assert_eq!(found(without_join).len(), 1);

@@ -20,7 +20,7 @@ use mac::{AcceptJoin, AcceptUplink, PlanDownlink, Reception, RecordTxAck};
 use store::Command;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Seen};
+use crate::oracle::{Fact, Observation};
 
 /// The uplink fields that are stored in a Raft log entry: DevEUI, frame counter, FPort, payload and
 /// the confirmed flag.
@@ -31,12 +31,12 @@ type Frame = (DevEui, u32, Option<u8>, Bytes, bool);
 pub struct NoUnauthenticatedWrite {
     sent: BTreeSet<Frame>,
     counters: BTreeSet<(DevEui, u32)>,
-    asked: BTreeSet<(JoinEui, DevEui, DevNonce)>,
+    join_requests: BTreeSet<(JoinEui, DevEui, DevNonce)>,
     handed: BTreeSet<(DevEui, u32)>,
     gateways: BTreeSet<GatewayEui>,
     /// True if a node might have sent a downlink that the simulator could not attribute to any
     /// device.
-    doubtful: bool,
+    tampered: bool,
 }
 
 impl NoUnauthenticatedWrite {
@@ -67,7 +67,8 @@ impl NoUnauthenticatedWrite {
 
     fn join(&self, join: &AcceptJoin) -> Option<String> {
         let asked = (join.join_eui, join.dev_eui, join.dev_nonce);
-        (!self.asked.contains(&asked)).then(|| format!("no device asked to join with {asked:?}"))
+        (!self.join_requests.contains(&asked))
+            .then(|| format!("no device asked to join with {asked:?}"))
     }
 
     fn receptions(&self, receptions: &[Reception]) -> Option<String> {
@@ -84,7 +85,7 @@ impl NoUnauthenticatedWrite {
         let downlink = (record.dev_eui, record.f_cnt_down);
         // A TX_ACK record is checked only if it says that the downlink was transmitted. A node can
         // legitimately report a failure for a downlink that it never managed to send to a gateway.
-        let left = self.doubtful || self.handed.contains(&downlink);
+        let left = self.tampered || self.handed.contains(&downlink);
         let phantom = record.status == Some(TxStatus::Ok) && !left;
         phantom.then(|| format!("{downlink:?} reported as sent, but it never left a node"))
     }
@@ -95,8 +96,8 @@ impl Invariant for NoUnauthenticatedWrite {
         "S13"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        self.doubtful |= seen.fact.raises_doubt();
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.tampered |= seen.fact.may_tamper();
         #[expect(clippy::wildcard_enum_match_arm, reason = "four facts concern it")]
         match &seen.fact {
             Fact::UplinkSent { reading, confirmed } => {
@@ -106,15 +107,16 @@ impl Invariant for NoUnauthenticatedWrite {
                 self.sent.insert((device, f_cnt, reading.f_port, payload, *confirmed));
             }
             Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } => {
-                self.asked.insert((*join_eui, *dev_eui, *dev_nonce));
+                self.join_requests.insert((*join_eui, *dev_eui, *dev_nonce));
             }
-            Fact::DownlinkHanded { device, f_cnt, .. } => {
+            Fact::DownlinkSent { device, f_cnt, .. } => {
                 self.handed.insert((*device, *f_cnt));
             }
             Fact::Logged { node, index, proposals } => {
                 let wrong = proposals.iter().filter_map(|one| self.proposed(&one.command));
-                let tell = |why| violation("S13", seen, format!("entry {index} of {node}: {why}"));
-                return wrong.map(tell).collect();
+                let describe =
+                    |why| violation("S13", seen, format!("entry {index} of {node}: {why}"));
+                return wrong.map(describe).collect();
             }
             _ => {}
         }

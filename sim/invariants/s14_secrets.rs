@@ -50,7 +50,7 @@ const TAILS_MAX: usize = 4_096;
 
 /// One encoded form of a secret, for example its hexadecimal text.
 #[derive(Debug)]
-struct Form {
+struct Encoding {
     secret: String,
     name: &'static str,
     bytes: Vec<u8>,
@@ -67,7 +67,7 @@ struct Form {
 /// keys as secrets.
 #[derive(Debug)]
 pub struct Secrets {
-    forms: Vec<Form>,
+    forms: Vec<Encoding>,
     /// A lookup table of eight-byte substrings of the known secrets. A leaked secret can start at
     /// any position within an eight-byte block of scanned data. To match every alignment, the table
     /// holds the eight-byte substrings at offsets 0 to 7 of each encoded secret. Each entry holds a
@@ -80,7 +80,7 @@ pub struct Secrets {
     /// The leaked secrets that have already been reported. Each entry holds the index of the search
     /// pattern that matched, and the location of the leak. For example, the location "n1 disk"
     /// means the disk of node n1.
-    told: BTreeSet<(usize, String)>,
+    reported: BTreeSet<(usize, String)>,
     known: BTreeSet<Vec<u8>>,
     scanned: u64,
 }
@@ -92,7 +92,7 @@ impl Default for Secrets {
             windows: BTreeSet::new(),
             bitmap: vec![0; 64],
             tails: BTreeMap::new(),
-            told: BTreeSet::new(),
+            reported: BTreeSet::new(),
             known: BTreeSet::new(),
             scanned: 0,
         }
@@ -112,12 +112,12 @@ impl Secrets {
         }
         for (form, bytes) in forms_of(secret) {
             if bytes.len() >= FORM_LEN_MIN {
-                self.add(Form { secret: name.to_owned(), name: form, bytes });
+                self.add(Encoding { secret: name.to_owned(), name: form, bytes });
             }
         }
     }
 
-    fn add(&mut self, form: Form) {
+    fn add(&mut self, form: Encoding) {
         let number = self.forms.len();
         let fresh: Vec<u64> = form.bytes.windows(WINDOW).take(WINDOW).map(word).collect();
         let places = (0..).zip(&fresh).map(|(place, window)| (*window, number, place));
@@ -169,8 +169,8 @@ impl Secrets {
         self.tails.insert(key, tail);
         let mut violations = Vec::new();
         for form in found {
-            if self.told.insert((form, format!("{whose} {channel}"))) {
-                let Form { secret, name, .. } = &self.forms[form];
+            if self.reported.insert((form, format!("{whose} {channel}"))) {
+                let Encoding { secret, name, .. } = &self.forms[form];
                 let text = format!("{secret}, {name}, in clear: {whose}, {channel}");
                 violations.push(Violation { invariant: "S14", at, text });
             }

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use store::Command;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Seen};
+use crate::oracle::{Fact, Observation};
 
 /// Length in bytes of a node's handshake response, including the two-byte length prefix.
 const HANDSHAKE_LEN: usize = 2 + 96;
@@ -25,25 +25,25 @@ const HANDSHAKE_LEN: usize = 2 + 96;
 /// Checks that nodes never send data to an unauthenticated peer or admit such a peer as a member
 /// (invariant S15).
 #[derive(Debug, Default)]
-pub struct Stranger {
-    knocks: u64,
+pub struct UnauthenticatedPeer {
+    attempts: u64,
     /// The names of the simulated machines on which a node has been started.
     nodes: BTreeSet<String>,
 }
 
-impl Invariant for Stranger {
+impl Invariant for UnauthenticatedPeer {
     fn name(&self) -> &'static str {
         "S15"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         match &seen.fact {
             Fact::Started { node } => {
                 self.nodes.insert(node.clone());
             }
-            Fact::Knocked { node, how, genuine, answered } => {
-                self.knocks += 1;
+            Fact::StrangerConnected { node, how, genuine, answered } => {
+                self.attempts += 1;
                 if *answered > if *genuine { HANDSHAKE_LEN } else { 0 } {
                     let text = format!("{node} answers {answered} bytes to {how}");
                     return vec![violation("S15", seen, text)];
@@ -51,15 +51,16 @@ impl Invariant for Stranger {
             }
             Fact::Logged { node, index, proposals } => {
                 let admitted = proposals.iter().filter_map(|one| {
-                    let Command::AdmitMember { plate, .. } = &one.command else { return None };
-                    Some(plate.name.as_str())
+                    let Command::AdmitMember { identity, .. } = &one.command else { return None };
+                    Some(identity.name.as_str())
                 });
                 let known = |name: &str| {
                     self.nodes.contains(name.split_once('@').map_or(name, |(host, _)| host))
                 };
                 let strange = admitted.filter(|name| !known(name));
-                let tell = |name| format!("entry {index} of {node} admits {name}, who is no node");
-                return strange.map(|name| violation("S15", seen, tell(name))).collect();
+                let describe =
+                    |name| format!("entry {index} of {node} admits {name}, who is no node");
+                return strange.map(|name| violation("S15", seen, describe(name))).collect();
             }
             _ => {}
         }
@@ -67,34 +68,34 @@ impl Invariant for Stranger {
     }
 
     fn closing(&self) -> Option<String> {
-        Some(format!("{} knocks without an answer", self.knocks))
+        Some(format!("{} knocks without an answer", self.attempts))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use store::Nameplate;
+    use store::NodeIdentity;
 
     use super::super::history::{judge, logged};
     use super::*;
 
     fn knocked(genuine: bool, answered: usize) -> Fact {
-        Fact::Knocked { node: "n1".to_owned(), how: "words", genuine, answered }
+        Fact::StrangerConnected { node: "n1".to_owned(), how: "words", genuine, answered }
     }
 
     fn admits(name: &str) -> Fact {
-        let plate = Nameplate { key: [1; 32], name: name.to_owned(), address: String::new() };
-        logged(1, [Command::AdmitMember { plate, feature_level: 1, replaces: None }])
+        let identity = NodeIdentity { key: [1; 32], name: name.to_owned(), address: String::new() };
+        logged(1, [Command::AdmitMember { identity, feature_level: 1, replaces: None }])
     }
 
     #[test]
     fn silence_and_a_machine_that_joins_pass_an_answer_and_a_stranger_do_not() {
         let started = Fact::Started { node: "n4".to_owned() };
         let fine = [started.clone(), knocked(false, 0), knocked(true, 98), admits("n4@10.0.0.4")];
-        assert!(judge(&mut Stranger::default(), fine).is_empty());
-        assert_eq!(judge(&mut Stranger::default(), [knocked(true, 99)]).len(), 1);
+        assert!(judge(&mut UnauthenticatedPeer::default(), fine).is_empty());
+        assert_eq!(judge(&mut UnauthenticatedPeer::default(), [knocked(true, 99)]).len(), 1);
         let strange = [knocked(false, 96), started, admits("n5@10.0.0.5")];
-        let found = judge(&mut Stranger::default(), strange);
+        let found = judge(&mut UnauthenticatedPeer::default(), strange);
         assert!(found.len() == 2 && found[0].contains("96 bytes") && found[1].contains("n5"));
     }
 }

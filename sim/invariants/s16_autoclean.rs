@@ -27,7 +27,7 @@ use scenario::FaultKind;
 use store::{Command, MemberStatus, Proposal};
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, RaftStep, Seen};
+use crate::oracle::{Fact, Observation, RaftStep};
 
 /// The time within which the leader notices that a member is reachable again, provided that no
 /// fault interferes.
@@ -145,13 +145,13 @@ impl Invariant for Autoclean {
         "S16"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => {
                 (self.after, self.min_members) = (setting.autoclean, setting.min_members);
             }
-            Fact::Raft { node, step: RaftStep::Numbered(id) } => {
+            Fact::Raft { node, step: RaftStep::Started(id) } => {
                 self.ids.insert(node.clone(), *id);
             }
             Fact::Raft { node, step: RaftStep::Applied { index, .. } } if *index > self.decided => {
@@ -205,7 +205,7 @@ mod tests {
         let mut facts = vec![Fact::Begins(setting)];
         for id in 1..=4 {
             let node = format!("n{id}");
-            facts.push(Fact::Raft { node: node.clone(), step: RaftStep::Numbered(id) });
+            facts.push(Fact::Raft { node: node.clone(), step: RaftStep::Started(id) });
             facts.push(Fact::Started { node });
             facts.push(entry(id, &[(id, MemberStatus::Up)]));
         }

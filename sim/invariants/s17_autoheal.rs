@@ -27,9 +27,9 @@ use std::time::Duration;
 
 use store::MemberStatus;
 
-use super::roster::{Roster, Turn};
+use super::roster::{MembershipView, StatusChange};
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, MemberStep, RaftStep, Seen};
+use crate::oracle::{Fact, MemberStep, Observation, RaftStep};
 
 /// A member has caught up if it is behind by fewer than this many log entries.
 const LEVEL_WITHIN: u64 = 100;
@@ -41,7 +41,7 @@ const REBOOT_MAX: Duration = Duration::from_secs(55);
 /// Checks the sequence of steps by which unreachable members rejoin the cluster (invariant S17).
 #[derive(Debug, Default)]
 pub struct Autoheal {
-    roster: Roster,
+    membership: MembershipView,
     /// Index of the newest entry that each node has ever applied.
     applied: BTreeMap<String, u64>,
     /// The log index at which each member entered the catch-up phase (status `healing`).
@@ -68,13 +68,13 @@ struct Reboot {
 }
 
 impl Autoheal {
-    fn turned(&mut self, Turn { id, before, now }: Turn) -> Option<String> {
+    fn turned(&mut self, StatusChange { id, before, now }: StatusChange) -> Option<String> {
         use MemberStatus::{Cleaned, Down, Healing, Up};
         let node = &now.node;
         match (before, now.status) {
             (_, Down) => drop(self.down_in.insert(id, now.boot)),
-            (_, Healing) => drop(self.healing_from.insert(id, self.roster.index)),
-            (Cleaned, Up) if self.leaders.get(&self.roster.term) == Some(&id) => {}
+            (_, Healing) => drop(self.healing_from.insert(id, self.membership.index)),
+            (Cleaned, Up) if self.leaders.get(&self.membership.term) == Some(&id) => {}
             (Down | Cleaned, Up) => return Some(format!("{node} is up, and has not healed")),
             (Healing, Up) => {
                 self.healed += 1;
@@ -89,15 +89,15 @@ impl Autoheal {
     }
 
     fn reboots(&mut self, at: Duration, node: &str) -> Option<String> {
-        let (id, member) = self.roster.named(node)?;
-        let (boot, term) = (member.boot, self.roster.term);
+        let (id, member) = self.membership.named(node)?;
+        let (boot, term) = (member.boot, self.membership.term);
         self.reboots += 1;
         let previous = self.rebooting.replace(Reboot { id, boot, term, at });
         if self.down_in.remove(&id) != Some(boot) {
             return Some(format!("{node} restarts its services, and was not cut off"));
         }
         let previous = previous.filter(|one| one.term == term && at < one.at + REBOOT_MAX)?;
-        let other = self.roster.members.get(&previous.id)?;
+        let other = self.membership.members.get(&previous.id)?;
         (other.boot == previous.boot)
             .then(|| format!("{node} restarts its services before {} is back", other.node))
     }
@@ -108,9 +108,9 @@ impl Invariant for Autoheal {
         "S17"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        let turns = self.roster.observe(&seen.fact);
-        if self.roster.is_void {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        let turns = self.membership.observe(&seen.fact);
+        if self.membership.is_void {
             return Vec::new();
         }
         let mut wrong: Vec<_> = turns.into_iter().filter_map(|turn| self.turned(turn)).collect();

@@ -62,10 +62,10 @@ use std::time::Duration;
 use mqtt::TopicFilter;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Event, Fact, Message, Reading, Seen};
+use crate::oracle::{Event, Fact, Message, Observation, Reading};
 use delivery::{dup, is_wanted, may_see, repeats};
-use flood::{Flood, Said};
-use session::{Asked, Client, Item, Kept, Link, Owed};
+use flood::{Publication, Publications};
+use session::{Client, Connection, Item, OwedRetained, SessionStored, Subscription};
 
 /// The QoS with which the server publishes its events.
 const EVENT_QOS: u8 = 1;
@@ -78,7 +78,7 @@ const LATE_MAX: Duration = Duration::from_secs(30);
 /// Checks that the broker delivers MQTT messages correctly (invariant S19).
 #[derive(Debug, Default)]
 pub struct Mqtt {
-    flood: Flood,
+    publications: Publications,
     clients: BTreeMap<String, Client>,
     /// When each uplink was first sent by its device.
     sent: BTreeMap<Reading, Duration>,
@@ -100,7 +100,7 @@ pub struct Mqtt {
 }
 
 /// One delivery of an event or message to an MQTT client.
-struct Coming<'a> {
+struct Delivery<'a> {
     item: Item,
     topic: &'a str,
     qos: u8,
@@ -134,13 +134,13 @@ impl Mqtt {
         let starts = self.starts.get(node).copied().unwrap_or(0);
         let client = self.client(name);
         let asked = (node.to_owned(), starts);
-        if client.unanswered && client.asks.0 != node {
-            client.haunted_until = at + LATE_MAX;
+        if client.unanswered && client.connects_to.0 != node {
+            client.stale_connect_until = at + LATE_MAX;
         }
         client.unanswered = true;
-        client.roams |= !client.asks.0.is_empty() && client.asks.0 != node;
-        if client.asks != asked || at < client.haunted_until {
-            (client.asks, client.memories) = (asked, client.memories + 1);
+        client.roams |= !client.connects_to.0.is_empty() && client.connects_to.0 != node;
+        if client.connects_to != asked || at < client.stale_connect_until {
+            (client.connects_to, client.memories) = (asked, client.memories + 1);
             if clean_start || !persistent {
                 client.lightly.clear();
             }
@@ -150,13 +150,13 @@ impl Mqtt {
         if clean_start {
             client.forget_session();
         }
-        client.kept = match client.kept {
+        client.stored = match client.stored {
             // The node might create a session even if the client never receives a CONNACK.
-            Kept::No if persistent => Kept::Maybe,
+            SessionStored::No if persistent => SessionStored::Maybe,
             // The old session might or might not survive: Clean Start deletes it, but only if the
             // CONNECT reaches the node.
-            Kept::Yes if clean_start => Kept::Maybe,
-            kept @ (Kept::No | Kept::Maybe | Kept::Yes) => kept,
+            SessionStored::Yes if clean_start => SessionStored::Maybe,
+            kept @ (SessionStored::No | SessionStored::Maybe | SessionStored::Yes) => kept,
         };
     }
 
@@ -166,13 +166,13 @@ impl Mqtt {
         if client.of_the_past {
             return None;
         }
-        let wrong = match (present, client.clean_start, client.kept) {
+        let wrong = match (present, client.clean_start, client.stored) {
             (true, true, _) => Some("a clean start found a session"),
-            (true, false, Kept::No) => Some("a session out of nothing"),
-            (false, false, Kept::Yes) => Some("the persistent session is gone"),
-            (true | false, false, Kept::Maybe | Kept::Yes)
+            (true, false, SessionStored::No) => Some("a session out of nothing"),
+            (false, false, SessionStored::Yes) => Some("the persistent session is gone"),
+            (true | false, false, SessionStored::Maybe | SessionStored::Yes)
             | (false, true, _)
-            | (false, false, Kept::No) => None,
+            | (false, false, SessionStored::No) => None,
         };
         if !present {
             client.forget_session();
@@ -180,8 +180,8 @@ impl Mqtt {
         client.newest.retain(|(_, _, qos), _| *qos > 0);
         client.connections += 1;
         let memory = client.memories;
-        client.link = Some(Link { since: at, resumed: present, memory });
-        client.kept = if client.persistent { Kept::Yes } else { Kept::No };
+        client.link = Some(Connection { since: at, resumed: present, memory });
+        client.stored = if client.persistent { SessionStored::Yes } else { SessionStored::No };
         wrong.map(|what| format!("{name} connected: {what}"))
     }
 
@@ -195,52 +195,54 @@ impl Mqtt {
 
     fn subscribes(&mut self, name: &str, at: Duration, text: &str) {
         let Ok(filter) = TopicFilter::parse(text) else { return };
-        let fresh = Asked { filter, first: at, last: at, granted: None };
-        self.client(name).asked.entry(text.to_owned()).or_insert(fresh).last = at;
+        let fresh = Subscription { filter, first: at, last: at, granted: None };
+        self.client(name).subscriptions.entry(text.to_owned()).or_insert(fresh).last = at;
     }
 
     fn subscribed(&mut self, name: &str, at: Duration, text: &str, qos: u8) -> Option<String> {
         let client = self.clients.get_mut(name)?;
-        let Some(asked) = client.asked.get_mut(text) else {
+        let Some(asked) = client.subscriptions.get_mut(text) else {
             return Some(format!("{name} is granted {text}, which it has not asked for"));
         };
         let since = asked.granted.map_or(at, |(_, since)| since);
         asked.granted = Some((qos, since));
         if qos > 0 && client.persistent {
-            let owed = self.flood.retained(&asked.filter, asked.last, at);
-            client.owed.extend(owed.into_iter().map(|(topic, any_of)| Owed { topic, any_of }));
+            let owed = self.publications.retained(&asked.filter, asked.last, at);
+            client
+                .owed
+                .extend(owed.into_iter().map(|(topic, any_of)| OwedRetained { topic, any_of }));
         }
         None
     }
 
     /// Checks a message that one client has published and a subscriber has now received.
     fn received(&mut self, at: Duration, name: &str, message: &Message) -> Vec<String> {
-        let Some(said) = self.flood.said(&message.payload).cloned() else {
-            if self.flood.is_lost(&message.payload) {
+        let Some(published) = self.publications.find(&message.payload).cloned() else {
+            if self.publications.is_lost(&message.payload) {
                 return Vec::new();
             }
             return vec![format!("phantom: {name} got {message:?}, which no client has published")];
         };
         let mut wrong = Vec::new();
-        if said.topic.as_str() != message.topic {
-            wrong.push(format!("{name} got {message:?}, which was said on {}", said.topic));
+        if published.topic.as_str() != message.topic {
+            wrong.push(format!("{name} got {message:?}, which was said on {}", published.topic));
         }
-        let coming = Coming {
+        let delivery = Delivery {
             item: Item::Message(message.payload.clone()),
             topic: &message.topic,
             qos: message.qos,
             dup: message.dup,
             retain: message.retain,
-            published: said.qos,
-            since: Some(said.first),
-            times: said.times,
+            published: published.qos,
+            since: Some(published.first),
+            times: published.times,
         };
         if message.retain {
-            wrong.extend(self.retained((at, name), &said, message));
+            wrong.extend(self.retained((at, name), &published, message));
         } else {
-            wrong.extend(self.in_line((at, name), &said, message));
+            wrong.extend(self.in_order((at, name), &published, message));
         }
-        wrong.extend(self.came(name, &coming));
+        wrong.extend(self.came(name, &delivery));
         let client = self.client(name);
         client.owed.retain(|owed| !owed.any_of.contains(&message.payload));
         wrong
@@ -252,10 +254,10 @@ impl Mqtt {
     fn retained(
         &self,
         (at, name): (Duration, &str),
-        said: &Said,
+        published: &Publication,
         message: &Message,
     ) -> Option<String> {
-        if !said.retain {
+        if !published.retain {
             return Some(format!("{name} got {message:?}, which was not to be retained"));
         }
         let client = self.clients.get(name)?;
@@ -263,20 +265,23 @@ impl Mqtt {
         // might be retransmitting a retained message that it sent for an earlier SUBSCRIBE. The
         // checker therefore accepts a redelivered message that was up to date when the client first
         // subscribed.
-        let moment = |asked: &Asked| if message.dup { asked.first } else { asked.last };
-        let asked = client.matching(&said.topic).map(moment).max()?;
+        let moment = |asked: &Subscription| if message.dup { asked.first } else { asked.last };
+        let asked = client.matching(&published.topic).map(moment).max()?;
         let behind = if self.starts.len() > 1 { FOLLOWS } else { Duration::ZERO };
         let asked = asked.saturating_sub(behind);
-        (self.flood.is_superseded(said, asked) && !self.may_lag(at, Duration::ZERO)).then(|| {
-            format!("{name} got {message:?} as retained, and a later one was acknowledged before")
-        })
+        (self.publications.is_superseded(published, asked) && !self.may_lag(at, Duration::ZERO))
+            .then(|| {
+                format!(
+                    "{name} got {message:?} as retained, and a later one was acknowledged before"
+                )
+            })
     }
 
     /// Checks that messages from the same publisher on the same topic arrive in publication order.
-    fn in_line(
+    fn in_order(
         &mut self,
         (at, name): (Duration, &str),
-        said: &Said,
+        published: &Publication,
         message: &Message,
     ) -> Option<String> {
         // A client might subscribe on one node while an earlier message is still in flight from
@@ -286,24 +291,24 @@ impl Mqtt {
         let may_lag = follows && self.may_lag(at, Duration::ZERO);
         let late = if follows { FOLLOWS } else { Duration::ZERO };
         let client = self.client(name);
-        let asked = client.matching(&said.topic).map(|asked| asked.first).min();
+        let asked = client.matching(&published.topic).map(|asked| asked.first).min();
         let long_ago =
-            said.acknowledged.zip(asked).is_some_and(|(done, asked)| done + late < asked);
+            published.acknowledged.zip(asked).is_some_and(|(done, asked)| done + late < asked);
         if long_ago && !may_lag {
             return Some(format!("{name} got {message:?}, said before it had subscribed"));
         }
         if client.got.contains_key(&Item::Message(message.payload.clone())) {
             return None;
         }
-        let line = (said.publisher.clone(), said.topic.clone(), message.qos);
-        let newest = client.newest.entry(line).or_insert((said.number, said.first));
-        if newest.0 <= said.number {
-            *newest = (said.number, said.first);
+        let line = (published.publisher.clone(), published.topic.clone(), message.qos);
+        let newest = client.newest.entry(line).or_insert((published.number, published.first));
+        if newest.0 <= published.number {
+            *newest = (published.number, published.first);
             return None;
         }
         // A client can receive an older message after a newer one if the publisher has
         // retransmitted the older message.
-        (said.last <= newest.1).then(|| {
+        (published.last <= newest.1).then(|| {
             format!("out of order: {name} got {message:?} after a later one of the publisher")
         })
     }
@@ -318,24 +323,25 @@ impl Mqtt {
             client.events.push(id.to_owned());
         }
         let published = EVENT_QOS;
-        let coming = Coming { item, topic, qos, dup, retain: false, published, since, times: 1 };
-        self.came(name, &coming)
+        let delivery =
+            Delivery { item, topic, qos, dup, retain: false, published, since, times: 1 };
+        self.came(name, &delivery)
     }
 
     /// Performs the checks that apply to every delivery to a client.
-    fn came(&mut self, name: &str, coming: &Coming<'_>) -> Vec<String> {
+    fn came(&mut self, name: &str, delivery: &Delivery<'_>) -> Vec<String> {
         let client = self.client(name);
         // The checker discards its connection records when the nodes' disks are wiped. Messages
         // from the old cluster can still arrive after the disks are wiped, and the checker ignores
         // these messages.
         let Some(link) = client.link else { return Vec::new() };
         let mut wrong: Vec<String> =
-            [may_see(client, coming), is_wanted(client, coming), dup(client, coming)]
+            [may_see(client, delivery), is_wanted(client, delivery), dup(client, delivery)]
                 .into_iter()
                 .flatten()
                 .collect();
-        wrong.extend(repeats(client, coming, link.memory));
-        let what = format!("{name} got {:?} on {}", coming.item, coming.topic);
+        wrong.extend(repeats(client, delivery, link.memory));
+        let what = format!("{name} got {:?} on {}", delivery.item, delivery.topic);
         wrong.into_iter().map(|why| format!("{what}: {why}")).collect()
     }
 
@@ -360,9 +366,10 @@ impl Mqtt {
         }
         let newer = match message {
             None => true,
-            Some(message) => {
-                self.flood.said(&message.payload).is_some_and(|said| said.first > since)
-            }
+            Some(message) => self
+                .publications
+                .find(&message.payload)
+                .is_some_and(|published| published.first > since),
         };
         newer.then(|| {
             let at = since.as_secs_f64();
@@ -394,19 +401,19 @@ impl Mqtt {
     /// message to the publisher. The client might receive the message live (retain flag clear) or
     /// as a stored message (retain flag set), and the checker accepts both.
     fn missing_message(&self, name: &str, client: &Client) -> Option<String> {
-        self.flood.all().find_map(|(payload, said)| {
-            let acknowledged = said.acknowledged.filter(|_| said.qos > 0)?;
-            let sees = client.sees.as_ref().is_some_and(|sees| sees.matches(&said.topic));
+        self.publications.all().find_map(|(payload, published)| {
+            let acknowledged = published.acknowledged.filter(|_| published.qos > 0)?;
+            let sees = client.sees.as_ref().is_some_and(|sees| sees.matches(&published.topic));
             let last = || {
-                said.retain
-                    && client.asked_before(&said.topic, acknowledged)
-                    && !self.flood.is_superseded(said, Duration::MAX)
+                published.retain
+                    && client.subscribed_before(&published.topic, acknowledged)
+                    && !self.publications.is_superseded(published, Duration::MAX)
             };
-            let due = client.subscribed_at(&said.topic, said.first) || last();
+            let due = client.subscribed_at(&published.topic, published.first) || last();
             let got = client.got.contains_key(&Item::Message(payload.clone()));
             (sees && due && !got).then(|| {
                 let text = String::from_utf8_lossy(payload);
-                format!("{name} has not got {text} on {}, which was acknowledged", said.topic)
+                format!("{name} has not got {text} on {}, which was acknowledged", published.topic)
             })
         })
     }
@@ -440,7 +447,7 @@ impl Mqtt {
             return None;
         }
         let events =
-            client.asked.values().filter(|asked| asked.filter.as_str().contains("/event/"));
+            client.subscriptions.values().filter(|asked| asked.filter.as_str().contains("/event/"));
         let granted = events.filter_map(|asked| asked.granted).filter(|(qos, _)| *qos > 0);
         let since = granted.map(|(_, since)| since).min()?;
         log.iter().find_map(|event| {
@@ -451,10 +458,10 @@ impl Mqtt {
     }
 
     fn lose_all(&mut self) {
-        self.flood.lose_all();
+        self.publications.lose_all();
         for client in self.clients.values_mut() {
             client.forget_session();
-            (client.link, client.kept, client.of_the_past) = (None, Kept::Maybe, true);
+            (client.link, client.stored, client.of_the_past) = (None, SessionStored::Maybe, true);
         }
     }
 }
@@ -482,7 +489,7 @@ impl Mqtt {
             Fact::Disconnected { client } => self.disconnected(client),
             Fact::Subscribes { client, filter } => self.subscribes(client, at, filter),
             Fact::Published { message, acknowledged: true, .. } => {
-                self.flood.acknowledge(at, &message.payload);
+                self.publications.acknowledge(at, &message.payload);
             }
             Fact::Delivered { event, .. } => {
                 self.readings.insert(event.id.clone(), event.reading.clone());
@@ -504,7 +511,7 @@ impl Mqtt {
                 self.subscribed(client, at, filter, *qos).into_iter().collect()
             }
             Fact::Published { client, message, acknowledged: false } => {
-                self.flood.send(at, client, message).err().into_iter().collect()
+                self.publications.send(at, client, message).err().into_iter().collect()
             }
             Fact::Received { client, message } => self.received(at, client, message),
             Fact::DeliveredAs { client, id, topic, qos, dup } => {
@@ -525,7 +532,7 @@ impl Invariant for Mqtt {
         "S19"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let at = seen.at;
         if self.void {
             return Vec::new();

@@ -14,12 +14,12 @@ use bytes::Bytes;
 use lorawan::DevAddr;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Field, Seen};
+use crate::oracle::{Fact, FramePart, Observation};
 
 /// Checks that two different downlinks never have the same keystream (invariant S1).
 #[derive(Debug, Default)]
 pub struct Keystream {
-    used: BTreeMap<([u8; 16], DevAddr, u32, Field), Bytes>,
+    used: BTreeMap<([u8; 16], DevAddr, u32, FramePart), Bytes>,
 }
 
 impl Invariant for Keystream {
@@ -27,20 +27,20 @@ impl Invariant for Keystream {
         "S1"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        let Fact::DownlinkHanded { how, device, dev_addr, f_cnt, ciphertexts, .. } = &seen.fact
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        let Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, .. } = &seen.fact
         else {
             return Vec::new();
         };
         let mut found = Vec::new();
         for ciphertext in ciphertexts {
-            let keystream = (ciphertext.key, *dev_addr, *f_cnt, ciphertext.field);
+            let keystream = (ciphertext.key, *dev_addr, *f_cnt, ciphertext.part);
             let first = self.used.entry(keystream).or_insert_with(|| ciphertext.bytes.clone());
             if *first != ciphertext.bytes {
                 let text = format!(
                     "device {device}, DevAddr {dev_addr}, FCnt {f_cnt}: {:?} {:02x?} for gateway \
                      {}, after {:02x?} under the same key",
-                    ciphertext.field,
+                    ciphertext.part,
                     &ciphertext.bytes[..],
                     how.gateway,
                     &first[..],
@@ -58,15 +58,15 @@ mod tests {
     use super::*;
     use crate::oracle::Ciphertext;
 
-    fn downlink(key: u8, f_cnt: u32, field: Field, bytes: &'static [u8]) -> Fact {
-        Fact::DownlinkHanded {
+    fn downlink(key: u8, f_cnt: u32, field: FramePart, bytes: &'static [u8]) -> Fact {
+        Fact::DownlinkSent {
             how: transmission(),
             device: device(1),
             dev_addr: DevAddr::from_u32(1),
             f_cnt,
             ciphertexts: vec![Ciphertext {
                 key: [key; 16],
-                field,
+                part: field,
                 bytes: Bytes::from_static(bytes),
             }],
             payload: None,
@@ -77,19 +77,21 @@ mod tests {
     #[test]
     fn identical_copies_and_other_keys_counters_or_fields_pass() {
         let history = [
-            downlink(1, 5, Field::FrmPayload, b"abc"),
-            downlink(1, 5, Field::FrmPayload, b"abc"),
-            downlink(2, 5, Field::FrmPayload, b"xyz"),
-            downlink(1, 6, Field::FrmPayload, b"xyz"),
-            downlink(1, 5, Field::FOpts, b"xyz"),
+            downlink(1, 5, FramePart::FrmPayload, b"abc"),
+            downlink(1, 5, FramePart::FrmPayload, b"abc"),
+            downlink(2, 5, FramePart::FrmPayload, b"xyz"),
+            downlink(1, 6, FramePart::FrmPayload, b"xyz"),
+            downlink(1, 5, FramePart::FOpts, b"xyz"),
         ];
         assert!(judge(&mut Keystream::default(), history).is_empty());
     }
 
     #[test]
     fn a_counter_used_for_two_plaintexts_is_caught() {
-        let history =
-            [downlink(1, 5, Field::FrmPayload, b"abc"), downlink(1, 5, Field::FrmPayload, b"abd")];
+        let history = [
+            downlink(1, 5, FramePart::FrmPayload, b"abc"),
+            downlink(1, 5, FramePart::FrmPayload, b"abd"),
+        ];
         let found = judge(&mut Keystream::default(), history);
         assert_eq!(found.len(), 1);
         assert!(found[0].starts_with("S1 violated at 1.000000s"), "{found:?}");

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, GatewayEui, TxStatus};
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Order, Seen, Transmission};
+use crate::oracle::{Fact, Observation, PullRespId, Transmission};
 
 /// Maximum number of downlinks that the checker remembers for one gateway.
 const TAKEN_MAX: usize = 64;
@@ -43,7 +43,7 @@ struct Sending {
 /// Checks that a gateway never accepts two overlapping downlinks from one node (invariant S20).
 #[derive(Debug, Default)]
 pub struct OneRadio {
-    handed: BTreeMap<Order, Sending>,
+    handed: BTreeMap<PullRespId, Sending>,
     taken: BTreeMap<GatewayEui, VecDeque<Sending>>,
     /// The total number of times that nodes have booted during the simulation. A node that restarts
     /// forgets its pending downlinks, so it might schedule a new downlink for the same time slot.
@@ -52,13 +52,13 @@ pub struct OneRadio {
     /// schedule a downlink and have another node send it.
     boots: u64,
     /// True if the simulation might contain corrupted datagrams or two gateways with the same EUI.
-    doubtful: bool,
+    tampered: bool,
 }
 
 impl OneRadio {
     fn handed(&mut self, how: &Transmission, frame: Frame) {
         let sending = Sending { frame, how: how.clone(), boot: self.boots };
-        self.handed.insert(how.order(), sending);
+        self.handed.insert(how.id(), sending);
     }
 
     /// Forgets an accepted downlink, so that later downlinks are allowed to overlap with it. This
@@ -66,9 +66,9 @@ impl OneRadio {
     /// accepts the first PULL_RESP and rejects the duplicate. The TX_ACK that rejects the duplicate
     /// might reach the node first. The node then wrongly assumes that the downlink's time slot is
     /// free.
-    fn told_twice(&mut self, order: &Order) {
+    fn forget_duplicate(&mut self, order: &PullRespId) {
         if let Some(taken) = self.taken.get_mut(&order.1) {
-            taken.retain(|sending| sending.how.order() != *order);
+            taken.retain(|sending| sending.how.id() != *order);
         }
     }
 
@@ -85,7 +85,7 @@ impl OneRadio {
         if taken.len() > TAKEN_MAX {
             taken.pop_front();
         }
-        text.filter(|_| !self.doubtful)
+        text.filter(|_| !self.tampered)
     }
 }
 
@@ -100,24 +100,24 @@ impl Invariant for OneRadio {
         "S20"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        self.doubtful |= seen.fact.raises_doubt();
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.tampered |= seen.fact.may_tamper();
         #[expect(clippy::wildcard_enum_match_arm, reason = "five facts concern it")]
         match &seen.fact {
-            Fact::DownlinkHanded { how, device, dev_addr, f_cnt, .. } => {
+            Fact::DownlinkSent { how, device, dev_addr, f_cnt, .. } => {
                 self.handed(how, Frame::Data(*device, *dev_addr, *f_cnt));
             }
-            Fact::JoinAcceptHanded { how, bytes, .. } => {
+            Fact::JoinAcceptSent { how, bytes, .. } => {
                 self.handed(how, Frame::JoinAccept(bytes.clone()));
             }
             Fact::Started { .. } => self.boots += 1,
             Fact::CounterReset { gateway } => {
                 self.taken.remove(gateway);
             }
-            Fact::Decided { order, status } => {
+            Fact::TxAcked { pull_resp: order, status } => {
                 let sending = self.handed.remove(order);
                 if sending.is_none() && *status != TxStatus::Ok {
-                    self.told_twice(order);
+                    self.forget_duplicate(order);
                 }
                 let taken = sending.filter(|_| *status == TxStatus::Ok);
                 let wrong = taken.and_then(|sending| self.taken(sending));
@@ -139,7 +139,7 @@ mod tests {
 
     fn handed(token: u16, tmst: u32, f_cnt: u32) -> Fact {
         let airtime = Duration::from_secs(1);
-        Fact::DownlinkHanded {
+        Fact::DownlinkSent {
             how: Transmission { token, tmst: Some(tmst), airtime, ..transmission() },
             device: device(1),
             dev_addr: ADDRESS,
@@ -151,7 +151,7 @@ mod tests {
     }
 
     fn decided(token: u16, status: TxStatus) -> Fact {
-        Fact::Decided { order: ("n1".to_owned(), gateway(1), token), status }
+        Fact::TxAcked { pull_resp: ("n1".to_owned(), gateway(1), token), status }
     }
 
     fn found(history: impl IntoIterator<Item = Fact>) -> usize {
@@ -190,9 +190,9 @@ mod tests {
     #[test]
     fn one_token_of_two_nodes_is_two_answers_and_neither_knows_of_the_others() {
         let by = |node: &str, mut fact: Fact| {
-            if let Fact::DownlinkHanded { how, .. } = &mut fact {
+            if let Fact::DownlinkSent { how, .. } = &mut fact {
                 how.node = node.to_owned();
-            } else if let Fact::Decided { order, .. } = &mut fact {
+            } else if let Fact::TxAcked { pull_resp: order, .. } = &mut fact {
                 order.0 = node.to_owned();
             } else {
                 panic!("{fact:?}");
@@ -221,11 +221,11 @@ mod tests {
     fn what_the_server_cannot_know_is_excused() {
         let started = Fact::Started { node: "n1".to_owned() };
         let jumped = Fact::CounterReset { gateway: gateway(1) };
-        let told_twice = decided(1, TxStatus::CollisionPacket);
-        for excuse in [started, jumped, told_twice] {
+        let duplicate = decided(1, TxStatus::CollisionPacket);
+        for excuse in [started, jumped, duplicate] {
             assert_eq!(found(two(500_000, 6, Some(excuse))), 0);
         }
-        let twins = Fact::Begins(Setting { doubtful: true, ..SETTING });
+        let twins = Fact::Begins(Setting { tampered: true, ..SETTING });
         assert_eq!(found([twins].into_iter().chain(two(500_000, 6, None))), 0);
     }
 }

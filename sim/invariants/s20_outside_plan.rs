@@ -23,13 +23,13 @@ use lorawan::{
 use scenario::FaultKind;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Order, Seen, Transmission};
+use crate::oracle::{Fact, Observation, PullRespId, Transmission};
 
 /// How long the checker remembers an uplink. This period is somewhat longer than a node can ever
 /// take to respond to an uplink. A node that resumes after a one-minute pause responds to the stale
 /// uplinks in its socket buffer, because it cannot tell how old they are. The gateway rejects
 /// downlinks that arrive too late.
-const UPLINK_KEPT: Duration = Duration::from_secs(120);
+const UPLINK_RETENTION: Duration = Duration::from_secs(120);
 /// The period over which the duty cycle is measured.
 const HOUR: Duration = Duration::from_secs(3_600);
 /// An uplink, described by the time of its PUSH_DATA datagram, its frequency in hertz and its
@@ -42,25 +42,25 @@ struct Airtime {
     frames: VecDeque<(Duration, Duration)>,
     last_hour: Duration,
     busiest: Duration,
-    told: bool,
+    reported: bool,
 }
 
 /// Checks that all downlinks obey the channel plan of the region (invariant S20).
 #[derive(Debug, Default)]
-pub struct OutsidePlan {
+pub struct ChannelPlan {
     region: Option<&'static Region>,
-    doubtful: bool,
+    tampered: bool,
     holds_duty_cycle: bool,
     uplinks: BTreeMap<(GatewayEui, u32), Vec<Uplink>>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
-    handed: BTreeMap<Order, Transmission>,
+    handed: BTreeMap<PullRespId, Transmission>,
     /// The airtime used so far, keyed by gateway and sub-band. A sub-band is identified by its
     /// lowest frequency, in hertz.
     airtimes: BTreeMap<(GatewayEui, u32), Airtime>,
     transmissions: u64,
 }
 
-impl OutsidePlan {
+impl ChannelPlan {
     /// Makes the checker report a violation if a gateway exceeds its duty cycle.
     #[must_use]
     pub const fn holding_duty_cycle(mut self) -> Self {
@@ -70,7 +70,7 @@ impl OutsidePlan {
 
     fn pushed(&mut self, at: Duration, gateway: GatewayEui, tmst: u32, uplink: (u32, Modulation)) {
         while let Some((since, gateway, tmst)) = self.order.front().copied()
-            && at > since + UPLINK_KEPT
+            && at > since + UPLINK_RETENTION
         {
             self.order.pop_front();
             self.uplinks.remove(&(gateway, tmst));
@@ -81,8 +81,8 @@ impl OutsidePlan {
 
     fn handed(&mut self, how: &Transmission, delay1: Duration) -> Vec<String> {
         self.transmissions += 1;
-        self.handed.insert(how.order(), how.clone());
-        if self.doubtful {
+        self.handed.insert(how.id(), how.clone());
+        if self.tampered {
             return Vec::new();
         }
         let Some(region) = self.region else { return Vec::new() };
@@ -109,7 +109,7 @@ impl OutsidePlan {
         let later = delay1 + RX2_AFTER_RX1;
         let rx2 = heard(later).next().is_some()
             && asked == (region.rx2_frequency_hz, Some(region.rx2_dr));
-        let excused = self.doubtful || rx1 || rx2;
+        let excused = self.tampered || rx1 || rx2;
         (!excused).then(|| format!("in no window of an uplink: {how:?}"))
     }
 
@@ -126,10 +126,10 @@ impl OutsidePlan {
         account.last_hour += how.airtime;
         account.busiest = account.busiest.max(account.last_hour);
         let over = account.last_hour > allowed(band.duty_cycle_permille);
-        if !over || account.told || !self.holds_duty_cycle {
+        if !over || account.reported || !self.holds_duty_cycle {
             return None;
         }
-        account.told = true;
+        account.reported = true;
         Some(format!(
             "gateway {} sent for {:.1} s within an hour from {} Hz on, {} per mille are allowed",
             how.gateway,
@@ -163,17 +163,17 @@ fn outside(region: &Region, how: &Transmission) -> Option<String> {
     loud.then(|| format!("louder than {limit_cdbm} hundredths of a dBm: {how:?}"))
 }
 
-impl Invariant for OutsidePlan {
+impl Invariant for ChannelPlan {
     fn name(&self) -> &'static str {
         "S20"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "seven facts concern it")]
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
                 self.region = Some(setting.region);
-                self.doubtful = setting.doubtful;
+                self.tampered = setting.tampered;
                 Vec::new()
             }
             // In response to forged or corrupted uplinks, nodes might send downlinks that violate
@@ -187,16 +187,17 @@ impl Invariant for OutsidePlan {
                     | FaultKind::JoinFlood,
                 ..
             } => {
-                self.doubtful = true;
+                self.tampered = true;
                 Vec::new()
             }
             Fact::Pushed { gateway, tmst, frequency_hz, modulation } => {
                 self.pushed(seen.at, *gateway, *tmst, (*frequency_hz, *modulation));
                 Vec::new()
             }
-            Fact::DownlinkHanded { how, .. } => self.handed(how, RECEIVE_DELAY1),
-            Fact::JoinAcceptHanded { how, .. } => self.handed(how, JOIN_ACCEPT_DELAY1),
-            Fact::Decided { order, status } => match (self.handed.remove(order), status) {
+            Fact::DownlinkSent { how, .. } => self.handed(how, RECEIVE_DELAY1),
+            Fact::JoinAcceptSent { how, .. } => self.handed(how, JOIN_ACCEPT_DELAY1),
+            Fact::TxAcked { pull_resp: order, status } => match (self.handed.remove(order), status)
+            {
                 (Some(how), TxStatus::Ok) => self.account(seen.at, &how).into_iter().collect(),
                 (Some(_) | None, _) => Vec::new(),
             },
@@ -235,7 +236,7 @@ mod tests {
     }
 
     fn handed(how: Transmission) -> Fact {
-        Fact::DownlinkHanded {
+        Fact::DownlinkSent {
             how,
             device: device(1),
             dev_addr: ADDRESS,
@@ -261,12 +262,12 @@ mod tests {
     }
 
     fn decided(token: u16, status: TxStatus) -> Fact {
-        Fact::Decided { order: ("n1".to_owned(), gateway(1), token), status }
+        Fact::TxAcked { pull_resp: ("n1".to_owned(), gateway(1), token), status }
     }
 
     fn found(history: impl IntoIterator<Item = Fact>) -> usize {
         let history = [Fact::Begins(SETTING), pushed(868_100_000)].into_iter().chain(history);
-        judge(&mut OutsidePlan::default(), history).len()
+        judge(&mut ChannelPlan::default(), history).len()
     }
 
     #[test]
@@ -302,7 +303,7 @@ mod tests {
             pushed(433_000_000),
             handed(Transmission { frequency_hz: 433_000_000, ..rx1() }),
         ];
-        assert_eq!(judge(&mut OutsidePlan::default(), history).len(), 1);
+        assert_eq!(judge(&mut ChannelPlan::default(), history).len(), 1);
     }
 
     #[test]
@@ -325,13 +326,16 @@ mod tests {
             });
             [Fact::Begins(SETTING)].into_iter().chain(busy)
         };
-        let mut telling = OutsidePlan::default();
+        let mut telling = ChannelPlan::default();
         assert!(judge(&mut telling, frames()).is_empty());
         let words = telling.closing().unwrap();
         assert!(words.contains("40.0 s an hour of 36 s"), "{words}");
-        let mut holding = OutsidePlan::default().holding_duty_cycle();
-        let told = judge(&mut holding, frames());
-        assert_eq!(told.len(), 1, "once: {told:?}");
-        assert!(told[0].contains("36.") || told[0].contains("37.0 s"), "{told:?}");
+        let mut holding = ChannelPlan::default().holding_duty_cycle();
+        let violations = judge(&mut holding, frames());
+        assert_eq!(violations.len(), 1, "once: {violations:?}");
+        assert!(
+            violations[0].contains("36.") || violations[0].contains("37.0 s"),
+            "{violations:?}"
+        );
     }
 }

@@ -27,26 +27,26 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lorawan::DevEui;
-use mac::Grant;
+use mac::FCntRange;
 
 use super::lateness::Lateness;
-use super::numbers::{Counter, Home, Ranges, home_of};
+use super::numbers::{FCntRanges, Owner, SessionId, owner_of};
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Ciphertext, Fact, Field, Judgement, Seen};
+use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation};
 
 /// A device older than LoRaWAN 1.0.4 rejects a downlink whose frame counter is at least this far
 /// ahead of the last accepted counter.
 const GAP_MAX: u32 = 16_384;
 
 #[derive(Debug, Default)]
-struct Numbers {
-    granted: Ranges,
+struct SessionFCnts {
+    reserved: FCntRanges,
     /// The downlink that was sent with each frame counter.
     left: BTreeMap<u32, Bytes>,
     /// The highest frame counter used so far in each reserved range. The map key has two parts: the
     /// Raft id of the node that owns the frame counters, and the sequence number of their
     /// reservation.
-    highest: BTreeMap<Home, u32>,
+    highest: BTreeMap<Owner, u32>,
     /// The highest frame counter that the device has accepted.
     taken: Option<u32>,
 }
@@ -54,74 +54,74 @@ struct Numbers {
 /// Checks that every new downlink has a frame counter that is unused and acceptable to the device
 /// (invariant S2).
 #[derive(Debug, Default)]
-pub struct GrantedOnce {
-    counters: BTreeMap<Counter, Numbers>,
-    frames: BTreeMap<(DevEui, Bytes), (Counter, u32)>,
+pub struct FCntOnce {
+    counters: BTreeMap<SessionId, SessionFCnts>,
+    frames: BTreeMap<(DevEui, Bytes), (SessionId, u32)>,
     lateness: Lateness,
     void: bool,
 }
 
-impl GrantedOnce {
+impl FCntOnce {
     fn handed(
         &mut self,
-        of: Counter,
-        number: u32,
+        of: SessionId,
+        f_cnt: u32,
         parts: &[Ciphertext],
         late: bool,
     ) -> Option<String> {
-        let whole = parts.iter().find(|part| part.field == Field::Frame)?;
-        self.frames.insert((of.0, whole.bytes.clone()), (of, number));
-        let numbers = self.counters.entry(of).or_default();
-        let first = numbers.left.get(&number);
+        let whole = parts.iter().find(|part| part.part == FramePart::Frame)?;
+        self.frames.insert((of.0, whole.bytes.clone()), (of, f_cnt));
+        let f_cnts = self.counters.entry(of).or_default();
+        let first = f_cnts.left.get(&f_cnt);
         if let Some(first) = first {
             let differs = *first != whole.bytes;
-            return differs.then(|| format!("{number} of {of:?} is two frames"));
+            return differs.then(|| format!("{f_cnt} of {of:?} is two frames"));
         }
-        numbers.left.insert(number, whole.bytes.clone());
-        let Some(home) = numbers.granted.home(number) else {
-            return Some(format!("{number} of {of:?} left, and no node was granted it"));
+        f_cnts.left.insert(f_cnt, whole.bytes.clone());
+        let Some(owner) = f_cnts.reserved.owner(f_cnt) else {
+            return Some(format!("{f_cnt} of {of:?} left, and no node was granted it"));
         };
         if late {
             return None;
         }
-        let highest = numbers.highest.entry(home).or_insert(number);
-        if *highest > number {
-            return Some(format!("{number} of {of:?} left after {highest}, both of {home:?}"));
+        let highest = f_cnts.highest.entry(owner).or_insert(f_cnt);
+        if *highest > f_cnt {
+            return Some(format!("{f_cnt} of {of:?} left after {highest}, both of {owner:?}"));
         }
-        *highest = number;
-        let gap = number.saturating_sub(numbers.taken.unwrap_or(0));
-        (gap >= GAP_MAX).then(|| format!("{number} of {of:?}: the device took {:?}", numbers.taken))
+        *highest = f_cnt;
+        let gap = f_cnt.saturating_sub(f_cnts.taken.unwrap_or(0));
+        (gap >= GAP_MAX).then(|| format!("{f_cnt} of {of:?}: the device took {:?}", f_cnts.taken))
     }
 
     fn taken(&mut self, device: DevEui, phy_payload: &Bytes) {
-        let Some((of, number)) = self.frames.get(&(device, phy_payload.clone())) else { return };
-        if let Some(numbers) = self.counters.get_mut(of) {
-            numbers.taken = numbers.taken.max(Some(*number));
+        let Some((of, f_cnt)) = self.frames.get(&(device, phy_payload.clone())) else { return };
+        if let Some(f_cnts) = self.counters.get_mut(of) {
+            f_cnts.taken = f_cnts.taken.max(Some(*f_cnt));
         }
     }
 }
 
-impl Invariant for GrantedOnce {
+impl Invariant for FCntOnce {
     fn name(&self) -> &'static str {
         "S2"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         if self.void {
             return Vec::new();
         }
         self.lateness.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "four facts concern it")]
         let wrong = match &seen.fact {
-            Fact::Granted { device, dev_addr, grant, .. } => {
+            Fact::FCntsReserved { device, dev_addr, range, .. } => {
                 let of = (*device, *dev_addr);
-                let added = self.counters.entry(of).or_default().granted.add(grant);
+                let added = self.counters.entry(of).or_default().reserved.add(range);
                 added.err().map(|other| {
-                    let (home, Grant { lo, hi, .. }) = (home_of(grant), grant);
-                    format!("{lo}..{hi} of {of:?} is granted to {home:?}, a part was to {other:?}")
+                    let (owner, FCntRange { lo, hi, .. }) = (owner_of(range), range);
+                    format!("{lo}..{hi} of {of:?} is granted to {owner:?}, a part was to {other:?}")
                 })
             }
-            Fact::DownlinkHanded { how, device, dev_addr, f_cnt, ciphertexts, .. } => {
+            Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, .. } => {
                 let late = self.lateness.is_late(seen.at, how);
                 self.handed((*device, *dev_addr), *f_cnt, ciphertexts, late)
             }
@@ -139,18 +139,18 @@ impl Invariant for GrantedOnce {
     }
 
     fn closing(&self) -> Option<String> {
-        let left: usize = self.counters.values().map(|numbers| numbers.left.len()).sum();
+        let left: usize = self.counters.values().map(|f_cnts| f_cnts.left.len()).sum();
         Some(format!("{left} numbers left, each granted once"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{device, disk_lost, frame, granted, judge};
+    use super::super::history::{device, disk_lost, frame, judge, reserved};
     use super::*;
 
     fn found(history: impl IntoIterator<Item = Fact>) -> Vec<String> {
-        judge(&mut GrantedOnce::default(), history)
+        judge(&mut FCntOnce::default(), history)
     }
 
     fn took(bytes: &'static [u8]) -> Fact {
@@ -161,11 +161,11 @@ mod tests {
     #[test]
     fn numbers_of_a_grant_in_order_and_copies_pass() {
         let history = [
-            granted(1, 1, 0, 16),
+            reserved(1, 1, 0, 16),
             frame(0, b"zero"),
             frame(1, b"one"),
             frame(0, b"zero"),
-            granted(2, 2, 16, 32),
+            reserved(2, 2, 16, 32),
             frame(16, b"sixteen"),
             frame(2, b"two"),
         ];
@@ -174,22 +174,22 @@ mod tests {
 
     #[test]
     fn a_number_granted_twice_or_never_or_out_of_order_or_for_two_frames_is_caught() {
-        let twice = found([granted(1, 1, 0, 16), granted(2, 2, 15, 31)]);
+        let twice = found([reserved(1, 1, 0, 16), reserved(2, 2, 15, 31)]);
         assert!(twice.len() == 1 && twice[0].contains("a part was to (1, 1)"), "{twice:?}");
-        let never = found([granted(1, 1, 0, 16), frame(16, b"sixteen")]);
+        let never = found([reserved(1, 1, 0, 16), frame(16, b"sixteen")]);
         assert!(never.len() == 1 && never[0].contains("no node was granted it"), "{never:?}");
-        let turned = found([granted(1, 1, 0, 16), frame(1, b"one"), frame(0, b"zero")]);
+        let turned = found([reserved(1, 1, 0, 16), frame(1, b"one"), frame(0, b"zero")]);
         assert!(turned.len() == 1 && turned[0].contains("left after 1"), "{turned:?}");
-        let two = found([granted(1, 1, 0, 16), frame(0, b"zero"), frame(0, b"null")]);
+        let two = found([reserved(1, 1, 0, 16), frame(0, b"zero"), frame(0, b"null")]);
         assert!(two.len() == 1 && two[0].contains("is two frames"), "{two:?}");
-        let anew = [granted(1, 1, 0, 16), disk_lost(true), granted(2, 1, 0, 16)];
+        let anew = [reserved(1, 1, 0, 16), disk_lost(true), reserved(2, 1, 0, 16)];
         assert!(found(anew).is_empty());
     }
 
     #[test]
     fn what_a_device_must_refuse_is_caught() {
         let far =
-            |number| [granted(1, 1, 0, 40_000), frame(7, b"a"), took(b"a"), frame(number, b"b")];
+            |f_cnt| [reserved(1, 1, 0, 40_000), frame(7, b"a"), took(b"a"), frame(f_cnt, b"b")];
         assert!(found(far(7 + GAP_MAX - 1)).is_empty());
         let found = found(far(7 + GAP_MAX));
         assert!(found.len() == 1 && found[0].contains("the device took Some(7)"), "{found:?}");

@@ -28,9 +28,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use lorawan::{DevEui, GatewayEui};
 
-use super::numbers::{Counter, Ranges, home_of};
+use super::numbers::{FCntRanges, SessionId, owner_of};
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Field, Judgement, Seen};
+use crate::oracle::{Fact, FramePart, Judgement, Observation};
 
 /// The longest time that a downlink can wait in a gateway's queue. The value is the longest receive
 /// window delay, plus a margin.
@@ -44,19 +44,19 @@ const WINDOWS_OVER: Duration = Duration::from_secs(8);
 struct Frame {
     gateways: BTreeSet<GatewayEui>,
     /// The time at which a node last asked a gateway to send this downlink.
-    told: Duration,
+    requested_at: Duration,
     taken: bool,
     /// The downlink's session and frame counter. `None` until a node first asks a gateway to
     /// transmit the downlink.
-    number: Option<(Counter, u32)>,
+    f_cnt: Option<(SessionId, u32)>,
 }
 
 /// The downlink frame counters that the cluster has reserved for one session.
 #[derive(Debug, Default)]
-struct Granted {
-    ranges: Ranges,
+struct Reserved {
+    ranges: FCntRanges,
     /// The sequence number of the newest reservation that the checker has seen for this session.
-    /// Each new reservation of frame counters gets a higher sequence number (`home_epoch`) than the
+    /// Each new reservation of frame counters gets a higher sequence number (`owner_epoch`) than the
     /// previous reservation.
     newest: u32,
 }
@@ -71,16 +71,16 @@ pub struct DownlinkOrder {
     /// to this set. A device stays in this set until it accepts another downlink.
     strangers: BTreeSet<DevEui>,
     devices: BTreeSet<DevEui>,
-    granted: BTreeMap<Counter, Granted>,
+    reserved: BTreeMap<SessionId, Reserved>,
 }
 
 impl DownlinkOrder {
     /// Returns whether the downlink's frame counter is from an outdated range, meaning that the
     /// cluster has since reserved a newer range.
-    fn is_of_former_home(&self, frame: &Frame) -> bool {
-        let Some((of, number)) = frame.number else { return false };
-        let Some(granted) = self.granted.get(&of) else { return false };
-        granted.ranges.home(number).is_some_and(|(_, epoch)| epoch < granted.newest)
+    fn is_of_former_owner(&self, frame: &Frame) -> bool {
+        let Some((of, number)) = frame.f_cnt else { return false };
+        let Some(reserved) = self.reserved.get(&of) else { return false };
+        reserved.ranges.owner(number).is_some_and(|(_, epoch)| epoch < reserved.newest)
     }
 
     fn taken(&mut self, device: DevEui, phy_payload: &Bytes) {
@@ -93,9 +93,9 @@ impl DownlinkOrder {
     fn rejected(&self, device: DevEui, phy_payload: &Bytes, at: Duration) -> Option<String> {
         let frame = self.frames.get(&(device, phy_payload.clone()))?;
         let astray = |gateway| self.jumped.get(gateway).is_some_and(|then| at < *then + ASTRAY_MAX);
-        let late = at > frame.told + WINDOWS_OVER;
+        let late = at > frame.requested_at + WINDOWS_OVER;
         let stranger = self.strangers.contains(&device);
-        let is_excused = frame.taken || late || stranger || self.is_of_former_home(frame);
+        let is_excused = frame.taken || late || stranger || self.is_of_former_owner(frame);
         if is_excused || frame.gateways.iter().any(astray) {
             return None;
         }
@@ -108,24 +108,24 @@ impl Invariant for DownlinkOrder {
         "S3"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
-            Fact::Granted { device, dev_addr, grant, .. } => {
-                let granted = self.granted.entry((*device, *dev_addr)).or_default();
+            Fact::FCntsReserved { device, dev_addr, range, .. } => {
+                let reserved = self.reserved.entry((*device, *dev_addr)).or_default();
                 // `add` fails only if two reserved frame counter ranges overlap. Ignore the error
-                // here, because the `GrantedOnce` checker (invariant S2) already reports frame
+                // here, because the `FCntOnce` checker (invariant S2) already reports frame
                 // counters that are reserved twice.
-                let _ = granted.ranges.add(grant);
-                granted.newest = granted.newest.max(home_of(grant).1);
+                let _ = reserved.ranges.add(range);
+                reserved.newest = reserved.newest.max(owner_of(range).1);
             }
-            Fact::DownlinkHanded { how, device, dev_addr, f_cnt, ciphertexts, .. } => {
+            Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, .. } => {
                 self.devices.insert(*device);
-                for one in ciphertexts.iter().filter(|one| one.field == Field::Frame) {
+                for one in ciphertexts.iter().filter(|one| one.part == FramePart::Frame) {
                     let frame = self.frames.entry((*device, one.bytes.clone())).or_default();
                     frame.gateways.insert(how.gateway);
-                    frame.told = seen.at;
-                    frame.number = Some(((*device, *dev_addr), *f_cnt));
+                    frame.requested_at = seen.at;
+                    frame.f_cnt = Some(((*device, *dev_addr), *f_cnt));
                 }
             }
             Fact::CounterReset { gateway } => {
@@ -147,7 +147,7 @@ impl Invariant for DownlinkOrder {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{device, disk_lost, frame, granted, judge, transmission};
+    use super::super::history::{device, disk_lost, frame, judge, reserved, transmission};
     use super::*;
 
     fn judged(bytes: &'static [u8], judgement: Judgement) -> Fact {
@@ -198,10 +198,10 @@ mod tests {
     #[test]
     fn a_former_home_that_knows_no_better_is_excused_and_the_present_one_is_not() {
         use Judgement::{Counter, Taken};
-        let after = |newer_home, newer_epoch| {
-            let grants = [granted(1, 1, 0, 16), granted(newer_home, newer_epoch, 16, 32)];
+        let after = |newer_owner, newer_epoch| {
+            let ranges = [reserved(1, 1, 0, 16), reserved(newer_owner, newer_epoch, 16, 32)];
             let frames = [frame(20, b"twenty"), judged(b"twenty", Taken), frame(5, b"five")];
-            found(grants.into_iter().chain(frames).chain([judged(b"five", Counter)]))
+            found(ranges.into_iter().chain(frames).chain([judged(b"five", Counter)]))
         };
         assert_eq!((after(2, 2), after(1, 1)), (0, 1));
     }

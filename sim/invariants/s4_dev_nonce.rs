@@ -26,14 +26,14 @@ use lorawan::{DevAddr, DevEui, DevNonce, JoinEui};
 use store::{Command, Proposal};
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Seen};
+use crate::oracle::{Fact, Observation};
 
 type Request = (JoinEui, DevEui, DevNonce);
 
 /// Checks that a join-request creates at most one session (invariant S4).
 #[derive(Debug, Default)]
 pub struct DevNonceOnce {
-    asked: BTreeSet<Request>,
+    requests: BTreeSet<Request>,
     /// Maps each join-request to the session that it created. A session is identified by the
     /// position of its join event in the event log, and by its DevAddr.
     sessions: BTreeMap<Request, (u64, DevAddr)>,
@@ -58,7 +58,7 @@ impl DevNonceOnce {
             // one join-request has created two sessions.
             return Some(format!("a second session {session:?} for {request:?}, after {first:?}"));
         }
-        if !self.asked.contains(&request) {
+        if !self.requests.contains(&request) {
             return Some(format!("session {session:?} for {request:?}, which no device asked for"));
         }
         self.rises(request, session.0)
@@ -99,7 +99,7 @@ impl Invariant for DevNonceOnce {
         "S4"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
@@ -107,13 +107,13 @@ impl Invariant for DevNonceOnce {
                 None
             }
             Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } => {
-                self.asked.insert((*join_eui, *dev_eui, *dev_nonce));
+                self.requests.insert((*join_eui, *dev_eui, *dev_nonce));
                 None
             }
             Fact::Activated { index, join_eui, dev_eui, dev_nonce, dev_addr } => {
                 self.activated((*join_eui, *dev_eui, *dev_nonce), (*index, *dev_addr))
             }
-            Fact::JoinAcceptHanded { join_eui, dev_eui, dev_nonce, bytes, .. } => {
+            Fact::JoinAcceptSent { join_eui, dev_eui, dev_nonce, bytes, .. } => {
                 self.handed((*join_eui, *dev_eui, *dev_nonce), bytes, &seen.fact)
             }
             Fact::Logged { proposals, .. } => {

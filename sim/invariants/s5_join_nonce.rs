@@ -18,7 +18,7 @@ use lorawan::{DevEui, JoinNonce};
 
 use super::lateness::Lateness;
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Seen};
+use crate::oracle::{Fact, Observation};
 
 #[derive(Debug)]
 struct Accepts {
@@ -56,11 +56,11 @@ impl Invariant for JoinNonceRises {
         "S5"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.lateness.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "two facts concern it")]
         let wrong = match &seen.fact {
-            Fact::JoinAcceptHanded { how, dev_eui, join_nonce, bytes, .. } => {
+            Fact::JoinAcceptSent { how, dev_eui, join_nonce, bytes, .. } => {
                 let wrong = self.left(*dev_eui, *join_nonce, bytes);
                 wrong.filter(|_| !self.lateness.is_late(seen.at, how))
             }

@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lorawan::{DevAddr, DevEui};
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Event, Fact, Reading, Seen};
+use crate::oracle::{Event, Fact, Observation, Reading};
 
 /// Checks that the server creates at most one event for each uplink (invariant S6).
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ impl AcceptOnce {
         (first != index).then(|| format!("{counter:?} accepted at {first} and again at {index}"))
     }
 
-    fn begin_anew(&mut self) {
+    fn reset(&mut self) {
         self.accepted.clear();
         self.readings.clear();
         self.positions.clear();
@@ -87,7 +87,7 @@ impl Invariant for AcceptOnce {
         "S6"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let mut wrong = Vec::new();
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
@@ -95,7 +95,7 @@ impl Invariant for AcceptOnce {
                 self.sent.insert(reading.clone());
             }
             Fact::Begins(setting) => self.resets = setting.resets,
-            Fact::DiskLost { wiped: true, .. } => self.begin_anew(),
+            Fact::DiskLost { wiped: true, .. } => self.reset(),
             Fact::Accepted { index, session_epoch, event } => {
                 wrong.extend(self.genuine(event));
                 wrong.extend(self.accept(*index, *session_epoch, event));

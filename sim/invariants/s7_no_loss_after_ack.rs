@@ -39,9 +39,9 @@ use scenario::FaultKind;
 use store::{Command, Proposal};
 
 use self::received::ReceivedUplinks;
-use super::kept::KeptUplinks;
+use super::kept::BufferedUplinks;
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, FrameStep, Reading, Seen};
+use crate::oracle::{Fact, FrameStep, Observation, Reading};
 
 /// Records when and how an uplink was acknowledged or delivered. From that moment on, the server
 /// must not lose the uplink.
@@ -60,7 +60,7 @@ pub struct NoLossAfterAck {
     /// The uplinks that the server must not lose. Each uplink is stored with the time of its first
     /// acknowledgement or delivery.
     promised: BTreeMap<Reading, Promise>,
-    kept: KeptUplinks,
+    buffered: BufferedUplinks,
     received: ReceivedUplinks,
     /// The time of the most recent data loss on each node's disk. This map records every data loss,
     /// even if only one disk is affected. In contrast, the `disks` map ignores data loss until a
@@ -87,7 +87,8 @@ impl NoLossAfterAck {
     fn promise(&mut self, reading: &Reading, at: Duration, how: &'static str) {
         if !self.promised.contains_key(reading) {
             let uplink = reading.into();
-            let disks = (!self.kept.is_accepted(&uplink)).then(|| self.kept.disks_of(&uplink));
+            let disks =
+                (!self.buffered.is_accepted(&uplink)).then(|| self.buffered.disks_of(&uplink));
             self.promised.insert(reading.clone(), Promise { at, how, disks });
         }
     }
@@ -149,7 +150,7 @@ impl NoLossAfterAck {
     /// remain faulty.
     fn is_waiting(&self, reading: &Reading) -> bool {
         let Some(core) = &self.core else { return false };
-        self.kept.disks_of(&reading.into()).iter().any(|node| !core.contains(node))
+        self.buffered.disks_of(&reading.into()).iter().any(|node| !core.contains(node))
     }
 
     /// Returns whether the uplink was lost to disk failures before the cluster could commit it.
@@ -159,7 +160,7 @@ impl NoLossAfterAck {
         let Some(disks) = &promise.disks else { return false };
         let is_spoilt = |node: &String| self.spoilt.get(node).is_some_and(|at| *at >= promise.at);
         let all = !disks.is_empty() && disks.iter().all(is_spoilt);
-        all && !self.kept.is_accepted(&reading.into())
+        all && !self.buffered.is_accepted(&reading.into())
     }
 }
 
@@ -168,12 +169,12 @@ impl Invariant for NoLossAfterAck {
         "S7"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        self.kept.observe(&seen.fact);
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.buffered.observe(&seen.fact);
         self.received.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
-            Fact::DownlinkHanded { acknowledges: Some(reading), .. } => {
+            Fact::DownlinkSent { acknowledges: Some(reading), .. } => {
                 let wrong = self.acknowledged(reading, seen.at).into_iter();
                 return wrong.map(|text| violation("S7", seen, text)).collect();
             }
@@ -188,9 +189,9 @@ impl Invariant for NoLossAfterAck {
                 self.disks.entry(node.clone()).or_default();
                 self.taken.insert(node.clone(), Vec::new());
             }
-            Fact::Begins(setting) => self.disturbed = setting.rough || setting.doubtful,
+            Fact::Begins(setting) => self.disturbed = setting.rough || setting.tampered,
             Fact::Fault { kind, begins: true, .. } => self.disturbed |= *kind != FaultKind::Stop,
-            Fact::Taken { node, reading } if !self.disturbed => {
+            Fact::PushAcked { node, reading } if !self.disturbed => {
                 self.taken.entry(node.clone()).or_default().push(reading.clone());
             }
             Fact::Stopped { node } => self.stopped(node, seen.at),
@@ -203,15 +204,15 @@ impl Invariant for NoLossAfterAck {
             Fact::Logged { proposals, .. } => self.proposed(proposals, seen.at),
             Fact::Ended { log } => {
                 self.promise_received();
-                let kept: BTreeSet<&Reading> = log.iter().map(|event| &event.reading).collect();
+                let logged: BTreeSet<&Reading> = log.iter().map(|event| &event.reading).collect();
                 let lost = self.promised.iter().filter(|(reading, promise)| {
-                    !kept.contains(reading) && !self.is_exempt(reading, promise)
+                    !logged.contains(reading) && !self.is_exempt(reading, promise)
                 });
-                let tell = |(reading, Promise { at, how, .. }): (&Reading, &Promise)| {
+                let describe = |(reading, Promise { at, how, .. }): (&Reading, &Promise)| {
                     let at = at.as_secs_f64();
                     violation("S7", seen, format!("lost, though {how} at {at:.6}s: {reading:?}"))
                 };
-                return lost.map(tell).collect();
+                return lost.map(describe).collect();
             }
             _ => {}
         }
@@ -222,7 +223,7 @@ impl Invariant for NoLossAfterAck {
 #[cfg(test)]
 mod tests {
     use super::super::history::{
-        self, device, disk_lost, event, judge, kept, logged, reading, taken,
+        self, buffered, device, disk_lost, event, judge, logged, reading, taken,
     };
     use super::*;
     use crate::oracle::RaftStep;
@@ -251,9 +252,9 @@ mod tests {
 
     #[test]
     fn what_was_promised_and_is_there_passes_and_what_was_not_promised_may_be_lost() {
-        let kept = vec![event("a", reading(1, "21.5")), event("b", reading(2, "21.5"))];
+        let logged = vec![event("a", reading(1, "21.5")), event("b", reading(2, "21.5"))];
         let sent = Fact::UplinkSent { reading: reading(3, "21.5"), confirmed: true };
-        let history = [delivered(2), sent, Fact::Ended { log: kept }];
+        let history = [delivered(2), sent, Fact::Ended { log: logged }];
         assert!(found(decided(1).into_iter().chain(history)).is_empty());
     }
 
@@ -269,7 +270,7 @@ mod tests {
     #[test]
     fn an_acknowledgement_without_the_log_needs_a_disk_that_has_the_uplink() {
         let log = || Fact::Ended { log: vec![event("a", reading(1, "21.5"))] };
-        let [keeps, forgets] = kept("n3", reading(1, "21.5"));
+        let [keeps, forgets] = buffered("n3", reading(1, "21.5"));
         let lost = found([acknowledged(1), log()]);
         assert!(lost.len() == 1 && lost[0].contains("neither in the log"), "{lost:?}");
         assert!(found([keeps.clone(), acknowledged(1), log()]).is_empty());
@@ -279,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_waiting_uplink_may_be_lost_with_all_its_disks_and_may_wait_outside_the_core() {
-        let [one, two] = ["n1", "n3"].map(|node| kept(node, reading(1, "21.5"))[0].clone());
+        let [one, two] = ["n1", "n3"].map(|node| buffered(node, reading(1, "21.5"))[0].clone());
         let lost = |node: &str| Fact::Frame { node: node.to_owned(), step: FrameStep::Lost };
         let after = |facts: Vec<Fact>| {
             let begin = [one.clone(), two.clone(), acknowledged(1)];
@@ -301,7 +302,7 @@ mod tests {
     fn what_a_node_has_acknowledged_to_gateways_outlives_its_stop_and_not_its_death() {
         let node = || "n1".to_owned();
         let lost = |before: Option<Fact>, end: Fact| {
-            let taken = Fact::Taken { node: node(), reading: reading(1, "21.5") };
+            let taken = Fact::PushAcked { node: node(), reading: reading(1, "21.5") };
             let history = [Fact::Started { node: node() }].into_iter().chain(before);
             let history = history.chain([taken, end, Fact::Ended { log: Vec::new() }]);
             judge(&mut NoLossAfterAck::default(), history).len()
@@ -328,7 +329,7 @@ mod tests {
                 logged(5, [join]),
                 Fact::Raft { node: node(), step },
                 history::uplink_sent(1, "21.5"),
-                Fact::Taken { node: node(), reading: reading(1, "21.5") },
+                Fact::PushAcked { node: node(), reading: reading(1, "21.5") },
             ];
             let end = [Fact::Down { node: node() }, nothing()];
             found(begin.into_iter().chain(between).chain(end)).len()

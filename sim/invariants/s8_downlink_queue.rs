@@ -38,7 +38,7 @@ use bytes::Bytes;
 use lorawan::{DevAddr, DevEui};
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Answer, Fact, Seen};
+use crate::oracle::{CallOutcome, Fact, Observation};
 
 /// The maximum number of attempts to deliver one queued downlink. A new attempt begins whenever the
 /// payload is sent with a new frame counter. The server makes only one attempt, even for a
@@ -53,12 +53,12 @@ struct Item {
     since: Duration,
     /// The completion time and the result of the enqueue request. `None` while the request is
     /// pending.
-    ended: Option<(Duration, Answer)>,
+    ended: Option<(Duration, CallOutcome)>,
     cancelled: bool,
     /// True if the downlink had already been sent when a majority of the disks were wiped. A
     /// downlink that was sent before the data loss might still be in flight.
     forgotten: bool,
-    numbers: BTreeSet<(DevAddr, u32)>,
+    f_cnts: BTreeSet<(DevAddr, u32)>,
     arrived: usize,
 }
 
@@ -72,7 +72,7 @@ pub struct DownlinkQueue {
 }
 
 impl DownlinkQueue {
-    fn asked(&mut self, device: DevEui, payload: &Bytes, at: Duration) -> Option<String> {
+    fn requested(&mut self, device: DevEui, payload: &Bytes, at: Duration) -> Option<String> {
         let item = Item { since: at, ..Item::default() };
         let before = self.items.insert((device, payload.clone()), item);
         before.map(|_| format!("the workload queued {payload:02x?} for {device} twice"))
@@ -82,44 +82,44 @@ impl DownlinkQueue {
         &mut self,
         device: DevEui,
         payload: &Bytes,
-        ended: (Duration, Answer),
+        ended: (Duration, CallOutcome),
     ) -> Option<String> {
         let item = self.items.get_mut(&(device, payload.clone()))?;
         item.ended = Some(ended);
-        let refused = ended.1 == Answer::Refused && !item.numbers.is_empty();
+        let refused = ended.1 == CallOutcome::Refused && !item.f_cnts.is_empty();
         refused.then(|| format!("{payload:02x?} for {device} was refused, but has been sent"))
     }
 
     fn cancelled(&mut self, device: DevEui, payload: &Bytes) -> Option<String> {
         let item = self.items.get_mut(&(device, payload.clone()))?;
         item.cancelled = true;
-        let sent = item.numbers.first().copied();
-        sent.map(|number| format!("{payload:02x?} for {device} cancelled, but sent as {number:?}"))
+        let sent = item.f_cnts.first().copied();
+        sent.map(|f_cnt| format!("{payload:02x?} for {device} cancelled, but sent as {f_cnt:?}"))
     }
 
-    fn sent(&mut self, device: DevEui, payload: &Bytes, number: (DevAddr, u32)) -> Option<String> {
+    fn sent(&mut self, device: DevEui, payload: &Bytes, f_cnt: (DevAddr, u32)) -> Option<String> {
         let Some(item) = self.items.get_mut(&(device, payload.clone())) else {
             return Some(format!("phantom: no client queued {payload:02x?} for {device}"));
         };
-        let first = item.numbers.is_empty();
-        if !item.numbers.insert(number) {
+        let first = item.f_cnts.is_empty();
+        if !item.f_cnts.insert(f_cnt) {
             return None;
         }
-        let latest = self.latest.entry(device).or_insert((item.since, number));
-        let is_lower = number.0 == latest.1.0 && number.1 < latest.1.1;
-        let is_older = |(at, answer)| answer == Answer::Done && at < latest.0;
+        let latest = self.latest.entry(device).or_insert((item.since, f_cnt));
+        let is_lower = f_cnt.0 == latest.1.0 && f_cnt.1 < latest.1.1;
+        let is_older = |(at, answer)| answer == CallOutcome::Done && at < latest.0;
         let overtaken = first && !is_lower && item.ended.is_some_and(is_older);
         if item.since > latest.0 {
-            *latest = (item.since, number);
+            *latest = (item.since, f_cnt);
         }
-        let what = format!("{payload:02x?} for {device}, sent as {number:?},");
-        if item.numbers.len() > TRIES_MAX {
-            return Some(format!("{what} was sent before: {:?}", item.numbers));
+        let what = format!("{payload:02x?} for {device}, sent as {f_cnt:?},");
+        if item.f_cnts.len() > TRIES_MAX {
+            return Some(format!("{what} was sent before: {:?}", item.f_cnts));
         }
         if item.cancelled {
             return Some(format!("{what} had been cancelled"));
         }
-        if item.ended.is_some_and(|(_, answer)| answer == Answer::Refused) {
+        if item.ended.is_some_and(|(_, answer)| answer == CallOutcome::Refused) {
             return Some(format!("{what} had been refused"));
         }
         overtaken.then(|| format!("{what} was queued before an item that went before it"))
@@ -127,14 +127,14 @@ impl DownlinkQueue {
 
     fn arrived(&mut self, device: DevEui, payload: &Bytes) -> Option<String> {
         let item = self.items.get_mut(&(device, payload.clone()));
-        let Some(item) = item.filter(|item| item.forgotten || !item.numbers.is_empty()) else {
+        let Some(item) = item.filter(|item| item.forgotten || !item.f_cnts.is_empty()) else {
             return Some(format!("phantom: {payload:02x?} reached {device} and was never sent"));
         };
         if core::mem::take(&mut item.forgotten) {
             return None;
         }
         item.arrived += 1;
-        let (arrived, tries) = (item.arrived, item.numbers.len());
+        let (arrived, tries) = (item.arrived, item.f_cnts.len());
         let text = || format!("{payload:02x?} reached {device} {arrived} times, sent {tries}");
         (arrived > tries).then(text)
     }
@@ -144,7 +144,7 @@ impl DownlinkQueue {
     fn unsent(&mut self) {
         self.latest.clear();
         for item in self.items.values_mut() {
-            item.forgotten |= !item.numbers.is_empty();
+            item.forgotten |= !item.f_cnts.is_empty();
             *item = Item { since: item.since, forgotten: item.forgotten, ..Item::default() };
         }
     }
@@ -163,19 +163,21 @@ impl Invariant for DownlinkQueue {
         "S8"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
-            Fact::QueueAsked { device, payload, .. } => self.asked(*device, payload, seen.at),
-            Fact::Queued { device, payload, answer, .. } => {
+            Fact::EnqueueRequested { device, payload, .. } => {
+                self.requested(*device, payload, seen.at)
+            }
+            Fact::Queued { device, payload, outcome: answer, .. } => {
                 self.queued(*device, payload, (seen.at, *answer))
             }
-            Fact::Cancelled { device, payload, answer: Answer::Done } => {
+            Fact::Cancelled { device, payload, outcome: CallOutcome::Done } => {
                 self.cancelled(*device, payload)
             }
-            Fact::DownlinkHanded {
-                device, dev_addr, f_cnt, payload: Some((_, payload)), ..
-            } => self.sent(*device, payload, (*dev_addr, *f_cnt)),
+            Fact::DownlinkSent { device, dev_addr, f_cnt, payload: Some((_, payload)), .. } => {
+                self.sent(*device, payload, (*dev_addr, *f_cnt))
+            }
             Fact::Arrived { device, payload } => self.arrived(*device, payload),
             Fact::Audited(permits) => permits.vanished_items.first().map(|(device, id)| {
                 let count = permits.vanished_items.len();
@@ -195,14 +197,14 @@ impl Invariant for DownlinkQueue {
     }
 
     fn closing(&self) -> Option<String> {
-        let done = |item: &&Item| item.ended.is_some_and(|(_, answer)| answer == Answer::Done);
-        let sent = self.items.values().filter(|item| !item.numbers.is_empty()).count();
+        let done = |item: &&Item| item.ended.is_some_and(|(_, answer)| answer == CallOutcome::Done);
+        let sent = self.items.values().filter(|item| !item.f_cnts.is_empty()).count();
         let cancelled = self.items.values().filter(|item| item.cancelled).count();
-        let waits = |item: &&Item| item.numbers.is_empty() && !item.cancelled;
+        let waits = |item: &&Item| item.f_cnts.is_empty() && !item.cancelled;
         let left = self.items.values().filter(done).filter(waits).count();
-        let asked = self.items.len();
+        let requested = self.items.len();
         Some(format!(
-            "{asked} downlinks asked for: {sent} sent, {cancelled} cancelled, {left} queued and \
+            "{requested} downlinks asked for: {sent} sent, {cancelled} cancelled, {left} queued and \
              never sent"
         ))
     }
@@ -221,11 +223,11 @@ mod tests {
         Bytes::from_static(bytes)
     }
 
-    fn asked(bytes: &'static [u8]) -> Fact {
-        Fact::QueueAsked { device: device(1), payload: payload(bytes), confirmed: false }
+    fn requested(bytes: &'static [u8]) -> Fact {
+        Fact::EnqueueRequested { device: device(1), payload: payload(bytes), confirmed: false }
     }
 
-    fn queued(bytes: &'static [u8], answer: Answer) -> Fact {
+    fn queued(bytes: &'static [u8], answer: CallOutcome) -> Fact {
         let (confirmed, since) = (false, Duration::ZERO);
         Fact::Queued {
             node: "n1".to_owned(),
@@ -233,12 +235,12 @@ mod tests {
             payload: payload(bytes),
             confirmed,
             since,
-            answer,
+            outcome: answer,
         }
     }
 
-    fn cancelled(bytes: &'static [u8], answer: Answer) -> Fact {
-        Fact::Cancelled { device: device(1), payload: payload(bytes), answer }
+    fn cancelled(bytes: &'static [u8], answer: CallOutcome) -> Fact {
+        Fact::Cancelled { device: device(1), payload: payload(bytes), outcome: answer }
     }
 
     fn sent(f_cnt: u32, bytes: &'static [u8]) -> Fact {
@@ -255,11 +257,11 @@ mod tests {
 
     #[test]
     fn items_in_order_copies_and_unknown_outcomes_pass() {
-        use Answer::{Done, Refused, Unknown};
+        use CallOutcome::{Done, Refused, Unknown};
         let in_order = [
-            asked(A),
+            requested(A),
             queued(A, Done),
-            asked(B),
+            requested(B),
             queued(B, Unknown),
             sent(1, A),
             sent(1, A),
@@ -273,52 +275,65 @@ mod tests {
         // request that got no response might take effect at any time, so its downlink has no fixed
         // place in the queue.
         let overlapping =
-            [asked(A), asked(B), queued(A, Done), queued(B, Done), sent(1, B), sent(2, A)];
+            [requested(A), requested(B), queued(A, Done), queued(B, Done), sent(1, B), sent(2, A)];
         assert!(found(overlapping).is_empty());
-        let unknown =
-            [asked(A), queued(A, Unknown), asked(B), queued(B, Done), sent(1, B), sent(2, A)];
+        let unknown = [
+            requested(A),
+            queued(A, Unknown),
+            requested(B),
+            queued(B, Done),
+            sent(1, B),
+            sent(2, A),
+        ];
         assert!(found(unknown).is_empty());
-        let withdrawn = [asked(A), queued(A, Done), cancelled(A, Done)];
+        let withdrawn = [requested(A), queued(A, Done), cancelled(A, Done)];
         assert!(found(withdrawn).is_empty());
         // The node sends the downlink before it responds to the enqueue request.
-        assert!(found([asked(A), sent(1, A), arrived(A), queued(A, Done)]).is_empty());
+        assert!(found([requested(A), sent(1, A), arrived(A), queued(A, Done)]).is_empty());
         let forgets = Fact::Rebooted { device: device(1), memory_lost: true };
-        assert!(found([asked(A), sent(1, A), arrived(A), forgets, arrived(A)]).is_empty());
-        let lost = [asked(A), sent(1, A), arrived(A), disk_lost(true), sent(9, A), arrived(A)];
+        assert!(found([requested(A), sent(1, A), arrived(A), forgets, arrived(A)]).is_empty());
+        let lost = [requested(A), sent(1, A), arrived(A), disk_lost(true), sent(9, A), arrived(A)];
         assert!(found(lost).is_empty(), "the survivor's queue may be old");
     }
 
     #[test]
     fn a_second_number_a_second_arrival_and_phantoms_are_caught() {
-        assert_eq!(found([asked(A), sent(1, A), sent(2, A)]).len(), 1);
-        assert_eq!(found([asked(A), sent(1, A), arrived(A), arrived(A)]).len(), 1);
+        assert_eq!(found([requested(A), sent(1, A), sent(2, A)]).len(), 1);
+        assert_eq!(found([requested(A), sent(1, A), arrived(A), arrived(A)]).len(), 1);
         assert_eq!(found([sent(1, A)]).len(), 1);
-        assert_eq!(found([asked(A), arrived(A)]).len(), 1);
-        assert_eq!(found([uplink_sent(1, "x"), asked(A), sent(1, B)]).len(), 1);
+        assert_eq!(found([requested(A), arrived(A)]).len(), 1);
+        assert_eq!(found([uplink_sent(1, "x"), requested(A), sent(1, B)]).len(), 1);
     }
 
     #[test]
     fn what_was_refused_or_cancelled_must_not_be_sent() {
-        use Answer::{Done, Refused};
-        assert_eq!(found([asked(A), queued(A, Refused), sent(1, A)]).len(), 1);
-        assert_eq!(found([asked(A), sent(1, A), queued(A, Refused)]).len(), 1);
-        assert_eq!(found([asked(A), queued(A, Done), cancelled(A, Done), sent(1, A)]).len(), 1);
-        assert_eq!(found([asked(A), queued(A, Done), sent(1, A), cancelled(A, Done)]).len(), 1);
+        use CallOutcome::{Done, Refused};
+        assert_eq!(found([requested(A), queued(A, Refused), sent(1, A)]).len(), 1);
+        assert_eq!(found([requested(A), sent(1, A), queued(A, Refused)]).len(), 1);
+        assert_eq!(found([requested(A), queued(A, Done), cancelled(A, Done), sent(1, A)]).len(), 1);
+        assert_eq!(found([requested(A), queued(A, Done), sent(1, A), cancelled(A, Done)]).len(), 1);
     }
 
     #[test]
     fn an_item_that_leaves_late_under_the_lower_number_overtakes_nothing() {
-        use Answer::Done;
-        let late = [asked(A), queued(A, Done), asked(B), queued(B, Done), sent(2, B), sent(1, A)];
+        use CallOutcome::Done;
+        let late =
+            [requested(A), queued(A, Done), requested(B), queued(B, Done), sent(2, B), sent(1, A)];
         assert_eq!(found(late), Vec::<String>::new());
     }
 
     #[test]
     fn an_item_that_overtakes_is_caught() {
-        use Answer::{Done, Unknown};
+        use CallOutcome::{Done, Unknown};
         for answer in [Done, Unknown] {
-            let overtakes =
-                [asked(A), queued(A, Done), asked(B), queued(B, answer), sent(1, B), sent(2, A)];
+            let overtakes = [
+                requested(A),
+                queued(A, Done),
+                requested(B),
+                queued(B, answer),
+                sent(1, B),
+                sent(2, A),
+            ];
             assert_eq!(found(overtakes).len(), 1, "{answer:?}");
         }
     }
@@ -336,7 +351,12 @@ mod tests {
     #[test]
     fn what_was_never_sent_is_told_and_no_violation() {
         let mut queue = DownlinkQueue::default();
-        let history = [asked(A), queued(A, Answer::Done), asked(B), queued(B, Answer::Unknown)];
+        let history = [
+            requested(A),
+            queued(A, CallOutcome::Done),
+            requested(B),
+            queued(B, CallOutcome::Unknown),
+        ];
         assert!(judge(&mut queue, history).is_empty());
         let words = queue.closing().unwrap();
         assert!(words.contains("2 downlinks asked for: 0 sent") && words.contains("1 queued and"));

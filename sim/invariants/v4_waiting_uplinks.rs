@@ -18,14 +18,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use mac::{AcceptUplink, FrameName};
+use mac::{AcceptUplink, FrameId};
 use scenario::FaultKind;
 use store::Command;
 
-use super::kept::KeptUplinks;
+use super::kept::BufferedUplinks;
 use super::{Invariant, Violation, violation};
 use crate::clocks::EPOCH_UNIX_SECS;
-use crate::oracle::{Fact, FrameStep, Seen, UplinkId};
+use crate::oracle::{Fact, FrameStep, Observation, UplinkId};
 
 /// The time limit for accepting or rejecting an uplink that is buffered on disk. The limit applies
 /// only after the simulation has stopped injecting faults.
@@ -40,28 +40,28 @@ const TIME_OFF: Duration = Duration::from_secs(3);
 /// Checks that the cluster eventually accepts or rejects every uplink that was buffered on disk
 /// (invariant V4).
 #[derive(Debug, Default)]
-pub struct WaitingUplinks {
-    kept: KeptUplinks,
+pub struct BufferedUplinksCommit {
+    buffered: BufferedUplinks,
     /// The time at which the simulation stopped injecting new faults. `None` while faults are still
     /// being injected.
     calm: Option<Duration>,
     /// The time at which each uplink was first buffered on disk, keyed by node and uplink.
-    since: BTreeMap<(String, FrameName), Duration>,
+    since: BTreeMap<(String, FrameId), Duration>,
     /// Maps each node to the first uplink that stayed on its disk for too long (see
     /// `DECIDED_WITHIN`). Each entry also holds the time at which the node finally deleted the
     /// uplink.
-    tardy: BTreeMap<String, (FrameName, Duration)>,
+    tardy: BTreeMap<String, (FrameId, Duration)>,
     /// For each uplink, the times of its first and last reception by a gateway.
     heard: BTreeMap<UplinkId, (Duration, Duration)>,
     /// The uplinks that the checker has already examined, each with its Raft log index.
-    examined: BTreeSet<(u64, FrameName)>,
+    examined: BTreeSet<(u64, FrameId)>,
     /// True if uplink timestamps might be unreliable.
     no_times: bool,
     late: u64,
 }
 
-impl WaitingUplinks {
-    fn forgotten(&mut self, at: Duration, node: &str, name: FrameName) {
+impl BufferedUplinksCommit {
+    fn forgotten(&mut self, at: Duration, node: &str, name: FrameId) {
         let since = self.since.remove(&(node.to_owned(), name)).unwrap_or_default();
         if self.calm.is_some_and(|calm| at > calm.max(since) + DECIDED_WITHIN) {
             self.tardy.entry(node.to_owned()).or_insert((name, at));
@@ -70,7 +70,7 @@ impl WaitingUplinks {
 
     /// Examines an uplink that a node has proposed for the Raft log.
     fn proposed(&mut self, at: Duration, index: u64, uplink: &AcceptUplink) -> Option<String> {
-        let is_new = self.examined.insert((index, FrameName::of(uplink)));
+        let is_new = self.examined.insert((index, FrameId::of(uplink)));
         self.late += u64::from(is_new && uplink.late);
         if !is_new || self.no_times {
             return None;
@@ -83,10 +83,10 @@ impl WaitingUplinks {
             return Some(format!("{id:?}, received at {last:.6}s, is not marked as late"));
         }
         let micros = uplink.received_at.unix_micros() - EPOCH_UNIX_SECS * 1_000_000;
-        let told = Duration::from_micros(u64::try_from(micros).unwrap_or(0));
-        let is_right = first <= told + TIME_OFF && told <= last + TIME_OFF;
+        let reported = Duration::from_micros(u64::try_from(micros).unwrap_or(0));
+        let is_right = first <= reported + TIME_OFF && reported <= last + TIME_OFF;
         (late && !is_right).then(|| {
-            let times = [first, last, told].map(|time| time.as_secs_f64());
+            let times = [first, last, reported].map(|time| time.as_secs_f64());
             format!("{id:?} was received between two times, but says another one: {times:?}")
         })
     }
@@ -94,7 +94,7 @@ impl WaitingUplinks {
     fn rested(&self, core: &[String]) -> Vec<String> {
         let calm = self.calm.unwrap_or_default().as_secs_f64();
         let waits = core.iter().filter_map(|node| {
-            let uplink = self.kept.first_of(node)?;
+            let uplink = self.buffered.first_of(node)?;
             Some(format!("{uplink:?} still waits at {node}, calm since {calm:.6}s"))
         });
         let tardy = self.tardy.iter().filter(|(node, _)| core.contains(node));
@@ -106,18 +106,18 @@ impl WaitingUplinks {
     }
 }
 
-impl Invariant for WaitingUplinks {
+impl Invariant for BufferedUplinksCommit {
     fn name(&self) -> &'static str {
         "V4"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        self.kept.observe(&seen.fact);
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.buffered.observe(&seen.fact);
         let mut wrong = Vec::new();
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => {
-                self.no_times |= setting.rough || setting.doubtful || setting.resets;
+                self.no_times |= setting.rough || setting.tampered || setting.resets;
             }
             Fact::Fault { kind, begins: true, .. } => {
                 let is_time = matches!(
@@ -131,11 +131,11 @@ impl Invariant for WaitingUplinks {
                 );
                 self.no_times |= is_time;
             }
-            Fact::Heard { reading: Some(reading), .. } => {
+            Fact::GatewayReceived { reading: Some(reading), .. } => {
                 let times = self.heard.entry(reading.into()).or_insert((seen.at, seen.at));
                 times.1 = seen.at;
             }
-            Fact::Frame { node, step: FrameStep::Kept { name, .. } } => {
+            Fact::Frame { node, step: FrameStep::Buffered { name, .. } } => {
                 self.since.entry((node.clone(), *name)).or_insert(seen.at);
             }
             Fact::Frame { node, step: FrameStep::Forgotten(name) } => {
@@ -160,7 +160,7 @@ impl Invariant for WaitingUplinks {
     }
 
     fn waiting(&self, core: &[String]) -> Option<String> {
-        let node = core.iter().find(|node| self.kept.first_of(node).is_some())?;
+        let node = core.iter().find(|node| self.buffered.first_of(node).is_some())?;
         Some(format!("uplinks still wait for the log at {node}"))
     }
 }
@@ -169,7 +169,7 @@ impl Invariant for WaitingUplinks {
 mod tests {
     use clock::WallTime;
 
-    use super::super::history::{self, SETTING, accept_uplink, judge, kept, logged, reading};
+    use super::super::history::{self, SETTING, accept_uplink, buffered, judge, logged, reading};
     use super::*;
     use crate::oracle::{RaftStep, Setting};
 
@@ -178,15 +178,15 @@ mod tests {
     }
 
     fn found(history: impl IntoIterator<Item = Fact>) -> usize {
-        judge(&mut WaitingUplinks::default(), history).len()
+        judge(&mut BufferedUplinksCommit::default(), history).len()
     }
 
     /// Builds the simulation events for an uplink that reaches the Raft log with a delay. `pause`
     /// is the number of seconds that the simulation waits between receiving the uplink and logging
-    /// it. `told` sets the reception time that is written in the log entry, in seconds from the
+    /// it. `reported` sets the reception time that is written in the log entry, in seconds from the
     /// start of the simulation.
-    fn after(pause: usize, late: bool, told: i64) -> Vec<Fact> {
-        let heard = Fact::Heard {
+    fn after(pause: usize, late: bool, reported: i64) -> Vec<Fact> {
+        let heard = Fact::GatewayReceived {
             gateway: history::gateway(1),
             tmst: 0,
             device: history::device(1),
@@ -197,7 +197,7 @@ mod tests {
         let mut command = accept_uplink(reading(1, "21.5"), 1);
         if let Command::AcceptUplink(uplink) = &mut command {
             uplink.late = late;
-            uplink.received_at = WallTime::from_unix_secs(EPOCH_UNIX_SECS + told);
+            uplink.received_at = WallTime::from_unix_secs(EPOCH_UNIX_SECS + reported);
         }
         let wait = (0..pause).map(|_| history::nothing());
         [heard].into_iter().chain(wait).chain([logged(7, [command])]).collect()
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn every_waiting_uplink_is_decided_soon_after_the_last_fault() {
-        let [keeps, forgets] = kept("n1", reading(1, "21.5"));
+        let [keeps, forgets] = buffered("n1", reading(1, "21.5"));
         let wait = |seconds| (0..seconds).map(|_| history::nothing());
         assert_eq!(found([keeps.clone(), Fact::Calm, rested()]), 1, "it still waits");
         let wiped = Fact::Raft { node: "n1".to_owned(), step: RaftStep::Wiped };
@@ -230,9 +230,9 @@ mod tests {
         assert_eq!((decided(29), decided(30)), (0, 1));
         let busy = [Fact::Calm].into_iter().chain(wait(40)).chain([keeps.clone(), forgets.clone()]);
         assert_eq!(found(busy.chain([rested()])), 0, "it waited only for a moment");
-        let [elsewhere, _] = kept("n2", reading(1, "21.5"));
+        let [elsewhere, _] = buffered("n2", reading(1, "21.5"));
         assert_eq!(found([elsewhere, Fact::Calm, rested()]), 0, "n2 need not work");
-        let checker = &mut WaitingUplinks::default();
+        let checker = &mut BufferedUplinksCommit::default();
         judge(checker, [keeps]);
         assert!(checker.waiting(&["n1".to_owned()]).is_some());
         assert!(checker.waiting(&["n2".to_owned()]).is_none());

@@ -58,9 +58,9 @@ use mac::Reception;
 use scenario::FaultKind;
 use store::Command;
 
-use super::air::Air;
+use super::air::RadioTraffic;
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Order, Reading, Seen, Transmission};
+use crate::oracle::{Fact, Observation, PullRespId, Reading, Transmission};
 
 /// The delay from the end of an uplink until RX2 opens. The first element applies to data frames,
 /// and the second to join-requests.
@@ -117,7 +117,7 @@ struct Frame {
     received: Vec<(GatewayEui, u32)>,
     /// The responses that nodes have sent to gateways, each paired with the status from the
     /// gateway's TX_ACK. The status is `None` if the gateway has sent no TX_ACK.
-    answers: Vec<(Order, Option<TxStatus>)>,
+    answers: Vec<(PullRespId, Option<TxStatus>)>,
 }
 
 /// Checks that the server responds to frames in time for their receive windows (invariant V5).
@@ -141,13 +141,13 @@ pub struct Windows {
     /// session was lost gets no response until it activates again.
     unknown: BTreeSet<DevEui>,
     /// The join-requests that each device has sent.
-    joins: BTreeMap<DevEui, Asked>,
+    joins: BTreeMap<DevEui, JoinRequests>,
     nonces_rise: bool,
     region: Option<&'static Region>,
-    air: Air,
+    air: RadioTraffic,
     /// For each gateway, the time at which a node last sent it a downlink. The checker clears this
     /// map whenever a node boots.
-    asked_at: BTreeMap<GatewayEui, Duration>,
+    last_downlink_at: BTreeMap<GatewayEui, Duration>,
     /// The gateways that have switched to a new node but have not yet sent that node a PULL_DATA.
     moved: BTreeSet<GatewayEui>,
     met: u64,
@@ -155,7 +155,7 @@ pub struct Windows {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Asked {
+struct JoinRequests {
     nonces: BTreeMap<(JoinEui, DevNonce), u32>,
     last: DevNonce,
     fresh: bool,
@@ -259,7 +259,7 @@ impl Windows {
     /// Records that a gateway has switched to another node. When a gateway switches nodes,
     /// downlinks that are still in flight from its old node might be lost.
     fn hopped(&mut self, at: Duration, gateway: GatewayEui) {
-        self.asked_at.remove(&gateway);
+        self.last_downlink_at.remove(&gateway);
         self.moved.insert(gateway);
         for frame in self.frames.iter_mut().filter(|frame| frame.until >= at) {
             let heard = frame.live.iter().chain(&frame.received);
@@ -282,16 +282,17 @@ impl Windows {
     }
 
     fn handed(&mut self, at: Duration, key: &Key, how: &Transmission) {
-        self.asked_at.insert(how.gateway, at);
+        self.last_downlink_at.insert(how.gateway, at);
         if let Some(frame) = self.open(at, key) {
-            frame.answers.push((how.order(), None));
+            frame.answers.push((how.id(), None));
         }
     }
 
-    fn decided(&mut self, order: &Order, status: TxStatus) {
+    fn decided(&mut self, order: &PullRespId, status: TxStatus) {
         for frame in self.frames.iter_mut().rev() {
             let mut answers = frame.answers.iter_mut();
-            let open = |one: &&mut (Order, Option<TxStatus>)| one.0 == *order && one.1.is_none();
+            let open =
+                |one: &&mut (PullRespId, Option<TxStatus>)| one.0 == *order && one.1.is_none();
             if let Some(answer) = answers.find(open) {
                 answer.1 = Some(status);
                 return;
@@ -308,9 +309,9 @@ impl Windows {
             open.into_iter().find_map(|frame| Some((receptions(&frame.key, command)?, frame)));
         if let Some((receptions, frame)) = named {
             let heard = receptions.iter().map(|one| (one.gateway, one.tmst));
-            let (rough, asked_at) = (self.rough, &self.asked_at);
+            let (rough, last_downlink_at) = (self.rough, &self.last_downlink_at);
             frame.received.extend(heard.filter(|(gateway, _)| {
-                !rough || asked_at.get(gateway).is_some_and(|then| at < *then + PATH_LASTS)
+                !rough || last_downlink_at.get(gateway).is_some_and(|then| at < *then + PATH_LASTS)
             }));
         }
     }
@@ -446,7 +447,7 @@ impl Invariant for Windows {
         "V5"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let at = seen.at;
         self.air.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "what answers, and what disturbs")]
@@ -461,7 +462,7 @@ impl Invariant for Windows {
             Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } => {
                 self.asked(*dev_eui, *join_eui, *dev_nonce);
             }
-            Fact::Heard { gateway, tmst, device, reading, wants_answer: true, live } => {
+            Fact::GatewayReceived { gateway, tmst, device, reading, wants_answer: true, live } => {
                 let lost = self.is_lost(*gateway, *live) || self.unknown.contains(device);
                 if let Some(key) = self.key(*device, reading.as_ref()) {
                     self.heard(at, key.clone(), live.then_some((*gateway, *tmst)));
@@ -473,13 +474,13 @@ impl Invariant for Windows {
             Fact::Logged { proposals, .. } => {
                 proposals.iter().for_each(|one| self.proposed(at, &one.command));
             }
-            Fact::DownlinkHanded { how, acknowledges: Some(reading), .. } => {
+            Fact::DownlinkSent { how, acknowledges: Some(reading), .. } => {
                 self.handed(at, &Key::Data(reading.clone()), how);
             }
-            Fact::JoinAcceptHanded { how, dev_eui, dev_nonce, .. } => {
+            Fact::JoinAcceptSent { how, dev_eui, dev_nonce, .. } => {
                 self.handed(at, &Key::Join(*dev_eui, *dev_nonce), how);
             }
-            Fact::Decided { order, status } => self.decided(order, *status),
+            Fact::TxAcked { pull_resp: order, status } => self.decided(order, *status),
             Fact::Fault { kind: FaultKind::SlowDisk, begins, .. } => self.slow_disk(at, *begins),
             Fact::Fault { kind, target, begins } => {
                 self.fault(at, format!("{kind} {target}"), *begins);
@@ -495,7 +496,7 @@ impl Invariant for Windows {
             Fact::Stalled { until, .. } => self.stall(at, *until),
             Fact::Hopped { gateway } => self.hopped(at, *gateway),
             Fact::Started { .. } => {
-                self.asked_at.clear();
+                self.last_downlink_at.clear();
                 self.disturb(at, at);
             }
             Fact::DiskLost { wiped, .. } => {

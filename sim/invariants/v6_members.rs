@@ -22,9 +22,9 @@ use std::time::Duration;
 
 use store::MemberStatus;
 
-use super::roster::Roster;
+use super::roster::MembershipView;
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Seen};
+use crate::oracle::{Fact, Observation};
 
 /// After the `cluster.autoclean` timeout expires, the leader has this long to mark the unreachable
 /// member as lost.
@@ -41,7 +41,7 @@ const VOTES_WITHIN: Duration = Duration::from_secs(60);
 /// member as lost (status `cleaned`). A member that comes back must promptly regain its Raft vote.
 #[derive(Debug, Default)]
 pub struct Members {
-    roster: Roster,
+    membership: MembershipView,
     after: Duration,
     min_members: usize,
     /// The time of the most recent Raft commit.
@@ -59,7 +59,7 @@ pub struct Members {
 
 impl Members {
     fn follow_voters(&mut self, at: Duration) {
-        let Roster { members, voters, .. } = &self.roster;
+        let MembershipView { members, voters, .. } = &self.membership;
         let up = members.iter().filter(|(_, one)| one.status == MemberStatus::Up);
         let voting = up.filter(|(id, _)| voters.contains(id));
         let voting: BTreeSet<&String> = voting.map(|(_, one)| &one.node).collect();
@@ -71,7 +71,7 @@ impl Members {
     /// member's status to `cleaned` by now.
     fn overdue(&mut self, at: Duration) -> Option<String> {
         let full = [MemberStatus::Up, MemberStatus::Healing, MemberStatus::Down];
-        let members = self.roster.members.values().filter(|one| full.contains(&one.status));
+        let members = self.membership.members.values().filter(|one| full.contains(&one.status));
         if self.after.is_zero() || members.count() <= self.min_members {
             self.steady = at;
         }
@@ -92,15 +92,15 @@ impl Invariant for Members {
         "V6"
     }
 
-    fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        let (at, index, term) = (seen.at, self.roster.index, self.roster.term);
-        for turn in self.roster.observe(&seen.fact) {
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        let (at, index, term) = (seen.at, self.membership.index, self.membership.term);
+        for turn in self.membership.observe(&seen.fact) {
             self.down.remove(&turn.now.node);
             if turn.now.status == MemberStatus::Down {
                 self.down.insert(turn.now.node, at);
             }
         }
-        if self.roster.is_void {
+        if self.membership.is_void {
             return Vec::new();
         }
         let mut wrong = Vec::new();
@@ -113,8 +113,8 @@ impl Invariant for Members {
             Fact::Started { node } => drop(self.down.remove(node)),
             Fact::Members(_) => self.follow_voters(at),
             Fact::Calm => self.calm = at,
-            Fact::Raft { .. } if self.roster.index > index => {
-                if self.roster.term != term || at > self.decided + PAUSE_MAX {
+            Fact::Raft { .. } if self.membership.index > index => {
+                if self.membership.term != term || at > self.decided + PAUSE_MAX {
                     self.steady = at;
                 }
                 self.decided = at;
@@ -130,7 +130,7 @@ impl Invariant for Members {
 
     fn waiting(&self, core: &[String]) -> Option<String> {
         let node = nodes(core).find(|node| !self.voting.contains_key(*node))?;
-        (!self.roster.is_void).then(|| format!("{node} is not up and a voter"))
+        (!self.membership.is_void).then(|| format!("{node} is not up and a voter"))
     }
 }
 

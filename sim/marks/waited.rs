@@ -12,12 +12,12 @@ use crate::oracle::{Acceptance, Fact, FrameStep, RaftStep, Reading, Transmission
 /// Tracks what happens to buffered uplinks during a simulation, and detects edge cases for the
 /// coverage report.
 #[derive(Debug, Default)]
-pub(super) struct Waited {
+pub(super) struct BufferedUplinks {
     accepted: BTreeSet<UplinkId>,
     /// Maps each buffered uplink to the Raft id of the node that should submit it to the Raft
     /// leader. A second node stores a backup copy of the uplink, and proposes it only if the first
     /// node does not.
-    keepers: BTreeMap<UplinkId, u64>,
+    primaries: BTreeMap<UplinkId, u64>,
     members: BTreeMap<String, u64>,
     /// Tracks each member that has just booted, until the member's `Boot` command appears in the
     /// Raft log. The map value is the cluster's highest log index at the moment when the member
@@ -31,12 +31,12 @@ pub(super) struct Waited {
     last_index: u64,
 }
 
-impl Waited {
+impl BufferedUplinks {
     /// Examines one simulation event, and returns the edge cases that it triggers.
     pub(super) fn observe(&mut self, fact: &Fact) -> Vec<Mark> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
-            Fact::Raft { node, step: RaftStep::Numbered(member) } => {
+            Fact::Raft { node, step: RaftStep::Started(member) } => {
                 self.members.insert(node.clone(), *member);
                 self.unreported.insert(*member, self.last_index);
                 let earlier = self.spoke.extract_if(.., |(speaker, ..)| speaker == node);
@@ -44,12 +44,12 @@ impl Waited {
                 Vec::new()
             }
             Fact::Logged { index, proposals, .. } => self.logged(*index, proposals),
-            Fact::Frame { step: FrameStep::Kept { uplink, keeper, .. }, .. } => {
-                self.keepers.entry(uplink.clone()).or_insert(*keeper);
+            Fact::Frame { step: FrameStep::Buffered { uplink, primary: keeper, .. }, .. } => {
+                self.primaries.entry(uplink.clone()).or_insert(*keeper);
                 Vec::new()
             }
             Fact::Frame { step: FrameStep::Accepted(decision), .. } => self.accepted(decision),
-            Fact::DownlinkHanded { how, device, dev_addr, acknowledges, .. } => {
+            Fact::DownlinkSent { how, device, dev_addr, acknowledges, .. } => {
                 let found = acknowledges.as_ref().map(|reading| self.acknowledged(how, reading));
                 self.spoke.insert((how.node.clone(), *device, *dev_addr));
                 found.unwrap_or_default()
@@ -89,7 +89,7 @@ impl Waited {
         if !self.accepted.insert(uplink.clone()) || !late {
             return Vec::new();
         }
-        let is_second = self.keepers.get(uplink).is_some_and(|keeper| keeper != proposer);
+        let is_second = self.primaries.get(uplink).is_some_and(|keeper| keeper != proposer);
         let marks = [
             (Mark::AcceptedLate, true),
             (Mark::SecondCopyUsed, is_second),
@@ -118,15 +118,15 @@ impl Waited {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::history::{acknowledgement, kept, logged, reading};
+    use crate::invariants::history::{acknowledgement, buffered, logged, reading};
 
     fn started() -> Fact {
-        Fact::Raft { node: "n1".to_owned(), step: RaftStep::Numbered(1) }
+        Fact::Raft { node: "n1".to_owned(), step: RaftStep::Started(1) }
     }
 
     fn boot(index: u64) -> Fact {
         let (node, boot) = (store::NodeId(1), 1);
-        logged(index, [Command::Boot { node, boot, feature_level: 6, plate: None }])
+        logged(index, [Command::Boot { node, boot, feature_level: 6, identity: None }])
     }
 
     fn accepted(payload: &'static str, proposer: u64) -> Fact {
@@ -137,8 +137,8 @@ mod tests {
     }
 
     fn found(history: impl IntoIterator<Item = Fact>) -> Vec<Mark> {
-        let mut waited = Waited::default();
-        history.into_iter().flat_map(|fact| waited.observe(&fact)).collect()
+        let mut buffered = BufferedUplinks::default();
+        history.into_iter().flat_map(|fact| buffered.observe(&fact)).collect()
     }
 
     #[test]
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_second_copy_counts_only_if_another_node_proposes_it() {
-        let [keeps, _] = kept("n1", reading(1, "a"));
+        let [keeps, _] = buffered("n1", reading(1, "a"));
         let late = [Mark::AcceptedLate, Mark::LateBehindNewer];
         assert_eq!(found([keeps.clone(), accepted("a", 1)]), late);
         let used = [Mark::AcceptedLate, Mark::SecondCopyUsed, Mark::LateBehindNewer];

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lorawan::DevEui;
-use mac::FrameName;
+use mac::FrameId;
 
 use super::Reading;
 
@@ -51,20 +51,20 @@ pub struct Acceptance {
 pub enum FrameStep {
     /// The node is buffering an uplink on disk, because the cluster has not committed the uplink
     /// yet. The simulator records this observation before the disk write completes.
-    Kept {
+    Buffered {
         /// Identifies the uplink on the disk.
-        name: FrameName,
+        name: FrameId,
         /// The buffered uplink.
         uplink: UplinkId,
         /// The Raft id of the node that should submit the uplink to the Raft leader. A second node
         /// stores a backup of the uplink, and proposes the uplink only if the first node does not.
-        keeper: u64,
+        primary: u64,
     },
     /// The node deletes a buffered uplink from its disk.
-    Forgotten(FrameName),
+    Forgotten(FrameId),
     /// A booting node has read its buffered uplinks from disk. The set contains every uplink that
     /// the node found. The most recently buffered uplinks might have been lost in a power failure.
-    Found(BTreeSet<FrameName>),
+    Found(BTreeSet<FrameId>),
     /// The node's disk has lost data. The lost data might include buffered uplinks.
     Lost,
     /// The node has applied a log entry that accepts an uplink.

@@ -6,7 +6,7 @@ use store::MemberStatus;
 
 /// A cluster member, as recorded in the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct ListedMember {
     /// Name of the simulated node, for example `n1`.
     pub node: String,
     /// The member's status.
@@ -19,11 +19,11 @@ pub struct Listed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberStep {
     /// A node has learned from the Raft log that a member has booted or has a new status.
-    Listed {
+    ListedMember {
         /// Index of the last applied log entry.
         index: u64,
         /// All members, keyed by Raft id. Members that have been removed are not included.
-        members: BTreeMap<u64, Listed>,
+        members: BTreeMap<u64, ListedMember>,
     },
     /// A node has applied a Raft log entry that defines the set of voters.
     Voters {

@@ -5,7 +5,7 @@
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftStep {
     /// The node has started with this Raft id.
-    Numbered(u64),
+    Started(u64),
     /// The node has written a Raft vote to its disk.
     Voted {
         /// Term of the vote.

@@ -28,7 +28,7 @@ pub struct Setting {
     /// True if nodes might receive corrupted or wrongly attributed datagrams at any time during the
     /// run. Random bit flips can corrupt a datagram, and two gateways that share an EUI can be
     /// mistaken for each other.
-    pub doubtful: bool,
+    pub tampered: bool,
     /// The grace period after a fault ends, during which nodes are allowed to miss receive windows.
     pub calm: Duration,
     /// How long a member is allowed to be unreachable before the cluster stops waiting for it. When
@@ -47,7 +47,7 @@ pub struct Setting {
 #[derive(Clone, Debug, Default)]
 pub struct Permits {
     /// The downlink frame counters that the Raft log authorizes nodes to use.
-    pub numbers: BTreeSet<(DevEui, DevAddr, u32)>,
+    pub f_cnts: BTreeSet<(DevEui, DevAddr, u32)>,
     /// The join-requests that were accepted, according to the Raft log.
     pub joins: BTreeSet<(JoinEui, DevEui, DevNonce, JoinNonce)>,
     /// The uplinks that the replicated log records as accepted. The map is keyed by the

@@ -40,7 +40,7 @@ use super::model::{
     bounded,
 };
 use super::thin::{Landmarks, Moment, Sample};
-use super::{Later, Picture};
+use super::{Overflow, Picture};
 
 /// The maximum number of trace events on a timeline page. While the simulation is running, up to
 /// twice `EVENTS_MAX` events are held in memory.
@@ -102,7 +102,7 @@ pub struct PictureBuilder {
     arrows: Sample<Arrow>,
     spans: Vec<Span>,
     violations: Vec<Violation>,
-    later: Later,
+    later: Overflow,
     last: Duration,
 }
 
@@ -127,7 +127,7 @@ impl PictureBuilder {
             arrows: Sample::new(arrows_max),
             spans: Vec::new(),
             violations: Vec::new(),
-            later: Later::default(),
+            later: Overflow::default(),
             last: Duration::ZERO,
         }
     }
@@ -161,7 +161,7 @@ impl PictureBuilder {
         self.reaches(at);
         if self.events.is_full() {
             let landmarks = self.landmarks();
-            self.events.thin(&landmarks);
+            self.events.downsample(&landmarks);
         }
         self.events.push(Event { at, lane, kind, text: bounded(text) });
     }
@@ -172,7 +172,7 @@ impl PictureBuilder {
         self.reaches(arrow.arrived_at.unwrap_or_default());
         if self.arrows.is_full() {
             let landmarks = self.landmarks();
-            self.arrows.thin(&landmarks);
+            self.arrows.downsample(&landmarks);
         }
         let (label, detail) = (bounded(&arrow.label), bounded(&arrow.detail));
         ArrowId(self.arrows.push(Arrow { label, detail, ..arrow }))
@@ -255,8 +255,8 @@ impl PictureBuilder {
     pub fn finish(mut self, header: Header) -> Picture {
         self.reaches(header.lasted);
         let landmarks = self.landmarks();
-        self.events.thin(&landmarks);
-        self.arrows.thin(&landmarks);
+        self.events.downsample(&landmarks);
+        self.arrows.downsample(&landmarks);
         let mut order: Vec<usize> = (0..self.lanes.len()).collect();
         order.sort_by_key(|index| {
             let lane = &self.lanes[*index];

@@ -3,7 +3,7 @@
 //! The timeline data is a single JSON object. In the JSON, trace events and messages are stored in
 //! columnar form, with one array per field. Enum values are encoded as indexes into lists of names.
 //! Participants are identified by their row on the timeline, and times are in nanoseconds. The JSON
-//! is embedded in a `<script>` element of the HTML page. The [`Harmless`] formatter escapes `<`,
+//! is embedded in a `<script>` element of the HTML page. The [`ScriptSafe`] formatter escapes `<`,
 //! `>`, `&` and the Unicode line and paragraph separators, so that a string in the JSON cannot
 //! break the surrounding HTML.
 
@@ -14,16 +14,16 @@ use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter};
 
 use super::model::{EventKind, LaneKind, SpanKind, Verdict};
-use super::thin::Stretch;
+use super::thin::Gap;
 use super::{Arrow, Event, LaneId, Picture};
 
 /// A JSON formatter whose output is safe to embed in an HTML `<script>` element. The formatter
 /// escapes every character that could close the `<script>` element, open an HTML comment or break a
 /// line.
 #[derive(Default)]
-struct Harmless(CompactFormatter);
+struct ScriptSafe(CompactFormatter);
 
-impl Formatter for Harmless {
+impl Formatter for ScriptSafe {
     fn write_string_fragment<W: ?Sized + Write>(
         &mut self,
         writer: &mut W,
@@ -45,7 +45,7 @@ impl Formatter for Harmless {
 
 /// Writes the timeline data as JSON.
 pub(super) fn write(picture: &Picture, out: &mut dyn Write) -> io::Result<()> {
-    let mut json = serde_json::Serializer::with_formatter(&mut *out, Harmless::default());
+    let mut json = serde_json::Serializer::with_formatter(&mut *out, ScriptSafe::default());
     Data::of(picture).serialize(&mut json).map_err(io::Error::from)
 }
 
@@ -68,8 +68,8 @@ struct Data<'a> {
     arrows: Arrows<'a>,
     spans: Vec<SpanRow<'a>>,
     violations: Vec<ViolationRow<'a>>,
-    thinned_events: Vec<StretchRow>,
-    thinned_arrows: Vec<StretchRow>,
+    thinned_events: Vec<GapRow>,
+    thinned_arrows: Vec<GapRow>,
 }
 
 /// The JSON form of a time interval, such as the duration of a fault. The tuple holds the start
@@ -82,7 +82,7 @@ type ViolationRow<'a> = (u64, &'a str, Vec<u16>, &'a str);
 /// Describes a part of the timeline where some trace events or messages were omitted. The tuple is
 /// serialized as JSON. The three elements are the start time, the end time and the number of
 /// omitted items.
-type StretchRow = (u64, u64, u64);
+type GapRow = (u64, u64, u64);
 
 #[derive(Serialize)]
 struct Events<'a> {
@@ -141,13 +141,14 @@ impl<'a> Data<'a> {
     }
 }
 
-fn stretches(all: &[Stretch]) -> Vec<StretchRow> {
+fn stretches(all: &[Gap]) -> Vec<GapRow> {
     all.iter().map(|stretch| (ns(stretch.from), ns(stretch.to), stretch.left_out)).collect()
 }
 
 impl<'a> Events<'a> {
     fn of(picture: &'a Picture) -> Self {
-        let mut all: Vec<&Event> = picture.events.kept().iter().map(|kept| &kept.item).collect();
+        let mut all: Vec<&Event> =
+            picture.events.entries().iter().map(|entry| &entry.item).collect();
         // The page's JavaScript uses binary search, so the events must be sorted by time. Events
         // with the same timestamp stay in the order in which the simulator added them.
         all.sort_by_key(|event| event.at);
@@ -162,7 +163,8 @@ impl<'a> Events<'a> {
 
 impl<'a> Arrows<'a> {
     fn of(picture: &'a Picture) -> Self {
-        let mut all: Vec<&Arrow> = picture.arrows.kept().iter().map(|kept| &kept.item).collect();
+        let mut all: Vec<&Arrow> =
+            picture.arrows.entries().iter().map(|entry| &entry.item).collect();
         all.sort_by_key(|arrow| arrow.sent_at);
         Self {
             sent: all.iter().map(|arrow| ns(arrow.sent_at)).collect(),
@@ -182,7 +184,7 @@ mod tests {
 
     fn harmless(text: &str) -> String {
         let mut out = Vec::new();
-        let mut json = serde_json::Serializer::with_formatter(&mut out, Harmless::default());
+        let mut json = serde_json::Serializer::with_formatter(&mut out, ScriptSafe::default());
         text.serialize(&mut json).unwrap();
         String::from_utf8(out).unwrap()
     }

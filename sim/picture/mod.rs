@@ -35,7 +35,7 @@ use thin::Sample;
 
 /// Counts the rows, time intervals and violations that did not fit on the HTML timeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Later {
+struct Overflow {
     lanes: u64,
     spans: u64,
     violations: u64,
@@ -57,7 +57,7 @@ pub struct Picture {
     spans: Vec<Span>,
     /// The invariant violations, sorted by time.
     violations: Vec<Violation>,
-    later: Later,
+    later: Overflow,
     end: Duration,
 }
 

@@ -108,7 +108,7 @@ vocabulary! {
         /// outcome `Info` until its real outcome is known.
         Info = "info",
         /// The uplink is buffered on a node's disk, and the cluster has not committed it yet.
-        Kept = "kept",
+        Buffered = "kept",
         /// The uplink was first buffered on a node's disk, and is now in the server's event log.
         Waited = "waited",
     }

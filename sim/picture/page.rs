@@ -2,7 +2,7 @@
 //!
 //! The file `page/picture.html` is the HTML template of the page. The function [`fill`] replaces
 //! each `{{name}}` placeholder in the template with data from the simulation. Text is HTML-escaped
-//! by the [`Words`] type before it is inserted into the page. The page also embeds JSON data, which
+//! by the [`Escaped`] type before it is inserted into the page. The page also embeds JSON data, which
 //! is escaped so that it cannot close its `<script>` element (see `data.rs`). The page's content
 //! security policy allows only the page's own script, so the browser blocks any injected script.
 
@@ -65,16 +65,16 @@ fn fill(picture: &Picture, name: &str, out: &mut dyn Write) -> io::Result<()> {
         "style" => out.write_all(STYLE.as_bytes()),
         "script" => out.write_all(SCRIPT.as_bytes()),
         "data" => data::write(picture, out),
-        "title" => write!(out, "{}", Words(&header.title)),
+        "title" => write!(out, "{}", Escaped(&header.title)),
         "seed" => write!(out, "{}", header.seed),
         "outcome" => out.write_all(header.outcome.name().as_bytes()),
-        "outcome-words" => write!(out, "{}", Words(&outcome_words(picture))),
+        "outcome-words" => write!(out, "{}", Escaped(&outcome_words(picture))),
         "exit" => write!(out, "{}", header.exit_code),
         "lasted" => write!(out, "{:.1} s", header.lasted.as_secs_f64()),
         "events" => write!(out, "{}", Grouped(picture.events.came())),
-        "digest" => write!(out, "{}", Words(header.digest.get(..16).unwrap_or(&header.digest))),
-        "replay" => write!(out, "{}", Words(&header.replay)),
-        "scenario" => write!(out, "{}", Words(&header.scenario)),
+        "digest" => write!(out, "{}", Escaped(header.digest.get(..16).unwrap_or(&header.digest))),
+        "replay" => write!(out, "{}", Escaped(&header.replay)),
+        "scenario" => write!(out, "{}", Escaped(&header.scenario)),
         "counts" => numbers(&header.counts, out),
         "marks" => numbers(&header.marks, out),
         "left-out" => left_out(picture, out),
@@ -95,9 +95,9 @@ fn hash(text: &str) -> String {
 
 /// Formats a string with HTML special characters escaped, so that it is safe to use as element
 /// content or as a quoted attribute value.
-struct Words<'a>(&'a str);
+struct Escaped<'a>(&'a str);
 
-impl fmt::Display for Words<'_> {
+impl fmt::Display for Escaped<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for part in self.0.split_inclusive(['&', '<', '>', '"', '\'']) {
             let (plain, mark) = match part.char_indices().next_back() {
@@ -150,7 +150,12 @@ fn outcome_words(picture: &Picture) -> String {
 fn numbers(all: &[(String, u64)], out: &mut dyn Write) -> io::Result<()> {
     for (label, number) in all {
         let class = if *number == 0 { " class=\"none\"" } else { "" };
-        writeln!(out, "<div{class}><dt>{}</dt><dd>{}</dd></div>", Words(label), Grouped(*number))?;
+        writeln!(
+            out,
+            "<div{class}><dt>{}</dt><dd>{}</dd></div>",
+            Escaped(label),
+            Grouped(*number)
+        )?;
     }
     Ok(())
 }
@@ -213,13 +218,13 @@ fn wrongs(picture: &Picture, out: &mut dyn Write) -> io::Result<()> {
             out,
             "<tr><td><a href=\"{}\">{at:.6}</a></td><td>{}</td><td>{}</td><td>{}</td></tr>",
             link(at, at),
-            Words(&violation.checker),
-            Words(&names(picture, &violation.lanes)),
-            Words(&violation.text)
+            Escaped(&violation.checker),
+            Escaped(&names(picture, &violation.lanes)),
+            Escaped(&violation.text)
         )?;
     }
     for text in &picture.header.unmet {
-        writeln!(out, "<tr><td>end</td><td>not met</td><td></td><td>{}</td></tr>", Words(text))?;
+        writeln!(out, "<tr><td>end</td><td>not met</td><td></td><td>{}</td></tr>", Escaped(text))?;
     }
     Ok(())
 }
@@ -237,8 +242,8 @@ fn faults(picture: &Picture, out: &mut dyn Write) -> io::Result<()> {
             out,
             "<tr><td><a href=\"{}\">{from:.6}</a></td><td>{lasts}</td><td>{}</td><td>{}</td></tr>",
             link(from, to),
-            Words(&names(picture, &span.lanes)),
-            Words(&span.label)
+            Escaped(&names(picture, &span.lanes)),
+            Escaped(&span.label)
         )?;
     }
     Ok(())
@@ -250,10 +255,10 @@ mod tests {
 
     #[test]
     fn words_stay_words_between_tags_and_in_quotes() {
-        let said = Words("a < b && \"c\" > 'd'").to_string();
+        let said = Escaped("a < b && \"c\" > 'd'").to_string();
         assert_eq!(said, "a &lt; b &amp;&amp; &quot;c&quot; &gt; &#39;d&#39;");
-        assert_eq!(Words("Grüße").to_string(), "Grüße");
-        assert_eq!(Words("").to_string(), "");
+        assert_eq!(Escaped("Grüße").to_string(), "Grüße");
+        assert_eq!(Escaped("").to_string(), "");
     }
 
     #[test]

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use super::model::{Arrow, EventKind, Header, LaneId, LaneKind, Outcome, SpanKind, Verdict};
 use super::{Picture, PictureBuilder};
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 
 /// Parameters for generating a fake simulation run as test data.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Story {
+pub(super) struct Parameters {
     pub(super) title: &'static str,
     pub(super) seed: u64,
     pub(super) nodes: u32,
@@ -30,7 +30,7 @@ pub(super) struct Story {
 }
 
 /// Parameters for a small fake simulation without faults.
-pub(super) const QUIET: Story = Story {
+pub(super) const QUIET: Parameters = Parameters {
     title: "Quiet: one node, nothing goes wrong",
     seed: 3,
     nodes: 1,
@@ -45,7 +45,7 @@ pub(super) const QUIET: Story = Story {
 
 /// Parameters for a test timeline that shows three nodes, every kind of fault, and an invariant
 /// violation.
-pub(super) const ROUGH: Story = Story {
+pub(super) const ROUGH: Parameters = Parameters {
     title: "Rough weather: power cuts, a full disk, a cut link, and an acknowledged uplink lost",
     seed: 18_446_744_073_709_551_557,
     nodes: 3,
@@ -60,7 +60,7 @@ pub(super) const ROUGH: Story = Story {
 
 /// Parameters for a test timeline that shows many devices and gateways, and tens of thousands of
 /// events.
-pub(super) const CROWD: Story = Story {
+pub(super) const CROWD: Parameters = Parameters {
     title: "A crowd: sixty lanes, more than ten thousand events",
     seed: 11,
     nodes: 5,
@@ -74,7 +74,7 @@ pub(super) const CROWD: Story = Story {
 };
 
 /// Parameters for a test timeline with more events than the HTML page can show.
-pub(super) const FLOOD: Story = Story {
+pub(super) const FLOOD: Parameters = Parameters {
     title: "A flood: more than a page may show",
     seed: 29,
     nodes: 3,
@@ -89,8 +89,8 @@ pub(super) const FLOOD: Story = Story {
 
 /// Generates a timeline for tests, filled with made-up events instead of the results of a real
 /// simulation.
-pub(super) fn run(story: Story) -> Picture {
-    Telling::new(story, PictureBuilder::new()).told()
+pub(super) fn run(story: Parameters) -> Picture {
+    Generator::new(story, PictureBuilder::new()).event()
 }
 
 fn ms(millis: u64) -> Duration {
@@ -100,7 +100,7 @@ fn ms(millis: u64) -> Duration {
 /// A deferred call to a method of `PictureBuilder`. The test data is generated one device at a
 /// time, but must be added to the timeline in chronological order. The generator therefore queues
 /// its calls to `PictureBuilder`, sorts them by time, and only then runs them.
-enum Said {
+enum Step {
     Event(LaneId, EventKind, String),
     Arrow(Arrow),
     Begins(usize),
@@ -108,22 +108,22 @@ enum Said {
     Violated(&'static str, Vec<LaneId>, String),
 }
 
-struct Telling {
-    story: Story,
-    dice: Dice,
+struct Generator {
+    story: Parameters,
+    rng: Rng,
     picture: PictureBuilder,
     nodes: Vec<LaneId>,
     gateways: Vec<LaneId>,
     devices: Vec<LaneId>,
     clients: Vec<LaneId>,
     world: LaneId,
-    said: Vec<(Duration, Said)>,
+    steps: Vec<(Duration, Step)>,
     spans: Vec<(Duration, Duration, SpanKind, Vec<LaneId>, String)>,
     counts: [u64; 4],
 }
 
-impl Telling {
-    fn new(story: Story, mut picture: PictureBuilder) -> Self {
+impl Generator {
+    fn new(story: Parameters, mut picture: PictureBuilder) -> Self {
         let mut lanes = |stem: &str, count: u32, kind| -> Vec<LaneId> {
             (1..=count).map(|number| picture.lane(&format!("{stem}{number}"), kind)).collect()
         };
@@ -133,8 +133,8 @@ impl Telling {
             gateways: lanes("gw", story.gateways, LaneKind::Gateway),
             clients: lanes("app", story.clients, LaneKind::Client),
             world: picture.lane("world", LaneKind::World),
-            dice: Seed(story.seed).stream("synthetic"),
-            said: Vec::new(),
+            rng: Seed(story.seed).stream("synthetic"),
+            steps: Vec::new(),
             spans: Vec::new(),
             counts: [0; 4],
             picture,
@@ -143,11 +143,11 @@ impl Telling {
     }
 
     fn between(&mut self, from: u64, to: u64) -> u64 {
-        from + self.dice.below(to - from)
+        from + self.rng.below(to - from)
     }
 
-    fn say(&mut self, at: Duration, lane: LaneId, kind: EventKind, text: impl Into<String>) {
-        self.said.push((at, Said::Event(lane, kind, text.into())));
+    fn push(&mut self, at: Duration, lane: LaneId, kind: EventKind, text: impl Into<String>) {
+        self.steps.push((at, Step::Event(lane, kind, text.into())));
     }
 
     fn sends(
@@ -160,7 +160,7 @@ impl Telling {
     ) {
         let (label, detail) = (label.to_owned(), detail.to_owned());
         let arrow = Arrow { from, to, sent_at, arrived_at, verdict, label, detail };
-        self.said.push((sent_at, Said::Arrow(arrow)));
+        self.steps.push((sent_at, Step::Arrow(arrow)));
     }
 
     /// Returns whether a node or gateway is affected by one of the given kinds of fault at time
@@ -177,7 +177,7 @@ impl Telling {
         self.nodes.iter().copied().find(|node| !self.suffers(*node, at, &down))
     }
 
-    fn told(mut self) -> Picture {
+    fn event(mut self) -> Picture {
         let end = ms(self.story.lasts * 1_000);
         self.plan_faults();
         for number in 0..self.devices.len() {
@@ -195,10 +195,10 @@ impl Telling {
         }
         let spans: Vec<_> = self.spans.iter().map(|(from, to, ..)| (*from, *to)).collect();
         for (index, (from, to)) in spans.into_iter().enumerate() {
-            self.said.push((from, Said::Begins(index)));
-            self.said.push((to, Said::Ends(index)));
+            self.steps.push((from, Step::Begins(index)));
+            self.steps.push((to, Step::Ends(index)));
         }
-        self.dictate(end)
+        self.replay(end)
     }
 
     fn plan_faults(&mut self) {
@@ -222,10 +222,10 @@ impl Telling {
             let from = ms(place * step + self.between(step / 3, step * 2 / 3));
             let to = from + ms(self.between(1_500, 7_000));
             for lane in lanes.clone() {
-                self.say(from, lane, EventKind::Fault, label);
+                self.push(from, lane, EventKind::Fault, label);
             }
             if matches!(kind, SpanKind::PowerCut | SpanKind::Kill) {
-                self.say(to, lanes[0], EventKind::Note, format!("boot {}", place + 2));
+                self.push(to, lanes[0], EventKind::Note, format!("boot {}", place + 2));
             }
             self.spans.push((from, to, kind, lanes, label.to_owned()));
         }
@@ -236,7 +236,7 @@ impl Telling {
         while at < end && self.nodes.len() > 1 {
             let leader = self.nodes[term % self.nodes.len()];
             let to = (at + ms(self.between(20_000, 60_000))).min(end);
-            self.say(at, leader, EventKind::Raft, format!("leads in term {term}"));
+            self.push(at, leader, EventKind::Raft, format!("leads in term {term}"));
             let label = format!("leader, term {term}");
             self.spans.push((at, to, SpanKind::Leader, vec![leader], label));
             (at, term) = (to + ms(900), term + 1);
@@ -246,20 +246,20 @@ impl Telling {
     fn live(&mut self, number: usize) {
         let device = self.devices[number];
         let mut at = ms(self.between(2_000, 20_000));
-        let nonce = self.dice.below(65_536);
-        self.say(at, device, EventKind::Join, format!("asks to join, nonce {nonce}"));
+        let nonce = self.rng.below(65_536);
+        self.push(at, device, EventKind::Join, format!("asks to join, nonce {nonce}"));
         self.uplink(device, number, at, "join-request", false);
-        self.say(at + ms(5_061), device, EventKind::Join, "joined as 01e208a4");
+        self.push(at + ms(5_061), device, EventKind::Join, "joined as 01e208a4");
         let every = self.story.uplink_every * 1_000;
         for f_cnt in 0.. {
             at += ms(self.between(every / 2, every * 3 / 2));
             if at + ms(4_000) > ms(self.story.lasts * 1_000) {
                 return;
             }
-            let confirmed = self.dice.below(10) < 6;
+            let confirmed = self.rng.below(10) < 6;
             let how = if confirmed { "confirmed" } else { "unconfirmed" };
             self.counts[0] += 1;
-            self.say(at, device, EventKind::Uplink, format!("up {f_cnt} {how}, attempt 1"));
+            self.push(at, device, EventKind::Uplink, format!("up {f_cnt} {how}, attempt 1"));
             self.uplink(device, number, at, &format!("up {f_cnt} {how}"), confirmed);
         }
     }
@@ -276,9 +276,9 @@ impl Telling {
         let mut taken: Option<(LaneId, LaneId, Duration)> = None;
         for gateway in self.gateways.clone() {
             let heard = at + airtime;
-            let channel = 868_100_000 + 200_000 * self.dice.below(3);
+            let channel = 868_100_000 + 200_000 * self.rng.below(3);
             let detail = format!("SF7BW125, {channel} Hz, {} dBm", -(80 + number as i64));
-            match self.dice.below(10) {
+            match self.rng.below(10) {
                 0..5 if self.gateways.len() > 4 => continue,
                 5 => {
                     self.sends((device, at), (gateway, None), Verdict::Lost, label, "too weak");
@@ -298,7 +298,7 @@ impl Telling {
                 self.sends((gateway, heard), (self.nodes[0], None), Verdict::Lost, label, why);
                 continue;
             };
-            let (verdict, why) = match (taken, self.dice.below(40)) {
+            let (verdict, why) = match (taken, self.rng.below(40)) {
                 (_, 0) => (Verdict::Refused, "MIC does not match any session"),
                 (_, 1) => (Verdict::TooLate, "the window had closed 12 ms before"),
                 (Some(_), _) => (Verdict::Duplicate, "known from another gateway"),
@@ -323,21 +323,21 @@ impl Telling {
     ) {
         self.counts[1] += 1;
         let durable = arrived + ms(200) + ms(self.between(2, 40));
-        self.say(durable, node, EventKind::Fsync, format!("log entry {} durable", self.counts[1]));
+        self.push(durable, node, EventKind::Fsync, format!("log entry {} durable", self.counts[1]));
         for client in self.clients.clone() {
             let there = durable + ms(self.between(1, 9));
             self.counts[2] += 1;
             self.sends((node, durable), (client, Some(there)), Verdict::Info, label, "QoS 1");
-            self.say(there, client, EventKind::Mqtt, format!("{label} of 70b3d57ed0000003"));
+            self.push(there, client, EventKind::Mqtt, format!("{label} of 70b3d57ed0000003"));
         }
         if confirmed {
             self.counts[3] += 1;
             let text = format!("acknowledges {label}");
             let (sent, radiated) = (durable + ms(100), durable + ms(760));
-            self.say(sent, node, EventKind::Ack, text.clone());
+            self.push(sent, node, EventKind::Ack, text.clone());
             let ack = Verdict::Acknowledged;
             self.sends((node, sent), (gateway, Some(sent + ms(4))), ack, &text, "PULL_RESP");
-            self.say(radiated, gateway, EventKind::Downlink, "radiates 12 bytes");
+            self.push(radiated, gateway, EventKind::Downlink, "radiates 12 bytes");
             let heard = Some(radiated + ms(61));
             self.sends((gateway, radiated), (device, heard), ack, &text, "RX1, SF7BW125");
         }
@@ -348,28 +348,28 @@ impl Telling {
         let lanes = vec![self.nodes[0], self.devices[2]];
         let text = "dev3 was acknowledged up 4 at 108.211304 s, and no row of the event log holds \
                     it: it came before the power cut of n1 at 108.213 s";
-        self.say(at, self.world, EventKind::Violation, format!("S7 violated: {text}"));
-        self.said.push((at, Said::Violated("S7", lanes, text.to_owned())));
+        self.push(at, self.world, EventKind::Violation, format!("S7 violated: {text}"));
+        self.steps.push((at, Step::Violated("S7", lanes, text.to_owned())));
     }
 
-    fn dictate(mut self, end: Duration) -> Picture {
-        self.said.sort_by_key(|(at, _)| *at);
+    fn replay(mut self, end: Duration) -> Picture {
+        self.steps.sort_by_key(|(at, _)| *at);
         let mut open = Vec::new();
-        for (at, said) in self.said {
+        for (at, said) in self.steps {
             match said {
-                Said::Event(lane, kind, text) => self.picture.event(at, lane, kind, &text),
-                Said::Arrow(arrow) => {
+                Step::Event(lane, kind, text) => self.picture.event(at, lane, kind, &text),
+                Step::Arrow(arrow) => {
                     self.picture.arrow(arrow);
                 }
-                Said::Begins(index) => {
+                Step::Begins(index) => {
                     let (_, _, kind, lanes, label) = &self.spans[index];
                     open.push((index, self.picture.span(at, *kind, lanes, label)));
                 }
-                Said::Ends(index) => {
+                Step::Ends(index) => {
                     let found = open.iter().find(|(place, _)| *place == index);
                     self.picture.span_ends(found.expect("it began").1, at);
                 }
-                Said::Violated(checker, lanes, text) => {
+                Step::Violated(checker, lanes, text) => {
                     self.picture.violation(at, checker, &lanes, &text);
                 }
             }

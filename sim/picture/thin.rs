@@ -91,7 +91,7 @@ fn sparse_enough(places: &[(u64, usize)], max: usize) -> u64 {
 /// An event or message in the buffer, with its sequence number. Discarded items leave gaps in the
 /// sequence numbers.
 #[derive(Clone, Debug)]
-pub(super) struct Kept<T> {
+pub(super) struct Entry<T> {
     pub(super) place: u64,
     pub(super) item: T,
 }
@@ -99,7 +99,7 @@ pub(super) struct Kept<T> {
 /// A gap in the HTML timeline. Some events or messages in this time range were discarded to keep
 /// the page small.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stretch {
+pub(super) struct Gap {
     /// The timestamp of the last event or message before the gap.
     pub(super) from: Duration,
     /// The timestamp of the first event or message after the gap.
@@ -112,23 +112,23 @@ pub(super) struct Stretch {
 /// of its items must be discarded.
 #[derive(Clone, Debug)]
 pub(super) struct Sample<T> {
-    kept: Vec<Kept<T>>,
+    entries: Vec<Entry<T>>,
     came: u64,
     max: usize,
 }
 
 impl<T: Moment> Sample<T> {
-    /// Creates an empty buffer. The buffer can grow to `2 * max` items, and each call to `thin`
+    /// Creates an empty buffer. The buffer can grow to `2 * max` items, and each call to `downsample`
     /// reduces it to at most `max`.
     pub(super) fn new(max: usize) -> Self {
         assert!(max > 0, "a sample of nothing shows nothing");
-        Self { kept: Vec::new(), came: 0, max }
+        Self { entries: Vec::new(), came: 0, max }
     }
 
     /// Returns whether the buffer is full. Before adding to a full buffer, the caller must discard
-    /// some items by calling [`Self::thin`].
+    /// some items by calling [`Self::downsample`].
     pub(super) fn is_full(&self) -> bool {
-        self.kept.len() >= 2 * self.max
+        self.entries.len() >= 2 * self.max
     }
 
     /// Adds an item to the buffer, and returns the item's sequence number. Sequence numbers start
@@ -136,7 +136,7 @@ impl<T: Moment> Sample<T> {
     pub(super) fn push(&mut self, item: T) -> u64 {
         assert!(!self.is_full(), "a full sample is thinned first");
         let place = self.came;
-        self.kept.push(Kept { place, item });
+        self.entries.push(Entry { place, item });
         self.came += 1;
         place
     }
@@ -144,42 +144,42 @@ impl<T: Moment> Sample<T> {
     /// Looks up an event or message by its sequence number. Returns `None` if the item was
     /// discarded to save space.
     pub(super) fn get_mut(&mut self, place: u64) -> Option<&mut T> {
-        let found = self.kept.binary_search_by_key(&place, |kept| kept.place).ok()?;
-        Some(&mut self.kept[found].item)
+        let found = self.entries.binary_search_by_key(&place, |entry| entry.place).ok()?;
+        Some(&mut self.entries[found].item)
     }
 
     /// Discards items until the buffer contains at most `max`.
-    pub(super) fn thin(&mut self, landmarks: &Landmarks) {
-        if self.kept.len() <= self.max {
+    pub(super) fn downsample(&mut self, landmarks: &Landmarks) {
+        if self.entries.len() <= self.max {
             return;
         }
         let near_max = self.max * NEAR_SHARE / 100;
         let mut ranked: Vec<(Duration, usize)> = self
-            .kept
+            .entries
             .iter()
             .enumerate()
-            .map(|(index, kept)| match kept.item.is_landmark() {
+            .map(|(index, entry)| match entry.item.is_landmark() {
                 true => (Duration::ZERO, index),
-                false => (landmarks.distance(kept.item.at()), index),
+                false => (landmarks.distance(entry.item.at()), index),
             })
             .collect();
         // Items of equal priority are ordered by index, so that the same simulation always produces
         // the same timeline.
         ranked.select_nth_unstable(near_max);
         let (near, far) = ranked.split_at(near_max);
-        let mut stays = vec![false; self.kept.len()];
+        let mut stays = vec![false; self.entries.len()];
         for (_, index) in near {
             stays[*index] = true;
         }
         let far: Vec<(u64, usize)> =
-            far.iter().map(|(_, index)| (self.kept[*index].place, *index)).collect();
+            far.iter().map(|(_, index)| (self.entries[*index].place, *index)).collect();
         let step = sparse_enough(&far, self.max - near_max);
         for (_, index) in far.iter().filter(|(place, _)| place.is_multiple_of(step)) {
             stays[*index] = true;
         }
         let mut stays = stays.into_iter();
-        self.kept.retain(|_| stays.next().unwrap_or(false));
-        assert!(self.kept.len() <= self.max, "thinning leaves what may be shown");
+        self.entries.retain(|_| stays.next().unwrap_or(false));
+        assert!(self.entries.len() <= self.max, "thinning leaves what may be shown");
     }
 
     /// Returns the total number of items ever added, including those that have been discarded.
@@ -188,16 +188,16 @@ impl<T: Moment> Sample<T> {
     }
 
     /// Returns the items that are currently in the buffer, in insertion order.
-    pub(super) fn kept(&self) -> &[Kept<T>] {
-        &self.kept
+    pub(super) fn entries(&self) -> &[Entry<T>] {
+        &self.entries
     }
 
     /// Returns the time ranges from which events or messages were discarded, in chronological
     /// order. Two time ranges are reported as one if only a few events or messages were kept
     /// between them.
-    pub(super) fn stretches(&self) -> Vec<Stretch> {
-        let mut found: Vec<(usize, Stretch)> = Vec::new();
-        for (index, pair) in self.kept.windows(2).enumerate() {
+    pub(super) fn stretches(&self) -> Vec<Gap> {
+        let mut found: Vec<(usize, Gap)> = Vec::new();
+        for (index, pair) in self.entries.windows(2).enumerate() {
             let left_out = pair[1].place - pair[0].place - 1;
             if left_out == 0 {
                 continue;
@@ -209,7 +209,7 @@ impl<T: Moment> Sample<T> {
                     stretch.to = to;
                     stretch.left_out += left_out;
                 }
-                _ => found.push((index, Stretch { from, to, left_out })),
+                _ => found.push((index, Gap { from, to, left_out })),
             }
         }
         found.into_iter().map(|(_, stretch)| stretch).collect()
@@ -245,32 +245,33 @@ mod tests {
         };
         for at in 0..count {
             if sample.is_full() {
-                sample.thin(&landmarks(at));
+                sample.downsample(&landmarks(at));
             }
             sample.push(At(at));
         }
-        sample.thin(&landmarks(count - 1));
+        sample.downsample(&landmarks(count - 1));
         sample
     }
 
     #[test]
     fn what_fits_stays_whole() {
         let sample = sampled(1_000, 1_000, &[], &[]);
-        assert_eq!((sample.kept().len(), sample.came()), (1_000, 1_000));
+        assert_eq!((sample.entries().len(), sample.came()), (1_000, 1_000));
         assert!(sample.stretches().is_empty());
     }
 
     #[test]
     fn a_long_run_keeps_its_landmarks_whole_and_its_middle_even() {
         let sample = sampled(100_000, 2_000, &[30_000], &[70_000]);
-        assert!(sample.kept().len() <= 2_000);
-        let there = |at: u64| sample.kept().binary_search_by_key(&at, |kept| kept.place).is_ok();
+        assert!(sample.entries().len() <= 2_000);
+        let there =
+            |at: u64| sample.entries().binary_search_by_key(&at, |entry| entry.place).is_ok();
         for whole in [0..50, 29_960..30_040, 69_700..70_300, 99_950..100_000] {
             assert!(whole.clone().all(there), "{whole:?} is not whole");
         }
         let stretches = sample.stretches();
         let left_out: u64 = stretches.iter().map(|stretch| stretch.left_out).sum();
-        assert_eq!(left_out + sample.kept().len() as u64, 100_000);
+        assert_eq!(left_out + sample.entries().len() as u64, 100_000);
         // Away from faults and violations, early events must be sampled at the same rate as late
         // events.
         let within = |from, to| (from..to).filter(|at| there(*at)).count();
@@ -282,7 +283,7 @@ mod tests {
     fn more_landmarks_than_room_still_stay_within_the_bound() {
         let every: Vec<u64> = (0..20_000).collect();
         let sample = sampled(20_000, 500, &every, &[]);
-        assert!(sample.kept().len() <= 500 && sample.kept().len() > 300);
+        assert!(sample.entries().len() <= 500 && sample.entries().len() > 300);
     }
 
     #[test]

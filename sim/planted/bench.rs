@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use gateway::semtech::{
-    Downward, Head, PushData, Rxpk, TxReply, Txpk, Version, encode_pull_data, parse_downward,
+    Downstream, Header, PushData, Rxpk, TxReply, Txpk, Version, encode_pull_data, parse_downstream,
 };
 use lorawan::{
     Aes, CrcStatus, DataFrame, DataMessage, DevAddr, DevEui, DevNonce, Direction, EU868, FCtrl,
@@ -23,9 +23,9 @@ use node::api::wire::{self, NodeInfo};
 use node::api::{ApiError, ApiSettings, Credentials, Operation, Outcome};
 use node::broker::BrokerConfig;
 use node::vault::Vault;
-use node::{CallId, Config, Effect, Founding, Input, Node, StreamId};
+use node::{BootstrapConfig, CallId, Config, Effect, Input, Node, StreamId};
 use store::model::{PasswordHash, Tenant, User};
-use store::{Command, Entry, EventRow, Id, NodeId, Proposal};
+use store::{Command, Entry, EventRecord, Id, NodeId, Proposal};
 
 /// The DevEUI of the only device in the test bench.
 pub(super) const DEVICE: DevEui = DevEui::from_be_bytes([0x70, 0xB3, 0xD5, 0x7E, 0xD0, 0, 0, 1]);
@@ -66,12 +66,12 @@ pub(super) struct Bench {
     held: Vec<Proposal>,
     /// Every command that the node has proposed to the replicated log.
     pub(super) proposed: Vec<Command>,
-    pub(super) rows: Vec<EventRow>,
+    pub(super) events: Vec<EventRecord>,
     /// If set, the simulated gateways do not send TX_ACK.
     pub(super) silent: bool,
     /// The downlinks that the node has sent to the simulated gateways.
     pub(super) handed: Vec<Txpk>,
-    answers: BTreeMap<CallId, Result<Outcome, ApiError>>,
+    responses: BTreeMap<CallId, Result<Outcome, ApiError>>,
     clients: BTreeMap<StreamId, Client>,
     /// The MQTT messages that the simulated clients have received.
     pub(super) messages: Vec<Publish>,
@@ -92,10 +92,10 @@ impl Bench {
             hold: false,
             held: Vec::new(),
             proposed: Vec::new(),
-            rows: Vec::new(),
+            events: Vec::new(),
             silent: false,
             handed: Vec::new(),
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             clients: BTreeMap::new(),
             messages: Vec::new(),
             drained: false,
@@ -173,7 +173,7 @@ impl Bench {
         self.calls += 1;
         let call = CallId(self.calls);
         self.handle(Input::Call { call, credentials: Credentials::Local, operation });
-        self.answers.remove(&call)
+        self.responses.remove(&call)
     }
 
     /// Calls an API operation and returns its result. Panics if the operation fails or the node
@@ -198,7 +198,7 @@ impl Bench {
     /// Makes a simulated gateway receive a frame and forward it to the node. The `place` argument
     /// is the gateway's index.
     pub(super) fn hear(&mut self, place: u8, frame: &[u8]) {
-        let head = Head { version: Version::V2, token: 1, gateway: gateway(place) };
+        let head = Header { version: Version::V2, token: 1, gateway: gateway(place) };
         let rxpk = Rxpk {
             phy_payload: Bytes::copy_from_slice(frame),
             gateway_time: None,
@@ -265,17 +265,17 @@ impl Bench {
         let now = self.now();
         let entry = Entry { wall: now.wall, elapsed_micros: 0, proposals: vec![proposal] };
         let applied = self.node.apply(now, self.index, &entry).expect("what it asked for itself");
-        self.rows.extend(applied.rows);
+        self.events.extend(applied.events);
     }
 
     /// Returns how many events of one kind the node has written to its event log.
-    pub(super) fn rows_of(&self, kind: &str) -> usize {
-        self.rows.iter().filter(|row| node::event_json::kind(&row.event) == kind).count()
+    pub(super) fn count_events(&self, kind: &str) -> usize {
+        self.events.iter().filter(|record| node::event_json::kind(&record.event) == kind).count()
     }
 
     /// Returns the frame counters of the data downlinks that the node has sent to gateways, in
     /// order.
-    pub(super) fn numbers(&self) -> Vec<u16> {
+    pub(super) fn f_cnts_down(&self) -> Vec<u16> {
         self.frames().iter().map(|bytes| data(bytes).fcnt).collect()
     }
 
@@ -326,38 +326,38 @@ impl Bench {
     fn act(&mut self, effect: Effect) {
         match effect {
             Effect::Fatal(text) => panic!("{text}"),
-            Effect::Tell { .. }
+            Effect::SendPeer { .. }
             | Effect::MembersChanged
             | Effect::Cluster { .. }
-            | Effect::HandOver
+            | Effect::TransferLeadership
             | Effect::Restart
-            | Effect::ForgetCursor { .. } => {}
+            | Effect::DeleteRecord { .. } => {}
             Effect::Drained => self.drained = true,
             Effect::SendDatagram { to, bytes, .. } => self.deliver(to, &bytes),
             Effect::Propose(proposal) => {
                 self.proposed.push(proposal.command.clone());
                 if self.hold { self.held.push(proposal) } else { self.apply(proposal) }
             }
-            Effect::PersistCursor { token, .. } => {
-                self.node.handle(self.now(), Input::CursorPersisted { token });
+            Effect::PersistRecord { token, .. } => {
+                self.node.handle(self.now(), Input::RecordPersisted { token });
             }
             Effect::ScanEvents { token, mut scan } => {
                 while let Some((from, limit)) = scan.next() {
-                    let rows = self.rows.iter().filter(|row| row.sequence >= from);
-                    scan.take(&rows.take(limit).cloned().collect::<Vec<_>>());
+                    let records = self.events.iter().filter(|record| record.sequence >= from);
+                    scan.take(&records.take(limit).cloned().collect::<Vec<_>>());
                 }
                 self.node.handle(self.now(), Input::EventsScanned { token, scan });
             }
             Effect::ReadEvents { token, from, limit } => {
-                let rows = self.rows.iter().filter(|row| row.sequence >= from);
-                let rows = rows.take(limit).cloned().collect();
-                self.node.handle(self.now(), Input::EventsRead { token, rows });
+                let records = self.events.iter().filter(|record| record.sequence >= from);
+                let records = records.take(limit).cloned().collect();
+                self.node.handle(self.now(), Input::EventsRead { token, events: records });
             }
             Effect::Reply { call, result } => {
-                self.answers.entry(call).or_insert(result);
+                self.responses.entry(call).or_insert(result);
             }
-            Effect::Look { call, question } => {
-                self.answers.entry(call).or_insert_with(|| question.answer());
+            Effect::RunList { call, request: question } => {
+                self.responses.entry(call).or_insert_with(|| question.run());
             }
             Effect::Write { stream, bytes } => {
                 let (at, len) = (self.at, bytes.len());
@@ -367,7 +367,7 @@ impl Bench {
                 self.node.handle(self.now(), Input::StreamDrained { stream, bytes: len });
             }
             Effect::CheckPassword { token, .. } => {
-                self.node.handle(self.now(), Input::PasswordChecked { token, fits: true });
+                self.node.handle(self.now(), Input::PasswordChecked { token, is_correct: true });
             }
             Effect::HashPassword { token, .. } => {
                 let phc = "a verifier".to_owned();
@@ -380,11 +380,11 @@ impl Bench {
     /// Passes a downlink to a simulated gateway. The gateway confirms the downlink unless `silent`
     /// is set.
     fn deliver(&mut self, to: SocketAddr, bytes: &[u8]) {
-        let Ok(Downward::PullResp { token, txpk }) = parse_downward(bytes) else { return };
+        let Ok(Downstream::PullResp { token, txpk }) = parse_downstream(bytes) else { return };
         self.handed.push(txpk);
         let place = (0..2).find(|place| address(*place) == to);
         if let (false, Some(place)) = (self.silent, place) {
-            let head = Head { version: Version::V2, token, gateway: gateway(place) };
+            let head = Header { version: Version::V2, token, gateway: gateway(place) };
             let (from, bytes) = (to, TxReply::OK.encode(head).into());
             self.node.handle(self.now(), Input::Datagram { listener: 0, from, bytes });
         }
@@ -450,9 +450,9 @@ pub(super) fn config() -> Config {
         broker: BrokerConfig::new(raft_id),
         api: ApiSettings { region, channels: None, net_id, mqtt_port: 1_883 },
         ticktime: Duration::from_secs(10),
-        rules: node::rules::Rules::default(),
-        plate: store::Nameplate::default(),
-        founding: Some(Founding {
+        rules: node::rules::MemberSettings::default(),
+        identity: store::NodeIdentity::default(),
+        bootstrap: Some(BootstrapConfig {
             cluster_id: None,
             founders: Vec::new(),
             cluster_name: "bench".to_owned(),

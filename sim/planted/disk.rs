@@ -7,7 +7,7 @@ use host::storage::{Batch, Database, Op, StorageError};
 use super::*;
 use crate::dice::Seed;
 use crate::disk::{Disk, Speed};
-use crate::runtime::machine_room;
+use crate::runtime::new_runtime;
 
 fn put(index: u64) -> Batch {
     let (after, record) = (index.checked_sub(1), Bytes::from(vec![0x5A; 64 * 1024]));
@@ -17,7 +17,7 @@ fn put(index: u64) -> Batch {
 /// Calls the closure `look` with a simulated disk. The closure runs in the simulator's runtime,
 /// because the disk reads the runtime's simulated clock.
 fn on_a_disk<T>(look: impl Fn(Disk) -> T) -> T {
-    machine_room(1).block_on(async move { look(Disk::new(Seed(1), "n1", Speed::default())) })
+    new_runtime(1).block_on(async move { look(Disk::new(Seed(1), "n1", Speed::default())) })
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn rotten_bytes_are_served() {
         on_a_disk(|disk| {
             let database = Database::open(disk.clone()).unwrap();
             let row = Bytes::from_static(b"twenty-one and a half degrees");
-            let op = Op::PutEventRow { sequence: 1, row: row.clone() };
+            let op = Op::PutEvent { sequence: 1, record: row.clone() };
             database.commit_one(Batch::new().with(op)).unwrap();
             drop(database);
             let mut bytes = disk.read_file("tern.redb").unwrap();
@@ -50,7 +50,7 @@ fn rotten_bytes_are_served() {
             assert!(!places.is_empty());
             places.iter().for_each(|place| bytes[*place] ^= 0x20);
             disk.write_file("tern.redb", &bytes).unwrap();
-            let rows = Database::open(disk.clone()).unwrap().event_rows(1, 1);
+            let rows = Database::open(disk.clone()).unwrap().events(1, 1);
             rows.map(|rows| rows[0].1.starts_with(b"T")).map_err(|error| error.to_string())
         })
     };

@@ -17,7 +17,8 @@ fn a_start_grants_again_what_was_used() {
         bench.handle(node::Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         let mut state = bench.node.state().clone();
         let before = state.device(DEVICE).unwrap().session.clone().unwrap().n_f_cnt_down.next;
-        let boot = store::Command::Boot { node: NodeId(1), boot: 2, feature_level: 1, plate: None };
+        let boot =
+            store::Command::Boot { node: NodeId(1), boot: 2, feature_level: 1, identity: None };
         let proposals = vec![Proposal { request: RequestId([1; 16]), command: boot }];
         let entry = Entry { wall: clock::WallTime::UNIX_EPOCH, elapsed_micros: 0, proposals };
         state.apply(state.applied_index() + 1, &entry).unwrap();
@@ -35,7 +36,7 @@ fn a_retransmission_is_answered_with_other_bytes_under_the_same_number() {
         bench.enqueue("AQI=", false);
         (0..2).for_each(|_| bench.uplink(0, true));
         let frames = bench.frames();
-        (bench.numbers(), frames[0] == frames[1])
+        (bench.f_cnts_down(), frames[0] == frames[1])
     };
     let same = (vec![0, 0], true);
     assert_eq!(both(Bug::RepeatBuiltAnew, answers), (same, (vec![0, 0], false)));
@@ -47,7 +48,7 @@ fn numbers_come_out_of_order() {
         let mut bench = Bench::new();
         bench.activate(0);
         (0..4).for_each(|f_cnt| bench.uplink(f_cnt, true));
-        bench.numbers()
+        bench.f_cnts_down()
     };
     assert_eq!(both(Bug::CounterOutOfOrder, numbers), (vec![0, 1, 2, 3], vec![1, 0, 3, 2]));
 }
@@ -79,7 +80,7 @@ fn an_item_that_no_gateway_reports_is_sent_again() {
         bench.silent = true;
         bench.enqueue("AQI=", false);
         ports(&mut bench, false);
-        let numbers: std::collections::BTreeSet<_> = bench.numbers().into_iter().collect();
+        let numbers: std::collections::BTreeSet<_> = bench.f_cnts_down().into_iter().collect();
         numbers.len()
     };
     assert_eq!(both(Bug::RequeuedAfterSilence, numbers), (1, 3));
@@ -91,7 +92,7 @@ fn a_confirmed_item_is_sent_until_somebody_acknowledges() {
         let mut bench = Bench::new();
         bench.activate(0);
         bench.enqueue("AQI=", true);
-        (ports(&mut bench, false).len(), bench.rows_of("ack"))
+        (ports(&mut bench, false).len(), bench.count_events("ack"))
     };
     assert_eq!(both(Bug::ConfirmedWithoutEnd, sent), ((1, 1), (3, 0)));
 }

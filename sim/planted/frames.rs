@@ -1,7 +1,7 @@
 //! Checks that each deliberately planted bug in frame handling has its intended effect. These bugs
 //! affect uplinks, device activation and malformed datagrams.
 
-use gateway::semtech::{Head, Version};
+use gateway::semtech::{Header, Version};
 use gateway::semtech::{Server, UNREGISTERED_MAX, encode_pull_data};
 use lorawan::GatewayEui;
 use node::Input;
@@ -19,7 +19,7 @@ fn a_counter_below_the_last_comes_again() {
         for f_cnt in [100, 101, 102, 101, 101] {
             bench.uplink(f_cnt, false);
         }
-        bench.rows_of("up")
+        bench.count_events("up")
     };
     assert_eq!(both(Bug::ReplayWindow, accepted), (3, 4), "each once; and one below the last");
 }
@@ -30,7 +30,7 @@ fn the_same_frame_again_is_accepted_again() {
         let mut bench = Bench::new();
         bench.activate(0);
         (0..3).for_each(|_| bench.uplink(0, true));
-        bench.rows_of("up")
+        bench.count_events("up")
     };
     assert_eq!(both(Bug::DedupOff, accepted), (1, 3));
 }
@@ -45,7 +45,7 @@ fn a_node_that_is_told_to_stop_forgets_the_frame_in_its_hand() {
         while !bench.drained {
             bench.wait(clock::Duration::from_millis(10));
         }
-        bench.rows_of("up")
+        bench.count_events("up")
     };
     assert_eq!(both(Bug::FramesDroppedAtStop, decided), (1, 0));
 }
@@ -70,7 +70,7 @@ fn a_counter_never_leaves_its_lower_half() {
         let mut bench = Bench::new();
         bench.activate(0xFFFF);
         [0xFFFF, 0x1_0000, 0x1_0001].into_iter().for_each(|f_cnt| bench.uplink(f_cnt, false));
-        bench.rows_of("up")
+        bench.count_events("up")
     };
     assert_eq!(both(Bug::UpperHalfFrozen, accepted), (3, 1));
 }
@@ -93,7 +93,7 @@ fn two_requests_in_flight_make_two_sessions() {
     let sessions = || {
         let mut bench = Bench::new();
         bench.join(1, 2);
-        (bench.rows_of("join"), bench.handed.len())
+        (bench.count_events("join"), bench.handed.len())
     };
     assert_eq!(both(Bug::DevNonceOutsideApply, sessions), ((1, 1), (2, 2)));
 }
@@ -103,7 +103,7 @@ fn a_recorded_join_request_makes_another_session() {
     let sessions = || {
         let mut bench = Bench::new();
         (0..3).for_each(|_| bench.join(1, 1));
-        bench.rows_of("join")
+        bench.count_events("join")
     };
     assert_eq!(both(Bug::DevNonceForgotten, sessions), (1, 3));
 }
@@ -114,7 +114,7 @@ fn two_join_accepts_carry_one_join_nonce() {
         let mut bench = Bench::new();
         (1..=2).for_each(|nonce| bench.join(nonce, 1));
         let keys = bench.node.state().device(DEVICE).unwrap().keys.clone().unwrap();
-        (bench.rows_of("join"), keys.next_join_nonce.0)
+        (bench.count_events("join"), keys.next_join_nonce.0)
     };
     assert_eq!(both(Bug::JoinNonceRepeats, next), ((2, 3), (2, 1)));
 }
@@ -130,7 +130,7 @@ fn a_counter_reset_grants_downlink_numbers_again() {
         bench.activate(0);
         [0, 1, 2, 0].into_iter().for_each(|f_cnt| bench.uplink(f_cnt, true));
         let session = bench.node.state().device(DEVICE).unwrap().session.clone().unwrap();
-        session.n_f_cnt_down.grant.unwrap().lo
+        session.n_f_cnt_down.range.unwrap().lo
     };
     assert_eq!(both(Bug::ResetRestartsDownlinks, granted_from), (3, 0));
 }
@@ -158,7 +158,7 @@ fn strangers_are_remembered_without_end() {
         let mut server = Server::new(0);
         for number in 1..=1_000_u64 {
             let gateway = GatewayEui::from_be_bytes(number.to_be_bytes());
-            let pull = encode_pull_data(Head { version: Version::V2, token: 0, gateway });
+            let pull = encode_pull_data(Header { version: Version::V2, token: 0, gateway });
             let from = "10.0.0.9:1700".parse().unwrap();
             server.handle_datagram(clock::Instant::ZERO, from, &pull, |_| false);
         }
@@ -171,7 +171,7 @@ fn strangers_are_remembered_without_end() {
 #[should_panic(expected = "JSON is UTF-8")]
 fn a_body_that_is_not_utf8_panics() {
     let _planted = sabotage::plant(Bug::PanicOnInput);
-    let head = Head { version: Version::V2, token: 0, gateway: gateway(0) };
+    let head = Header { version: Version::V2, token: 0, gateway: gateway(0) };
     let mut datagram = encode_pull_data(head);
     datagram[3] = 0;
     datagram.extend_from_slice(b"{\"stat\":\xFF}");

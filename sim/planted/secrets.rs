@@ -11,7 +11,7 @@ use tracing::{Event, Metadata, Subscriber};
 
 use super::bench::{APP_KEY, Bench};
 use super::*;
-use crate::runtime::held;
+use crate::runtime::locked;
 
 #[test]
 fn a_sealed_key_stands_beside_its_ciphertext() {
@@ -25,15 +25,15 @@ fn a_sealed_key_stands_beside_its_ciphertext() {
 
 /// Collects the text of all log messages, with all their fields.
 #[derive(Clone, Default)]
-struct Lines(Arc<Mutex<String>>);
+struct LogText(Arc<Mutex<String>>);
 
-impl Visit for Lines {
+impl Visit for LogText {
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        held(&self.0).push_str(&format!("{field}={value:?} "));
+        locked(&self.0).push_str(&format!("{field}={value:?} "));
     }
 }
 
-impl Subscriber for Lines {
+impl Subscriber for LogText {
     fn enabled(&self, _: &Metadata<'_>) -> bool {
         true
     }
@@ -57,12 +57,12 @@ impl Subscriber for Lines {
 
 #[test]
 fn a_root_key_is_in_a_log_line() {
-    let told = || {
-        let lines = Lines::default();
+    let logged = || {
+        let lines = LogText::default();
         let guard = tracing::subscriber::set_default(lines.clone());
         Bench::new().join(1, 1);
         drop(guard);
-        held(&lines.0).contains(&"07".repeat(16))
+        locked(&lines.0).contains(&"07".repeat(16))
     };
-    assert_eq!(both(Bug::SecretInLog, told), (false, true));
+    assert_eq!(both(Bug::SecretInLog, logged), (false, true));
 }

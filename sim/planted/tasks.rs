@@ -4,7 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use host::forming::Beginning;
+use host::forming::BootstrapMode;
 use host::peer::CookieKey;
 use host::service::{PeerSettings, Settings};
 use madsim::runtime::Handle;
@@ -14,9 +14,9 @@ use super::*;
 use crate::dice::Seed;
 use crate::disk::{Disk, Speed};
 use crate::net::{Net, TcpStream};
-use crate::outside::{Outside, Store};
+use crate::outside::{NodeWorld, Store};
 use crate::running::Running;
-use crate::runtime::{machine_room, sleep_virtual};
+use crate::runtime::{new_runtime, sleep_virtual};
 
 fn host(name: &str, last: u8) -> (NodeId, IpAddr) {
     let id = Handle::current().create_node().name(name).build().id();
@@ -43,14 +43,14 @@ async fn before_and_after() -> (usize, usize) {
                 name: "n1@here".to_owned(),
                 address: "10.0.0.1:6369".to_owned(),
                 cookie: CookieKey::new([0; 32]),
-                beginning: Beginning::Alone,
-                board: host::discovery::Board::default(),
+                bootstrap_mode: BootstrapMode::Alone,
+                discovery: host::discovery::DiscoveryHandle::default(),
                 region: String::new(),
             },
             node: Box::new(|_| bench::config()),
             raft: host::raft::Settings::default(),
         };
-        let outside = Outside::new(Seed(1), server, "n1");
+        let outside = NodeWorld::new(Seed(1), server, "n1");
         let running =
             Running::start(outside, Store::open(disk, None).await.unwrap(), settings).await;
         running.unwrap().failed().await;
@@ -69,7 +69,7 @@ async fn before_and_after() -> (usize, usize) {
 #[test]
 fn a_connection_leaves_a_task_behind() {
     let left = || {
-        let (before, after) = machine_room(1).block_on(before_and_after());
+        let (before, after) = new_runtime(1).block_on(before_and_after());
         assert!(before > 5, "the node runs: {before} tasks");
         after - before
     };

@@ -6,7 +6,7 @@
 //! Each fault has its own generator, so removing one fault from a scenario does not affect the
 //! random choices for other faults. Each simulated event draws a fixed number of random values,
 //! whatever its outcome. Changing a probability in the scenario does not shift the random sequence,
-//! so later events draw the same values as before. [`Dice::chance`] consumes a random value even if
+//! so later events draw the same values as before. [`Rng::chance`] consumes a random value even if
 //! the probability is 0 or 1.
 
 use std::collections::BTreeMap;
@@ -37,8 +37,8 @@ impl Seed {
 
     /// Creates a random number generator whose output is determined by this seed and `name`. Two
     /// calls with the same seed and name return generators that produce the same sequence.
-    pub fn stream(self, name: &str) -> Dice {
-        Dice(ChaCha8Rng::from_seed(self.bytes(name)))
+    pub fn stream(self, name: &str) -> Rng {
+        Rng(ChaCha8Rng::from_seed(self.bytes(name)))
     }
 
     /// Hashes the run's seed together with `name` to produce 32 pseudorandom bytes. The result
@@ -50,9 +50,9 @@ impl Seed {
 
 /// A random number generator dedicated to one part of the simulation.
 #[derive(Debug)]
-pub struct Dice(ChaCha8Rng);
+pub struct Rng(ChaCha8Rng);
 
-impl Dice {
+impl Rng {
     /// Returns the next 64 random bits.
     pub fn draw(&mut self) -> u64 {
         self.0.next_u64()
@@ -95,9 +95,9 @@ impl Dice {
 /// The random number generators that the async runtime provides, one per node. Openraft uses these
 /// random numbers to choose election timeouts.
 #[derive(Debug, Default)]
-pub struct RuntimeDice(Mutex<BTreeMap<NodeId, Dice>>);
+pub struct RuntimeRngs(Mutex<BTreeMap<NodeId, Rng>>);
 
-impl Simulator for RuntimeDice {
+impl Simulator for RuntimeRngs {
     fn new(_: &GlobalRng, _: &TimeHandle, _: &madsim::Config) -> Self {
         Self::default()
     }
@@ -107,18 +107,18 @@ impl Simulator for RuntimeDice {
 /// random number generator. This handle uses the generator of the node that called `thread_rng`.
 #[derive(Clone, Debug)]
 pub struct RuntimeRng {
-    dice: Arc<RuntimeDice>,
+    rng: Arc<RuntimeRngs>,
     node: NodeId,
 }
 
 impl RuntimeRng {
     /// Returns the random generator of the node whose task is running.
     pub fn current() -> Self {
-        Self { dice: simulator(), node: node() }
+        Self { rng: simulator(), node: node() }
     }
 
     fn with<T>(&self, draw: impl FnOnce(&mut ChaCha8Rng) -> T) -> T {
-        let mut streams = self.dice.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = self.rng.0.lock().unwrap_or_else(PoisonError::into_inner);
         let stream = streams
             .entry(self.node)
             .or_insert_with(|| Seed::current().stream(&format!("runtime {}", self.node)));
@@ -157,18 +157,18 @@ mod tests {
 
     #[test]
     fn draws_stay_in_their_range_and_certain_answers_still_draw() {
-        let mut dice = Seed(1).stream("test");
+        let mut rng = Seed(1).stream("test");
         let mut twin = Seed(1).stream("test");
-        assert!(!dice.chance(0.0));
+        assert!(!rng.chance(0.0));
         twin.draw();
-        assert_eq!(dice.draw(), twin.draw());
-        assert!((0..1_000).all(|_| dice.chance(1.0)));
-        let hits = (0..10_000).filter(|_| dice.chance(0.25)).count();
+        assert_eq!(rng.draw(), twin.draw());
+        assert!((0..1_000).all(|_| rng.chance(1.0)));
+        let hits = (0..10_000).filter(|_| rng.chance(0.25)).count();
         assert!((2_300..2_700).contains(&hits), "{hits} of 10,000 at 1 in 4");
-        assert!((0..1_000).all(|_| dice.below(3) < 3));
+        assert!((0..1_000).all(|_| rng.below(3) < 3));
         let range = Duration::from_millis(1)..Duration::from_millis(2);
-        assert!((0..1_000).all(|_| range.contains(&dice.between(&range))));
+        assert!((0..1_000).all(|_| range.contains(&rng.between(&range))));
         let empty = Duration::from_millis(5)..Duration::from_millis(5);
-        assert_eq!(dice.between(&empty), Duration::from_millis(5));
+        assert_eq!(rng.between(&empty), Duration::from_millis(5));
     }
 }

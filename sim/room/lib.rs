@@ -4,7 +4,7 @@
 //! * The module [`runtime`] provides the `AsyncRuntime` that openraft needs. It uses madsim's
 //!   executor and the simulator's own channels.
 //! * The modules [`net`], [`disk`] and [`clocks`] simulate the hardware of the nodes.
-//! * The module [`dice`] gives each simulated node, disk and link its own random generator, derived
+//! * The module [`rng`] gives each simulated node, disk and link its own random generator, derived
 //!   from the seed of the run.
 //! * The module [`outside`] implements the `World` trait, which gives a node access to the
 //!   simulated hardware.

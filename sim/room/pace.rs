@@ -14,7 +14,7 @@ use madsim::runtime::Handle;
 use crate::dice::Seed;
 use crate::disk::{Disk, Speed};
 use crate::net::{Net, UdpSocket};
-use crate::runtime::{held, machine_room, sleep_virtual};
+use crate::runtime::{locked, new_runtime, sleep_virtual};
 
 /// Returns the processor time that this thread has used so far.
 fn cpu_time() -> Duration {
@@ -36,7 +36,7 @@ fn measure(what: &str, count: u64, work: impl FnOnce()) {
 /// Sends `per_ms` datagrams per millisecond from one simulated host to another. Returns the number
 /// of datagrams that were received.
 fn flood(seconds: u64, per_ms: u32) -> u64 {
-    machine_room(1).block_on(async move {
+    new_runtime(1).block_on(async move {
         let net = Net::start();
         let hosts = [1, 2].map(|number| {
             let host = Handle::current().create_node().build();
@@ -48,7 +48,7 @@ fn flood(seconds: u64, per_ms: u32) -> u64 {
         hosts[1].spawn(async move {
             let socket = UdpSocket::bind(SocketAddr::from(([10, 0, 0, 2], 1_700))).unwrap();
             while socket.recv_from().await.is_ok() {
-                *held(&count) += 1;
+                *locked(&count) += 1;
             }
         });
         let sending = hosts[0].spawn(async move {
@@ -63,7 +63,7 @@ fn flood(seconds: u64, per_ms: u32) -> u64 {
             sleep_virtual(Duration::from_secs(1)).await;
         });
         sending.await.unwrap();
-        let got: u64 = *held(&got);
+        let got: u64 = *locked(&got);
         got
     })
 }
@@ -79,9 +79,9 @@ const TABLE: redb::TableDefinition<u64, &[u8]> = redb::TableDefinition::new("t")
 /// Performs `100 * hundreds` database commits, each with `rows` rows and an fsync. Simulates a
 /// power cut every 500 commits. Returns the total size of the files on the simulated disk in bytes.
 fn commits(hundreds: u64, rows: u64, payload: usize) -> u64 {
-    machine_room(1).block_on(async move {
+    new_runtime(1).block_on(async move {
         let disk = Disk::new(Seed(1), "n1", Speed::default());
-        let mut dice = Seed(1).stream("rows");
+        let mut rng = Seed(1).stream("rows");
         for number in 0..hundreds {
             if number % 5 == 0 {
                 disk.power_cut();
@@ -94,7 +94,7 @@ fn commits(hundreds: u64, rows: u64, payload: usize) -> u64 {
                     let mut table = transaction.open_table(TABLE).unwrap();
                     for _ in 0..rows {
                         let bytes = vec![7; payload];
-                        table.insert(dice.below(100_000), bytes.as_slice()).unwrap();
+                        table.insert(rng.below(100_000), bytes.as_slice()).unwrap();
                     }
                 }
                 transaction.commit().unwrap();
@@ -116,7 +116,7 @@ fn commits_and_power_cuts() {
 #[test]
 #[ignore = "measures the machine"]
 fn power_cuts_of_a_large_disk() {
-    machine_room(1).block_on(async {
+    new_runtime(1).block_on(async {
         let disk = Disk::new(Seed(1), "n1", Speed::default());
         disk.write_file("f", &vec![7; 50_000_000]).expect("an unlimited disk");
         disk.flush().await.expect("a machine that lives");

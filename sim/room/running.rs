@@ -5,10 +5,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use host::service::{self, CallReply, Ended, Handle, Settings, StartError};
+use host::service::{self, CallReply, Handle, Settings, StartError, StopReason};
 use node::api::{Credentials, Operation};
 
-use crate::outside::{Outside, Store};
+use crate::outside::{NodeWorld, Store};
 
 /// A boxed future that returns the result of a call to a node.
 pub type Soon<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -21,7 +21,7 @@ pub struct Running(Arc<dyn Node>);
 impl Running {
     /// Starts a simulated node, as [`service::start`] does.
     pub fn start(
-        outside: Outside,
+        outside: NodeWorld,
         disk: Store,
         settings: Settings,
     ) -> Soon<'static, Result<Self, StartError>> {
@@ -37,7 +37,7 @@ impl Running {
     }
 
     /// Waits until the node stops on its own. See [`Handle::ended`].
-    pub fn ended(&self) -> Soon<'_, Ended> {
+    pub fn ended(&self) -> Soon<'_, StopReason> {
         self.0.ended()
     }
 
@@ -60,18 +60,18 @@ impl Running {
 
 trait Node: Send + Sync {
     fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply>;
-    fn ended(&self) -> Soon<'_, Ended>;
+    fn ended(&self) -> Soon<'_, StopReason>;
     fn failed(&self) -> Soon<'_, String>;
     fn leads(&self) -> bool;
     fn stop(&self) -> Soon<'_, ()>;
 }
 
-impl Node for Handle<Outside> {
+impl Node for Handle<NodeWorld> {
     fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply> {
         Box::pin(self.call(credentials, operation))
     }
 
-    fn ended(&self) -> Soon<'_, Ended> {
+    fn ended(&self) -> Soon<'_, StopReason> {
         Box::pin(self.ended())
     }
 

@@ -10,7 +10,7 @@ use lorawan::Region;
 use crate::error::{ScenarioError, hint, one_line, quote};
 use crate::fault::{Fault, FaultKind};
 use crate::fault_key::Key;
-use crate::{Lines, Scenario, named};
+use crate::{LineNumbers, Scenario, named};
 
 /// Maximum drift of a simulated clock, in parts per million. This limit is far above the drift of a
 /// real quartz clock. Even with the maximum drift, a simulated clock still moves forwards.
@@ -44,7 +44,7 @@ const NODES: &str = "nodes";
 pub(crate) fn scenario(
     file: &str,
     scenario: &Scenario,
-    lines: &Lines,
+    lines: &LineNumbers,
 ) -> Result<(), ScenarioError> {
     let value = |why: String| ScenarioError::Value { file: file.to_owned(), why };
     numbers(scenario).map_err(value)?;

@@ -152,7 +152,7 @@ impl Scenario {
         }
         let scenario: Self =
             toml::from_str(text).map_err(|error| ScenarioError::from_toml(file, text, &error))?;
-        check::scenario(file, &scenario, &Lines::of(text))?;
+        check::scenario(file, &scenario, &LineNumbers::of(text))?;
         Ok(scenario)
     }
 
@@ -181,12 +181,12 @@ pub(crate) fn named(prefix: &'static str, count: u32) -> impl Iterator<Item = St
 
 /// Records the line number of each `[[fault]]` and `[[link]]` table in a scenario file. Validation
 /// runs after parsing, and uses these line numbers in its error messages.
-pub(crate) struct Lines {
+pub(crate) struct LineNumbers {
     pub(crate) faults: Vec<usize>,
     pub(crate) links: Vec<usize>,
 }
 
-impl Lines {
+impl LineNumbers {
     fn of(text: &str) -> Self {
         #[derive(Deserialize)]
         struct Tables {

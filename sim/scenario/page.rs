@@ -134,10 +134,10 @@ fn kinds(page: &mut String, definitions: &Map<String, Value>) {
         "\n### Kinds of faults\n\nEvery kind takes `name`, `at`, `chance` and `times`.\n\n\
          | kind | what happens | needs | may have |\n|---|---|---|---|\n"
     );
-    let told = definitions.get("FaultKind").map(|kinds| &kinds["oneOf"]);
+    let variants = definitions.get("FaultKind").map(|kinds| &kinds["oneOf"]);
     for kind in FaultKind::ALL {
         let name = kind.to_string();
-        let all = told.and_then(Value::as_array).into_iter().flatten();
+        let all = variants.and_then(Value::as_array).into_iter().flatten();
         let mut found = all.filter(|one| one["const"] == Value::String(name.clone()));
         let text = found.next().and_then(|one| one["description"].as_str()).unwrap_or_default();
         let (needed, allowed) = kind.keys();

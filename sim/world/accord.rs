@@ -21,7 +21,7 @@ use node::api::{Operation, Outcome};
 
 use super::World;
 use super::audit::{Findings, audit, last_entry};
-use super::ledger::Ledger;
+use super::ledger::LogCopy;
 use super::machine::Machine;
 use crate::clocks::virtual_now;
 use crate::oracle::Fact;
@@ -34,10 +34,10 @@ const LOOKS: Duration = Duration::from_millis(500);
 const ROUTES_WITHIN: Duration = Duration::from_secs(5);
 
 /// The reference Raft log against which the simulator checks every disk.
-struct Truth {
+struct ReferenceLog {
     /// Name of the node from which the newest log entries were copied.
-    told_by: String,
-    ledger: Ledger,
+    source: String,
+    log: LogCopy,
     /// True if the log combines entries from several nodes.
     common: bool,
 }
@@ -92,15 +92,16 @@ impl World {
         let mut first: Option<(String, Vec<EventItem>)> = None;
         for machine in self.machines_of(core) {
             let name = machine.name().to_owned();
-            let rows = self.operator.of(&machine).events(0).await;
-            let rows = rows.map_err(|why| format!("{name} does not show its event log: {why}"))?;
-            let Some((other, told)) = &first else {
-                first = Some((name, rows));
+            let events = self.operator.of(&machine).events(0).await;
+            let events =
+                events.map_err(|why| format!("{name} does not show its event log: {why}"))?;
+            let Some((other, expected)) = &first else {
+                first = Some((name, events));
                 continue;
             };
-            if *told != rows {
-                let at = told.iter().zip(&rows).position(|(one, two)| one != two);
-                let at = at.unwrap_or(told.len().min(rows.len()));
+            if *expected != events {
+                let at = expected.iter().zip(&events).position(|(one, two)| one != two);
+                let at = at.unwrap_or(expected.len().min(events.len()));
                 return Err(format!("{other} and {name} show different rows from {at} on"));
             }
         }
@@ -112,17 +113,17 @@ impl World {
     /// * `shown`: the event log that the API has returned.
     pub(super) fn audit(&self, core: &[String], shown: &[EventItem]) {
         self.machines.iter().for_each(Machine::power_cut);
-        let truth = match self.truth(core) {
-            Ok(truth) => truth,
+        let reference_log = match self.reference_log(core) {
+            Ok(reference_log) => reference_log,
             Err(why) => return self.record.violate("audit", why),
         };
         for machine in &self.machines {
             let name = machine.name();
             let shown = if core.iter().any(|one| one == name) { shown } else { &[] };
-            let (image, common) = (machine.disk().image(), truth.common);
-            match audit(&image, self.seed, (&truth.ledger, common), shown) {
-                Ok(findings) => self.tell_findings(name, findings, truth.told_by == name),
-                Err(why) if machine.is_doubtful() => {
+            let (image, common) = (machine.disk().image(), reference_log.common);
+            match audit(&image, self.seed, (&reference_log.log, common), shown) {
+                Ok(findings) => self.report_findings(name, findings, reference_log.source == name),
+                Err(why) if machine.may_be_corrupt() => {
                     self.record.note("world", &format!("{name} unreadable: {why}"));
                 }
                 Err(why) => self.record.violate("audit", format!("{name} unreadable: {why}")),
@@ -130,7 +131,7 @@ impl World {
         }
     }
 
-    fn tell_findings(&self, name: &str, findings: Findings, is_truth: bool) {
+    fn report_findings(&self, name: &str, findings: Findings, is_truth: bool) {
         for text in findings.wrong {
             self.record.violate("audit", format!("{name}: {text}"));
         }
@@ -145,26 +146,26 @@ impl World {
     /// Builds the reference Raft log against which the simulator checks every disk. In a
     /// single-node cluster, the function returns that node's own Raft log. In a multi-node cluster,
     /// the function merges the Raft log entries of all nodes.
-    fn truth(&self, core: &[String]) -> Result<Truth, String> {
+    fn reference_log(&self, core: &[String]) -> Result<ReferenceLog, String> {
         if let [machine] = self.machines.as_slice() {
-            let told_by = machine.name().to_owned();
-            let ledger = self.record.ledgers(|all| all.of(&told_by));
-            return Ok(Truth { told_by, ledger, common: false });
+            let source = machine.name().to_owned();
+            let log = self.record.logs(|all| all.of(&source));
+            return Ok(ReferenceLog { source, log, common: false });
         }
         let mut best: Option<(u64, String)> = None;
         for machine in self.machines_of(core) {
             let last = match last_entry(&machine.disk().image(), self.seed) {
                 Ok(last) => last,
-                Err(_) if machine.is_doubtful() => continue,
+                Err(_) if machine.may_be_corrupt() => continue,
                 Err(why) => return Err(format!("{} unreadable: {why}", machine.name())),
             };
             if best.as_ref().is_none_or(|(most, _)| last > *most) {
                 best = Some((last, machine.name().to_owned()));
             }
         }
-        let (last, told_by) = best.ok_or("no disk of the core can be read")?;
-        let (own, decided) = self.record.ledgers(|all| (all.of(&told_by), all.decided()));
-        let ledger = decided.continued_by(&own, last)?;
-        Ok(Truth { told_by, ledger, common: true })
+        let (last, source) = best.ok_or("no disk of the core can be read")?;
+        let (own, decided) = self.record.logs(|all| (all.of(&source), all.decided()));
+        let log = decided.continued_by(&own, last)?;
+        Ok(ReferenceLog { source, log, common: true })
     }
 }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use clock::Instant;
 use radio::OnAir;
 
-use super::witness::Carried;
+use super::witness::FrameContent;
 
 /// A frame that a device is sending.
-pub(super) struct Flying {
+pub(super) struct AirFrame {
     pub(super) frame: OnAir,
-    pub(super) carried: Arc<Carried>,
+    pub(super) carried: Arc<FrameContent>,
     /// The text that the simulation trace prints for this frame.
-    pub(super) told: String,
+    pub(super) text: String,
     /// The index of the device that sends the frame.
     pub(super) sender: usize,
     /// True if no gateway can read the frame, because of a collision or an interrupted
@@ -26,14 +26,14 @@ pub(super) struct Flying {
 pub(super) struct Air {
     /// The frames, ordered by the time at which their transmission ends. Ties are ordered by the
     /// time at which the transmission began.
-    flying: BTreeMap<(Instant, u64), Flying>,
+    flying: BTreeMap<(Instant, u64), AirFrame>,
     number: u64,
 }
 
 impl Air {
     /// Records that a device begins to send a frame. If the frame collides with another one, no
     /// gateway can read either of them.
-    pub(super) fn lift(&mut self, sender: usize, frame: OnAir, carried: Carried) {
+    pub(super) fn lift(&mut self, sender: usize, frame: OnAir, carried: FrameContent) {
         let mut broken = false;
         for other in self.flying.values_mut() {
             if other.frame.frequency_hz == frame.frequency_hz
@@ -46,9 +46,9 @@ impl Air {
         }
         self.number += 1;
         let key = (frame.ends_at(), self.number);
-        let told = carried.told();
+        let text = carried.describe();
         let carried = Arc::new(carried);
-        self.flying.insert(key, Flying { frame, carried, told, sender, broken });
+        self.flying.insert(key, AirFrame { frame, carried, text, sender, broken });
     }
 
     /// Records that a device was interrupted in the middle of a transmission. No gateway can decode
@@ -64,7 +64,7 @@ impl Air {
     }
 
     /// Removes and returns the next frame whose transmission is complete at `now`.
-    pub(super) fn land(&mut self, now: Instant) -> Option<Flying> {
+    pub(super) fn land(&mut self, now: Instant) -> Option<AirFrame> {
         let first = self.flying.first_entry().filter(|first| first.key().0 <= now)?;
         Some(first.remove())
     }
@@ -96,8 +96,8 @@ mod tests {
         all.map(|flying| (flying.sender, flying.broken)).collect()
     }
 
-    fn carried() -> Carried {
-        Carried::Join { dev_eui: DevEui::default(), dev_nonce: DevNonce(1) }
+    fn carried() -> FrameContent {
+        FrameContent::Join { dev_eui: DevEui::default(), dev_nonce: DevNonce(1) }
     }
 
     #[test]

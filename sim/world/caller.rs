@@ -8,8 +8,8 @@
 //! object. The simulated network delays each request and each response by a random amount, and
 //! occasionally loses a response. Each client has its own random number generator.
 //!
-//! The type [`Shelf`] lists the test devices, gateways, applications and queues that all API
-//! clients operate on. [`Caller::run`] runs one client. [`door_of`] returns a function that calls
+//! The type [`TestObjects`] lists the test devices, gateways, applications and queues that all API
+//! clients operate on. [`Caller::run`] runs one client. [`api_of`] returns a function that calls
 //! the API of one node.
 
 mod errand;
@@ -30,23 +30,23 @@ use node::api::{Credentials, Operation};
 use openraft_rt::AsyncRuntime;
 
 use crate::clocks::virtual_now;
-use crate::dice::{Dice, Seed};
-use crate::history::{CallId, HistoryEvent, Question, QueueInput, RegisterInput};
+use crate::dice::{Rng, Seed};
+use crate::history::{ApiRequest, CallId, HistoryEvent, QueueInput, RegisterInput};
 use crate::running::Running;
-use crate::runtime::{MadsimRuntime, held, sleep_virtual};
-use errand::Thing;
+use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use errand::TestObject;
 
 /// How long a client waits for the response to an API call.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// Each API request and each response is delayed by a random time in this range.
-const WAY: Range<Duration> = Duration::ZERO..Duration::from_millis(4);
+const TRANSIT: Range<Duration> = Duration::ZERO..Duration::from_millis(4);
 /// Fraction of API responses that are lost on the way to the client.
 const LOST: f64 = 0.01;
 /// A client that wants to cancel a downlink chooses among the most recently queued ones. This
 /// constant is the maximum number of candidates.
 const RECENT_MAX: usize = 8;
 /// Name of the application and of the device profile that the test devices use.
-const SHELF: &str = "shelf";
+const OBJECTS_NAME: &str = "shelf";
 /// The EUI prefix 5E1F, which is reserved for the API clients' test devices and test gateways.
 const EUI: u64 = 0x5E1F_0000_0000_0000;
 
@@ -54,13 +54,13 @@ const EUI: u64 = 0x5E1F_0000_0000_0000;
 pub(super) type Calling = Pin<Box<dyn Future<Output = CallReply> + Send>>;
 /// A function that calls the API of a node. The function returns `None` while the node is not
 /// running.
-pub(super) type Door = Arc<dyn Fn(Operation) -> Option<Calling> + Send + Sync>;
+pub(super) type ApiHandle = Arc<dyn Fn(Operation) -> Option<Calling> + Send + Sync>;
 
 /// Returns a function that calls a node's API. The calls authenticate as `Credentials::Local`.
 ///
 /// * `running`: a closure that looks up the node's handle. The closure returns `None` if the node
 ///   is not running.
-pub(super) fn door_of(running: impl Fn() -> Option<Running> + Send + Sync + 'static) -> Door {
+pub(super) fn api_of(running: impl Fn() -> Option<Running> + Send + Sync + 'static) -> ApiHandle {
     Arc::new(move |operation| {
         let node = running()?;
         Some(Box::pin(async move { node.call(Credentials::Local, operation).await }))
@@ -68,8 +68,8 @@ pub(super) fn door_of(running: impl Fn() -> Option<Running> + Send + Sync + 'sta
 }
 
 /// Returns a function that calls the API of the first running node.
-pub(super) fn any_of(doors: Vec<Door>) -> Door {
-    Arc::new(move |operation| doors.iter().find_map(|door| door(operation.clone())))
+pub(super) fn any_of(apis: Vec<ApiHandle>) -> ApiHandle {
+    Arc::new(move |operation| apis.iter().find_map(|api| api(operation.clone())))
 }
 
 /// How many test objects of each kind the API clients work on.
@@ -94,44 +94,44 @@ struct Recent(Mutex<VecDeque<String>>);
 /// The test objects that the simulated API clients read and change. They are devices, gateways,
 /// applications and downlink queues. Clones share the same list.
 #[derive(Clone, Debug)]
-pub(super) struct Shelf {
-    things: Arc<[(Thing, Recent)]>,
+pub(super) struct TestObjects {
+    objects: Arc<[(TestObject, Recent)]>,
 }
 
-impl Shelf {
+impl TestObjects {
     /// Creates a list of test objects.
     ///
     /// * `sizes`: how many devices, gateways, applications and downlink queues to list. At least
     ///   one of the four counts must be nonzero.
     pub(super) fn new(sizes: Sizes) -> Self {
         let eui = |kind: u64, number: u8| (EUI | kind << 16 | u64::from(number)).to_be_bytes();
-        let device = |number| Thing::Device(DevEui::from_be_bytes(eui(1, number)));
-        let gateway = |number| Thing::Gateway(GatewayEui::from_be_bytes(eui(2, number)));
-        let application = |number| Thing::Application(format!("{SHELF} {number}"));
-        let queue = |number| Thing::Queue(DevEui::from_be_bytes(eui(3, number)));
+        let device = |number| TestObject::Device(DevEui::from_be_bytes(eui(1, number)));
+        let gateway = |number| TestObject::Gateway(GatewayEui::from_be_bytes(eui(2, number)));
+        let application = |number| TestObject::Application(format!("{OBJECTS_NAME} {number}"));
+        let queue = |number| TestObject::Queue(DevEui::from_be_bytes(eui(3, number)));
         let all = (0..sizes.devices).map(device);
         let all = all.chain((0..sizes.gateways).map(gateway));
         let all = all.chain((0..sizes.applications).map(application));
         let all = all.chain((0..sizes.queues).map(queue));
-        let things: Arc<[_]> = all.map(|thing| (thing, Recent(Mutex::default()))).collect();
-        assert!(!things.is_empty(), "a shelf needs something to ask about");
-        Self { things }
+        let objects: Arc<[_]> = all.map(|object| (object, Recent(Mutex::default()))).collect();
+        assert!(!objects.is_empty(), "a shelf needs something to ask about");
+        Self { objects }
     }
 
     /// Registers the test objects that must exist before the first call.
     ///
     /// * Errors: the error message of a node that rejects an operation.
-    pub(super) async fn prepare(&self, door: &Door) -> Result<(), String> {
+    pub(super) async fn prepare(&self, api: &ApiHandle) -> Result<(), String> {
         let tenant_id = super::operator::TENANT.to_owned();
-        let name = SHELF.to_owned();
+        let name = OBJECTS_NAME.to_owned();
         let application = Application { name, tenant_id, ..Application::default() };
         let Application { name, tenant_id, .. } = application.clone();
         let profile = DeviceProfile { name, tenant_id, ..DeviceProfile::default() };
         let first = Operation::CreateApplication(application);
         let second = Operation::CreateDeviceProfile(Box::new(profile));
-        let queues = self.things.iter().filter_map(|(thing, _)| thing.foundation());
+        let queues = self.objects.iter().filter_map(|(object, _)| object.creation());
         for operation in [first, second].into_iter().chain(queues) {
-            let calling = door(operation).ok_or("the node is not running")?;
+            let calling = api(operation).ok_or("the node is not running")?;
             calling.await.map_err(|error| error.to_string())?;
         }
         Ok(())
@@ -143,8 +143,8 @@ impl Shelf {
 /// needed. Each call therefore consumes the same amount of randomness.
 struct Draw {
     pause: Duration,
-    door: u64,
-    thing: u64,
+    node: u64,
+    object: u64,
     /// A random number from 0 to 99 that selects the operation.
     deed: u64,
     item: u64,
@@ -154,16 +154,16 @@ struct Draw {
 }
 
 impl Draw {
-    fn of(dice: &mut Dice, pause: &Range<Duration>) -> Self {
+    fn of(rng: &mut Rng, pause: &Range<Duration>) -> Self {
         Self {
-            pause: dice.between(pause),
-            door: dice.draw(),
-            thing: dice.draw(),
-            deed: dice.below(100),
-            item: dice.draw(),
-            there: dice.between(&WAY),
-            back: dice.between(&WAY),
-            lost: dice.chance(LOST),
+            pause: rng.between(pause),
+            node: rng.draw(),
+            object: rng.draw(),
+            deed: rng.below(100),
+            item: rng.draw(),
+            there: rng.between(&TRANSIT),
+            back: rng.between(&TRANSIT),
+            lost: rng.chance(LOST),
         }
     }
 }
@@ -179,9 +179,9 @@ pub(super) struct Caller<H> {
     number: u32,
     calls: u32,
     pause: Range<Duration>,
-    dice: Dice,
-    shelf: Shelf,
-    doors: Vec<Door>,
+    rng: Rng,
+    objects: TestObjects,
+    apis: Vec<ApiHandle>,
     hear: H,
 }
 
@@ -195,7 +195,7 @@ impl<H: FnMut(HistoryEvent)> Caller<H> {
     /// Creates the client with the index `number`.
     ///
     /// * `pause`: the minimum and maximum time that the client waits before each call.
-    /// * `doors`: the callbacks for calling the API, one per node. Each callback sends an API call
+    /// * `apis`: the callbacks for calling the API, one per node. Each callback sends an API call
     ///   to its node. The client first tries a random node, and then the next ones until it finds a
     ///   running node.
     /// * `hear`: a callback that receives a `HistoryEvent` when an API call begins and when it
@@ -204,21 +204,21 @@ impl<H: FnMut(HistoryEvent)> Caller<H> {
         seed: Seed,
         number: u32,
         pause: Range<Duration>,
-        shelf: &Shelf,
-        doors: Vec<Door>,
+        objects: &TestObjects,
+        apis: Vec<ApiHandle>,
         hear: H,
     ) -> Self {
-        assert!(!doors.is_empty(), "a caller needs a node to ask");
+        assert!(!apis.is_empty(), "a caller needs a node to ask");
         let name = format!("caller{}", number + 1);
-        let (dice, shelf) = (seed.stream(&name), shelf.clone());
-        Self { name, number, calls: 0, pause, dice, shelf, doors, hear }
+        let (rng, objects) = (seed.stream(&name), objects.clone());
+        Self { name, number, calls: 0, pause, rng, objects, apis, hear }
     }
 
     /// Makes API calls until the simulated time `end`. If a call is in flight at that deadline, the
     /// client waits for the response or the timeout before returning.
     pub(super) async fn run(mut self, end: Duration) {
         loop {
-            let draw = Draw::of(&mut self.dice, &self.pause);
+            let draw = Draw::of(&mut self.rng, &self.pause);
             sleep_virtual(draw.pause).await;
             if virtual_now() >= end {
                 return;
@@ -229,46 +229,46 @@ impl<H: FnMut(HistoryEvent)> Caller<H> {
 
     async fn call(&mut self, draw: &Draw) {
         self.calls += 1;
-        let things = Arc::clone(&self.shelf.things);
-        let (thing, recent) = &things[place(draw.thing, things.len())];
-        let question = self.question(thing, recent, draw);
-        let mut doors = self.doors.clone();
-        doors.rotate_left(place(draw.door, self.doors.len()));
+        let objects = Arc::clone(&self.objects.objects);
+        let (object, recent) = &objects[place(draw.object, objects.len())];
+        let request = self.request(object, recent, draw);
+        let mut apis = self.apis.clone();
+        apis.rotate_left(place(draw.node, self.apis.len()));
         let call = CallId(u64::from(self.number) << 32 | u64::from(self.calls));
-        let (client, key, at) = (self.name.clone(), thing.key(), virtual_now());
-        let asked = question.clone();
-        (self.hear)(HistoryEvent::Called { call, client, key, at, question: asked });
-        let answer = async {
+        let (client, key, at) = (self.name.clone(), object.key(), virtual_now());
+        let asked = request.clone();
+        (self.hear)(HistoryEvent::Called { call, client, key, at, request: asked });
+        let response = async {
             sleep_virtual(draw.there).await;
             // No node is running, so the operation was certainly not executed.
-            let calling = doors.iter().find_map(|door| door(thing.operation(&question)));
+            let calling = apis.iter().find_map(|api| api(object.operation(&request)));
             let Some(calling) = calling else {
-                return Some(errand::not_done(&question));
+                return Some(errand::not_done(&request));
             };
             let reply = calling.await;
             sleep_virtual(draw.back).await;
-            errand::answer(&question, reply)
+            errand::response(&request, reply)
         };
-        let answer = MadsimRuntime::timeout(PATIENCE, answer).await.ok().flatten();
-        let answer = answer.filter(|_| !draw.lost);
-        (self.hear)(HistoryEvent::Returned { call, at: virtual_now(), answer });
+        let response = MadsimRuntime::timeout(PATIENCE, response).await.ok().flatten();
+        let response = response.filter(|_| !draw.lost);
+        (self.hear)(HistoryEvent::Returned { call, at: virtual_now(), response });
     }
 
     /// Chooses what an API call does to the test object, for example read, update or delete it.
     /// Each written value is unique, because it contains the client's name and the call's sequence
     /// number.
-    fn question(&self, thing: &Thing, recent: &Recent, draw: &Draw) -> Question {
+    fn request(&self, object: &TestObject, recent: &Recent, draw: &Draw) -> ApiRequest {
         let value = format!("{}.{}", self.name, self.calls);
-        if !thing.is_queue() {
-            return Question::Register(match draw.deed {
+        if !object.is_queue() {
+            return ApiRequest::Register(match draw.deed {
                 0..40 => RegisterInput::Get,
                 40..65 => RegisterInput::Update(value),
                 65..85 => RegisterInput::Create(value),
                 _ => RegisterInput::Delete,
             });
         }
-        let mut recent = held(&recent.0);
-        Question::Queue(match draw.deed {
+        let mut recent = locked(&recent.0);
+        ApiRequest::Queue(match draw.deed {
             0..35 => QueueInput::List,
             35..75 => {
                 if recent.len() >= RECENT_MAX {

@@ -7,12 +7,12 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use cluster::discovery::Finding;
+use cluster::discovery::Lookup;
 use cluster::identity::PeerAddress;
-use host::discovery::Board;
+use host::discovery::DiscoveryHandle;
 
-use super::places::Places;
-use crate::dice::Dice;
+use super::places::Addresses;
+use crate::dice::Rng;
 use crate::runtime::sleep_virtual;
 
 /// Interval between simulated discovery lookups.
@@ -33,18 +33,21 @@ const STALE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 7, 200));
 ///
 /// * `address`: converts a node's IP address into its peer address.
 pub(super) async fn answer(
-    board: Board,
-    places: Places,
-    mut dice: Dice,
+    board: DiscoveryHandle,
+    places: Addresses,
+    mut rng: Rng,
     address: fn(&IpAddr) -> PeerAddress,
 ) {
-    let empty = dice.below(EMPTY_MAX);
+    let empty = rng.below(EMPTY_MAX);
     for count in 0.. {
         let all = places.all().into_iter().chain([STALE]);
-        let listed = all.filter(|_| count >= empty && dice.chance(LISTS));
-        let finding =
-            Finding { addresses: listed.map(|ip| address(&ip)).collect(), obstacle: None };
-        board.post(if dice.chance(FAILS) { Err("no answer".to_owned()) } else { Ok(finding) });
+        let listed = all.filter(|_| count >= empty && rng.chance(LISTS));
+        let finding = Lookup { addresses: listed.map(|ip| address(&ip)).collect(), blocker: None };
+        board.record_lookup(if rng.chance(FAILS) {
+            Err("no answer".to_owned())
+        } else {
+            Ok(finding)
+        });
         sleep_virtual(ANSWER_EVERY).await;
     }
 }

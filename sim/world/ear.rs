@@ -25,17 +25,17 @@ const OWN: [&str; 8] = ["clock", "lorawan", "mqtt", "gateway", "mac", "store", "
 
 /// A `tracing` subscriber that searches the nodes' log lines for secrets.
 #[derive(Debug)]
-pub(super) struct Ear {
+pub(super) struct LogScanner {
     record: Record,
 }
 
-impl Ear {
+impl LogScanner {
     pub(super) fn new(record: &Record) -> Self {
         Self { record: record.clone() }
     }
 }
 
-impl Subscriber for Ear {
+impl Subscriber for LogScanner {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let crate_name = metadata.target().split("::").next().unwrap_or_default();
         let heard = OWN.contains(&crate_name) || *metadata.level() <= LIBRARIES;
@@ -51,12 +51,12 @@ impl Subscriber for Ear {
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
     fn event(&self, event: &Event<'_>) {
-        let mut line = Line(event.metadata().target().to_owned());
+        let mut line = LogLine(event.metadata().target().to_owned());
         event.record(&mut line);
-        self.record.word(*event.metadata().level(), || {
+        self.record.log_line(*event.metadata().level(), || {
             format!("host {}: {}", madsim::plugin::node(), line.0)
         });
-        self.record.overhear("a node", "log", line.0.as_bytes());
+        self.record.scan_untimed("a node", "log", line.0.as_bytes());
     }
 
     fn enter(&self, _: &Id) {}
@@ -65,9 +65,9 @@ impl Subscriber for Ear {
 }
 
 /// The text of a log line with the values of all its fields.
-struct Line(String);
+struct LogLine(String);
 
-impl Visit for Line {
+impl Visit for LogLine {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         // Writing to a string never fails.
         let _ = write!(self.0, " {}={value:?}", field.name());

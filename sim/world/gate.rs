@@ -1,7 +1,7 @@
 //! Simulates a gateway, including its power supply, radio reception, timestamp counter and defects.
 //!
 //! [`radio::Forwarder`] implements the gateway protocol. The gateway's network connection
-//! ([`Line`]) determines which nodes receive its datagrams. Each gateway has separate random number
+//! ([`Backhaul`]) determines which nodes receive its datagrams. Each gateway has separate random number
 //! generators for its radio reception, its backhaul and its timestamp counter. Each frame consumes
 //! a fixed number of random values, so a gateway fault does not change the random choices for later
 //! frames.
@@ -18,11 +18,11 @@ use madsim::task::NodeId;
 use radio::{Faults, Forwarder, ForwarderConfig, GlobalConf, OnAir, Signal, Socket};
 use scenario::{Gateways, Scenario};
 
-use super::air::Flying;
+use super::air::AirFrame;
 use super::kit::region;
-use super::line::{Line, Moved};
+use super::line::{Backhaul, Moved};
 use super::record::Record;
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 use crate::net::UdpSocket;
 use crate::oracle::Fact;
 
@@ -41,7 +41,7 @@ const COUNTER_VALUES: u64 = 1 << 32;
 
 /// The simulated defects of a gateway.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Trouble {
+pub(super) struct Defects {
     /// True if the gateway has no power.
     pub(super) off: bool,
     /// Fraction of frames that the gateway forwards a second time.
@@ -56,7 +56,7 @@ pub(super) struct Trouble {
     pub(super) refused: f64,
 }
 
-impl Trouble {
+impl Defects {
     /// Reads the scenario's gateway settings, such as the fraction of TX_ACKs that get lost. These
     /// settings apply to every gateway for the whole run, except while an injected fault overrides
     /// them.
@@ -83,29 +83,29 @@ impl Trouble {
 }
 
 /// A simulated gateway.
-pub(super) struct Gate {
+pub(super) struct SimGateway {
     name: String,
     pub(super) forwarder: Forwarder,
-    line: Line,
+    backhaul: Backhaul,
     radiated: Vec<(Instant, Instant)>,
-    usual: Trouble,
-    trouble: Trouble,
+    usual: Defects,
+    trouble: Defects,
     /// `has_twin` is true if another gateway uses the same EUI. `is_twin` is true if this gateway
     /// was deliberately misconfigured with the EUI of `gw1`.
     has_twin: bool,
     is_twin: bool,
     wraps_after: Option<Duration>,
-    ears: Dice,
-    backhaul: Dice,
+    reception: Rng,
+    late_copies: Rng,
 }
 
-impl Gate {
+impl SimGateway {
     /// Creates a gateway and switches it on. `place` is the gateway's index among all gateways.
     pub(super) fn new(
         scenario: &Scenario,
         seed: Seed,
         (place, name, eui): (u32, String, GatewayEui),
-        line: Line,
+        backhaul: Backhaul,
         now: Instant,
     ) -> Self {
         let gateways = &scenario.gateways;
@@ -120,20 +120,20 @@ impl Gate {
         let mut config = ForwarderConfig::new(eui, conf, seed.bytes(&format!("forwarder {name}")));
         config.counter_at_zero = draw_counter(&mut counters);
         let mut forwarder = Forwarder::new(config);
-        let usual = Trouble::of(gateways);
+        let usual = Defects::of(gateways);
         forwarder.set_faults(usual.faults());
         forwarder.start(now);
         Self {
             forwarder,
-            line,
+            backhaul,
             radiated: Vec::new(),
             trouble: usual.clone(),
             usual,
             has_twin: gateways.twins > 0 && (place == 0 || place >= gateways.count),
             is_twin: place >= gateways.count,
             wraps_after: wraps.map(|_| wraps_after),
-            ears: seed.stream(&format!("ears {name}")),
-            backhaul: seed.stream(&format!("backhaul {name}")),
+            reception: seed.stream(&format!("ears {name}")),
+            late_copies: seed.stream(&format!("backhaul {name}")),
             name,
         }
     }
@@ -144,44 +144,44 @@ impl Gate {
     }
 
     pub(super) fn sockets(&self) -> [Arc<UdpSocket>; 2] {
-        self.line.sockets()
+        self.backhaul.sockets()
     }
 
     /// Returns the name of the node from which the gateway accepts downlinks.
-    pub(super) fn told_by(&self) -> &str {
-        self.line.told_by()
+    pub(super) fn node_name(&self) -> &str {
+        self.backhaul.node_name()
     }
 
     fn address(&self) -> IpAddr {
-        self.line.address()
+        self.backhaul.address()
     }
 
     /// Returns the time of the gateway's next scheduled action.
     pub(super) fn due(&self, now: Instant) -> Option<Instant> {
         let forwarder = self.forwarder.poll_timeout(now).map(|(at, _)| at);
-        forwarder.into_iter().chain(self.line.due()).min()
+        forwarder.into_iter().chain(self.backhaul.due()).min()
     }
 
     /// Runs the gateway's scheduled actions that are due.
     pub(super) fn handle_timeout(&mut self, now: Instant, record: &Record) {
         self.forwarder.handle_timeout(now);
-        let moved = self.line.handle_timeout(now);
-        self.tell_moved(moved, record);
+        let moved = self.backhaul.handle_timeout(now);
+        self.report_moved(moved, record);
     }
 
     /// Picks a new node for the gateway's uplinks and, independently, a new node for its downlinks.
     pub(super) fn hop(&mut self, record: &Record) {
-        let moved = [Socket::Up, Socket::Down].map(|socket| self.line.hop(socket));
-        self.tell_moved(moved.into_iter().flatten(), record);
+        let moved = [Socket::Up, Socket::Down].map(|socket| self.backhaul.hop(socket));
+        self.report_moved(moved.into_iter().flatten(), record);
     }
 
-    fn tell_moved(&self, moved: impl IntoIterator<Item = Moved>, record: &Record) {
-        for Moved { socket, told } in moved {
+    fn report_moved(&self, moved: impl IntoIterator<Item = Moved>, record: &Record) {
+        for Moved { socket, text } in moved {
             match socket {
-                Socket::Up => record.note(&self.name, &told),
+                Socket::Up => record.note(&self.name, &text),
                 Socket::Down => {
                     let gateway = self.forwarder.gateway();
-                    record.fact(&self.name, &told, Fact::Hopped { gateway });
+                    record.fact(&self.name, &text, Fact::Hopped { gateway });
                 }
             }
         }
@@ -190,7 +190,7 @@ impl Gate {
     /// Prepares the gateway for the start of the workload. Sets the gateway's timestamp counter so
     /// that it wraps around at the time that the scenario specifies.
     pub(super) fn begin(&mut self, now: Instant) {
-        self.line.begin(now);
+        self.backhaul.begin(now);
         if let Some(after) = self.wraps_after {
             let micros = u64::try_from(after.as_micros()).unwrap_or(u64::MAX) % COUNTER_VALUES;
             let ahead = u32::try_from(micros).unwrap_or(u32::MAX);
@@ -201,7 +201,7 @@ impl Gate {
     /// Sends a datagram on the gateway's uplink socket or downlink socket. The datagram goes to
     /// whichever node currently handles that socket's traffic.
     pub(super) fn send(&self, socket: Socket, bytes: &[u8]) {
-        self.line.send(socket, bytes);
+        self.backhaul.send(socket, bytes);
     }
 
     /// Handles a received datagram. The datagram is discarded unless it comes from the node that
@@ -213,13 +213,13 @@ impl Gate {
         bytes: &[u8],
         record: &Record,
     ) {
-        if !self.line.takes(socket, from) {
+        if !self.backhaul.takes(socket, from) {
             return record.note(&self.name, &format!("does not take a datagram from {from}"));
         }
         let before = self.forwarder.pull_acked_at();
         self.forwarder.handle_datagram(now, socket, bytes);
         if self.forwarder.pull_acked_at() != before {
-            self.line.acknowledged(now);
+            self.backhaul.acknowledged(now);
         }
     }
 
@@ -232,22 +232,22 @@ impl Gate {
     ///
     /// * `chance`: the probability that the gateway receives the frame, provided that nothing else
     ///   prevents reception.
-    pub(super) fn hear(&mut self, now: Instant, flying: &Flying, chance: f64, record: &Record) {
-        let Flying { frame, carried, told, broken, .. } = flying;
-        let heard = self.ears.chance(chance);
-        let signal = draw_signal(&mut self.ears);
-        let twice = self.backhaul.chance(self.trouble.late_share);
-        let late_by = self.backhaul.between(&self.trouble.late_by);
+    pub(super) fn hear(&mut self, now: Instant, flying: &AirFrame, chance: f64, record: &Record) {
+        let AirFrame { frame, carried, text, broken, .. } = flying;
+        let heard = self.reception.chance(chance);
+        let signal = draw_signal(&mut self.reception);
+        let twice = self.late_copies.chance(self.trouble.late_share);
+        let late_by = self.late_copies.between(&self.trouble.late_by);
         let hears = self.forwarder.is_on() && self.forwarder.can_hear(frame);
         if *broken || !heard || !hears || self.was_sending(frame) {
             return;
         }
         let tmst = self.forwarder.counter(frame.ends_at());
         let live = self.is_live(now);
-        record.heard((&self.name, told), self.address(), carried, tmst, live);
+        record.heard((&self.name, text), self.address(), carried, tmst, live);
         self.forwarder.handle_frame(now, frame, signal);
         if twice {
-            record.note(&self.name, &format!("forwards {told} again in {late_by:?}"));
+            record.note(&self.name, &format!("forwards {text} again in {late_by:?}"));
             self.forwarder.forward_again(frame, signal, now + late_by);
         }
     }
@@ -274,18 +274,20 @@ impl Gate {
     fn is_live(&self, now: Instant) -> bool {
         let fresh = self.forwarder.keepalive() + PULL_ACK_LATE;
         let acked = self.forwarder.pull_acked_at();
-        !self.has_twin && acked.is_some_and(|at| now.since(at) <= fresh) && self.line.is_live(now)
+        !self.has_twin
+            && acked.is_some_and(|at| now.since(at) <= fresh)
+            && self.backhaul.is_live(now)
     }
 
     /// Replaces the simulated defects of the gateway.
-    pub(super) fn set_trouble(&mut self, now: Instant, trouble: Trouble, record: &Record) {
+    pub(super) fn set_trouble(&mut self, now: Instant, trouble: Defects, record: &Record) {
         self.forwarder.set_faults(trouble.faults());
         let was_off = std::mem::replace(&mut self.trouble, trouble).off;
         match (was_off, self.trouble.off) {
             (false, true) => {
                 record.note(&self.name, "no power");
                 self.forwarder.stop();
-                self.line.forget();
+                self.backhaul.forget();
             }
             (true, false) => {
                 record.note(&self.name, "power is back");
@@ -296,7 +298,7 @@ impl Gate {
     }
 
     /// Returns the current defects of the gateway.
-    pub(super) fn trouble(&self) -> Trouble {
+    pub(super) fn trouble(&self) -> Defects {
         self.trouble.clone()
     }
 
@@ -307,7 +309,7 @@ impl Gate {
             return;
         }
         self.forwarder.stop();
-        self.line.forget();
+        self.backhaul.forget();
         self.forwarder.reset_counter(now, 0);
         self.forwarder.start(now);
         let gateway = self.forwarder.gateway();
@@ -322,8 +324,8 @@ impl Gate {
     /// the gateway sends datagrams only to the given nodes. The simulator has healed the faults on
     /// these nodes.
     pub(super) fn rest(&mut self, now: Instant, core: &BTreeSet<NodeId>, record: &Record) {
-        let moved = self.line.rest(core);
-        self.tell_moved(moved, record);
+        let moved = self.backhaul.rest(core);
+        self.report_moved(moved, record);
         let mut trouble = self.trouble.clone();
         let (usual, none) = (&self.usual, Duration::ZERO..Duration::ZERO);
         let calm = |now: &mut f64, usual: f64| {
@@ -342,14 +344,14 @@ impl Gate {
     }
 }
 
-fn draw_counter(dice: &mut Dice) -> u32 {
-    u32::try_from(dice.below(COUNTER_VALUES)).unwrap_or(0)
+fn draw_counter(rng: &mut Rng) -> u32 {
+    u32::try_from(rng.below(COUNTER_VALUES)).unwrap_or(0)
 }
 
 /// Returns a random signal strength and a random signal-to-noise ratio for a received frame. Each
 /// call draws exactly two random numbers.
-pub(super) fn draw_signal(dice: &mut Dice) -> Signal {
+pub(super) fn draw_signal(rng: &mut Rng) -> Signal {
     let within =
-        |dice: &mut Dice, low: i16, width: u64| low + i16::try_from(dice.below(width)).unwrap_or(0);
-    Signal { rssi_dbm: within(dice, -115, 60), snr_ddb: within(dice, -60, 160) }
+        |rng: &mut Rng, low: i16, width: u64| low + i16::try_from(rng.below(width)).unwrap_or(0);
+    Signal { rssi_dbm: within(rng, -115, 60), snr_ddb: within(rng, -60, 160) }
 }

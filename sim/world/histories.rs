@@ -1,17 +1,17 @@
 //! Checks that the API gives consistent responses to the simulated API clients (invariant S9).
 //!
-//! The API calls on each object, such as a device or a queue, must be linearizable. [`Book`] checks
+//! The API calls on each object, such as a device or a queue, must be linearizable. [`History`] checks
 //! linearizability. [`ClientOracle`] checks that a client never reads a value that no client has
 //! written, and never reads an older value after a newer one. A client must also be able to read
 //! its own writes. If more than half of the nodes lose data from their disks, even a correct server
 //! can lose acknowledged writes. The consistency checks are then disabled for the rest of the run.
 
-use crate::history::{Book, ClientFact, ClientOracle, HistoryEvent, Verdict};
+use crate::history::{ClientFact, ClientOracle, History, HistoryEvent, Verdict};
 
 /// Checks the responses that the simulated API clients receive.
 #[derive(Debug)]
 pub(super) struct Histories {
-    book: Book,
+    history: History,
     oracle: ClientOracle,
     void: bool,
 }
@@ -20,7 +20,7 @@ impl Default for Histories {
     fn default() -> Self {
         // The devices in these API tests never send an uplink, so they never open a receive window.
         // Queued downlinks are therefore never sent, and stay in the queue.
-        Self { book: Book::new(false), oracle: ClientOracle::new(false), void: false }
+        Self { history: History::new(false), oracle: ClientOracle::new(false), void: false }
     }
 }
 
@@ -31,7 +31,7 @@ impl Histories {
         if self.void {
             return Vec::new();
         }
-        self.book.observe(&event);
+        self.history.observe(&event);
         self.oracle.observe(&ClientFact::Call(event))
     }
 
@@ -50,7 +50,7 @@ impl Histories {
         if self.void {
             return (wrong, undecided);
         }
-        for (key, verdict) in self.book.judge() {
+        for (key, verdict) in self.history.judge() {
             let text = format!("{key}: {verdict}");
             match verdict {
                 Verdict::Linearizable { .. } => {}

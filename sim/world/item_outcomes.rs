@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lorawan::DevEui;
-use store::{Command, Event, EventRow, Reply, State};
+use store::{Command, Event, EventRecord, Reply, State};
 
 /// The queue items of a Raft log. Each is named by its ID, as a `log` event writes it.
 #[derive(Debug, Default)]
@@ -30,8 +30,8 @@ impl ItemOutcomes {
         }
     }
 
-    pub(super) fn note_row(&mut self, row: &EventRow) {
-        self.ended.extend(match &row.event {
+    pub(super) fn note_event(&mut self, event: &EventRecord) {
+        self.ended.extend(match &event.event {
             Event::TxAck(sent) => sent.queue_item_id.map(|id| id.to_string()),
             Event::Ack { queue_item_id, .. } => Some(queue_item_id.to_string()),
             Event::Log { context, .. } => context.get("queue_item_id").cloned(),

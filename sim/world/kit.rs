@@ -5,8 +5,8 @@ use lorawan::{DevAddr, DevEui, JoinEui, Key, Region, SessionKeys};
 use radio::{Activation, DeviceConfig, DeviceVersion};
 use scenario::Scenario;
 
-use super::witness::{Personal, Root};
-use crate::dice::{Dice, Seed};
+use super::witness::{AbpSession, RegisteredKeys};
+use crate::dice::{Rng, Seed};
 
 /// The JoinEUI of all simulated devices.
 const JOIN_EUI: JoinEui = JoinEui::from_be_bytes([0x70, 0xB3, 0xD5, 0x7E, 0xD0, 0xFF, 0, 1]);
@@ -18,14 +18,14 @@ const ADDRESS_MASK: u32 = 0x01FF_FFFF;
 
 /// The keys and settings of one simulated device.
 #[derive(Clone, Debug)]
-pub(super) struct Kit {
+pub(super) struct DeviceSetup {
     /// The keys that the simulated operator enters when registering the device on the server.
-    pub(super) root: Root,
+    pub(super) root: RegisteredKeys,
     /// The configuration of the simulated device itself.
     pub(super) config: DeviceConfig,
 }
 
-impl Kit {
+impl DeviceSetup {
     /// Creates random keys and settings for one device.
     ///
     /// * `place`: the index of the device in the scenario.
@@ -37,15 +37,15 @@ impl Kit {
         (place, name): (u32, &str),
         is_probe: bool,
     ) -> Self {
-        let mut dice = seed.stream(&format!("kit {name}"));
-        let app_key = key(&mut dice);
-        let keys = [key(&mut dice), key(&mut dice)];
-        let drawn = dice.below(u64::from(ADDRESS_MASK) + 1);
+        let mut rng = seed.stream(&format!("kit {name}"));
+        let app_key = key(&mut rng);
+        let keys = [key(&mut rng), key(&mut rng)];
+        let drawn = rng.below(u64::from(ADDRESS_MASK) + 1);
         let dev_addr = DevAddr::from_u32(u32::try_from(drawn).unwrap_or(ADDRESS_MASK));
         let region = region(scenario);
         let rates = region.uplink_channels().next().map_or(0..=0, |one| one.min_dr..=one.max_dr);
         let rates: Vec<u8> = rates.collect();
-        let data_rate = rates[dice.index(rates.len())];
+        let data_rate = rates[rng.index(rates.len())];
 
         let dev_eui = DevEui::from_be_bytes((DEV_EUI_FIRST + u64::from(place)).to_be_bytes());
         let radio_seed = seed.bytes(&format!("radio {name}"));
@@ -64,19 +64,19 @@ impl Kit {
             let [nwk_s_key, app_s_key] = keys;
             let keys = SessionKeys::V1_0 { nwk_s_key, app_s_key };
             let (first_fcnt, may_reset) = (devices.first_fcnt, devices.skip_fcnt_check);
-            Personal { dev_addr, keys, first_fcnt, may_reset }
+            AbpSession { dev_addr, keys, first_fcnt, may_reset }
         });
-        if let Some(Personal { dev_addr, keys, first_fcnt, .. }) = &personal {
+        if let Some(AbpSession { dev_addr, keys, first_fcnt, .. }) = &personal {
             config.activation = Activation::Abp { dev_addr: *dev_addr, keys: keys.clone() };
             config.first_fcnt = *first_fcnt;
         }
-        Self { root: Root { join_eui: JOIN_EUI, app_key, personal }, config }
+        Self { root: RegisteredKeys { join_eui: JOIN_EUI, app_key, personal }, config }
     }
 }
 
-fn key(dice: &mut Dice) -> Key {
+fn key(rng: &mut Rng) -> Key {
     let mut bytes = [0; 16];
-    dice.fill(&mut bytes);
+    rng.fill(&mut bytes);
     Key::from_bytes(bytes)
 }
 
@@ -90,23 +90,23 @@ pub(super) fn region(scenario: &Scenario) -> &'static Region {
 mod tests {
     use super::*;
 
-    fn kit(text: &str, name: &str) -> Kit {
+    fn setup(text: &str, name: &str) -> DeviceSetup {
         let text = format!("title = \"t\"\nduration = \"1s\"\n{text}");
         let scenario = Scenario::parse("t.toml", &text).unwrap();
-        Kit::draw(&scenario, Seed(1), (0, name), name == "probe")
+        DeviceSetup::draw(&scenario, Seed(1), (0, name), name == "probe")
     }
 
     #[test]
     fn personalisation_changes_nothing_else_about_a_device() {
-        let joins = kit("", "dev1");
+        let joins = setup("", "dev1");
         let text = "[devices]\nabp = 1\nfirst_fcnt = 65530\nskip_fcnt_check = true";
-        let personal = kit(text, "dev1");
+        let personal = setup(text, "dev1");
         assert_eq!(joins.root.app_key, personal.root.app_key);
         assert_eq!(joins.config.data_rate, personal.config.data_rate);
         assert_eq!(joins.config.first_fcnt, 0);
         assert_eq!(personal.config.first_fcnt, 65_530);
         let session = personal.root.personal.unwrap();
         assert!(session.may_reset && session.dev_addr.to_u32() <= ADDRESS_MASK);
-        assert!(kit(text, "probe").root.personal.is_none(), "the probe always joins");
+        assert!(setup(text, "probe").root.personal.is_none(), "the probe always joins");
     }
 }

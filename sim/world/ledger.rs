@@ -1,7 +1,7 @@
 //! Keeps the simulator's own copy of each node's Raft log.
 //!
 //! By replaying a copied Raft log, the simulator computes the state that a node should have.
-//! Whenever a node writes a log entry to its storage, [`Clerk`] adds the entry to the simulator's
+//! Whenever a node writes a log entry to its storage, [`WriteRecorder`] adds the entry to the simulator's
 //! copy. When a node overwrites a log entry, the simulator truncates its own copy of the node's log
 //! at the same index.
 
@@ -13,8 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use host::autopsy;
 use lorawan::{DevAddr, DevEui};
-use mac::{Grant, JoinReply, PlanReply, SessionEpoch, UplinkReply};
-use store::{Command, Event, EventRow, Id, Proposal, Reply, State};
+use mac::{FCntRange, JoinReply, PlanReply, SessionEpoch, UplinkReply};
+use store::{Command, Event, EventRecord, Id, Proposal, Reply, State};
 
 use super::item_outcomes::ItemOutcomes;
 use super::record::Record;
@@ -22,7 +22,7 @@ use super::scribe;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::oracle::{Fact, Permits, Reading};
-use crate::outside::Onlooker;
+use crate::outside::WriteObserver;
 use host::storage::Op;
 
 /// Size limit, in bytes, for the simulator's copy of one Raft log. The size of a log is the total
@@ -35,7 +35,7 @@ const STALL_MIN: Duration = Duration::from_millis(100);
 /// The state from which the Raft log of a recovered cluster starts. When a majority of the nodes is
 /// permanently lost, a surviving node founds a new cluster from its own data.
 #[derive(Debug)]
-struct Beginning {
+struct InitialState {
     cluster: Id,
     /// Index of the last entry in the old cluster's Raft log.
     through: u64,
@@ -50,8 +50,8 @@ struct Beginning {
 /// The simulator's own copy of a Raft log. Maps each log index to the command stored at that index.
 /// An entry without a command is stored as `None`.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Ledger {
-    beginning: Option<Arc<Beginning>>,
+pub(super) struct LogCopy {
+    beginning: Option<Arc<InitialState>>,
     commands: BTreeMap<u64, Option<Bytes>>,
     bytes: usize,
     overflowed: bool,
@@ -63,14 +63,14 @@ pub(super) struct Ledger {
 /// The simulator's copies of the Raft log: one for each node, and one more with the committed
 /// entries.
 #[derive(Debug, Default)]
-pub(super) struct Ledgers {
-    by_node: BTreeMap<String, Ledger>,
-    decided: Ledger,
+pub(super) struct LogCopies {
+    by_node: BTreeMap<String, LogCopy>,
+    decided: LogCopy,
     /// The decisions of a recovered cluster that runs beside the cluster under test.
     recovered: Replay,
 }
 
-impl Ledgers {
+impl LogCopies {
     /// Records a Raft log entry that a node has written to its disk.
     pub(super) fn write(&mut self, node: &str, index: u64, command: Option<Bytes>) {
         self.by_node.entry(node.to_owned()).or_default().write(index, command);
@@ -103,9 +103,10 @@ impl Ledgers {
         let through = last.max(state.applied_index());
         let (cluster, state) = (cluster.id, state.clone());
         let Replay { permits, forgetful, .. } = old.replay(through).unwrap_or_default();
-        let beginning = Some(Arc::new(Beginning { cluster, through, state, permits, forgetful }));
+        let beginning =
+            Some(Arc::new(InitialState { cluster, through, state, permits, forgetful }));
         self.by_node.clear();
-        self.decided = Ledger { beginning, ..Ledger::default() };
+        self.decided = LogCopy { beginning, ..LogCopy::default() };
     }
 
     /// Records that a node has lost its Raft log from disk. The simulator discards the log entries
@@ -115,13 +116,13 @@ impl Ledgers {
     }
 
     /// Returns the simulator's copy of one node's Raft log.
-    pub(super) fn of(&self, node: &str) -> Ledger {
+    pub(super) fn of(&self, node: &str) -> LogCopy {
         self.by_node.get(node).cloned().unwrap_or_default()
     }
 
     /// Returns a Raft log that contains every entry that any node has applied.
-    pub(super) fn decided(&self) -> Ledger {
-        Ledger { merged: self.recovered.permits.clone(), ..self.decided.clone() }
+    pub(super) fn decided(&self) -> LogCopy {
+        LogCopy { merged: self.recovered.permits.clone(), ..self.decided.clone() }
     }
 
     /// Records a decision of a recovered cluster that runs beside the cluster under test.
@@ -143,19 +144,19 @@ pub(super) struct Replay {
     /// A summary of the accepted uplinks, accepted join-requests and reserved downlink frame
     /// counters in the replayed log.
     pub(super) permits: Permits,
-    /// Sequence number of the first event in `rows`. The simulator recreates events by replaying
+    /// Sequence number of the first event in `events`. The simulator recreates events by replaying
     /// its copy of the Raft log. If the simulator's copy of the log begins with a snapshot, earlier
     /// events cannot be recreated.
-    pub(super) first_row: u64,
+    pub(super) first_event: u64,
     /// All event rows that the replay produced.
-    pub(super) rows: Vec<EventRow>,
+    pub(super) events: Vec<EventRecord>,
     /// The devices for which the server has deliberately erased its list of used DevNonces. The
     /// commands `FlushDevNonces`, `DeleteDeviceKeys` and `DeleteDevice` erase this list.
     pub(super) forgetful: BTreeSet<DevEui>,
     addresses: BTreeMap<(DevEui, SessionEpoch), DevAddr>,
 }
 
-impl Ledger {
+impl LogCopy {
     /// Stores an entry at the position `index`, and deletes all later entries.
     ///
     /// * `command`: the command in the entry, if any.
@@ -211,15 +212,15 @@ impl Ledger {
                 replay.note(&proposal.command, reply);
                 items.note_command(&proposal.command, reply, &replay.state);
                 if let Command::MergeDevices(devices) = &proposal.command {
-                    replay.permits.numbers.extend(&self.merged.numbers);
+                    replay.permits.f_cnts.extend(&self.merged.f_cnts);
                     replay.permits.joins.extend(&self.merged.joins);
                     devices.iter().for_each(|device| replay.learn_addresses(device.dev_eui));
                 }
             }
-            for row in applied.rows {
-                replay.permits.uplinks.extend(reading_of(&row));
-                items.note_row(&row);
-                replay.rows.push(row);
+            for event in applied.events {
+                replay.permits.uplinks.extend(reading_of(&event));
+                items.note_event(&event);
+                replay.events.push(event);
             }
         }
         replay.permits.vanished_items.extend(items.vanished(&replay.state));
@@ -228,14 +229,14 @@ impl Ledger {
 }
 
 impl Replay {
-    fn after(beginning: &Beginning) -> Self {
-        let Beginning { state, permits, forgetful, .. } = beginning;
+    fn after(beginning: &InitialState) -> Self {
+        let InitialState { state, permits, forgetful, .. } = beginning;
         let devices: Vec<DevEui> = state.devices().map(|device| device.dev_eui).collect();
         let mut replay = Self {
             state: state.clone(),
             permits: permits.clone(),
             forgetful: forgetful.clone(),
-            first_row: state.next_event(),
+            first_event: state.next_event(),
             ..Self::default()
         };
         devices.into_iter().for_each(|device| replay.learn_addresses(device));
@@ -261,25 +262,25 @@ impl Replay {
         {
             self.forgetful.insert(*device);
         }
-        self.note_grants(command, reply);
+        self.note_ranges(command, reply);
     }
 
-    fn note_grants(&mut self, command: &Command, reply: &Reply) {
+    fn note_ranges(&mut self, command: &Command, reply: &Reply) {
         if let (
             Command::AcceptUplink(uplink),
-            Reply::Uplink(UplinkReply::Accepted { session_epoch, grant }),
+            Reply::Uplink(UplinkReply::Accepted { session_epoch, range }),
         ) = (command, reply)
         {
-            self.grant(uplink.dev_eui, *session_epoch, *grant);
-            self.note_new_home(uplink.dev_eui, *session_epoch);
+            self.range(uplink.dev_eui, *session_epoch, *range);
+            self.note_new_owner(uplink.dev_eui, *session_epoch);
         } else if let (
             Command::PlanDownlink(plan),
-            Reply::Plan(PlanReply::Planned { grant, a_grant, .. }),
+            Reply::Plan(PlanReply::Planned { range, a_range, .. }),
         ) = (command, reply)
         {
-            self.grant(plan.dev_eui, plan.session_epoch, *grant);
-            self.note_new_home(plan.dev_eui, plan.session_epoch);
-            self.grant(plan.dev_eui, plan.session_epoch, *a_grant);
+            self.range(plan.dev_eui, plan.session_epoch, *range);
+            self.note_new_owner(plan.dev_eui, plan.session_epoch);
+            self.range(plan.dev_eui, plan.session_epoch, *a_range);
         }
     }
 
@@ -288,12 +289,12 @@ impl Replay {
     /// state machine reserves a range of downlink frame counters for that node. The state machine's
     /// reply does not list the newly reserved frame counters, so this function reads them from
     /// `self.state`.
-    fn note_new_home(&mut self, device: DevEui, epoch: SessionEpoch) {
+    fn note_new_owner(&mut self, device: DevEui, epoch: SessionEpoch) {
         let Some(known) = self.state.device(device) else { return };
         let mut sessions = known.session.iter().chain(&known.pending_session);
         let session = sessions.find(|session| session.epoch == epoch);
-        let grant = session.and_then(|session| session.n_f_cnt_down.grant);
-        self.grant(device, epoch, grant);
+        let range = session.and_then(|session| session.n_f_cnt_down.range);
+        self.range(device, epoch, range);
     }
 
     fn learn_addresses(&mut self, device: DevEui) {
@@ -303,41 +304,41 @@ impl Replay {
         self.addresses.extend(addresses);
     }
 
-    fn grant(&mut self, device: DevEui, epoch: SessionEpoch, grant: Option<Grant>) {
+    fn range(&mut self, device: DevEui, epoch: SessionEpoch, range: Option<FCntRange>) {
         let address = self.addresses.get(&(device, epoch));
-        let (Some(grant), Some(address)) = (grant, address) else { return };
-        let numbers = (grant.lo..grant.hi).map(|number| (device, *address, number));
-        self.permits.numbers.extend(numbers);
+        let (Some(range), Some(address)) = (range, address) else { return };
+        let numbers = (range.lo..range.hi).map(|number| (device, *address, number));
+        self.permits.f_cnts.extend(numbers);
     }
 }
 
 /// Returns the identifier and the content of an uplink event, or `None` for any other event.
-fn reading_of(row: &EventRow) -> Option<(String, Reading)> {
-    let Event::Up(up) = &row.event else { return None };
+fn reading_of(event: &EventRecord) -> Option<(String, Reading)> {
+    let Event::Up(up) = &event.event else { return None };
     let reading = Reading {
-        device: row.device.dev_eui,
+        device: event.device.dev_eui,
         dev_addr: up.dev_addr,
         f_cnt: up.f_cnt,
         f_port: up.f_port,
         payload: up.data.clone(),
     };
-    Some((row.id.to_string(), reading))
+    Some((event.id.to_string(), reading))
 }
 
 /// Watches one node's storage, and records what the node writes.
 #[derive(Clone, Debug)]
-pub(super) struct Clerk {
+pub(super) struct WriteRecorder {
     node: String,
     record: Record,
 }
 
-impl Clerk {
+impl WriteRecorder {
     pub(super) fn new(node: &str, record: &Record) -> Self {
         Self { node: node.to_owned(), record: record.clone() }
     }
 }
 
-impl Onlooker for Clerk {
+impl WriteObserver for WriteRecorder {
     fn logged(&self, index: u64, record: &Bytes) {
         let wrong = |why: String| {
             let text = format!("entry {index} of {} cannot be read: {why}", self.node);
@@ -347,7 +348,7 @@ impl Onlooker for Clerk {
             Ok(command) => command,
             Err(error) => return wrong(error.to_string()),
         };
-        self.record.ledgers(|all| all.write(&self.node, index, command.clone()));
+        self.record.logs(|all| all.write(&self.node, index, command.clone()));
         let Some(command) = command else { return };
         match store::decode_entry(&command) {
             Ok(entry) => {
@@ -393,7 +394,7 @@ fn kinds(proposals: &[Proposal]) -> String {
 #[expect(clippy::wildcard_enum_match_arm, reason = "the trace is about frames")]
 const fn kind(command: &Command) -> &'static str {
     match command {
-        Command::Found { .. } => "found",
+        Command::Bootstrap { .. } => "found",
         Command::Boot { .. } => "boot",
         Command::AcceptUplink(_) => "uplink",
         Command::AcceptJoin(_) => "join",
@@ -416,18 +417,18 @@ const fn kind(command: &Command) -> &'static str {
 mod tests {
     use super::*;
 
-    fn ledger(entries: &[(u64, &'static str)]) -> Ledger {
-        let mut ledger = Ledger::default();
+    fn log(entries: &[(u64, &'static str)]) -> LogCopy {
+        let mut log = LogCopy::default();
         for (index, text) in entries {
             let command = (!text.is_empty()).then(|| Bytes::from_static(text.as_bytes()));
-            ledger.write(*index, command);
+            log.write(*index, command);
         }
-        ledger
+        log
     }
 
     #[test]
     fn a_log_is_cut_only_at_its_end() {
-        let rewritten = ledger(&[(1, "a"), (2, "b"), (3, "c"), (2, ""), (3, "d")]);
+        let rewritten = log(&[(1, "a"), (2, "b"), (3, "c"), (2, ""), (3, "d")]);
         let has = |index, text: &'static str| {
             rewritten.has(index, Some(&Bytes::from_static(text.as_bytes())))
         };
@@ -438,7 +439,7 @@ mod tests {
     #[test]
     fn what_was_decided_counts_whoever_has_written_something_else() {
         let bytes = |text: &'static str| Some(Bytes::from_static(text.as_bytes()));
-        let mut all = Ledgers::default();
+        let mut all = LogCopies::default();
         for (node, index, text) in [("n1", 1, "a"), ("n1", 2, "of no majority"), ("n2", 3, "c")] {
             all.write(node, index, bytes(text));
         }

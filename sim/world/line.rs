@@ -22,7 +22,7 @@ use radio::Socket;
 use scenario::{Gateways, Scenario};
 
 use super::machine::{Machine, PORT_GATEWAYS};
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 use crate::net::{Net, UdpSocket};
 
 /// A gateway's two sockets: first PUSH, then PULL. Every per-socket array also stores PUSH first
@@ -42,11 +42,11 @@ pub(super) struct Moved {
     pub(super) socket: Socket,
     /// A message to write to the trace. The message names the socket, its new node and its previous
     /// node.
-    pub(super) told: String,
+    pub(super) text: String,
 }
 
 /// The routing state for one of a gateway's two UDP sockets.
-struct Way {
+struct Route {
     socket: Arc<UdpSocket>,
     /// The index of the node to which the socket sends.
     target: usize,
@@ -56,30 +56,30 @@ struct Way {
     /// The time at which the load balancer will give up on an unresponsive node and fail over to
     /// another one.
     given_up_at: Option<Instant>,
-    hops: Dice,
-    patience: Dice,
+    hops: Rng,
+    patience: Rng,
 }
 
 /// The node that has acknowledged the gateway's latest PULL_DATA.
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct DownlinkPath {
     target: usize,
     boot: u32,
     since: Instant,
 }
 
 /// A gateway's network connection. This type tracks which nodes receive the gateway's datagrams.
-pub(super) struct Line {
+pub(super) struct Backhaul {
     host: NodeId,
     machines: Arc<[Machine]>,
-    ways: [Way; 2],
-    known_to: Option<Known>,
+    routes: [Route; 2],
+    known_to: Option<DownlinkPath>,
     hop_every: Option<Range<Duration>>,
     failover: Option<Range<Duration>>,
     looks_at: Option<Instant>,
 }
 
-impl Line {
+impl Backhaul {
     /// Creates a gateway's network connection. `place` is the gateway's index among all gateways.
     ///
     /// * `sockets`: the gateway's PUSH socket and its PULL socket.
@@ -93,7 +93,7 @@ impl Line {
         let Gateways { spread, hop_every, failover, .. } = &scenario.gateways;
         let targets = targets(seed, (place, name), machines.len(), *spread);
         let [up, down] = sockets;
-        let way = |socket, target, kind: &str| Way {
+        let route = |socket, target, kind: &str| Route {
             socket,
             target,
             hops_at: None,
@@ -108,7 +108,7 @@ impl Line {
         Self {
             host,
             machines: machines.into(),
-            ways: [way(up, targets[0], "up"), way(down, targets[1], "down")],
+            routes: [route(up, targets[0], "up"), route(down, targets[1], "down")],
             known_to: None,
             hop_every: range(hop_every),
             failover: range(failover),
@@ -116,26 +116,26 @@ impl Line {
         }
     }
 
-    fn way(&self, socket: Socket) -> &Way {
-        &self.ways[usize::from(socket == Socket::Down)]
+    fn route(&self, socket: Socket) -> &Route {
+        &self.routes[usize::from(socket == Socket::Down)]
     }
 
     fn machine(&self, socket: Socket) -> &Machine {
-        &self.machines[self.way(socket).target]
+        &self.machines[self.route(socket).target]
     }
 
     /// Returns the name of the node that receives the gateway's PULL_DATA, and therefore sends its
     /// downlinks.
-    pub(super) fn told_by(&self) -> &str {
+    pub(super) fn node_name(&self) -> &str {
         self.machine(Socket::Down).name()
     }
 
     pub(super) fn sockets(&self) -> [Arc<UdpSocket>; 2] {
-        [0, 1].map(|place: usize| Arc::clone(&self.ways[place].socket))
+        [0, 1].map(|place: usize| Arc::clone(&self.routes[place].socket))
     }
 
     pub(super) fn address(&self) -> IpAddr {
-        self.ways[0].socket.local_addr().ip()
+        self.routes[0].socket.local_addr().ip()
     }
 
     /// Sends a datagram on the gateway's PUSH socket or PULL socket. The datagram goes to whichever
@@ -143,7 +143,7 @@ impl Line {
     /// datagram is lost.
     pub(super) fn send(&self, socket: Socket, bytes: &[u8]) {
         let server = self.machine(socket).socket(PORT_GATEWAYS);
-        let _ = self.way(socket).socket.send_to(server, bytes);
+        let _ = self.route(socket).socket.send_to(server, bytes);
     }
 
     /// Returns whether a socket accepts datagrams from this address.
@@ -153,11 +153,11 @@ impl Line {
 
     /// Records that the gateway has received a PULL_ACK from its current node.
     pub(super) fn acknowledged(&mut self, now: Instant) {
-        let target = self.way(Socket::Down).target;
+        let target = self.route(Socket::Down).target;
         let boot = self.machines[target].boot_number();
         let known = self.known_to.filter(|known| (known.target, known.boot) == (target, boot));
         let since = known.map_or(now, |known| known.since);
-        self.known_to = Some(Known { target, boot, since });
+        self.known_to = Some(DownlinkPath { target, boot, since });
     }
 
     /// Records that the cluster has lost its downlink route to the gateway.
@@ -192,15 +192,15 @@ impl Line {
     /// reroutes the socket's traffic to a random node. A third timer triggers the health checks.
     pub(super) fn begin(&mut self, now: Instant) {
         let every = self.hop_every.as_ref();
-        for way in &mut self.ways {
-            way.hops_at = every.map(|every| now + way.hops.between(every));
+        for route in &mut self.routes {
+            route.hops_at = every.map(|every| now + route.hops.between(every));
         }
         self.looks_at = self.failover.as_ref().map(|_| now + LOOKS);
     }
 
     /// Returns the time of the load balancer's next scheduled action.
     pub(super) fn due(&self) -> Option<Instant> {
-        let hops = self.ways.iter().filter_map(|way| way.hops_at);
+        let hops = self.routes.iter().filter_map(|route| route.hops_at);
         hops.chain(self.looks_at).min()
     }
 
@@ -210,10 +210,10 @@ impl Line {
         let mut moved = Vec::new();
         for socket in SOCKETS {
             let place = usize::from(socket == Socket::Down);
-            if self.ways[place].hops_at.is_some_and(|at| at <= now) {
+            if self.routes[place].hops_at.is_some_and(|at| at <= now) {
                 moved.extend(self.hop(socket));
-                let (every, way) = (&self.hop_every, &mut self.ways[place]);
-                way.hops_at = every.as_ref().map(|every| now + way.hops.between(every));
+                let (every, route) = (&self.hop_every, &mut self.routes[place]);
+                route.hops_at = every.as_ref().map(|every| now + route.hops.between(every));
             }
         }
         if self.looks_at.is_some_and(|at| at <= now) {
@@ -235,13 +235,13 @@ impl Line {
     /// node is chosen from the node indexes in the `places` argument. Does nothing if there is no
     /// other node to choose. Each call draws exactly one random number.
     fn move_among(&mut self, socket: Socket, places: &[usize]) -> Option<Moved> {
-        let from = self.way(socket).target;
-        let way = &mut self.ways[usize::from(socket == Socket::Down)];
+        let from = self.route(socket).target;
+        let route = &mut self.routes[usize::from(socket == Socket::Down)];
         let others: Vec<usize> = places.iter().copied().filter(|place| *place != from).collect();
-        let drawn = way.hops.index(others.len().max(1));
+        let drawn = route.hops.index(others.len().max(1));
         let to = *others.get(drawn)?;
-        way.target = to;
-        way.given_up_at = None;
+        route.target = to;
+        route.given_up_at = None;
         let verb = match socket {
             Socket::Up => "PUSH",
             Socket::Down => "PULL",
@@ -250,7 +250,7 @@ impl Line {
             self.known_to = None;
         }
         let [from, to] = [from, to].map(|place| self.machines[place].name());
-        Some(Moved { socket, told: format!("{verb} goes to {to} from now on, and not to {from}") })
+        Some(Moved { socket, text: format!("{verb} goes to {to} from now on, and not to {from}") })
     }
 
     /// Reroutes a socket's traffic to another node if the current node has been unresponsive for
@@ -263,13 +263,13 @@ impl Line {
         let places = self.machines.iter().enumerate();
         let live: Vec<usize> =
             places.filter(|(_, machine)| answers(machine)).map(|(place, _)| place).collect();
-        let way = &mut self.ways[usize::from(socket == Socket::Down)];
-        if live.contains(&way.target) {
-            way.given_up_at = None;
+        let route = &mut self.routes[usize::from(socket == Socket::Down)];
+        if live.contains(&route.target) {
+            route.given_up_at = None;
             return None;
         }
-        let drawn = &mut way.patience;
-        let at = *way.given_up_at.get_or_insert_with(|| now + drawn.between(&patience));
+        let drawn = &mut route.patience;
+        let at = *route.given_up_at.get_or_insert_with(|| now + drawn.between(&patience));
         if at > now || live.is_empty() { None } else { self.move_among(socket, &live) }
     }
 
@@ -277,14 +277,14 @@ impl Line {
     /// After this call, the load balancer no longer reroutes the gateway's traffic.
     pub(super) fn rest(&mut self, core: &BTreeSet<NodeId>) -> Vec<Moved> {
         self.looks_at = None;
-        self.ways.iter_mut().for_each(|way| way.hops_at = None);
+        self.routes.iter_mut().for_each(|route| route.hops_at = None);
         let places = self.machines.iter().enumerate();
         let inside: Vec<usize> = places
             .filter(|(_, machine)| core.contains(&machine.id()))
             .map(|(place, _)| place)
             .collect();
         let outside =
-            SOCKETS.into_iter().filter(|socket| !inside.contains(&self.way(*socket).target));
+            SOCKETS.into_iter().filter(|socket| !inside.contains(&self.route(*socket).target));
         let outside: Vec<Socket> = outside.collect();
         outside.into_iter().filter_map(|socket| self.move_among(socket, &inside)).collect()
     }
@@ -292,12 +292,12 @@ impl Line {
 
 /// Returns the indexes of the nodes that a gateway's PUSH socket and PULL socket initially send to.
 fn targets(seed: Seed, (place, name): (u32, &str), nodes: usize, spread: bool) -> [usize; 2] {
-    let home = place as usize % nodes;
+    let first = place as usize % nodes;
     if !spread || nodes < 2 {
-        return [home, home];
+        return [first, first];
     }
-    let mut dice = seed.stream(&format!("spread {name}"));
-    let (up, behind) = (dice.index(nodes), 1 + dice.index(nodes - 1));
+    let mut rng = seed.stream(&format!("spread {name}"));
+    let (up, behind) = (rng.index(nodes), 1 + rng.index(nodes - 1));
     [up, (up + behind) % nodes]
 }
 

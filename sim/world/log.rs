@@ -85,8 +85,8 @@ pub(super) fn uplink(body: &Value) -> Result<Event, String> {
 ///   of these uplinks belongs to a new session. Otherwise the second event is a duplicate, which
 ///   indicates a bug in the server.
 #[derive(Debug, Default)]
-pub(super) struct Auditor {
-    lives: BTreeMap<DevEui, Life>,
+pub(super) struct EventReader {
+    lives: BTreeMap<DevEui, DeviceSessions>,
     /// Sequence number of the last row read from the event log.
     pub(super) last: u64,
     /// True if the simulator has found that some rows are missing from the event log. A gap in the
@@ -97,7 +97,7 @@ pub(super) struct Auditor {
 
 /// The sessions that one device has had so far.
 #[derive(Debug, Default)]
-struct Life {
+struct DeviceSessions {
     sessions: u64,
     by_address: BTreeMap<DevAddr, u64>,
     last: Option<Reading>,
@@ -106,7 +106,7 @@ struct Life {
     taken: BTreeMap<Reading, u64>,
 }
 
-impl Life {
+impl DeviceSessions {
     fn begin(&mut self, dev_addr: DevAddr) {
         self.sessions += 1;
         self.by_address.insert(dev_addr, self.sessions);
@@ -134,39 +134,39 @@ impl Life {
     }
 }
 
-impl Auditor {
+impl EventReader {
     /// Reads the next row of the event log, and returns the uplink if the row contains one.
-    pub(super) fn take(&mut self, row: &EventItem, record: &Record) -> Option<Event> {
-        if row.sequence != self.last + 1 && !self.lost {
-            let text = format!("event row {} follows row {}", row.sequence, self.last);
+    pub(super) fn take(&mut self, item: &EventItem, record: &Record) -> Option<Event> {
+        if item.sequence != self.last + 1 && !self.lost {
+            let text = format!("event row {} follows row {}", item.sequence, self.last);
             record.violate("S6", text);
             self.lost = true;
         }
-        self.last = row.sequence;
+        self.last = item.sequence;
         if self.lost {
             return None;
         }
-        match row.event.as_str() {
-            "up" => match uplink(&row.body) {
+        match item.event.as_str() {
+            "up" => match uplink(&item.body) {
                 Ok(event) => {
                     let device = event.reading.device;
                     let life = self.lives.entry(device).or_default();
-                    let said = record.may_reset(device).then(|| record.said(&event.reading));
+                    let said = record.may_reset(device).then(|| record.times_built(&event.reading));
                     let session_epoch = life.epoch_of(&event.reading, said);
-                    let index = row.sequence;
+                    let index = item.sequence;
                     let line = format!("row {index}: up {} of {device}", event.reading.f_cnt);
                     let fact = Fact::Accepted { index, session_epoch, event: event.clone() };
                     record.fact("audit", &line, fact);
                     return Some(event);
                 }
-                Err(why) => record.violate("S6", format!("row {}: {why}", row.sequence)),
+                Err(why) => record.violate("S6", format!("row {}: {why}", item.sequence)),
             },
-            "join" => match activation(&row.body) {
+            "join" => match activation(&item.body) {
                 Ok((dev_eui, dev_addr, id)) => {
                     self.lives.entry(dev_eui).or_default().begin(dev_addr);
-                    record.activated(row.sequence, dev_eui, dev_addr, id);
+                    record.activated(item.sequence, dev_eui, dev_addr, id);
                 }
-                Err(why) => record.violate("S4", format!("row {}: {why}", row.sequence)),
+                Err(why) => record.violate("S4", format!("row {}: {why}", item.sequence)),
             },
             _ => {}
         }
@@ -177,20 +177,20 @@ impl Auditor {
 /// Periodically reads one node's event log and metrics, until the run ends.
 pub(super) async fn audit(machine: Machine, operator: Operator, record: Record) {
     let mut boot = machine.boot_number();
-    let mut reading = Auditor::default();
+    let mut reading = EventReader::default();
     loop {
         sleep_virtual(AUDIT_EVERY).await;
         if boot != machine.boot_number() {
             boot = machine.boot_number();
-            reading = Auditor::default();
+            reading = EventReader::default();
         }
         if let Ok(Outcome::Metrics(metrics)) = operator.call(Operation::GetMetrics).await {
             record.metrics(&format!("{} {boot}", machine.name()), &metrics);
         }
-        let Ok(rows) = operator.events(reading.last).await else { continue };
+        let Ok(events) = operator.events(reading.last).await else { continue };
         if boot == machine.boot_number() {
-            for row in &rows {
-                reading.take(row, &record);
+            for event in &events {
+                reading.take(event, &record);
             }
         }
     }
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn the_address_tells_the_session_also_of_a_frame_that_comes_after_the_next_join() {
-        let mut life = Life::default();
+        let mut life = DeviceSessions::default();
         life.begin(DevAddr::from_u32(1));
         assert_eq!(life.epoch_of(&reading(1, 0, "a"), None), 1);
         life.begin(DevAddr::from_u32(2));
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_number_that_does_not_rise_begins_a_session_where_it_may() {
-        let mut life = Life::default();
+        let mut life = DeviceSessions::default();
         assert_eq!(life.epoch_of(&reading(1, 7, "a"), Some(1)), 0);
         assert_eq!(life.epoch_of(&reading(1, 8, "b"), Some(1)), 0);
         assert_eq!(life.epoch_of(&reading(1, 0, "c"), Some(1)), 1, "it counts anew");

@@ -13,18 +13,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use host::disk::Disk as _;
-use host::service::{Ended, StartError};
+use host::service::{StartError, StopReason};
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use openraft_rt::AsyncRuntime;
 use sabotage::Bug;
 use scenario::Scenario;
 
-use self::standing::{Lone, Standing};
-use super::ledger::Clerk;
-use super::places::Places;
+use self::standing::{Membership, Standalone};
+use super::ledger::WriteRecorder;
+use super::places::Addresses;
 use super::record::Record;
-use super::scribe::Scribe;
+use super::scribe::ApplyRecorder;
 use super::settings;
 use crate::clocks::Clocks;
 use crate::dice::Seed;
@@ -32,9 +32,9 @@ use crate::disk::{Disk, Image, Speed};
 use crate::marks::Mark;
 use crate::net::{Death, Net};
 use crate::oracle::{Fact, FrameStep, RaftStep};
-use crate::outside::{Outside, Store};
+use crate::outside::{NodeWorld, Store};
 use crate::running::Running;
-use crate::runtime::{MadsimRuntime, held, sleep_virtual};
+use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 use crate::sometimes;
 
 /// The UDP port on which every node receives datagrams from gateways.
@@ -85,14 +85,14 @@ struct Boot {
     /// True from a wipe of the disk until the node is a full member again.
     wiped: bool,
     /// The node's cluster membership status.
-    standing: Standing,
+    membership: Membership,
     /// True if the node is no longer a cluster member, and the simulator has not wiped its disk
     /// yet.
     removed: bool,
     /// True if the simulator must restart the node after wiping its disk.
     returns: bool,
     /// Tracks whether the node runs on its own after being removed from the cluster.
-    lone: Lone,
+    standalone: Standalone,
     /// True if the node's own cluster is a recovered one, which serves the gateways.
     recovered: bool,
     /// Snapshots of the disk's durable data, one for each power cut. The simulator takes these
@@ -110,11 +110,11 @@ pub(super) struct Inner {
     /// The index of the machine, from 0.
     pub(super) place: u8,
     /// The addresses at which the nodes reach each other.
-    pub(super) places: Places,
+    pub(super) places: Addresses,
     pub(super) scenario: Scenario,
     pub(super) seed: Seed,
     disk: Disk,
-    outside: Outside,
+    outside: NodeWorld,
     pub(super) record: Record,
     boot: Mutex<Boot>,
 }
@@ -131,7 +131,7 @@ impl Machine {
     pub(super) fn new(
         scenario: &Scenario,
         seed: Seed,
-        (place, places): (u8, &Places),
+        (place, places): (u8, &Addresses),
         record: &Record,
     ) -> Self {
         let name = format!("n{}", place + 1);
@@ -142,8 +142,8 @@ impl Machine {
         record.guard("the cookie", &seed.bytes("cookie"));
         Self(Arc::new(Inner {
             disk: Disk::new(seed, &name, speed(scenario)),
-            outside: Outside::new(seed, id, &name)
-                .overseen_by(Arc::new(Scribe::new(&name, record))),
+            outside: NodeWorld::new(seed, id, &name)
+                .overseen_by(Arc::new(ApplyRecorder::new(&name, record))),
             name,
             id,
             address,
@@ -176,18 +176,18 @@ impl Machine {
 
     /// Returns a handle to the running node, or `None` if no node runs on this machine.
     pub(super) fn node(&self) -> Option<Running> {
-        held(&self.0.boot).handle.clone()
+        locked(&self.0.boot).handle.clone()
     }
 
     /// Returns whether the node's process is paused.
     pub(super) fn is_paused(&self) -> bool {
-        held(&self.0.boot).paused
+        locked(&self.0.boot).paused
     }
 
     /// Returns whether the node has been asked to shut down. A real load balancer would detect the
     /// shutdown through the node's health check.
     pub(super) fn is_stopping(&self) -> bool {
-        held(&self.0.boot).stopping
+        locked(&self.0.boot).stopping
     }
 
     /// Returns whether the node regards itself as the Raft leader.
@@ -197,12 +197,12 @@ impl Machine {
 
     /// Returns how many times the machine has booted so far.
     pub(super) fn boot_number(&self) -> u32 {
-        held(&self.0.boot).number
+        locked(&self.0.boot).number
     }
 
     /// Marks the node's next failure as expected, because an injected fault is about to cause it.
     pub(super) fn excuse(&self) {
-        held(&self.0.boot).excused += 1;
+        locked(&self.0.boot).excused += 1;
     }
 
     /// Makes the next fsync fail, which must stop the node with an error.
@@ -220,13 +220,13 @@ impl Machine {
         let before = self.0.disk.tally().rotten_read;
         let turned = self.0.disk.rot(bits, older);
         {
-            let mut boot = held(&self.0.boot);
+            let mut boot = locked(&self.0.boot);
             boot.rotten_read = if boot.rotten { None } else { Some(before) };
             boot.rotten |= turned > 0;
         }
         self.0.record.note(&self.0.name, &format!("{turned} bits have rotted"));
         if turned > 0 {
-            self.tell_frames_lost();
+            self.report_frames_lost();
         }
     }
 
@@ -236,14 +236,14 @@ impl Machine {
     pub(super) fn scrub(&self) {
         self.0.disk.scrub();
         let read = self.0.disk.tally().rotten_read;
-        let mut boot = held(&self.0.boot);
+        let mut boot = locked(&self.0.boot);
         boot.rotten &= boot.rotten_read != Some(read);
     }
 
     /// Makes the disk write the next block to a wrong position.
     pub(super) fn misdirect_write(&self) {
         self.0.disk.misdirect_next_write();
-        held(&self.0.boot).misdirected = true;
+        locked(&self.0.boot).misdirected = true;
         // The node does not notice when the disk writes a block to the wrong position. The block
         // that should have been written keeps its old content, and an unrelated block is
         // overwritten.
@@ -251,15 +251,15 @@ impl Machine {
     }
 
     /// Returns whether the disk might contain corrupted data.
-    pub(super) fn is_doubtful(&self) -> bool {
-        let boot = held(&self.0.boot);
+    pub(super) fn may_be_corrupt(&self) -> bool {
+        let boot = locked(&self.0.boot);
         boot.rotten || boot.misdirected
     }
 
     /// Returns whether disk corruption might have caused the node to fail. Corrupted data might
     /// prevent the node from booting again.
     pub(super) fn is_damaged(&self) -> bool {
-        held(&self.0.boot).damaged
+        locked(&self.0.boot).damaged
     }
 
     /// Starts the machine and its node, unless the machine is already running.
@@ -268,7 +268,7 @@ impl Machine {
             self.kill();
         }
         let number = {
-            let mut boot = held(&self.0.boot);
+            let mut boot = locked(&self.0.boot);
             if boot.up {
                 return;
             }
@@ -298,29 +298,29 @@ impl Machine {
             return self.run_alone().await;
         }
         let started = async {
-            let clerk = Arc::new(Clerk::new(&inner.name, &inner.record));
+            let clerk = Arc::new(WriteRecorder::new(&inner.name, &inner.record));
             let disk = Store::open(inner.disk.clone(), Some(clerk)).await;
             let disk = disk.map_err(|error| error.to_string())?;
-            self.tell_frames_found(&disk);
+            self.report_frames_found(&disk);
             let settings = settings::of(inner);
             match Running::start(inner.outside.clone(), disk, settings).await {
                 Err(StartError::Ended(ended)) => Ok(Err(ended)),
                 started => started.map(Ok).map_err(|error| error.to_string()),
             }
         };
-        let (text, no_room) = match started.await {
+        let (text, disk_full) = match started.await {
             // The node has detected that its data folder is an outdated copy. The node might have
             // forgotten Raft votes and log entries, so it rejoins the cluster as a new member.
-            Ok(Err(Ended::Rejoin)) => return self.return_anew(),
+            Ok(Err(StopReason::Rejoin)) => return self.rejoin_empty(),
             Ok(Err(ended)) => (format!("does not start: {ended:?}"), false),
             Ok(Ok(handle)) => {
-                held(&inner.boot).handle = Some(handle.clone());
-                held(&inner.boot).on_copy = false;
+                locked(&inner.boot).handle = Some(handle.clone());
+                locked(&inner.boot).on_copy = false;
                 let ended = handle.ended().await;
-                if ended == Ended::Removed && self.is_going() {
+                if ended == StopReason::Removed && self.is_going() {
                     return self.end_as_removed(handle).await;
                 }
-                if ended == Ended::Again && inner.scenario.nodes.heal_by_reboot {
+                if ended == StopReason::Again && inner.scenario.nodes.heal_by_reboot {
                     return self.reboot(handle).await;
                 }
                 (handle.failed().await, false)
@@ -328,19 +328,19 @@ impl Machine {
             // A node is allowed to refuse to boot if its disk is full. A running node must survive
             // a full disk.
             Err(text) => {
-                let no_room = inner.disk.tally().refused > refused_before;
-                (format!("does not start: {text}"), no_room)
+                let disk_full = inner.disk.tally().refused > refused_before;
+                (format!("does not start: {text}"), disk_full)
             }
         };
         {
-            let mut boot = held(&inner.boot);
+            let mut boot = locked(&inner.boot);
             boot.failed = true;
             boot.handle = None;
             boot.damaged |= boot.rotten || boot.misdirected;
         }
-        let excused = self.excuses(&text, deaths_before) || no_room;
+        let excused = self.excuses(&text, deaths_before) || disk_full;
         self.down(&format!("failed: {text}"));
-        sometimes!(inner.record, Mark::StoppedByRot, held(&inner.boot).rotten);
+        sometimes!(inner.record, Mark::StoppedByRot, locked(&inner.boot).rotten);
         if !excused {
             inner.record.violate("S22", format!("{} failed without a reason: {text}", inner.name));
         }
@@ -355,10 +355,10 @@ impl Machine {
         // If the power fails during a write, the node might report a disk error before its process
         // dies.
         let unpowered = text.contains(NO_POWER) || self.0.disk.deaths() > deaths_before;
-        let mut boot = held(&self.0.boot);
-        let told = boot.excused > 0;
+        let mut boot = locked(&self.0.boot);
+        let excused = boot.excused > 0;
         boot.excused = boot.excused.saturating_sub(1);
-        told || boot.rotten || boot.misdirected || unpowered
+        excused || boot.rotten || boot.misdirected || unpowered
     }
 
     /// Restarts the node after each failure. Wipes the node's disk after the cluster has removed
@@ -366,12 +366,12 @@ impl Machine {
     pub(super) async fn supervise(self) {
         loop {
             sleep_virtual(SUPERVISOR_LOOKS).await;
-            if held(&self.0.boot).failed {
+            if locked(&self.0.boot).failed {
                 sleep_virtual(SUPERVISOR_PAUSE).await;
                 self.kill();
                 self.start();
             }
-            if held(&self.0.boot).removed {
+            if locked(&self.0.boot).removed {
                 self.set_aside().await;
             }
         }
@@ -379,7 +379,7 @@ impl Machine {
 
     /// Cuts the power of the machine, if the machine is running.
     pub(super) fn power_cut(&self) {
-        if held(&self.0.boot).up {
+        if locked(&self.0.boot).up {
             let before = self.0.disk.tally();
             // Cut the disk's power first, so that the node's tasks cannot write to the disk while
             // they are being dropped.
@@ -394,7 +394,7 @@ impl Machine {
 
     /// Ends the node's process after a power cut that happened during a disk write.
     pub(super) fn lost_power(&self) {
-        if held(&self.0.boot).up {
+        if locked(&self.0.boot).up {
             self.end("power cut at a write");
         }
     }
@@ -406,7 +406,7 @@ impl Machine {
         if !sabotage::planted(Bug::StaleDisk) {
             return;
         }
-        let mut boot = held(&self.0.boot);
+        let mut boot = locked(&self.0.boot);
         boot.images.push(self.0.disk.image());
         if boot.images.len() == 2 {
             self.0.disk.restore(&boot.images[0]);
@@ -415,7 +415,7 @@ impl Machine {
 
     /// Kills the node's process, if the process is running.
     pub(super) fn kill(&self) {
-        if held(&self.0.boot).up {
+        if locked(&self.0.boot).up {
             self.0.disk.process_died();
             Net::current().announce_death(self.0.id, Death::Process);
             self.end("killed");
@@ -426,13 +426,13 @@ impl Machine {
         crate::runtime::kill(self.0.id);
         self.down(how);
         let handle = {
-            let mut boot = held(&self.0.boot);
+            let mut boot = locked(&self.0.boot);
             sometimes!(self.0.record, Mark::CutWhileRecovering, boot.handle.is_none());
             boot.up = false;
             boot.stopping = false;
             boot.failed = false;
             boot.removed = false;
-            boot.lone.leave();
+            boot.standalone.leave();
             boot.handle.take()
         };
         drop(handle);
@@ -443,15 +443,15 @@ impl Machine {
     pub(super) async fn stop(&self) {
         let Some(node) = self.node() else { return };
         self.0.record.note(&self.0.name, "stops");
-        held(&self.0.boot).stopping = true;
+        locked(&self.0.boot).stopping = true;
         let boot = self.boot_number();
         // If the node does not shut down in time, the simulator kills it, as a service manager
         // would.
         let in_order = MadsimRuntime::timeout(STOP_PATIENCE, node.stop()).await.is_ok();
         drop(node);
-        if in_order && held(&self.0.boot).up && self.boot_number() == boot {
-            self.0.record.tell(Fact::Stopped { node: self.0.name.clone() });
-            held(&self.0.boot).handle = None;
+        if in_order && locked(&self.0.boot).up && self.boot_number() == boot {
+            self.0.record.observe(Fact::Stopped { node: self.0.name.clone() });
+            locked(&self.0.boot).handle = None;
             crate::runtime::kill(self.0.id);
             sleep_virtual(CLOSES_FILES).await;
         }
@@ -465,7 +465,7 @@ impl Machine {
     /// * `frozen`: whether the machine's clocks stop too, as when a virtual machine is suspended.
     pub(super) fn pause(&self, frozen: bool) {
         self.down(if frozen { "suspended" } else { "paused" });
-        held(&self.0.boot).paused = true;
+        locked(&self.0.boot).paused = true;
         if frozen {
             Clocks::current().freeze(self.0.id);
         }
@@ -476,7 +476,7 @@ impl Machine {
     pub(super) fn resume(&self) {
         let fact = Fact::Started { node: self.0.name.clone() };
         self.0.record.fact(&self.0.name, "goes on", fact);
-        held(&self.0.boot).paused = false;
+        locked(&self.0.boot).paused = false;
         Clocks::current().thaw(self.0.id);
         Handle::current().resume(self.0.id);
     }
@@ -497,9 +497,9 @@ impl Machine {
         self.0.disk.wipe();
         self.0.outside.forget();
         let (node, step) = (self.0.name.clone(), RaftStep::Wiped);
-        self.0.record.tell(Fact::Raft { node, step });
+        self.0.record.observe(Fact::Raft { node, step });
         self.disk_lost("the disk is empty", true);
-        held(&self.0.boot).wiped = true;
+        locked(&self.0.boot).wiped = true;
         self.lose_place();
     }
 
@@ -509,7 +509,7 @@ impl Machine {
     /// the invariant checkers.
     fn disk_lost(&self, how: &str, wiped: bool) {
         let inner = &self.0;
-        self.tell_frames_lost();
+        self.report_frames_lost();
         let lost = inner.record.lose_disk(&inner.name, wiped);
         if lost.len() * 2 <= inner.scenario.nodes.count as usize {
             return inner.record.note(&inner.name, how);
@@ -521,19 +521,19 @@ impl Machine {
 
     /// Tells the invariant checkers which uplinks the node finds on its disk at boot. The node
     /// buffers uplinks on disk until the cluster commits them.
-    fn tell_frames_found(&self, disk: &Store) {
+    fn report_frames_found(&self, disk: &Store) {
         // If the disk is damaged, the node itself reports the error.
-        let Ok(found) = disk.database().cursors(node::KEPT) else { return };
-        let names = found.iter().filter_map(|(key, _)| node::kept_name(key)).collect();
+        let Ok(found) = disk.database().local_records(node::BUFFERED) else { return };
+        let names = found.iter().filter_map(|(key, _)| node::buffered_name(key)).collect();
         let (node, step) = (self.0.name.clone(), FrameStep::Found(names));
-        self.0.record.tell(Fact::Frame { node, step });
+        self.0.record.observe(Fact::Frame { node, step });
     }
 
     /// Records that a fault might have destroyed the uncommitted uplinks that the node had saved on
     /// disk.
-    fn tell_frames_lost(&self) {
+    fn report_frames_lost(&self) {
         let (node, step) = (self.0.name.clone(), FrameStep::Lost);
-        self.0.record.tell(Fact::Frame { node, step });
+        self.0.record.observe(Fact::Frame { node, step });
     }
 
     fn down(&self, how: &str) {

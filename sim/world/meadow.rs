@@ -1,7 +1,7 @@
 //! Runs the simulated devices and gateways, and lets other parts of the simulator control them.
 //!
 //! A single task runs the scheduled actions of all devices and gateways. Each gateway socket has a
-//! separate task that receives datagrams. [`Meadow`] is the handle that other code uses to control
+//! separate task that receives datagrams. [`Fleet`] is the handle that other code uses to control
 //! the simulated devices and gateways. Calls on the handle take effect immediately.
 
 use std::collections::BTreeSet;
@@ -14,48 +14,50 @@ use openraft_rt::{AsyncRuntime, Watch as _, WatchReceiver as _, WatchSender as _
 use radio::Socket;
 use scenario::{Scenario, SpanRange};
 
-use super::field::{Field, world_now};
-use super::gate::{Gate, Trouble};
-use super::mote::{Mote, Order, Outcomes};
+use super::field::{FleetState, world_now};
+use super::gate::{Defects, SimGateway};
+use super::mote::{DeviceAction, Outcomes, SimDevice};
 use super::record::Record;
-use crate::runtime::{MadsimRuntime, Watch, WatchReceiver, WatchSender, held, sleep_virtual_until};
+use crate::runtime::{
+    MadsimRuntime, Watch, WatchReceiver, WatchSender, locked, sleep_virtual_until,
+};
 
 /// The simulated devices and gateways, and the next wake-up time of the task that drives them.
-struct Ground {
-    field: Field,
+struct Shared {
+    state: FleetState,
     wakes_at: Option<Instant>,
 }
 
 /// A handle to all simulated devices and gateways. All clones of the handle share the same devices
 /// and gateways.
 #[derive(Clone)]
-pub(super) struct Meadow {
-    ground: Arc<Mutex<Ground>>,
+pub(super) struct Fleet {
+    ground: Arc<Mutex<Shared>>,
     wake: Arc<Mutex<WatchSender<u64>>>,
     woken: WatchReceiver<u64>,
 }
 
-impl Meadow {
+impl Fleet {
     /// Creates the simulated devices. Gateways are added later, with [`Self::add`].
-    pub(super) fn new(scenario: &Scenario, motes: Vec<Mote>, record: &Record) -> Self {
+    pub(super) fn new(scenario: &Scenario, devices: Vec<SimDevice>, record: &Record) -> Self {
         let hear = (scenario.gateways.hears.0, scenario.devices.hears.0);
-        let field = Field::new(motes, hear, scenario.devices.one_gateway, record);
+        let state = FleetState::new(devices, hear, scenario.devices.one_gateway, record);
         let (wake, woken) = Watch::channel(0);
-        let ground = Arc::new(Mutex::new(Ground { field, wakes_at: None }));
+        let ground = Arc::new(Mutex::new(Shared { state, wakes_at: None }));
         Self { ground, wake: Arc::new(Mutex::new(wake)), woken }
     }
 
     /// Spawns the task that runs the scheduled actions of all devices and gateways.
     pub(super) fn start(&self) {
-        let meadow = self.clone();
-        madsim::task::spawn(async move { meadow.run().await });
+        let fleet = self.clone();
+        madsim::task::spawn(async move { fleet.run().await });
     }
 
     async fn run(mut self) {
         loop {
             let next = {
-                let mut ground = held(&self.ground);
-                ground.wakes_at = ground.field.step(world_now());
+                let mut ground = locked(&self.ground);
+                ground.wakes_at = ground.state.step(world_now());
                 ground.wakes_at
             };
             let sleep = async {
@@ -71,16 +73,16 @@ impl Meadow {
     /// Calls `change` once, passing it the simulated devices and gateways and the current time. The
     /// task spawned by [`Self::start`] sleeps until the next action of a device or gateway is due.
     /// If `change` schedules a new action that is due sooner, this function wakes the task.
-    fn with<T>(&self, change: impl FnOnce(&mut Field, Instant) -> T) -> T {
+    fn with<T>(&self, change: impl FnOnce(&mut FleetState, Instant) -> T) -> T {
         let (result, earlier) = {
-            let mut ground = held(&self.ground);
-            let result = change(&mut ground.field, world_now());
-            let (due, wakes_at) = (ground.field.due(), ground.wakes_at);
+            let mut ground = locked(&self.ground);
+            let result = change(&mut ground.state, world_now());
+            let (due, wakes_at) = (ground.state.due(), ground.wakes_at);
             let earlier = due.is_some_and(|due| wakes_at.is_none_or(|at| due < at));
             (result, earlier)
         };
         if earlier {
-            held(&self.wake).send_if_modified(|count| {
+            locked(&self.wake).send_if_modified(|count| {
                 *count += 1;
                 true
             });
@@ -89,15 +91,15 @@ impl Meadow {
     }
 
     /// Adds a gateway, and starts the tasks that receive its datagrams.
-    pub(super) fn add(&self, gate: Gate) {
-        let sockets = gate.sockets();
-        let place = self.with(|field, now| field.add(now, gate));
+    pub(super) fn add(&self, gateway: SimGateway) {
+        let sockets = gateway.sockets();
+        let place = self.with(|state, now| state.add(now, gateway));
         for (socket, kind) in sockets.into_iter().zip([Socket::Up, Socket::Down]) {
-            let meadow = self.clone();
+            let fleet = self.clone();
             madsim::task::spawn(async move {
                 while let Ok((bytes, from)) = socket.recv_from().await {
-                    let way = (kind, from);
-                    meadow.with(|field, now| field.receive(now, place, way, &bytes));
+                    let origin = (kind, from);
+                    fleet.with(|state, now| state.receive(now, place, origin, &bytes));
                 }
             });
         }
@@ -105,53 +107,53 @@ impl Meadow {
 
     /// Begins the workload, in which the devices send uplinks.
     pub(super) fn begin(&self, joins_at: &SpanRange) {
-        self.with(|field, now| field.begin(now, joins_at));
+        self.with(|state, now| state.begin(now, joins_at));
     }
 
     /// Changes the simulated defects of a gateway, such as lost TX_ACKs.
-    pub(super) fn trouble(&self, place: usize, change: impl FnOnce(&mut Trouble)) {
-        self.with(|field, now| field.trouble(now, place, change));
+    pub(super) fn trouble(&self, place: usize, change: impl FnOnce(&mut Defects)) {
+        self.with(|state, now| state.trouble(now, place, change));
     }
 
     /// Restarts a gateway's packet forwarder and concentrator.
     pub(super) fn restart_gateway(&self, place: usize) {
-        self.with(|field, now| field.restart_gateway(now, place));
+        self.with(|state, now| state.restart_gateway(now, place));
     }
 
     /// Makes a gateway switch to another node. The gateway's PUSH and PULL sockets each choose
     /// their own destination.
     pub(super) fn hop(&self, place: usize) {
-        self.with(|field, now| field.hop(now, place));
+        self.with(|state, now| state.hop(now, place));
     }
 
     pub(super) fn reboot(&self, place: usize, memory_lost: bool) {
-        self.with(|field, now| field.reboot(now, place, memory_lost));
+        self.with(|state, now| state.reboot(now, place, memory_lost));
     }
 
     /// Makes every device send a new join-request, each after a random delay of at most `within`.
     pub(super) fn join_storm(&self, within: Duration) {
-        self.with(|field, now| field.join_storm(now, within));
+        self.with(|state, now| state.join_storm(now, within));
     }
 
     /// Ends the workload, and stops the random loss of frames. After this call, gateways send
     /// datagrams only to the given nodes. The simulator has healed the faults on these nodes.
     pub(super) fn rest(&self, core: &BTreeSet<NodeId>) {
-        self.with(|field, now| field.rest(now, core));
+        self.with(|state, now| state.rest(now, core));
     }
 
     /// Returns whether any device is transmitting a frame or waiting for a downlink.
     pub(super) fn is_busy(&self) -> bool {
-        held(&self.ground).field.is_busy()
+        locked(&self.ground).state.is_busy()
     }
 
     /// Makes a device send a frame, unless the device is busy.
-    pub(super) fn order(&self, place: usize, order: Order) {
-        self.with(|field, now| field.order(now, place, order));
+    pub(super) fn order(&self, place: usize, order: DeviceAction) {
+        self.with(|state, now| state.order(now, place, order));
     }
 
     /// Returns whether a device is transmitting or waiting for a downlink. Also returns the
     /// device's counts of joins, acknowledgements and downlinks.
     pub(super) fn look(&self, place: usize) -> (bool, Outcomes) {
-        held(&self.ground).field.look(place)
+        locked(&self.ground).state.look(place)
     }
 }

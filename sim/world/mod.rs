@@ -78,7 +78,7 @@ use scenario::{Fault, Network, Scenario};
 pub use counts::Counts;
 pub use record::Record;
 pub use report::Report;
-pub use witness::{Carried, Personal, Root, Witness};
+pub use witness::{AbpSession, Decoder, FrameContent, RegisteredKeys};
 
 use crate::clocks::virtual_now;
 use crate::dice::Seed;
@@ -86,20 +86,20 @@ use crate::invariants::Bounded;
 use crate::net::{Net, Quality, UdpSocket};
 use crate::oracle::{Fact, Setting};
 use crate::plan;
-use crate::runtime::{MadsimRuntime, held, machine_room, sleep_virtual, sleep_virtual_until};
+use crate::runtime::{MadsimRuntime, locked, new_runtime, sleep_virtual, sleep_virtual_until};
 use adversary::Adversary;
-use caller::{Caller, Door, Shelf, Sizes, any_of, door_of};
-use client::{AppClient, Doors, Part, Standing};
-use ear::Ear;
+use caller::{ApiHandle, Caller, Sizes, TestObjects, any_of, api_of};
+use client::{AppClient, ClientHandle, ClientRole, NodePicker};
+use ear::LogScanner;
 use field::world_now;
-use gate::Gate;
-use line::Line;
+use gate::SimGateway;
+use line::Backhaul;
 use machine::{Machine, PORT_GATEWAYS, PORT_MQTT};
-use meadow::Meadow;
-use mote::Mote;
+use meadow::Fleet;
+use mote::SimDevice;
 use operator::Operator;
-use places::Places;
-use rift::Laid;
+use places::Addresses;
+use rift::LinkChanges;
 use stranger::Stranger;
 
 /// Time limit for the setup phase of a run.
@@ -124,16 +124,17 @@ fn bounds(scenario: &Scenario) -> Bounded {
 /// * `bug`: the planted bug to activate during the run, if any.
 pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) -> Report {
     let _planted = bug.map(sabotage::plant);
-    let (story, told) = (scenario.clone(), record.clone());
+    let (story, shared_record) = (scenario.clone(), record.clone());
     let panics = Panics::listen();
     let ended = catch_unwind(AssertUnwindSafe(|| {
-        tracing::subscriber::with_default(Ear::new(record), || {
-            machine_room(seed).block_on(async move { tell(story, Seed(seed), told).await });
+        tracing::subscriber::with_default(LogScanner::new(record), || {
+            new_runtime(seed)
+                .block_on(async move { run_in_runtime(story, Seed(seed), shared_record).await });
         });
     }));
     if ended.is_err() {
         let text = panics.heard();
-        record.overhear("a node", "panic", text.as_bytes());
+        record.scan_untimed("a node", "panic", text.as_bytes());
         record.violate_at_end("S22", format!("panic: {text}"));
     }
     drop(panics);
@@ -148,13 +149,13 @@ impl Panics {
         let heard = Arc::new(Mutex::new(None));
         let ear = Arc::clone(&heard);
         std::panic::set_hook(Box::new(move |info| {
-            held(&ear).get_or_insert_with(|| info.to_string());
+            locked(&ear).get_or_insert_with(|| info.to_string());
         }));
         Self(heard)
     }
 
     fn heard(&self) -> String {
-        let heard = held(&self.0).clone();
+        let heard = locked(&self.0).clone();
         heard.unwrap_or_else(|| "without a word".to_owned()).replace('\n', " ")
     }
 }
@@ -175,24 +176,24 @@ struct World {
     net: Arc<Net>,
     machines: Vec<Machine>,
     operator: Operator,
-    meadow: Meadow,
+    fleet: Fleet,
     adversary: Adversary,
     stranger: Stranger,
-    devices: Vec<(String, DevEui, Root)>,
+    devices: Vec<(String, DevEui, RegisteredKeys)>,
     gateways: Vec<(String, GatewayEui)>,
     hosts: BTreeMap<String, NodeId>,
-    clients: Vec<(String, Standing)>,
-    shelf: Option<Shelf>,
+    clients: Vec<(String, ClientHandle)>,
+    objects: Option<TestObjects>,
     /// The active faults, keyed by the sequence number of the task that runs each fault.
     active: Mutex<BTreeMap<usize, Fault>>,
     /// Maps each active fault to the network links that it has modified. The keys are the same as
     /// in the `active` map.
-    laid: Mutex<BTreeMap<usize, Laid>>,
+    laid: Mutex<BTreeMap<usize, LinkChanges>>,
     bounded: Mutex<Bounded>,
 }
 
-async fn tell(scenario: Scenario, seed: Seed, record: Record) {
-    record.tell(Fact::Begins(setting(&scenario)));
+async fn run_in_runtime(scenario: Scenario, seed: Seed, record: Record) {
+    record.observe(Fact::Begins(setting(&scenario)));
     let mut world = World::new(scenario, seed, &record);
     let setup = world.set_up();
     let limit = MadsimRuntime::timeout(SETUP_MAX, setup);
@@ -204,13 +205,13 @@ async fn tell(scenario: Scenario, seed: Seed, record: Record) {
     let rounds = world.scenario.clients.rounds.then(|| world.host("rounds", 12, 0).0);
     let world = Arc::new(world);
     if let Some(host) = rounds.and_then(|id| Handle::current().get_node(id)) {
-        match world.operator.account("rounds", Part::Publisher { wide: true }).await {
+        match world.operator.account("rounds", ClientRole::Publisher { wide: true }).await {
             Ok(account) => drop(host.spawn(rounds::play(Arc::clone(&world), account))),
             Err(why) => return record.unmet(format!("the setup failed: {why}")),
         }
     }
     for machine in &world.machines {
-        held(&world.bounded).set_up(machine.name(), census::tasks_of(machine));
+        locked(&world.bounded).set_up(machine.name(), census::tasks_of(machine));
     }
     world.suffer().await;
     let core = world.come_to_rest().await;
@@ -221,9 +222,9 @@ async fn tell(scenario: Scenario, seed: Seed, record: Record) {
 fn setting(scenario: &Scenario) -> Setting {
     let Scenario { network, gateways, .. } = scenario;
     let shares = [network.loss, gateways.late_share, gateways.tx_refused];
-    let doubtful = network.corrupt.0 > 0.0 || gateways.twins > 0;
+    let tampered = network.corrupt.0 > 0.0 || gateways.twins > 0;
     let rough = shares.iter().any(|share| share.0 > 0.0)
-        || doubtful
+        || tampered
         || network.latency.0.end > LATENCY_MAX
         || network.mtu.is_some()
         || network.bandwidth.is_some()
@@ -234,7 +235,7 @@ fn setting(scenario: &Scenario) -> Setting {
         resets: scenario.devices.skip_fcnt_check,
         rough,
         slow_network: network.latency.0.end > LATENCY_MAX,
-        doubtful,
+        tampered,
         calm: scenario.bounds.calm.0,
         autoclean: scenario.nodes.autoclean.0,
         min_members: scenario.nodes.min_members as usize,
@@ -264,16 +265,18 @@ impl World {
         let net = Net::start();
         net.set_quality(quality(&scenario.network));
         let count = u8::try_from(scenario.nodes.count).unwrap_or(u8::MAX);
-        let places = Places::new(count);
+        let places = Addresses::new(count);
         let machine = |place| Machine::new(&scenario, seed, (place, &places), record);
         let machines: Vec<Machine> = (0..count).map(machine).collect();
-        let motes: Vec<Mote> = (0..scenario.devices.count)
-            .map(|place| Mote::new(&scenario, seed, place, record))
-            .chain([Mote::probe(&scenario, seed, record)])
+        let sim_devices: Vec<SimDevice> = (0..scenario.devices.count)
+            .map(|place| SimDevice::new(&scenario, seed, place, record))
+            .chain([SimDevice::probe(&scenario, seed, record)])
             .collect();
-        let devices =
-            motes.iter().map(|mote| (mote.name.clone(), mote.dev_eui(), mote.root())).collect();
-        let meadow = Meadow::new(&scenario, motes, record);
+        let devices = sim_devices
+            .iter()
+            .map(|device| (device.name.clone(), device.dev_eui(), device.root()))
+            .collect();
+        let fleet = Fleet::new(&scenario, sim_devices, record);
         let operator = Operator::new(&machines, record);
         let hosts = machines.iter().map(|one| (one.name().to_owned(), one.id())).collect();
         let ways_in = machines.iter().map(|one| one.socket(PORT_GATEWAYS)).collect();
@@ -284,14 +287,14 @@ impl World {
             net,
             machines,
             operator,
-            meadow,
+            fleet,
             adversary,
             stranger: Stranger::new(),
             devices,
             gateways: gateways(&scenario),
             hosts,
             clients: Vec::new(),
-            shelf: None,
+            objects: None,
             active: Mutex::default(),
             laid: Mutex::default(),
             bounded: Mutex::new(bounds(&scenario)),
@@ -326,8 +329,8 @@ impl World {
         self.record.introduce_cluster(self.operator.cluster().await?);
         let version = self.scenario.devices.version;
         self.operator.provision(&self.gateways, &self.devices, version).await?;
-        for (name, standing) in &self.clients {
-            standing.set_account(self.operator.account(name, standing.part()).await?);
+        for (name, client) in &self.clients {
+            client.set_account(self.operator.account(name, client.part()).await?);
         }
         Ok(())
     }
@@ -351,20 +354,20 @@ impl World {
         self.record.introduce_cluster(self.operator.cluster().await?);
         let version = self.scenario.devices.version;
         self.operator.provision(&self.gateways, &self.devices, version).await?;
-        self.meadow.start();
+        self.fleet.start();
         for (place, gateway) in (0..).zip(self.gateways.clone()) {
             self.switch_on(place, gateway).await?;
         }
         for place in 0..self.scenario.clients.total() {
             self.bring_in_client(place).await?;
         }
-        self.prepare_shelf().await?;
-        for (place, face) in (0..).zip(self.adversary.faces(&self.gateways)) {
+        self.prepare_objects().await?;
+        for (place, face) in (0..).zip(self.adversary.spoofed_euis(&self.gateways)) {
             self.let_in_adversary(place, face).await?;
         }
         self.let_in_stranger()?;
         self.differ();
-        while !self.clients.iter().all(|(_, standing)| standing.is_subscribed()) {
+        while !self.clients.iter().all(|(_, client)| client.is_subscribed()) {
             sleep_virtual(Duration::from_millis(50)).await;
         }
         for machine in &self.machines {
@@ -393,17 +396,17 @@ impl World {
         self.net.set_stream_tap(Box::new(move |sent| {
             if let Some(lane) = writers.get(&sent.node) {
                 ear.look(lane, &format!("stream {}>{}", sent.from, sent.to), sent.payload);
-                stranger.overhear(&sent);
+                stranger.intercept(&sent);
             }
         }));
         for machine in &self.machines {
             let (ear, name) = (self.record.clone(), machine.name().to_owned());
             machine.disk().set_tap(Box::new(move |bytes| ear.look(&name, "disk", bytes)));
         }
-        let (told, places) = (self.record.clone(), gateways.clone());
+        let (record_copy, places) = (self.record.clone(), gateways.clone());
         self.net.set_delivery_tap(Box::new(move |delivered| {
             if places.contains(&delivered.to) {
-                told.told_to_node(&delivered);
+                record_copy.arrived_at_node(&delivered);
             }
         }));
         self.net.set_tap(Box::new(move |sent| match lanes.get(&sent.node) {
@@ -412,7 +415,7 @@ impl World {
                 if gateways.contains(&sent.to) {
                     record.pushed(&sent);
                 }
-                adversary.overhear(&sent);
+                adversary.intercept(&sent);
             }
         }));
     }
@@ -450,9 +453,9 @@ impl World {
         self.record.introduce_gateway(address, gateway.1);
         let sockets = bind_two(id).await?;
         let (named, host) = ((place, gateway.0.as_str()), (id, sockets));
-        let line = Line::new(&self.scenario, self.seed, named, host, &self.machines);
+        let line = Backhaul::new(&self.scenario, self.seed, named, host, &self.machines);
         let who = (place, gateway.0, gateway.1);
-        self.meadow.add(Gate::new(&self.scenario, self.seed, who, line, world_now()));
+        self.fleet.add(SimGateway::new(&self.scenario, self.seed, who, line, world_now()));
         Ok(())
     }
 
@@ -460,7 +463,7 @@ impl World {
     async fn let_in_adversary(&mut self, place: u32, face: GatewayEui) -> Result<(), String> {
         let (id, address) = self.host(&format!("adv{}", place + 1), 9, place);
         self.record.introduce_gateway(address, face);
-        self.adversary.move_in(face, address, bind_two(id).await?);
+        self.adversary.add_host(face, address, bind_two(id).await?);
         Ok(())
     }
 
@@ -471,26 +474,26 @@ impl World {
             return Ok(());
         }
         let (id, _) = self.host("stranger", 8, 0);
-        let door = |one: &Machine| (one.name().to_owned(), one.socket(settings::PORT_PEERS));
-        let doors = self.machines.iter().map(door).collect();
+        let peer = |one: &Machine| (one.name().to_owned(), one.socket(settings::PORT_PEERS));
+        let peers = self.machines.iter().map(peer).collect();
         let host = Handle::current().get_node(id).ok_or("a host that was built is there")?;
-        host.spawn(self.stranger.clone().knock(self.seed, doors, self.record.clone()));
+        host.spawn(self.stranger.clone().run(self.seed, peers, self.record.clone()));
         Ok(())
     }
 
     async fn bring_in_client(&mut self, place: u32) -> Result<(), String> {
         let name = format!("app{}", place + 1);
-        let part = Part::of(&self.scenario.clients, place);
+        let part = ClientRole::of(&self.scenario.clients, place);
         let account = self.operator.account(&name, part).await?;
         let (id, _) = self.host(&name, 2, place);
         let servers = self.machines.iter().map(|one| one.socket(PORT_MQTT)).collect();
-        let doors = Doors::new(self.seed, place, servers, self.scenario.clients.anywhere);
-        let way_in = (doors, account);
+        let picker = NodePicker::new(self.seed, place, servers, self.scenario.clients.anywhere);
+        let access = (picker, account);
         let devices = self.devices.iter().take(self.scenario.devices.count as usize);
         let devices: Vec<_> = devices.map(|(_, dev_eui, _)| *dev_eui).collect();
         let (scenario, seed) = (&self.scenario, self.seed);
-        let client = AppClient::new(scenario, seed, place, way_in, &devices, &self.record);
-        self.clients.push((name, client.standing()));
+        let client = AppClient::new(scenario, seed, place, access, &devices, &self.record);
+        self.clients.push((name, client.handle()));
         let host = Handle::current().get_node(id).ok_or("a host that was built is there")?;
         host.spawn(client.run());
         Ok(())
@@ -501,7 +504,7 @@ impl World {
     async fn suffer(self: &Arc<Self>) {
         let begin = virtual_now();
         self.record.begins();
-        self.meadow.begin(&self.scenario.devices.joins_at);
+        self.fleet.begin(&self.scenario.devices.joins_at);
         let end = begin + self.scenario.duration.0;
         self.queue_downlinks(end);
         self.let_call(end);
@@ -514,33 +517,33 @@ impl World {
 
     /// Starts the simulated API clients, which make calls until the time `end`.
     fn let_call(&self, end: Duration) {
-        let Some(shelf) = &self.shelf else { return };
+        let Some(objects) = &self.objects else { return };
         for number in 0..self.scenario.callers.count {
             let record = self.record.clone();
             let hear = move |event| record.called(event);
             let pause = self.scenario.callers.every.0.clone();
-            let caller = Caller::new(self.seed, number, pause, shelf, self.doors(), hear);
+            let caller = Caller::new(self.seed, number, pause, objects, self.apis(), hear);
             madsim::task::spawn(caller.run(end));
         }
     }
 
     /// Returns one closure per node for calling that node's API.
-    fn doors(&self) -> Vec<Door> {
-        let door = |machine: Machine| door_of(move || machine.node());
-        self.machines.iter().cloned().map(door).collect()
+    fn apis(&self) -> Vec<ApiHandle> {
+        let api = |machine: Machine| api_of(move || machine.node());
+        self.machines.iter().cloned().map(api).collect()
     }
 
     /// Creates the objects, such as devices and gateways, that the simulated API clients read and
     /// modify.
-    async fn prepare_shelf(&mut self) -> Result<(), String> {
+    async fn prepare_objects(&mut self) -> Result<(), String> {
         if self.scenario.callers.count == 0 {
             return Ok(());
         }
         let each = u8::try_from(self.scenario.callers.keys).unwrap_or(u8::MAX);
         let (devices, gateways, applications, queues) = (each, each, each, each);
-        let shelf = Shelf::new(Sizes { devices, gateways, applications, queues });
-        shelf.prepare(&any_of(self.doors())).await?;
-        self.shelf = Some(shelf);
+        let objects = TestObjects::new(Sizes { devices, gateways, applications, queues });
+        objects.prepare(&any_of(self.apis())).await?;
+        self.objects = Some(objects);
         Ok(())
     }
 
@@ -549,14 +552,14 @@ impl World {
         for (name, dev_eui, _) in self.devices.iter().take(self.scenario.devices.count as usize) {
             let (operator, dev_eui, every) = (self.operator.clone(), *dev_eui, every.clone());
             let cancel = self.scenario.workload.cancel.0;
-            let mut dice = self.seed.stream(&format!("downlinks {name}"));
+            let mut rng = self.seed.stream(&format!("downlinks {name}"));
             madsim::task::spawn(async move {
                 for number in 1.. {
-                    sleep_virtual(dice.between(&every.0)).await;
+                    sleep_virtual(rng.between(&every.0)).await;
                     if virtual_now() >= end {
                         return;
                     }
-                    operator.enqueue(dev_eui, number, cancel, &mut dice).await;
+                    operator.enqueue(dev_eui, number, cancel, &mut rng).await;
                 }
             });
         }

@@ -18,10 +18,10 @@ use radio::{AppUplink, Device, DeviceEffect, OnAir, Sent, Verdict};
 use scenario::{Scenario, SpanRange};
 
 use super::gate::draw_signal;
-use super::kit::Kit;
+use super::kit::DeviceSetup;
 use super::record::Record;
-use super::witness::{Carried, Root};
-use crate::dice::{Dice, Seed};
+use super::witness::{FrameContent, RegisteredKeys};
+use crate::dice::{Rng, Seed};
 use crate::oracle::{Fact, Judgement, Reading};
 
 /// FPort of all application payloads.
@@ -39,7 +39,7 @@ const ASKS: f64 = 0.1;
 
 /// An action that the simulator can order a device to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Order {
+pub(super) enum DeviceAction {
     /// Send a join-request.
     Join,
     /// Send a confirmed uplink.
@@ -48,7 +48,7 @@ pub(super) enum Order {
 
 /// The behaviour of a simulated device.
 #[derive(Clone, Debug)]
-struct Habits {
+struct DeviceBehaviour {
     /// Interval between uplinks, or `None` if the device sends only when the simulator tells it to.
     every: Option<SpanRange>,
     /// Interval at which an activated device sends a new join-request, or `None` if the device does
@@ -67,24 +67,24 @@ pub(super) struct Outcomes {
 
 /// The random number generators of a device.
 struct Streams {
-    workload: Dice,
+    workload: Rng,
     /// Random number generator that decides which downlinks the device receives.
-    ears: Dice,
+    reception: Rng,
     /// Random number generator for the intervals between the device's periodic rejoins.
-    rejoins: Dice,
+    rejoins: Rng,
     /// Random number generator that decides how long each reboot takes. When the simulator makes
     /// all devices rejoin, this generator also decides how long the device waits before its
     /// join-request.
-    moods: Dice,
+    reboots: Rng,
 }
 
 /// A simulated device.
-pub(super) struct Mote {
+pub(super) struct SimDevice {
     pub(super) name: String,
     pub(super) outcomes: Outcomes,
     device: Device,
-    root: Root,
-    habits: Habits,
+    root: RegisteredKeys,
+    behaviour: DeviceBehaviour,
     streams: Streams,
     record: Record,
     /// The time at which the device next sends an uplink or tries to join.
@@ -104,48 +104,49 @@ pub(super) struct Mote {
     script: Option<Vec<AppUplink>>,
     sending: Option<AppUplink>,
     /// The frame that the device is receiving.
-    hearing: Option<Bytes>,
+    receiving: Option<Bytes>,
     /// True if this device is the probe, which the simulator uses at the end of a run to check that
     /// the server still works.
     is_probe: bool,
 }
 
-impl Mote {
+impl SimDevice {
     /// Creates a simulated device. `place` is the device's index among all devices.
     pub(super) fn new(scenario: &Scenario, seed: Seed, place: u32, record: &Record) -> Self {
         let workload = &scenario.workload;
-        let habits = Habits {
+        let behaviour = DeviceBehaviour {
             every: Some(workload.uplink_every.clone()),
             rejoin_every: workload.rejoin_every.clone(),
             confirmed: workload.confirmed.0,
         };
-        Self::build(scenario, seed, (place, format!("dev{}", place + 1)), habits, record)
+        Self::build(scenario, seed, (place, format!("dev{}", place + 1)), behaviour, record)
     }
 
     /// Creates the probe device. The simulator uses this device at the end of a run to check that
     /// the server still works. This device sends no periodic uplinks, and transmits only when the
     /// simulator tells it to.
     pub(super) fn probe(scenario: &Scenario, seed: Seed, record: &Record) -> Self {
-        let habits = Habits { every: None, rejoin_every: None, confirmed: 1.0 };
+        let behaviour = DeviceBehaviour { every: None, rejoin_every: None, confirmed: 1.0 };
         let who = (scenario.devices.count, "probe".to_owned());
-        Self::build(scenario, seed, who, habits, record)
+        Self::build(scenario, seed, who, behaviour, record)
     }
 
     fn build(
         scenario: &Scenario,
         seed: Seed,
         (place, name): (u32, String),
-        habits: Habits,
+        behaviour: DeviceBehaviour,
         record: &Record,
     ) -> Self {
-        let is_probe = habits.every.is_none();
-        let Kit { root, config } = Kit::draw(scenario, seed, (place, &name), is_probe);
+        let is_probe = behaviour.every.is_none();
+        let DeviceSetup { root, config } =
+            DeviceSetup::draw(scenario, seed, (place, &name), is_probe);
         let stream = |what: &str| seed.stream(&format!("{what} {name}"));
         let streams = Streams {
             workload: stream("workload"),
-            ears: stream("ears"),
+            reception: stream("ears"),
             rejoins: stream("rejoins"),
-            moods: stream("moods"),
+            reboots: stream("moods"),
         };
         // Some ABP devices are allowed to reset their frame counter. Half of these ABP devices then
         // send their old payloads again. All other devices send unique payloads, which lets the
@@ -157,7 +158,7 @@ impl Mote {
             device: Device::new(config),
             script: is_forgetful.then(Vec::new),
             root,
-            habits,
+            behaviour,
             streams,
             record: record.clone(),
             next: None,
@@ -167,7 +168,7 @@ impl Mote {
             numbers: 0,
             place,
             sending: None,
-            hearing: None,
+            receiving: None,
             is_probe,
             name,
         }
@@ -178,7 +179,7 @@ impl Mote {
     }
 
     /// Returns the keys and the session that the simulated operator registers for the device.
-    pub(super) fn root(&self) -> Root {
+    pub(super) fn root(&self) -> RegisteredKeys {
         self.root.clone()
     }
 
@@ -186,7 +187,7 @@ impl Mote {
     /// transmission is chosen from the range `joins_at`.
     pub(super) fn wake_up(&mut self, now: Instant, joins_at: &SpanRange) {
         let delay = self.streams.workload.between(&joins_at.0);
-        if self.habits.every.is_some() {
+        if self.behaviour.every.is_some() {
             self.next = Some(now + delay);
         }
     }
@@ -196,7 +197,7 @@ impl Mote {
     pub(super) fn rest(&mut self) {
         self.next = None;
         self.rejoins_at = None;
-        self.habits.every = None;
+        self.behaviour.every = None;
     }
 
     /// Returns whether the device is transmitting a frame or waiting for a downlink.
@@ -222,15 +223,15 @@ impl Mote {
         if self.device.is_busy() {
             self.device.handle_timeout(now);
         } else if self.rejoins_at.is_some_and(|at| at <= now) {
-            self.act(now, Some(Order::Join));
+            self.act(now, Some(DeviceAction::Join));
         } else if self.next.is_some_and(|at| at <= now) {
             let has_session = self.device.is_activated() && !self.joining;
-            self.act(now, if has_session { None } else { Some(Order::Join) });
+            self.act(now, if has_session { None } else { Some(DeviceAction::Join) });
         }
     }
 
     /// Makes the device send a frame, unless the device is busy.
-    pub(super) fn obey(&mut self, now: Instant, order: Order) {
+    pub(super) fn obey(&mut self, now: Instant, order: DeviceAction) {
         if !self.device.is_busy() {
             self.act(now, Some(order));
         }
@@ -238,14 +239,14 @@ impl Mote {
 
     /// Restarts the device.
     pub(super) fn reboot(&mut self, now: Instant, memory_lost: bool) {
-        let pause = self.streams.moods.between(&BOOT);
+        let pause = self.streams.reboots.between(&BOOT);
         self.device.reboot(memory_lost);
-        (self.sending, self.hearing) = (None, None);
+        (self.sending, self.receiving) = (None, None);
         (self.joining, self.rejoins_at) = (false, None);
         if memory_lost && self.script.is_some() {
             self.numbers = 0;
         }
-        if self.begun && self.habits.every.is_some() {
+        if self.begun && self.behaviour.every.is_some() {
             self.next = Some(now + pause);
         }
         let text = if memory_lost { "restarts, its memory is lost" } else { "restarts" };
@@ -256,25 +257,25 @@ impl Mote {
     /// Makes the device send a new join-request after a random delay of at most `within`. Does
     /// nothing if the device uses ABP or has not sent anything yet.
     pub(super) fn storm(&mut self, now: Instant, within: Duration) {
-        let delay = self.streams.moods.between(&(Duration::ZERO..within));
-        if self.begun && self.root.personal.is_none() && self.habits.every.is_some() {
+        let delay = self.streams.reboots.between(&(Duration::ZERO..within));
+        if self.begun && self.root.personal.is_none() && self.behaviour.every.is_some() {
             self.rejoins_at = Some(now + delay);
         }
     }
 
-    fn act(&mut self, now: Instant, order: Option<Order>) {
+    fn act(&mut self, now: Instant, order: Option<DeviceAction>) {
         (self.next, self.begun) = (None, true);
         let begun = match order {
-            Some(Order::Join) => {
+            Some(DeviceAction::Join) => {
                 (self.joining, self.rejoins_at) = (true, None);
                 self.device.join(now)
             }
-            Some(Order::Uplink) => {
+            Some(DeviceAction::Uplink) => {
                 let uplink = self.reading(1.0);
                 self.send(now, uplink)
             }
             None => {
-                let uplink = self.reading(self.habits.confirmed);
+                let uplink = self.reading(self.behaviour.confirmed);
                 self.send(now, uplink)
             }
         };
@@ -302,16 +303,16 @@ impl Mote {
         let [_, _, place @ ..] = self.place.to_be_bytes();
         let [_, _, number @ ..] = self.numbers.to_be_bytes();
         let mut payload = [place, number].concat();
-        let dice = &mut self.streams.workload;
+        let rng = &mut self.streams.workload;
         let mut filling = [0; FILLING_LEN_MAX];
-        dice.fill(&mut filling);
-        payload.extend(&filling[..dice.index(FILLING_LEN_MAX + 1)]);
+        rng.fill(&mut filling);
+        payload.extend(&filling[..rng.index(FILLING_LEN_MAX + 1)]);
         let drawn = AppUplink {
             f_port: Some(PORT),
             payload: payload.into(),
-            confirmed: dice.chance(confirmed),
-            link_check: dice.chance(ASKS),
-            device_time: dice.chance(ASKS),
+            confirmed: rng.chance(confirmed),
+            link_check: rng.chance(ASKS),
+            device_time: rng.chance(ASKS),
         };
         let Some(script) = &mut self.script else { return drawn };
         let number = usize::try_from(self.numbers).unwrap_or(usize::MAX);
@@ -322,16 +323,16 @@ impl Mote {
     }
 
     fn plan_next(&mut self, now: Instant) {
-        let Some(every) = &self.habits.every else { return };
+        let Some(every) = &self.behaviour.every else { return };
         let has_session = self.device.is_activated() && !self.joining;
         let pause = if has_session { &every.0 } else { &JOIN_AGAIN };
         self.next = Some(now + self.streams.workload.between(pause));
     }
 
     fn plan_rejoin(&mut self, now: Instant) {
-        let Some(every) = &self.habits.rejoin_every else { return };
+        let Some(every) = &self.behaviour.rejoin_every else { return };
         let pause = self.streams.rejoins.between(&every.0);
-        if self.habits.every.is_some() {
+        if self.behaviour.every.is_some() {
             self.rejoins_at = Some(now + pause);
         }
     }
@@ -341,21 +342,21 @@ impl Mote {
     ///
     /// * `chance`: the probability that the device receives the frame.
     pub(super) fn hear(&mut self, frame: &OnAir, chance: f64) {
-        let heard = self.streams.ears.chance(chance);
-        let signal = draw_signal(&mut self.streams.ears);
+        let heard = self.streams.reception.chance(chance);
+        let signal = draw_signal(&mut self.streams.reception);
         if heard && self.device.handle_frame(frame, signal).is_ok() {
-            self.hearing = Some(frame.phy_payload.clone());
+            self.receiving = Some(frame.phy_payload.clone());
         }
     }
 
     /// Returns the next frame that the device wants to send, if any. Also records any other events
     /// that the device reports, such as a received downlink.
-    pub(super) fn poll_frame(&mut self, now: Instant) -> Option<(OnAir, Carried)> {
+    pub(super) fn poll_frame(&mut self, now: Instant) -> Option<(OnAir, FrameContent)> {
         while let Some(effect) = self.device.poll_effect() {
             match effect {
                 DeviceEffect::Transmit { frame, sent } => {
                     let carried = self.carried(sent)?;
-                    self.tell_sent(sent, &carried);
+                    self.report_sent(sent, &carried);
                     return Some((frame, carried));
                 }
                 DeviceEffect::Judged(verdict) => self.judged(verdict),
@@ -378,7 +379,7 @@ impl Mote {
                     let text = format!("took down {}", down.fcnt);
                     self.record.arrived(&self.name, &text, self.device.dev_eui(), down.payload);
                 }
-                DeviceEffect::Done { fcnt, acked, heard } => {
+                DeviceEffect::Done { fcnt, acked, got_downlink: heard } => {
                     self.outcomes.acknowledged += u32::from(acked);
                     self.record.count(|counts| counts.acknowledged += u32::from(acked));
                     let text = format!("done with up {fcnt}: acked {acked}, heard {heard}");
@@ -405,15 +406,15 @@ impl Mote {
             | Verdict::JoinNonce { .. }
             | Verdict::JoinSettings => Judgement::Other,
         };
-        let phy_payload = self.hearing.take().unwrap_or_default();
+        let phy_payload = self.receiving.take().unwrap_or_default();
         let fact = Fact::Judged { device: self.device.dev_eui(), phy_payload, judgement };
         self.record.fact(&self.name, &format!("judges a frame: {verdict:?}"), fact);
     }
 
-    fn carried(&self, sent: Sent) -> Option<Carried> {
+    fn carried(&self, sent: Sent) -> Option<FrameContent> {
         match sent {
             Sent::Join { dev_nonce } => {
-                Some(Carried::Join { dev_eui: self.device.dev_eui(), dev_nonce })
+                Some(FrameContent::Join { dev_eui: self.device.dev_eui(), dev_nonce })
             }
             Sent::Data { fcnt, .. } => {
                 let uplink = self.sending.as_ref()?;
@@ -424,27 +425,27 @@ impl Mote {
                     f_port: uplink.f_port,
                     payload: Bytes::clone(&uplink.payload),
                 };
-                Some(Carried::Data { reading, confirmed: uplink.confirmed })
+                Some(FrameContent::Data { reading, confirmed: uplink.confirmed })
             }
         }
     }
 
-    fn tell_sent(&self, sent: Sent, carried: &Carried) {
+    fn report_sent(&self, sent: Sent, carried: &FrameContent) {
         let attempt = match sent {
             Sent::Join { .. } => 1,
             Sent::Data { attempt, .. } => attempt,
         };
         match carried {
-            Carried::Join { dev_eui, dev_nonce } => {
+            FrameContent::Join { dev_eui, dev_nonce } => {
                 let (join_eui, dev_eui, dev_nonce) = (self.root.join_eui, *dev_eui, *dev_nonce);
                 let text = format!("asks to join, nonce {}", dev_nonce.0);
                 let fact = Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce };
                 self.record.fact(&self.name, &text, fact);
             }
-            Carried::Data { reading, confirmed } => {
+            FrameContent::Data { reading, confirmed } => {
                 self.record.count(|counts| counts.transmissions += 1);
                 if attempt == 1 {
-                    self.record.says(reading);
+                    self.record.count_built(reading);
                 }
                 let kind = if *confirmed { "confirmed" } else { "unconfirmed" };
                 let text = format!("up {} {kind}, attempt {attempt}", reading.f_cnt);

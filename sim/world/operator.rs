@@ -22,14 +22,14 @@ use node::api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavaila
 use openraft_rt::AsyncRuntime;
 use scenario::DeviceVersion;
 
-use super::client::Part;
+use super::client::ClientRole;
 use super::machine::Machine;
 use super::record::Record;
-use super::witness::{Personal, Root};
+use super::witness::{AbpSession, RegisteredKeys};
 use crate::clocks::virtual_now;
-use crate::dice::Dice;
-use crate::oracle::{Answer, Fact};
-use crate::runtime::{MadsimRuntime, held, sleep_virtual};
+use crate::dice::Rng;
+use crate::oracle::{CallOutcome, Fact};
+use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 
 /// Name of the tenant that every new cluster starts with.
 pub(super) const TENANT: &str = "home";
@@ -54,7 +54,7 @@ const PAGE: u32 = 500;
 /// Fraction of queued downlinks that are confirmed downlinks.
 const CONFIRMED: f64 = 0.3;
 /// Range of the random delay before the simulated operator cancels a queued downlink.
-const REPENTS_AFTER: std::ops::Range<Duration> = Duration::ZERO..Duration::from_secs(8);
+const CANCELS_AFTER: std::ops::Range<Duration> = Duration::ZERO..Duration::from_secs(8);
 
 /// The credentials and permissions of an MQTT client.
 #[derive(Clone, Debug)]
@@ -98,12 +98,12 @@ impl Operator {
 
     /// Restricts the simulated operator's future API calls to the given nodes.
     pub(super) fn stay_with(&self, machines: Vec<Machine>) {
-        *held(&self.nodes) = Nodes { machines, first: 0 };
+        *locked(&self.nodes) = Nodes { machines, first: 0 };
     }
 
     /// Returns the nodes in the order in which the simulated operator tries them.
     fn order(&self) -> Vec<Machine> {
-        let nodes = held(&self.nodes);
+        let nodes = locked(&self.nodes);
         let mut order = nodes.machines.clone();
         order.rotate_left(nodes.first);
         order
@@ -112,8 +112,8 @@ impl Operator {
     /// Returns the name of the node that the next API call will try first. An API call first tries
     /// the node that responded to the previous call. If a call times out, the following call starts
     /// with the next node in the list.
-    fn asked_last(&self) -> String {
-        let nodes = held(&self.nodes);
+    fn next_node(&self) -> String {
+        let nodes = locked(&self.nodes);
         nodes.machines.get(nodes.first).map_or("", Machine::name).to_owned()
     }
 
@@ -123,7 +123,7 @@ impl Operator {
     ///   an offset of 0, the call tries `machine` first. With an offset of 1, it tries the machine
     ///   after `machine` in the list.
     fn prefer(&self, machine: &Machine, behind: usize) {
-        let mut nodes = held(&self.nodes);
+        let mut nodes = locked(&self.nodes);
         let place = nodes.machines.iter().position(|one| one.id() == machine.id());
         nodes.first = place.map_or(0, |place| (place + behind) % nodes.machines.len());
     }
@@ -224,7 +224,7 @@ impl Operator {
     pub(super) async fn provision(
         &self,
         gateways: &[(String, GatewayEui)],
-        devices: &[(String, DevEui, Root)],
+        devices: &[(String, DevEui, RegisteredKeys)],
         version: DeviceVersion,
     ) -> Result<(), String> {
         let tenant_id = TENANT.to_owned();
@@ -255,7 +255,7 @@ impl Operator {
             self.make(&Operation::CreateGateway(gateway)).await?;
         }
         for some in devices.chunks(REGISTERS_AT_ONCE) {
-            let register = |(name, dev_eui, root): (String, DevEui, Root)| {
+            let register = |(name, dev_eui, root): (String, DevEui, RegisteredKeys)| {
                 let operator = self.clone();
                 async move { operator.register(&name, dev_eui, &root).await }
             };
@@ -268,7 +268,12 @@ impl Operator {
         Ok(())
     }
 
-    async fn register(&self, name: &str, dev_eui: DevEui, root: &Root) -> Result<(), String> {
+    async fn register(
+        &self,
+        name: &str,
+        dev_eui: DevEui,
+        root: &RegisteredKeys,
+    ) -> Result<(), String> {
         let (personal, dev_eui_text) = (root.personal.as_ref(), dev_eui.to_string());
         let device = Device {
             dev_eui: dev_eui_text.clone(),
@@ -298,7 +303,7 @@ impl Operator {
     /// next uplink frame counter and the next downlink frame counter. The simulator sets the
     /// downlink frame counter to the first unused value. This prevents counter reuse when a device
     /// is registered again after the cluster has lost its data.
-    fn activation(&self, dev_eui: DevEui, personal: &Personal) -> DeviceActivation {
+    fn activation(&self, dev_eui: DevEui, personal: &AbpSession) -> DeviceActivation {
         let (network, application) = match &personal.keys {
             SessionKeys::V1_0 { nwk_s_key, app_s_key } => (nwk_s_key, app_s_key),
             SessionKeys::V1_1 { nwk_s_enc_key, app_s_key, .. } => (nwk_s_enc_key, app_s_key),
@@ -317,22 +322,22 @@ impl Operator {
     /// Creates an MQTT account with the permissions that a client in the given role needs.
     ///
     /// Errors: the text of the API error.
-    pub(super) async fn account(&self, name: &str, part: Part) -> Result<Account, String> {
+    pub(super) async fn account(&self, name: &str, part: ClientRole) -> Result<Account, String> {
         let (application, all) = match part {
-            Part::Listener
-            | Part::Onlooker { foreign: false }
-            | Part::Publisher { wide: false } => (APPLICATION, false),
-            Part::Onlooker { foreign: true } => {
+            ClientRole::Listener
+            | ClientRole::CleanListener { foreign: false }
+            | ClientRole::Publisher { wide: false } => (APPLICATION, false),
+            ClientRole::CleanListener { foreign: true } => {
                 self.found_strangers().await?;
                 (STRANGERS, false)
             }
-            Part::Publisher { wide: true } => ("", true),
+            ClientRole::Publisher { wide: true } => ("", true),
         };
         let user = MqttUser {
             name: name.to_owned(),
             application_id: application.to_owned(),
             all,
-            can_publish: matches!(part, Part::Publisher { .. }),
+            can_publish: matches!(part, ClientRole::Publisher { .. }),
             ..MqttUser::default()
         };
         let create = Operation::CreateMqttUser(user);
@@ -372,9 +377,9 @@ impl Operator {
     /// the downlink.
     ///
     /// * `cancel`: the probability that the simulated operator later tries to cancel the downlink.
-    pub(super) async fn enqueue(&self, dev_eui: DevEui, number: u32, cancel: f64, dice: &mut Dice) {
-        let (confirmed, repents) = (dice.chance(CONFIRMED), dice.chance(cancel));
-        let pause = dice.between(&REPENTS_AFTER);
+    pub(super) async fn enqueue(&self, dev_eui: DevEui, number: u32, cancel: f64, rng: &mut Rng) {
+        let (confirmed, repents) = (rng.chance(CONFIRMED), rng.chance(cancel));
+        let pause = rng.between(&CANCELS_AFTER);
         let payload = Bytes::from([&dev_eui.to_be_bytes()[6..], &number.to_be_bytes()].concat());
         self.record.queues(dev_eui, &payload, confirmed);
         let item = wire::QueueItem {
@@ -386,22 +391,23 @@ impl Operator {
         };
         let since = virtual_now();
         let result = self.try_call(Operation::Enqueue { item, flush: false }).await;
-        let answer = answer_of(&result);
-        let told = match &result {
+        let answer = outcome_of(&result);
+        let text = match &result {
             Ok(_) => "queued".to_owned(),
             Err(error) => error.to_string(),
         };
-        let text = format!("downlink {number} for {dev_eui}: {told}");
-        let (node, device) = (self.asked_last(), dev_eui);
-        let payload_told = payload.clone();
-        let fact = Fact::Queued { node, device, payload: payload_told, confirmed, since, answer };
+        let text = format!("downlink {number} for {dev_eui}: {text}");
+        let (node, device) = (self.next_node(), dev_eui);
+        let payload_copy = payload.clone();
+        let fact =
+            Fact::Queued { node, device, payload: payload_copy, confirmed, since, outcome: answer };
         self.record.fact("oper", &text, fact);
         if let (true, Ok(Outcome::Created(made))) = (repents, result) {
             sleep_virtual(pause).await;
             let cancel = Operation::CancelItem { device: dev_eui.to_string(), item: made.id };
-            let answer = answer_of(&self.try_call(cancel).await);
+            let answer = outcome_of(&self.try_call(cancel).await);
             let text = format!("cancels downlink {number} for {dev_eui}: {answer:?}");
-            let fact = Fact::Cancelled { device: dev_eui, payload, answer };
+            let fact = Fact::Cancelled { device: dev_eui, payload, outcome: answer };
             self.record.fact("oper", &text, fact);
         }
     }
@@ -410,7 +416,7 @@ impl Operator {
     ///
     /// Errors: the text of the API error.
     pub(super) async fn events(&self, after: u64) -> Result<Vec<EventItem>, String> {
-        let mut rows = Vec::new();
+        let mut events = Vec::new();
         let mut from = after;
         loop {
             let filter = EventFilter { after: Some(from), limit: PAGE, ..EventFilter::default() };
@@ -418,10 +424,10 @@ impl Operator {
                 return Err("events were asked for, and something else came".to_owned());
             };
             let full = page.events.len() >= PAGE as usize;
-            from = page.events.last().map_or(from, |row| row.sequence);
-            rows.extend(page.events);
+            from = page.events.last().map_or(from, |event| event.sequence);
+            events.extend(page.events);
             if !full {
-                return Ok(rows);
+                return Ok(events);
             }
         }
     }
@@ -439,12 +445,12 @@ const fn mac_version(version: DeviceVersion) -> &'static str {
     }
 }
 
-/// Converts the result of an API call into an [`Answer`], which says whether the call succeeded,
+/// Converts the result of an API call into an [`CallOutcome`], which says whether the call succeeded,
 /// was rejected or has an unknown outcome.
-pub(super) fn answer_of(result: &Result<Outcome, ApiError>) -> Answer {
+pub(super) fn outcome_of(result: &Result<Outcome, ApiError>) -> CallOutcome {
     match result {
-        Ok(_) => Answer::Done,
-        Err(ApiError::UnknownOutcome) => Answer::Unknown,
-        Err(_) => Answer::Refused,
+        Ok(_) => CallOutcome::Done,
+        Err(ApiError::UnknownOutcome) => CallOutcome::Unknown,
+        Err(_) => CallOutcome::Refused,
     }
 }

@@ -14,7 +14,9 @@ use scenario::{FaultKind, Scenario};
 use super::report::Report;
 use crate::invariants::Violation;
 use crate::marks::Mark;
-use crate::oracle::{Answer, Fact, FrameStep, Judgement, Order, Reading, Transmission, UplinkId};
+use crate::oracle::{
+    CallOutcome, Fact, FrameStep, Judgement, PullRespId, Reading, Transmission, UplinkId,
+};
 use crate::picture::{
     Arrow, ArrowId, EventKind, Header, LaneId, LaneKind, Outcome, Picture, PictureBuilder, SpanId,
     SpanKind, Verdict,
@@ -37,10 +39,10 @@ pub(super) struct Painter {
     /// one arrow from the device to each receiving gateway.
     heard: BTreeMap<UplinkId, Vec<ArrowId>>,
     /// The uplinks that a node has buffered on its disk, and that the cluster has not accepted yet.
-    kept: BTreeSet<UplinkId>,
+    buffered: BTreeSet<UplinkId>,
     accepted: BTreeMap<Reading, Duration>,
     /// The diagram's arrows for downlinks sent from a node to a gateway.
-    handed: BTreeMap<Order, ArrowId>,
+    handed: BTreeMap<PullRespId, ArrowId>,
     /// The node to which each MQTT client is connected.
     nodes: BTreeMap<LaneId, LaneId>,
     spans: BTreeMap<(FaultKind, String), Vec<SpanId>>,
@@ -113,12 +115,14 @@ fn is_a_moment(kind: FaultKind) -> bool {
 #[expect(clippy::wildcard_enum_match_arm, reason = "a fact without a mark of its own is a note")]
 fn event_of(fact: &Fact) -> EventKind {
     match fact {
-        Fact::JoinRequestSent { .. } | Fact::JoinAcceptHanded { .. } | Fact::Activated { .. } => {
+        Fact::JoinRequestSent { .. } | Fact::JoinAcceptSent { .. } | Fact::Activated { .. } => {
             EventKind::Join
         }
-        Fact::UplinkSent { .. } | Fact::Heard { .. } | Fact::Accepted { .. } => EventKind::Uplink,
-        Fact::DownlinkHanded { acknowledges: Some(_), .. } => EventKind::Ack,
-        Fact::DownlinkHanded { .. } | Fact::Decided { .. } | Fact::Judged { .. } => {
+        Fact::UplinkSent { .. } | Fact::GatewayReceived { .. } | Fact::Accepted { .. } => {
+            EventKind::Uplink
+        }
+        Fact::DownlinkSent { acknowledges: Some(_), .. } => EventKind::Ack,
+        Fact::DownlinkSent { .. } | Fact::TxAcked { .. } | Fact::Judged { .. } => {
             EventKind::Downlink
         }
         Fact::Arrived { .. } => EventKind::Downlink,
@@ -151,7 +155,7 @@ impl Painter {
             gateways: BTreeMap::new(),
             sent: BTreeMap::new(),
             heard: BTreeMap::new(),
-            kept: BTreeSet::new(),
+            buffered: BTreeSet::new(),
             accepted: BTreeMap::new(),
             handed: BTreeMap::new(),
             nodes: BTreeMap::new(),
@@ -201,31 +205,31 @@ impl Painter {
             Fact::JoinRequestSent { dev_eui, .. } => {
                 self.devices.insert(*dev_eui, lane);
             }
-            Fact::Heard { gateway, device, reading, .. } => {
+            Fact::GatewayReceived { gateway, device, reading, .. } => {
                 self.gateways.insert(*gateway, lane);
                 self.heard(at, lane, *device, reading.as_ref());
             }
             Fact::Accepted { event, .. } => self.accepted(at, &event.reading),
-            Fact::DownlinkHanded { how, f_cnt, acknowledges, .. } => {
+            Fact::DownlinkSent { how, f_cnt, acknowledges, .. } => {
                 let label = format!("down {f_cnt}");
                 let label = if acknowledges.is_some() { label + " ack" } else { label };
                 self.handed(at, lane, how, &label, text);
             }
-            Fact::JoinAcceptHanded { how, .. } => self.handed(at, lane, how, "join-accept", text),
-            Fact::Decided { order, status } => self.decided(at, order, *status),
+            Fact::JoinAcceptSent { how, .. } => self.handed(at, lane, how, "join-accept", text),
+            Fact::TxAcked { pull_resp: order, status } => self.decided(at, order, *status),
             Fact::Judged { device, judgement, .. } => self.judged(at, *device, *judgement, text),
             Fact::Delivered { event, .. } => {
                 let label = format!("up {}", event.reading.f_cnt);
                 self.message(at, lane, &label, text);
             }
             Fact::Received { message, .. } => self.message(at, lane, &message.topic, text),
-            Fact::Queued { node, answer, .. } => self.call(at, lane, node, *answer, text),
+            Fact::Queued { node, outcome: answer, .. } => self.call(at, lane, node, *answer, text),
             Fact::Connecting { node, .. } => {
                 let node = self.lane(node);
                 self.nodes.insert(lane, node);
             }
             Fact::Fault { kind, target, begins } => self.fault(at, *kind, target, *begins),
-            Fact::Frame { step: FrameStep::Kept { uplink, .. }, .. } => self.kept(uplink),
+            Fact::Frame { step: FrameStep::Buffered { uplink, .. }, .. } => self.buffered(uplink),
             Fact::Calm => self.phase(at, "rest"),
             _ => {}
         }
@@ -267,17 +271,18 @@ impl Painter {
     fn accepted(&mut self, at: Duration, reading: &Reading) {
         self.accepted.entry(reading.clone()).or_insert(at);
         let uplink = reading.into();
-        let verdict = if self.kept.remove(&uplink) { Verdict::Waited } else { Verdict::Accepted };
+        let verdict =
+            if self.buffered.remove(&uplink) { Verdict::Waited } else { Verdict::Accepted };
         for arrow in self.heard.remove(&uplink).unwrap_or_default() {
             self.builder.settle(arrow, None, verdict, "in the event log");
         }
     }
 
-    fn kept(&mut self, uplink: &UplinkId) {
+    fn buffered(&mut self, uplink: &UplinkId) {
         let Some(arrows) = self.heard.get(uplink) else { return };
-        self.kept.insert(uplink.clone());
+        self.buffered.insert(uplink.clone());
         for arrow in arrows {
-            self.builder.settle(*arrow, None, Verdict::Kept, "waits on a disk for the log");
+            self.builder.settle(*arrow, None, Verdict::Buffered, "waits on a disk for the log");
         }
     }
 
@@ -293,10 +298,10 @@ impl Painter {
             label: label.to_owned(),
             detail: format!("{text}; {mhz} MHz, {} dBm", how.power_dbm),
         });
-        self.handed.insert(how.order(), arrow);
+        self.handed.insert(how.id(), arrow);
     }
 
-    fn decided(&mut self, at: Duration, order: &Order, status: TxStatus) {
+    fn decided(&mut self, at: Duration, order: &PullRespId, status: TxStatus) {
         let Some(arrow) = self.handed.remove(order) else { return };
         let verdict = match status {
             TxStatus::Ok => Verdict::Accepted,
@@ -337,14 +342,14 @@ impl Painter {
     }
 
     /// Adds an arrow to the diagram for a completed API call.
-    fn call(&mut self, at: Duration, from: LaneId, node: &str, answer: Answer, text: &str) {
+    fn call(&mut self, at: Duration, from: LaneId, node: &str, answer: CallOutcome, text: &str) {
         let to = self.lane(node);
         let verdict = match answer {
-            Answer::Done => Verdict::Accepted,
-            Answer::Refused => Verdict::Refused,
-            Answer::Unknown => Verdict::Lost,
+            CallOutcome::Done => Verdict::Accepted,
+            CallOutcome::Refused => Verdict::Refused,
+            CallOutcome::Unknown => Verdict::Lost,
         };
-        let arrived_at = (answer != Answer::Unknown).then_some(at);
+        let arrived_at = (answer != CallOutcome::Unknown).then_some(at);
         self.builder.arrow(Arrow {
             from,
             to,

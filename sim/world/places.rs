@@ -11,14 +11,14 @@ use std::sync::{Arc, Mutex};
 use madsim::task::NodeId;
 
 use crate::net::Net;
-use crate::runtime::held;
+use crate::runtime::locked;
 
 /// Third octet of the IPv4 addresses that the simulated nodes use for peer traffic.
 const THIRD: u8 = 7;
 
 /// The addresses at which the nodes reach each other. All clones share the same address table.
 #[derive(Clone)]
-pub(super) struct Places(Arc<Mutex<Inner>>);
+pub(super) struct Addresses(Arc<Mutex<Inner>>);
 
 struct Inner {
     /// The current address of each node, in order of node index.
@@ -27,7 +27,7 @@ struct Inner {
     free: VecDeque<IpAddr>,
 }
 
-impl Places {
+impl Addresses {
     /// Allocates addresses for `count` nodes, plus one spare address.
     pub(super) fn new(count: u8) -> Self {
         let address = |place: u8| IpAddr::V4(Ipv4Addr::new(10, 0, THIRD, place + 1));
@@ -39,12 +39,12 @@ impl Places {
     ///
     /// * `place`: the index of the node, from 0.
     pub(super) fn of(&self, place: u8) -> IpAddr {
-        held(&self.0).used[usize::from(place)]
+        locked(&self.0).used[usize::from(place)]
     }
 
     /// Returns the current addresses of all nodes.
     pub(super) fn all(&self) -> Vec<IpAddr> {
-        held(&self.0).used.clone()
+        locked(&self.0).used.clone()
     }
 
     /// Assigns a new IP address to a stopped node, choosing the address that has been free the
@@ -53,7 +53,7 @@ impl Places {
     /// * `place`: the index of the node, from 0.
     /// * `host`: the node's host in the simulated network.
     pub(super) fn change(&self, place: u8, host: NodeId) -> IpAddr {
-        let mut inner = held(&self.0);
+        let mut inner = locked(&self.0);
         let before = inner.used[usize::from(place)];
         Net::current().give_back(before);
         inner.free.push_back(before);

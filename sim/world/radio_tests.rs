@@ -9,16 +9,16 @@ use scenario::Scenario;
 
 use super::tests::MEMORY_MIB;
 use super::{Record, Report, run};
-use crate::runtime::held;
+use crate::runtime::locked;
 use crate::trace::{Format, Trace};
 
 /// An in-memory buffer that captures the trace output of a simulation.
 #[derive(Clone, Default)]
-struct Paper(Arc<Mutex<Vec<u8>>>);
+struct TraceBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Write for Paper {
+impl Write for TraceBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        held(&self.0).write(bytes)
+        locked(&self.0).write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -28,12 +28,12 @@ impl Write for Paper {
 
 /// The result of a run and the lines of its trace. Each trace line consists of a time in seconds,
 /// the name of a host or device, and a message.
-pub(super) struct Told {
+pub(super) struct TracedRun {
     pub(super) report: Report,
     lines: Vec<(f64, String, String)>,
 }
 
-impl Told {
+impl TracedRun {
     /// Returns the trace lines that one source, such as "gw1", has written. `lane` is the name of
     /// the source. A line is included only if it starts with the string passed in `begin`. Each
     /// item contains the line's timestamp in seconds, and the message without the prefix.
@@ -59,24 +59,24 @@ impl Told {
     }
 }
 
-pub(super) fn tell(text: &str, seed: u64) -> Told {
+pub(super) fn simulate(text: &str, seed: u64) -> TracedRun {
     let text = format!("title = \"t\"\n{text}");
     let mut scenario = Scenario::parse("t.toml", &text).unwrap();
     scenario.bounds.memory_mib = MEMORY_MIB;
-    let paper = Paper::default();
+    let paper = TraceBuffer::default();
     let out: Box<dyn Write + Send> = Box::new(paper.clone());
     let thread = std::thread::spawn(move || {
         run(&scenario, seed, None, &Record::new(Trace::new(Format::Text, out)))
     });
     let report = thread.join().unwrap();
-    let text = String::from_utf8(held(&paper.0).clone()).unwrap();
+    let text = String::from_utf8(locked(&paper.0).clone()).unwrap();
     let line = |line: &str| {
         let mut parts = line.trim_start().splitn(2, "  ");
         let at = parts.next().unwrap_or_default().parse().unwrap();
         let (lane, text) = parts.next().unwrap_or_default().split_once(' ').unwrap();
         (at, lane.to_owned(), text.trim_start().to_owned())
     };
-    Told { report, lines: text.lines().map(line).collect() }
+    TracedRun { report, lines: text.lines().map(line).collect() }
 }
 
 /// Parses the number at the start of a string.
@@ -88,8 +88,8 @@ fn number(text: &str) -> u64 {
 const DEV1: &str = "70b3d57ed0000000";
 
 /// Returns the frame counters of the first device's uplinks in the final event log.
-fn accepted(told: &Told) -> Vec<u64> {
-    let rows: Vec<(u64, u64)> = told
+fn accepted(run: &TracedRun) -> Vec<u64> {
+    let rows: Vec<(u64, u64)> = run
         .of("audit", "row ")
         .filter_map(|(_, rest)| {
             let (row, what) = rest.strip_suffix(DEV1)?.split_once(": up ")?;
@@ -102,7 +102,7 @@ fn accepted(told: &Told) -> Vec<u64> {
 
 #[test]
 fn personalised_devices_roll_over_and_the_upper_half_counts_on() {
-    let told = tell(
+    let run = simulate(
         r#"
         duration = "90s"
         settle = "60s"
@@ -124,11 +124,11 @@ fn personalised_devices_roll_over_and_the_upper_half_counts_on() {
         "#,
         5,
     );
-    told.is_fine(10);
-    let accepted = accepted(&told);
+    run.is_fine(10);
+    let accepted = accepted(&run);
     assert!(accepted.contains(&65_530) && accepted.contains(&65_540), "{accepted:?}");
-    assert_eq!(told.count("dev1", "asks to join"), 0);
-    assert_eq!(told.report.counts.joined, 0);
+    assert_eq!(run.count("dev1", "asks to join"), 0);
+    assert_eq!(run.report.counts.joined, 0);
 }
 
 const RESET: &str = r#"
@@ -150,36 +150,34 @@ const RESET: &str = r#"
 
 #[test]
 fn a_personalised_device_that_begins_anew_is_taken_at_once_where_it_may() {
-    let told = tell(RESET, 1);
-    told.is_fine(10);
-    let accepted = accepted(&told);
+    let run = simulate(RESET, 1);
+    run.is_fine(10);
+    let accepted = accepted(&run);
     let again = accepted.windows(2).position(|pair| pair[1] < pair[0]).unwrap();
     assert!(again > 2 && accepted[again + 1] <= 1, "{accepted:?}");
     // The downlink frame counter must keep increasing, even though the device has reset its uplink
     // counter.
-    let down: Vec<u64> = told
-        .of("dev1", "judges a frame: Accepted { fcnt: ")
-        .map(|(_, rest)| number(rest))
-        .collect();
+    let down: Vec<u64> =
+        run.of("dev1", "judges a frame: Accepted { fcnt: ").map(|(_, rest)| number(rest)).collect();
     assert!(down.is_sorted() && down.len() > 10, "{down:?}");
 }
 
 #[test]
 fn and_where_it_may_not_it_is_refused_until_it_is_above_its_last_number() {
-    let told = tell(&RESET.replace("skip_fcnt_check = true", ""), 1);
-    told.is_fine(3);
-    let accepted = accepted(&told);
-    let (reset_at, _) = told.of("dev1", "restarts, its memory is lost").next().unwrap();
-    let sent_again = told.of("dev1", "up 0 ").filter(|(at, _)| *at > reset_at).count();
+    let run = simulate(&RESET.replace("skip_fcnt_check = true", ""), 1);
+    run.is_fine(3);
+    let accepted = accepted(&run);
+    let (reset_at, _) = run.of("dev1", "restarts, its memory is lost").next().unwrap();
+    let sent_again = run.of("dev1", "up 0 ").filter(|(at, _)| *at > reset_at).count();
     assert!(sent_again > 0);
     assert!(accepted.windows(2).all(|pair| pair[0] < pair[1]), "{accepted:?}");
-    let (last_at, _) = told.of("app1", "up ").last().unwrap();
+    let (last_at, _) = run.of("app1", "up ").last().unwrap();
     assert!(last_at > 150.0, "it has come back: {last_at}");
 }
 
 #[test]
 fn of_twins_the_one_that_heard_a_device_answers_it() {
-    let told = tell(
+    let run = simulate(
         r#"
         duration = "2m"
         settle = "60s"
@@ -194,23 +192,23 @@ fn of_twins_the_one_that_heard_a_device_answers_it() {
         "#,
         1,
     );
-    told.is_fine(10);
-    let (heard, heard_by_twin) = (told.count("gw1", "hears up"), told.count("gw2", "hears up"));
+    run.is_fine(10);
+    let (heard, heard_by_twin) = (run.count("gw1", "hears up"), run.count("gw2", "hears up"));
     assert!(heard > 20 && heard_by_twin > 20);
     let sent = |end: &str| -> usize {
-        let of = |lane| told.of(lane, "txpk ").filter(|(_, rest)| rest.ends_with(end)).count();
+        let of = |lane| run.of(lane, "txpk ").filter(|(_, rest)| rest.ends_with(end)).count();
         of("gw1") + of("gw2")
     };
     // Each gateway has its own timestamp counter (`tmst`). If a downlink went to the wrong gateway,
     // its `tmst` would not match that gateway's counter, and the gateway would report `TooEarly`.
     assert!(sent("Ok") > 20 && sent("TooEarly") < 5, "each is sent its own");
-    let calm = told.of("world", "calm").next().unwrap().0;
-    assert_eq!(told.of("gw2", "hears").filter(|(at, _)| *at > calm).count(), 0, "taken off");
+    let calm = run.of("world", "calm").next().unwrap().0;
+    assert_eq!(run.of("gw2", "hears").filter(|(at, _)| *at > calm).count(), 0, "taken off");
 }
 
 #[test]
 fn late_copies_are_no_new_readings_and_come_too_late_to_be_answered() {
-    let told = tell(
+    let run = simulate(
         r#"
         duration = "2m"
         settle = "60s"
@@ -228,16 +226,16 @@ fn late_copies_are_no_new_readings_and_come_too_late_to_be_answered() {
         "#,
         1,
     );
-    told.is_fine(10);
-    let copies = told.count("gw1", "forwards up") + told.count("gw2", "forwards up");
-    let joins = told.count("gw1", "forwards join") + told.count("gw2", "forwards join");
+    run.is_fine(10);
+    let copies = run.count("gw1", "forwards up") + run.count("gw2", "forwards up");
+    let joins = run.count("gw1", "forwards join") + run.count("gw2", "forwards join");
     assert!(copies > 30 && joins > 2, "{copies} copies, and {joins} of joins");
-    assert!(told.report.counts.accepted <= told.report.counts.uplinks);
+    assert!(run.report.counts.accepted <= run.report.counts.uplinks);
 }
 
 #[test]
 fn a_counter_may_wrap_and_jump_and_a_gateway_lose_power() {
-    let told = tell(
+    let run = simulate(
         r#"
         duration = "2m"
         settle = "60s"
@@ -262,27 +260,27 @@ fn a_counter_may_wrap_and_jump_and_a_gateway_lose_power() {
         "#,
         2,
     );
-    told.is_fine(20);
+    run.is_fine(20);
     for lane in ["gw1", "gw2"] {
-        let counts: Vec<(f64, u64)> = told
+        let counts: Vec<(f64, u64)> = run
             .of(lane, "hears ")
             .map(|(at, rest)| (at, number(rest.rsplit(" at ").next().unwrap_or_default())))
             .collect();
         let wrapped = |pair: &&[(f64, u64)]| pair[1].0 < 70.0 && pair[1].1 < pair[0].1;
         assert_eq!(counts.windows(2).filter(wrapped).count(), 1, "{lane} wraps once");
     }
-    assert_eq!(told.count("gw1", "its counter starts anew"), 3);
-    assert_eq!(told.count("gw2", "its counter starts anew"), 1, "when power is back");
-    let off = told.of("gw2", "no power").next().unwrap().0;
-    let on = told.of("gw2", "power is back").next().unwrap().0;
-    let meanwhile = |lane| told.of(lane, "hears").filter(|(at, _)| (off..on).contains(at)).count();
+    assert_eq!(run.count("gw1", "its counter starts anew"), 3);
+    assert_eq!(run.count("gw2", "its counter starts anew"), 1, "when power is back");
+    let off = run.of("gw2", "no power").next().unwrap().0;
+    let on = run.of("gw2", "power is back").next().unwrap().0;
+    let meanwhile = |lane| run.of(lane, "hears").filter(|(at, _)| (off..on).contains(at)).count();
     assert!(meanwhile("gw1") > 3 && meanwhile("gw2") == 0);
-    assert!(told.of("gw2", "hears").any(|(at, _)| at > on));
+    assert!(run.of("gw2", "hears").any(|(at, _)| at > on));
 }
 
 #[test]
 fn tx_acks_get_lost_or_come_late_and_downlinks_are_refused() {
-    let told = tell(
+    let run = simulate(
         r#"
         duration = "2m"
         settle = "60s"
@@ -305,10 +303,10 @@ fn tx_acks_get_lost_or_come_late_and_downlinks_are_refused() {
         "#,
         1,
     );
-    told.is_fine(10);
+    run.is_fine(10);
     let both = |begin, end: &str| -> usize {
         ["gw1", "gw2"]
-            .map(|lane| told.of(lane, begin).filter(|(_, t)| t.ends_with(end)).count())
+            .map(|lane| run.of(lane, begin).filter(|(_, t)| t.ends_with(end)).count())
             .iter()
             .sum()
     };
@@ -317,16 +315,16 @@ fn tx_acks_get_lost_or_come_late_and_downlinks_are_refused() {
     // sends the downlink again for RX2. The gateway might then receive the resent downlink while it
     // is still transmitting the first copy.
     assert_eq!(both("dropped a datagram", ""), both("dropped a datagram", "emitting"));
-    assert!(told.report.counts.downlinks > 3, "{:?}", told.report);
-    let calm = told.of("world", "calm").next().unwrap().0;
-    let after = told.of("gw1", "txpk").filter(|(at, text)| *at > calm && text.ends_with("Packet"));
+    assert!(run.report.counts.downlinks > 3, "{:?}", run.report);
+    let calm = run.of("world", "calm").next().unwrap().0;
+    let after = run.of("gw1", "txpk").filter(|(at, text)| *at > calm && text.ends_with("Packet"));
     assert_eq!(after.count(), 0, "nothing is refused any more");
 }
 
 /// Returns the DevNonces of a device's join-requests, and the number of its successful joins.
-fn joins(told: &Told, lane: &str) -> (Vec<u64>, usize) {
-    let nonces = told.of(lane, "asks to join, nonce ").map(|(_, rest)| number(rest)).collect();
-    (nonces, told.count(lane, "joined as"))
+fn joins(run: &TracedRun, lane: &str) -> (Vec<u64>, usize) {
+    let nonces = run.of(lane, "asks to join, nonce ").map(|(_, rest)| number(rest)).collect();
+    (nonces, run.count(lane, "joined as"))
 }
 
 const FORGETFUL: &str = r#"
@@ -348,27 +346,27 @@ const FORGETFUL: &str = r#"
 
 #[test]
 fn a_device_that_has_forgotten_its_nonces_comes_back_in_both_versions() {
-    let told = tell(FORGETFUL, 1);
-    told.is_fine(10);
-    let (nonces, joined) = joins(&told, "dev1");
+    let run = simulate(FORGETFUL, 1);
+    run.is_fine(10);
+    let (nonces, joined) = joins(&run, "dev1");
     assert!(joined > 4 && nonces.len() < joined + 3, "{nonces:?}");
 
-    let told = tell(&FORGETFUL.replace("1.0.3", "1.0.4"), 1);
-    told.is_fine(10);
-    let (nonces, joined) = joins(&told, "dev1");
+    let run = simulate(&FORGETFUL.replace("1.0.3", "1.0.4"), 1);
+    run.is_fine(10);
+    let (nonces, joined) = joins(&run, "dev1");
     let again = nonces.iter().rposition(|nonce| *nonce == 0).unwrap();
     assert!(again > 2, "it counts from 0 again: {nonces:?}");
     let highest = nonces[..again].iter().max().unwrap();
     let refused = nonces[again..].iter().filter(|nonce| *nonce <= highest).count();
     assert_eq!(refused, usize::try_from(*highest).unwrap() + 1, "each is asked with once more");
     assert!(nonces.last() > Some(highest) && joined > again, "and then it is in: {nonces:?}");
-    let (others, joined) = joins(&told, "dev2");
+    let (others, joined) = joins(&run, "dev2");
     assert!(others.is_sorted() && joined > 4, "{others:?}");
 }
 
 #[test]
 fn two_hundred_devices_join_anew_at_once() {
-    let told = tell(
+    let run = simulate(
         r#"
         duration = "3m"
         settle = "60s"
@@ -397,9 +395,9 @@ fn two_hundred_devices_join_anew_at_once() {
         "#,
         1,
     );
-    told.is_fine(30);
-    let begins = told.of("world", "join_storm begins").next().unwrap().0;
-    let asked: BTreeSet<&str> = told
+    run.is_fine(30);
+    let begins = run.of("world", "join_storm begins").next().unwrap().0;
+    let asked: BTreeSet<&str> = run
         .lines
         .iter()
         .filter(|(at, _, text)| {
@@ -408,7 +406,7 @@ fn two_hundred_devices_join_anew_at_once() {
         .map(|(_, lane, _)| lane.as_str())
         .collect();
     assert!(asked.len() > 190, "{}", asked.len());
-    let joined_again = told
+    let joined_again = run
         .lines
         .iter()
         .filter(|(at, _, text)| *at > begins && text.starts_with("joined as"))
@@ -418,7 +416,7 @@ fn two_hundred_devices_join_anew_at_once() {
 
 #[test]
 fn a_gateway_is_cut_off_until_the_node_that_runs_knows_where_it_is() {
-    let told = tell(
+    let run = simulate(
         r#"
         duration = "2m"
         settle = "60s"
@@ -442,10 +440,10 @@ fn a_gateway_is_cut_off_until_the_node_that_runs_knows_where_it_is() {
         "#,
         1,
     );
-    told.is_fine(5);
-    let (begin, _) = told.of("world", "the workload begins").next().unwrap();
+    run.is_fine(5);
+    let (begin, _) = run.of("world", "the workload begins").next().unwrap();
     let cut_off = |from: f64, to: f64| -> Vec<bool> {
-        let heard = told.of("gw1", "hears up");
+        let heard = run.of("gw1", "hears up");
         let heard = heard.filter(|(at, _)| (begin + from..begin + to).contains(at));
         heard.map(|(_, text)| text.ends_with("cut off")).collect()
     };
@@ -460,8 +458,8 @@ fn a_gateway_is_cut_off_until_the_node_that_runs_knows_where_it_is() {
 }
 
 /// Returns the uplinks that the device has sent, and the uplinks that the gateway has received.
-fn said_and_heard(gateway: &str) -> (Vec<String>, Vec<String>) {
-    let told = tell(
+fn sent_and_received(gateway: &str) -> (Vec<String>, Vec<String>) {
+    let run = simulate(
         &format!(
             r#"
             duration = "2m"
@@ -479,10 +477,10 @@ fn said_and_heard(gateway: &str) -> (Vec<String>, Vec<String>) {
         ),
         3,
     );
-    told.is_fine(0);
-    let calm = told.of("world", "calm").next().unwrap().0;
+    run.is_fine(0);
+    let calm = run.of("world", "calm").next().unwrap().0;
     let lines = |lane, begin| -> Vec<String> {
-        let lines = told.of(lane, begin).filter(|(at, _)| *at < calm);
+        let lines = run.of(lane, begin).filter(|(at, _)| *at < calm);
         lines.map(|(_, rest)| rest.split(' ').next().unwrap_or_default().to_owned()).collect()
     };
     (lines("dev1", "up "), lines("gw1", "hears up "))
@@ -490,10 +488,10 @@ fn said_and_heard(gateway: &str) -> (Vec<String>, Vec<String>) {
 
 #[test]
 fn one_trouble_more_or_less_moves_no_other_draw() {
-    let (said, heard) = said_and_heard("");
+    let (said, heard) = sent_and_received("");
     assert!(said.len() > 20 && (said.len() / 4..said.len()).contains(&heard.len()));
     for trouble in ["tx_refused = 1.0", "tx_ack_lost = 1.0", "late_share = 1.0"] {
-        let (also_said, also_heard) = said_and_heard(trouble);
+        let (also_said, also_heard) = sent_and_received(trouble);
         // If the gateway rejects a downlink for RX1, the device receives nothing in RX1 and has to
         // stay listening for RX2. A faulty gateway can therefore keep the device waiting longer
         // after each uplink, so the device might send fewer uplinks. Truncate the two lists of

@@ -11,9 +11,9 @@ use host::storage::Op;
 use store::{Reply, RequestId, State};
 
 use super::record::Record;
-use super::scribe::{Scribe, written_frame};
+use super::scribe::{ApplyRecorder, written_frame};
 use crate::oracle::{Acceptance, Fact, FrameStep};
-use crate::outside::{Onlooker, Overseer};
+use crate::outside::{ApplyObserver, WriteObserver};
 
 /// Added to the recovered cluster's log indexes, to keep them apart from those of the other log.
 const INDEXES_FROM: u64 = 1 << 32;
@@ -23,31 +23,35 @@ const INDEXES_FROM: u64 = 1 << 32;
 pub(super) struct RecoveryObserver {
     node: String,
     record: Record,
-    scribe: Scribe,
+    recorder: ApplyRecorder,
 }
 
 impl RecoveryObserver {
     pub(super) fn new(node: &str, record: &Record) -> Self {
-        Self { node: node.to_owned(), record: record.clone(), scribe: Scribe::new(node, record) }
+        Self {
+            node: node.to_owned(),
+            record: record.clone(),
+            recorder: ApplyRecorder::new(node, record),
+        }
     }
 }
 
-impl Overseer for RecoveryObserver {
+impl ApplyObserver for RecoveryObserver {
     fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State) {
         let Content::Command(bytes) = &entry.content else { return };
         let Ok(decoded) = store::decode_entry(bytes) else { return };
         for (proposal, (_, reply)) in decoded.proposals.iter().zip(replies) {
             let command = &proposal.command;
-            self.scribe.tell_accepted(command, reply, state);
-            self.scribe.tell_grants(INDEXES_FROM + entry.index, command, reply, state);
-            self.record.ledgers(|all| all.decide_recovered(command, reply, state));
+            self.recorder.report_accepted(command, reply, state);
+            self.recorder.report_ranges(INDEXES_FROM + entry.index, command, reply, state);
+            self.record.logs(|all| all.decide_recovered(command, reply, state));
         }
     }
 
     fn restored(&self, state: &State) {
         self.record.note_cluster(state);
         // A recovery also applies the uncommitted end of the node's log.
-        let log = self.record.ledgers(|all| all.of(&self.node));
+        let log = self.record.logs(|all| all.of(&self.node));
         for reading in log.replay(u64::MAX).unwrap_or_default().permits.uplinks.values() {
             let session = state.device(reading.device).and_then(|one| one.session.as_ref());
             if session.is_some_and(|session| session.uplink.last == Some(reading.f_cnt)) {
@@ -55,13 +59,13 @@ impl Overseer for RecoveryObserver {
                 let (late, is_behind, has_ended) = (false, false, false);
                 let decision = Acceptance { uplink, proposer, late, is_behind, has_ended };
                 let (node, step) = (self.node.clone(), FrameStep::Accepted(decision));
-                self.record.tell(Fact::Frame { node, step });
+                self.record.observe(Fact::Frame { node, step });
             }
         }
     }
 }
 
-impl Onlooker for RecoveryObserver {
+impl WriteObserver for RecoveryObserver {
     fn logged(&self, _: u64, _: &Bytes) {}
 
     fn snapshot(&self) {}

@@ -11,15 +11,15 @@ use madsim::task::NodeId;
 use scenario::{Fault, FaultKind};
 
 use super::World;
-use super::client::Part;
-use super::log::Auditor;
+use super::client::ClientRole;
+use super::log::EventReader;
 use super::machine::{Machine, PORT_MQTT};
-use super::mote::{Order, Outcomes};
+use super::mote::{DeviceAction, Outcomes};
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::net::Quality;
 use crate::oracle::{Event, Fact};
-use crate::runtime::{held, sleep_virtual};
+use crate::runtime::{locked, sleep_virtual};
 use crate::sometimes;
 
 /// The probability that a gateway or client is picked to have its faults healed at the end of a
@@ -36,12 +36,12 @@ impl World {
     pub(super) async fn come_to_rest(&self) -> Vec<String> {
         let core = self.draw_core();
         self.record.fact("world", &format!("calm; the core: {}", core.join(" ")), Fact::Calm);
-        self.mend(&core).await;
+        self.heal(&core).await;
         self.net.set_quality(Quality::default());
         let nodes = self.machines_of(&core);
-        self.meadow.rest(&nodes.iter().map(Machine::id).collect());
-        let doors: Vec<_> = nodes.iter().map(|machine| machine.socket(PORT_MQTT)).collect();
-        self.clients.iter().for_each(|(_, standing)| standing.rest(&doors));
+        self.fleet.rest(&nodes.iter().map(Machine::id).collect());
+        let addresses: Vec<_> = nodes.iter().map(|machine| machine.socket(PORT_MQTT)).collect();
+        self.clients.iter().for_each(|(_, client)| client.rest(&addresses));
         let end = virtual_now() + self.scenario.settle.0;
         let ready_within = self.scenario.bounds.ready_within.0;
         nodes.iter().for_each(Machine::start);
@@ -54,7 +54,7 @@ impl World {
         if let Err(why) = self.agree_on_routes(&core).await {
             self.unmet(&core, format!("V2: {why}"));
         }
-        while self.meadow.is_busy() && virtual_now() < end {
+        while self.fleet.is_busy() && virtual_now() < end {
             sleep_virtual(LOOKS).await;
         }
         let tries = self.scenario.bounds.probe_tries;
@@ -88,14 +88,14 @@ impl World {
     /// gateways and some clients. Where possible, the function leaves out nodes that are leaving or
     /// joining the cluster, and nodes with corrupted disks.
     fn draw_core(&self) -> Vec<String> {
-        let mut dice = self.seed.stream("core");
+        let mut rng = self.seed.stream("core");
         let mut nodes = self.machines.clone();
         let majority = nodes.len() / 2 + 1;
-        let doubtful = |one: &Machine| one.is_doubtful() || one.is_damaged();
+        let tampered = |one: &Machine| one.may_be_corrupt() || one.is_damaged();
         while nodes.len() > majority {
-            let drawn = dice.index(nodes.len());
+            let drawn = rng.index(nodes.len());
             let moving = nodes.iter().position(|one| !one.is_settled());
-            let last = moving.or_else(|| nodes.iter().position(doubtful));
+            let last = moving.or_else(|| nodes.iter().position(tampered));
             nodes.remove(last.unwrap_or(drawn));
         }
         // A member can be demoted to a non-voter if the leader cannot reach it for too long
@@ -107,14 +107,14 @@ impl World {
         let voters = inside.len() + outside.len();
         let lacking = (voters / 2 + 1).saturating_sub(inside.len());
         let sound =
-            self.machines_of(&outside).into_iter().filter(|one| one.is_settled() && !doubtful(one));
+            self.machines_of(&outside).into_iter().filter(|one| one.is_settled() && !tampered(one));
         nodes.extend(sound.take(lacking).map(|one| one.name().to_owned()));
         let gateways = self.gateways.iter().map(|(name, _)| name.clone());
         let clients = self.clients.iter().map(|(name, _)| name.clone());
         let others = [gateways.collect::<Vec<_>>(), clients.collect()].map(|names| {
-            let always = dice.index(names.len().max(1));
+            let always = rng.index(names.len().max(1));
             let chosen = |(place, name): (usize, String)| {
-                (dice.chance(IN_CORE) || place == always).then_some(name)
+                (rng.chance(IN_CORE) || place == always).then_some(name)
             };
             names.into_iter().enumerate().filter_map(chosen).collect::<Vec<_>>()
         });
@@ -124,13 +124,13 @@ impl World {
     /// Heals the faults on the hosts that are expected to recover (`core`). A fault is healed only
     /// if every host that it affects is in the `core` list. A network partition can be healed
     /// partially, because the function restores only the links between the listed hosts.
-    async fn mend(&self, core: &[String]) {
-        self.mend_partitions(core);
+    async fn heal(&self, core: &[String]) {
+        self.heal_partitions(core);
         let within = |name: &Option<String>| {
             name.as_ref().is_none_or(|name| core.contains(name) || name == "all" || name == "nodes")
         };
         let active: Vec<(usize, Fault)> = {
-            let mut active = held(&self.active);
+            let mut active = locked(&self.active);
             let inside = |fault: &Fault| {
                 [&fault.node, &fault.gateway, &fault.client, &fault.from, &fault.to]
                     .into_iter()
@@ -142,11 +142,11 @@ impl World {
             mended
         };
         for (number, fault) in active {
-            let laid = held(&self.laid).remove(&number).unwrap_or_default();
+            let laid = locked(&self.laid).remove(&number).unwrap_or_default();
             self.end(&fault, laid).await;
         }
         // All remaining faults stay active until the end of the run.
-        held(&self.active).clear();
+        locked(&self.active).clear();
         for machine in self.machines_of(core) {
             machine.disk().set_capacity(None);
         }
@@ -154,14 +154,14 @@ impl World {
 
     /// Heals network partitions between the given hosts. A blocked link is restored only if the
     /// hosts at both ends are in the list.
-    fn mend_partitions(&self, core: &[String]) {
+    fn heal_partitions(&self, core: &[String]) {
         let hosts: BTreeSet<NodeId> =
             core.iter().filter_map(|name| self.hosts.get(name)).copied().collect();
-        let mut active = held(&self.active);
+        let mut active = locked(&self.active);
         for (number, fault) in active.extract_if(.., |_, one| one.kind == FaultKind::Partition) {
-            let laid = held(&self.laid).remove(&number).unwrap_or_default();
+            let laid = locked(&self.laid).remove(&number).unwrap_or_default();
             if laid.lift_among(&self.net, &hosts) {
-                self.tell_fault(&fault, false);
+                self.report_fault(&fault, false);
             } else {
                 self.record.note("world", "the core is whole again, the rest stays apart");
             }
@@ -172,22 +172,22 @@ impl World {
     /// Only clients in the `Listener` role are checked for missing events. These clients have had a
     /// persistent subscription since before the first event.
     async fn nobody_waits(&self, core: &[String]) -> Result<(), String> {
-        if self.record.founded_anew() {
+        if self.record.was_bootstrapped_again() {
             // A new cluster has replaced the original one during this run, so the MQTT clients lost
             // their subscriptions and might have missed events. Skip the check here, because a
             // separate checker (invariant S19) works out which events each client should have
             // received.
             return Ok(());
         }
-        let rows = self.operator.events(0).await?;
-        let up = rows.iter().filter(|row| row.event == "up");
-        let log = up.map(|row| super::log::uplink(&row.body)).collect::<Result<Vec<_>, _>>()?;
-        for (name, standing) in self.clients.iter().filter(|(name, _)| core.contains(name)) {
-            if !standing.is_settled() {
+        let events = self.operator.events(0).await?;
+        let up = events.iter().filter(|event| event.event == "up");
+        let log = up.map(|event| super::log::uplink(&event.body)).collect::<Result<Vec<_>, _>>()?;
+        for (name, client) in self.clients.iter().filter(|(name, _)| core.contains(name)) {
+            if !client.is_settled() {
                 return Err(format!("{name} is not connected, or waits for an answer"));
             }
             let missing = self.record.missing(name, &log);
-            if let (Part::Listener, Some(event)) = (standing.part(), missing.first()) {
+            if let (ClientRole::Listener, Some(event)) = (client.part(), missing.first()) {
                 return Err(format!("{name} has not got {event:?}"));
             }
         }
@@ -202,15 +202,15 @@ impl World {
     async fn probe(&self, tries: u32) -> Result<(), &'static str> {
         let place = self.devices.len() - 1;
         let dev_eui = self.devices[place].1;
-        self.within_tries(tries, place, Order::Join, |now, _| now.joined > 0)
+        self.within_tries(tries, place, DeviceAction::Join, |now, _| now.joined > 0)
             .await
             .ok_or("joined")?;
-        self.within_tries(tries, place, Order::Uplink, |now, _| now.acknowledged > 0)
+        self.within_tries(tries, place, DeviceAction::Uplink, |now, _| now.acknowledged > 0)
             .await
             .ok_or("been acknowledged")?;
-        let mut dice = self.seed.stream("downlinks probe");
-        self.operator.enqueue(dev_eui, 0, 0.0, &mut dice).await;
-        self.within_tries(tries, place, Order::Uplink, |now, before| {
+        let mut rng = self.seed.stream("downlinks probe");
+        self.operator.enqueue(dev_eui, 0, 0.0, &mut rng).await;
+        self.within_tries(tries, place, DeviceAction::Uplink, |now, before| {
             now.downlinks > before.downlinks
         })
         .await
@@ -221,16 +221,16 @@ impl World {
         &self,
         tries: u32,
         place: usize,
-        order: Order,
+        order: DeviceAction,
         reached: impl Fn(Outcomes, Outcomes) -> bool,
     ) -> Option<()> {
-        let (_, before) = self.meadow.look(place);
+        let (_, before) = self.fleet.look(place);
         for _ in 0..tries {
-            self.meadow.order(place, order);
-            while self.meadow.look(place).0 {
+            self.fleet.order(place, order);
+            while self.fleet.look(place).0 {
                 sleep_virtual(LOOKS).await;
             }
-            if reached(self.meadow.look(place).1, before) {
+            if reached(self.fleet.look(place).1, before) {
                 return Some(());
             }
             sleep_virtual(Duration::from_secs(1)).await;
@@ -247,7 +247,7 @@ impl World {
             remembered.extend(strangers.map(|gateways| (machine.name(), gateways)));
         }
         let at = virtual_now();
-        let mut bounded = held(&self.bounded);
+        let mut bounded = locked(&self.bounded);
         let mut found = Vec::new();
         for machine in &nodes {
             let tasks = super::census::tasks_of(machine);
@@ -280,22 +280,22 @@ impl World {
             return self.unmet(core, format!("V1: {why} after the last cut"));
         }
         self.agree(core, ready_within).await;
-        let rows = match self.operator.events(0).await {
-            Ok(rows) => rows,
+        let events = match self.operator.events(0).await {
+            Ok(events) => events,
             Err(why) => {
                 return self.unmet(core, format!("the event log cannot be read: {why}"));
             }
         };
-        let mut auditor = Auditor::default();
+        let mut reader = EventReader::default();
         let log: Vec<Event> =
-            rows.iter().filter_map(|row| auditor.take(row, &self.record)).collect();
+            events.iter().filter_map(|event| reader.take(event, &self.record)).collect();
         let accepted = u32::try_from(log.len()).unwrap_or(u32::MAX);
         self.record.count(|counts| counts.accepted = accepted);
-        let text = format!("{} rows in the event log, {accepted} of them uplinks", rows.len());
+        let text = format!("{} rows in the event log, {accepted} of them uplinks", events.len());
         self.record.fact("world", &text, Fact::Ended { log });
         self.compare();
-        self.audit(core, &rows);
-        for (name, words) in self.record.closing_words() {
+        self.audit(core, &events);
+        for (name, words) in self.record.summaries() {
             self.record.note("world", &format!("{name}: {words}"));
         }
     }

@@ -13,7 +13,7 @@ use super::World;
 use crate::clocks::virtual_now;
 use crate::net::{Net, Noise, NoiseId};
 use crate::partition;
-use crate::runtime::{held, sleep_virtual_until};
+use crate::runtime::{locked, sleep_virtual_until};
 
 /// The keyword for "all nodes", which a `noise` fault accepts as the value of `from` or `to`.
 const NODES: &str = "nodes";
@@ -21,7 +21,7 @@ const NODES: &str = "nodes";
 /// The changes that a fault has made to network links. The simulator undoes these changes when the
 /// fault ends.
 #[derive(Debug, Default)]
-pub(super) struct Laid {
+pub(super) struct LinkChanges {
     noises: Vec<NoiseId>,
     /// The set of network links blocked by this partition.
     links: BTreeSet<(NodeId, NodeId)>,
@@ -29,7 +29,7 @@ pub(super) struct Laid {
     open: bool,
 }
 
-impl Laid {
+impl LinkChanges {
     /// Undoes the changes that the fault has made to network links.
     pub(super) fn lift(mut self, net: &Net) {
         self.noises.drain(..).for_each(|id| net.lift(id));
@@ -61,7 +61,7 @@ impl Laid {
 
 impl World {
     /// Injects a `noise` fault, which makes some network links slower or less reliable.
-    pub(super) fn lay_noise(&self, fault: &Fault) -> Laid {
+    pub(super) fn lay_noise(&self, fault: &Fault) -> LinkChanges {
         let noise = |from, to| Noise {
             from,
             to,
@@ -89,7 +89,7 @@ impl World {
                 }
             }
         }
-        Laid { noises, ..Laid::default() }
+        LinkChanges { noises, ..LinkChanges::default() }
     }
 
     /// Converts the `from` or `to` value of a fault into a list of hosts. In the returned list,
@@ -103,12 +103,12 @@ impl World {
     }
 
     /// Injects a network partition by disconnecting the affected links.
-    pub(super) fn part(&self, fault: &Fault) -> Laid {
+    pub(super) fn part(&self, fault: &Fault) -> LinkChanges {
         let host = |name: &String| self.hosts.get(name).copied();
         let links = self.links_of(fault);
         let links: BTreeSet<_> =
             links.iter().filter_map(|(from, to)| Some((host(from)?, host(to)?))).collect();
-        let mut laid = Laid { links, open: true, ..Laid::default() };
+        let mut laid = LinkChanges { links, open: true, ..LinkChanges::default() };
         laid.set_open(&self.net, false);
         laid
     }
@@ -148,14 +148,14 @@ impl World {
         end: Duration,
     ) {
         let name = fault.name.as_deref().unwrap_or_default();
-        let mut dice = self.seed.stream(&format!("flap {name}"));
+        let mut rng = self.seed.stream(&format!("flap {name}"));
         loop {
-            let until = virtual_now() + dice.between(phase);
+            let until = virtual_now() + rng.between(phase);
             sleep_virtual_until(until.min(end)).await;
-            if until >= end || !held(&self.active).contains_key(&number) {
+            if until >= end || !locked(&self.active).contains_key(&number) {
                 return;
             }
-            if let Some(laid) = held(&self.laid).get_mut(&number) {
+            if let Some(laid) = locked(&self.laid).get_mut(&number) {
                 let open = !laid.open;
                 laid.set_open(&self.net, open);
                 self.record.note("world", if open { "the partition opens" } else { "it closes" });

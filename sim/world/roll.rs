@@ -17,7 +17,7 @@ use super::World;
 use super::machine::Machine;
 use super::operator::Operator;
 use crate::clocks::virtual_now;
-use crate::runtime::{held, sleep_virtual};
+use crate::runtime::{locked, sleep_virtual};
 
 /// Before removing a node, the simulator waits up to this long for enough other nodes to be
 /// running.
@@ -25,7 +25,7 @@ const MOMENT_MAX: Duration = Duration::from_secs(10);
 /// Polling interval while the simulator waits for a condition.
 const LOOKS: Duration = Duration::from_millis(200);
 /// Delay before the simulated operator retries a failed API call.
-const SAYS_AGAIN: Duration = Duration::from_millis(500);
+const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Time limit for a node to leave or rejoin the cluster. The limit also applies to rebuilding the
 /// cluster from a single surviving node.
 const MOVES_MAX: Duration = Duration::from_secs(30);
@@ -34,7 +34,7 @@ impl World {
     /// Returns whether the cluster has enough healthy nodes to survive `fault`. Some nodes might
     /// still be recovering from earlier faults, so the function waits up to [`MOMENT_MAX`] for them
     /// to become healthy.
-    pub(super) async fn may_strike(&self, fault: &Fault) -> bool {
+    pub(super) async fn may_inject(&self, fault: &Fault) -> bool {
         let machine = self.machine(fault);
         #[expect(
             clippy::wildcard_enum_match_arm,
@@ -90,14 +90,14 @@ impl World {
     /// * `fit`: an additional condition that a node must meet in order to be counted.
     fn is_majority_without(&self, machine: &Machine, fit: impl Fn(&Machine) -> bool) -> bool {
         let sound = |one: &&Machine| {
-            one.is_settled() && fit(one) && !one.is_doubtful() && !one.is_damaged()
+            one.is_settled() && fit(one) && !one.may_be_corrupt() && !one.is_damaged()
         };
         self.others(machine).filter(sound).count() > self.machines.len() / 2
     }
 
     /// Returns whether a fault is still active.
     fn is_in_force(&self, fault: &Fault) -> bool {
-        held(&self.active).values().any(|one| one == fault)
+        locked(&self.active).values().any(|one| one == fault)
     }
 
     /// Tells a node to leave the cluster, and waits until the node has left.
@@ -149,7 +149,7 @@ impl World {
         while let Some(host) = self.others(machine).next().filter(|_| virtual_now() < end)
             && !machine.have_join(host).await
         {
-            sleep_virtual(SAYS_AGAIN).await;
+            sleep_virtual(RETRY_AFTER).await;
         }
         if fault.write.is_some() {
             self.cut_power(machine, fault).await;
@@ -181,7 +181,7 @@ impl World {
                 }
                 Err(error) => self.record.note("oper", &format!("not recovered: {error}")),
             }
-            sleep_virtual(SAYS_AGAIN).await;
+            sleep_virtual(RETRY_AFTER).await;
         }
         false
     }
@@ -191,16 +191,16 @@ impl World {
     async fn insist(&self, to: &Operator, what: &Operation, machine: &Machine, fault: &Fault) {
         while self.is_in_force(fault) && machine.is_going() {
             let answer = to.try_call(what.clone()).await;
-            let told = match &answer {
+            let text = match &answer {
                 Ok(Outcome::Membership(answer)) => format!("{}: {}", answer.state, answer.message),
                 Ok(_) => "something else was answered".to_owned(),
                 Err(error) => error.to_string(),
             };
             let name = machine.name();
-            self.record.note("oper", &format!("{} of {name}: {told}", fault.kind));
+            self.record.note("oper", &format!("{} of {name}: {text}", fault.kind));
             match answer {
                 Ok(_) | Err(ApiError::NotFound(_)) => return,
-                Err(_) => sleep_virtual(SAYS_AGAIN).await,
+                Err(_) => sleep_virtual(RETRY_AFTER).await,
             }
         }
     }

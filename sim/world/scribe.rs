@@ -1,6 +1,6 @@
 //! Observes which entries of the replicated log a node stores and applies.
 //!
-//! The simulator observes the node's state machine (through the trait [`Overseer`]) and the node's
+//! The simulator observes the node's state machine (through the trait [`ApplyObserver`]) and the node's
 //! storage. The simulator's observers do not change the node's behaviour.
 
 use std::collections::BTreeSet;
@@ -10,13 +10,13 @@ use host::autopsy;
 use host::raft::{Content, Entry};
 use host::storage::{Meta, Op, StorageError};
 use lorawan::DevEui;
-use mac::{AcceptUplink, DeviceSession, FrameName, Grant, PlanReply, SessionEpoch, UplinkReply};
+use mac::{AcceptUplink, DeviceSession, FCntRange, FrameId, PlanReply, SessionEpoch, UplinkReply};
 use store::model::Device;
 use store::{Command, Reply, RequestId, State};
 
 use super::record::Record;
-use crate::oracle::{Acceptance, Fact, FrameStep, Listed, MemberStep, RaftStep, UplinkId};
-use crate::outside::Overseer;
+use crate::oracle::{Acceptance, Fact, FrameStep, ListedMember, MemberStep, RaftStep, UplinkId};
+use crate::outside::ApplyObserver;
 
 /// Interval, in log entries, at which the simulator hashes a node's replicated state. Hashing reads
 /// the whole state, so doing it after every log entry would be too slow.
@@ -24,35 +24,36 @@ const STATE_EVERY: u64 = 64;
 
 /// Watches a node as it applies log entries. The same observer is used across restarts of the node.
 #[derive(Clone, Debug)]
-pub(super) struct Scribe {
+pub(super) struct ApplyRecorder {
     node: String,
     record: Record,
 }
 
-impl Scribe {
+impl ApplyRecorder {
     pub(super) fn new(node: &str, record: &Record) -> Self {
         Self { node: node.to_owned(), record: record.clone() }
     }
 
-    fn tell(&self, step: RaftStep) {
-        self.record.tell(Fact::Raft { node: self.node.clone(), step });
+    fn report(&self, step: RaftStep) {
+        self.record.observe(Fact::Raft { node: self.node.clone(), step });
     }
 
-    fn tell_state(&self, index: u64, state: &State) {
-        self.tell(RaftStep::State { index, hash: state.state_hash() });
+    fn report_state(&self, index: u64, state: &State) {
+        self.report(RaftStep::State { index, hash: state.state_hash() });
     }
 
-    fn tell_members(&self, index: u64, state: &State) {
+    fn report_members(&self, index: u64, state: &State) {
         let members = state.live_members().map(|(id, member)| {
-            let node = member.plate.name.split('@').next().unwrap_or_default().to_owned();
-            (id.0, Listed { node, status: member.status, boot: member.boot })
+            let node = member.identity.name.split('@').next().unwrap_or_default().to_owned();
+            (id.0, ListedMember { node, status: member.status, boot: member.boot })
         });
-        self.record.tell(Fact::Members(MemberStep::Listed { index, members: members.collect() }));
+        self.record
+            .observe(Fact::Members(MemberStep::ListedMember { index, members: members.collect() }));
     }
 
     /// Notifies the invariant checkers if the state machine accepted an uplink when it applied
     /// `command`.
-    pub(super) fn tell_accepted(&self, command: &Command, reply: &Reply, state: &State) {
+    pub(super) fn report_accepted(&self, command: &Command, reply: &Reply, state: &State) {
         let (
             Command::AcceptUplink(uplink),
             Reply::Uplink(UplinkReply::Accepted { session_epoch, .. }),
@@ -67,30 +68,36 @@ impl Scribe {
         let newest = |session: &DeviceSession| session.uplink.last;
         let decision = Acceptance {
             uplink: id_of(uplink),
-            proposer: uplink.home.0,
+            proposer: uplink.owner.0,
             late: uplink.late,
             is_behind: session.and_then(newest) > Some(uplink.f_cnt),
             has_ended: session.is_none() && !is_abp,
         };
         let (node, step) = (self.node.clone(), FrameStep::Accepted(decision));
-        self.record.tell(Fact::Frame { node, step });
+        self.record.observe(Fact::Frame { node, step });
     }
 
     /// Notifies the invariant checkers of any downlink frame counters that were reserved when
     /// `command` was applied.
-    pub(super) fn tell_grants(&self, index: u64, command: &Command, reply: &Reply, state: &State) {
+    pub(super) fn report_ranges(
+        &self,
+        index: u64,
+        command: &Command,
+        reply: &Reply,
+        state: &State,
+    ) {
         let (dev_eui, epoch, given) = match (command, reply) {
             (
                 Command::AcceptUplink(uplink),
-                Reply::Uplink(UplinkReply::Accepted { session_epoch, grant }),
-            ) => (uplink.dev_eui, *session_epoch, *grant),
-            (Command::PlanDownlink(plan), Reply::Plan(PlanReply::Planned { grant, .. })) => {
-                (plan.dev_eui, plan.session_epoch, *grant)
+                Reply::Uplink(UplinkReply::Accepted { session_epoch, range }),
+            ) => (uplink.dev_eui, *session_epoch, *range),
+            (Command::PlanDownlink(plan), Reply::Plan(PlanReply::Planned { range, .. })) => {
+                (plan.dev_eui, plan.session_epoch, *range)
             }
             _ => return,
         };
         let Some(device) = state.device(dev_eui) else { return };
-        self.tell_grant(index, (dev_eui, device), epoch, given);
+        self.report_range(index, (dev_eui, device), epoch, given);
     }
 
     /// Tells the invariant checkers that a node has been granted a range of downlink frame
@@ -98,24 +105,30 @@ impl Scribe {
     /// The same log entry can also make another node responsible for the device's downlinks. The
     /// new node then gets its own range of frame counters. If a log entry reserves two ranges of
     /// frame counters, the function reports both.
-    fn tell_grant(
+    fn report_range(
         &self,
         index: u64,
         (dev_eui, known): (DevEui, &Device),
         epoch: SessionEpoch,
-        given: Option<Grant>,
+        given: Option<FCntRange>,
     ) {
         let mut sessions = known.session.iter().chain(&known.pending_session);
         let Some(session) = sessions.find(|session| session.epoch == epoch) else { return };
-        let stands = session.n_f_cnt_down.grant.filter(|stands| Some(*stands) != given);
-        for grant in [given, stands].into_iter().flatten() {
+        let stands = session.n_f_cnt_down.range.filter(|stands| Some(*stands) != given);
+        for range in [given, stands].into_iter().flatten() {
             let (node, dev_addr) = (self.node.clone(), session.dev_addr);
-            self.record.tell(Fact::Granted { node, index, device: dev_eui, dev_addr, grant });
+            self.record.observe(Fact::FCntsReserved {
+                node,
+                index,
+                device: dev_eui,
+                dev_addr,
+                range,
+            });
         }
     }
 }
 
-impl Overseer for Scribe {
+impl ApplyObserver for ApplyRecorder {
     fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State) {
         let Entry { index, term, content } = entry;
         let mut hasher = DefaultHasher::new();
@@ -123,7 +136,7 @@ impl Overseer for Scribe {
             Content::Command(bytes) => Some(bytes.clone()),
             Content::Blank | Content::Members { .. } => None,
         };
-        self.record.ledgers(|all| all.decide(*index, command));
+        self.record.logs(|all| all.decide(*index, command));
         let decoded = match content {
             Content::Blank => None,
             Content::Command(bytes) => {
@@ -134,28 +147,28 @@ impl Overseer for Scribe {
                 let sets: [&BTreeSet<u64>; 2] = [voters, learners];
                 sets.hash(&mut hasher);
                 let (index, voters) = (*index, voters.clone());
-                self.record.tell(Fact::Members(MemberStep::Voters { index, voters }));
+                self.record.observe(Fact::Members(MemberStep::Voters { index, voters }));
                 None
             }
         };
-        self.tell(RaftStep::Applied { index: *index, term: *term, hash: hasher.finish() });
+        self.report(RaftStep::Applied { index: *index, term: *term, hash: hasher.finish() });
         let proposals = decoded.iter().flat_map(|entry| &entry.proposals);
         for (proposal, (_, reply)) in proposals.zip(replies) {
-            self.tell_accepted(&proposal.command, reply, state);
-            self.tell_grants(*index, &proposal.command, reply, state);
+            self.report_accepted(&proposal.command, reply, state);
+            self.report_ranges(*index, &proposal.command, reply, state);
             if let Command::Boot { .. } | Command::SetMemberStatus { .. } = proposal.command {
-                self.tell_members(*index, state);
+                self.report_members(*index, state);
             }
         }
         if decoded.is_some() && index.is_multiple_of(STATE_EVERY) {
-            self.tell_state(*index, state);
+            self.report_state(*index, state);
         }
     }
 
     fn restored(&self, state: &State) {
         self.record.start_with(&self.node, state);
-        self.tell(RaftStep::Restored(state.applied_index()));
-        self.tell_state(state.applied_index(), state);
+        self.report(RaftStep::Restored(state.applied_index()));
+        self.report_state(state.applied_index(), state);
     }
 }
 
@@ -166,14 +179,14 @@ fn id_of(uplink: &AcceptUplink) -> UplinkId {
 /// Notifies the invariant checkers when a node buffers an uncommitted uplink on its disk, or
 /// deletes a buffered uplink.
 pub(super) fn written_frame(node: &str, record: &Record, op: &Op) {
-    let (text, step) = if let Op::PutCursor { key, value } = op
-        && let Some((keeper, uplink)) = ::node::kept_frame(key, value)
+    let (text, step) = if let Op::PutLocalRecord { key, value } = op
+        && let Some((primary, uplink)) = ::node::buffered_uplink(key, value)
     {
-        let (name, keeper) = (FrameName::of(&uplink), keeper.0);
+        let (name, primary) = (FrameId::of(&uplink), primary.0);
         let text = format!("keeps up {} of {}", uplink.f_cnt, uplink.dev_eui);
-        (text, FrameStep::Kept { name, uplink: id_of(&uplink), keeper })
-    } else if let Op::DropCursor { key } = op
-        && let Some(name) = ::node::kept_name(key)
+        (text, FrameStep::Buffered { name, uplink: id_of(&uplink), primary })
+    } else if let Op::DropLocalRecord { key } = op
+        && let Some(name) = ::node::buffered_name(key)
     {
         (
             format!("no longer keeps up {} of {}", name.f_cnt, name.dev_eui),
@@ -190,7 +203,7 @@ pub(super) fn written_frame(node: &str, record: &Record, op: &Op) {
 pub(super) fn written(node: &str, record: &Record, op: &Op) {
     written_frame(node, record, op);
     match step_of(op) {
-        Ok(Some(step)) => record.tell(Fact::Raft { node: node.to_owned(), step }),
+        Ok(Some(step)) => record.observe(Fact::Raft { node: node.to_owned(), step }),
         Ok(None) => {}
         Err(error) => record.violate("audit", format!("{node}: unreadable write: {error}")),
     }
@@ -199,7 +212,7 @@ pub(super) fn written(node: &str, record: &Record, op: &Op) {
 /// Reports that a node could not persist its Raft vote, because the disk rejected the write.
 pub(super) fn refused(node: &str, record: &Record, op: &Op) {
     if let Op::PutMeta { key: Meta::Vote, .. } = op {
-        record.tell(Fact::Raft { node: node.to_owned(), step: RaftStep::Unvoted });
+        record.observe(Fact::Raft { node: node.to_owned(), step: RaftStep::Unvoted });
     }
 }
 
@@ -218,7 +231,7 @@ fn step_of(op: &Op) -> Result<Option<RaftStep>, StorageError> {
             let autopsy::Vote { term, leader, elected } = autopsy::vote_of(value)?;
             RaftStep::Voted { term, leader, elected }
         }
-        Op::PutMeta { key: Meta::Snapshot, value } => match autopsy::reach_of(value)? {
+        Op::PutMeta { key: Meta::Snapshot, value } => match autopsy::snapshot_index_of(value)? {
             Some(reach) => RaftStep::Snapshot(reach),
             None => return Ok(None),
         },

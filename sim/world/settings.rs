@@ -4,8 +4,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use cluster::autoclean;
-use host::discovery::Board;
-use host::forming::Beginning;
+use host::discovery::DiscoveryHandle;
+use host::forming::BootstrapMode;
 use host::peer::CookieKey;
 use host::service::{Membership, PeerSettings, Settings};
 use lorawan::NetId;
@@ -13,9 +13,9 @@ use mac::MacConfig;
 use node::api::ApiSettings;
 use node::api::wire::{Listen, NodeInfo};
 use node::broker::BrokerConfig;
-use node::rules::{HealMode, Rules};
+use node::rules::{HealMode, MemberSettings};
 use node::vault::Vault;
-use node::{Config, Founding};
+use node::{BootstrapConfig, Config};
 use scenario::Scenario;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
@@ -34,7 +34,7 @@ pub(super) const PORT_PEERS: u16 = 6_369;
 const KEEP_ENTRIES: u64 = 20;
 /// Size of a snapshot chunk in bytes. The chunks are small, so that a fault can interrupt the
 /// transfer of even a small snapshot.
-const PIECE_BYTES: usize = 2 << 10;
+const CHUNK_BYTES: usize = 2 << 10;
 
 /// Returns the settings for the node on this machine.
 pub(super) fn of(machine: &Inner) -> Settings {
@@ -42,7 +42,7 @@ pub(super) fn of(machine: &Inner) -> Settings {
     let (own, seed, record, node) = (scenario.clone(), *seed, record.clone(), name.clone());
     let socket = |port| SocketAddr::new(*address, port);
     let peers = SocketAddr::new(machine.places.of(machine.place), PORT_PEERS);
-    let board = Board::default();
+    let board = DiscoveryHandle::default();
     Settings {
         gateways: vec![socket(PORT_GATEWAYS)],
         mqtt: vec![socket(PORT_MQTT)],
@@ -52,19 +52,19 @@ pub(super) fn of(machine: &Inner) -> Settings {
             name: format!("{name}@{address}"),
             address: peers.to_string(),
             cookie: CookieKey::new(seed.bytes("cookie")),
-            beginning: beginning(machine, &board),
-            board,
+            bootstrap_mode: beginning(machine, &board),
+            discovery: board,
             region: String::new(),
         },
         node: Box::new(move |membership| {
-            let step = RaftStep::Numbered(membership.raft_id);
-            record.tell(Fact::Raft { node: node.clone(), step });
+            let step = RaftStep::Started(membership.raft_id);
+            record.observe(Fact::Raft { node: node.clone(), step });
             config(&own, seed, membership, &record)
         }),
         raft: host::raft::Settings {
             snapshot_entries: scenario.nodes.snapshot_every,
             keep_entries: KEEP_ENTRIES,
-            piece_bytes: PIECE_BYTES,
+            chunk_bytes: CHUNK_BYTES,
             ..host::raft::Settings::default()
         },
     }
@@ -73,26 +73,23 @@ pub(super) fn of(machine: &Inner) -> Settings {
 /// Returns the method by which a node finds its cluster. If the scenario uses discovery, this
 /// function also spawns a task that simulates address lookups. The task writes its results to
 /// `board`, which holds the node's discovery state.
-fn beginning(machine: &Inner, board: &Board) -> Beginning {
+fn beginning(machine: &Inner, board: &DiscoveryHandle) -> BootstrapMode {
     let address = |address: &IpAddr| {
         format!("{address}:{PORT_PEERS}").parse().expect("an address and a port")
     };
     let nodes = machine.places.all();
     if machine.scenario.nodes.discovery {
-        let dice = machine.seed.stream(&format!("directory {} {:?}", machine.name, virtual_now()));
-        madsim::task::spawn(directory::answer(
-            board.clone(),
-            machine.places.clone(),
-            dice,
-            address,
-        ));
-        return Beginning::Discover { expect: nodes.len() };
+        let rng = machine.seed.stream(&format!("directory {} {:?}", machine.name, virtual_now()));
+        madsim::task::spawn(directory::answer(board.clone(), machine.places.clone(), rng, address));
+        return BootstrapMode::Discover { expect: nodes.len() };
     }
     match &nodes[..] {
-        [] | [_] => Beginning::Alone,
-        _ if machine.scenario.nodes.join_first && machine.place == 0 => Beginning::Alone,
-        [first, ..] if machine.scenario.nodes.join_first => Beginning::Join(vec![address(first)]),
-        several => Beginning::Seeds(several.iter().map(address).collect()),
+        [] | [_] => BootstrapMode::Alone,
+        _ if machine.scenario.nodes.join_first && machine.place == 0 => BootstrapMode::Alone,
+        [first, ..] if machine.scenario.nodes.join_first => {
+            BootstrapMode::Join(vec![address(first)])
+        }
+        several => BootstrapMode::Seeds(several.iter().map(address).collect()),
     }
 }
 
@@ -103,7 +100,7 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
     let region = region(scenario).name.to_owned();
     let mut mac = MacConfig::new(raft_id, net_id);
     mac.dedup = scenario.nodes.deduplication.0;
-    mac.hold_bytes = (scenario.nodes.hold_kib as usize) << 10;
+    mac.buffer_bytes = (scenario.nodes.hold_kib as usize) << 10;
     let info = NodeInfo {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         node_id: raft_id.0,
@@ -116,13 +113,13 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
         vault: Vault::new(1, &membership.data_key),
         listeners: 1,
         mac,
-        broker: BrokerConfig { divides_routes: scenario.nodes.ring, ..BrokerConfig::new(raft_id) },
+        broker: BrokerConfig { shards_routes: scenario.nodes.ring, ..BrokerConfig::new(raft_id) },
         api: ApiSettings { region, channels: None, net_id, mqtt_port: PORT_MQTT },
-        plate: membership.plate.clone(),
-        founding: membership.founds.map(|cluster_id| founding(seed, cluster_id, membership)),
+        identity: membership.identity.clone(),
+        bootstrap: membership.bootstraps.map(|cluster_id| bootstrap(seed, cluster_id, membership)),
         info,
         ticktime: cluster::detector::TICKTIME_DEFAULT,
-        rules: Rules {
+        rules: MemberSettings {
             autoclean: autoclean::Rules {
                 after: scenario.nodes.autoclean.0,
                 min_members: scenario.nodes.min_members as usize,
@@ -132,12 +129,12 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
             } else {
                 HealMode::Merge
             },
-            ..Rules::default()
+            ..MemberSettings::default()
         },
     }
 }
 
-fn founding(seed: Seed, cluster_id: Id, membership: &Membership) -> Founding {
+fn bootstrap(seed: Seed, cluster_id: Id, membership: &Membership) -> BootstrapConfig {
     let id = |name: &str| {
         let mut bytes = [0; 16];
         bytes.copy_from_slice(&seed.bytes(name)[..16]);
@@ -160,9 +157,9 @@ fn founding(seed: Seed, cluster_id: Id, membership: &Membership) -> Founding {
         can_have_gateways: true,
         ..Tenant::default()
     };
-    Founding {
+    BootstrapConfig {
         cluster_id: Some(cluster_id),
-        founders: membership.founders.clone(),
+        founders: membership.initial_voters.clone(),
         cluster_name: "sim".to_owned(),
         admin,
         tenant,

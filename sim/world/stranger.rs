@@ -12,10 +12,10 @@ use openraft_rt::AsyncRuntime;
 
 use super::record::Record;
 use super::settings::PORT_PEERS;
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 use crate::net::{Sent, TcpStream};
 use crate::oracle::Fact;
-use crate::runtime::{MadsimRuntime, held, sleep_virtual};
+use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 
 /// Delay between the attacker's connection attempts.
 const EVERY: std::ops::Range<Duration> = Duration::from_secs(2)..Duration::from_secs(9);
@@ -47,11 +47,11 @@ impl Stranger {
 
     /// Captures the data that nodes send to each other. Call this function for all data that hosts
     /// send over TCP.
-    pub(super) fn overhear(&self, sent: &Sent<'_>) {
+    pub(super) fn intercept(&self, sent: &Sent<'_>) {
         if sent.to.port() != PORT_PEERS && sent.from.port() != PORT_PEERS {
             return;
         }
-        let mut overheard = held(&self.overheard);
+        let mut overheard = locked(&self.overheard);
         // The buffer of captured messages is full, so evict one. If possible, evict a message that
         // is not the start of a handshake. The attacker replays messages on new connections, where
         // a node expects a handshake first.
@@ -64,28 +64,32 @@ impl Stranger {
 
     /// Repeatedly connects to a random node and sends data, until the run ends.
     ///
-    /// * `doors`: the name and socket address of each node to attack.
-    pub(super) async fn knock(self, seed: Seed, doors: Vec<(String, SocketAddr)>, record: Record) {
-        let mut dice = seed.stream("stranger");
+    /// * `peers`: the name and socket address of each node to attack.
+    pub(super) async fn run(self, seed: Seed, peers: Vec<(String, SocketAddr)>, record: Record) {
+        let mut rng = seed.stream("stranger");
         loop {
-            sleep_virtual(dice.between(&EVERY)).await;
-            let (node, address) = &doors[dice.index(doors.len())];
-            let (how, words) = self.words(&mut dice);
-            let answered = say(*address, &words).await;
-            let told = format!("knocks at {node} with {how}: {answered} bytes");
+            sleep_virtual(rng.between(&EVERY)).await;
+            let (node, address) = &peers[rng.index(peers.len())];
+            let (how, words) = self.next_message(&mut rng);
+            let answered = send(*address, &words).await;
+            let text = format!("knocks at {node} with {how}: {answered} bytes");
             let (node, genuine) = (node.clone(), how == REPEATED);
-            record.fact("stranger", &told, Fact::Knocked { node, how, genuine, answered });
+            record.fact(
+                "stranger",
+                &text,
+                Fact::StrangerConnected { node, how, genuine, answered },
+            );
         }
     }
 
     /// Returns the data that the attacker sends next, with a description for the trace. Every kind
     /// of attack consumes the same number of random values. The random number generator therefore
     /// ends up in the same state whichever attack is chosen.
-    fn words(&self, dice: &mut Dice) -> (&'static str, Bytes) {
-        let (kind, place, length) = (dice.below(5), dice.draw(), dice.index(FIRST_LEN));
+    fn next_message(&self, rng: &mut Rng) -> (&'static str, Bytes) {
+        let (kind, place, length) = (rng.below(5), rng.draw(), rng.index(FIRST_LEN));
         let mut noise = vec![0; 96];
-        dice.fill(&mut noise);
-        let overheard = held(&self.overheard);
+        rng.fill(&mut noise);
+        let overheard = locked(&self.overheard);
         let count = overheard.len().max(1) as u64;
         let heard = overheard.get(usize::try_from(place % count).unwrap_or(0)).cloned();
         // A valid handshake message begins with a two-byte length field.
@@ -114,7 +118,7 @@ impl Stranger {
 
 /// Connects to a node, sends some bytes and waits for a response. Returns the length of the
 /// response in bytes.
-async fn say(address: SocketAddr, words: &[u8]) -> usize {
+async fn send(address: SocketAddr, words: &[u8]) -> usize {
     let spoken = async {
         let Ok(stream) = TcpStream::connect(address).await else { return 0 };
         let (mut reader, mut writer) = stream.split();

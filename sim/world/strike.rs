@@ -9,14 +9,14 @@ use openraft_rt::AsyncRuntime;
 use scenario::{Fault, FaultKind};
 
 use super::World;
-use super::client::Mood;
-use super::gate::Trouble;
+use super::client::ClientMode;
+use super::gate::Defects;
 use super::machine::Machine;
-use super::rift::Laid;
+use super::rift::LinkChanges;
 use crate::clocks::virtual_now;
 use crate::oracle::Fact;
 use crate::partition;
-use crate::runtime::{MadsimRuntime, held, sleep_virtual, sleep_virtual_until};
+use crate::runtime::{MadsimRuntime, locked, sleep_virtual, sleep_virtual_until};
 
 /// Some faults wait for a trigger event, such as a node acknowledging an uplink. If the trigger
 /// event does not occur within this time, the simulator injects the fault anyway.
@@ -37,8 +37,9 @@ impl World {
     pub(super) async fn endure(self: Arc<Self>, number: usize, fault: Fault, begin: Duration) {
         sleep_virtual_until(begin + fault.at.0.start).await;
         if let Some(promise) = fault.after {
-            let kept = MadsimRuntime::timeout(PROMISE_MAX, self.record.next_promise(promise)).await;
-            if kept.is_ok() {
+            let happened =
+                MadsimRuntime::timeout(PROMISE_MAX, self.record.next_promise(promise)).await;
+            if happened.is_ok() {
                 sleep_virtual(fault.aim.as_ref().map_or(Duration::ZERO, |aim| aim.0.start)).await;
             }
         }
@@ -46,12 +47,12 @@ impl World {
             return;
         }
         let fault = self.cast(fault);
-        if !self.may_strike(&fault).await {
+        if !self.may_inject(&fault).await {
             return;
         }
-        held(&self.active).insert(number, fault.clone());
+        locked(&self.active).insert(number, fault.clone());
         let laid = self.begin(&fault).await;
-        held(&self.laid).insert(number, laid);
+        locked(&self.laid).insert(number, laid);
         let lasts = fault.lasts.as_ref().map_or(Duration::ZERO, |lasts| lasts.0.start);
         match &fault.flap {
             Some(flap) => self.flap(number, &fault, &flap.0, virtual_now() + lasts).await,
@@ -59,10 +60,10 @@ impl World {
             None => {}
         }
         // Heal the fault only if it is still in the `active` map. When the workload ends, the
-        // simulator calls `World::mend`, which empties the `active` map. `World::mend` heals only
+        // simulator calls `World::heal`, which empties the `active` map. `World::heal` heals only
         // some hosts, to test that they recover while the other hosts are still faulty.
-        if held(&self.active).remove(&number).is_some() {
-            let laid = held(&self.laid).remove(&number).unwrap_or_default();
+        if locked(&self.active).remove(&number).is_some() {
+            let laid = locked(&self.laid).remove(&number).unwrap_or_default();
             self.end(&fault, laid).await;
         }
     }
@@ -84,9 +85,9 @@ impl World {
             Some("follower") => false,
             Some(_) | None => return fault,
         };
-        let mut dice = self.seed.stream(&format!("role {}", fault.name.as_deref().unwrap_or("")));
+        let mut rng = self.seed.stream(&format!("role {}", fault.name.as_deref().unwrap_or("")));
         let (leader, all) = (self.leader(), 0..self.machines.len());
-        let drawn = dice.draw();
+        let drawn = rng.draw();
         let mut able: Vec<usize> =
             all.clone().filter(|place| (Some(*place) == leader) == leads).collect();
         if able.is_empty() {
@@ -102,7 +103,7 @@ impl World {
         self.machines.iter().map(|machine| machine.name().to_owned()).collect()
     }
 
-    pub(super) fn tell_fault(&self, fault: &Fault, begins: bool) {
+    pub(super) fn report_fault(&self, fault: &Fault, begins: bool) {
         let (kind, target) = (fault.kind, fault.target());
         let verb = if begins { "begins" } else { "ends" };
         let text = format!("{kind} {target} {verb}").replace("  ", " ");
@@ -115,8 +116,8 @@ impl World {
         self.machines.iter().find(named).unwrap_or(&self.machines[0])
     }
 
-    async fn begin(&self, fault: &Fault) -> Laid {
-        self.tell_fault(fault, true);
+    async fn begin(&self, fault: &Fault) -> LinkChanges {
+        self.report_fault(fault, true);
         let machine = self.machine(fault);
         match fault.kind {
             FaultKind::PowerCut => self.cut_power(machine, fault).await,
@@ -154,8 +155,8 @@ impl World {
             FaultKind::Cut => self.each_way(fault, |a, b| self.net.cut(a, b)),
             FaultKind::StallStreams => self.each_way(fault, |a, b| self.net.stall(a, b)),
             FaultKind::ResetStreams => drop(self.net.reset_streams(machine.id())),
-            FaultKind::CounterReset => self.each_gateway(fault, |p| self.meadow.restart_gateway(p)),
-            FaultKind::Hop => self.each_gateway(fault, |place| self.meadow.hop(place)),
+            FaultKind::CounterReset => self.each_gateway(fault, |p| self.fleet.restart_gateway(p)),
+            FaultKind::Hop => self.each_gateway(fault, |place| self.fleet.hop(place)),
             FaultKind::GatewayOff
             | FaultKind::LateCopies
             | FaultKind::TxAckLost
@@ -163,28 +164,28 @@ impl World {
             | FaultKind::TxRefused => self.trouble(fault, true),
             FaultKind::Reboot => self.reboot(fault),
             FaultKind::JoinStorm => {
-                self.meadow.join_storm(fault.lasts.as_ref().map_or(DELAY.start, |l| l.0.start));
+                self.fleet.join_storm(fault.lasts.as_ref().map_or(DELAY.start, |l| l.0.start));
             }
-            FaultKind::ClientAway => self.put_clients(fault, Mood::Away),
-            FaultKind::SlowClient => self.put_clients(fault, Mood::Slow),
+            FaultKind::ClientAway => self.put_clients(fault, ClientMode::Away),
+            FaultKind::SlowClient => self.put_clients(fault, ClientMode::Slow),
             FaultKind::Replay
             | FaultKind::BitFlips
             | FaultKind::ForgedGateways
             | FaultKind::JoinFlood
             | FaultKind::Malformed => self.adversary.attack(fault),
         }
-        Laid::default()
+        LinkChanges::default()
     }
 
     /// Undoes the changes that [`Self::begin`] has made for a fault.
-    pub(super) async fn end(&self, fault: &Fault, laid: Laid) {
+    pub(super) async fn end(&self, fault: &Fault, laid: LinkChanges) {
         let machine = self.machine(fault);
         if matches!(fault.kind, FaultKind::Leave | FaultKind::Remove) {
             self.bring_back(machine).await;
         } else if fault.kind == FaultKind::MistakenRecovery {
             self.undo_recovery(machine, fault).await;
         }
-        self.tell_fault(fault, false);
+        self.report_fault(fault, false);
         match fault.kind {
             FaultKind::PowerCut => {
                 machine.disk().disarm();
@@ -196,7 +197,7 @@ impl World {
             FaultKind::RestoreFolder => {
                 machine.restore_backup(|| self.may_copy(machine, fault)).await;
             }
-            FaultKind::WipeDisk => self.found_anew(machine).await,
+            FaultKind::WipeDisk => self.bootstrap_again(machine).await,
             FaultKind::MajorityLost => self.others(machine).for_each(Machine::start),
             FaultKind::Pause => machine.resume(),
             FaultKind::DiskFull => machine.disk().set_capacity(None),
@@ -211,7 +212,9 @@ impl World {
             | FaultKind::TxAckLost
             | FaultKind::TxAckLate
             | FaultKind::TxRefused => self.trouble(fault, false),
-            FaultKind::ClientAway | FaultKind::SlowClient => self.put_clients(fault, Mood::Here),
+            FaultKind::ClientAway | FaultKind::SlowClient => {
+                self.put_clients(fault, ClientMode::Here)
+            }
             FaultKind::Replay
             | FaultKind::BitFlips
             | FaultKind::ForgedGateways
@@ -248,7 +251,7 @@ impl World {
     /// new, empty cluster. The simulated operator then registers all devices, gateways and accounts
     /// again. In a multi-node cluster, wiping one disk loses no registrations, because the other
     /// nodes still have all data.
-    async fn found_anew(&self, machine: &Machine) {
+    async fn bootstrap_again(&self, machine: &Machine) {
         machine.start();
         if self.machines.len() > 1 {
             return;
@@ -268,8 +271,8 @@ impl World {
         }
     }
 
-    fn each_gateway(&self, fault: &Fault, strike: impl Fn(usize)) {
-        places(fault.gateway.as_deref(), "gw", self.gateways.len()).into_iter().for_each(strike);
+    fn each_gateway(&self, fault: &Fault, inject: impl Fn(usize)) {
+        places(fault.gateway.as_deref(), "gw", self.gateways.len()).into_iter().for_each(inject);
     }
 
     /// Turns a simulated gateway fault on or off. For example, a fault can make gateways lose their
@@ -278,8 +281,8 @@ impl World {
     fn trouble(&self, fault: &Fault, begins: bool) {
         let share = fault.share.map_or(1.0, |share| share.0);
         let delay = fault.delay.as_ref().map_or(DELAY, |delay| delay.0.clone());
-        let base = Trouble::of(&self.scenario.gateways);
-        let change = |trouble: &mut Trouble| match (fault.kind, begins) {
+        let base = Defects::of(&self.scenario.gateways);
+        let change = |trouble: &mut Defects| match (fault.kind, begins) {
             (FaultKind::GatewayOff, _) => trouble.off = begins,
             (FaultKind::LateCopies, true) => {
                 (trouble.late_share, trouble.late_by) = (share, delay.clone())
@@ -292,19 +295,19 @@ impl World {
             (_, true) => trouble.refused = share,
             (_, false) => trouble.refused = base.refused,
         };
-        self.each_gateway(fault, |place| self.meadow.trouble(place, change));
+        self.each_gateway(fault, |place| self.fleet.trouble(place, change));
     }
 
     fn reboot(&self, fault: &Fault) {
         let count = self.scenario.devices.count as usize;
         for place in places(fault.device.as_deref(), "dev", count) {
-            self.meadow.reboot(place, fault.memory_lost == Some(true));
+            self.fleet.reboot(place, fault.memory_lost == Some(true));
         }
     }
 
-    fn put_clients(&self, fault: &Fault, mood: Mood) {
+    fn put_clients(&self, fault: &Fault, mode: ClientMode) {
         for place in places(fault.client.as_deref(), "app", self.clients.len()) {
-            self.clients[place].1.set_mood(mood);
+            self.clients[place].1.set_mode(mode);
         }
     }
 }

@@ -27,13 +27,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use gateway::semtech::{Downward, TxTiming, Txpk, Upward, parse_downward, parse_upward};
+use gateway::semtech::{Downstream, TxTiming, Txpk, Upstream, parse_downstream, parse_upstream};
 use lorawan::{
     Aes, DataFrame, DevAddr, DevEui, DevNonce, EncryptedJoinAccept, Frame, GatewayEui, JoinEui,
     Key, MicContext, SessionCiphers, SessionKeys, derive_session_1_0, fcnt_candidates,
 };
 
-use crate::oracle::{Ciphertext, Fact, Field, Reading, Transmission};
+use crate::oracle::{Ciphertext, Fact, FramePart, Reading, Transmission};
 
 /// Longest possible delay from the end of an uplink to the opening of RX2, in seconds. RX1 opens at
 /// most 15 s after the uplink, and RX2 opens 1 s later.
@@ -42,10 +42,10 @@ const WINDOW_MAX_S: u32 = 16;
 /// downlink as late as three minutes after the uplink. A gateway can delay the uplink by two
 /// minutes, and a paused node can add another minute. A gateway's microsecond counter wraps around
 /// only every 71 minutes, so it cannot repeat a value within these five minutes.
-const KEPT: Duration = Duration::from_secs(5 * 60);
+const RETENTION: Duration = Duration::from_secs(5 * 60);
 /// Maximum number of received frames that the simulator remembers. A run with 100 gateways and
 /// 10,000 devices reaches this limit after about a minute.
-const HEARINGS_MAX: usize = 1 << 20;
+const RECEPTIONS_MAX: usize = 1 << 20;
 
 /// Maximum number of forwarded frames whose content the simulator remembers. The simulator
 /// remembers frames so that it can recognise them when the attacker replays them.
@@ -53,18 +53,18 @@ const FRAMES_MAX: usize = 1_024;
 
 /// A device's keys and session, as the simulated operator registers them.
 #[derive(Clone, Debug)]
-pub struct Root {
+pub struct RegisteredKeys {
     /// The JoinEUI in the device's join-requests.
     pub join_eui: JoinEui,
     /// The device's AppKey.
     pub app_key: Key,
     /// The fixed session of an ABP device, or `None` for an OTAA device.
-    pub personal: Option<Personal>,
+    pub personal: Option<AbpSession>,
 }
 
 /// The fixed session of an ABP device.
 #[derive(Clone, Debug)]
-pub struct Personal {
+pub struct AbpSession {
     /// The DevAddr of the device.
     pub dev_addr: DevAddr,
     /// The session keys, as LoRaWAN 1.0 defines them.
@@ -79,7 +79,7 @@ pub struct Personal {
 
 /// The decrypted content of a device's frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Carried {
+pub enum FrameContent {
     /// A join-request.
     Join {
         /// The device that wants to join.
@@ -99,10 +99,10 @@ pub enum Carried {
 /// One reception of a frame by a gateway: which gateway received it, when, and what the frame
 /// contained.
 #[derive(Debug)]
-struct Hearing {
+struct Reception {
     by: IpAddr,
     at: Duration,
-    carried: Arc<Carried>,
+    carried: Arc<FrameContent>,
 }
 
 #[derive(Debug)]
@@ -115,28 +115,28 @@ struct Session {
 
 /// Decrypts downlinks, and matches each downlink to the uplink that it responds to.
 #[derive(Debug, Default)]
-pub struct Witness {
-    roots: BTreeMap<DevEui, Root>,
+pub struct Decoder {
+    roots: BTreeMap<DevEui, RegisteredKeys>,
     gateways: BTreeMap<IpAddr, GatewayEui>,
     /// All frames that gateways have received. The map's key consists of the gateway's EUI, the
     /// frame's reception timestamp (`tmst`) and a sequence number.
-    heard: BTreeMap<(GatewayEui, u32, u64), Hearing>,
+    heard: BTreeMap<(GatewayEui, u32, u64), Reception>,
     /// A queue of the keys in `self.heard`, oldest first.
     ages: VecDeque<(GatewayEui, u32, u64)>,
     /// Number of frames that gateways have received so far.
-    hearings: u64,
+    receptions: u64,
     /// Maps the encrypted bytes of each forwarded frame to its decrypted content. The next field,
     /// `overheard`, lists this map's keys from oldest to newest.
-    frames: BTreeMap<Bytes, Arc<Carried>>,
+    frames: BTreeMap<Bytes, Arc<FrameContent>>,
     overheard: VecDeque<Bytes>,
     sessions: BTreeMap<DevAddr, Vec<Session>>,
-    /// New session keys that [`Witness::take_new_keys`] has not returned yet.
+    /// New session keys that [`Decoder::take_new_keys`] has not returned yet.
     new_keys: Vec<Key>,
 }
 
-impl Carried {
+impl FrameContent {
     /// Returns a short description of the frame for the trace.
-    pub fn told(&self) -> String {
+    pub fn describe(&self) -> String {
         match self {
             Self::Join { dev_eui, dev_nonce } => format!("join {} of {dev_eui}", dev_nonce.0),
             Self::Data { reading, .. } => format!("up {} of {}", reading.f_cnt, reading.device),
@@ -146,12 +146,12 @@ impl Carried {
 
 /// Describes something that happened in the simulation. The string goes into the trace, and the
 /// `Fact` goes to the invariant checkers.
-type Told = (String, Fact);
+type TracedFact = (String, Fact);
 
-impl Witness {
+impl Decoder {
     /// Registers the keys of a device. Registering the same keys again has no effect.
-    pub fn introduce(&mut self, dev_eui: DevEui, root: Root) {
-        if let Some(Personal { dev_addr, keys, .. }) = &root.personal {
+    pub fn introduce(&mut self, dev_eui: DevEui, root: RegisteredKeys) {
+        if let Some(AbpSession { dev_addr, keys, .. }) = &root.personal {
             self.add_session(dev_eui, *dev_addr, keys.clone());
         }
         self.roots.insert(dev_eui, root);
@@ -191,28 +191,28 @@ impl Witness {
     /// * `by`: the IP address of the gateway.
     /// * `tmst`: the value of the gateway's microsecond counter when the reception of the frame
     ///   ended.
-    pub fn heard(&mut self, at: Duration, by: IpAddr, tmst: u32, carried: &Arc<Carried>) {
-        let old = |hearing: &Hearing| hearing.at + KEPT < at;
+    pub fn heard(&mut self, at: Duration, by: IpAddr, tmst: u32, carried: &Arc<FrameContent>) {
+        let old = |hearing: &Reception| hearing.at + RETENTION < at;
         while let Some(key) = self.ages.front()
-            && (self.ages.len() >= HEARINGS_MAX || self.heard.get(key).is_none_or(old))
+            && (self.ages.len() >= RECEPTIONS_MAX || self.heard.get(key).is_none_or(old))
         {
             self.heard.remove(key);
             self.ages.pop_front();
         }
         let Some(gateway) = self.gateway_at(by) else { return };
-        self.take_down((gateway, tmst), Hearing { by, at, carried: Arc::clone(carried) });
+        self.take_down((gateway, tmst), Reception { by, at, carried: Arc::clone(carried) });
     }
 
-    fn take_down(&mut self, (gateway, tmst): (GatewayEui, u32), hearing: Hearing) {
-        self.hearings += 1;
-        let key = (gateway, tmst, self.hearings);
+    fn take_down(&mut self, (gateway, tmst): (GatewayEui, u32), hearing: Reception) {
+        self.receptions += 1;
+        let key = (gateway, tmst, self.receptions);
         self.heard.insert(key, hearing);
         self.ages.push_back(key);
     }
 
     /// Returns the frames that were received with the given gateway EUI and timestamp. Several
     /// gateways can share one EUI.
-    fn at(&self, gateway: GatewayEui, tmst: u32) -> impl Iterator<Item = &Hearing> {
+    fn at(&self, gateway: GatewayEui, tmst: u32) -> impl Iterator<Item = &Reception> {
         let all = (gateway, tmst, 0)..=(gateway, tmst, u64::MAX);
         self.heard.range(all).map(|(_, hearing)| hearing)
     }
@@ -240,8 +240,8 @@ impl Witness {
     /// Returns `None` if the frame is a join-request or is unknown.
     pub fn reading_of(&self, phy_payload: &Bytes) -> Option<&Reading> {
         match self.frames.get(phy_payload)?.as_ref() {
-            Carried::Data { reading, .. } => Some(reading),
-            Carried::Join { .. } => None,
+            FrameContent::Data { reading, .. } => Some(reading),
+            FrameContent::Join { .. } => None,
         }
     }
 
@@ -250,13 +250,13 @@ impl Witness {
     /// contains a genuine uplink, the node might respond with a downlink. The simulator must be
     /// able to trace such a downlink back to its uplink.
     pub fn forged(&mut self, at: Duration, datagram: &[u8]) {
-        let Ok(Upward::PushData(head, push)) = parse_upward(datagram) else { return };
+        let Ok(Upstream::PushData(head, push)) = parse_upstream(datagram) else { return };
         for rxpk in push.rxpks {
             let carried = self.frames.get(&rxpk.phy_payload).cloned();
             let (Some(carried), Some(tmst)) = (carried, rxpk.tmst) else { continue };
             if !self.at(head.gateway, tmst).any(|known| known.carried == carried) {
                 let by = IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED);
-                self.take_down((head.gateway, tmst), Hearing { by, at, carried });
+                self.take_down((head.gateway, tmst), Reception { by, at, carried });
             }
         }
     }
@@ -272,13 +272,13 @@ impl Witness {
         from: &str,
         to: IpAddr,
         datagram: &[u8],
-    ) -> Result<Option<Told>, String> {
+    ) -> Result<Option<TracedFact>, String> {
         let Some(gateway) = self.gateway_at(to) else { return Ok(None) };
-        match parse_downward(datagram) {
-            Ok(Downward::PullResp { token, txpk }) => {
+        match parse_downstream(datagram) {
+            Ok(Downstream::PullResp { token, txpk }) => {
                 self.downlink((gateway, to), (from, token), &txpk).map(Some)
             }
-            Ok(Downward::PushAck { .. } | Downward::PullAck { .. }) => Ok(None),
+            Ok(Downstream::PushAck { .. } | Downstream::PullAck { .. }) => Ok(None),
             Err(error) => Err(format!("unreadable datagram for gateway {gateway}: {error}")),
         }
     }
@@ -288,11 +288,11 @@ impl Witness {
         (gateway, to): (GatewayEui, IpAddr),
         by: (&str, u16),
         txpk: &Txpk,
-    ) -> Result<Told, String> {
+    ) -> Result<TracedFact, String> {
         let TxTiming::Counter(tmst) = txpk.timing else {
             return Err(format!("a class A downlink without its moment for gateway {gateway}"));
         };
-        let asked = self.asked(gateway, to, tmst);
+        let asked = self.candidates(gateway, to, tmst);
         let frame = Frame::parse(&txpk.phy_payload);
         match frame.map_err(|error| format!("no frame for gateway {gateway}: {error}"))? {
             Frame::JoinAccept(accept) => {
@@ -309,14 +309,14 @@ impl Witness {
     ///
     /// * `tmst`: the value of the gateway's microsecond counter at which the downlink is to be
     ///   transmitted.
-    fn asked(&self, gateway: GatewayEui, to: IpAddr, tmst: u32) -> Vec<Arc<Carried>> {
+    fn candidates(&self, gateway: GatewayEui, to: IpAddr, tmst: u32) -> Vec<Arc<FrameContent>> {
         let begin = |seconds: u32| tmst.wrapping_sub(seconds * 1_000_000);
         let at = |tmst: u32| self.heard.range((gateway, tmst, 0)..=(gateway, tmst, u64::MAX));
-        let mut hearings: Vec<&Hearing> = (1..=WINDOW_MAX_S)
+        let mut receptions: Vec<&Reception> = (1..=WINDOW_MAX_S)
             .flat_map(|seconds| at(begin(seconds)).map(|(_, hearing)| hearing))
             .collect();
-        hearings.sort_by_key(|hearing| (hearing.by != to, Reverse(hearing.at)));
-        hearings.into_iter().map(|hearing| Arc::clone(&hearing.carried)).collect()
+        receptions.sort_by_key(|hearing| (hearing.by != to, Reverse(hearing.at)));
+        receptions.into_iter().map(|hearing| Arc::clone(&hearing.carried)).collect()
     }
 
     fn add_session(&mut self, device: DevEui, dev_addr: DevAddr, keys: SessionKeys) {
@@ -331,14 +331,14 @@ impl Witness {
     fn join_accept(
         &mut self,
         how: Transmission,
-        asked: &[Arc<Carried>],
+        asked: &[Arc<FrameContent>],
         accept: EncryptedJoinAccept<'_>,
         txpk: &Txpk,
-    ) -> Result<Told, String> {
+    ) -> Result<TracedFact, String> {
         let gateway = how.gateway;
         let mut requests = asked.iter().filter_map(|carried| match carried.as_ref() {
-            Carried::Join { dev_eui, dev_nonce } => Some((*dev_eui, *dev_nonce)),
-            Carried::Data { .. } => None,
+            FrameContent::Join { dev_eui, dev_nonce } => Some((*dev_eui, *dev_nonce)),
+            FrameContent::Data { .. } => None,
         });
         let answered = requests.find_map(|(dev_eui, dev_nonce)| {
             let root = self.roots.get(&dev_eui)?;
@@ -356,7 +356,7 @@ impl Witness {
             "join-accept for {dev_eui} nonce {} through {gateway}: {}",
             dev_nonce.0, fields.dev_addr
         );
-        let fact = Fact::JoinAcceptHanded {
+        let fact = Fact::JoinAcceptSent {
             how,
             join_eui: root.join_eui,
             dev_eui,
@@ -370,10 +370,10 @@ impl Witness {
     fn data(
         &mut self,
         how: Transmission,
-        asked: &[Arc<Carried>],
+        asked: &[Arc<FrameContent>],
         data: &DataFrame<'_>,
         txpk: &Txpk,
-    ) -> Result<Told, String> {
+    ) -> Result<TracedFact, String> {
         let (dev_addr, gateway) = (data.dev_addr, how.gateway);
         let sessions = self.sessions.get_mut(&dev_addr).into_iter().flatten();
         let Some((session, f_cnt)) = sessions.into_iter().find_map(|session| {
@@ -398,25 +398,18 @@ impl Witness {
         });
         let port = data.f_port.map_or_else(|| "-".to_owned(), |port| port.to_string());
         let text = format!("down {f_cnt} for {device} port {port} through {gateway}{about}");
-        let fact = Fact::DownlinkHanded {
-            how,
-            device,
-            dev_addr,
-            f_cnt,
-            ciphertexts,
-            payload,
-            acknowledges,
-        };
+        let fact =
+            Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, payload, acknowledges };
         Ok((text, fact))
     }
 }
 
-fn acknowledged(asked: &[Arc<Carried>], device: DevEui) -> Option<Reading> {
+fn acknowledged(asked: &[Arc<FrameContent>], device: DevEui) -> Option<Reading> {
     asked.iter().find_map(|carried| match carried.as_ref() {
-        Carried::Data { reading, confirmed: true } if reading.device == device => {
+        FrameContent::Data { reading, confirmed: true } if reading.device == device => {
             Some(reading.clone())
         }
-        Carried::Data { .. } | Carried::Join { .. } => None,
+        FrameContent::Data { .. } | FrameContent::Join { .. } => None,
     })
 }
 
@@ -441,12 +434,15 @@ impl Session {
             SessionKeys::V1_0 { nwk_s_key, app_s_key } => (nwk_s_key, app_s_key),
             SessionKeys::V1_1 { nwk_s_enc_key, app_s_key, .. } => (nwk_s_enc_key, app_s_key),
         };
-        let frame =
-            Ciphertext { key: *network.expose(), field: Field::Frame, bytes: phy_payload.clone() };
+        let frame = Ciphertext {
+            key: *network.expose(),
+            part: FramePart::Frame,
+            bytes: phy_payload.clone(),
+        };
         let key = if data.f_port == Some(0) { network } else { application };
         let payload = data.f_port.map(|_| Ciphertext {
             key: *key.expose(),
-            field: Field::FrmPayload,
+            part: FramePart::FrmPayload,
             bytes: Bytes::copy_from_slice(data.frm_payload),
         });
         [Some(frame), payload].into_iter().flatten().collect()

@@ -11,7 +11,7 @@ use lorawan::{
     JoinEui, JoinNonce, Key, NetId, derive_session_1_0,
 };
 
-use super::witness::{Carried, Personal, Root, Witness};
+use super::witness::{AbpSession, Decoder, FrameContent, RegisteredKeys};
 use crate::oracle::{Fact, Reading};
 
 const APP_KEY: Key = Key::from_bytes([7; 16]);
@@ -39,14 +39,16 @@ fn pull_resp(tmst: u32, phy_payload: Vec<u8>) -> Vec<u8> {
 }
 
 /// Simulates the OTAA join of one device. Returns the join-accept datagram and the observer
-/// ([`Witness`]) that recorded the join.
-fn joined() -> (Witness, Vec<u8>) {
-    let mut witness = Witness::default();
-    witness.introduce_gateway(HERE, GATEWAY);
-    witness
-        .introduce(DEVICE, Root { join_eui: JoinEui::default(), app_key: APP_KEY, personal: None });
-    let request = Carried::Join { dev_eui: DEVICE, dev_nonce: NONCE };
-    witness.heard(Duration::ZERO, HERE, 100, &Arc::new(request));
+/// ([`Decoder`]) that recorded the join.
+fn joined() -> (Decoder, Vec<u8>) {
+    let mut decoder = Decoder::default();
+    decoder.introduce_gateway(HERE, GATEWAY);
+    decoder.introduce(
+        DEVICE,
+        RegisteredKeys { join_eui: JoinEui::default(), app_key: APP_KEY, personal: None },
+    );
+    let request = FrameContent::Join { dev_eui: DEVICE, dev_nonce: NONCE };
+    decoder.heard(Duration::ZERO, HERE, 100, &Arc::new(request));
     let accept = JoinAccept {
         join_nonce: JoinNonce(1),
         net_id: NetId::default(),
@@ -58,9 +60,9 @@ fn joined() -> (Witness, Vec<u8>) {
         cf_list: None,
     };
     let datagram = pull_resp(5_000_100, accept.encode_1_0(&APP_KEY));
-    let told = witness.datagram("n1", HERE, &datagram).unwrap().unwrap().1;
-    assert!(matches!(told, Fact::JoinAcceptHanded { dev_nonce: NONCE, .. }), "{told:?}");
-    (witness, datagram)
+    let decoded = decoder.datagram("n1", HERE, &datagram).unwrap().unwrap().1;
+    assert!(matches!(decoded, Fact::JoinAcceptSent { dev_nonce: NONCE, .. }), "{decoded:?}");
+    (decoder, datagram)
 }
 
 fn acknowledgement(app_key: &Key) -> Vec<u8> {
@@ -89,21 +91,21 @@ fn reading(f_cnt: u32) -> Reading {
     }
 }
 
-fn confirmed(f_cnt: u32) -> Arc<Carried> {
-    Arc::new(Carried::Data { reading: reading(f_cnt), confirmed: true })
+fn confirmed(f_cnt: u32) -> Arc<FrameContent> {
+    Arc::new(FrameContent::Data { reading: reading(f_cnt), confirmed: true })
 }
 
 #[test]
 fn an_acknowledgement_is_for_the_uplink_of_its_window_also_when_the_counter_wraps() {
-    let (mut witness, _) = joined();
+    let (mut decoder, _) = joined();
     let at = u32::MAX - 500_000;
     for (tmst, f_cnt) in [(at - 7, 1), (at, 2)] {
-        witness.heard(Duration::ZERO, HERE, tmst, &confirmed(f_cnt));
+        decoder.heard(Duration::ZERO, HERE, tmst, &confirmed(f_cnt));
     }
     let datagram = pull_resp(at.wrapping_add(1_000_000), acknowledgement(&APP_KEY));
-    let told = witness.datagram("n1", HERE, &datagram).unwrap().unwrap().1;
-    let Fact::DownlinkHanded { acknowledges, f_cnt: 0, ciphertexts, .. } = told else {
-        panic!("{told:?}")
+    let decoded = decoder.datagram("n1", HERE, &datagram).unwrap().unwrap().1;
+    let Fact::DownlinkSent { acknowledges, f_cnt: 0, ciphertexts, .. } = decoded else {
+        panic!("{decoded:?}")
     };
     assert_eq!(acknowledges, Some(reading(2)));
     assert_eq!(ciphertexts.len(), 1, "the frame as a whole, for it has no payload");
@@ -111,72 +113,75 @@ fn an_acknowledgement_is_for_the_uplink_of_its_window_also_when_the_counter_wrap
 
 #[test]
 fn downlinks_that_answer_nothing_or_that_no_key_verifies_are_told() {
-    let (mut witness, accept) = joined();
+    let (mut decoder, accept) = joined();
     let elsewhere = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 3));
-    witness.introduce_gateway(elsewhere, GatewayEui::from_be_bytes([3; 8]));
-    let unasked = witness.datagram("n1", elsewhere, &accept).expect_err("nobody asked there");
+    decoder.introduce_gateway(elsewhere, GatewayEui::from_be_bytes([3; 8]));
+    let unasked = decoder.datagram("n1", elsewhere, &accept).expect_err("nobody asked there");
     assert!(unasked.contains("answers no request"), "{unasked}");
-    let unheard = witness.datagram("n1", HERE, &pull_resp(9, acknowledgement(&APP_KEY)));
+    let unheard = decoder.datagram("n1", HERE, &pull_resp(9, acknowledgement(&APP_KEY)));
     assert!(unheard.expect_err("no uplink").contains("fits no confirmed uplink"));
     let other = Key::from_bytes([8; 16]);
-    let foreign = witness.datagram("n1", HERE, &pull_resp(9, acknowledgement(&other)));
+    let foreign = decoder.datagram("n1", HERE, &pull_resp(9, acknowledgement(&other)));
     assert!(foreign.expect_err("another key").contains("no device's keys verify"));
 }
 
-/// Builds a downlink with the ACK bit set, and passes it to the `Witness`, which pairs downlinks
+/// Builds a downlink with the ACK bit set, and passes it to the `Decoder`, which pairs downlinks
 /// with uplinks. The downlink is scheduled for 1 s after the gateway timestamp `tmst`. Returns the
 /// frame counter of the acknowledged uplink.
-fn acknowledged(witness: &mut Witness, to: IpAddr, tmst: u32) -> Option<u32> {
+fn acknowledged(decoder: &mut Decoder, to: IpAddr, tmst: u32) -> Option<u32> {
     let datagram = pull_resp(tmst.wrapping_add(1_000_000), acknowledgement(&APP_KEY));
-    let told = witness.datagram("n1", to, &datagram).unwrap().unwrap().1;
-    let Fact::DownlinkHanded { acknowledges, how, .. } = told else { panic!("{told:?}") };
+    let decoded = decoder.datagram("n1", to, &datagram).unwrap().unwrap().1;
+    let Fact::DownlinkSent { acknowledges, how, .. } = decoded else { panic!("{decoded:?}") };
     assert_eq!(how.gateway, GATEWAY);
     acknowledges.map(|reading| reading.f_cnt)
 }
 
 #[test]
 fn what_one_of_two_twins_has_heard_may_be_answered_through_the_other() {
-    let (mut witness, _) = joined();
+    let (mut decoder, _) = joined();
     let twin = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 9));
-    witness.introduce_gateway(twin, GATEWAY);
+    decoder.introduce_gateway(twin, GATEWAY);
     let second = Duration::from_secs(1);
-    witness.heard(second, HERE, 77, &confirmed(1));
-    witness.heard(second, twin, 500, &confirmed(1));
-    witness.heard(second * 9, twin, 77, &confirmed(2));
-    assert_eq!(acknowledged(&mut witness, HERE, 500), Some(1), "heard by the twin alone");
-    assert_eq!(acknowledged(&mut witness, HERE, 77), Some(1), "its own hearing comes first");
-    assert_eq!(acknowledged(&mut witness, twin, 77), Some(2));
+    decoder.heard(second, HERE, 77, &confirmed(1));
+    decoder.heard(second, twin, 500, &confirmed(1));
+    decoder.heard(second * 9, twin, 77, &confirmed(2));
+    assert_eq!(acknowledged(&mut decoder, HERE, 500), Some(1), "heard by the twin alone");
+    assert_eq!(acknowledged(&mut decoder, HERE, 77), Some(1), "its own hearing comes first");
+    assert_eq!(acknowledged(&mut decoder, twin, 77), Some(2));
 }
 
 #[test]
 fn a_counter_that_comes_again_means_the_latest_hearing_and_none_is_kept_for_ever() {
-    let (mut witness, _) = joined();
-    witness.heard(Duration::from_secs(1), HERE, 77, &confirmed(1));
-    witness.heard(Duration::from_secs(200), HERE, 77, &confirmed(2));
-    assert_eq!(acknowledged(&mut witness, HERE, 77), Some(2));
-    witness.heard(Duration::from_secs(302), HERE, 9, &confirmed(3));
-    assert_eq!(acknowledged(&mut witness, HERE, 77), Some(2), "the first alone is too old");
-    witness.heard(Duration::from_secs(600), HERE, 9, &confirmed(4));
+    let (mut decoder, _) = joined();
+    decoder.heard(Duration::from_secs(1), HERE, 77, &confirmed(1));
+    decoder.heard(Duration::from_secs(200), HERE, 77, &confirmed(2));
+    assert_eq!(acknowledged(&mut decoder, HERE, 77), Some(2));
+    decoder.heard(Duration::from_secs(302), HERE, 9, &confirmed(3));
+    assert_eq!(acknowledged(&mut decoder, HERE, 77), Some(2), "the first alone is too old");
+    decoder.heard(Duration::from_secs(600), HERE, 9, &confirmed(4));
     let datagram = pull_resp(1_000_077, acknowledgement(&APP_KEY));
-    let told = witness.datagram("n1", HERE, &datagram).expect_err("both are too old");
-    assert!(told.contains("fits no confirmed uplink"), "{told}");
+    let decoded = decoder.datagram("n1", HERE, &datagram).expect_err("both are too old");
+    assert!(decoded.contains("fits no confirmed uplink"), "{decoded}");
 }
 
 #[test]
 fn a_personalised_session_is_known_from_the_start_and_its_numbers_are_counted() {
-    let mut witness = Witness::default();
-    witness.introduce_gateway(HERE, GATEWAY);
+    let mut decoder = Decoder::default();
+    decoder.introduce_gateway(HERE, GATEWAY);
     let keys = derive_session_1_0(&APP_KEY, JoinNonce(1), NetId::default(), NONCE);
-    let personal = Personal { dev_addr: ADDRESS, keys, first_fcnt: 0, may_reset: true };
+    let personal = AbpSession { dev_addr: ADDRESS, keys, first_fcnt: 0, may_reset: true };
     let join_eui = JoinEui::default();
-    witness
-        .introduce(DEVICE, Root { join_eui, app_key: APP_KEY, personal: Some(personal.clone()) });
-    assert_eq!((witness.next_down(DEVICE), witness.may_reset(DEVICE)), (0, true));
-    witness.heard(Duration::ZERO, HERE, 77, &confirmed(1));
-    assert_eq!(acknowledged(&mut witness, HERE, 77), Some(1));
+    decoder.introduce(
+        DEVICE,
+        RegisteredKeys { join_eui, app_key: APP_KEY, personal: Some(personal.clone()) },
+    );
+    assert_eq!((decoder.next_down(DEVICE), decoder.may_reset(DEVICE)), (0, true));
+    decoder.heard(Duration::ZERO, HERE, 77, &confirmed(1));
+    assert_eq!(acknowledged(&mut decoder, HERE, 77), Some(1));
     // Register the device again, as the simulated operator would after the server has lost its
     // disk. Registering a device again must not make the simulator forget which downlink frame
     // counters have been used.
-    witness.introduce(DEVICE, Root { join_eui, app_key: APP_KEY, personal: Some(personal) });
-    assert_eq!(witness.next_down(DEVICE), 1);
+    decoder
+        .introduce(DEVICE, RegisteredKeys { join_eui, app_key: APP_KEY, personal: Some(personal) });
+    assert_eq!(decoder.next_down(DEVICE), 1);
 }

@@ -4,10 +4,10 @@ use clap::{Args, Subcommand};
 use client::{CliError, Client, part, query};
 use serde_json::{Value, json};
 
-use super::delete::{Sure, with_user};
+use super::delete::{Confirmation, with_user};
 use super::examples;
 use super::network::{ListArgs, change, id, set, text};
-use super::print::Out;
+use super::print::Printer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum UserCommand {
@@ -41,13 +41,13 @@ pub(super) enum UserCommand {
     Delete {
         user: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
     /// Generate a new password and show it only once; the user is logged out everywhere.
     ResetPassword { user: String },
 }
 
-pub(super) fn user(command: UserCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn user(command: UserCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     use UserCommand as C;
     let one = |user: &str| format!("/api/users/{}", part(user));
     match command {
@@ -58,12 +58,12 @@ pub(super) fn user(command: UserCommand, client: &Client, out: &Out) -> Result<(
         C::Get { user } => out.object(&client.get(&one(&user))?),
         C::Add { email, admin, note } => {
             let user = json!({"email": email, "isAdmin": admin, "isActive": true, "note": note});
-            let answer = client.post("/api/users", &json!({"user": user}))?;
-            let password = answer["password"].as_str().unwrap_or_default();
-            out.done(&format!("user {email}, password {password}"), &answer)
+            let response = client.post("/api/users", &json!({"user": user}))?;
+            let password = response["password"].as_str().unwrap_or_default();
+            out.done(&format!("user {email}, password {password}"), &response)
         }
         C::Update { user, rename, admin, active, note } => {
-            let answer = change(client, &one(&user), "user", |object| {
+            let response = change(client, &one(&user), "user", |object| {
                 let fields = [
                     ("email", text(rename.as_ref())),
                     ("isAdmin", admin.map(|yes| json!(yes))),
@@ -72,17 +72,17 @@ pub(super) fn user(command: UserCommand, client: &Client, out: &Out) -> Result<(
                 ];
                 set(object, &fields);
             })?;
-            out.done(&format!("user {user} changed"), &answer)
+            out.done(&format!("user {user} changed"), &response)
         }
         C::Delete { user, sure } => {
-            sure.ask(out, &format!("user {user}"), || with_user(client, &user))?;
-            let answer = client.delete(&one(&user))?;
-            out.done(&format!("user {user} deleted"), &answer)
+            sure.confirm(out, &format!("user {user}"), || with_user(client, &user))?;
+            let response = client.delete(&one(&user))?;
+            out.done(&format!("user {user} deleted"), &response)
         }
         C::ResetPassword { user } => {
-            let answer = reset_password(client, &user)?;
-            let password = answer["password"].as_str().unwrap_or_default();
-            out.done(&format!("new password of {user}: {password}"), &answer)
+            let response = reset_password(client, &user)?;
+            let password = response["password"].as_str().unwrap_or_default();
+            out.done(&format!("new password of {user}: {password}"), &response)
         }
     }
 }
@@ -119,34 +119,38 @@ pub(super) enum ApiKeyCommand {
     Delete {
         id: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
 }
 
-pub(super) fn api_key(command: ApiKeyCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn api_key(
+    command: ApiKeyCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     use ApiKeyCommand as C;
     let path = "/api/internal/api-keys";
     match command {
         C::List { tenant, admin } => {
-            let asked = query(&[
+            let params = query(&[
                 ("limit", Some("1000".to_owned())),
                 ("tenantId", tenant),
                 ("isAdmin", Some(admin.to_string())),
             ]);
             let columns = [("ID", "/id"), ("NAME", "/name"), ("READ ONLY", "/isReadOnly")];
-            out.list(&client.get(&format!("{path}{asked}"))?, &columns)
+            out.list(&client.get(&format!("{path}{params}"))?, &columns)
         }
         C::Add { name, tenant, admin, read_only } => {
             let key = json!({"name": name, "tenantId": tenant, "isAdmin": admin,
                 "isReadOnly": read_only});
-            let answer = client.post(path, &json!({"apiKey": key}))?;
-            let token = answer["token"].as_str().unwrap_or_default();
-            out.done(&format!("API key {name}: {}\ntoken: {token}", id(&answer)), &answer)
+            let response = client.post(path, &json!({"apiKey": key}))?;
+            let token = response["token"].as_str().unwrap_or_default();
+            out.done(&format!("API key {name}: {}\ntoken: {token}", id(&response)), &response)
         }
         C::Delete { id, sure } => {
-            sure.ask(out, &format!("API key {id}"), || Ok(vec![]))?;
-            let answer = client.delete(&format!("{path}/{}", part(&id)))?;
-            out.done(&format!("API key {id} deleted"), &answer)
+            sure.confirm(out, &format!("API key {id}"), || Ok(vec![]))?;
+            let response = client.delete(&format!("{path}/{}", part(&id)))?;
+            out.done(&format!("API key {id} deleted"), &response)
         }
     }
 }
@@ -194,7 +198,7 @@ pub(super) enum MqttUserCommand {
     Delete {
         name: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
 }
 
@@ -214,7 +218,7 @@ pub(super) struct AccessArgs {
 pub(super) fn mqtt_user(
     command: MqttUserCommand,
     client: &Client,
-    out: &Out,
+    out: &Printer,
 ) -> Result<(), CliError> {
     use MqttUserCommand as C;
     let one = |name: &str| format!("/api/v1/mqtt-users/{}", part(name));
@@ -235,34 +239,34 @@ pub(super) fn mqtt_user(
             let user = json!({"name": name, "applicationId": application, "tenantId": tenant,
                 "all": all, "canPublish": publish, "rules": access.rule,
                 "passwordHash": access.password_hash});
-            let answer = client.post("/api/v1/mqtt-users", &json!({"mqttUser": user}))?;
+            let response = client.post("/api/v1/mqtt-users", &json!({"mqttUser": user}))?;
             if access.password_hash.is_some() || name == store::ANONYMOUS {
-                return out.done(&format!("MQTT user {name} added"), &answer);
+                return out.done(&format!("MQTT user {name} added"), &response);
             }
-            let host = client.place().host();
-            let line = subscribe_line(&answer, &host);
+            let host = client.endpoint().host();
+            let line = subscribe_line(&response, &host);
             let mut text =
                 format!("MQTT user {name}; this command has its password, shown once:\n{line}");
             if publish && access.rule.is_empty() {
                 text += "\nThis command queues a downlink:\n";
-                text += &publish_line(&answer, &host);
+                text += &publish_line(&response, &host);
             }
-            out.done(&text, &answer)
+            out.done(&text, &response)
         }
         C::Update { name, publish, access, no_rules } => {
             let mut user = client.get(&one(&name))?;
             let rules = (no_rules || !access.rule.is_empty()).then(|| json!(access.rule));
             let (publish, hash) = (publish.map(Value::from), access.password_hash.map(Value::from));
             set(&mut user, &[("canPublish", publish), ("rules", rules), ("passwordHash", hash)]);
-            let answer = client.put(&one(&name), &json!({"mqttUser": user}))?;
+            let response = client.put(&one(&name), &json!({"mqttUser": user}))?;
             let has_rules = user["rules"].as_array().is_some_and(|rules| !rules.is_empty());
             let rest = if has_rules { "; its rules come before --publish" } else { "" };
-            out.done(&format!("MQTT user {name} changed{rest}"), &answer)
+            out.done(&format!("MQTT user {name} changed{rest}"), &response)
         }
         C::Delete { name, sure } => {
-            sure.ask(out, &format!("MQTT account {name}"), || Ok(vec![]))?;
-            let answer = client.delete(&one(&name))?;
-            out.done(&format!("MQTT user {name} deleted"), &answer)
+            sure.confirm(out, &format!("MQTT account {name}"), || Ok(vec![]))?;
+            let response = client.delete(&one(&name))?;
+            out.done(&format!("MQTT user {name} deleted"), &response)
         }
     }
 }
@@ -319,16 +323,16 @@ pub(super) struct DrainArgs {
     undo: bool,
 }
 
-pub(super) fn node(command: NodeCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn node(command: NodeCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     match command {
         NodeCommand::Status => out.object(&client.get("/api/v1/node")?),
         NodeCommand::Drain(DrainArgs { undo: false }) => {
-            let answer = client.post("/api/v1/node/drain", &json!({}))?;
-            out.done("the node drains: gateways and clients turn to other nodes", &answer)
+            let response = client.post("/api/v1/node/drain", &json!({}))?;
+            out.done("the node drains: gateways and clients turn to other nodes", &response)
         }
         NodeCommand::Drain(DrainArgs { undo: true }) => {
-            let answer = client.delete("/api/v1/node/drain")?;
-            out.done("the node serves again", &answer)
+            let response = client.delete("/api/v1/node/drain")?;
+            out.done("the node serves again", &response)
         }
     }
 }

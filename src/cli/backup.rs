@@ -10,17 +10,17 @@ use clap::{Args, Subcommand};
 use client::{CliError, Client};
 use clock::WallTime;
 use node::Secret;
-use runtime::backup::restore::{self, Choice, Restored, Verified};
-use runtime::backup::{BackupError, file::About};
-use runtime::world::draw;
+use runtime::backup::restore::{self, RestoreOptions, Restored, Verified};
+use runtime::backup::{BackupError, file::Metadata};
+use runtime::world::random_bytes;
 use serde_json::{Value, json};
 
 use super::Common;
 use super::login::read_line;
-use super::print::{Out, clean};
+use super::print::{Printer, clean};
 
 /// How often the progress display on the terminal is updated.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Maximum length of a passphrase file, in bytes.
 const PASSPHRASE_BYTES_MAX: u64 = 4_096;
 
@@ -131,7 +131,7 @@ impl Progress {
     }
 
     fn show(&mut self, bytes: u64) {
-        if self.shown.elapsed() >= TELL_EVERY && io::stderr().is_terminal() {
+        if self.shown.elapsed() >= REPORT_EVERY && io::stderr().is_terminal() {
             std::eprint!("\r{} {}   ", self.doing, size(bytes));
             self.shown = Instant::now();
         }
@@ -152,7 +152,7 @@ fn broken(path: &Path, error: &BackupError) -> CliError {
 
 /// Writes a backup. The backup is written to a temporary file, and is only renamed after it has
 /// been synced to disk and verified.
-pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let path = args.to.clone().unwrap_or_default();
     let exists = || match path.exists() && !args.replace {
         true => {
@@ -169,14 +169,14 @@ pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Out) -> Result<()
     let passphrase = args.passphrase.get(true)?;
     // The temporary file name is random, because several nodes might write backups to the same
     // shared folder at once.
-    let fresh = path.with_added_extension(format!("unfinished-{:08x}", draw_number()));
+    let fresh = path.with_added_extension(format!("unfinished-{:08x}", random_number()));
     let written = write(args, &passphrase, client, &fresh).and_then(|()| {
         let backup = restore::open(&fresh).map_err(|error| broken(&fresh, &error))?;
         let mut progress = Progress::new("checking");
         let verified = restore::verify(backup, |bytes| progress.show(bytes));
         let verified = verified.map_err(|error| broken(&fresh, &error))?;
         exists()?;
-        loses_nothing(&path, &verified.about)?;
+        loses_nothing(&path, &verified.metadata)?;
         let publish = fs::rename(&fresh, &path).and_then(|()| {
             let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
             File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
@@ -186,7 +186,7 @@ pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Out) -> Result<()
     });
     let verified = written.inspect_err(|_| drop(fs::remove_file(&fresh)))?;
     let text = format!("backup written to {}: {}", path.display(), summary(&verified));
-    if !verified.about.quorum {
+    if !verified.metadata.quorum {
         eprintln!(
             "note: the cluster has no quorum, so this backup has only what this node knows; see \
              `tern cluster status`"
@@ -195,8 +195,8 @@ pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Out) -> Result<()
     out.done(&text, &described(&verified))
 }
 
-fn draw_number() -> u32 {
-    let [a, b, c, d, ..] = draw();
+fn random_number() -> u32 {
+    let [a, b, c, d, ..] = random_bytes();
     u32::from_be_bytes([a, b, c, d])
 }
 
@@ -204,9 +204,9 @@ fn draw_number() -> u32 {
 /// contains more devices than the new backup. A node that has left its cluster has no data, so its
 /// backups are empty. A nightly backup job on that node would otherwise overwrite a good backup
 /// with an empty one.
-fn loses_nothing(path: &Path, new: &About) -> Result<(), CliError> {
+fn loses_nothing(path: &Path, new: &Metadata) -> Result<(), CliError> {
     let Ok(old) = restore::open(path) else { return Ok(()) };
-    let old = old.about();
+    let old = old.metadata();
     if old.cluster_id == new.cluster_id || old.devices <= new.devices {
         return Ok(());
     }
@@ -239,12 +239,12 @@ fn write(
     file.sync_all().map_err(error)
 }
 
-pub(super) fn verify(command: &BackupCommand, out: &Out) -> Result<(), CliError> {
+pub(super) fn verify(command: &BackupCommand, out: &Printer) -> Result<(), CliError> {
     let BackupCommand::Verify { from, passphrase } = command;
     let backup = restore::open(from).map_err(|error| broken(from, &error))?;
     let passphrase = passphrase.given()?;
     if let Some(passphrase) = &passphrase {
-        let opened = backup.about().secrets.open(passphrase);
+        let opened = backup.metadata().secrets.open(passphrase);
         opened.map_err(|error| broken(from, &error))?;
     }
     let mut progress = Progress::new("checking");
@@ -264,13 +264,13 @@ pub(super) fn verify(command: &BackupCommand, out: &Out) -> Result<(), CliError>
 }
 
 fn summary(verified: &Verified) -> String {
-    let Verified { about, bytes, events } = verified;
+    let Verified { metadata: about, bytes, events } = verified;
     format!("{} devices, {events} events, {}", about.devices, size(*bytes))
 }
 
 fn described(verified: &Verified) -> Value {
-    let Verified { about, bytes, events } = verified;
-    let About { cluster_id, cluster_name, node, version, region, quorum, .. } = about;
+    let Verified { metadata: about, bytes, events } = verified;
+    let Metadata { cluster_id, cluster_name, node, version, region, quorum, .. } = about;
     let members: Vec<_> = about.members.iter().map(|member| clean(&member.name)).collect();
     json!({
         "takenAt": WallTime::from_unix_micros(about.taken_at).to_string(),
@@ -289,14 +289,15 @@ fn described(verified: &Verified) -> Value {
     })
 }
 
-pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Out) -> Result<(), CliError> {
+pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Printer) -> Result<(), CliError> {
     let RestoreArgs { from, end_sessions, even_if_parent_runs, passphrase } = args;
     let state = std::env::var_os("STATE_DIRECTORY").map(PathBuf::from);
     let data = common.data.clone().or(state).unwrap_or_else(|| PathBuf::from("tern-data"));
     let backup = restore::open(from).map_err(|error| broken(from, &error))?;
-    let about = backup.about().clone();
+    let about = backup.metadata().clone();
     let passphrase = passphrase.get(false)?;
-    let choice = Choice { end_sessions: *end_sessions, even_if_parent_runs: *even_if_parent_runs };
+    let choice =
+        RestoreOptions { end_sessions: *end_sessions, even_if_parent_runs: *even_if_parent_runs };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut progress = Progress::new("read");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -305,7 +306,7 @@ pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Out) -> Result<
     let restored = restore::restore(backup, &passphrase, &data, choice, now, &mut show);
     let restored = runtime.block_on(restored).map_err(|error| broken(from, &error))?;
     let Restored { cluster, renewed, .. } = &restored;
-    let answer = json!({
+    let response = json!({
         "data": data.display().to_string(),
         "clusterId": cluster.to_string(),
         "parentId": about.cluster_id,
@@ -321,7 +322,7 @@ pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Out) -> Result<
         data.display(),
         clean(&about.cluster_id)
     );
-    out.done(&text, &answer)?;
+    out.done(&text, &response)?;
     if !out.json {
         advice(&restored).iter().for_each(|text| eprintln!("note: {text}"));
         let data = data.display();

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::cookie::CookieCommand;
 use super::mqtt_limits::MqttLimits;
 use super::netsplit;
-use super::print::{Out, clean, table};
+use super::print::{Printer, clean, table};
 use super::upgrade::{self, UpgradeCommand};
 
 /// How long a command waits for a node to restart.
@@ -23,7 +23,7 @@ const RESTART_MAX: Duration = Duration::from_secs(30);
 /// long.
 const JOIN_MAX: Duration = Duration::from_secs(120);
 /// The interval at which a command polls the cluster status.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The prefix of the error message that a node returns while it is booting.
 const STARTING: &str = "the node is starting";
 /// The prefix of the error message that a node returns when the outcome of an operation is unknown.
@@ -111,13 +111,17 @@ pub(super) enum ClusterCommand {
 }
 
 /// Runs the `tern cluster` commands that need a server.
-pub(super) fn cluster(command: ClusterCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn cluster(
+    command: ClusterCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     match command {
         ClusterCommand::Join { node, discard_local } => join(&node, discard_local, client, out),
         ClusterCommand::Leave => leave(client, out),
         ClusterCommand::Standalone => {
-            let answer = client.post("/api/v1/cluster/standalone", &json!({}))?;
-            out.done(answer["message"].as_str().unwrap_or_default(), &answer)
+            let response = client.post("/api/v1/cluster/standalone", &json!({}))?;
+            out.done(response["message"].as_str().unwrap_or_default(), &response)
         }
         ClusterCommand::Remove { node } => remove(&node, client, out),
         ClusterCommand::Recover { accept_data_loss, end_sessions } => {
@@ -160,35 +164,35 @@ pub(super) fn cluster(command: ClusterCommand, client: &Client, out: &Out) -> Re
     }
 }
 
-fn join(node: &str, discard_local: bool, client: &Client, out: &Out) -> Result<(), CliError> {
+fn join(node: &str, discard_local: bool, client: &Client, out: &Printer) -> Result<(), CliError> {
     let body = json!({"node": node, "discardLocal": discard_local});
-    let before = patiently(|| client.get("/api/v1/cluster"))?;
-    let answer = patiently(|| client.post("/api/v1/cluster/join", &body))?;
-    if answer["state"] == json!("underway") && answer["node"] == before["name"] {
+    let before = with_retries(|| client.get("/api/v1/cluster"))?;
+    let response = with_retries(|| client.post("/api/v1/cluster/join", &body))?;
+    if response["state"] == json!("underway") && response["node"] == before["name"] {
         // Until its restart, this node is a voting member of the cluster that it gives up.
-        let joiner = answer["node"].as_str().unwrap_or_default();
+        let joiner = response["node"].as_str().unwrap_or_default();
         return finish(JOINED, &wait_for(client, joiner, &before["clusterId"])?, out);
     }
-    await_join(&answer, client, out)
+    await_join(&response, client, out)
 }
 
 /// Waits until the node has finished joining the cluster, and prints the result.
-pub(super) fn await_join(answer: &Value, client: &Client, out: &Out) -> Result<(), CliError> {
-    if answer["state"] != json!("underway") {
-        return out.done(answer["message"].as_str().unwrap_or_default(), answer);
+pub(super) fn await_join(response: &Value, client: &Client, out: &Printer) -> Result<(), CliError> {
+    if response["state"] != json!("underway") {
+        return out.done(response["message"].as_str().unwrap_or_default(), response);
     }
-    let joiner = answer["node"].as_str().unwrap_or_default().to_owned();
+    let joiner = response["node"].as_str().unwrap_or_default().to_owned();
     let info = wait_for(client, &joiner, &Value::Null)?;
     finish(JOINED, &info, out)
 }
 
 /// Retries a request while the node is restarting, for example because another node has invited it
 /// at the same moment.
-fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, CliError> {
+fn with_retries(mut request: impl FnMut() -> Result<Value, CliError>) -> Result<Value, CliError> {
     let since = Instant::now();
     let mut starts = false;
     loop {
-        match ask() {
+        match request() {
             Err(CliError::Refused { status: 503, message })
                 if (starts || message.starts_with(STARTING) || message.starts_with(UNKNOWN))
                     && since.elapsed() < RESTART_MAX =>
@@ -196,7 +200,7 @@ fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, 
                 // Keep retrying on any 503 from now on, because a node that has just booted needs a
                 // moment to reach a quorum.
                 starts = true;
-                std::thread::sleep(LOOK_EVERY);
+                std::thread::sleep(CHECK_EVERY);
             }
             other => return other,
         }
@@ -206,7 +210,7 @@ fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, 
 /// Shows the progress of a node that is joining the cluster, and returns when the node has become a
 /// voting member of another cluster than `former`.
 fn wait_for(client: &Client, joiner: &str, former: &Value) -> Result<Value, CliError> {
-    let mut progress = Progress { shown: String::new(), since: Instant::now() };
+    let mut progress = JoinProgress { shown: String::new(), since: Instant::now() };
     let mut starts = false;
     loop {
         match client.get("/api/v1/cluster") {
@@ -253,17 +257,17 @@ fn wait_for(client: &Client, joiner: &str, former: &Value) -> Result<Value, CliE
                 progress.shown
             )));
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(CHECK_EVERY);
     }
 }
 
-struct Progress {
+struct JoinProgress {
     shown: String,
     /// The time at which the progress message last changed.
     since: Instant,
 }
 
-impl Progress {
+impl JoinProgress {
     fn show(&mut self, text: &str) {
         if self.shown != text {
             eprintln!("{}", clean(text));
@@ -281,7 +285,7 @@ fn is_another(before: &Value, info: &Value) -> bool {
     info["clusterId"] != before["clusterId"] && info["quorum"] == json!(true) && has_members
 }
 
-fn leave(client: &Client, out: &Out) -> Result<(), CliError> {
+fn leave(client: &Client, out: &Printer) -> Result<(), CliError> {
     let before = client.get("/api/v1/cluster")?;
     let own = before["name"].as_str().unwrap_or_default().to_owned();
     // The other members can remove this node before it has answered. The node then restarts, and
@@ -291,7 +295,7 @@ fn leave(client: &Client, out: &Out) -> Result<(), CliError> {
         Err(error) if error.to_string().starts_with(UNKNOWN) => Some(error),
         Err(error) => return Err(error),
     };
-    let mut progress = Progress { shown: String::new(), since: Instant::now() };
+    let mut progress = JoinProgress { shown: String::new(), since: Instant::now() };
     loop {
         match client.get("/api/v1/cluster") {
             Ok(info) if is_another(&before, &info) => {
@@ -316,11 +320,16 @@ fn leave(client: &Client, out: &Out) -> Result<(), CliError> {
             let text = format!("not done yet: {}. It goes on by itself", progress.shown);
             return Err(CliError::Serve(text));
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(CHECK_EVERY);
     }
 }
 
-fn recover(accepts: bool, end_sessions: bool, client: &Client, out: &Out) -> Result<(), CliError> {
+fn recover(
+    accepts: bool,
+    end_sessions: bool,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     if !accepts {
         let text = "this gives up what only the lost nodes knew, and makes a new cluster with the \
                     data of this node. If the other nodes or their disks can come back, start them \
@@ -331,12 +340,12 @@ fn recover(accepts: bool, end_sessions: bool, client: &Client, out: &Out) -> Res
         // A node that has booted from a copied data folder might respond with 503, because it does
         // not know its cluster yet.
         Err(CliError::Refused { status: 503, .. }) => Value::Null,
-        answer => answer?,
+        response => response?,
     };
     let body = json!({"acceptDataLoss": true, "endSessions": end_sessions});
-    let answer = client.post("/api/v1/cluster/recover", &body)?;
-    let message = answer["message"].as_str().unwrap_or_default().to_owned();
-    let mut progress = Progress { shown: String::new(), since: Instant::now() };
+    let response = client.post("/api/v1/cluster/recover", &body)?;
+    let message = response["message"].as_str().unwrap_or_default().to_owned();
+    let mut progress = JoinProgress { shown: String::new(), since: Instant::now() };
     loop {
         match client.get("/api/v1/cluster") {
             Ok(info) if is_another(&before, &info) => {
@@ -351,7 +360,7 @@ fn recover(accepts: bool, end_sessions: bool, client: &Client, out: &Out) -> Res
             let text = "not done yet; it goes on by itself: see the log of the node";
             return Err(CliError::Serve(text.to_owned()));
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(CHECK_EVERY);
     }
 }
 
@@ -360,15 +369,16 @@ const MAY_HAVE_FRAMES: &str = "that node was not reached. It may have acknowledg
      no other node has. Before you erase its disk, start it and let it join the cluster again: \
      the readings then become events";
 
-fn remove(node: &str, client: &Client, out: &Out) -> Result<(), CliError> {
+fn remove(node: &str, client: &Client, out: &Printer) -> Result<(), CliError> {
     let before = client.get("/api/v1/cluster")?;
-    let answer = client.post("/api/v1/cluster/remove", &json!({"node": node}))?;
-    let message = answer["message"].as_str().unwrap_or_default();
-    match answer["state"].as_str() {
-        Some("ignored") => out.done(message, &answer),
+    let response = client.post("/api/v1/cluster/remove", &json!({"node": node}))?;
+    let message = response["message"].as_str().unwrap_or_default();
+    match response["state"].as_str() {
+        Some("ignored") => out.done(message, &response),
         Some("done") => {
             let mut members = before["members"].as_array().into_iter().flatten();
-            if members.any(|one| one["name"] == answer["node"] && one["running"] == json!(false)) {
+            if members.any(|one| one["name"] == response["node"] && one["running"] == json!(false))
+            {
                 eprintln!("note: {MAY_HAVE_FRAMES}");
             }
             finish(REMOVED, &client.get("/api/v1/cluster")?, out)
@@ -380,11 +390,11 @@ fn remove(node: &str, client: &Client, out: &Out) -> Result<(), CliError> {
     }
 }
 
-fn finish(message: &str, info: &Value, out: &Out) -> Result<(), CliError> {
+fn finish(message: &str, info: &Value, out: &Printer) -> Result<(), CliError> {
     if out.json {
-        let mut answer = with_lists(info);
-        answer["message"] = json!(message);
-        return out.line(&answer.to_string());
+        let mut response = with_lists(info);
+        response["message"] = json!(message);
+        return out.line(&response.to_string());
     }
     out.line(message)?;
     out.line(&status_line(info))?;

@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use client::{CliError, Client};
-use cluster::cookie::{cookie_from_random, judge_given_cookie};
+use cluster::cookie::{check_given_cookie, cookie_from_random};
 use cluster::rotation::Cookie;
 use runtime::data_folder::DataFolder;
-use runtime::world::draw;
+use runtime::world::random_bytes;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::Common;
-use super::print::{Out, clean};
+use super::print::{Printer, clean};
 use super::upgrade::if_older;
 
 /// Maximum number of bytes to read from a cookie file.
@@ -67,7 +67,7 @@ pub(super) enum CookieCommand {
 pub(super) fn cookie(
     command: Option<&CookieCommand>,
     common: &Common,
-    out: &Out,
+    out: &Printer,
 ) -> Result<(), CliError> {
     match command {
         None => show(common, out),
@@ -87,8 +87,8 @@ pub(super) fn cookie(
     }
 }
 
-fn new(out: &Out) -> Result<(), CliError> {
-    let cookie = cookie_from_random(draw());
+fn new(out: &Printer) -> Result<(), CliError> {
+    let cookie = cookie_from_random(random_bytes());
     if out.json {
         return out.line(&json!({"cookie": cookie}).to_string());
     }
@@ -113,7 +113,7 @@ fn read(path: &Path) -> Result<Cookie, CliError> {
     let mut bytes = Zeroizing::new(Vec::new());
     source.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(|why| error(&why))?;
     let text = node::reading::text(&bytes).map_err(|why| error(&why))?;
-    judge_given_cookie(text.trim()).map_err(|why| error(&why))?;
+    check_given_cookie(text.trim()).map_err(|why| error(&why))?;
     Ok(Cookie::new(text.trim()))
 }
 
@@ -121,24 +121,24 @@ fn rotate(
     cookie: Option<&Cookie>,
     force: bool,
     client: &Client,
-    out: &Out,
+    out: &Printer,
 ) -> Result<(), CliError> {
-    let mut answer = Value::Null;
+    let mut response = Value::Null;
     let mut resumed = None;
     for (number, (phase, meaning)) in (1..).zip(PHASES) {
         let body = json!({"cookie": cookie.map(Cookie::expose), "until": phase, "force": force});
-        answer = client.post("/api/v1/cluster/cookie/rotate", &body).map_err(if_older)?;
-        if resumed.is_none() && answer["resumed"] == json!(true) {
+        response = client.post("/api/v1/cluster/cookie/rotate", &body).map_err(if_older)?;
+        if resumed.is_none() && response["resumed"] == json!(true) {
             eprintln!("an unfinished rotation goes on");
         }
-        answer["resumed"] = resumed.get_or_insert_with(|| answer["resumed"].clone()).clone();
-        eprintln!("{number}/3 {meaning} {}", names(&answer["reached"]).unwrap_or_default());
+        response["resumed"] = resumed.get_or_insert_with(|| response["resumed"].clone()).clone();
+        eprintln!("{number}/3 {meaning} {}", names(&response["reached"]).unwrap_or_default());
     }
-    out.done("the cookie is changed; it is in cluster.cookie in each data folder", &answer)?;
-    if let Some(names) = names(&answer["leftBehind"]) {
+    out.done("the cookie is changed; it is in cluster.cookie in each data folder", &response)?;
+    if let Some(names) = names(&response["leftBehind"]) {
         eprintln!("note: left behind: {names}. There, run `tern cluster cookie import FILE`");
     }
-    if let Some(names) = names(&answer["outdatedSettings"]) {
+    if let Some(names) = names(&response["outdatedSettings"]) {
         eprintln!("note: now put the new cookie into the setting cluster.cookie of {names}");
     }
     Ok(())
@@ -151,7 +151,7 @@ fn names(list: &Value) -> Option<String> {
 }
 
 /// Prints the path of the file that holds the cluster's shared secret (cookie).
-fn show(common: &Common, out: &Out) -> Result<(), CliError> {
+fn show(common: &Common, out: &Printer) -> Result<(), CliError> {
     let folder = folder_of(common)?;
     let path = folder.cookie_file();
     let text = |why: io::Error| CliError::File { path: path.clone(), why: why.to_string() };

@@ -7,7 +7,7 @@ use clap::Args;
 use client::{CliError, Client, part, query};
 use serde_json::Value;
 
-use super::print::{Out, clean};
+use super::print::{Printer, clean};
 
 /// Maximum number of names that the confirmation prompt lists for each type of object.
 const NAMES_MAX: usize = 5;
@@ -15,17 +15,17 @@ const DEVICES: &str = "device (keys, activation and waiting downlinks included)"
 
 /// The option that skips the confirmation prompt before a deletion.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub(super) struct Sure {
+pub(super) struct Confirmation {
     /// Delete without asking. The command never asks for confirmation unless it runs in a terminal.
     #[arg(long, short)]
     yes: bool,
 }
 
-impl Sure {
+impl Confirmation {
     /// Asks whether to delete a device.
-    pub(super) fn ask_device(self, out: &Out, device: &str) -> Result<(), CliError> {
+    pub(super) fn confirm_device(self, out: &Printer, device: &str) -> Result<(), CliError> {
         let lost = || Ok(vec!["its keys, activation and waiting downlinks".to_owned()]);
-        self.ask(out, &format!("device {device}"), lost)
+        self.confirm(out, &format!("device {device}"), lost)
     }
 
     /// Lists everything that will be deleted along with an object, and asks for confirmation. The
@@ -35,9 +35,9 @@ impl Sure {
     /// * `lost`: a callback that lists everything that will be deleted along with the object. The
     ///   callback only runs if the command is interactive.
     /// * Errors: the user declined the confirmation prompt.
-    pub(super) fn ask(
+    pub(super) fn confirm(
         self,
-        out: &Out,
+        out: &Printer,
         what: &str,
         lost: impl FnOnce() -> Result<Vec<String>, CliError>,
     ) -> Result<(), CliError> {
@@ -57,10 +57,10 @@ impl Sure {
         eprint!("Delete? [y/N] ");
         // Flush the prompt, so that it is visible before the command waits for input.
         let _ = io::stderr().flush();
-        let mut answer = String::new();
-        let read = io::stdin().lock().read_line(&mut answer);
+        let mut input = String::new();
+        let read = io::stdin().lock().read_line(&mut input);
         read.map_err(|error| CliError::Usage(format!("no answer: {error}")))?;
-        if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
+        if matches!(input.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
             return Ok(());
         }
         Err(CliError::Usage("nothing was deleted".to_owned()))
@@ -140,14 +140,17 @@ fn rows(client: &Client, path: &str, (of, id): (&str, &str)) -> Result<Vec<Value
     // When listing a tenant's device profiles, leave out the global profiles. Global profiles
     // belong to no tenant, so they are not deleted with the tenant.
     let own = ("tenantOnly", Some("true".to_owned()));
-    let asked = query(&[("limit", Some("1000".to_owned())), (of, Some(id.to_owned())), own]);
-    let found = client.get(&format!("{path}{asked}"))?;
+    let params = query(&[("limit", Some("1000".to_owned())), (of, Some(id.to_owned())), own]);
+    let found = client.get(&format!("{path}{params}"))?;
     Ok(found["result"].as_array().cloned().unwrap_or_default())
 }
 
-fn count_devices(client: &Client, (of, id): (&str, &str)) -> Result<Kind<'static>, CliError> {
-    let asked = query(&[("limit", Some("1".to_owned())), (of, Some(id.to_owned()))]);
-    let found = client.get(&format!("/api/devices{asked}"))?;
+fn count_devices(
+    client: &Client,
+    (of, id): (&str, &str),
+) -> Result<ObjectGroup<'static>, CliError> {
+    let params = query(&[("limit", Some("1".to_owned())), (of, Some(id.to_owned()))]);
+    let found = client.get(&format!("/api/devices{params}"))?;
     let count = found["totalCount"].as_u64().unwrap_or(0);
     Ok((usize::try_from(count).unwrap_or(usize::MAX), DEVICES, Vec::new()))
 }
@@ -161,17 +164,17 @@ fn accounts(client: &Client, goes: impl Fn(&Value) -> bool) -> Result<Vec<String
 
 /// Describes a group of objects to be deleted, all of the same type. The tuple holds the number of
 /// objects, the type name, and the objects' names.
-type Kind<'a> = (usize, &'a str, Vec<String>);
+type ObjectGroup<'a> = (usize, &'a str, Vec<String>);
 
-fn of(kind: &str, names: Vec<String>) -> Kind<'_> {
+fn of(kind: &str, names: Vec<String>) -> ObjectGroup<'_> {
     (names.len(), kind, names)
 }
 
 /// Returns one line for each type of object that will be deleted, such as
 /// `2 gateways: roof, cellar`.
-fn lines(kinds: &[Kind<'_>]) -> Vec<String> {
+fn lines(kinds: &[ObjectGroup<'_>]) -> Vec<String> {
     let there = kinds.iter().filter(|(count, ..)| *count > 0);
-    let line = |(count, kind, names): &Kind<'_>| {
+    let line = |(count, kind, names): &ObjectGroup<'_>| {
         let (word, rest) = kind.split_once(" (").map_or((*kind, ""), |(word, rest)| (word, rest));
         let plural = if *count == 1 { "" } else { "s" };
         let rest = if rest.is_empty() { String::new() } else { format!(" ({rest}") };

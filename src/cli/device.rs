@@ -6,12 +6,12 @@ use clap::{Args, Subcommand};
 use client::{CliError, Client, part};
 use serde_json::{Value, json};
 
-use super::delete::Sure;
+use super::delete::Confirmation;
 use super::examples;
 use super::import;
 use super::network::{ListArgs, TagArgs, change, id, set, text};
 use super::parents::Parent;
-use super::print::Out;
+use super::print::Printer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum DeviceCommand {
@@ -56,7 +56,7 @@ pub(super) enum DeviceCommand {
     Delete {
         device: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
     /// Show the root keys of a device, or set them.
     Keys {
@@ -165,7 +165,11 @@ fn one(device: &str) -> String {
     format!("/api/devices/{}", part(device))
 }
 
-pub(super) fn device(command: DeviceCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn device(
+    command: DeviceCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     use DeviceCommand as C;
     match command {
         C::List { list, application, profile } => {
@@ -193,7 +197,7 @@ pub(super) fn device(command: DeviceCommand, client: &Client, out: &Out) -> Resu
             skip_fcnt_check,
             tags,
         } => {
-            let answer = change(client, &one(&device), "device", |object| {
+            let response = change(client, &one(&device), "device", |object| {
                 let fields = [
                     ("name", text(rename.as_ref())),
                     ("description", text(description.as_ref())),
@@ -206,29 +210,29 @@ pub(super) fn device(command: DeviceCommand, client: &Client, out: &Out) -> Resu
                 set(object, &fields);
                 tags.add_to(object);
             })?;
-            out.done(&format!("device {device} changed"), &answer)
+            out.done(&format!("device {device} changed"), &response)
         }
         C::Delete { device, sure } => {
-            sure.ask_device(out, &device)?;
-            let answer = client.delete(&one(&device))?;
-            out.done(&format!("device {device} deleted"), &answer)
+            sure.confirm_device(out, &device)?;
+            let response = client.delete(&one(&device))?;
+            out.done(&format!("device {device} deleted"), &response)
         }
         C::Keys { device, keys } => self::keys(&device, &keys, client, out),
         C::Activation { device } => {
-            let answer = client.get(&format!("{}/activation", one(&device)))?;
-            if answer["deviceActivation"].is_null() {
-                return out.done(&format!("device {device} is not activated"), &answer);
+            let response = client.get(&format!("{}/activation", one(&device)))?;
+            if response["deviceActivation"].is_null() {
+                return out.done(&format!("device {device} is not activated"), &response);
             }
-            out.object(&answer)
+            out.object(&response)
         }
         C::Activate(args) => activate(&args, client, out),
         C::Deactivate { device } => {
-            let answer = client.delete(&format!("{}/activation", one(&device)))?;
-            out.done(&format!("device {device} is no longer activated"), &answer)
+            let response = client.delete(&format!("{}/activation", one(&device)))?;
+            out.done(&format!("device {device} is no longer activated"), &response)
         }
         C::FlushNonces { device } => {
-            let answer = client.delete(&format!("{}/dev-nonces", one(&device)))?;
-            out.done(&format!("device {device} may use any DevNonce again"), &answer)
+            let response = client.delete(&format!("{}/dev-nonces", one(&device)))?;
+            out.done(&format!("device {device} may use any DevNonce again"), &response)
         }
         C::Import(args) => import::run(&args, client, out),
         C::Export(args) => import::export::run(&args, client, out),
@@ -257,7 +261,7 @@ fn parents(args: &AddArgs, client: &Client) -> Result<(String, String), CliError
     Ok((application.0, profile.0))
 }
 
-fn add(args: &AddArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+fn add(args: &AddArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     args.keys.check()?;
     let (application, profile) = parents(args, client)?;
     let mut object = json!({"devEui": args.dev_eui, "name": args.name,
@@ -269,7 +273,7 @@ fn add(args: &AddArgs, client: &Client, out: &Out) -> Result<(), CliError> {
         // fetching its profile then failed, the command would report an error although the device
         // exists.
         let profile = client.get(&format!("/api/device-profiles/{}", part(&profile)))?;
-        let answer = client.post("/api/devices", &json!({"device": object}))?;
+        let response = client.post("/api/devices", &json!({"device": object}))?;
         let eui = &args.dev_eui;
         let next = if profile["deviceProfile"]["supportsOtaa"] == json!(true) {
             format!("it cannot join yet: tern device keys {eui} --app-key KEY")
@@ -277,29 +281,29 @@ fn add(args: &AddArgs, client: &Client, out: &Out) -> Result<(), CliError> {
             let keys = "--dev-addr ADDRESS --nwk-s-key KEY --app-s-key KEY";
             format!("it is not activated yet: tern device activate {eui} {keys}")
         };
-        return out.done(&format!("device {eui} registered; {next}"), &answer);
+        return out.done(&format!("device {eui} registered; {next}"), &response);
     };
-    let answer = client.post("/api/devices", &json!({"device": object}))?;
+    let response = client.post("/api/devices", &json!({"device": object}))?;
     if let Err(error) = client.post(&format!("{}/keys", one(&args.dev_eui)), &keys) {
         let text = format!("device {} is registered, but without keys: {error}", args.dev_eui);
         return Err(CliError::Usage(text));
     }
-    out.done(&format!("device {} registered; it may join", args.dev_eui), &answer)
+    out.done(&format!("device {} registered; it may join", args.dev_eui), &response)
 }
 
-fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let path = format!("{}/keys", one(device));
     let Some(body) = keys.body() else {
         return out.object(&client.get(&path)?);
     };
-    let answer = match client.post(&path, &body) {
+    let response = match client.post(&path, &body) {
         Err(CliError::Refused { status: 409, .. }) => client.put(&path, &body)?,
         other => other?,
     };
-    out.done(&format!("keys of device {device} set; it may join"), &answer)
+    out.done(&format!("keys of device {device} set; it may join"), &response)
 }
 
-fn activate(args: &ActivateArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+fn activate(args: &ActivateArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let before =
         client.get(&format!("{}/activation", one(&args.device)))?["deviceActivation"].take();
     let bytes = |key: &str| key.parse::<lorawan::Key>().ok().map(|key| *key.expose());
@@ -318,14 +322,14 @@ fn activate(args: &ActivateArgs, client: &Client, out: &Out) -> Result<(), CliEr
     let body = json!({"deviceActivation": {"devAddr": dev_addr, "nwkSEncKey": key,
         "sNwkSIntKey": key, "fNwkSIntKey": key, "appSKey": args.app_s_key,
         "fCntUp": args.fcnt_up, "nFCntDown": args.fcnt_down}});
-    let answer = client.post(&format!("{}/activate", one(&args.device)), &body)?;
+    let response = client.post(&format!("{}/activate", one(&args.device)), &body)?;
     if let Some(address) = before["devAddr"].as_str() {
         eprintln!(
             "note: this ends its session as {address}, at uplink counter {}",
             before["fCntUp"]
         );
     }
-    out.done(&format!("device {} is activated as {dev_addr}", args.device), &answer)
+    out.done(&format!("device {} is activated as {dev_addr}", args.device), &response)
 }
 
 #[derive(Debug, Subcommand)]
@@ -365,7 +369,7 @@ pub(super) struct PushArgs {
     flush: bool,
 }
 
-pub(super) fn queue(command: QueueCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn queue(command: QueueCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     use QueueCommand as C;
     let path = |device: &str| format!("{}/queue", one(device));
     match command {
@@ -389,18 +393,18 @@ pub(super) fn queue(command: QueueCommand, client: &Client, out: &Out) -> Result
             let body = json!({"queueItem": {"fPort": args.fport, "data": data,
                 "confirmed": args.confirmed, "expiresAt": args.expires_at},
                 "flushQueue": args.flush});
-            let answer = client.post(&path(&args.device), &body)?;
-            let text = format!("queued for {}: {}", args.device, id(&answer));
-            out.done(&text, &answer)
+            let response = client.post(&path(&args.device), &body)?;
+            let text = format!("queued for {}: {}", args.device, id(&response));
+            out.done(&text, &response)
         }
         C::Delete { device, item } => {
             let path = format!("/api/v1/devices/{}/queue/{}", part(&device), part(&item));
-            let answer = client.delete(&path)?;
-            out.done(&format!("downlink {item} is removed from the queue"), &answer)
+            let response = client.delete(&path)?;
+            out.done(&format!("downlink {item} is removed from the queue"), &response)
         }
         C::Flush { device } => {
-            let answer = client.delete(&path(&device))?;
-            out.done(&format!("all downlinks that waited for {device} are dropped"), &answer)
+            let response = client.delete(&path(&device))?;
+            out.done(&format!("all downlinks that waited for {device} are dropped"), &response)
         }
     }
 }

@@ -5,10 +5,10 @@ use client::{CliError, Client};
 use serde_json::{Value, json};
 
 use super::cluster::await_join;
-use super::print::{Out, clean, table};
+use super::print::{Printer, clean, table};
 
 /// The examples in `tern discovery --help`.
-pub(super) const TEACH: &str = "\
+pub(super) const HELP: &str = "\
   tern discovery status     what DNS, multicast, etcd or Kubernetes say, and who answers there
   tern discovery enable     after `tern cluster leave`: join the cluster that discovery finds
 The setting cluster.discovery chooses the kind. `status` also works while the node has no cluster.";
@@ -23,7 +23,11 @@ pub(super) enum DiscoveryCommand {
 }
 
 /// Runs the `tern discovery` commands.
-pub(super) fn run(command: &DiscoveryCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn run(
+    command: &DiscoveryCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     match command {
         DiscoveryCommand::Status => {
             let info = client.get("/api/v1/discovery")?;

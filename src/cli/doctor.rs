@@ -4,13 +4,13 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use client::{CliError, Place};
+use client::{CliError, Endpoint};
 use runtime::config::Config;
 use runtime::doctor::{self, Finding, Verdict};
 use serde_json::json;
 
 use super::Common;
-use super::print::{Colour, Out, clean};
+use super::print::{Colour, Printer, clean};
 use super::serve::ServeArgs;
 
 /// The text after the options in `tern doctor --help`.
@@ -23,7 +23,7 @@ the settings. It checks file rights, disk space and speed, certificates, limits 
 ports, and the names, cookies and clocks of the other nodes. It changes nothing. The exit status is
 1 if a check has failed.";
 
-pub(super) fn run(args: &ServeArgs, common: &Common, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) fn run(args: &ServeArgs, common: &Common, out: &Printer) -> Result<ExitCode, CliError> {
     if let Some(url) = &common.url {
         eprintln!("note: this command examines this machine, not {url}");
     }
@@ -39,13 +39,13 @@ pub(super) fn run(args: &ServeArgs, common: &Common, out: &Out) -> Result<ExitCo
     let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
     let (failures, warnings) = (count(Verdict::Failure), count(Verdict::Warning));
     let summary = format!("failures: {failures}, warnings: {warnings}");
-    let answer = json!({"checks": findings, "failures": failures, "warnings": warnings});
+    let response = json!({"checks": findings, "failures": failures, "warnings": warnings});
     // Printing fails if standard output is a closed pipe. Ignore printing errors, because the exit
     // status must report the result of the checks.
     if !out.json {
         let _ = findings.iter().try_for_each(|one| show(one, out));
     }
-    let _ = out.done(&summary, &answer);
+    let _ = out.done(&summary, &response);
     Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -58,7 +58,7 @@ fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
     let data = &mut config.serve.data;
     if data == Path::new("./tern-data")
         && !data.exists()
-        && let Ok(Place::Socket(socket)) = (Common { url: None, ..common.clone() }).server()
+        && let Ok(Endpoint::Socket(socket)) = (Common { url: None, ..common.clone() }).server()
         && let Some(folder) = socket.parent()
     {
         folder.clone_into(data);
@@ -67,7 +67,7 @@ fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
 }
 
 /// Prints the result of one check, followed by any advice.
-fn show(finding: &Finding, out: &Out) -> Result<(), CliError> {
+fn show(finding: &Finding, out: &Printer) -> Result<(), CliError> {
     let (colour, word) = match finding.verdict {
         Verdict::Ok => (Colour::Green, "ok  "),
         Verdict::Skipped => (Colour::Dim, "skip"),

@@ -4,7 +4,7 @@ use clap::Args;
 use client::{CliError, Client, query};
 use serde_json::Value;
 
-use super::print::{Colour, Out, clean};
+use super::print::{Colour, Printer, clean};
 
 /// Number of earlier lines that `tern watch` shows first.
 const LINES_BEFORE: usize = 20;
@@ -27,7 +27,7 @@ pub(super) struct EventsArgs {
     device: Option<String>,
 }
 
-pub(super) fn events(args: &EventsArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn events(args: &EventsArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let after = match args.after {
         Some(after) => after,
         None => {
@@ -35,7 +35,7 @@ pub(super) fn events(args: &EventsArgs, client: &Client, out: &Out) -> Result<()
             node["events"][1].as_u64().unwrap_or(1).saturating_sub(1).saturating_sub(args.limit)
         }
     };
-    let asked = |after: u64, more: Option<String>| {
+    let params = |after: u64, more: Option<String>| {
         query(&[
             ("after", Some(after.to_string())),
             ("limit", more),
@@ -44,18 +44,18 @@ pub(super) fn events(args: &EventsArgs, client: &Client, out: &Out) -> Result<()
         ])
     };
     if args.follow {
-        let path = format!("/api/v1/events/stream{}", asked(after, None));
+        let path = format!("/api/v1/events/stream{}", params(after, None));
         return client.stream(&path, |event| print_event(event, out));
     }
     let page =
-        client.get(&format!("/api/v1/events{}", asked(after, Some(args.limit.to_string()))))?;
+        client.get(&format!("/api/v1/events{}", params(after, Some(args.limit.to_string()))))?;
     for event in page["events"].as_array().into_iter().flatten() {
         print_event(event, out)?;
     }
     Ok(())
 }
 
-fn print_event(event: &Value, out: &Out) -> Result<(), CliError> {
+fn print_event(event: &Value, out: &Printer) -> Result<(), CliError> {
     if out.json {
         return out.line(&event.to_string());
     }
@@ -115,11 +115,11 @@ pub(super) struct WatchArgs {
     gateway: Option<String>,
 }
 
-pub(super) fn watch(args: &WatchArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn watch(args: &WatchArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     if !out.json && args.device.is_none() && args.gateway.is_none() {
         show_gateways(client, out)?;
     }
-    let asked = |after: u64| {
+    let params = |after: u64| {
         query(&[
             ("after", Some(after.to_string())),
             ("devEui", args.device.clone()),
@@ -128,7 +128,7 @@ pub(super) fn watch(args: &WatchArgs, client: &Client, out: &Out) -> Result<(), 
     };
     let (mut after, mut before) = (0, Vec::new());
     loop {
-        let page = client.get(&format!("/api/v1/watch{}", asked(after)))?;
+        let page = client.get(&format!("/api/v1/watch{}", params(after)))?;
         let lines = page["lines"].as_array().cloned().unwrap_or_default();
         after = page["next"].as_u64().unwrap_or(after);
         if lines.is_empty() {
@@ -139,13 +139,13 @@ pub(super) fn watch(args: &WatchArgs, client: &Client, out: &Out) -> Result<(), 
     for line in before.iter().skip(before.len().saturating_sub(LINES_BEFORE)) {
         print_line(line, out)?;
     }
-    let path = format!("/api/v1/watch/stream{}", asked(after));
+    let path = format!("/api/v1/watch/stream{}", params(after));
     client.stream(&path, |line| print_line(line, out))
 }
 
 /// Shows all gateways and their state. Unregistered gateways are omitted if the user lacks
 /// permission to see them.
-fn show_gateways(client: &Client, out: &Out) -> Result<(), CliError> {
+fn show_gateways(client: &Client, out: &Printer) -> Result<(), CliError> {
     let known = client.get("/api/gateways?limit=1000")?;
     for gateway in known["result"].as_array().into_iter().flatten() {
         let state = gateway["state"].as_str().unwrap_or_default();
@@ -170,7 +170,7 @@ fn show_gateways(client: &Client, out: &Out) -> Result<(), CliError> {
     Ok(())
 }
 
-fn print_line(item: &Value, out: &Out) -> Result<(), CliError> {
+fn print_line(item: &Value, out: &Printer) -> Result<(), CliError> {
     if out.json {
         return out.line(&item.to_string());
     }

@@ -2,7 +2,7 @@
 
 use runtime::config::NAMES;
 
-use super::help::TIED;
+use super::help::NO_BREAK_SPACE;
 
 pub(super) const TERN: &str = "\
 First steps, up to the first reading and the first downlink:
@@ -142,7 +142,7 @@ that --config names. The environment (TERN_LISTEN__HTTP=127.0.0.1:8080) override
     for &(name, default, meaning) in NAMES {
         text.push_str(&format!("\n  {name:<24}   {meaning}"));
         if !default.is_empty() {
-            text.push_str(&format!(" [default:{TIED}{default}]"));
+            text.push_str(&format!(" [default:{NO_BREAK_SPACE}{default}]"));
         }
     }
     text

@@ -11,7 +11,7 @@ pub(super) const COLUMNS: usize = 80;
 const GAP: &str = "   ";
 /// A non-breaking space. Example commands in the help use a non-breaking space between an option
 /// and its value, so that wrapping keeps the two on one line.
-pub(super) const TIED: char = '\u{A0}';
+pub(super) const NO_BREAK_SPACE: char = '\u{A0}';
 /// The maximum indentation of the second column in a help table, in characters. If a row's left
 /// cell is too wide, its right cell starts on the next line.
 const SECOND_COLUMN_MAX: usize = 56;
@@ -106,24 +106,24 @@ fn fit(text: &str) -> String {
         _ if part.iter().all(|line| line.chars().count() <= COLUMNS) => {
             part.iter().map(|line| (*line).to_owned()).collect()
         }
-        Kind::Indented => table(part),
-        Kind::Running | Kind::Empty => wrap(&part.join(" "), COLUMNS),
+        LineKind::Indented => table(part),
+        LineKind::Running | LineKind::Empty => wrap(&part.join(" "), COLUMNS),
     });
-    fitted.collect::<Vec<_>>().join("\n").replace(TIED, " ")
+    fitted.collect::<Vec<_>>().join("\n").replace(NO_BREAK_SPACE, " ")
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum LineKind {
     Empty,
     Indented,
     Running,
 }
 
-fn kind(line: &str) -> Kind {
+fn kind(line: &str) -> LineKind {
     match line {
-        "" => Kind::Empty,
-        line if line.starts_with("  ") => Kind::Indented,
-        _ => Kind::Running,
+        "" => LineKind::Empty,
+        line if line.starts_with("  ") => LineKind::Indented,
+        _ => LineKind::Running,
     }
 }
 
@@ -177,9 +177,9 @@ fn alone(line: &str) -> Vec<String> {
     let text = if is_command {
         let words = line.split_whitespace().map(|word| match word.starts_with('-') {
             true => format!(" {word}"),
-            false => format!("{TIED}{word}"),
+            false => format!("{NO_BREAK_SPACE}{word}"),
         });
-        words.collect::<String>().trim_start_matches(TIED).to_owned()
+        words.collect::<String>().trim_start_matches(NO_BREAK_SPACE).to_owned()
     } else {
         line.trim_start().to_owned()
     };

@@ -11,7 +11,7 @@ use clap_mangen::Man;
 use client::{CliError, Client};
 use serde_json::json;
 
-use super::print::{Out, clean};
+use super::print::{Printer, clean};
 use super::{Cli, Common};
 
 const COMPLETIONS: &str = "\
@@ -64,7 +64,7 @@ pub(super) struct HealthArgs {
 }
 
 /// Prints the script that lets a shell complete the commands of `tern`.
-pub(super) fn completions(args: &CompletionsArgs, out: &Out) -> Result<(), CliError> {
+pub(super) fn completions(args: &CompletionsArgs, out: &Printer) -> Result<(), CliError> {
     // Generate the script into a buffer first, because `clap_complete` would panic if writing to
     // standard output failed.
     let mut script = Vec::new();
@@ -73,7 +73,7 @@ pub(super) fn completions(args: &CompletionsArgs, out: &Out) -> Result<(), CliEr
 }
 
 /// Prints one man page, or writes all of them into a folder.
-pub(super) fn man(args: &ManArgs, out: &Out) -> Result<(), CliError> {
+pub(super) fn man(args: &ManArgs, out: &Printer) -> Result<(), CliError> {
     let mut root = Cli::command().disable_help_subcommand(true);
     root.build();
     if let Some(folder) = &args.dir {
@@ -117,7 +117,11 @@ fn write_pages(command: &Command, folder: &Path) -> std::io::Result<usize> {
 }
 
 /// Prints the state of a node. The exit status is 1 if the node is not healthy, as Docker expects.
-pub(super) fn health(args: &HealthArgs, common: &Common, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) fn health(
+    args: &HealthArgs,
+    common: &Common,
+    out: &Printer,
+) -> Result<ExitCode, CliError> {
     let health = Client::new(common.own_server()?)?.get("/health/live")?;
     let Some(state) = health["state"].as_str() else {
         return Err(CliError::Usage("the server that answers is not Tern: check --url".to_owned()));

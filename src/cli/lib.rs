@@ -38,17 +38,17 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use client::{CliError, Client};
 pub use import::file as device_file;
-use print::Out;
+use print::Printer;
 
 /// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
 /// the `--help` output and wraps long lines.
 #[derive(Debug)]
-struct Cli(Line);
+struct Cli(CommandLine);
 
 /// A LoRaWAN network server that runs on a single node or as a cluster.
 #[derive(Debug, Parser)]
 #[command(name = "tern", version, after_help = examples::TERN, max_term_width = 100)]
-struct Line {
+struct CommandLine {
     #[command(flatten)]
     common: Common,
     #[command(subcommand)]
@@ -59,17 +59,17 @@ impl Parser for Cli {}
 
 impl CommandFactory for Cli {
     fn command() -> clap::Command {
-        help::complete(Line::command())
+        help::complete(CommandLine::command())
     }
 
     fn command_for_update() -> clap::Command {
-        help::complete(Line::command_for_update())
+        help::complete(CommandLine::command_for_update())
     }
 }
 
 impl FromArgMatches for Cli {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        Line::from_arg_matches(matches).map(Self)
+        CommandLine::from_arg_matches(matches).map(Self)
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -167,7 +167,7 @@ enum Command {
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Show the status of automatic node discovery, or re-enable discovery.
-    #[command(subcommand, after_help = discovery::TEACH)]
+    #[command(subcommand, after_help = discovery::HELP)]
     Discovery(discovery::DiscoveryCommand),
     /// Back up all of the cluster's committed data to a file, without stopping the cluster.
     #[command(after_help = examples::BACKUP)]
@@ -210,8 +210,8 @@ pub fn main() -> ExitCode {
 }
 
 fn run(cli: Cli) -> Result<ExitCode, CliError> {
-    let Cli(Line { common, command }) = cli;
-    let out = Out::new(common.json);
+    let Cli(CommandLine { common, command }) = cli;
+    let out = Printer::new(common.json);
     if !matches!(command, Command::Serve(_) | Command::Demo(_)) {
         signals::end_if_process_1()
             .map_err(|error| CliError::Serve(format!("signals: {error}")))?;
@@ -265,12 +265,12 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
                     | cluster::ClusterCommand::Recover { .. }
             )
     );
-    let place = if is_about_one_node { common.own_server() } else { common.server() };
-    run_at_server(command, Client::new(place?)?, out)
+    let endpoint = if is_about_one_node { common.own_server() } else { common.server() };
+    run_at_server(command, Client::new(endpoint?)?, out)
 }
 
 /// Runs a command that only sends requests to a server.
-fn run_at_server(command: Command, client: Client, out: Out) -> Result<ExitCode, CliError> {
+fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitCode, CliError> {
     match command {
         Command::Watch(args) => events::watch(&args, &client, &out),
         Command::Tenant(command) => network::tenant(command, &client, &out),

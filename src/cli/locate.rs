@@ -3,38 +3,43 @@
 
 use std::path::PathBuf;
 
-use client::{CliError, Place, Remote, SOCKET};
+use client::{CliError, Endpoint, Remote, SOCKET};
 
 use super::Common;
-use super::login::Saved;
+use super::login::SavedLogin;
 
 impl Common {
     /// Locates the server that the user specified. If the user did not specify a server, tries the
     /// Unix sockets in the default data folders, and then the saved login.
-    pub(crate) fn server(&self) -> Result<Place, CliError> {
+    pub(crate) fn server(&self) -> Result<Endpoint, CliError> {
         if let Some(url) = &self.url {
             let remote = Remote::parse(url)?;
             // Use the saved login only if its scheme, host and port all match the URL. A token that
             // was obtained over HTTPS is thus never sent without TLS.
-            let same = |saved: &Saved| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
+            let same =
+                |saved: &SavedLogin| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
             let (token, ca_file) =
-                Saved::load().filter(same).map(|saved| (saved.token, saved.ca_file)).unzip();
+                SavedLogin::load().filter(same).map(|saved| (saved.token, saved.ca_file)).unzip();
             let token = std::env::var("TERN_TOKEN").ok().or(token);
-            return Ok(Place::Tcp { remote, token, ca_file: self.ca_file().or(ca_file.flatten()) });
+            return Ok(Endpoint::Tcp {
+                remote,
+                token,
+                ca_file: self.ca_file().or(ca_file.flatten()),
+            });
         }
         if let Some(data) = &self.data {
-            return Ok(Place::Socket(data.join(SOCKET)));
+            return Ok(Endpoint::Socket(data.join(SOCKET)));
         }
         let mut looked = Vec::new();
         for folder in usual_folders() {
             let socket = folder.join(SOCKET);
             if std::os::unix::net::UnixStream::connect(&socket).is_ok() {
-                return Ok(Place::Socket(socket));
+                return Ok(Endpoint::Socket(socket));
             }
             looked.push(socket.display().to_string());
         }
-        if let Some(saved) = Saved::load() {
-            return saved.place(self);
+        if let Some(saved) = SavedLogin::load() {
+            return saved.endpoint(self);
         }
         Err(CliError::NoServer { looked: looked.join(", ") })
     }
@@ -43,9 +48,9 @@ impl Common {
     /// is installed on this machine but is not running. If the local node is stopped, the CLI must
     /// not fall back to the server that the user last logged in to. That server might be a
     /// different node on another machine.
-    pub(crate) fn own_server(&self) -> Result<Place, CliError> {
+    pub(crate) fn own_server(&self) -> Result<Endpoint, CliError> {
         let place = self.server()?;
-        if self.url.is_some() || matches!(place, Place::Socket(_)) {
+        if self.url.is_some() || matches!(place, Endpoint::Socket(_)) {
             return Ok(place);
         }
         // An ordinary user cannot read the data folder of a system service. Without permission to

@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use client::Remote;
-use client::{CliError, Client, Place};
+use client::{CliError, Client, Endpoint};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Common;
-use super::print::Out;
+use super::print::Printer;
 
 /// Arguments of `tern login`.
 #[derive(Debug, clap::Args)]
@@ -31,7 +31,7 @@ pub(super) struct LoginArgs {
 
 /// A login that is stored on this computer for later commands.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Saved {
+pub(super) struct SavedLogin {
     /// URL of the server to which the user has logged in.
     pub(super) url: String,
     /// The token that identifies the user in later requests.
@@ -42,7 +42,7 @@ pub(super) struct Saved {
     pub(super) ca_file: Option<String>,
 }
 
-impl Saved {
+impl SavedLogin {
     fn path() -> Option<PathBuf> {
         let own = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
         let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".config"));
@@ -56,9 +56,9 @@ impl Saved {
 
     /// Returns the saved URL, token and CA file that a client needs to connect to the server. A CA
     /// file given on the command line overrides the CA file saved with the login.
-    pub(super) fn place(&self, common: &Common) -> Result<Place, CliError> {
+    pub(super) fn endpoint(&self, common: &Common) -> Result<Endpoint, CliError> {
         let ca_file = common.ca_file().or_else(|| self.ca_file.clone());
-        Ok(Place::Tcp {
+        Ok(Endpoint::Tcp {
             remote: Remote::parse(&self.url)?,
             token: Some(self.token.clone()),
             ca_file,
@@ -86,37 +86,37 @@ impl Saved {
 }
 
 /// Logs in to a server, and saves the login token.
-pub(super) fn login(args: &LoginArgs, common: &Common, out: &Out) -> Result<(), CliError> {
+pub(super) fn login(args: &LoginArgs, common: &Common, out: &Printer) -> Result<(), CliError> {
     let remote = Remote::parse(&args.url)?;
     // If the user logs in to the same server again, reuse the CA file from the previous login.
-    let same = |saved: &Saved| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
-    let ca_file = common.ca_file().or_else(|| Saved::load().filter(same)?.ca_file);
+    let same = |saved: &SavedLogin| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
+    let ca_file = common.ca_file().or_else(|| SavedLogin::load().filter(same)?.ca_file);
     // Save the CA file as an absolute path, because later commands might run in a different working
     // directory.
     let ca_file = ca_file
         .filter(|_| remote.is_https)
         .map(|file| std::path::absolute(&file).map_or(file, |path| path.display().to_string()));
-    let client = Client::new(Place::Tcp { remote, token: None, ca_file: ca_file.clone() })?;
+    let client = Client::new(Endpoint::Tcp { remote, token: None, ca_file: ca_file.clone() })?;
     let password = password(args)?;
     let body = json!({"email": args.email, "password": password});
-    let answer = client.post("/api/internal/login", &body)?;
-    let Some(token) = answer["jwt"].as_str().map(str::to_owned) else {
+    let response = client.post("/api/internal/login", &body)?;
+    let Some(token) = response["jwt"].as_str().map(str::to_owned) else {
         return Err(CliError::Usage(format!("{} answers, but not as Tern does", args.url)));
     };
-    let path = Saved { url: args.url.clone(), token, ca_file }.store()?;
-    let until = answer["expiresAt"].as_str().unwrap_or("the server restarts");
+    let path = SavedLogin { url: args.url.clone(), token, ca_file }.store()?;
+    let until = response["expiresAt"].as_str().unwrap_or("the server restarts");
     let text = format!(
         "logged in to {} as {} until {until} (kept in {})",
         args.url,
         args.email,
         path.display()
     );
-    out.done(&text, &json!({"url": args.url, "expiresAt": answer["expiresAt"]}))?;
+    out.done(&text, &json!({"url": args.url, "expiresAt": response["expiresAt"]}))?;
     // Check which server future commands will contact by default. `common.url` cannot be used for
     // this check: `tern login URL` overwrites it, because that argument has the same clap ID as
     // `--url`. Read the default URL directly from `TERN_URL` instead.
     let later = Common { url: std::env::var("TERN_URL").ok(), ..common.clone() };
-    if let Some(note) = later.server().ok().and_then(|place| local_first(&place, &args.url)) {
+    if let Some(note) = later.server().ok().and_then(|endpoint| local_first(&endpoint, &args.url)) {
         eprintln!("{note}");
     }
     Ok(())
@@ -125,10 +125,10 @@ pub(super) fn login(args: &LoginArgs, common: &Common, out: &Out) -> Result<(), 
 /// Returns a warning if later commands will talk to a local server rather than to the server that
 /// the user has just logged in to.
 ///
-/// * `place`: the server that `tern` commands contact when no `--url` is given.
+/// * `endpoint`: the server that `tern` commands contact when no `--url` is given.
 /// * `url`: URL of the server to which the user has logged in.
-fn local_first(place: &Place, url: &str) -> Option<String> {
-    let Place::Socket(socket) = place else { return None };
+fn local_first(endpoint: &Endpoint, url: &str) -> Option<String> {
+    let Endpoint::Socket(socket) = endpoint else { return None };
     Some(format!(
         "commands here still use the local server ({}); to use this login, add --url {url}",
         socket.display()
@@ -172,22 +172,22 @@ pub(super) fn read_line(prompt: Option<&str>) -> Result<String, CliError> {
 }
 
 /// Logs out, and deletes the stored token.
-pub(super) fn logout(common: &Common, out: &Out) -> Result<(), CliError> {
-    let Some(saved) = Saved::load() else {
+pub(super) fn logout(common: &Common, out: &Printer) -> Result<(), CliError> {
+    let Some(saved) = SavedLogin::load() else {
         return out.done("you are not logged in", &json!({}));
     };
     // Delete the token on this computer even if the server cannot be reached. If the server misses
     // the logout, the token still expires within a day.
-    let told = saved
-        .place(common)
+    let result = saved
+        .endpoint(common)
         .and_then(Client::new)
         .and_then(|client| client.post("/api/v1/logout", &json!({})));
-    if let Some(path) = Saved::path() {
+    if let Some(path) = SavedLogin::path() {
         let error =
             |error: io::Error| CliError::File { path: path.clone(), why: error.to_string() };
         fs::remove_file(&path).map_err(error)?;
     }
-    let text = match told {
+    let text = match result {
         Ok(_) => format!("logged out of {}", saved.url),
         Err(error) => format!("the login is deleted here, but the server was not told: {error}"),
     };
@@ -195,7 +195,7 @@ pub(super) fn logout(common: &Common, out: &Out) -> Result<(), CliError> {
 }
 
 /// Prints the version of this program. Also prints the server's version if a server is reachable.
-pub(super) fn version(common: &Common, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) fn version(common: &Common, out: &Printer) -> Result<ExitCode, CliError> {
     let own = env!("CARGO_PKG_VERSION");
     let server = common.server().and_then(Client::new);
     let server = server.and_then(|client| client.get("/api/v1/node"));
@@ -215,10 +215,11 @@ mod tests {
     #[test]
     fn a_login_says_if_a_local_server_is_asked_first() {
         let url = "http://10.0.0.5:8080";
-        let note = local_first(&Place::Socket("tern-data/tern.sock".into()), url).unwrap();
+        let note = local_first(&Endpoint::Socket("tern-data/tern.sock".into()), url).unwrap();
         assert!(note.contains("tern-data/tern.sock"), "{note}");
         assert!(note.contains("--url http://10.0.0.5:8080"), "{note}");
-        let remote = Place::Tcp { remote: Remote::parse(url).unwrap(), token: None, ca_file: None };
+        let remote =
+            Endpoint::Tcp { remote: Remote::parse(url).unwrap(), token: None, ca_file: None };
         assert_eq!(local_first(&remote, url), None);
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::netsplit::names;
 use super::network::ListArgs;
-use super::print::{Out, clean};
+use super::print::{Printer, clean};
 use super::width::{pad, width_of};
 
 /// Retry settings for `tern routes check`. The command makes up to five attempts to compare the
@@ -46,7 +46,7 @@ pub(super) enum RoutesCommand {
     Check,
 }
 
-pub(super) fn mqtt(command: MqttCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn mqtt(command: MqttCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     let (path, list, own): (_, _, &[_]) = match command {
         MqttCommand::Clients(list) => (
             "clients",
@@ -67,7 +67,7 @@ pub(super) fn mqtt(command: MqttCommand, client: &Client, out: &Out) -> Result<(
             return out.done(&format!("{} {done}", clean(&client_id)), &client.delete(&path)?);
         }
     };
-    let answer = client.get(&format!("/api/v1/mqtt/{path}{}", list.query(&[])))?;
+    let response = client.get(&format!("/api/v1/mqtt/{path}{}", list.query(&[])))?;
     let both = [
         ("USER", "/user"),
         ("CLIENT", "/clientId"),
@@ -75,8 +75,8 @@ pub(super) fn mqtt(command: MqttCommand, client: &Client, out: &Out) -> Result<(
         ("WAITING", "/waiting"),
         ("DROPPED", "/dropped"),
     ];
-    out.list(&answer, &[&both, own].concat())?;
-    note_absent(&answer["unanswered"], "their clients are missing");
+    out.list(&response, &[&both, own].concat())?;
+    note_absent(&response["unanswered"], "their clients are missing");
     Ok(())
 }
 
@@ -90,7 +90,7 @@ fn note_absent(nodes: &Value, consequence: &str) {
 pub(super) fn routes(
     command: Option<&RoutesCommand>,
     client: &Client,
-    out: &Out,
+    out: &Printer,
 ) -> Result<(), CliError> {
     if matches!(command, Some(RoutesCommand::Check)) {
         return check(client, out);
@@ -148,27 +148,28 @@ fn lines(mut routes: Vec<Value>, members: &[&str]) -> Vec<String> {
     routes.iter().map(line).collect()
 }
 
-fn check(client: &Client, out: &Out) -> Result<(), CliError> {
-    let mut answer = client.get("/api/v1/mqtt/routes/check")?;
+fn check(client: &Client, out: &Printer) -> Result<(), CliError> {
+    let mut response = client.get("/api/v1/mqtt/routes/check")?;
     // The nodes' route tables differ briefly while a new subscription propagates. Compare the
     // tables several times, and report only the differences that persist.
     for _ in 1..CHECKS.0 {
-        let mut lasting = items(&answer["differences"]).to_vec();
+        let mut lasting = items(&response["differences"]).to_vec();
         if lasting.is_empty() {
             break;
         }
         std::thread::sleep(CHECKS.1);
-        answer = client.get("/api/v1/mqtt/routes/check")?;
-        lasting.retain(|one| items(&answer["differences"]).contains(one));
-        answer["differences"] = lasting.into();
+        response = client.get("/api/v1/mqtt/routes/check")?;
+        lasting.retain(|one| items(&response["differences"]).contains(one));
+        response["differences"] = lasting.into();
     }
-    let (differences, silent) = (items(&answer["differences"]), names(&answer["unanswered"]));
-    let mut said = format!("routes: {}, differences: {}", answer["routeCount"], differences.len());
+    let (differences, silent) = (items(&response["differences"]), names(&response["unanswered"]));
+    let mut summary =
+        format!("routes: {}, differences: {}", response["routeCount"], differences.len());
     for one in differences {
         let [holder, owner] = ["holder", "owner"].map(|key| clean(text(&one[key])));
-        said += &format!("\n  {holder} has other routes of {owner} than that node itself");
+        summary += &format!("\n  {holder} has other routes of {owner} than that node itself");
     }
-    out.done(&said, &answer)?;
+    out.done(&summary, &response)?;
     let why = match (differences, silent.as_str()) {
         ([], "") => return Ok(()),
         (_, "") => "the tables differ".to_owned(),

@@ -3,10 +3,10 @@
 use client::{CliError, Client};
 use serde_json::{Value, json};
 
-use super::print::{Out, clean, table};
+use super::print::{Printer, clean, table};
 
 /// Shows which nodes can talk with each other.
-pub(super) fn show(client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn show(client: &Client, out: &Printer) -> Result<(), CliError> {
     let info = client.get("/api/v1/cluster/partitions")?;
     if out.json {
         return out.line(&info.to_string());
@@ -44,7 +44,7 @@ fn lines(info: &Value) -> Vec<String> {
 
 /// Applies any new values in `change` to the cluster-wide settings, and then prints the current
 /// settings.
-pub(super) fn set(change: &Value, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn set(change: &Value, client: &Client, out: &Printer) -> Result<(), CliError> {
     if change.as_object().is_some_and(|change| change.values().any(|value| !value.is_null())) {
         client.put("/api/v1/cluster/settings", change)?;
     }

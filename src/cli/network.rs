@@ -4,8 +4,8 @@ use clap::{Args, Subcommand};
 use client::{CliError, Client, part, query};
 use serde_json::{Map, Value, json};
 
-use super::delete::{Sure, in_use, with_application, with_profile, with_tenant};
-use super::print::Out;
+use super::delete::{Confirmation, in_use, with_application, with_profile, with_tenant};
+use super::print::Printer;
 
 /// Options for filtering and paging a list.
 #[derive(Clone, Debug, Args)]
@@ -119,7 +119,7 @@ pub(super) enum TenantCommand {
     Delete {
         name: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
     /// List the users of a tenant.
     Users { name: String },
@@ -139,7 +139,11 @@ pub(super) enum TenantCommand {
     RemoveUser { name: String, user: String },
 }
 
-pub(super) fn tenant(command: TenantCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn tenant(
+    command: TenantCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     use TenantCommand as C;
     let one = |name: &str| format!("/api/tenants/{}", part(name));
     match command {
@@ -152,22 +156,22 @@ pub(super) fn tenant(command: TenantCommand, client: &Client, out: &Out) -> Resu
             let mut tenant = json!({"name": name, "description": description,
                 "canHaveGateways": !no_gateways, "maxDeviceCount": max_devices});
             tags.add_to(&mut tenant);
-            let answer = client.post("/api/tenants", &json!({"tenant": tenant}))?;
-            out.done(&format!("tenant {name}: {}", id(&answer)), &answer)
+            let response = client.post("/api/tenants", &json!({"tenant": tenant}))?;
+            out.done(&format!("tenant {name}: {}", id(&response)), &response)
         }
         C::Update { name, rename, description, tags } => {
-            let answer = change(client, &one(&name), "tenant", |tenant| {
+            let response = change(client, &one(&name), "tenant", |tenant| {
                 let fields =
                     [("name", text(rename.as_ref())), ("description", text(description.as_ref()))];
                 set(tenant, &fields);
                 tags.add_to(tenant);
             })?;
-            out.done(&format!("tenant {name} changed"), &answer)
+            out.done(&format!("tenant {name} changed"), &response)
         }
         C::Delete { name, sure } => {
-            sure.ask(out, &format!("tenant {name}"), || with_tenant(client, &name))?;
-            let answer = client.delete(&one(&name))?;
-            out.done(&format!("tenant {name} deleted"), &answer)
+            sure.confirm(out, &format!("tenant {name}"), || with_tenant(client, &name))?;
+            let response = client.delete(&one(&name))?;
+            out.done(&format!("tenant {name} deleted"), &response)
         }
         C::Users { name } => out.list(
             &client.get(&format!("{}/users?limit=1000", one(&name)))?,
@@ -181,19 +185,19 @@ pub(super) fn tenant(command: TenantCommand, client: &Client, out: &Out) -> Resu
         C::AddUser { name, user, admin, device_admin, gateway_admin } => {
             let row = json!({"tenantUser": {"email": user, "isAdmin": admin,
                 "isDeviceAdmin": device_admin, "isGatewayAdmin": gateway_admin}});
-            let answer = client.post(&format!("{}/users", one(&name)), &row)?;
-            out.done(&format!("{user} is a user of tenant {name}"), &answer)
+            let response = client.post(&format!("{}/users", one(&name)), &row)?;
+            out.done(&format!("{user} is a user of tenant {name}"), &response)
         }
         C::RemoveUser { name, user } => {
-            let answer = client.delete(&format!("{}/users/{}", one(&name), part(&user)))?;
-            out.done(&format!("{user} is no longer a user of tenant {name}"), &answer)
+            let response = client.delete(&format!("{}/users/{}", one(&name), part(&user)))?;
+            out.done(&format!("{user} is no longer a user of tenant {name}"), &response)
         }
     }
 }
 
 /// Returns the `id` field of a server response.
-pub(super) fn id(answer: &Value) -> &str {
-    answer["id"].as_str().unwrap_or("-")
+pub(super) fn id(response: &Value) -> &str {
+    response["id"].as_str().unwrap_or("-")
 }
 
 #[derive(Debug, Subcommand)]
@@ -234,14 +238,14 @@ pub(super) enum ApplicationCommand {
     Delete {
         name: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
 }
 
 pub(super) fn application(
     command: ApplicationCommand,
     client: &Client,
-    out: &Out,
+    out: &Printer,
 ) -> Result<(), CliError> {
     use ApplicationCommand as C;
     let one = |name: &str| format!("/api/applications/{}", part(name));
@@ -254,22 +258,22 @@ pub(super) fn application(
         C::Add { name, tenant, description, tags } => {
             let mut object = json!({"name": name, "tenantId": tenant, "description": description});
             tags.add_to(&mut object);
-            let answer = client.post("/api/applications", &json!({"application": object}))?;
-            out.done(&format!("application {name}: {}", id(&answer)), &answer)
+            let response = client.post("/api/applications", &json!({"application": object}))?;
+            out.done(&format!("application {name}: {}", id(&response)), &response)
         }
         C::Update { name, rename, description, tags } => {
-            let answer = change(client, &one(&name), "application", |object| {
+            let response = change(client, &one(&name), "application", |object| {
                 let fields =
                     [("name", text(rename.as_ref())), ("description", text(description.as_ref()))];
                 set(object, &fields);
                 tags.add_to(object);
             })?;
-            out.done(&format!("application {name} changed"), &answer)
+            out.done(&format!("application {name} changed"), &response)
         }
         C::Delete { name, sure } => {
-            sure.ask(out, &format!("application {name}"), || with_application(client, &name))?;
-            let answer = client.delete(&one(&name))?;
-            out.done(&format!("application {name} deleted"), &answer)
+            sure.confirm(out, &format!("application {name}"), || with_application(client, &name))?;
+            let response = client.delete(&one(&name))?;
+            out.done(&format!("application {name} deleted"), &response)
         }
     }
 }
@@ -358,11 +362,15 @@ pub(super) enum ProfileCommand {
     Delete {
         name: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
 }
 
-pub(super) fn profile(command: ProfileCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn profile(
+    command: ProfileCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     use ProfileCommand as C;
     let one = |name: &str| format!("/api/device-profiles/{}", part(name));
     match command {
@@ -380,24 +388,25 @@ pub(super) fn profile(command: ProfileCommand, client: &Client, out: &Out) -> Re
         C::Add { name, tenant, abp, mac } => {
             let mut object = json!({"name": name, "tenantId": tenant, "supportsOtaa": !abp});
             mac.add_to(&mut object);
-            let answer = client.post("/api/device-profiles", &json!({"deviceProfile": object}))?;
-            out.done(&format!("device profile {name}: {}", id(&answer)), &answer)
+            let response =
+                client.post("/api/device-profiles", &json!({"deviceProfile": object}))?;
+            out.done(&format!("device profile {name}: {}", id(&response)), &response)
         }
         C::Update { name, rename, mac } => {
-            let answer = change(client, &one(&name), "deviceProfile", |object| {
+            let response = change(client, &one(&name), "deviceProfile", |object| {
                 set(object, &[("name", text(rename.as_ref()))]);
                 mac.add_to(object);
             })?;
-            out.done(&format!("device profile {name} changed"), &answer)
+            out.done(&format!("device profile {name} changed"), &response)
         }
         C::Delete { name, sure } => {
-            sure.ask(out, &format!("device profile {name}"), || with_profile(client, &name))?;
-            let answer = client.delete(&one(&name));
-            if let Err(CliError::Refused { status: 409, message }) = &answer {
+            sure.confirm(out, &format!("device profile {name}"), || with_profile(client, &name))?;
+            let response = client.delete(&one(&name));
+            if let Err(CliError::Refused { status: 409, message }) = &response {
                 return Err(in_use(message, &name));
             }
-            let answer = answer?;
-            out.done(&format!("device profile {name} deleted"), &answer)
+            let response = response?;
+            out.done(&format!("device profile {name} deleted"), &response)
         }
     }
 }
@@ -487,11 +496,15 @@ pub(super) enum GatewayCommand {
     Delete {
         gateway: String,
         #[command(flatten)]
-        sure: Sure,
+        sure: Confirmation,
     },
 }
 
-pub(super) fn gateway(command: GatewayCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn gateway(
+    command: GatewayCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     use GatewayCommand as C;
     let one = |id: &str| format!("/api/gateways/{}", part(id));
     match command {
@@ -505,15 +518,15 @@ pub(super) fn gateway(command: GatewayCommand, client: &Client, out: &Out) -> Re
             ],
         ),
         C::Unknown => {
-            let answer = client.get("/api/v1/gateways/unknown")?;
+            let response = client.get("/api/v1/gateways/unknown")?;
             let columns = [
                 ("GATEWAY", "/gatewayId"),
                 ("FROM", "/address"),
                 ("LAST SEEN", "/lastSeenAt"),
                 ("DATAGRAMS", "/datagrams"),
             ];
-            out.list(&answer, &columns)?;
-            match answer["result"][0]["gatewayId"].as_str() {
+            out.list(&response, &columns)?;
+            match response["result"][0]["gatewayId"].as_str() {
                 Some(first) if !out.json => {
                     out.line(&format!("\nregister one: tern gateway add {first}"))
                 }
@@ -525,20 +538,20 @@ pub(super) fn gateway(command: GatewayCommand, client: &Client, out: &Out) -> Re
             let name = name.unwrap_or_else(|| gateway_id.clone());
             let mut object = json!({"gatewayId": gateway_id, "name": name, "tenantId": tenant});
             more.add_to(&mut object);
-            let answer = client.post("/api/gateways", &json!({"gateway": object}))?;
-            out.done(&format!("gateway {gateway_id} registered as {name}"), &answer)
+            let response = client.post("/api/gateways", &json!({"gateway": object}))?;
+            out.done(&format!("gateway {gateway_id} registered as {name}"), &response)
         }
         C::Update { gateway, rename, more } => {
-            let answer = change(client, &one(&gateway), "gateway", |object| {
+            let response = change(client, &one(&gateway), "gateway", |object| {
                 set(object, &[("name", text(rename.as_ref()))]);
                 more.add_to(object);
             })?;
-            out.done(&format!("gateway {gateway} changed"), &answer)
+            out.done(&format!("gateway {gateway} changed"), &response)
         }
         C::Delete { gateway, sure } => {
-            sure.ask(out, &format!("gateway {gateway}"), || Ok(vec![]))?;
-            let answer = client.delete(&one(&gateway))?;
-            out.done(&format!("gateway {gateway} deleted"), &answer)
+            sure.confirm(out, &format!("gateway {gateway}"), || Ok(vec![]))?;
+            let response = client.delete(&one(&gateway))?;
+            out.done(&format!("gateway {gateway} deleted"), &response)
         }
     }
 }

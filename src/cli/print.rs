@@ -11,7 +11,7 @@ use super::width::{fit_columns, pad, width_of};
 
 /// Prints the server's responses as tables or as JSON.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Out {
+pub(super) struct Printer {
     /// Whether to print JSON instead of tables.
     pub(super) json: bool,
     is_terminal: bool,
@@ -26,7 +26,7 @@ pub(super) enum Colour {
     Dim,
 }
 
-impl Out {
+impl Printer {
     /// Creates a printer for standard output.
     pub(super) fn new(json: bool) -> Self {
         let wanted = std::env::var_os("NO_COLOR").is_none();
@@ -69,16 +69,16 @@ impl Out {
 
     /// Prints a command's result: the message `text` by default, or the server's response in JSON
     /// mode.
-    pub(super) fn done(&self, text: &str, answer: &Value) -> Result<(), CliError> {
-        if self.json { self.line(&answer.to_string()) } else { self.line(text) }
+    pub(super) fn done(&self, text: &str, response: &Value) -> Result<(), CliError> {
+        if self.json { self.line(&response.to_string()) } else { self.line(text) }
     }
 
     /// Prints a list as JSON, or as a table with the given columns.
-    pub(super) fn list(&self, answer: &Value, columns: &[(&str, &str)]) -> Result<(), CliError> {
+    pub(super) fn list(&self, response: &Value, columns: &[(&str, &str)]) -> Result<(), CliError> {
         if self.json {
-            return self.line(&answer.to_string());
+            return self.line(&response.to_string());
         }
-        let items = answer["result"].as_array().cloned().unwrap_or_default();
+        let items = response["result"].as_array().cloned().unwrap_or_default();
         // On a terminal, the table is truncated to fit the terminal's width. Output to a file or a
         // pipe is not truncated.
         let size = rustix::termios::tcgetwinsize(io::stdout());
@@ -89,7 +89,7 @@ impl Out {
         if items.is_empty() && width > 0 {
             self.line("(none)")?;
         }
-        let total = answer["totalCount"].as_u64().unwrap_or(0);
+        let total = response["totalCount"].as_u64().unwrap_or(0);
         let shown = u64::try_from(items.len()).unwrap_or(0);
         if total > shown {
             self.line(&format!("{shown} of {total}: see --limit, --offset, --search"))?;
@@ -98,11 +98,11 @@ impl Out {
     }
 
     /// Prints one object as JSON, or as a list of its fields.
-    pub(super) fn object(&self, answer: &Value) -> Result<(), CliError> {
+    pub(super) fn object(&self, response: &Value) -> Result<(), CliError> {
         if self.json {
-            return self.line(&answer.to_string());
+            return self.line(&response.to_string());
         }
-        let rows = fields_of(answer);
+        let rows = fields_of(response);
         let width = rows.iter().map(|(name, _)| width_of(name)).max().unwrap_or(0);
         for (name, text) in rows {
             self.line(&format!("{}  {text}", pad(&name, width)))?;
@@ -163,9 +163,9 @@ pub(super) fn clean(text: &str) -> String {
 /// Flattens a server response into pairs of field name and value. The server wraps the requested
 /// object in an outer field such as `device`. That prefix is dropped, so `device.name` becomes
 /// `name`.
-fn fields_of(answer: &Value) -> Vec<(String, String)> {
+fn fields_of(response: &Value) -> Vec<(String, String)> {
     let mut rows = Vec::new();
-    let fields = answer.as_object().map(|fields| fields.iter().collect::<Vec<_>>());
+    let fields = response.as_object().map(|fields| fields.iter().collect::<Vec<_>>());
     for (name, value) in fields.unwrap_or_default() {
         let is_wrapper = matches!(
             name.as_str(),
@@ -229,8 +229,8 @@ mod tests {
 
     #[test]
     fn an_object_is_flattened() {
-        let answer = json!({"device": {"devEui": "1", "tags": {"a": "b"}}, "createdAt": null});
-        let rows = fields_of(&answer);
+        let response = json!({"device": {"devEui": "1", "tags": {"a": "b"}}, "createdAt": null});
+        let rows = fields_of(&response);
         let pair = |name: &str, text: &str| (name.to_owned(), text.to_owned());
         assert_eq!(rows, [pair("createdAt", "-"), pair("devEui", "1"), pair("tags.a", "b")]);
     }

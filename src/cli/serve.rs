@@ -15,9 +15,9 @@ use futures_util::FutureExt as _;
 use node::api::{Credentials, Operation, Outcome};
 use rest::NodeHandle;
 use rest::{HttpError, HttpServer, HttpSettings};
-use runtime::Life;
 use runtime::Running;
-use runtime::config::{Config, ConfigError, Source};
+use runtime::Supervisor;
+use runtime::config::{Config, ConfigError, RawSettings};
 use runtime::start_error::{bind_advice, explained};
 use tokio::runtime::Runtime;
 
@@ -30,7 +30,7 @@ const HIDDEN_FILE: &str = "this user may not look into /etc/tern, so no settings
     there: run as a user who may, or name another file with --config";
 
 /// How often a starting node checks whether its machine has a network address yet.
-const NETWORK_LOOK: Duration = Duration::from_millis(500);
+const NETWORK_CHECK_EVERY: Duration = Duration::from_millis(500);
 /// If a graceful shutdown takes longer than this, the node prints a message that explains the
 /// delay.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(1);
@@ -75,9 +75,9 @@ pub(super) struct ServeArgs {
 
 impl ServeArgs {
     /// Reads the settings from the file, the environment and the command line.
-    pub(super) fn source(&self, data: Option<&Path>) -> Result<Source, CliError> {
+    pub(super) fn source(&self, data: Option<&Path>) -> Result<RawSettings, CliError> {
         let usage = |error: ConfigError| CliError::Usage(error.to_string());
-        let mut source = Source::defaults();
+        let mut source = RawSettings::defaults();
         // systemd's `LoadCredential=` hands over a copy of a file that only root may read.
         let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
         let credential = credentials.map(|folder| folder.join("tern.toml")).into_iter();
@@ -85,7 +85,7 @@ impl ServeArgs {
         if let Some(file) = self.config.clone().or_else(usual) {
             source.add_file(&file).map_err(usage)?;
         } else if Path::new(USUAL_FILES[1]).try_exists().is_err() {
-            source.remark(HIDDEN_FILE);
+            source.warn(HIDDEN_FILE);
         }
         if let Ok(folder) = std::env::var("STATE_DIRECTORY") {
             source.add("STATE_DIRECTORY", "data", folder).map_err(usage)?;
@@ -109,9 +109,9 @@ impl ServeArgs {
             ("--port-offset", "port_offset", self.port_offset.map(|offset| offset.to_string())),
             ("--data", "data", data.map(|data| data.display().to_string())),
         ];
-        for (place, name, value) in flags {
+        for (endpoint, name, value) in flags {
             if let Some(value) = value {
-                source.add(place, name, value).map_err(usage)?;
+                source.add(endpoint, name, value).map_err(usage)?;
             }
         }
         Ok(source)
@@ -125,20 +125,20 @@ pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, Cli
     let config = await_network(&args.source(data)?);
     let config = config.map_err(|error| CliError::Usage(error.to_string()))?;
     start_logging(&config.serve.log_level)?;
-    config.remarks.iter().for_each(|remark| tracing::warn!("{remark}"));
+    config.warnings.iter().for_each(|remark| tracing::warn!("{remark}"));
     raise_file_limit();
     runtime()?.block_on(serve(&config, &signals, args.until_stdin_ends))
 }
 
 /// Builds the node's configuration from the settings. If the machine has no network address yet, as
 /// can happen during boot, waits until an address is assigned.
-fn await_network(source: &Source) -> Result<Config, ConfigError> {
+fn await_network(source: &RawSettings) -> Result<Config, ConfigError> {
     let mut config = source.finish();
     if let Err(error @ ConfigError::NoAddress) = &config {
         say!("tern: waits: {error}");
     }
     while matches!(config, Err(ConfigError::NoAddress)) {
-        std::thread::sleep(NETWORK_LOOK);
+        std::thread::sleep(NETWORK_CHECK_EVERY);
         config = source.finish();
     }
     config
@@ -201,7 +201,7 @@ async fn serve(
     if let Some(tls) = &config.serve.tls {
         tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
     }
-    let life = Life::new(config.serve.clone());
+    let life = Supervisor::new(config.serve.clone());
     let (for_calls, for_backups) = (life.clone(), life.clone());
     let node =
         NodeHandle::new(move |credentials, operation| for_calls.call(credentials, operation))
@@ -216,11 +216,11 @@ async fn serve(
     let http = HttpServer::start(node.clone(), settings).await;
     let http = http.map_err(|error| explained_http(&error, config))?;
     signals.defer();
-    let ready = |running| greet(running, &node, &http, config).boxed_local();
+    let ready = |running| print_banner(running, &node, &http, config).boxed_local();
     let ended = tokio::select! {
         biased;
-        ended = async { life.live(prepared, &ready).await } => ended,
-        () = told_to_stop(signals, until_stdin_ends) => {
+        ended = async { life.run(prepared, &ready).await } => ended,
+        () = stop_requested(signals, until_stdin_ends) => {
             tokio::select! {
                 biased;
                 () = stop(&life, http) => {}
@@ -261,7 +261,7 @@ fn explained_http(error: &HttpError, config: &Config) -> CliError {
 
 /// Drains and then stops the node. During the drain, the HTTP server keeps running so that load
 /// balancers can see that the node is draining.
-async fn stop(life: &Life, http: HttpServer) {
+async fn stop(life: &Supervisor, http: HttpServer) {
     let mut drained = pin!(life.drain());
     if tokio::time::timeout(EXPLAIN_AFTER, drained.as_mut()).await.is_err() {
         say!(
@@ -276,7 +276,7 @@ async fn stop(life: &Life, http: HttpServer) {
 
 /// Waits for a signal that stops the node. If `until_stdin_ends` is set, also returns when standard
 /// input is closed.
-async fn told_to_stop(signals: &Signals, until_stdin_ends: bool) {
+async fn stop_requested(signals: &Signals, until_stdin_ends: bool) {
     tokio::select! {
         biased;
         () = signals.stop_requested() => {}
@@ -288,33 +288,33 @@ async fn told_to_stop(signals: &Signals, until_stdin_ends: bool) {
 /// a dedicated thread does the reading. The reader thread can outlive the future that this function
 /// returns.
 async fn stdin_ended() {
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     let wait = move || {
         let ended = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
         // If the channel's receiver has been dropped, the process is already shutting down.
-        let _ = tell.send(ended);
+        let _ = sender.send(ended);
     };
     if std::thread::Builder::new().name("stdin".into()).spawn(wait).is_ok() {
-        let _ = told.await;
+        let _ = receiver.await;
     }
 }
 
 /// Prints the node's status and addresses at startup, and the initial admin password if that
 /// password was just created.
-async fn greet(running: Running, node: &NodeHandle, http: &HttpServer, config: &Config) {
+async fn print_banner(running: Running, node: &NodeHandle, http: &HttpServer, config: &Config) {
     let data = std::fs::canonicalize(&running.data).unwrap_or_else(|_| running.data.clone());
     let join = |addresses: &[SocketAddr]| {
         addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     };
-    let told = node.call(Credentials::Local, Operation::GetNode).await;
-    match &told {
+    let result = node.call(Credentials::Local, Operation::GetNode).await;
+    match &result {
         Ok(Outcome::Node(info)) if !info.reason.is_empty() => {
             say!("tern {} runs and is not ready: {}", env!("CARGO_PKG_VERSION"), info.reason);
         }
         _ => say!("tern {} is ready", env!("CARGO_PKG_VERSION")),
     }
     say!("  data      {}", data.display());
-    if let Ok(Outcome::Node(info)) = told {
+    if let Ok(Outcome::Node(info)) = result {
         say!("  cluster   {} {}", info.cluster_name, info.cluster_id);
         match &*info.region {
             "" => say!("  region    none; for LoRaWAN devices, start with --region"),
@@ -325,8 +325,9 @@ async fn greet(running: Running, node: &NodeHandle, http: &HttpServer, config: &
     let addresses = running.handle.addresses();
     say!("  gateways  udp {}", join(&addresses.gateways));
     say!("  mqtt      tcp {}", join(&addresses.mqtt[..1]));
-    for (door, address) in config.serve.mqtt_options.doors.iter().zip(&addresses.mqtt[1..]) {
-        say!("  {:<9} tcp {address}", door.setting.trim_start_matches("listen."));
+    for (listener, address) in config.serve.mqtt_options.listeners.iter().zip(&addresses.mqtt[1..])
+    {
+        say!("  {:<9} tcp {address}", listener.setting.trim_start_matches("listen."));
     }
     say!("  http      tcp {}", join(http.addresses()));
     if let Some(address) = http.https() {

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use client::{CliError, Client};
 use serde_json::{Value, json};
 
-use super::print::{Out, clean, table};
+use super::print::{Printer, clean, table};
 
 pub(super) const HELP: &str = "\
   tern cluster upgrade status      the feature level of each member, and what is switched off
@@ -28,7 +28,7 @@ pub(super) enum UpgradeCommand {
 pub(super) fn upgrade(
     command: Option<&UpgradeCommand>,
     client: &Client,
-    out: &Out,
+    out: &Printer,
 ) -> Result<(), CliError> {
     if let Some(UpgradeCommand::Finish) = command {
         let info = client.post("/api/v1/cluster/upgrade/finish", &json!({})).map_err(if_older)?;

@@ -46,18 +46,18 @@ pub enum CliError {
         looked: String,
     },
     /// No server responds at the address or Unix socket that the command tried.
-    #[error("no server answers at {place}: {why}. Is `tern serve` running there?")]
-    NoAnswer {
+    #[error("no server answers at {endpoint}: {why}. Is `tern serve` running there?")]
+    NoResponse {
         /// The network address or Unix socket that the command tried to connect to.
-        place: String,
+        endpoint: String,
         /// Why the request to the server failed.
         why: String,
     },
     /// The TLS connection failed, for example because the server's certificate is not trusted.
-    #[error("{place}: {why}")]
+    #[error("{endpoint}: {why}")]
     Tls {
         /// URL of the server.
-        place: String,
+        endpoint: String,
         /// A description of the failure, with advice for the user.
         why: String,
     },
@@ -96,7 +96,7 @@ pub enum CliError {
 
 /// The endpoint at which a server accepts requests: a Unix socket or a network address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Endpoint {
     /// Path of the Unix socket in the server's data folder.
     Socket(PathBuf),
     /// A server that is reached over TCP.
@@ -110,7 +110,7 @@ pub enum Place {
     },
 }
 
-impl Place {
+impl Endpoint {
     /// Returns the path of the socket, or the URL.
     pub fn name(&self) -> String {
         match self {
@@ -131,38 +131,38 @@ impl Place {
 /// An HTTP client for one server.
 #[derive(Debug)]
 pub struct Client {
-    place: Place,
+    endpoint: Endpoint,
     runtime: Runtime,
     /// The TLS configuration, if the server uses HTTPS.
     tls: Option<Arc<ClientConfig>>,
     /// Timeout for receiving a response. The timeout applies once to the response headers, and then
     /// again to the body.
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Client {
     /// Creates a client without connecting to the server.
-    pub fn new(place: Place) -> Result<Self, CliError> {
+    pub fn new(endpoint: Endpoint) -> Result<Self, CliError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| CliError::Serve(error.to_string()))?;
-        let tls = match &place {
-            Place::Tcp { remote, ca_file, .. } if remote.is_https => {
+        let tls = match &endpoint {
+            Endpoint::Tcp { remote, ca_file, .. } if remote.is_https => {
                 let config = tls::client_config(ca_file.as_deref(), None);
                 Some(config.map_err(|why| distrusted(remote, ca_file.as_deref(), why))?)
             }
-            Place::Tcp { .. } | Place::Socket(_) => None,
+            Endpoint::Tcp { .. } | Endpoint::Socket(_) => None,
         };
-        Ok(Self { place, runtime, tls, patience: CALL_TIME_MAX })
+        Ok(Self { endpoint, runtime, tls, timeout: CALL_TIME_MAX })
     }
 
     /// Overrides the timeout for the server's responses.
-    pub fn within(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn within(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Returns the server's endpoint, which is either a network address or a Unix socket path.
-    pub const fn place(&self) -> &Place {
-        &self.place
+    pub const fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
     }
 
     /// Sends a GET request.
@@ -191,15 +191,15 @@ impl Client {
             let status = response.status();
             let is_stale = response.headers().contains_key(STALE_HEADER);
             let bytes = response.into_body().collect();
-            let bytes = tokio::time::timeout(self.patience, bytes).await;
+            let bytes = tokio::time::timeout(self.timeout, bytes).await;
             let bytes = bytes.map_err(|_| self.silent("the answer stopped"))?;
             let bytes = bytes.map_err(|error| self.silent(&error.to_string()))?.to_bytes();
             if status.is_success() {
-                let mut answer = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
+                let mut response = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
                 if is_stale {
-                    mark_stale(&mut answer);
+                    mark_stale(&mut response);
                 }
-                return Ok(answer);
+                return Ok(response);
             }
             Err(self.refused(status, &bytes))
         })
@@ -269,26 +269,26 @@ impl Client {
         body: Option<&Value>,
     ) -> Result<Response<Incoming>, CliError> {
         let bytes = body.map_or_else(Bytes::new, |body| Bytes::from(body.to_string()));
-        let host = match &self.place {
-            Place::Socket(_) => "tern".to_owned(),
-            Place::Tcp { remote, .. } => remote.authority(),
+        let host = match &self.endpoint {
+            Endpoint::Socket(_) => "tern".to_owned(),
+            Endpoint::Tcp { remote, .. } => remote.authority(),
         };
         let mut request = Request::builder().method(method).uri(path).header("host", host);
         if body.is_some() {
             request = request.header("content-type", "application/json");
         }
-        if let Place::Tcp { token: Some(token), .. } = &self.place {
+        if let Endpoint::Tcp { token: Some(token), .. } = &self.endpoint {
             request = request.header("authorization", format!("Bearer {token}"));
         }
         let request = request.body(Full::new(bytes));
         let request = request.map_err(|error| CliError::Usage(error.to_string()))?;
         let sent = async {
-            match &self.place {
-                Place::Socket(path) => {
+            match &self.endpoint {
+                Endpoint::Socket(path) => {
                     let stream = UnixStream::connect(path).await;
                     exchange(stream.map_err(|error| self.unreachable(path, &error))?, request).await
                 }
-                Place::Tcp { remote, ca_file, .. } => {
+                Endpoint::Tcp { remote, ca_file, .. } => {
                     let stream = remote.connect().await;
                     let stream = stream.map_err(|error| self.silent(&error.to_string()))?;
                     match &self.tls {
@@ -305,12 +305,12 @@ impl Client {
             }
             .map_err(|error| self.silent(&error.to_string()))
         };
-        let in_time = tokio::time::timeout(self.patience, sent).await;
+        let in_time = tokio::time::timeout(self.timeout, sent).await;
         in_time.unwrap_or_else(|_| Err(self.silent("it does not answer")))
     }
 
     fn silent(&self, why: &str) -> CliError {
-        CliError::NoAnswer { place: self.place.name(), why: why.to_owned() }
+        CliError::NoResponse { endpoint: self.endpoint.name(), why: why.to_owned() }
     }
 
     fn unreachable(&self, path: &Path, error: &std::io::Error) -> CliError {
@@ -333,11 +333,11 @@ impl Client {
         // reverse proxy.
         let foreign = || {
             let hint = if status.is_redirection() { ": does it need https://?" } else { "" };
-            format!("{} answers {status}{hint}", self.place.name())
+            format!("{} answers {status}{hint}", self.endpoint.name())
         };
         let mut message = body["message"].as_str().map_or_else(foreign, str::to_owned);
         let is_login = message.starts_with("wrong");
-        if let Place::Tcp { remote, token, .. } = &self.place
+        if let Endpoint::Tcp { remote, token, .. } = &self.endpoint
             && status == StatusCode::UNAUTHORIZED
         {
             message = match token {
@@ -368,7 +368,7 @@ fn distrusted(remote: &Remote, ca_file: Option<&str>, mut why: String) -> CliErr
             " (trusted now: {trusted}; change it with --ca FILE or TERN_CA_FILE)"
         ));
     }
-    CliError::Tls { place: remote.to_string(), why }
+    CliError::Tls { endpoint: remote.to_string(), why }
 }
 
 async fn exchange<S>(
@@ -386,8 +386,8 @@ where
 
 /// Adds `"stale": true` to a JSON response, and warns on standard error that the data might be out
 /// of date.
-fn mark_stale(answer: &mut Value) {
-    if let Value::Object(fields) = answer {
+fn mark_stale(response: &mut Value) {
+    if let Value::Object(fields) = response {
         fields.insert("stale".to_owned(), json!(true));
     }
     eprintln!(

@@ -17,7 +17,7 @@ use clock::{Duration, Instant};
 use crate::RaftId;
 
 /// Interval at which the leader checks for unreachable members.
-pub const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest normal interval between two checks for unreachable members. If two checks are more than
 /// `PAUSE_MAX` apart, the leader assumes that its own process was suspended. The time during which
 /// the leader was suspended is not added to any member's downtime.
@@ -50,7 +50,7 @@ impl Default for Rules {
 
 /// The leader's view of the cluster's members at the time of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sight {
+pub struct Observation {
     /// The members that the leader is not currently hearing from.
     pub away: BTreeSet<RaftId>,
     /// The members that the replicated state marks as down. Autoclean gives up on a member only if
@@ -66,7 +66,7 @@ pub struct Sight {
 /// Measures how long each member has been unreachable.
 #[derive(Debug, Default)]
 pub struct Autoclean {
-    looked: Option<Instant>,
+    checked_at: Option<Instant>,
     away: BTreeMap<RaftId, Duration>,
 }
 
@@ -79,25 +79,30 @@ impl Autoclean {
 
     /// Returns how long a member has been unreachable from the leader, or `None` if it was
     /// reachable at the last check.
-    pub fn missed(&self, id: RaftId) -> Option<Duration> {
+    pub fn downtime(&self, id: RaftId) -> Option<Duration> {
         self.away.get(&id).copied()
     }
 
     /// Updates the downtime of each unreachable member. If a member has been unreachable for too
     /// long, returns its id, so that the cluster can stop waiting for that member.
-    pub fn look(&mut self, now: Instant, rules: Rules, sight: &Sight) -> Option<RaftId> {
-        let passed = self.looked.map(|before| now.since(before));
+    pub fn check(
+        &mut self,
+        now: Instant,
+        rules: Rules,
+        observation: &Observation,
+    ) -> Option<RaftId> {
+        let passed = self.checked_at.map(|before| now.since(before));
         let passed = passed.filter(|passed| *passed <= PAUSE_MAX).unwrap_or(Duration::ZERO);
-        self.looked = Some(now);
+        self.checked_at = Some(now);
         let missed =
             |id: &RaftId| self.away.get(id).map_or(Duration::ZERO, |before| *before + passed);
-        self.away = sight.away.iter().map(|id| (*id, missed(id))).collect();
-        let others_remain = sight.members > rules.min_members;
-        if rules.after == Duration::ZERO || sight.is_changing || !others_remain {
+        self.away = observation.away.iter().map(|id| (*id, missed(id))).collect();
+        let others_remain = observation.members > rules.min_members;
+        if rules.after == Duration::ZERO || observation.is_changing || !others_remain {
             return None;
         }
         let is_due = |(id, missed): &(&RaftId, &Duration)| {
-            **missed >= rules.after && sight.down.contains(*id)
+            **missed >= rules.after && observation.down.contains(*id)
         };
         self.away.iter().find(is_due).map(|(id, _)| *id)
     }
@@ -109,9 +114,9 @@ mod tests {
 
     const RULES: Rules = Rules { after: Duration::from_secs(10), min_members: 2 };
 
-    fn sight(away: &[RaftId], members: usize) -> Sight {
+    fn observation(away: &[RaftId], members: usize) -> Observation {
         let away: BTreeSet<RaftId> = away.iter().copied().collect();
-        Sight { down: away.clone(), away, members, is_changing: false }
+        Observation { down: away.clone(), away, members, is_changing: false }
     }
 
     /// Runs the check for unreachable members once per second, over the time range `seconds`. The
@@ -121,39 +126,48 @@ mod tests {
         clean: &mut Autoclean,
         seconds: core::ops::Range<u64>,
         rules: Rules,
-        sight: &Sight,
+        observation: &Observation,
     ) -> Option<(u64, RaftId)> {
-        seconds
-            .into_iter()
-            .find_map(|at| clean.look(Instant::from_secs(at), rules, sight).map(|id| (at, id)))
+        seconds.into_iter().find_map(|at| {
+            clean.check(Instant::from_secs(at), rules, observation).map(|id| (at, id))
+        })
     }
 
     #[test]
     fn a_member_is_cleaned_when_the_leader_has_missed_it_for_the_whole_time() {
         let mut clean = Autoclean::default();
-        assert_eq!(run(&mut clean, 100..200, RULES, &sight(&[3], 3)), Some((110, 3)));
+        assert_eq!(run(&mut clean, 100..200, RULES, &observation(&[3], 3)), Some((110, 3)));
         let mut clean = Autoclean::default();
-        assert_eq!(run(&mut clean, 0..9, RULES, &sight(&[3], 3)), None);
-        assert_eq!(run(&mut clean, 9..10, RULES, &sight(&[], 3)), None, "it was back");
-        assert_eq!(run(&mut clean, 10..60, RULES, &sight(&[3], 3)), Some((20, 3)));
+        assert_eq!(run(&mut clean, 0..9, RULES, &observation(&[3], 3)), None);
+        assert_eq!(run(&mut clean, 9..10, RULES, &observation(&[], 3)), None, "it was back");
+        assert_eq!(run(&mut clean, 10..60, RULES, &observation(&[3], 3)), Some((20, 3)));
         clean.reset();
-        assert_eq!(run(&mut clean, 21..60, RULES, &sight(&[3], 3)), Some((31, 3)), "elected anew");
+        assert_eq!(
+            run(&mut clean, 21..60, RULES, &observation(&[3], 3)),
+            Some((31, 3)),
+            "elected anew"
+        );
     }
 
     #[test]
     fn the_time_in_which_the_leader_slept_does_not_count() {
         let mut clean = Autoclean::default();
-        assert_eq!(run(&mut clean, 0..5, RULES, &sight(&[2, 3], 5)), None);
-        assert_eq!(run(&mut clean, 700..800, RULES, &sight(&[2, 3], 5)), Some((706, 2)));
+        assert_eq!(run(&mut clean, 0..5, RULES, &observation(&[2, 3], 5)), None);
+        assert_eq!(run(&mut clean, 700..800, RULES, &observation(&[2, 3], 5)), Some((706, 2)));
     }
 
     #[test]
     fn no_member_is_cleaned_during_a_change_below_the_least_number_or_when_it_is_off() {
-        let never = |rules, sight: &Sight| run(&mut Autoclean::default(), 0..100, rules, sight);
-        assert_eq!(never(RULES, &sight(&[2], 2)), None);
-        assert_eq!(never(Rules { min_members: 3, ..RULES }, &sight(&[3], 3)), None);
-        assert_eq!(never(Rules { after: Duration::ZERO, ..RULES }, &sight(&[3], 3)), None);
-        assert_eq!(never(RULES, &Sight { is_changing: true, ..sight(&[3], 3) }), None);
-        assert_eq!(never(RULES, &Sight { down: BTreeSet::new(), ..sight(&[3], 3) }), None);
+        let never = |rules, observation: &Observation| {
+            run(&mut Autoclean::default(), 0..100, rules, observation)
+        };
+        assert_eq!(never(RULES, &observation(&[2], 2)), None);
+        assert_eq!(never(Rules { min_members: 3, ..RULES }, &observation(&[3], 3)), None);
+        assert_eq!(never(Rules { after: Duration::ZERO, ..RULES }, &observation(&[3], 3)), None);
+        assert_eq!(never(RULES, &Observation { is_changing: true, ..observation(&[3], 3) }), None);
+        assert_eq!(
+            never(RULES, &Observation { down: BTreeSet::new(), ..observation(&[3], 3) }),
+            None
+        );
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! Each node pings every other member several times a second. The response to a ping contains the
 //! responder's wall-clock time. From each ping response, a node computes how far the responder's
-//! clock differs from its own (see [`Reading`]). A node measures each member's clock repeatedly,
+//! clock differs from its own (see [`ClockReading`]). A node measures each member's clock repeatedly,
 //! and uses the most precise result from the last few seconds.
 //!
 //! All differences between clocks are in microseconds. A difference is positive if the clock is
@@ -16,14 +16,14 @@ use clock::{Duration, Instant, Now, WallTime};
 use crate::RaftId;
 
 /// Two clocks are considered to agree if they differ by no more than this duration.
-pub const APART_MAX: Duration = Duration::from_secs(2);
+pub const SKEW_MAX: Duration = Duration::from_secs(2);
 /// The warning about a wrong clock is cleared when the clock's error drops to this value or below.
-/// The warning is raised at a larger error, [`APART_MAX`]. The gap between the two thresholds keeps
+/// The warning is raised at a larger error, [`SKEW_MAX`]. The gap between the two thresholds keeps
 /// the warning from flapping.
-const RIGHT_AGAIN: Duration = Duration::from_secs(1);
+const SKEW_CLEARED: Duration = Duration::from_secs(1);
 /// Maximum age of a clock measurement. When a measurement reaches this age, any new measurement
 /// replaces it, even a less precise one.
-const READING_KEPT: Duration = Duration::from_secs(10);
+const READING_AGE_MAX: Duration = Duration::from_secs(10);
 /// If the cluster's replicated time is ahead of the members' clocks, the leader waits this long
 /// before setting it back. The delay is usually long enough for a computer without a battery-backed
 /// clock to obtain the correct time after booting.
@@ -51,13 +51,13 @@ pub fn seconds(difference: i64) -> f64 {
 ///   offset is unknown. A member with an unknown clock offset does not count towards the majority.
 pub fn is_clock_right(own: i64, others: &[Option<i64>]) -> bool {
     let known = others.iter().flatten();
-    let agree = known.filter(|other| is_within(own.saturating_sub(**other), APART_MAX)).count();
+    let agree = known.filter(|other| is_within(own.saturating_sub(**other), SKEW_MAX)).count();
     agree + 1 > others.len().div_ceil(2)
 }
 
 /// One measurement of another member's wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reading {
+pub struct ClockReading {
     /// The time that the other member's clock showed.
     wall: WallTime,
     /// The midpoint of the request's round trip, on this node's monotonic clock. The other member
@@ -67,13 +67,13 @@ pub struct Reading {
     round_trip: Duration,
 }
 
-impl Reading {
+impl ClockReading {
     /// Creates a clock measurement from the wall-clock time in another member's response.
     ///
-    /// * `asked`, `answered`: the times at which this node sent the request and received the
+    /// * `asked`, `responded`: the times at which this node sent the request and received the
     ///   response.
-    pub fn new(wall: WallTime, asked: Instant, answered: Instant) -> Self {
-        let round_trip = answered.since(asked);
+    pub fn new(wall: WallTime, asked: Instant, responded: Instant) -> Self {
+        let round_trip = responded.since(asked);
         Self { wall, at: asked + round_trip / 2, round_trip }
     }
 
@@ -94,13 +94,13 @@ impl Reading {
         let error = newer.wall.unix_micros().saturating_sub(expected.unix_micros());
         let was_set = !is_within(error, (self.round_trip + newer.round_trip) / 2);
         let is_better = newer.round_trip <= self.round_trip;
-        if is_better || was_set || age >= READING_KEPT { newer } else { self }
+        if is_better || was_set || age >= READING_AGE_MAX { newer } else { self }
     }
 }
 
 /// The clocks of all members, compared with a reference clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Comparison {
+pub struct ClockComparison {
     /// The member whose clock all other clocks are compared with.
     pub reference: RaftId,
     /// True if a majority of the members' clocks agree with the reference clock. If the members'
@@ -112,7 +112,7 @@ pub struct Comparison {
     pub ahead: BTreeMap<RaftId, Option<i64>>,
 }
 
-impl Comparison {
+impl ClockComparison {
     /// Compares the clocks of all members.
     ///
     /// * `me`: the node that compares the clocks.
@@ -138,26 +138,26 @@ impl Comparison {
     /// Returns the id and the clock offset of each member whose clock is wrong.
     pub fn wrong(&self) -> impl Iterator<Item = (RaftId, i64)> {
         let known = self.ahead.iter().filter_map(|(id, ahead)| Some((*id, (*ahead)?)));
-        known.filter(|(_, ahead)| !is_within(*ahead, APART_MAX))
+        known.filter(|(_, ahead)| !is_within(*ahead, SKEW_MAX))
     }
 }
 
 /// The set of members for which this node has raised a clock warning.
 #[derive(Debug, Default)]
-pub struct Reported(BTreeSet<RaftId>);
+pub struct SkewWarnings(BTreeSet<RaftId>);
 
-impl Reported {
+impl SkewWarnings {
     /// Raises and clears clock warnings, based on the latest comparison of the members' clocks.
     ///
     /// * Returns an `(id, is_wrong)` pair for each member whose clock warning has just been raised
     ///   or cleared. A member whose clock has not been measured is left out of the result.
-    pub fn update(&mut self, now: &Comparison) -> Vec<(RaftId, bool)> {
+    pub fn update(&mut self, now: &ClockComparison) -> Vec<(RaftId, bool)> {
         self.0.retain(|id| now.ahead.contains_key(id));
         let mut news = Vec::new();
         for (id, ahead) in &now.ahead {
             let Some(ahead) = *ahead else { continue };
             let was_wrong = self.0.contains(id);
-            let is_wrong = !is_within(ahead, if was_wrong { RIGHT_AGAIN } else { APART_MAX });
+            let is_wrong = !is_within(ahead, if was_wrong { SKEW_CLEARED } else { SKEW_MAX });
             if is_wrong && !was_wrong {
                 self.0.insert(*id);
                 news.push((*id, true));
@@ -174,20 +174,20 @@ impl Reported {
 /// leader must correct it. The cluster's replicated time is taken from the leader's wall clock. A
 /// previous leader with a fast clock might have pushed the replicated time into the future.
 #[derive(Debug, Default)]
-pub struct SetBack {
+pub struct SetBackTimer {
     /// When this node first noticed that the cluster's time is ahead of the local clock. Reset to
     /// `None` whenever the condition clears.
     since: Option<Instant>,
 }
 
-impl SetBack {
+impl SetBackTimer {
     /// Returns whether the leader must now move the cluster's shared wall clock backwards. The
     /// function returns true when the cluster's time has stayed ahead of this node's clock for two
     /// minutes (`SET_BACK_AFTER`). Call this function regularly.
     ///
     /// * `is_right`: the result of [`is_clock_right`] for this node's clock.
     pub fn is_due(&mut self, now: Now, state_time: WallTime, is_right: bool) -> bool {
-        let is_ahead = is_right && state_time.since(now.wall) > APART_MAX;
+        let is_ahead = is_right && state_time.since(now.wall) > SKEW_MAX;
         self.since = is_ahead.then(|| self.since.unwrap_or(now.instant));
         self.since.is_some_and(|since| now.instant.since(since) >= SET_BACK_AFTER)
     }
@@ -204,9 +204,9 @@ mod tests {
         Now { instant: Instant::from_millis(millis), wall: WallTime::from_unix_secs(wall_secs) }
     }
 
-    fn reading(wall_millis: i64, asked: u64, answered: u64) -> Reading {
+    fn reading(wall_millis: i64, asked: u64, responded: u64) -> ClockReading {
         let wall = WallTime::from_unix_micros(wall_millis * 1_000);
-        Reading::new(wall, Instant::from_millis(asked), Instant::from_millis(answered))
+        ClockReading::new(wall, Instant::from_millis(asked), Instant::from_millis(responded))
     }
 
     #[test]
@@ -254,21 +254,21 @@ mod tests {
         let seen_by_1 = BTreeMap::from([(2, Some(10)), (3, Some(YEARS))]);
         let seen_by_3 = BTreeMap::from([(1, Some(-YEARS)), (2, Some(10 - YEARS))]);
         for (me, others) in [(1, seen_by_1), (3, seen_by_3)] {
-            let compared = Comparison::new(me, &others);
+            let compared = ClockComparison::new(me, &others);
             assert_eq!((compared.reference, compared.is_right), (1, true));
             assert_eq!(compared.wrong().collect::<Vec<_>>(), [(3, YEARS)]);
         }
-        let two = Comparison::new(2, &BTreeMap::from([(1, Some(YEARS))]));
+        let two = ClockComparison::new(2, &BTreeMap::from([(1, Some(YEARS))]));
         assert_eq!((two.reference, two.is_right), (2, false), "either may be wrong");
         assert_eq!(two.wrong().collect::<Vec<_>>(), [(1, YEARS)]);
     }
 
     #[test]
     fn a_wrong_clock_is_reported_once_and_once_when_it_is_right_again() {
-        let mut reported = Reported::default();
+        let mut reported = SkewWarnings::default();
         let mut look = |ahead: Option<i64>| {
             let others = BTreeMap::from([(1, Some(0)), (3, ahead)]);
-            reported.update(&Comparison::new(2, &others))
+            reported.update(&ClockComparison::new(2, &others))
         };
         assert_eq!(look(Some(2 * SECOND)), []);
         assert_eq!(look(Some(3 * SECOND)), [(3, true)]);
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn the_state_time_is_set_back_after_two_minutes_ahead_of_a_right_clock() {
         let ahead = WallTime::from_unix_secs(9_000);
-        let mut set_back = SetBack::default();
+        let mut set_back = SetBackTimer::default();
         assert!(!set_back.is_due(now(0, 100), ahead, true));
         assert!(!set_back.is_due(now(119_000, 219), ahead, true));
         assert!(set_back.is_due(now(120_000, 220), ahead, true));

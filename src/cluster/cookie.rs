@@ -100,7 +100,7 @@ pub enum CookieError {
 ///
 /// Text that contains a line break is rejected. If the cookie was read from a file, the caller must
 /// first strip the trailing newline.
-pub fn judge_cookie(text: &str) -> Result<(), CookieError> {
+pub fn check_cookie(text: &str) -> Result<(), CookieError> {
     if text.trim().is_empty() {
         return Err(CookieError::Empty);
     }
@@ -119,10 +119,10 @@ pub fn judge_cookie(text: &str) -> Result<(), CookieError> {
     }
 }
 
-/// Checks a cookie that a node is given to start with. Unlike [`judge_cookie`], which guards the
+/// Checks a cookie that a node is given to start with. Unlike [`check_cookie`], which guards the
 /// new cookie of a rotation, this also accepts a cookie that Erlang has made.
-pub fn judge_given_cookie(text: &str) -> Result<(), CookieError> {
-    if is_from_erlang(text) { Ok(()) } else { judge_cookie(text) }
+pub fn check_given_cookie(text: &str) -> Result<(), CookieError> {
+    if is_from_erlang(text) { Ok(()) } else { check_cookie(text) }
 }
 
 /// Whether `text` has the form of a cookie that Erlang has made: 20 capital letters without a
@@ -271,21 +271,21 @@ mod tests {
         #[test]
         fn thirty_two_random_bytes_are_a_cookie(random: [u8; 32]) {
             let hex = cookie_from_random(random);
-            prop_assert_eq!(judge_cookie(&hex), Ok(()), "{}", hex);
-            prop_assert_eq!(judge_cookie(&hex.to_uppercase()), Ok(()));
+            prop_assert_eq!(check_cookie(&hex), Ok(()), "{}", hex);
+            prop_assert_eq!(check_cookie(&hex.to_uppercase()), Ok(()));
             let text = base64(&random);
-            prop_assert_eq!(judge_cookie(&text), Ok(()), "{}", text);
+            prop_assert_eq!(check_cookie(&text), Ok(()), "{}", text);
         }
 
         #[test]
         fn a_cookie_of_erlang_starts_a_node_but_is_no_goal_of_a_rotation(text in "[A-Z]{20}") {
-            prop_assert_eq!(judge_given_cookie(&text), Ok(()), "{}", text);
-            prop_assert!(judge_cookie(&text).is_err());
+            prop_assert_eq!(check_given_cookie(&text), Ok(()), "{}", text);
+            prop_assert!(check_cookie(&text).is_err());
         }
 
         #[test]
         fn any_text_is_judged(text: String) {
-            let _ = judge_cookie(&text);
+            let _ = check_cookie(&text);
         }
     }
 
@@ -293,7 +293,7 @@ mod tests {
     fn known_defaults_are_called_by_their_name() {
         let typed = ["emqsecretcookie", "EMQSecretCookie", "monster", " secret ", "cookie"];
         for text in typed.iter().chain(&KNOWN) {
-            assert_eq!(judge_cookie(text), Err(CookieError::Known), "{text:?}");
+            assert_eq!(check_cookie(text), Err(CookieError::Known), "{text:?}");
         }
     }
 
@@ -318,17 +318,17 @@ mod tests {
             "9f86d081884c7d659a2feaa0c55ad0",
         ];
         for text in table {
-            let verdict = judge_given_cookie(text);
+            let verdict = check_given_cookie(text);
             assert!(matches!(verdict, Err(CookieError::Weak { .. })), "{text:?}: {verdict:?}");
         }
     }
 
     #[test]
     fn what_is_no_line_of_text_is_refused() {
-        assert_eq!(judge_cookie(""), Err(CookieError::Empty));
-        assert_eq!(judge_cookie(" \n"), Err(CookieError::Empty));
-        assert_eq!(judge_cookie("a\nb"), Err(CookieError::Control));
-        assert_eq!(judge_cookie(&"x".repeat(1_025)), Err(CookieError::TooLong(1_025)));
+        assert_eq!(check_cookie(""), Err(CookieError::Empty));
+        assert_eq!(check_cookie(" \n"), Err(CookieError::Empty));
+        assert_eq!(check_cookie("a\nb"), Err(CookieError::Control));
+        assert_eq!(check_cookie(&"x".repeat(1_025)), Err(CookieError::TooLong(1_025)));
     }
 
     #[test]

@@ -69,7 +69,7 @@ pub enum Effect {
 
 /// The state of a member, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum PeerState {
     /// There is no sign that the member has failed.
     Alive,
     /// The member has shown no sign of life for the failure timeout (`cluster.ticktime`).
@@ -80,12 +80,12 @@ pub enum Life {
 
 #[derive(Clone, Debug)]
 struct Peer {
-    life: Life,
+    state: PeerState,
     /// The time at which this node last received data directly from the member.
-    heard: Instant,
+    received_at: Instant,
     /// The last time at which the member was known to be alive. This time is also updated when
     /// another node successfully pings the member on this node's behalf.
-    sign: Instant,
+    alive_at: Instant,
     /// True from the time the connection is lost until the member sends data again.
     is_lost: bool,
     /// The time at which this node last pinged the member. `None` if no ping has been sent since
@@ -96,7 +96,7 @@ struct Peer {
 /// One node's failure detector, which tracks which of the other cluster members are alive. After
 /// calling any method of the detector, the caller must drain [`Self::poll_effect`].
 #[derive(Debug)]
-pub struct Detector {
+pub struct FailureDetector {
     me: RaftId,
     ticktime: Duration,
     rng: ChaCha12Rng,
@@ -104,7 +104,7 @@ pub struct Detector {
     effects: VecDeque<Effect>,
 }
 
-impl Detector {
+impl FailureDetector {
     /// Creates a failure detector with an empty set of members.
     ///
     /// * `ticktime`: the failure timeout, that is, how long a member can be silent before it is
@@ -126,9 +126,9 @@ impl Detector {
         let me = self.me;
         for id in ids.iter().filter(|id| **id != me) {
             self.peers.entry(*id).or_insert(Peer {
-                life: Life::Alive,
-                heard: now,
-                sign: now,
+                state: PeerState::Alive,
+                received_at: now,
+                alive_at: now,
                 is_lost: false,
                 pinged: None,
             });
@@ -136,9 +136,9 @@ impl Detector {
     }
 
     /// Call this method whenever this node receives any data from the member `from`.
-    pub fn handle_heard(&mut self, now: Instant, from: RaftId) {
+    pub fn handle_received(&mut self, now: Instant, from: RaftId) {
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.heard = now;
+            peer.received_at = now;
             peer.is_lost = false;
             peer.pinged = None;
         }
@@ -153,14 +153,20 @@ impl Detector {
             peer.is_lost = true;
             peer.pinged = None;
         }
-        self.judge(now, from);
+        self.check_peer(now, from);
     }
 
     /// Call this when the result of an indirect ping arrives. `via` is the member that sent the
     /// ping, and `target` is the member that was pinged. A failed indirect ping is ignored, because
     /// other members might still be able to reach the target.
-    pub fn handle_probe_answer(&mut self, now: Instant, target: RaftId, via: RaftId, alive: bool) {
-        self.handle_heard(now, via);
+    pub fn handle_probe_response(
+        &mut self,
+        now: Instant,
+        target: RaftId,
+        via: RaftId,
+        alive: bool,
+    ) {
+        self.handle_received(now, via);
         if alive {
             self.sign_of_life(now, target);
         }
@@ -170,10 +176,10 @@ impl Detector {
     /// member. If the member stays silent, the detector marks it as suspected, and eventually
     /// declares it down.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.forgive_own_sleep(now);
+        self.discount_own_pause(now);
         let ids: Vec<_> = self.peers.keys().copied().collect();
         for id in ids {
-            self.judge(now, id);
+            self.check_peer(now, id);
         }
     }
 
@@ -190,68 +196,69 @@ impl Detector {
     }
 
     /// The state of a member, as this node sees it; `None` for this node and for non-members.
-    pub fn life(&self, id: RaftId) -> Option<Life> {
-        self.peers.get(&id).map(|peer| peer.life)
+    pub fn state(&self, id: RaftId) -> Option<PeerState> {
+        self.peers.get(&id).map(|peer| peer.state)
     }
 
     /// Returns the members that are considered alive, that is, neither suspected nor down.
     pub fn alive(&self) -> BTreeSet<RaftId> {
-        let alive = self.peers.iter().filter(|(_, peer)| peer.life == Life::Alive);
+        let alive = self.peers.iter().filter(|(_, peer)| peer.state == PeerState::Alive);
         alive.map(|(id, _)| *id).collect()
     }
 
     /// Detects whether this node's process was paused. After the process resumes, the function
     /// extends every member's timeout by the time spent paused. A paused node cannot receive
     /// anything, so silence during the pause is no evidence that another member has failed.
-    fn forgive_own_sleep(&mut self, now: Instant) {
+    fn discount_own_pause(&mut self, now: Instant) {
         let Some((due, _)) = self.poll_timeout() else { return };
         let late = now.since(due);
         if late > self.ticktime / 4 {
             for peer in self.peers.values_mut() {
-                peer.heard = (peer.heard + late).min(now);
-                peer.sign = (peer.sign + late).min(now);
+                peer.received_at = (peer.received_at + late).min(now);
+                peer.alive_at = (peer.alive_at + late).min(now);
             }
         }
     }
 
     fn sign_of_life(&mut self, now: Instant, id: RaftId) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        peer.sign = now;
-        if peer.life != Life::Alive {
-            peer.life = Life::Alive;
+        peer.alive_at = now;
+        if peer.state != PeerState::Alive {
+            peer.state = PeerState::Alive;
             self.effects.push_back(Effect::Up { node: id });
         }
     }
 
-    fn judge(&mut self, now: Instant, id: RaftId) {
+    fn check_peer(&mut self, now: Instant, id: RaftId) {
         let (ping_after, suspect_after) = (self.ticktime / 4, self.ticktime / 8 * 3);
         let (ticktime, again_after) = (self.ticktime, self.ticktime / 8);
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        let quiet = now.since(peer.sign);
-        if peer.life == Life::Alive && (quiet >= suspect_after || peer.newly_lost()) {
-            peer.life = Life::Suspected;
+        let quiet = now.since(peer.alive_at);
+        if peer.state == PeerState::Alive && (quiet >= suspect_after || peer.newly_lost()) {
+            peer.state = PeerState::Suspected;
             self.effects.push_back(Effect::Suspected { node: id });
         }
-        if peer.life != Life::Down && quiet >= ticktime {
-            peer.life = Life::Down;
+        if peer.state != PeerState::Down && quiet >= ticktime {
+            peer.state = PeerState::Down;
             self.effects.push_back(Effect::Down { node: id });
         }
-        let silent = now.since(peer.heard);
+        let silent = now.since(peer.received_at);
         let is_due = peer.pinged.is_none_or(|at| now.since(at) >= again_after);
         if is_due && (silent >= ping_after || peer.is_lost) {
             peer.pinged = Some(now);
             let asks = silent >= suspect_after || peer.is_lost;
             self.effects.push_back(Effect::Ping { to: id });
             if asks {
-                self.ask_others(id);
+                self.probe_indirectly(id);
             }
         }
     }
 
     /// Asks other members to ping the unresponsive member `target`. Each call randomly picks which
     /// of the live cluster members will send the pings.
-    fn ask_others(&mut self, target: RaftId) {
-        let alive = self.peers.iter().filter(|(id, p)| **id != target && p.life == Life::Alive);
+    fn probe_indirectly(&mut self, target: RaftId) {
+        let alive =
+            self.peers.iter().filter(|(id, p)| **id != target && p.state == PeerState::Alive);
         let mut others: Vec<RaftId> = alive.map(|(id, _)| *id).collect();
         for _ in 0..PROBES.min(others.len()) {
             let index = usize::try_from(self.rng.next_u32()).unwrap_or(0) % others.len();
@@ -260,12 +267,13 @@ impl Detector {
     }
 
     fn deadline(&self, peer: &Peer) -> Instant {
-        let first = if peer.is_lost { peer.heard } else { peer.heard + self.ticktime / 4 };
+        let first =
+            if peer.is_lost { peer.received_at } else { peer.received_at + self.ticktime / 4 };
         let ping = peer.pinged.map_or(first, |at| at + self.ticktime / 8);
-        match peer.life {
-            Life::Alive => ping.min(peer.sign + self.ticktime / 8 * 3),
-            Life::Suspected => ping.min(peer.sign + self.ticktime),
-            Life::Down => ping,
+        match peer.state {
+            PeerState::Alive => ping.min(peer.alive_at + self.ticktime / 8 * 3),
+            PeerState::Suspected => ping.min(peer.alive_at + self.ticktime),
+            PeerState::Down => ping,
         }
     }
 }

@@ -28,7 +28,7 @@ pub struct Voter {
     pub is_witness: bool,
     /// Number of other voters that have not responded to this voter recently. `None` if that count
     /// is unknown.
-    pub unheard: Option<u64>,
+    pub unreachable: Option<u64>,
 }
 
 impl Voter {
@@ -54,13 +54,13 @@ impl Voter {
     /// the crash at a different time.
     fn flaws_as_leader(&self) -> (bool, bool, u64, bool) {
         let (disk_full, clock_wrong, is_witness) = self.flaws();
-        (disk_full, clock_wrong, self.unheard.unwrap_or(u64::MAX), is_witness)
+        (disk_full, clock_wrong, self.unreachable.unwrap_or(u64::MAX), is_witness)
     }
 
     /// Returns whether the voter's log is nearly up to date, lagging by fewer than
     /// `PROMOTE_LAG_MAX` entries. During a leadership transfer, the cluster accepts no commands
     /// until the new leader has received every log entry.
-    fn is_level(&self) -> bool {
+    fn is_caught_up(&self) -> bool {
         self.lag.is_some_and(|lag| lag < PROMOTE_LAG_MAX)
     }
 }
@@ -75,14 +75,14 @@ impl Voter {
 pub fn rank(voters: &mut [Voter]) {
     voters.sort_by_key(|one| {
         let lag = one.lag.unwrap_or(u64::MAX);
-        (!one.is_alive, !one.is_level(), one.flaws(), lag, one.id)
+        (!one.is_alive, !one.is_caught_up(), one.flaws(), lag, one.id)
     });
 }
 
 /// Chooses the voter that takes over when the leader `me` must step down.
 ///
 /// * Returns `None` if no other voter has responded recently.
-pub fn heir(me: RaftId, mut voters: Vec<Voter>) -> Option<RaftId> {
+pub fn transfer_target(me: RaftId, mut voters: Vec<Voter>) -> Option<RaftId> {
     rank(&mut voters);
     voters.iter().find(|one| one.id != me && one.is_alive).map(|one| one.id)
 }
@@ -91,9 +91,9 @@ pub fn heir(me: RaftId, mut voters: Vec<Voter>) -> Option<RaftId> {
 ///
 /// * A voter can be chosen as the new leader only if it has responded recently and has a nearly
 ///   complete log. Returns `None` if no candidate is better than the current leader.
-pub fn successor(me: RaftId, voters: &[Voter]) -> Option<RaftId> {
+pub fn better_leader(me: RaftId, voters: &[Voter]) -> Option<RaftId> {
     let own = voters.iter().find(|one| one.id == me)?.flaws_as_leader();
-    let others = voters.iter().filter(|one| one.id != me && one.is_alive && one.is_level());
+    let others = voters.iter().filter(|one| one.id != me && one.is_alive && one.is_caught_up());
     let best = others.min_by_key(|one| (one.flaws_as_leader(), one.lag, one.id))?;
     (best.flaws_as_leader() < own).then_some(best.id)
 }
@@ -106,7 +106,7 @@ pub fn successor(me: RaftId, voters: &[Voter]) -> Option<RaftId> {
 /// disk. A "full" disk still has a small reserve of space, but further commits would use up this
 /// reserve. If too many voters run out of space and cannot write to their logs, the cluster cannot
 /// elect a leader.
-pub fn lacks_room(voters: &[Voter]) -> bool {
+pub fn lacks_disk_space(voters: &[Voter]) -> bool {
     let living = || voters.iter().filter(|one| one.is_alive);
     let with_room = living().filter(|one| !one.disk_full).count();
     with_room <= voters.len() / 2 && living().any(|one| one.disk_full)
@@ -124,7 +124,7 @@ mod tests {
             disk_full: false,
             clock_right: None,
             is_witness: false,
-            unheard: Some(0),
+            unreachable: Some(0),
         }
     }
 
@@ -140,57 +140,65 @@ mod tests {
     fn a_witness_leads_only_while_no_other_voter_has_all_entries() {
         let witness = |id| Voter { is_witness: true, ..voter(id) };
         let behind = Voter { lag: Some(PROMOTE_LAG_MAX), ..voter(2) };
-        assert_eq!(successor(3, &[behind, witness(3)]), None);
-        assert_eq!(successor(3, &[voter(2), witness(3)]), Some(2));
-        assert_eq!(successor(2, &[voter(2), witness(3)]), None);
-        assert_eq!(heir(2, vec![voter(2), witness(3)]), Some(3), "better than nobody");
+        assert_eq!(better_leader(3, &[behind, witness(3)]), None);
+        assert_eq!(better_leader(3, &[voter(2), witness(3)]), Some(2));
+        assert_eq!(better_leader(2, &[voter(2), witness(3)]), None);
+        assert_eq!(transfer_target(2, vec![voter(2), witness(3)]), Some(3), "better than nobody");
     }
 
     #[test]
     fn a_full_leader_hands_over_to_a_voter_that_is_alive_level_and_has_room() {
         let behind = Voter { lag: Some(PROMOTE_LAG_MAX), ..voter(3) };
-        let unheard = Voter { lag: None, ..voter(3) };
+        let unreachable = Voter { lag: None, ..voter(3) };
         for (second, third, to) in [
             (voter(2), voter(3), Some(2)),
             (full(2), voter(3), Some(3)),
             (dead(2), voter(3), Some(3)),
             (full(2), behind, None),
-            (full(2), unheard, None),
+            (full(2), unreachable, None),
             (full(2), dead(3), None),
         ] {
-            assert_eq!(successor(1, &[full(1), second, third]), to, "{second:?} {third:?}");
+            assert_eq!(better_leader(1, &[full(1), second, third]), to, "{second:?} {third:?}");
         }
     }
 
     #[test]
     fn a_leader_stays_if_no_voter_is_fitter() {
         let wrong = |id| Voter { clock_right: Some(false), ..voter(id) };
-        assert_eq!(successor(1, &[voter(1), voter(2), voter(3)]), None);
-        assert_eq!(successor(2, &[full(1), full(2), full(3)]), None);
-        assert_eq!(successor(1, &[wrong(1), full(2), full(3)]), None, "a full disk is worse");
-        assert_eq!(successor(1, &[full(1), wrong(2), full(3)]), Some(2));
-        assert_eq!(successor(2, &[full(1), wrong(2), full(3)]), None, "it hands over once");
-        assert_eq!(successor(1, &[full(1)]), None);
-        assert_eq!(successor(1, &[voter(2)]), None, "it has no vote");
+        assert_eq!(better_leader(1, &[voter(1), voter(2), voter(3)]), None);
+        assert_eq!(better_leader(2, &[full(1), full(2), full(3)]), None);
+        assert_eq!(better_leader(1, &[wrong(1), full(2), full(3)]), None, "a full disk is worse");
+        assert_eq!(better_leader(1, &[full(1), wrong(2), full(3)]), Some(2));
+        assert_eq!(better_leader(2, &[full(1), wrong(2), full(3)]), None, "it hands over once");
+        assert_eq!(better_leader(1, &[full(1)]), None);
+        assert_eq!(better_leader(1, &[voter(2)]), None, "it has no vote");
     }
 
     #[test]
     fn a_leader_hands_over_to_a_voter_that_hears_more_of_the_others() {
-        let deaf = |id, unheard| Voter { unheard: Some(unheard), ..voter(id) };
-        let old = Voter { unheard: None, ..voter(1) };
-        assert_eq!(successor(3, &[voter(1), dead(2), deaf(3, 1)]), Some(1), "node 1 hears node 2");
-        assert_eq!(successor(3, &[deaf(1, 1), dead(2), deaf(3, 1)]), None, "node 2 is stopped");
-        assert_eq!(successor(3, &[old, dead(2), deaf(3, 1)]), None, "node 1 does not tell");
-        assert_eq!(successor(3, &[full(1), dead(2), deaf(3, 1)]), None, "a full disk is worse");
+        let deaf = |id, unreachable| Voter { unreachable: Some(unreachable), ..voter(id) };
+        let old = Voter { unreachable: None, ..voter(1) };
+        assert_eq!(
+            better_leader(3, &[voter(1), dead(2), deaf(3, 1)]),
+            Some(1),
+            "node 1 hears node 2"
+        );
+        assert_eq!(better_leader(3, &[deaf(1, 1), dead(2), deaf(3, 1)]), None, "node 2 is stopped");
+        assert_eq!(better_leader(3, &[old, dead(2), deaf(3, 1)]), None, "node 1 does not tell");
+        assert_eq!(better_leader(3, &[full(1), dead(2), deaf(3, 1)]), None, "a full disk is worse");
     }
 
     #[test]
     fn a_leader_that_must_go_names_no_dead_heir_but_takes_a_flawed_one() {
         let behind = Voter { lag: Some(5_000), ..voter(2) };
-        assert_eq!(heir(1, vec![voter(1), dead(2), voter(3)]), Some(3));
-        assert_eq!(heir(1, vec![voter(1), behind, full(3)]), Some(3), "it has the whole log");
-        assert_eq!(heir(1, vec![voter(1), behind, dead(3)]), Some(2));
-        assert_eq!(heir(1, vec![voter(1), dead(2), dead(3)]), None);
+        assert_eq!(transfer_target(1, vec![voter(1), dead(2), voter(3)]), Some(3));
+        assert_eq!(
+            transfer_target(1, vec![voter(1), behind, full(3)]),
+            Some(3),
+            "it has the whole log"
+        );
+        assert_eq!(transfer_target(1, vec![voter(1), behind, dead(3)]), Some(2));
+        assert_eq!(transfer_target(1, vec![voter(1), dead(2), dead(3)]), None);
     }
 
     #[test]
@@ -204,7 +212,7 @@ mod tests {
             (vec![dead(1), voter(2), dead(3)], false),
             (vec![], false),
         ] {
-            assert_eq!(lacks_room(&voters), refused, "{voters:?}");
+            assert_eq!(lacks_disk_space(&voters), refused, "{voters:?}");
         }
     }
 }

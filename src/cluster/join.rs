@@ -21,7 +21,7 @@ pub const IGNORED: &str = "Ignore.";
 
 /// The status reported by each of the two nodes involved in a `cluster join` command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Side {
+pub struct JoinStatus {
     /// The node's identity key.
     pub key: NodeKey,
     /// The node's name, for use in messages to operators.
@@ -42,7 +42,7 @@ pub struct Side {
     pub discard_local: bool,
 }
 
-impl Side {
+impl JoinStatus {
     /// Returns whether the node's cluster has other members.
     fn is_settled(&self) -> bool {
         self.members > 1
@@ -70,7 +70,7 @@ impl Side {
 
 /// The result of the command `cluster join`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum JoinDecision {
     /// The node was asked to join itself. The operator is shown the message [`IGNORED`].
     Ignore,
     /// The join request is rejected, and both nodes stay in their current clusters.
@@ -159,38 +159,43 @@ pub enum JoinRefusal {
 /// * `asked`: the name of the target node, as typed by the operator.
 /// * `us`: the node that received the `cluster join` command. The `them` argument is the target
 ///   node's status, or `None` if the target did not respond.
-pub fn decide_join(asked: &NodeName, us: &Side, them: Option<&Side>) -> Verdict {
+pub fn decide_join(asked: &NodeName, us: &JoinStatus, them: Option<&JoinStatus>) -> JoinDecision {
     if *asked == us.name {
-        return Verdict::Ignore;
+        return JoinDecision::Ignore;
     }
-    let Some(them) = them else { return Verdict::Refuse(JoinRefusal::NodeDown(asked.clone())) };
+    let Some(them) = them else {
+        return JoinDecision::Refuse(JoinRefusal::NodeDown(asked.clone()));
+    };
     if us.key == them.key {
-        return Verdict::Ignore;
+        return JoinDecision::Ignore;
     }
     if us.cluster_id == them.cluster_id {
-        return Verdict::Refuse(JoinRefusal::AlreadyInCluster(them.name.clone()));
+        return JoinDecision::Refuse(JoinRefusal::AlreadyInCluster(them.name.clone()));
     }
     // A node that is joining one cluster can neither admit a node nor join another cluster.
     if let Some(busy) = [them, us].into_iter().find(|side| side.is_joining) {
-        return Verdict::Refuse(JoinRefusal::Busy(busy.name.clone()));
+        return JoinDecision::Refuse(JoinRefusal::Busy(busy.name.clone()));
     }
-    let smaller_admits =
-        if us.cluster_id < them.cluster_id { Verdict::TheyJoinUs } else { Verdict::WeJoinThem };
+    let smaller_admits = if us.cluster_id < them.cluster_id {
+        JoinDecision::TheyJoinUs
+    } else {
+        JoinDecision::WeJoinThem
+    };
     match (us.is_empty(), them.is_empty()) {
         (true, true) => smaller_admits,
-        (true, false) => Verdict::WeJoinThem,
-        (false, true) => Verdict::TheyJoinUs,
+        (true, false) => JoinDecision::WeJoinThem,
+        (false, true) => JoinDecision::TheyJoinUs,
         (false, false) => match (us.would_move_to(them), them.would_move_to(us)) {
             (true, true) => smaller_admits,
-            (true, false) => Verdict::WeJoinThem,
-            (false, true) => Verdict::TheyJoinUs,
-            (false, false) => Verdict::Refuse(refusal(us, them)),
+            (true, false) => JoinDecision::WeJoinThem,
+            (false, true) => JoinDecision::TheyJoinUs,
+            (false, false) => JoinDecision::Refuse(refusal(us, them)),
         },
     }
 }
 
 /// Returns the error for a `cluster join` in which neither node may move.
-fn refusal(us: &Side, them: &Side) -> JoinRefusal {
+fn refusal(us: &JoinStatus, them: &JoinStatus) -> JoinRefusal {
     let (ours, theirs) = (us.name.clone(), them.name.clone());
     let (we_hold, they_hold) = (us.holds.clone(), them.holds.clone());
     match (us.is_settled(), them.is_settled()) {
@@ -221,7 +226,7 @@ pub fn decide_leave(members: u32) -> Result<(), LeaveRefusal> {
 
 /// The result of the command `cluster remove` (alias `force-leave`).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RemoveVerdict {
+pub enum RemoveDecision {
     /// The node was asked to remove itself. The operator is shown the message [`IGNORED`].
     Ignore,
     /// The named node is removed from the cluster.
@@ -242,14 +247,14 @@ pub enum RemoveRefusal {
 ///
 /// * The argument `us` is the name of the local node, which received the command. `asked`: the name
 ///   of the node to remove. `is_member`: whether the cluster has a member with the requested name.
-pub fn decide_remove(us: &NodeName, asked: &NodeName, is_member: bool) -> RemoveVerdict {
+pub fn decide_remove(us: &NodeName, asked: &NodeName, is_member: bool) -> RemoveDecision {
     if us == asked {
-        return RemoveVerdict::Ignore;
+        return RemoveDecision::Ignore;
     }
     if is_member {
-        RemoveVerdict::Remove
+        RemoveDecision::Remove
     } else {
-        RemoveVerdict::Refuse(RemoveRefusal::NotInCluster(asked.clone()))
+        RemoveDecision::Refuse(RemoveRefusal::NotInCluster(asked.clone()))
     }
 }
 
@@ -263,8 +268,8 @@ mod tests {
         format!("n{number}@host").parse().unwrap()
     }
 
-    fn side(number: u8, members: u32, devices: u64) -> Side {
-        Side {
+    fn side(number: u8, members: u32, devices: u64) -> JoinStatus {
+        JoinStatus {
             key: NodeKey([number; 32]),
             name: name(number),
             cluster_id: [number; 16],
@@ -276,39 +281,41 @@ mod tests {
         }
     }
 
-    fn decide(us: &Side, them: &Side) -> Verdict {
+    fn decide(us: &JoinStatus, them: &JoinStatus) -> JoinDecision {
         decide_join(&them.name, us, Some(them))
     }
 
     #[test]
     fn the_original_texts_are_said() {
         let (us, them) = (side(1, 1, 0), side(2, 1, 0));
-        assert_eq!(decide(&us, &us), Verdict::Ignore);
+        assert_eq!(decide(&us, &us), JoinDecision::Ignore);
         let text = |verdict| match verdict {
-            Verdict::Refuse(refusal) => refusal.to_string(),
-            Verdict::Ignore | Verdict::TheyJoinUs | Verdict::WeJoinThem => panic!("{verdict:?}"),
+            JoinDecision::Refuse(refusal) => refusal.to_string(),
+            JoinDecision::Ignore | JoinDecision::TheyJoinUs | JoinDecision::WeJoinThem => {
+                panic!("{verdict:?}")
+            }
         };
         let down = decide_join(&name(3), &us, None);
         assert_eq!(text(down), "Failed to join the cluster: {node_down,'n3@host'}");
-        let same = Side { cluster_id: us.cluster_id, ..them };
+        let same = JoinStatus { cluster_id: us.cluster_id, ..them };
         let already = "Failed to join the cluster: {already_in_cluster,'n2@host'}";
         assert_eq!(text(decide(&us, &same)), already);
         let alone = decide_leave(1).unwrap_err();
         assert_eq!(alone.to_string(), "Failed to leave the cluster: node_not_in_cluster");
         assert_eq!(decide_leave(2), Ok(()));
-        assert_eq!(decide_remove(&name(1), &name(1), true), RemoveVerdict::Ignore);
-        assert_eq!(decide_remove(&name(1), &name(2), true), RemoveVerdict::Remove);
+        assert_eq!(decide_remove(&name(1), &name(1), true), RemoveDecision::Ignore);
+        assert_eq!(decide_remove(&name(1), &name(2), true), RemoveDecision::Remove);
         assert_eq!(
             decide_remove(&name(1), &name(2), false),
-            RemoveVerdict::Refuse(RemoveRefusal::NotInCluster(name(2)))
+            RemoveDecision::Refuse(RemoveRefusal::NotInCluster(name(2)))
         );
     }
 
     #[test]
     fn the_other_key_under_another_name_is_still_this_node() {
         let us = side(1, 1, 0);
-        assert_eq!(decide(&us, &Side { name: name(7), ..us.clone() }), Verdict::Ignore);
-        assert_eq!(decide_join(&name(1), &us, None), Verdict::Ignore);
+        assert_eq!(decide(&us, &JoinStatus { name: name(7), ..us.clone() }), JoinDecision::Ignore);
+        assert_eq!(decide_join(&name(1), &us, None), JoinDecision::Ignore);
     }
 
     /// Each test case begins with two `(members, devices)` pairs, one for each node's cluster. The
@@ -316,11 +323,11 @@ mod tests {
     #[test]
     fn the_side_with_something_to_lose_stays() {
         let cases = [
-            ((1, 0), (1, 0), Ok(Verdict::TheyJoinUs)),
-            ((1, 0), (1, 5), Ok(Verdict::WeJoinThem)),
-            ((1, 5), (1, 0), Ok(Verdict::TheyJoinUs)),
-            ((1, 0), (3, 0), Ok(Verdict::WeJoinThem)),
-            ((3, 0), (1, 0), Ok(Verdict::TheyJoinUs)),
+            ((1, 0), (1, 0), Ok(JoinDecision::TheyJoinUs)),
+            ((1, 0), (1, 5), Ok(JoinDecision::WeJoinThem)),
+            ((1, 5), (1, 0), Ok(JoinDecision::TheyJoinUs)),
+            ((1, 0), (3, 0), Ok(JoinDecision::WeJoinThem)),
+            ((3, 0), (1, 0), Ok(JoinDecision::TheyJoinUs)),
             ((1, 5), (1, 7), Err("'n1@host' holds 5 devices. 'n2@host' holds 7 devices.")),
             ((1, 5), (3, 7), Err("both hold data")),
             ((3, 5), (1, 7), Err("both hold data")),
@@ -333,7 +340,7 @@ mod tests {
             let verdict = decide(&side(1, ours.0, ours.1), &side(2, theirs.0, theirs.1));
             match (expected, &verdict) {
                 (Ok(expected), _) => assert_eq!(verdict, expected, "{ours:?} {theirs:?}"),
-                (Err(part), Verdict::Refuse(refusal)) => {
+                (Err(part), JoinDecision::Refuse(refusal)) => {
                     assert!(refusal.to_string().contains(part), "{ours:?} {theirs:?}: {refusal}");
                 }
                 (Err(_), _) => panic!("{ours:?} {theirs:?}: {verdict:?}"),
@@ -343,41 +350,41 @@ mod tests {
 
     #[test]
     fn the_operator_may_give_up_the_local_devices() {
-        let discarding = |side: Side| Side { discard_local: true, ..side };
+        let discarding = |side: JoinStatus| JoinStatus { discard_local: true, ..side };
         let (us, them) = (discarding(side(1, 1, 5)), side(2, 1, 7));
-        assert_eq!(decide(&us, &them), Verdict::WeJoinThem);
-        assert_eq!(decide(&us, &side(2, 3, 0)), Verdict::WeJoinThem);
+        assert_eq!(decide(&us, &them), JoinDecision::WeJoinThem);
+        assert_eq!(decide(&us, &side(2, 3, 0)), JoinDecision::WeJoinThem);
         // A node that switches clusters loses its registered devices. The remote node has no
         // devices to lose, so it joins this node's cluster. `--discard-local` has no effect here,
         // because only the joining node discards its data.
-        assert_eq!(decide(&us, &side(2, 1, 0)), Verdict::TheyJoinUs);
+        assert_eq!(decide(&us, &side(2, 1, 0)), JoinDecision::TheyJoinUs);
         let members = decide(&discarding(side(1, 3, 5)), &them);
-        assert!(matches!(members, Verdict::Refuse(JoinRefusal::BothHaveData { .. })));
+        assert!(matches!(members, JoinDecision::Refuse(JoinRefusal::BothHaveData { .. })));
     }
 
     #[test]
     fn a_member_of_several_may_give_up_its_cluster_for_a_related_one() {
         let old = side(1, 3, 5);
-        let recovered = Side { parent: Some(old.cluster_id), ..side(2, 2, 5) };
+        let recovered = JoinStatus { parent: Some(old.cluster_id), ..side(2, 2, 5) };
         for (us, them) in [(&old, &recovered), (&recovered, &old)] {
             let unasked = decide(us, them);
-            assert!(matches!(unasked, Verdict::Refuse(JoinRefusal::BothHaveData { .. })));
-            let us = Side { discard_local: true, ..us.clone() };
-            assert_eq!(decide(&us, them), Verdict::WeJoinThem);
+            assert!(matches!(unasked, JoinDecision::Refuse(JoinRefusal::BothHaveData { .. })));
+            let us = JoinStatus { discard_local: true, ..us.clone() };
+            assert_eq!(decide(&us, them), JoinDecision::WeJoinThem);
         }
     }
 
     #[test]
     fn who_is_joining_admits_nobody() {
-        let busy = Side { is_joining: true, ..side(2, 1, 0) };
-        let refused = Verdict::Refuse(JoinRefusal::Busy(name(2)));
+        let busy = JoinStatus { is_joining: true, ..side(2, 1, 0) };
+        let refused = JoinDecision::Refuse(JoinRefusal::Busy(name(2)));
         assert_eq!(decide(&side(1, 1, 0), &busy), refused);
         assert_eq!(decide(&busy, &side(1, 1, 0)), refused);
     }
 
-    fn any_side(number: u8) -> impl Strategy<Value = Side> {
+    fn any_side(number: u8) -> impl Strategy<Value = JoinStatus> {
         (1..4_u32, 0..3_u64, any::<bool>(), any::<bool>(), 0..3_u8).prop_map(
-            move |(members, devices, is_joining, discard_local, cluster)| Side {
+            move |(members, devices, is_joining, discard_local, cluster)| JoinStatus {
                 is_joining,
                 discard_local,
                 cluster_id: [cluster; 16],
@@ -391,11 +398,11 @@ mod tests {
         fn both_sides_come_to_one_verdict(a in any_side(1), b in any_side(2)) {
             let (seen_by_a, seen_by_b) = (decide(&a, &b), decide(&b, &a));
             match seen_by_a {
-                Verdict::Ignore => prop_assert!(false, "two keys"),
-                Verdict::Refuse(_) => prop_assert!(matches!(seen_by_b, Verdict::Refuse(_))),
-                Verdict::TheyJoinUs => prop_assert_eq!(seen_by_b, Verdict::WeJoinThem),
-                Verdict::WeJoinThem => {
-                    prop_assert_eq!(seen_by_b, Verdict::TheyJoinUs);
+                JoinDecision::Ignore => prop_assert!(false, "two keys"),
+                JoinDecision::Refuse(_) => prop_assert!(matches!(seen_by_b, JoinDecision::Refuse(_))),
+                JoinDecision::TheyJoinUs => prop_assert_eq!(seen_by_b, JoinDecision::WeJoinThem),
+                JoinDecision::WeJoinThem => {
+                    prop_assert_eq!(seen_by_b, JoinDecision::TheyJoinUs);
                     prop_assert_eq!(a.members, 1, "a member of several never moves");
                     prop_assert!(a.holds.is_empty() || a.discard_local);
                 }

@@ -11,19 +11,19 @@ pub type Views = BTreeMap<RaftId, BTreeSet<RaftId>>;
 
 /// Describes how network partitions have divided a cluster into groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sides {
+pub struct Partitions {
     /// The fully connected groups of nodes. Within a group, every node can communicate with every
     /// other node. A node can belong to more than one group. The largest group comes first.
     pub cliques: Vec<BTreeSet<RaftId>>,
     /// The members that no node reports as reachable. These unreachable members might be down, or
     /// might be on the other side of a network partition.
-    pub unheard: BTreeSet<RaftId>,
+    pub unreachable: BTreeSet<RaftId>,
 }
 
-impl Sides {
+impl Partitions {
     /// Returns whether all members can communicate with each other.
     pub fn are_whole(&self) -> bool {
-        self.unheard.is_empty() && self.cliques.len() <= 1
+        self.unreachable.is_empty() && self.cliques.len() <= 1
     }
 }
 
@@ -31,7 +31,7 @@ impl Sides {
 /// with every other member.
 ///
 /// * `members`: all members of the cluster, at most nine.
-pub fn sides(members: &BTreeSet<RaftId>, views: &Views) -> Sides {
+pub fn partitions(members: &BTreeSet<RaftId>, views: &Views) -> Partitions {
     let hears = |one: RaftId, other: RaftId| {
         let says = |by: RaftId, of: RaftId| views.get(&by).map(|heard| heard.contains(&of));
         match (says(one, other), says(other, one)) {
@@ -41,7 +41,7 @@ pub fn sides(members: &BTreeSet<RaftId>, views: &Views) -> Sides {
         }
     };
     let is_heard = |id: &RaftId| views.contains_key(id) || views.values().any(|v| v.contains(id));
-    let (heard, unheard): (Vec<_>, Vec<_>) = members.iter().copied().partition(is_heard);
+    let (heard, unreachable): (Vec<_>, Vec<_>) = members.iter().copied().partition(is_heard);
     let mut cliques: Vec<BTreeSet<RaftId>> = Vec::new();
     // A cluster has at most nine members, so checking every subset by brute force is cheap enough.
     for set in (1_u32..1 << heard.len().min(16)).rev() {
@@ -55,7 +55,7 @@ pub fn sides(members: &BTreeSet<RaftId>, views: &Views) -> Sides {
     let all = cliques.clone();
     cliques.retain(|one| !all.iter().any(|other| other != one && one.is_subset(other)));
     cliques.sort_by(|one, other| other.len().cmp(&one.len()).then_with(|| one.cmp(other)));
-    Sides { cliques, unheard: unheard.into_iter().collect() }
+    Partitions { cliques, unreachable: unreachable.into_iter().collect() }
 }
 
 #[cfg(test)]
@@ -67,9 +67,9 @@ mod tests {
     fn of(count: u64, views: &[&[RaftId]]) -> (Vec<Vec<RaftId>>, Vec<RaftId>) {
         let views = (1..).zip(views).filter(|(_, heard)| !heard.is_empty());
         let views = views.map(|(id, heard)| (id, heard.iter().copied().collect())).collect();
-        let Sides { cliques, unheard } = sides(&(1..=count).collect(), &views);
+        let Partitions { cliques, unreachable } = partitions(&(1..=count).collect(), &views);
         let lists = cliques.into_iter().map(|one| one.into_iter().collect()).collect();
-        (lists, unheard.into_iter().collect())
+        (lists, unreachable.into_iter().collect())
     }
 
     #[test]

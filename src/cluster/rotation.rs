@@ -1,6 +1,6 @@
 //! Rotates the cluster cookie, the secret that all nodes share, without stopping the nodes.
 //!
-//! Each member stores the current cluster cookie on disk, in a key ring ([`Ring`]) that can hold a
+//! Each member stores the current cluster cookie on disk, in a key ring ([`KeyRing`]) that can hold a
 //! second cookie during a rotation. The node that receives the operator's command coordinates the
 //! cookie rotation. The coordinator asks every member for its status ([`Report`]), and then works
 //! out which requests to send ([`plan`]). The coordinator then sends these requests to the members.
@@ -74,7 +74,7 @@ pub enum Step {
     /// Asks a member how far it has progressed in changing the cluster cookie. The request changes
     /// nothing.
     #[n(0)]
-    Look,
+    Status,
     /// Accept a new cluster cookie in addition to the current cookie.
     #[n(1)]
     Accept {
@@ -135,7 +135,7 @@ pub struct OtherRotation;
 /// One member's key ring, which holds the current cluster cookie and any cookie that is being
 /// rotated in or out.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Ring {
+pub struct KeyRing {
     #[n(0)]
     current: Cookie,
     /// The new cluster cookie, if the member has received one but has not switched to it yet. The
@@ -155,7 +155,7 @@ pub struct Ring {
     is_imported: bool,
 }
 
-impl Ring {
+impl KeyRing {
     /// Creates the initial state for a member whose cluster cookie has never been rotated.
     pub const fn new(current: Cookie) -> Self {
         Self { current, next: None, former: None, retired: Vec::new(), is_imported: false }
@@ -200,9 +200,9 @@ impl Ring {
     /// already completed has no effect.
     ///
     /// * Errors: [`OtherRotation`]. On error, the key ring is left unchanged.
-    pub fn take(&mut self, step: &Step) -> Result<(), OtherRotation> {
+    pub fn apply(&mut self, step: &Step) -> Result<(), OtherRotation> {
         match step {
-            Step::Look => {}
+            Step::Status => {}
             Step::Accept { new, instead } => {
                 let is_free = self.next.is_none() || self.next == *instead;
                 if *new == self.current && is_free {
@@ -287,7 +287,7 @@ impl Ring {
 /// The result of asking a member for its status. The coordinator requests every member's status
 /// before it changes the cluster cookie.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen {
+pub enum StatusResponse {
     /// The member has responded.
     Reports(Report),
     /// The member's version of Tern cannot rotate the cookie.
@@ -298,18 +298,18 @@ pub enum Seen {
 
 /// A member that is involved in a cluster cookie rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Party {
+pub struct Participant {
     /// Name of the member.
     pub name: String,
     /// Whether the member is a Raft voter.
     pub votes: bool,
-    /// The member's response to the initial status request ([`Step::Look`]).
-    pub seen: Seen,
+    /// The member's response to the initial status request ([`Step::Status`]).
+    pub seen: StatusResponse,
 }
 
 /// An operator's request to rotate the cluster cookie.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Order {
+pub struct RotationRequest {
     /// The new cluster cookie. If this field is `None` and an earlier cookie rotation was
     /// interrupted, the request resumes that rotation. If this field is `None` and no cookie change
     /// is in progress, the coordinating node generates a random cookie.
@@ -377,15 +377,21 @@ pub struct Plan {
 /// Computes the steps of a cluster cookie rotation. A retry after an interruption starts again at
 /// the first phase (`Phase::Accept`), because a member might have missed that phase.
 ///
-/// * `parties`: all members, sorted by Raft id.
+/// * `participants`: all members, sorted by Raft id.
 /// * `drawn`: a randomly generated secret. The random secret becomes the new cluster cookie if the
 ///   operator has not supplied a cookie and no rotation is in progress.
 /// * Errors: [`RotationRefusal`].
-pub fn plan(order: &Order, parties: &[Party], drawn: Cookie) -> Result<Plan, RotationRefusal> {
-    let left_behind = left_behind(parties, order.force)?;
-    let stages = parties.iter().enumerate().filter_map(|(index, party)| match &party.seen {
-        Seen::Reports(report) => Some((index, &report.stage)),
-        Seen::TooOld | Seen::Away => None,
+pub fn plan(
+    order: &RotationRequest,
+    participants: &[Participant],
+    drawn: Cookie,
+) -> Result<Plan, RotationRefusal> {
+    let left_behind = left_behind(participants, order.force)?;
+    let stages = participants.iter().enumerate().filter_map(|(index, participant)| {
+        match &participant.seen {
+            StatusResponse::Reports(report) => Some((index, &report.stage)),
+            StatusResponse::TooOld | StatusResponse::Away => None,
+        }
     });
     let used = stages.clone().find_map(|(_, stage)| stage.used());
     let begun = used.or_else(|| stages.clone().find_map(|(_, stage)| stage.accepted()));
@@ -398,8 +404,8 @@ pub fn plan(order: &Order, parties: &[Party], drawn: Cookie) -> Result<Plan, Rot
             return Ok(Plan { steps: Vec::new(), left_behind, resumes: false });
         }
         (None, None) => {
-            let has_setting = |seen: &Seen| matches!(seen, Seen::Reports(one) if one.has_setting);
-            match names(parties, has_setting) {
+            let has_setting = |seen: &StatusResponse| matches!(seen, StatusResponse::Reports(one) if one.has_setting);
+            match names(participants, has_setting) {
                 with_setting if with_setting.is_empty() => drawn,
                 with_setting => return Err(RotationRefusal::Setting(with_setting)),
             }
@@ -429,17 +435,17 @@ impl Stage {
     }
 }
 
-fn names(parties: &[Party], is_meant: impl Fn(&Seen) -> bool) -> Vec<String> {
-    parties.iter().filter(|one| is_meant(&one.seen)).map(|one| one.name.clone()).collect()
+fn names(participants: &[Participant], is_meant: impl Fn(&StatusResponse) -> bool) -> Vec<String> {
+    participants.iter().filter(|one| is_meant(&one.seen)).map(|one| one.name.clone()).collect()
 }
 
 /// Returns the names of the unreachable members, or an error if the cookie rotation is not allowed
 /// to proceed.
-fn left_behind(parties: &[Party], force: bool) -> Result<Vec<String>, RotationRefusal> {
-    let too_old = names(parties, |seen| *seen == Seen::TooOld);
-    let away = names(parties, |seen| *seen == Seen::Away);
-    let voters = parties.iter().filter(|one| one.votes);
-    let reached = voters.clone().filter(|one| one.seen != Seen::Away).count();
+fn left_behind(participants: &[Participant], force: bool) -> Result<Vec<String>, RotationRefusal> {
+    let too_old = names(participants, |seen| *seen == StatusResponse::TooOld);
+    let away = names(participants, |seen| *seen == StatusResponse::Away);
+    let voters = participants.iter().filter(|one| one.votes);
+    let reached = voters.clone().filter(|one| one.seen != StatusResponse::Away).count();
     if !too_old.is_empty() {
         Err(RotationRefusal::TooOld(too_old))
     } else if away.is_empty() {

@@ -82,7 +82,7 @@ pub struct View {
 }
 
 /// A single step in a membership change, carried out by the Raft leader. Transferring leadership
-/// ([`Self::HandOver`]) and changing a member's status ([`Self::MarkUp`], [`Self::Revoke`]) leave
+/// ([`Self::TransferLeadership`]) and changing a member's status ([`Self::MarkUp`], [`Self::Revoke`]) leave
 /// the Raft configuration unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -103,7 +103,7 @@ pub enum Step {
     /// Demote a voter to learner. The member keeps its Raft id and its log.
     RemoveVoter(RaftId),
     /// Transfer leadership to another voter.
-    HandOver {
+    TransferLeadership {
         /// The voter that becomes the leader.
         to: RaftId,
     },
@@ -120,7 +120,7 @@ pub fn next_step(view: &View) -> Option<Step> {
     if view.is_changing || !view.voters.contains(&view.me) {
         return None;
     }
-    hand_over(view)
+    transfer_leadership(view)
         .or_else(|| revoke(view))
         .or_else(|| remove_learner(view))
         .or_else(|| mark_up(view))
@@ -169,13 +169,13 @@ impl View {
         voters - taken >= VOTERS_MIN && cleaned.iter().take(taken).any(|one| *one == id)
     }
 
-    fn is_level(&self, id: RaftId) -> bool {
+    fn is_caught_up(&self, id: RaftId) -> bool {
         self.learners.get(&id).copied().flatten().is_some_and(|lag| lag < PROMOTE_LAG_MAX)
     }
 
     /// Returns whether the leader can reach a majority of the nodes in `voters`. Returns `false` if
     /// `voters` is empty.
-    fn can_decide(&self, voters: &BTreeSet<RaftId>) -> bool {
+    fn can_commit(&self, voters: &BTreeSet<RaftId>) -> bool {
         let reached = voters.iter().filter(|id| self.can_reach(**id)).count();
         reached > voters.len() / 2
     }
@@ -187,7 +187,7 @@ impl View {
 
 /// If the leader is about to be demoted to learner, it first transfers leadership to the most
 /// suitable remaining voter.
-fn hand_over(view: &View) -> Option<Step> {
+fn transfer_leadership(view: &View) -> Option<Step> {
     if !view.loses_vote(view.me) {
         return None;
     }
@@ -200,7 +200,7 @@ fn hand_over(view: &View) -> Option<Step> {
         .filter(|id| *id != view.me && view.can_reach(*id) && !view.loses_vote(*id));
     let first = fit.next()?;
     let to = Some(first).filter(is_up).or_else(|| fit.find(is_up)).unwrap_or(first);
-    Some(Step::HandOver { to })
+    Some(Step::TransferLeadership { to })
 }
 
 fn revoke(view: &View) -> Option<Step> {
@@ -240,7 +240,7 @@ fn remove_voter(view: &View) -> Option<Step> {
     let removable = |id: &RaftId| {
         let mut rest = view.voters.clone();
         rest.remove(id);
-        *id != view.me && view.loses_vote(*id) && view.can_decide(&rest)
+        *id != view.me && view.loses_vote(*id) && view.can_commit(&rest)
     };
     let voters = || view.voters.iter().copied().filter(removable);
     let unreachable = voters().find(|id| !view.can_reach(*id));
@@ -253,7 +253,7 @@ fn promote(view: &View) -> Option<Step> {
         // The status `Cleaned` means that a member has been unreachable for a long time. A member
         // with the status `Cleaned` must not be promoted to voter.
         let is_away = view.is_cleaned(id) || !view.can_reach(id);
-        if view.is_departing(id) || is_away || !view.is_level(id) {
+        if view.is_departing(id) || is_away || !view.is_caught_up(id) {
             continue;
         }
         let remove = member.replaces.filter(|old| view.voters.contains(old) && *old != view.me);
@@ -262,7 +262,7 @@ fn promote(view: &View) -> Option<Step> {
         if let Some(old) = remove {
             voters.remove(&old);
         }
-        if view.can_decide(&voters) {
+        if view.can_commit(&voters) {
             return Some(Step::Promote { add: id, remove });
         }
     }

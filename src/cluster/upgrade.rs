@@ -9,7 +9,7 @@
 
 /// The information about one member that is needed to decide whether an upgrade can be finalised.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Version {
+pub struct MemberVersion {
     /// Name of the member.
     pub name: String,
     /// The highest feature level that the member's version of Tern supports.
@@ -42,12 +42,12 @@ pub enum FinishRefusal {
 ///
 /// * Errors: [`FinishRefusal`]. If both errors apply, the function reports the unreachable members
 ///   rather than the outdated ones.
-pub fn decide_finish(level: u32, members: &[Version]) -> Result<Option<u32>, FinishRefusal> {
+pub fn decide_finish(level: u32, members: &[MemberVersion]) -> Result<Option<u32>, FinishRefusal> {
     let Some(newest) = members.iter().map(|one| one.level).max().filter(|newest| *newest > level)
     else {
         return Ok(None);
     };
-    let names = |is_meant: &dyn Fn(&Version) -> bool| -> Vec<String> {
+    let names = |is_meant: &dyn Fn(&MemberVersion) -> bool| -> Vec<String> {
         members.iter().filter(|one| is_meant(one)).map(|one| one.name.clone()).collect()
     };
     match (names(&|one| !one.is_running), names(&|one| one.level < newest)) {
@@ -61,8 +61,8 @@ pub fn decide_finish(level: u32, members: &[Version]) -> Result<Option<u32>, Fin
 mod tests {
     use super::*;
 
-    fn members(all: [(u32, bool); 3]) -> Vec<Version> {
-        let version = |(number, (level, is_running))| Version {
+    fn members(all: [(u32, bool); 3]) -> Vec<MemberVersion> {
+        let version = |(number, (level, is_running))| MemberVersion {
             name: format!("n{number}"),
             level,
             is_running,

@@ -5,11 +5,11 @@
 //! One thread runs all simulated gateways and devices, and simulates the radio links between them.
 //! The simulated gateways receive an uplink at the end of its transmission. The simulated devices
 //! receive a downlink at the beginning of its transmission. The caller controls the simulation
-//! through a [`Field`] handle, for example to make a device join the network or send an uplink. The
-//! caller receives a [`FieldEvent`] for everything that happens in the simulation. A device that
+//! through a [`Fleet`] handle, for example to make a device join the network or send an uplink. The
+//! caller receives a [`FleetEvent`] for everything that happens in the simulation. A device that
 //! runs on another LoRaWAN stack can also use the simulated gateways. To connect an external
-//! device, pass its uplinks to [`Field::transmit`]. To receive that device's downlinks, watch for
-//! [`FieldEvent::Radiated`] events, which report the gateways' transmissions.
+//! device, pass its uplinks to [`Fleet::transmit`]. To receive that device's downlinks, watch for
+//! [`FleetEvent::Transmitted`] events, which report the gateways' transmissions.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,7 +19,7 @@ use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use gateway::semtech::{Downward, Upward, parse_downward, parse_upward};
+use gateway::semtech::{Downstream, Upstream, parse_downstream, parse_upstream};
 use lorawan::{DevEui, GatewayEui, TxStatus};
 use radio::{
     AppUplink, Device, DeviceConfig, DeviceEffect, Forwarder, ForwarderConfig, ForwarderEffect,
@@ -36,15 +36,15 @@ const DATAGRAM_MAX: usize = 65_535;
 /// Maximum time that the simulation thread sleeps when no work is scheduled.
 const IDLE: Duration = Duration::from_secs(1);
 /// The signal strength reported for all downlinks, and for uplinks that the caller injects with
-/// `Field::transmit`.
+/// `Fleet::transmit`.
 const NEAR: Signal = Signal { rssi_dbm: -57, snr_ddb: 95 };
 
 /// A simulated device and its signal strength at each gateway.
 #[derive(Clone, Debug)]
-pub struct FieldDevice {
+pub struct FleetDevice {
     /// The configuration of the device.
     pub config: DeviceConfig,
-    /// The device's signal strength at each gateway, in the order of [`FieldConfig::gateways`].
+    /// The device's signal strength at each gateway, in the order of [`FleetConfig::gateways`].
     /// `None` means that the gateway cannot hear the device.
     pub signals: Vec<Option<Signal>>,
 }
@@ -52,7 +52,7 @@ pub struct FieldDevice {
 /// Configuration for the simulated gateways and devices, including the addresses of the network
 /// servers.
 #[derive(Clone, Debug)]
-pub struct FieldConfig {
+pub struct FleetConfig {
     /// UDP addresses of the servers. The first gateway sends to the first server, the second
     /// gateway to the second, and so on. If there are fewer servers than gateways, the assignment
     /// wraps around to the first server.
@@ -60,12 +60,12 @@ pub struct FieldConfig {
     /// The configurations of the gateways.
     pub gateways: Vec<ForwarderConfig>,
     /// The configurations of the devices.
-    pub devices: Vec<FieldDevice>,
+    pub devices: Vec<FleetDevice>,
 }
 
 /// An event reported by a simulated gateway or device.
 #[derive(Clone, Debug)]
-pub enum FieldEvent {
+pub enum FleetEvent {
     /// A simulated device has produced an effect, such as transmitting a frame.
     Device {
         /// DevEUI of the device.
@@ -82,7 +82,7 @@ pub enum FieldEvent {
         why: SendError,
     },
     /// A gateway has started to transmit a downlink.
-    Radiated {
+    Transmitted {
         /// EUI of the gateway.
         gateway: GatewayEui,
         /// The downlink that the gateway transmits.
@@ -111,11 +111,11 @@ pub enum FieldEvent {
     },
 }
 
-enum Order {
+enum FleetRequest {
     Join(DevEui),
     Send(DevEui, AppUplink),
     Transmit(OnAir),
-    Point(usize, SocketAddr),
+    Redirect(usize, SocketAddr),
 }
 
 struct Datagram {
@@ -126,7 +126,7 @@ struct Datagram {
 
 /// The reason why the simulation thread did not accept a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FieldError {
+pub enum FleetError {
     /// The simulation's request queue is full.
     #[error("{QUEUE_MAX} orders wait already")]
     Full,
@@ -138,30 +138,30 @@ pub enum FieldError {
 /// A handle to a running simulation of gateways and devices. Dropping the handle stops the
 /// simulation.
 #[derive(Debug)]
-pub struct Field {
-    orders: Option<mpsc::Sender<Order>>,
+pub struct Fleet {
+    requests: Option<mpsc::Sender<FleetRequest>>,
     thread: Option<JoinHandle<()>>,
     clock: SystemClock,
 }
 
-impl Field {
+impl Fleet {
     /// Binds two loopback sockets for each gateway, and starts the gateways.
     ///
     /// * `report`: a callback that is called on the simulation thread for each event. The callback
     ///   must not block.
     /// * Errors: a socket cannot be bound, or the thread cannot be started.
     pub fn start(
-        config: FieldConfig,
-        report: impl FnMut(FieldEvent) + Send + 'static,
+        config: FleetConfig,
+        report: impl FnMut(FleetEvent) + Send + 'static,
     ) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let clock = SystemClock::start();
-        let (orders, ordered) = mpsc::channel(QUEUE_MAX);
+        let (requests, ordered) = mpsc::channel(QUEUE_MAX);
         let for_thread = clock.clone();
         let (opened, open) = std::sync::mpsc::sync_channel(1);
         let thread = std::thread::Builder::new().name("field".into()).spawn(move || {
             runtime.block_on(async move {
-                match Ground::open(config, for_thread, Box::new(report)).await {
+                match FleetLoop::open(config, for_thread, Box::new(report)).await {
                     Ok((ground, datagrams)) => {
                         let _ = opened.send(Ok(()));
                         ground.run(ordered, datagrams).await;
@@ -173,39 +173,39 @@ impl Field {
             });
         })?;
         open.recv().map_err(|_| io::Error::other("the field's thread has ended"))??;
-        Ok(Self { orders: Some(orders), thread: Some(thread), clock })
+        Ok(Self { requests: Some(requests), thread: Some(thread), clock })
     }
 
     /// Tells a device to activate over the air.
     ///
-    /// * Errors: [`FieldError`]. If the device cannot activate now, the simulation reports
-    ///   [`FieldEvent::Refused`].
-    pub fn join(&self, dev_eui: DevEui) -> Result<(), FieldError> {
-        self.order(Order::Join(dev_eui))
+    /// * Errors: [`FleetError`]. If the device cannot activate now, the simulation reports
+    ///   [`FleetEvent::Refused`].
+    pub fn join(&self, dev_eui: DevEui) -> Result<(), FleetError> {
+        self.request(FleetRequest::Join(dev_eui))
     }
 
     /// Tells a device to send an uplink.
     ///
     /// * Errors: the same as for [`Self::join`].
-    pub fn send(&self, dev_eui: DevEui, uplink: AppUplink) -> Result<(), FieldError> {
-        self.order(Order::Send(dev_eui, uplink))
+    pub fn send(&self, dev_eui: DevEui, uplink: AppUplink) -> Result<(), FleetError> {
+        self.request(FleetRequest::Send(dev_eui, uplink))
     }
 
     /// Transmits an uplink on behalf of a device that runs on another LoRaWAN stack. Every
     /// simulated gateway receives the frame as soon as the frame's airtime has elapsed.
     ///
     /// * Errors: the same as for [`Self::join`].
-    pub fn transmit(&self, frame: OnAir) -> Result<(), FieldError> {
-        self.order(Order::Transmit(frame))
+    pub fn transmit(&self, frame: OnAir) -> Result<(), FleetError> {
+        self.request(FleetRequest::Transmit(frame))
     }
 
     /// Redirects a simulated gateway to another server. The gateway immediately sends a PULL_DATA,
     /// so that the new server can send downlinks.
     ///
-    /// * `gateway`: the index of the gateway in [`FieldConfig::gateways`].
+    /// * `gateway`: the index of the gateway in [`FleetConfig::gateways`].
     /// * Errors: the same as for [`Self::join`].
-    pub fn point(&self, gateway: usize, server: SocketAddr) -> Result<(), FieldError> {
-        self.order(Order::Point(gateway, server))
+    pub fn redirect(&self, gateway: usize, server: SocketAddr) -> Result<(), FleetError> {
+        self.request(FleetRequest::Redirect(gateway, server))
     }
 
     /// Returns the current time on the simulation's clock.
@@ -213,18 +213,18 @@ impl Field {
         self.clock.now().instant
     }
 
-    fn order(&self, order: Order) -> Result<(), FieldError> {
-        let orders = self.orders.as_ref().ok_or(FieldError::Ended)?;
-        orders.try_send(order).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => FieldError::Full,
-            mpsc::error::TrySendError::Closed(_) => FieldError::Ended,
+    fn request(&self, request: FleetRequest) -> Result<(), FleetError> {
+        let requests = self.requests.as_ref().ok_or(FleetError::Ended)?;
+        requests.try_send(request).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => FleetError::Full,
+            mpsc::error::TrySendError::Closed(_) => FleetError::Ended,
         })
     }
 }
 
-impl Drop for Field {
+impl Drop for Fleet {
     fn drop(&mut self) {
-        self.orders = None;
+        self.requests = None;
         if let Some(thread) = self.thread.take() {
             // `join` returns an error only if the thread panicked. Ignore the error, because the
             // panic message has already been printed.
@@ -243,7 +243,7 @@ struct Gateway {
 
 impl Gateway {
     fn push(&mut self, bytes: &[u8]) {
-        if let Ok(Upward::PushData(head, data)) = parse_upward(bytes)
+        if let Ok(Upstream::PushData(head, data)) = parse_upstream(bytes)
             && !data.rxpks.is_empty()
         {
             let frames = data.rxpks.into_iter().map(|rxpk| rxpk.phy_payload).collect();
@@ -257,12 +257,12 @@ impl Gateway {
     /// Checks whether a datagram is the server's PUSH_ACK for this gateway's latest PUSH_DATA. If
     /// so, returns the frames that the PUSH_DATA contained.
     fn accepted(&mut self, bytes: &[u8]) -> Vec<Bytes> {
-        let Ok(Downward::PushAck { token }) = parse_downward(bytes) else { return Vec::new() };
+        let Ok(Downstream::PushAck { token }) = parse_downstream(bytes) else { return Vec::new() };
         let pushed = self.pushed.take_if(|(pushed, _)| *pushed == token);
         pushed.map(|(_, frames)| frames).unwrap_or_default()
     }
 
-    async fn point(&mut self, now: Instant, server: SocketAddr) {
+    async fn redirect(&mut self, now: Instant, server: SocketAddr) {
         for socket in [&self.up, &self.down] {
             // Ignore a failure to connect: the gateway's datagrams are lost, but the simulation
             // keeps running.
@@ -274,28 +274,28 @@ impl Gateway {
 
 /// A frame that is currently being transmitted. The gateways receive the frame as soon as its
 /// airtime has elapsed.
-struct Flying {
+struct Transmission {
     frame: OnAir,
     /// Index of the simulated device that sends the frame, or `None` if the caller injected the
-    /// frame with `Field::transmit`.
+    /// frame with `Fleet::transmit`.
     from: Option<usize>,
 }
 
-struct Ground {
+struct FleetLoop {
     clock: SystemClock,
     gateways: Vec<Gateway>,
     devices: Vec<(Device, Vec<Option<Signal>>)>,
-    flying: Vec<Flying>,
+    on_air: Vec<Transmission>,
     /// Downlinks that the gateways have just started to transmit.
     begun: VecDeque<OnAir>,
-    report: Box<dyn FnMut(FieldEvent) + Send>,
+    report: Box<dyn FnMut(FleetEvent) + Send>,
 }
 
-impl Ground {
+impl FleetLoop {
     async fn open(
-        config: FieldConfig,
+        config: FleetConfig,
         clock: SystemClock,
-        report: Box<dyn FnMut(FieldEvent) + Send>,
+        report: Box<dyn FnMut(FleetEvent) + Send>,
     ) -> io::Result<(Self, mpsc::Receiver<Datagram>)> {
         let (arrive, datagrams) = mpsc::channel(QUEUE_MAX);
         let mut gateways = Vec::new();
@@ -310,13 +310,13 @@ impl Ground {
         }
         let devices = config.devices.into_iter();
         let devices = devices.map(|one| (Device::new(one.config), one.signals)).collect();
-        let (flying, begun) = (Vec::new(), VecDeque::new());
-        Ok((Self { clock, gateways, devices, flying, begun, report }, datagrams))
+        let (on_air, begun) = (Vec::new(), VecDeque::new());
+        Ok((Self { clock, gateways, devices, on_air, begun, report }, datagrams))
     }
 
     async fn run(
         mut self,
-        mut orders: mpsc::Receiver<Order>,
+        mut requests: mpsc::Receiver<FleetRequest>,
         mut datagrams: mpsc::Receiver<Datagram>,
     ) {
         let now = self.now();
@@ -333,14 +333,14 @@ impl Ground {
                         self.receive(gateway, socket, &bytes);
                     }
                 }
-                order = orders.recv() => match order {
-                    Some(Order::Point(gateway, server)) => {
+                request = requests.recv() => match request {
+                    Some(FleetRequest::Redirect(gateway, server)) => {
                         let now = self.now();
                         if let Some(gateway) = self.gateways.get_mut(gateway) {
-                            gateway.point(now, server).await;
+                            gateway.redirect(now, server).await;
                         }
                     }
-                    Some(order) => self.obey(order),
+                    Some(request) => self.handle_request(request),
                     None => return,
                 },
                 () = self.clock.sleep_until(due) => {}
@@ -357,17 +357,19 @@ impl Ground {
         let gateway = &mut self.gateways[number];
         gateway.forwarder.handle_datagram(now, socket, bytes);
         for frame in gateway.accepted(bytes) {
-            (self.report)(FieldEvent::Accepted { gateway: gateway.forwarder.gateway(), frame });
+            (self.report)(FleetEvent::Accepted { gateway: gateway.forwarder.gateway(), frame });
         }
     }
 
-    fn obey(&mut self, order: Order) {
+    fn handle_request(&mut self, request: FleetRequest) {
         let now = self.now();
-        let (dev_eui, uplink) = match order {
-            Order::Point(..) => return,
-            Order::Transmit(frame) => return self.flying.push(Flying { frame, from: None }),
-            Order::Join(dev_eui) => (dev_eui, None),
-            Order::Send(dev_eui, uplink) => (dev_eui, Some(uplink)),
+        let (dev_eui, uplink) = match request {
+            FleetRequest::Redirect(..) => return,
+            FleetRequest::Transmit(frame) => {
+                return self.on_air.push(Transmission { frame, from: None });
+            }
+            FleetRequest::Join(dev_eui) => (dev_eui, None),
+            FleetRequest::Send(dev_eui, uplink) => (dev_eui, Some(uplink)),
         };
         let mut devices = self.devices.iter_mut().map(|(device, _)| device);
         let Some(device) = devices.find(|device| device.dev_eui() == dev_eui) else { return };
@@ -376,7 +378,7 @@ impl Ground {
             None => device.join(now),
         };
         if let Err(why) = done {
-            (self.report)(FieldEvent::Refused { dev_eui, why });
+            (self.report)(FleetEvent::Refused { dev_eui, why });
         }
     }
 
@@ -385,7 +387,7 @@ impl Ground {
     fn settle(&mut self) {
         loop {
             let now = self.now();
-            self.land(now);
+            self.deliver(now);
             let mut quiet = true;
             for number in 0..self.gateways.len() {
                 let forwarder = &mut self.gateways[number].forwarder;
@@ -415,14 +417,14 @@ impl Ground {
     }
 
     /// Delivers each fully transmitted frame to the gateways.
-    fn land(&mut self, now: Instant) {
+    fn deliver(&mut self, now: Instant) {
         let mut number = 0;
-        while let Some(flying) = self.flying.get(number) {
-            if flying.frame.ends_at() > now {
+        while let Some(on_air) = self.on_air.get(number) {
+            if on_air.frame.ends_at() > now {
                 number += 1;
                 continue;
             }
-            let Flying { frame, from } = self.flying.swap_remove(number);
+            let Transmission { frame, from } = self.on_air.swap_remove(number);
             for (position, gateway) in self.gateways.iter_mut().enumerate() {
                 let signal = match from {
                     Some(device) => self.devices[device].1.get(position).copied().flatten(),
@@ -446,15 +448,15 @@ impl Ground {
                 ForwarderEffect::Send { socket: Socket::Down, bytes } => {
                     let _ = sender.down.try_send(&bytes);
                 }
-                ForwarderEffect::Radiate(frame) => {
-                    (self.report)(FieldEvent::Radiated { gateway, frame: frame.clone() });
+                ForwarderEffect::Transmit(frame) => {
+                    (self.report)(FleetEvent::Transmitted { gateway, frame: frame.clone() });
                     self.begun.push_back(frame);
                 }
-                ForwarderEffect::Decided { status, .. } => {
-                    (self.report)(FieldEvent::Decided { gateway, status });
+                ForwarderEffect::Scheduled { status, .. } => {
+                    (self.report)(FleetEvent::Decided { gateway, status });
                 }
                 ForwarderEffect::Dropped { why } => {
-                    (self.report)(FieldEvent::Dropped { gateway, why });
+                    (self.report)(FleetEvent::Dropped { gateway, why });
                 }
             }
         }
@@ -468,9 +470,9 @@ impl Ground {
         while let Some(effect) = device.poll_effect() {
             any = true;
             if let DeviceEffect::Transmit { frame, .. } = &effect {
-                self.flying.push(Flying { frame: frame.clone(), from: Some(number) });
+                self.on_air.push(Transmission { frame: frame.clone(), from: Some(number) });
             }
-            (self.report)(FieldEvent::Device { dev_eui, effect });
+            (self.report)(FleetEvent::Device { dev_eui, effect });
         }
         any
     }
@@ -480,8 +482,8 @@ impl Ground {
         let gateways =
             self.gateways.iter().filter_map(|gateway| gateway.forwarder.poll_timeout(now));
         let devices = self.devices.iter().filter_map(|(device, _)| device.poll_timeout());
-        let flying = self.flying.iter().map(|flying| flying.frame.ends_at());
-        let due = gateways.chain(devices).map(|(at, _)| at).chain(flying).min();
+        let on_air = self.on_air.iter().map(|on_air| on_air.frame.ends_at());
+        let due = gateways.chain(devices).map(|(at, _)| at).chain(on_air).min();
         due.unwrap_or(now + IDLE)
     }
 }

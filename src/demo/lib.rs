@@ -122,8 +122,8 @@ impl DemoError {
 pub async fn run(args: DemoArgs, json: bool) -> Result<(), DemoError> {
     match args.command {
         Some(DemoCommand::Cases { file }) => cases::run_file(&file).await,
-        None if args.split => split::run(&args, output::Voice::new(json)).await,
-        None => main_loop::run(&args, output::Voice::new(json)).await,
+        None if args.split => split::run(&args, output::Output::new(json)).await,
+        None => main_loop::run(&args, output::Output::new(json)).await,
     }
 }
 

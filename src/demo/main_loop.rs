@@ -16,80 +16,80 @@ use runtime::SystemClock;
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use super::mqtt_client::Link;
-use super::outage::{Outage, Turn};
-use super::output::{Event, Voice, readable, time_of_day};
+use super::mqtt_client::MqttClient;
+use super::outage::{Outage, OutageStep};
+use super::output::{Event, Output, readable, time_of_day};
 use super::processes::Nodes;
-use super::provision::{Actor, Cast, GATEWAYS, provision};
-use super::stats::Ledger;
+use super::provision::{GATEWAYS, Provisioned, Sensor, provision};
+use super::stats::Stats;
 use super::{DemoArgs, DemoError};
-use crate::fleet::{Field, FieldConfig, FieldEvent};
+use crate::fleet::{Fleet, FleetConfig, FleetEvent};
 
 /// Maximum time that a single-node demo waits for outstanding frames and events before it exits.
-const LAST_WORDS: Duration = Duration::from_secs(3);
+const DRAIN_MAX: Duration = Duration::from_secs(3);
 /// Maximum time that a multi-node demo waits for outstanding frames and events before it exits.
 /// This timeout allows enough time for a killed node to restart.
-const LAST_WORDS_OF_MANY: Duration = Duration::from_secs(20);
+const CLUSTER_DRAIN_MAX: Duration = Duration::from_secs(20);
 /// Interval at which the demo checks whether any device is due to activate or send an uplink.
 pub(super) const STEP: Duration = Duration::from_millis(100);
 /// Interval at which the demo prints the numbers of accepted, delivered and lost uplinks.
-const LEDGER_EVERY: Duration = Duration::from_secs(5);
+const STATS_EVERY: Duration = Duration::from_secs(5);
 /// Delay before the MQTT subscriber tries to connect to the next node.
 const RECONNECT_EVERY: Duration = Duration::from_millis(200);
 /// Session expiry interval of the demo's MQTT subscriber, in seconds.
 const SESSION_S: u32 = 600;
 /// The demo application queues a downlink each time a device has sent this many uplinks.
-const ANSWER_EVERY: u32 = 3;
+const DOWNLINK_EVERY: u32 = 3;
 /// Capacity of the channel that carries events from the simulated gateways and devices.
-const FIELD_EVENTS_MAX: usize = 4_096;
+const FLEET_EVENTS_MAX: usize = 4_096;
 
-struct Play {
+struct Demo {
     clock: SystemClock,
     nodes: Nodes,
-    field: Field,
+    fleet: Fleet,
     /// For each gateway, the index of the node that it currently sends to.
     points: Vec<usize>,
-    actors: Vec<Actor>,
+    sensors: Vec<Sensor>,
     application: String,
     client: ClientConfig,
     /// The MQTT connection on which events arrive; `None` while the subscriber is reconnecting.
-    link: Option<Link>,
+    link: Option<MqttClient>,
     /// Receives each newly opened MQTT connection, with the index of the node that accepted it.
-    links: mpsc::Receiver<(usize, Link)>,
-    found: mpsc::Sender<(usize, Link)>,
-    voice: Voice,
-    ledger: Ledger,
+    links: mpsc::Receiver<(usize, MqttClient)>,
+    found: mpsc::Sender<(usize, MqttClient)>,
+    output: Output,
+    stats: Stats,
     /// The next time at which to print the uplink statistics.
-    ledger_at: Instant,
+    stats_at: Instant,
 }
 
 /// Runs the demo until the requested duration has elapsed or the user interrupts it.
-pub(super) async fn run(args: &DemoArgs, voice: Voice) -> Result<(), DemoError> {
+pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError> {
     let region = Region::from_name(&args.region)?;
     let how_many =
         if args.nodes == 1 { "a node".to_owned() } else { format!("{} nodes", args.nodes) };
     let text = format!("Starting {how_many} on loopback, in a temporary folder.");
-    voice.note(&text, &json!({"note": "starting", "nodes": args.nodes}))?;
+    output.note(&text, &json!({"note": "starting", "nodes": args.nodes}))?;
     let mut interrupted = Box::pin(interrupted());
     let nodes = tokio::select! {
         nodes = Nodes::start(args.nodes, region.name) => nodes?,
         () = &mut interrupted => return Ok(()),
     };
-    let cast = provision(&nodes.all[0].admin(), nodes.all.len(), region, args.devices)?;
-    let (report, events) = mpsc::channel(FIELD_EVENTS_MAX);
-    let mut play = Play::open(nodes, cast, region, voice, report)?;
+    let provisioned = provision(&nodes.all[0].admin(), nodes.all.len(), region, args.devices)?;
+    let (report, events) = mpsc::channel(FLEET_EVENTS_MAX);
+    let mut play = Demo::open(nodes, provisioned, region, output, report)?;
     play.greet(region, args.duration.is_none())?;
     play.run(args.duration, events, interrupted).await?;
     play.close()
 }
 
-impl Play {
+impl Demo {
     fn open(
         nodes: Nodes,
-        cast: Cast,
+        provisioned: Provisioned,
         region: &'static Region,
-        voice: Voice,
-        report: mpsc::Sender<FieldEvent>,
+        output: Output,
+        report: mpsc::Sender<FleetEvent>,
     ) -> Result<Self, DemoError> {
         let forwarder = |(gateway, seed): (&GatewayEui, u8)| {
             let conf = GlobalConf::mixed(region, usize::from(seed));
@@ -101,34 +101,35 @@ impl Play {
             }
             config
         };
-        let config = FieldConfig {
+        let config = FleetConfig {
             servers: nodes.all.iter().map(|node| node.udp).collect(),
-            gateways: cast.gateways.iter().zip(1..).map(forwarder).collect(),
-            devices: cast.devices,
+            gateways: provisioned.gateways.iter().zip(1..).map(forwarder).collect(),
+            devices: provisioned.devices,
         };
         // If the channel is full, the event is dropped, and the demo's final statistics will be too
         // low.
-        let field = Field::start(config, move |event| drop(report.try_send(event)));
-        let field = field.map_err(|source| DemoError::Io { what: "gateways", source })?;
-        let client = ClientConfig::new(Version::V5, "tern-demo").account("demo", &cast.password);
+        let fleet = Fleet::start(config, move |event| drop(report.try_send(event)));
+        let fleet = fleet.map_err(|source| DemoError::Io { what: "gateways", source })?;
+        let client =
+            ClientConfig::new(Version::V5, "tern-demo").account("demo", &provisioned.password);
         let (found, links) = mpsc::channel(1);
         let clock = SystemClock::start();
-        let ledger_at = clock.now().instant + LEDGER_EVERY;
+        let stats_at = clock.now().instant + STATS_EVERY;
         let servers = nodes.all.len();
         let play = Self {
             clock,
             nodes,
-            field,
-            points: (0..cast.gateways.len()).map(|gateway| gateway % servers).collect(),
-            actors: cast.actors,
-            application: cast.application,
+            fleet,
+            points: (0..provisioned.gateways.len()).map(|gateway| gateway % servers).collect(),
+            sensors: provisioned.sensors,
+            application: provisioned.application,
             client: client.persistent(SESSION_S),
             link: None,
             links,
             found,
-            voice,
-            ledger: Ledger::default(),
-            ledger_at,
+            output,
+            stats: Stats::default(),
+            stats_at,
         };
         play.connect();
         Ok(play)
@@ -138,30 +139,30 @@ impl Play {
         let join = |addresses: Vec<String>| addresses.join(", ");
         let udp = join(self.nodes.all.iter().map(|node| node.udp.to_string()).collect());
         let mqtt = join(self.nodes.all.iter().map(|node| node.mqtt.to_string()).collect());
-        let (data, device) = (self.nodes.all[0].data(), &self.actors[0].name);
+        let (data, device) = (self.nodes.all[0].data(), &self.sensors[0].name);
         let text = format!(
             "{} simulated gateways send to udp {udp}; {} devices ({}) join through them.\n\
              To send a downlink to one of them, type this in a second terminal:\n  \
              tern --data {} queue push {device} --fport 10 --hex 414243\n\
              Events as MQTT delivers them from tcp {mqtt}, and what devices hear{}:\n",
             self.points.len(),
-            self.actors.len(),
+            self.sensors.len(),
             region.name,
             data.display(),
             if endless { " (Ctrl-C ends)" } else { "" },
         );
-        self.voice.note(&text, &json!({"note": "ready", "udp": udp, "mqtt": mqtt}))
+        self.output.note(&text, &json!({"note": "ready", "udp": udp, "mqtt": mqtt}))
     }
 
     async fn run(
         &mut self,
         duration: Option<Duration>,
-        mut events: mpsc::Receiver<FieldEvent>,
+        mut events: mpsc::Receiver<FleetEvent>,
         mut interrupted: impl Future<Output = ()> + Unpin,
     ) -> Result<(), DemoError> {
         let begun = self.now();
-        for (number, actor) in (0..).zip(&mut self.actors) {
-            actor.next = begun + Duration::from_millis(350) * number;
+        for (number, sensor) in (0..).zip(&mut self.sensors) {
+            sensor.next = begun + Duration::from_millis(350) * number;
         }
         let end = duration.map(|duration| begun + duration);
         let mut outage = Outage::new(self.nodes.all.len(), begun, duration);
@@ -180,18 +181,18 @@ impl Play {
                 _ = steps.tick() => {
                     let now = self.now();
                     if closing.is_none() && end.is_some_and(|end| end <= now) {
-                        closing = Some(now + self.last_words());
+                        closing = Some(now + self.drain_max());
                     }
-                    self.story(now, &mut outage)?;
+                    self.step_outage(now, &mut outage)?;
                     match closing {
                         Some(until) if until <= now => return Ok(()),
-                        Some(_) if self.ledger.is_complete() && !outage.is_on() => return Ok(()),
+                        Some(_) if self.stats.is_complete() && !outage.is_on() => return Ok(()),
                         Some(_) => {}
                         None => self.act(now),
                     }
                 }
                 () = &mut interrupted, if closing.is_none() => {
-                    closing = Some(self.now() + self.last_words());
+                    closing = Some(self.now() + self.drain_max());
                 }
             }
         }
@@ -201,13 +202,13 @@ impl Play {
         self.clock.now().instant
     }
 
-    fn last_words(&self) -> Duration {
-        if self.nodes.all.len() == 1 { LAST_WORDS } else { LAST_WORDS_OF_MANY }
+    fn drain_max(&self) -> Duration {
+        if self.nodes.all.len() == 1 { DRAIN_MAX } else { CLUSTER_DRAIN_MAX }
     }
 
     /// Performs the next scripted step, such as killing or restarting a node, if that step is due.
     /// Also prints the uplink statistics periodically.
-    fn story(&mut self, now: Instant, outage: &mut Outage) -> Result<(), DemoError> {
+    fn step_outage(&mut self, now: Instant, outage: &mut Outage) -> Result<(), DemoError> {
         if let Some(error) = self.nodes.ended() {
             return Err(error);
         }
@@ -218,38 +219,38 @@ impl Play {
             };
             GATEWAYS.iter().enumerate().filter_map(at).collect()
         };
-        if let Some(Turn { text, json, point }) = outage.step(now, &mut self.nodes, names)? {
-            self.voice.note(&format!("{}   >>>   {text}", self.time()), &json)?;
-            self.show_ledger(Some(now))?;
+        if let Some(OutageStep { text, json, point }) = outage.step(now, &mut self.nodes, names)? {
+            self.output.note(&format!("{}   >>>   {text}", self.time()), &json)?;
+            self.show_stats(Some(now))?;
             if let Some((from, to)) = point {
                 self.point(from, to);
             }
         }
-        if self.ledger_at <= now {
-            self.show_ledger(Some(now))?;
+        if self.stats_at <= now {
+            self.show_stats(Some(now))?;
         }
         Ok(())
     }
 
-    fn show_ledger(&mut self, now: Option<Instant>) -> Result<(), DemoError> {
-        self.ledger_at = self.now() + LEDGER_EVERY;
+    fn show_stats(&mut self, now: Option<Instant>) -> Result<(), DemoError> {
+        self.stats_at = self.now() + STATS_EVERY;
         if self.nodes.all.len() == 1 {
             return Ok(());
         }
-        let text = format!("{}   ===   {}", self.time(), self.ledger.line(now));
-        self.voice.note(&text, &self.ledger.json(now))
+        let text = format!("{}   ===   {}", self.time(), self.stats.line(now));
+        self.output.note(&text, &self.stats.json(now))
     }
 
-    /// Redirects the gateways that were originally assigned to node `home`, so that they send to
+    /// Redirects the gateways that were originally assigned to node `origin`, so that they send to
     /// node `to`.
-    fn point(&mut self, home: usize, to: usize) {
+    fn point(&mut self, origin: usize, to: usize) {
         let nodes = self.nodes.all.len();
         for (gateway, point) in self.points.iter_mut().enumerate() {
-            if gateway % nodes == home {
+            if gateway % nodes == origin {
                 *point = to;
                 // Ignore errors. Redirecting fails only if the gateway simulation has ended or is
                 // not keeping up with its commands.
-                let _ = self.field.point(gateway, self.nodes.all[to].udp);
+                let _ = self.fleet.redirect(gateway, self.nodes.all[to].udp);
             }
         }
     }
@@ -261,7 +262,7 @@ impl Play {
         let (client, found) = (self.client.clone(), self.found.clone());
         tokio::spawn(async move {
             for (node, broker) in brokers.iter().enumerate().cycle() {
-                let link = Link::open(*broker, client.clone(), &["application/#"]).await;
+                let link = MqttClient::open(*broker, client.clone(), &["application/#"]).await;
                 if let Ok(link) = link {
                     // Ignore errors, which only mean that the demo has ended.
                     let _ = found.send((node, link)).await;
@@ -281,14 +282,14 @@ impl Play {
         Ok(())
     }
 
-    fn linked(&mut self, node: usize, link: Link) -> Result<(), DemoError> {
+    fn linked(&mut self, node: usize, link: MqttClient) -> Result<(), DemoError> {
         self.link = Some(link);
         if self.nodes.all.len() == 1 {
             return Ok(());
         }
         let name = &self.nodes.all[node].short;
         let text = format!("{}   >>>   the subscriber uses {name}", self.time());
-        self.voice.note(&text, &json!({"note": "subscriber", "node": name}))
+        self.output.note(&text, &json!({"note": "subscriber", "node": name}))
     }
 
     /// Returns the time of day as text.
@@ -298,67 +299,67 @@ impl Play {
 
     /// Sends the next join-request or sensor reading for each device whose timer has expired.
     fn act(&mut self, now: Instant) {
-        for (number, actor) in (0..).zip(&mut self.actors) {
-            if actor.next > now {
+        for (number, sensor) in (0..).zip(&mut self.sensors) {
+            if sensor.next > now {
                 continue;
             }
-            if !actor.joined {
+            if !sensor.joined {
                 // A join-accept arrives no earlier than 5 s after the join-request, and the device
                 // waits 6 s for the join-accept.
-                actor.next = now + Duration::from_secs(8);
-                let _ = self.field.join(actor.dev_eui);
+                sensor.next = now + Duration::from_secs(8);
+                let _ = self.fleet.join(sensor.dev_eui);
                 continue;
             }
-            actor.uplinks += 1;
-            actor.next = now + Duration::from_millis(4_500) + Duration::from_millis(370) * number;
-            let reading = actor.quantity.reading(actor.uplinks);
-            let uplink = match actor.uplinks % 2 {
+            sensor.uplinks += 1;
+            sensor.next = now + Duration::from_millis(4_500) + Duration::from_millis(370) * number;
+            let reading = sensor.quantity.reading(sensor.uplinks);
+            let uplink = match sensor.uplinks % 2 {
                 0 => AppUplink::confirmed(2, reading),
                 _ => AppUplink::unconfirmed(2, reading),
             };
-            let _ = self.field.send(actor.dev_eui, uplink);
+            let _ = self.fleet.send(sensor.dev_eui, uplink);
         }
     }
 
     /// Counts and prints the events of the simulated devices and gateways.
-    fn watch(&mut self, event: FieldEvent) -> Result<(), DemoError> {
+    fn watch(&mut self, event: FleetEvent) -> Result<(), DemoError> {
         let Now { instant: now, .. } = self.clock.now();
         let (dev_eui, effect) = match event {
-            FieldEvent::Device { dev_eui, effect } => (dev_eui, effect),
-            FieldEvent::Accepted { frame, .. } => {
-                self.ledger.accepted(now, &frame);
+            FleetEvent::Device { dev_eui, effect } => (dev_eui, effect),
+            FleetEvent::Accepted { frame, .. } => {
+                self.stats.accepted(now, &frame);
                 return Ok(());
             }
-            FieldEvent::Refused { .. }
-            | FieldEvent::Radiated { .. }
-            | FieldEvent::Decided { .. }
-            | FieldEvent::Dropped { .. } => return Ok(()),
+            FleetEvent::Refused { .. }
+            | FleetEvent::Transmitted { .. }
+            | FleetEvent::Decided { .. }
+            | FleetEvent::Dropped { .. } => return Ok(()),
         };
         let time = self.time();
-        let Some(actor) = self.actors.iter_mut().find(|actor| actor.dev_eui == dev_eui) else {
+        let Some(sensor) = self.sensors.iter_mut().find(|sensor| sensor.dev_eui == dev_eui) else {
             return Ok(());
         };
         match effect {
             DeviceEffect::Joined { .. } => {
-                actor.joined = true;
-                actor.next = now + Duration::from_millis(300);
+                sensor.joined = true;
+                sensor.next = now + Duration::from_millis(300);
             }
             DeviceEffect::Transmit { sent: Sent::Data { fcnt, attempt }, frame } => {
                 let dev_eui = dev_eui.to_string();
-                self.ledger.transmitted(frame.phy_payload, dev_eui, fcnt, attempt > 1);
+                self.stats.transmitted(frame.phy_payload, dev_eui, fcnt, attempt > 1);
             }
             DeviceEffect::Delivered(down) => {
-                self.ledger.heard += 1;
+                self.stats.heard += 1;
                 let what = format!("#{:<4} {}", down.fcnt, readable(&down.payload));
-                self.voice.heard(&time, &actor.name, &what)?;
+                self.output.heard(&time, &sensor.name, &what)?;
                 // Schedule the device's next uplink soon, because that uplink is needed to
                 // acknowledge a confirmed downlink.
-                actor.next = actor.next.min(now + Duration::from_millis(1_500));
+                sensor.next = sensor.next.min(now + Duration::from_millis(1_500));
             }
             DeviceEffect::Done { fcnt, acked: true, .. } => {
-                self.ledger.answered += 1;
+                self.stats.answered += 1;
                 let what = format!("#{fcnt:<4} its uplink is acknowledged");
-                self.voice.heard(&time, &actor.name, &what)?;
+                self.output.heard(&time, &sensor.name, &what)?;
             }
             DeviceEffect::Transmit { .. }
             | DeviceEffect::Judged(_)
@@ -374,14 +375,16 @@ impl Play {
     fn take(&mut self, event: &Event) -> Result<(), DemoError> {
         let dev_eui = event.text("/deviceInfo/devEui").to_owned();
         let id = event.text("/deduplicationId").to_owned();
-        self.voice.event(event)?;
+        self.output.event(event)?;
         match event.kind.as_str() {
             "join" => {
-                self.ledger.joined.insert(dev_eui);
+                self.stats.joined.insert(dev_eui);
             }
-            "up" if self.ledger.delivered(&dev_eui, event.fcnt(), &id) => self.answer(&dev_eui)?,
+            "up" if self.stats.delivered(&dev_eui, event.fcnt(), &id) => {
+                self.queue_downlink(&dev_eui)?
+            }
             "ack" => {
-                self.ledger.acknowledged.insert(id);
+                self.stats.acknowledged.insert(id);
             }
             _ => {}
         }
@@ -390,17 +393,17 @@ impl Play {
 
     /// Queues a downlink in response to some of the uplinks, as a real application would. The
     /// downlinks alternate between confirmed and unconfirmed.
-    fn answer(&mut self, dev_eui: &str) -> Result<(), DemoError> {
-        let find = self.actors.iter().find(|actor| actor.dev_eui.to_string() == dev_eui);
-        let (Some(actor), Some(link)) = (find, &self.link) else { return Ok(()) };
-        if !actor.uplinks.is_multiple_of(ANSWER_EVERY) {
+    fn queue_downlink(&mut self, dev_eui: &str) -> Result<(), DemoError> {
+        let find = self.sensors.iter().find(|sensor| sensor.dev_eui.to_string() == dev_eui);
+        let (Some(sensor), Some(link)) = (find, &self.link) else { return Ok(()) };
+        if !sensor.uplinks.is_multiple_of(DOWNLINK_EVERY) {
             return Ok(());
         }
-        let text = format!("hello, {}", actor.name);
+        let text = format!("hello, {}", sensor.name);
         let command = json!({
             "devEui": dev_eui,
             "fPort": 10,
-            "confirmed": (actor.uplinks / ANSWER_EVERY) % 2 == 1,
+            "confirmed": (sensor.uplinks / DOWNLINK_EVERY) % 2 == 1,
             "data": STANDARD.encode(text),
         });
         let topic = format!("application/{}/device/{dev_eui}/command/down", self.application);
@@ -408,7 +411,7 @@ impl Play {
         // Publishing can fail because the demo has just killed the node that the MQTT client uses.
         // Ignore that error. A single-node demo never kills its node, so a publish error there is
         // unexpected and fatal.
-        self.ledger.queued += u32::from(published.is_ok());
+        self.stats.queued += u32::from(published.is_ok());
         match published {
             Err(source) if self.nodes.all.len() == 1 => Err(DemoError::Io { what: "MQTT", source }),
             Ok(()) | Err(_) => Ok(()),
@@ -420,15 +423,15 @@ impl Play {
     /// * Errors: fails if no device managed to activate. A demo with several nodes also fails if an
     ///   accepted uplink was lost.
     fn close(mut self) -> Result<(), DemoError> {
-        self.voice.blank()?;
-        self.show_ledger(None)?;
-        for line in self.ledger.summary(self.actors.len()) {
-            self.voice.text(&line)?;
+        self.output.blank()?;
+        self.show_stats(None)?;
+        for line in self.stats.summary(self.sensors.len()) {
+            self.output.text(&line)?;
         }
-        let (lost, joined) = (self.ledger.lost(None), !self.ledger.joined.is_empty());
-        let (voice, many) = (self.voice, self.nodes.all.len() > 1);
+        let (lost, joined) = (self.stats.lost(None), !self.stats.joined.is_empty());
+        let (output, many) = (self.output, self.nodes.all.len() > 1);
         drop(self);
-        voice.text("The nodes have ended, and their data is deleted.")?;
+        output.text("The nodes have ended, and their data is deleted.")?;
         if !joined {
             return Err(DemoError::Failed("no device has joined: the time was too short".into()));
         }
@@ -442,7 +445,7 @@ impl Play {
 
 /// Waits for the MQTT subscriber's next message. If there is no connection, the future never
 /// resolves.
-async fn next_message(link: &mut Option<Link>) -> Option<super::mqtt_client::Message> {
+async fn next_message(link: &mut Option<MqttClient>) -> Option<super::mqtt_client::Message> {
     match link {
         Some(link) => link.message().await,
         None => std::future::pending().await,

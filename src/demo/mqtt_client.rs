@@ -3,7 +3,7 @@
 //!
 //! A single tokio task owns the socket and the client. The task communicates with the caller
 //! through two tokio channels: one for received messages, and one for messages to publish. The task
-//! exits when the connection closes, or when the `Link` that holds the other ends of the channels
+//! exits when the connection closes, or when the `MqttClient` that holds the other ends of the channels
 //! is dropped.
 
 use std::io;
@@ -32,12 +32,12 @@ pub struct Message {
 
 /// A connection to a broker, with its subscriptions.
 #[derive(Debug)]
-pub struct Link {
+pub struct MqttClient {
     publications: mpsc::Sender<Publish>,
     messages: mpsc::Receiver<Message>,
 }
 
-impl Link {
+impl MqttClient {
     /// Connects, subscribes with QoS 1, and waits until the broker has confirmed the subscriptions.
     ///
     /// * Errors: the connection fails, or the broker rejects the client
@@ -98,7 +98,7 @@ impl Task {
                         return refused.map_or(Ok(()), |reason| Err(denied(format!("{reason:?}"))));
                     }
                     ClientEvent::Closed(why) => return Err(denied(why.to_string())),
-                    ClientEvent::Message(publish) => self.hand_over(publish).await,
+                    ClientEvent::Message(publish) => self.deliver_messages(publish).await,
                     ClientEvent::Published(..) | ClientEvent::Unsubscribed(_) => {}
                 }
             }
@@ -109,7 +109,7 @@ impl Task {
         loop {
             while let Some(event) = self.client.poll_event() {
                 match event {
-                    ClientEvent::Message(publish) => self.hand_over(publish).await,
+                    ClientEvent::Message(publish) => self.deliver_messages(publish).await,
                     ClientEvent::Closed(_) => return,
                     ClientEvent::Connected(_)
                     | ClientEvent::Published(..)
@@ -138,10 +138,10 @@ impl Task {
         }
     }
 
-    async fn hand_over(&mut self, publish: Publish) {
+    async fn deliver_messages(&mut self, publish: Publish) {
         let topic = publish.topic.as_str().to_owned();
-        // Sending fails only if the `Link` has been dropped. Ignore the error, because dropping the
-        // `Link` also makes this task exit.
+        // Sending fails only if the `MqttClient` has been dropped. Ignore the error, because dropping the
+        // `MqttClient` also makes this task exit.
         let _ = self.deliver.send(Message { topic, payload: publish.payload }).await;
     }
 

@@ -40,7 +40,7 @@ pub(super) struct Outage {
 /// Describes one step of the simulated node failure, such as killing the node or restarting it.
 /// Each step has a message to print, and can redirect gateways to another node.
 #[derive(Debug)]
-pub(super) struct Turn {
+pub(super) struct OutageStep {
     /// A human-readable description of the step.
     pub(super) text: String,
     /// A machine-readable description of the step, for JSON output.
@@ -80,7 +80,7 @@ impl Outage {
         now: Instant,
         nodes: &mut Nodes,
         silent: impl Fn(usize) -> Vec<&'static str>,
-    ) -> Result<Option<Turn>, DemoError> {
+    ) -> Result<Option<OutageStep>, DemoError> {
         let (victim, count) = (self.victim, nodes.all.len());
         let next = (victim + 1) % count;
         match self.stage {
@@ -96,17 +96,21 @@ impl Outage {
                 let (to, gateways) = (nodes.all[next].short.clone(), silent(victim));
                 let text = format!("gateways that send to {to} from now on: {}", list(&gateways));
                 let json = json!({"note": "moved", "node": to, "gateways": gateways});
-                Ok(Some(Turn { text, json, point: Some((victim, next)) }))
+                Ok(Some(OutageStep { text, json, point: Some((victim, next)) }))
             }
             Stage::Dead { since } if since + DEAD <= now => {
                 nodes.all[victim].spawn()?;
                 self.stage = Stage::Returning { since, started: now };
                 let name = nodes.all[victim].short.clone();
                 let text = format!("{name} is started again, with the data on its disk");
-                Ok(Some(Turn { text, json: json!({"note": "started", "node": name}), point: None }))
+                Ok(Some(OutageStep {
+                    text,
+                    json: json!({"note": "started", "node": name}),
+                    point: None,
+                }))
             }
             Stage::Returning { since, started } => {
-                if !is_level(nodes, victim) {
+                if !is_caught_up(nodes, victim) {
                     return Ok(None);
                 }
                 self.stage = Stage::Over;
@@ -118,7 +122,7 @@ impl Outage {
                 );
                 let json =
                     json!({"note": "caught up", "node": name, "seconds": took.as_secs_f64()});
-                Ok(Some(Turn { text, json, point: Some((victim, victim)) }))
+                Ok(Some(OutageStep { text, json, point: Some((victim, victim)) }))
             }
             Stage::Calm { .. } | Stage::Silent { .. } | Stage::Dead { .. } | Stage::Over => {
                 Ok(None)
@@ -131,14 +135,14 @@ fn list(names: &[&str]) -> String {
     if names.is_empty() { "no gateway".to_owned() } else { names.join(", ") }
 }
 
-fn kill(node: &mut Node, leads: bool, gateways: &[&str]) -> Turn {
+fn kill(node: &mut Node, leads: bool, gateways: &[&str]) -> OutageStep {
     let pid = node.pid().unwrap_or_default();
     node.kill();
     let role = if leads { ", the leader" } else { "" };
     let text =
         format!("kill -9 {pid}: {}{role}, is dead. Its gateways: {}", node.short, list(gateways));
     let json = json!({"note": "killed", "node": node.short, "leader": leads, "gateways": gateways});
-    Turn { text, json, point: None }
+    OutageStep { text, json, point: None }
 }
 
 /// Fetches the list of cluster members from a running node, and returns the first member that
@@ -154,7 +158,7 @@ fn leader(nodes: &Nodes) -> Option<usize> {
 }
 
 /// Reports whether a node is ready and has fully caught up with the Raft log.
-fn is_level(nodes: &Nodes, place: usize) -> bool {
+fn is_caught_up(nodes: &Nodes, place: usize) -> bool {
     let node = &nodes.all[place];
     let own = |one: &Value| one["name"].as_str().unwrap_or_default().starts_with(&node.short);
     let seen = member(nodes, own).is_some_and(|one| one["running"] == true && one["lag"] == 0);

@@ -40,12 +40,12 @@ const TEXT_MAX: usize = 82;
 
 /// The output format of the demo: text or JSON.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Voice {
+pub(super) struct Output {
     style: Style,
     json: bool,
 }
 
-impl Voice {
+impl Output {
     /// Creates a printer for standard output, which uses colours if the output is a terminal.
     pub(super) fn new(json: bool) -> Self {
         let colour = io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();

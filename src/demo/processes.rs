@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use client::{Client, Place, SOCKET};
-use runtime::world::draw;
+use client::{Client, Endpoint, SOCKET};
+use runtime::world::random_bytes;
 use serde_json::{Value, json};
 
 use super::DemoError;
@@ -23,7 +23,7 @@ use super::embedded::Folder;
 /// How long to wait for the nodes to form a cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);
 /// Interval at which the nodes are polled for readiness.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const CHECK_EVERY: Duration = Duration::from_millis(20);
 /// Number of lines from the end of a node's log file to include in an error message.
 const LOG_LINES: usize = 5;
 /// Port numbers that the nodes can use. Ports from 32,768 upwards are excluded, because Linux uses
@@ -63,7 +63,7 @@ impl Nodes {
     ///   node is not ready in time.
     pub(super) async fn start(count: u8, region: &str) -> Result<Self, DemoError> {
         let folder = Folder::new();
-        let cookie = cluster::cookie::cookie_from_random(draw());
+        let cookie = cluster::cookie::cookie_from_random(random_bytes());
         let (ports, reserved) = io_at("ports", Ports::free(count))?;
         let seeds: Vec<String> = ports.iter().map(|ports| ports.peers.to_string()).collect();
         let mut all = Vec::new();
@@ -96,7 +96,7 @@ impl Nodes {
             if let Some(error) = self.ended() {
                 return Err(error);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(CHECK_EVERY).await;
         }
         Ok(())
     }
@@ -147,14 +147,14 @@ impl Node {
     /// Returns a "not ready" error if the node's startup timeout has expired.
     fn is_late(&self, since: Instant) -> Option<DemoError> {
         let late = since.elapsed() > READY_WITHIN;
-        late.then(|| DemoError::Node(format!("{} is not ready: {}", self.short, self.told())))
+        late.then(|| DemoError::Node(format!("{} is not ready: {}", self.short, self.log_tail())))
     }
 
     /// Returns an error if the node's process has exited unexpectedly.
     fn ended(&mut self) -> Option<DemoError> {
         let status = self.child.as_mut()?.try_wait().ok().flatten()?;
         self.child = None;
-        Some(DemoError::Node(format!("{} ({status}): {}", self.short, self.told())))
+        Some(DemoError::Node(format!("{} ({status}): {}", self.short, self.log_tail())))
     }
 
     /// Kills the node's process with SIGKILL, so that the node cannot flush its data or notify
@@ -194,7 +194,7 @@ impl Node {
     }
 
     /// Returns the last lines of the node's log file.
-    fn told(&self) -> String {
+    fn log_tail(&self) -> String {
         let log = std::fs::read_to_string(self.log()).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
@@ -223,12 +223,12 @@ impl Admin {
     /// so the call must run inside `block_in_place`.
     fn client<T, E: ToString>(
         &self,
-        ask: impl FnOnce(&Client) -> Result<T, E>,
+        request: impl FnOnce(&Client) -> Result<T, E>,
     ) -> Result<T, String> {
-        let place = Place::Socket(self.0.join(SOCKET));
+        let place = Endpoint::Socket(self.0.join(SOCKET));
         tokio::task::block_in_place(|| {
             let client = Client::new(place).map_err(|error| error.to_string())?;
-            ask(&client).map_err(|error| error.to_string())
+            request(&client).map_err(|error| error.to_string())
         })
     }
 }
@@ -266,7 +266,7 @@ impl Ports {
         let places = (PORTS.end - PORTS.start) / Self::PER_DEMO;
         let mut last = io::Error::from(io::ErrorKind::AddrInUse);
         for _ in 0..TRIES {
-            let [low, high, ..] = draw();
+            let [low, high, ..] = random_bytes();
             let own = PORTS.start + u16::from_le_bytes([low, high]) % places * Self::PER_DEMO;
             let starts = (0..u16::from(nodes)).map(|nth| own + 1 + nth * Self::PER_NODE);
             let found = UdpSocket::bind((Ipv4Addr::LOCALHOST, own))

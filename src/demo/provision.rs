@@ -5,12 +5,12 @@ use clock::Instant;
 use lorawan::{DevEui, GatewayEui, JoinEui, Key, Region};
 use node::api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, MqttUser};
 use radio::{DeviceConfig, Signal};
-use runtime::world::draw;
+use runtime::world::random_bytes;
 use serde_json::{Value, json};
 
 use super::DemoError;
 use super::processes::Admin;
-use crate::fleet::FieldDevice;
+use crate::fleet::FleetDevice;
 
 /// EUIs and names of the simulated gateways. In a multi-node demo, each node is assigned one
 /// gateway. A single-node demo uses only the first two gateways.
@@ -27,7 +27,7 @@ const FIRST_DEVICE: u64 = 0x70B3_D57E_D000_0001;
 const TENANT: &str = "tern";
 
 /// A simulated device and its current state in the demo.
-pub(super) struct Actor {
+pub(super) struct Sensor {
     /// DevEUI of the device.
     pub(super) dev_eui: DevEui,
     /// Name of the device.
@@ -73,15 +73,15 @@ impl Quantity {
 }
 
 /// Everything that the demo has registered: an application, an MQTT account, devices and gateways.
-pub(super) struct Cast {
+pub(super) struct Provisioned {
     /// Id of the application.
     pub(super) application: String,
     /// Password of the MQTT account `demo`.
     pub(super) password: String,
     /// The simulated devices and their current state.
-    pub(super) actors: Vec<Actor>,
+    pub(super) sensors: Vec<Sensor>,
     /// The configuration of the simulated devices.
-    pub(super) devices: Vec<FieldDevice>,
+    pub(super) devices: Vec<FleetDevice>,
     /// EUIs of the simulated gateways.
     pub(super) gateways: Vec<GatewayEui>,
 }
@@ -96,7 +96,7 @@ pub(super) fn provision(
     nodes: usize,
     region: &'static Region,
     count: u8,
-) -> Result<Cast, DemoError> {
+) -> Result<Provisioned, DemoError> {
     let tenant_id = TENANT.to_owned();
     let one = Application { name: "demo".to_owned(), tenant_id, ..Application::default() };
     let application = id(&node.post("/api/applications", &json!({"application": one}))?);
@@ -125,18 +125,18 @@ pub(super) fn provision(
         MqttUser { name: "demo".into(), all: true, can_publish: true, ..MqttUser::default() };
     let account = node.post("/api/v1/mqtt-users", &json!({"mqttUser": user}))?;
     let password = account["password"].as_str().unwrap_or_default().to_owned();
-    let (mut actors, mut devices) = (Vec::new(), Vec::new());
+    let (mut sensors, mut devices) = (Vec::new(), Vec::new());
     for number in 0..count {
-        let (actor, mut config) = register(node, region, number, &application, &profile)?;
+        let (sensor, mut config) = register(node, region, number, &application, &profile)?;
         config.channels.clone_from(&channels);
-        actors.push(actor);
-        devices.push(FieldDevice { config, signals: signals(number, nodes, gateways.len()) });
+        sensors.push(sensor);
+        devices.push(FleetDevice { config, signals: signals(number, nodes, gateways.len()) });
     }
-    Ok(Cast { application, password, actors, devices, gateways })
+    Ok(Provisioned { application, password, sensors, devices, gateways })
 }
 
-fn id(answer: &Value) -> String {
-    answer["id"].as_str().unwrap_or_default().to_owned()
+fn id(response: &Value) -> String {
+    response["id"].as_str().unwrap_or_default().to_owned()
 }
 
 fn register(
@@ -145,12 +145,12 @@ fn register(
     number: u8,
     application: &str,
     profile: &str,
-) -> Result<(Actor, DeviceConfig), DemoError> {
+) -> Result<(Sensor, DeviceConfig), DemoError> {
     let eui = FIRST_DEVICE + u64::from(number);
     let dev_eui = DevEui::from_be_bytes(eui.to_be_bytes());
     let (quantity, name) = Quantity::ALL[usize::from(number) % Quantity::ALL.len()];
     let name = format!("{name}-{}", usize::from(number) / Quantity::ALL.len() + 1);
-    let key = draw().first_chunk::<16>().copied().unwrap_or_default();
+    let key = random_bytes().first_chunk::<16>().copied().unwrap_or_default();
     let device = Device {
         dev_eui: dev_eui.to_string(),
         name: name.clone(),
@@ -163,11 +163,11 @@ fn register(
     let keys = DeviceKeys { dev_eui: dev_eui.to_string(), nwk_key, ..DeviceKeys::default() };
     node.post(&format!("/api/devices/{dev_eui}/keys"), &json!({"deviceKeys": keys}))?;
     let join_eui = JoinEui::from_be_bytes([0; 8]);
-    let seed = draw();
+    let seed = random_bytes();
     let mut config = DeviceConfig::otaa(region, dev_eui, join_eui, Key::from_bytes(key), seed);
     config.data_rate = if region.is_fixed_plan() { 3 } else { 5 };
     let next = Instant::ZERO;
-    Ok((Actor { dev_eui, name, quantity, joined: false, uplinks: 0, next }, config))
+    Ok((Sensor { dev_eui, name, quantity, joined: false, uplinks: 0, next }, config))
 }
 
 /// Returns the strength of a device's radio signal at each gateway. A single-node demo has two

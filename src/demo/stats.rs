@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 /// How long the demo waits for an uplink's MQTT event before it counts the uplink as lost. If an
 /// uplink's MQTT event arrives after this timeout, the demo removes the uplink from the count of
 /// lost uplinks.
-const ON_ITS_WAY: Duration = Duration::from_secs(15);
+const EVENT_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// Identifies an uplink by DevEUI and frame counter.
 type Uplink = (String, u32);
 
 /// The demo's counters, which are used for the final summary.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct Stats {
     /// DevEUIs of the devices for which a `join` event has arrived.
     pub(super) joined: BTreeSet<String>,
     /// Number of uplinks that the devices have sent, excluding retransmissions.
@@ -36,7 +36,7 @@ pub(super) struct Ledger {
     delivered: BTreeMap<Uplink, String>,
 }
 
-impl Ledger {
+impl Stats {
     /// Records that a device has transmitted an uplink.
     pub(super) fn transmitted(&mut self, frame: Bytes, dev_eui: String, fcnt: u32, again: bool) {
         self.sent += u32::from(!again);
@@ -76,9 +76,9 @@ impl Ledger {
     ///
     /// * `now`: the current time. After the demo has ended, `now` is `None`, and every undelivered
     ///   uplink is counted as lost. While the demo is running, an undelivered uplink only counts as
-    ///   lost after a grace period (`ON_ITS_WAY`).
+    ///   lost after a grace period (`EVENT_WAIT_MAX`).
     pub(super) fn lost(&self, now: Option<Instant>) -> usize {
-        self.open().filter(|at| now.is_none_or(|now| now.since(**at) > ON_ITS_WAY)).count()
+        self.open().filter(|at| now.is_none_or(|now| now.since(**at) > EVENT_WAIT_MAX)).count()
     }
 
     /// Formats the counters as one human-readable line.
@@ -127,19 +127,19 @@ mod tests {
 
     #[test]
     fn what_was_accepted_is_on_its_way_and_then_lost_or_delivered() {
-        let mut ledger = Ledger::default();
+        let mut stats = Stats::default();
         let frame = Bytes::from_static(b"frame");
         let (then, later) = (Instant::ZERO, Instant::ZERO + Duration::from_secs(16));
-        ledger.transmitted(frame.clone(), "a".into(), 1, false);
-        assert!(ledger.line(Some(then)).contains("accepted 0 / delivered 0 / lost 0"));
-        ledger.accepted(then, &frame);
-        ledger.accepted(later, &frame);
-        let line = ledger.line(Some(then));
+        stats.transmitted(frame.clone(), "a".into(), 1, false);
+        assert!(stats.line(Some(then)).contains("accepted 0 / delivered 0 / lost 0"));
+        stats.accepted(then, &frame);
+        stats.accepted(later, &frame);
+        let line = stats.line(Some(then));
         assert!(line.ends_with("accepted 1 / delivered 0 / on its way 1 / lost 0"), "{line}");
-        assert!(ledger.line(Some(later)).ends_with("delivered 0 / lost 1"));
-        assert_eq!(ledger.lost(None), 1);
-        assert!(ledger.delivered("a", 1, "id") && !ledger.delivered("a", 1, "id"));
-        assert!(ledger.line(None).ends_with("accepted 1 / delivered 1 / lost 0"));
-        assert!(ledger.is_complete());
+        assert!(stats.line(Some(later)).ends_with("delivered 0 / lost 1"));
+        assert_eq!(stats.lost(None), 1);
+        assert!(stats.delivered("a", 1, "id") && !stats.delivered("a", 1, "id"));
+        assert!(stats.line(None).ends_with("accepted 1 / delivered 1 / lost 0"));
+        assert!(stats.is_complete());
     }
 }

@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use clock::Instant;
 use lorawan::{Downlink, GatewayEui, TxAck};
 
-use crate::semtech::{self, SeenGateway, Server, Tally, Version};
-use crate::semtech_schedule::{TxSchedule, start_of};
+use crate::semtech::{self, DatagramStats, SeenGateway, Server, Version};
+use crate::semtech_schedule::{JitSchedule, start_of};
 use crate::values::{
     Acknowledging, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, SendError,
 };
@@ -30,7 +30,7 @@ enum Listener {
 #[derive(Debug, Default)]
 pub struct Gateways {
     listeners: Vec<Listener>,
-    schedule: TxSchedule,
+    schedule: JitSchedule,
     outputs: VecDeque<Output>,
 }
 
@@ -123,7 +123,7 @@ impl Gateways {
         while let Some((downlink, settings)) = self.schedule.take_due(now) {
             let Downlink { gateway, downlink_id, .. } = downlink;
             let sent = self.send_now(now, &downlink, settings);
-            self.outputs.push_back(sent.unwrap_or(Output::TxSilent { gateway, downlink_id }));
+            self.outputs.push_back(sent.unwrap_or(Output::TxAckTimeout { gateway, downlink_id }));
         }
     }
 
@@ -189,10 +189,11 @@ impl Gateways {
 
     /// Returns the number of received datagrams, broken down by how they were handled. Each
     /// datagram is counted in exactly one category.
-    pub fn tally(&self) -> [(&'static str, u64); 5] {
+    pub fn stats(&self) -> [(&'static str, u64); 5] {
         let mut sums = [0; 5];
         for Listener::Semtech(server) in &self.listeners {
-            let Tally { push_data, pull_data, tx_ack, tx_ack_unknown, unreadable } = server.tally();
+            let DatagramStats { push_data, pull_data, tx_ack, tx_ack_unknown, unreadable } =
+                server.stats();
             let counts = [push_data, pull_data, tx_ack, tx_ack_unknown, unreadable];
             sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
         }
@@ -236,13 +237,15 @@ fn output_of(listener: u8, output: semtech::Output) -> Output {
         Semtech::Uplink(uplink) => Output::Uplink(uplink),
         Semtech::Stat { gateway, .. } => Output::Stat { gateway },
         Semtech::TxAck(ack) => Output::TxAck(ack),
-        Semtech::TxSilent { gateway, downlink_id } => Output::TxSilent { gateway, downlink_id },
+        Semtech::TxAckTimeout { gateway, downlink_id } => {
+            Output::TxAckTimeout { gateway, downlink_id }
+        }
         Semtech::Pulled { gateway, before } => Output::PathConfirmed { gateway, before },
         Semtech::StrayTxAck { gateway, datagram } => Output::StrayTxAck { gateway, datagram },
         Semtech::PathChanged { gateway, path } => {
             Output::PathChanged { gateway, address: path.address }
         }
-        Semtech::Twins { gateway, addresses } => Output::Twins { gateway, addresses },
+        Semtech::DuplicateEui { gateway, addresses } => Output::DuplicateEui { gateway, addresses },
         Semtech::UnregisteredGateway { gateway, from } => {
             Output::UnregisteredGateway { gateway, from }
         }
@@ -258,7 +261,7 @@ mod tests {
     use lorawan::{CodeRate, DownlinkTiming, Modulation};
 
     use super::*;
-    use crate::semtech::{Head, Version, encode_pull_data};
+    use crate::semtech::{Header, Version, encode_pull_data};
 
     const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([1; 8]);
 
@@ -267,7 +270,8 @@ mod tests {
     }
 
     fn pull(gateways: &mut Gateways, second: u64, listener: u8, port: u16) {
-        let datagram = encode_pull_data(Head { version: Version::V2, token: 1, gateway: GATEWAY });
+        let datagram =
+            encode_pull_data(Header { version: Version::V2, token: 1, gateway: GATEWAY });
         let now = Instant::from_secs(second);
         gateways.handle_datagram(now, listener, address(port), &datagram, |_| true);
     }
@@ -312,7 +316,7 @@ mod tests {
         // Downlinks keep using the listener that received the latest PULL_DATA, even after a
         // PUSH_DATA arrives on a different listener.
         let push = semtech::PushData::default();
-        let push = push.encode(Head { version: Version::V2, token: 2, gateway: GATEWAY });
+        let push = push.encode(Header { version: Version::V2, token: 2, gateway: GATEWAY });
         gateways.handle_datagram(Instant::from_secs(6), 2, address(12), &push, |_| true);
         assert_eq!(send(&mut gateways, 7), Ok((1, address(11))));
         let path_age = Some(Duration::from_secs(61));

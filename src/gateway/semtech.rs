@@ -1,11 +1,11 @@
 //! Implements both sides of the Semtech packet forwarder's UDP protocol, versions 1 and 2
 //! (PROTOCOL.TXT of packet_forwarder 4.0.1).
 //!
-//! * Decoder: [`parse_upward`] parses the PUSH_DATA ([`PushData`]), PULL_DATA and TX_ACK
+//! * Decoder: [`parse_upstream`] parses the PUSH_DATA ([`PushData`]), PULL_DATA and TX_ACK
 //!   ([`TxReply`]) datagrams that a packet forwarder sends. Encoder: [`encode_ack`] and
 //!   [`Txpk::encode`] build the datagrams that the server sends. The gateway's side of the protocol
 //!   consists of [`PushData::encode`], [`encode_pull_data`], [`TxReply::encode`] and
-//!   [`parse_downward`]. These functions are used only in tests and in the simulated forwarder
+//!   [`parse_downstream`]. These functions are used only in tests and in the simulated forwarder
 //!   (crate `radio`).
 //! * State machine: [`Server`] implements the protocol logic of one UDP listener, and leaves all
 //!   socket I/O to the caller. The server acknowledges datagrams, and remembers the source address
@@ -18,15 +18,15 @@
 
 pub use crate::semtech_flight::{ACK_TIMEOUT, IN_FLIGHT_MAX, IN_FLIGHT_PER_GATEWAY_MAX};
 pub use crate::semtech_head::{
-    AckKind, DATAGRAM_LEN_MAX, DatagramError, Downward, Head, Upward, Version, encode_ack,
-    encode_pull_data, parse_downward, parse_upward,
+    AckKind, DATAGRAM_LEN_MAX, DatagramError, Downstream, Header, Upstream, Version, encode_ack,
+    encode_pull_data, parse_downstream, parse_upstream,
 };
 pub use crate::semtech_push::{PushData, RXPK_MAX};
 pub use crate::semtech_radio::PHY_PAYLOAD_LEN_MAX;
 pub use crate::semtech_refusal::Refusal;
 pub use crate::semtech_rxpk::{Rxpk, RxpkError};
 pub use crate::semtech_seen::{Path, SeenGateway};
-pub use crate::semtech_server::{Output, REGISTERED_MAX, Server, Tally, UNREGISTERED_MAX};
+pub use crate::semtech_server::{DatagramStats, Output, REGISTERED_MAX, Server, UNREGISTERED_MAX};
 pub use crate::semtech_stat::Stat;
 pub use crate::semtech_txack::TxReply;
 pub use crate::semtech_txpk::{TxTiming, Txpk, TxpkError};

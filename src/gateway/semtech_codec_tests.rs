@@ -9,9 +9,9 @@ use lorawan::{CodeRate, CrcStatus, GatewayEui, LrFhssCodeRate, Modulation};
 use proptest::prelude::*;
 
 use crate::semtech::{
-    AckKind, DATAGRAM_LEN_MAX, DatagramError, Downward, Head, PushData, RXPK_MAX, Rxpk, RxpkError,
-    Stat, TxTiming, Txpk, TxpkError, Upward, Version, encode_ack, encode_pull_data, parse_downward,
-    parse_upward,
+    AckKind, DATAGRAM_LEN_MAX, DatagramError, Downstream, Header, PushData, RXPK_MAX, Rxpk,
+    RxpkError, Stat, TxTiming, Txpk, TxpkError, Upstream, Version, encode_ack, encode_pull_data,
+    parse_downstream, parse_upstream,
 };
 
 const EUI: [u8; 8] = [0xAA, 0x55, 0x5A, 0, 0, 0, 1, 1];
@@ -21,8 +21,8 @@ const RXPK: &str = concat!(
     r#""datr":"SF7BW125","codr":"4/6","lsnr":5.1,"rssi":-35,"size":4,"data":"AQIDBA=="}"#
 );
 
-fn head() -> Head {
-    Head { version: Version::V2, token: 0x1234, gateway: GatewayEui::from_be_bytes(EUI) }
+fn header() -> Header {
+    Header { version: Version::V2, token: 0x1234, gateway: GatewayEui::from_be_bytes(EUI) }
 }
 
 fn datagram(kind: u8, body: &[u8]) -> Vec<u8> {
@@ -33,12 +33,12 @@ fn datagram(kind: u8, body: &[u8]) -> Vec<u8> {
 }
 
 fn push(json: &str) -> Result<PushData, DatagramError> {
-    match parse_upward(&datagram(0x00, json.as_bytes()))? {
-        Upward::PushData(seen, push) => {
-            assert_eq!(seen, head());
+    match parse_upstream(&datagram(0x00, json.as_bytes()))? {
+        Upstream::PushData(seen, push) => {
+            assert_eq!(seen, header());
             Ok(push)
         }
-        other @ (Upward::PullData(_) | Upward::TxAck(..)) => panic!("{other:?}"),
+        other @ (Upstream::PullData(_) | Upstream::TxAck(..)) => panic!("{other:?}"),
     }
 }
 
@@ -85,7 +85,7 @@ fn a_frame_as_the_reference_forwarder_writes_it() {
     };
     assert_eq!(rxpk, expected);
     // Encoding the decoded `rxpk` must reproduce the original JSON.
-    let written = PushData { rxpks: vec![expected], ..PushData::default() }.encode(head());
+    let written = PushData { rxpks: vec![expected], ..PushData::default() }.encode(header());
     assert_eq!(written, datagram(0x00, format!(r#"{{"rxpk":[{RXPK}]}}"#).as_bytes()));
 }
 
@@ -135,8 +135,8 @@ fn lr_fhss_names_its_channel_width() {
         Modulation::LrFhss { channel_width_hz: 336_000, code_rate: LrFhssCodeRate::TwoThirds };
     assert_eq!(one(fhss).unwrap().modulation, modulation);
     let written = PushData { rxpks: vec![one(fhss).unwrap()], ..PushData::default() };
-    let read = parse_upward(&written.encode(head()));
-    assert_eq!(read, Ok(Upward::PushData(head(), written)));
+    let read = parse_upstream(&written.encode(header()));
+    assert_eq!(read, Ok(Upstream::PushData(header(), written)));
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn a_figure_that_is_missing_costs_the_figure_alone() {
         let rxpk = rxpk_with(from, to).expect(from);
         assert_eq!((rxpk.tmst, rxpk.rssi_dbm, rxpk.snr_ddb), *figures, "{from} -> {to}");
         let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
-        assert_eq!(parse_upward(&push.encode(head())), Ok(Upward::PushData(head(), push)));
+        assert_eq!(parse_upstream(&push.encode(header())), Ok(Upstream::PushData(header(), push)));
     }
 }
 
@@ -223,8 +223,8 @@ fn an_odd_side_field_costs_itself_alone() {
 
 #[test]
 fn what_is_no_json_costs_no_frame_where_its_meaning_is_plain() {
-    let frames = |body: &[u8]| match parse_upward(&datagram(0x00, body)) {
-        Ok(Upward::PushData(_, push)) => {
+    let frames = |body: &[u8]| match parse_upstream(&datagram(0x00, body)) {
+        Ok(Upstream::PushData(_, push)) => {
             (push.rxpks.len(), push.refused.len(), push.stat.is_some())
         }
         other => panic!("{other:?}"),
@@ -280,8 +280,8 @@ fn size_and_payload_limits_are_exact() {
     let text = |len: usize| {
         let payload = Bytes::from(vec![0xA5; len]);
         let rxpk = Rxpk { phy_payload: payload, ..one(RXPK).unwrap() };
-        let bytes = PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(head());
-        let Ok(Upward::PushData(_, push)) = parse_upward(&bytes) else { panic!("{bytes:?}") };
+        let bytes = PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(header());
+        let Ok(Upstream::PushData(_, push)) = parse_upstream(&bytes) else { panic!("{bytes:?}") };
         push
     };
     assert_eq!(text(255).rxpks[0].phy_payload.len(), 255);
@@ -311,7 +311,7 @@ fn hostile_bodies_are_refused_whole() {
     ];
     for (body, reason) in table {
         let shown = String::from_utf8_lossy(&body[..body.len().min(40)]).into_owned();
-        let error = parse_upward(&datagram(0x00, &body)).expect_err(&shown);
+        let error = parse_upstream(&datagram(0x00, &body)).expect_err(&shown);
         assert_eq!(error.reason(), reason, "{shown}: {error}");
         assert!(error.to_string().len() < 300, "{shown}");
     }
@@ -331,22 +331,24 @@ fn hostile_heads_are_refused() {
         bytes
     };
     for len in 0..12 {
-        let error = parse_upward(&datagram(0x02, b"")[..len]).unwrap_err();
+        let error = parse_upstream(&datagram(0x02, b"")[..len]).unwrap_err();
         assert_eq!(error, DatagramError::TooShort { len });
     }
-    assert_eq!(parse_upward(&with(0, 0)).unwrap_err(), DatagramError::Version(0));
-    assert_eq!(parse_upward(&with(0, 3)).unwrap_err(), DatagramError::Version(3));
+    assert_eq!(parse_upstream(&with(0, 0)).unwrap_err(), DatagramError::Version(0));
+    assert_eq!(parse_upstream(&with(0, 3)).unwrap_err(), DatagramError::Version(3));
     for kind in [0x01, 0x03, 0x04, 0x06, 0xFF] {
-        assert_eq!(parse_upward(&with(3, kind)).unwrap_err(), DatagramError::Kind(kind));
+        assert_eq!(parse_upstream(&with(3, kind)).unwrap_err(), DatagramError::Kind(kind));
     }
     for fill in [0x00, 0xFF] {
         let mut bytes = datagram(0x02, b"");
         bytes[4..].fill(fill);
-        assert_eq!(parse_upward(&bytes).unwrap_err().reason(), "gateway_eui");
+        assert_eq!(parse_upstream(&bytes).unwrap_err().reason(), "gateway_eui");
     }
-    assert_eq!(parse_upward(&datagram(0x02, b"\0")), Ok(Upward::PullData(head())));
-    let Ok(Upward::PullData(seen)) = parse_upward(&with(0, 1)) else { panic!("version 1 is read") };
-    assert_eq!(seen, Head { version: Version::V1, ..head() });
+    assert_eq!(parse_upstream(&datagram(0x02, b"\0")), Ok(Upstream::PullData(header())));
+    let Ok(Upstream::PullData(seen)) = parse_upstream(&with(0, 1)) else {
+        panic!("version 1 is read")
+    };
+    assert_eq!(seen, Header { version: Version::V1, ..header() });
 }
 
 #[test]
@@ -372,7 +374,7 @@ fn statistics_stand_alone_or_beside_frames() {
     assert_eq!((stat.latitude_deg, stat.longitude_deg), (Some(46.24), Some(3.2523)));
     assert_eq!((stat.altitude_m, stat.acknowledged_permille), (Some(145), Some(995)));
     assert_eq!((stat.rx_forwarded, stat.downlinks_received), (Some(1), Some(3)));
-    let written = PushData { stat: Some(stat.clone()), ..PushData::default() }.encode(head());
+    let written = PushData { stat: Some(stat.clone()), ..PushData::default() }.encode(header());
     assert_eq!(written, datagram(0x00, format!(r#"{{"stat":{json}}}"#).as_bytes()));
 
     let both = push(&format!(r#"{{"rxpk":[{RXPK}],"stat":{json}}}"#)).unwrap();
@@ -438,7 +440,7 @@ fn a_downlink_that_cannot_be_sent_says_why() {
         assert!(sample.contains(from), "{from}");
         let mut bytes = vec![2, 0, 1, 3];
         bytes.extend_from_slice(sample.replace(from, to).as_bytes());
-        parse_downward(&bytes)
+        parse_downstream(&bytes)
     };
     let fault = |from, to| match read(from, to) {
         Err(DatagramError::Txpk(error)) => error,
@@ -446,14 +448,14 @@ fn a_downlink_that_cannot_be_sent_says_why() {
     };
     assert_eq!(fault(r#","tmst":5000000"#, ""), TxpkError::Timing);
     assert_eq!(fault(r#","codr":"4/5""#, ""), TxpkError::Modulation);
-    assert_eq!(fault(r#""size":4"#, r#""size":3"#), TxpkError::Size { told: 3, seen: 4 });
+    assert_eq!(fault(r#""size":4"#, r#""size":3"#), TxpkError::Size { declared: 3, seen: 4 });
     assert_eq!(fault("27", "1000"), TxpkError::Power);
     assert_eq!(fault("869.525000", "8"), TxpkError::Frequency("8e0".into()));
     assert_eq!(read(r#""rfch":0,"#, "").unwrap_err().reason(), "shape");
     assert_eq!(read(r#""data":"YAECAw==""#, r#""x":1"#).unwrap_err().reason(), "shape");
-    let Ok(Downward::PullResp { txpk: bare, .. }) = read(r#","ncrc":true"#, "") else { panic!() };
+    let Ok(Downstream::PullResp { txpk: bare, .. }) = read(r#","ncrc":true"#, "") else { panic!() };
     assert!(!bare.no_crc, "a forwarder adds a checksum unless told");
-    let Ok(Downward::PullResp { txpk: first, .. }) = read(r#""imme":false"#, r#""imme":true"#)
+    let Ok(Downstream::PullResp { txpk: first, .. }) = read(r#""imme":false"#, r#""imme":true"#)
     else {
         panic!()
     };
@@ -464,12 +466,12 @@ fn a_downlink_that_cannot_be_sent_says_why() {
 fn acknowledgements_echo_version_and_token() {
     assert_eq!(encode_ack(AckKind::Push, Version::V2, 0x1234), [2, 0x12, 0x34, 1]);
     assert_eq!(encode_ack(AckKind::Pull, Version::V1, 0x1234), [1, 0x12, 0x34, 4]);
-    assert_eq!(parse_downward(&[2, 0x12, 0x34, 1]), Ok(Downward::PushAck { token: 0x1234 }));
-    assert_eq!(parse_downward(&[2, 0x12, 0x34, 4]), Ok(Downward::PullAck { token: 0x1234 }));
-    assert_eq!(parse_downward(&[2, 0, 0, 1, 0]), Err(DatagramError::TooLong { len: 5 }));
-    assert_eq!(parse_downward(&[2, 0, 0]), Err(DatagramError::TooShort { len: 3 }));
-    assert_eq!(parse_downward(&[2, 0, 0, 0]), Err(DatagramError::Kind(0)));
-    assert_eq!(encode_pull_data(head()), datagram(0x02, b""));
+    assert_eq!(parse_downstream(&[2, 0x12, 0x34, 1]), Ok(Downstream::PushAck { token: 0x1234 }));
+    assert_eq!(parse_downstream(&[2, 0x12, 0x34, 4]), Ok(Downstream::PullAck { token: 0x1234 }));
+    assert_eq!(parse_downstream(&[2, 0, 0, 1, 0]), Err(DatagramError::TooLong { len: 5 }));
+    assert_eq!(parse_downstream(&[2, 0, 0]), Err(DatagramError::TooShort { len: 3 }));
+    assert_eq!(parse_downstream(&[2, 0, 0, 0]), Err(DatagramError::Kind(0)));
+    assert_eq!(encode_pull_data(header()), datagram(0x02, b""));
 }
 
 fn modulations() -> impl Strategy<Value = Modulation> {
@@ -523,7 +525,7 @@ proptest! {
             crc: CrcStatus::Ok,
         };
         let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
-        prop_assert_eq!(parse_upward(&push.encode(head())), Ok(Upward::PushData(head(), push)));
+        prop_assert_eq!(parse_upstream(&push.encode(header())), Ok(Upstream::PushData(header(), push)));
     }
 
     #[test]
@@ -546,13 +548,13 @@ proptest! {
             inverted_polarity, no_crc, phy_payload, board: None,
         };
         let bytes = txpk.encode(Version::V2, token);
-        prop_assert_eq!(parse_downward(&bytes), Ok(Downward::PullResp { token, txpk }));
+        prop_assert_eq!(parse_downstream(&bytes), Ok(Downstream::PullResp { token, txpk }));
     }
 
     #[test]
     fn no_bytes_bring_the_parsers_down(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
-        let _ = parse_upward(&bytes);
-        let _ = parse_downward(&bytes);
+        let _ = parse_upstream(&bytes);
+        let _ = parse_downstream(&bytes);
     }
 
     /// Mutating a few bytes of a valid datagram exercises deeper parser code than purely random
@@ -566,7 +568,7 @@ proptest! {
             let position = position.min(bytes.len() - 1);
             bytes[position] = byte;
         }
-        if let Ok(Upward::PushData(_, push)) = parse_upward(&bytes) {
+        if let Ok(Upstream::PushData(_, push)) = parse_upstream(&bytes) {
             for rxpk in push.rxpks {
                 prop_assert!((1..=255).contains(&rxpk.phy_payload.len()));
             }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clock::{Duration, Instant};
 use lorawan::{Downlink, DownlinkTiming, EU868, GatewayEui, TxStatus};
 
-use crate::semtech::{Head, Version, encode_pull_data};
+use crate::semtech::{Header, Version, encode_pull_data};
 use crate::{GatewaySettings, Gateways, Output};
 
 const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([1; 8]);
@@ -22,7 +22,7 @@ impl Site {
     fn new(version: Version) -> Self {
         let mut site = Self { gateways: Gateways::default(), sent: Vec::new() };
         site.gateways.add_semtech(0);
-        site.datagram(&encode_pull_data(Head { version, token: 1, gateway: GATEWAY }));
+        site.datagram(&encode_pull_data(Header { version, token: 1, gateway: GATEWAY }));
         site
     }
 

@@ -132,7 +132,7 @@ struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 /// around words that are invalid in JSON, such as `nan`.
 ///
 /// * Errors: [`DatagramError::Nesting`].
-pub(crate) fn heard_text(body: &[u8]) -> Result<Cow<'_, str>, DatagramError> {
+pub(crate) fn received_text(body: &[u8]) -> Result<Cow<'_, str>, DatagramError> {
     if sabotage::planted(Bug::PanicOnInput) {
         return Ok(Cow::Borrowed(core::str::from_utf8(body).expect("JSON is UTF-8")));
     }
@@ -217,7 +217,7 @@ mod tests {
             r#""f":[-1.5e3,true,null,".5"]}"#
         );
         assert_eq!(quote_bare_words(text), quoted);
-        assert_eq!(heard_text(b"\xEF\xBB\xBF{\"a\":1}\0rest\xFF").unwrap(), r#"{"a":1}"#);
-        assert_eq!(heard_text(b"{\"a\":\"\xFC\"}").unwrap(), "{\"a\":\"\u{FFFD}\"}");
+        assert_eq!(received_text(b"\xEF\xBB\xBF{\"a\":1}\0rest\xFF").unwrap(), r#"{"a":1}"#);
+        assert_eq!(received_text(b"{\"a\":\"\xFC\"}").unwrap(), "{\"a\":\"\u{FFFD}\"}");
     }
 }

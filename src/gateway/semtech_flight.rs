@@ -24,7 +24,7 @@ pub const IN_FLIGHT_MAX: usize = 16_384;
 
 /// A PULL_RESP that the gateway has not acknowledged yet.
 #[derive(Clone, Debug)]
-pub(crate) struct Flight {
+pub(crate) struct InFlight {
     pub(crate) downlink_id: u32,
     pub(crate) txpk: Txpk,
     deadline: Instant,
@@ -32,13 +32,13 @@ pub(crate) struct Flight {
 
 /// All downlinks that are awaiting a TX_ACK.
 #[derive(Debug)]
-pub(crate) struct Flights {
-    by_token: BTreeMap<(GatewayEui, u16), Flight>,
+pub(crate) struct InFlightTable {
+    by_token: BTreeMap<(GatewayEui, u16), InFlight>,
     deadlines: BTreeSet<(Instant, GatewayEui, u16)>,
     next_token: u16,
 }
 
-impl Flights {
+impl InFlightTable {
     /// * `first_token`: token of the first downlink. The caller picks the first PULL_RESP token at
     ///   random. Because the first token is random, a late TX_ACK from before a restart is unlikely
     ///   to match the token of a new downlink.
@@ -48,7 +48,7 @@ impl Flights {
 
     /// Adds a downlink that is being sent now. Returns the downlink's token, or `None` if too many
     /// downlinks are in flight.
-    pub(crate) fn launch(
+    pub(crate) fn insert(
         &mut self,
         now: Instant,
         gateway: GatewayEui,
@@ -68,13 +68,13 @@ impl Flights {
         let token = self.next_token;
         self.next_token = token.wrapping_add(1);
         let deadline = now + ACK_TIMEOUT;
-        self.by_token.insert((gateway, token), Flight { downlink_id, txpk, deadline });
+        self.by_token.insert((gateway, token), InFlight { downlink_id, txpk, deadline });
         self.deadlines.insert((deadline, gateway, token));
         Some(token)
     }
 
     /// Removes and returns the in-flight downlink that matches a TX_ACK's gateway and token.
-    pub(crate) fn land(&mut self, gateway: GatewayEui, token: u16) -> Option<Flight> {
+    pub(crate) fn remove(&mut self, gateway: GatewayEui, token: u16) -> Option<InFlight> {
         let flight = self.by_token.remove(&(gateway, token))?;
         self.deadlines.remove(&(flight.deadline, gateway, token));
         assert!(self.by_token.len() == self.deadlines.len(), "every flight has its deadline");
@@ -82,12 +82,12 @@ impl Flights {
     }
 
     /// Removes and returns one downlink whose TX_ACK did not arrive before the deadline.
-    pub(crate) fn expire(&mut self, now: Instant) -> Option<(GatewayEui, Flight)> {
+    pub(crate) fn expire(&mut self, now: Instant) -> Option<(GatewayEui, InFlight)> {
         let (deadline, gateway, token) = *self.deadlines.first()?;
         if deadline > now {
             return None;
         }
-        self.land(gateway, token).map(|flight| (gateway, flight))
+        self.remove(gateway, token).map(|flight| (gateway, flight))
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {

@@ -14,9 +14,9 @@ use crate::semtech_txpk::{Txpk, TxpkError};
 /// Largest UDP payload over IPv4, in bytes.
 pub const DATAGRAM_LEN_MAX: usize = 65_507;
 /// Length of the header in a gateway's datagram, in bytes.
-const UPWARD_HEAD_LEN: usize = 12;
+const UPSTREAM_HEADER_LEN: usize = 12;
 /// Length of the header in a server's datagram, in bytes.
-const DOWNWARD_HEAD_LEN: usize = 4;
+const DOWNSTREAM_HEADER_LEN: usize = 4;
 /// Maximum nesting depth of brackets in the JSON text. Real packet forwarders nest their JSON at
 /// most five levels deep, in the per-antenna `rsig` entries of an `rxpk`.
 pub(crate) const NESTING_MAX: u32 = 16;
@@ -125,7 +125,7 @@ impl Version {
 
 /// The header of a gateway's datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct Header {
     /// The protocol version, which the acknowledgement must repeat.
     pub version: Version,
     /// The token, stored big-endian in bytes 1 and 2 of the datagram. The acknowledgement must
@@ -137,7 +137,7 @@ pub struct Head {
 
 /// The type of a datagram sent by a gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum UpwardKind {
+pub(crate) enum UpstreamKind {
     PushData,
     PullData,
     TxAck,
@@ -145,19 +145,19 @@ pub(crate) enum UpwardKind {
 
 /// A datagram from a gateway.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Upward {
+pub enum Upstream {
     /// PUSH_DATA: received frames, statistics, or both.
-    PushData(Head, PushData),
+    PushData(Header, PushData),
     /// PULL_DATA: asks the server to send the gateway's downlinks to the source address of this
     /// datagram.
-    PullData(Head),
+    PullData(Header),
     /// TX_ACK: reports whether the gateway has accepted the PULL_RESP with the same token.
-    TxAck(Head, TxReply),
+    TxAck(Header, TxReply),
 }
 
 /// A datagram from a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Downward {
+pub enum Downstream {
     /// PUSH_ACK: acknowledges a PUSH_DATA.
     PushAck {
         /// The token from the PUSH_DATA.
@@ -187,27 +187,29 @@ pub enum AckKind {
 }
 
 /// Splits a gateway's datagram into header and body, without decoding the body.
-pub(crate) fn split_upward(datagram: &[u8]) -> Result<(Head, UpwardKind, &[u8]), DatagramError> {
+pub(crate) fn split_upstream(
+    datagram: &[u8],
+) -> Result<(Header, UpstreamKind, &[u8]), DatagramError> {
     let len = datagram.len();
     if len > DATAGRAM_LEN_MAX {
         return Err(DatagramError::TooLong { len });
     }
-    let Some((head, body)) = datagram.split_first_chunk::<UPWARD_HEAD_LEN>() else {
+    let Some((header, body)) = datagram.split_first_chunk::<UPSTREAM_HEADER_LEN>() else {
         return Err(DatagramError::TooShort { len });
     };
-    let [version, token_high, token_low, kind, eui @ ..] = *head;
+    let [version, token_high, token_low, kind, eui @ ..] = *header;
     let version = Version::from_byte(version)?;
     let kind = match kind {
-        PUSH_DATA => UpwardKind::PushData,
-        PULL_DATA => UpwardKind::PullData,
-        TX_ACK => UpwardKind::TxAck,
+        PUSH_DATA => UpstreamKind::PushData,
+        PULL_DATA => UpstreamKind::PullData,
+        TX_ACK => UpstreamKind::TxAck,
         other => return Err(DatagramError::Kind(other)),
     };
     if eui == [0; 8] || eui == [0xFF; 8] {
         return Err(DatagramError::Eui(GatewayEui::from_be_bytes(eui)));
     }
     let token = u16::from_be_bytes([token_high, token_low]);
-    Ok((Head { version, token, gateway: GatewayEui::from_be_bytes(eui) }, kind, body))
+    Ok((Header { version, token, gateway: GatewayEui::from_be_bytes(eui) }, kind, body))
 }
 
 /// Decodes one datagram of a gateway.
@@ -215,32 +217,32 @@ pub(crate) fn split_upward(datagram: &[u8]) -> Result<(Head, UpwardKind, &[u8]),
 /// * Errors: the datagram is malformed, so no part of it can be used. If only some frames of a
 ///   PUSH_DATA are invalid, [`PushData::refused`] contains the reasons, and the valid frames are
 ///   kept.
-pub fn parse_upward(datagram: &[u8]) -> Result<Upward, DatagramError> {
-    let (head, kind, body) = split_upward(datagram)?;
+pub fn parse_upstream(datagram: &[u8]) -> Result<Upstream, DatagramError> {
+    let (header, kind, body) = split_upstream(datagram)?;
     Ok(match kind {
-        UpwardKind::PushData => Upward::PushData(head, PushData::parse(body)?),
-        UpwardKind::PullData => Upward::PullData(head),
-        UpwardKind::TxAck => Upward::TxAck(head, TxReply::parse(body)?),
+        UpstreamKind::PushData => Upstream::PushData(header, PushData::parse(body)?),
+        UpstreamKind::PullData => Upstream::PullData(header),
+        UpstreamKind::TxAck => Upstream::TxAck(header, TxReply::parse(body)?),
     })
 }
 
 /// Decodes a datagram sent by the server, as a packet forwarder would.
-pub fn parse_downward(datagram: &[u8]) -> Result<Downward, DatagramError> {
+pub fn parse_downstream(datagram: &[u8]) -> Result<Downstream, DatagramError> {
     let len = datagram.len();
     if len > DATAGRAM_LEN_MAX {
         return Err(DatagramError::TooLong { len });
     }
-    let Some((head, body)) = datagram.split_first_chunk::<DOWNWARD_HEAD_LEN>() else {
+    let Some((header, body)) = datagram.split_first_chunk::<DOWNSTREAM_HEADER_LEN>() else {
         return Err(DatagramError::TooShort { len });
     };
-    let [version, token_high, token_low, kind] = *head;
+    let [version, token_high, token_low, kind] = *header;
     Version::from_byte(version)?;
     let token = u16::from_be_bytes([token_high, token_low]);
     match kind {
-        PUSH_ACK if body.is_empty() => Ok(Downward::PushAck { token }),
-        PULL_ACK if body.is_empty() => Ok(Downward::PullAck { token }),
+        PUSH_ACK if body.is_empty() => Ok(Downstream::PushAck { token }),
+        PULL_ACK if body.is_empty() => Ok(Downstream::PullAck { token }),
         PUSH_ACK | PULL_ACK => Err(DatagramError::TooLong { len }),
-        PULL_RESP => Ok(Downward::PullResp { token, txpk: Txpk::parse(body)? }),
+        PULL_RESP => Ok(Downstream::PullResp { token, txpk: Txpk::parse(body)? }),
         other => Err(DatagramError::Kind(other)),
     }
 }
@@ -251,34 +253,34 @@ pub fn encode_ack(kind: AckKind, version: Version, token: u16) -> [u8; 4] {
         AckKind::Push => PUSH_ACK,
         AckKind::Pull => PULL_ACK,
     };
-    downward_head(version, token, kind)
+    downstream_header(version, token, kind)
 }
 
 /// Encodes a PULL_DATA, which has twelve bytes.
-pub fn encode_pull_data(head: Head) -> Vec<u8> {
-    upward_head(head, PULL_DATA)
+pub fn encode_pull_data(header: Header) -> Vec<u8> {
+    upstream_header(header, PULL_DATA)
 }
 
-pub(crate) fn push_data_head(head: Head) -> Vec<u8> {
-    upward_head(head, PUSH_DATA)
+pub(crate) fn push_data_header(header: Header) -> Vec<u8> {
+    upstream_header(header, PUSH_DATA)
 }
 
-pub(crate) fn tx_ack_head(head: Head) -> Vec<u8> {
-    upward_head(head, TX_ACK)
+pub(crate) fn tx_ack_header(header: Header) -> Vec<u8> {
+    upstream_header(header, TX_ACK)
 }
 
-pub(crate) fn pull_resp_head(version: Version, token: u16) -> [u8; 4] {
-    downward_head(version, token, PULL_RESP)
+pub(crate) fn pull_resp_header(version: Version, token: u16) -> [u8; 4] {
+    downstream_header(version, token, PULL_RESP)
 }
 
-fn downward_head(version: Version, token: u16, kind: u8) -> [u8; 4] {
+fn downstream_header(version: Version, token: u16, kind: u8) -> [u8; 4] {
     let [high, low] = token.to_be_bytes();
     [version.to_byte(), high, low, kind]
 }
 
-fn upward_head(head: Head, kind: u8) -> Vec<u8> {
-    let mut bytes = downward_head(head.version, head.token, kind).to_vec();
-    bytes.extend_from_slice(&head.gateway.to_be_bytes());
+fn upstream_header(header: Header, kind: u8) -> Vec<u8> {
+    let mut bytes = downstream_header(header.version, header.token, kind).to_vec();
+    bytes.extend_from_slice(&header.gateway.to_be_bytes());
     bytes
 }
 

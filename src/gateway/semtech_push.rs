@@ -1,7 +1,7 @@
 //! The body of a PUSH_DATA: received frames, statistics, or both.
 
-use crate::semtech_fields::{Fields, heard_text};
-use crate::semtech_head::{DatagramError, Head, json_error, push_data_head};
+use crate::semtech_fields::{Fields, received_text};
+use crate::semtech_head::{DatagramError, Header, json_error, push_data_header};
 use crate::semtech_rxpk::{Rxpk, RxpkError};
 use crate::semtech_stat::Stat;
 
@@ -29,7 +29,7 @@ pub struct PushData {
 impl PushData {
     /// Decodes the JSON body of a PUSH_DATA.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, DatagramError> {
-        let text = heard_text(body)?;
+        let text = received_text(body)?;
         let fields = Fields::parse(&text).map_err(|error| json_error(&error))?;
         let stat = fields.json("stat");
         if fields.json("rxpk").is_none() && stat.is_none() {
@@ -57,7 +57,7 @@ impl PushData {
 
     /// Encodes a complete PUSH_DATA, as a packet forwarder does. The fields `refused` and
     /// `stat_refused` are not encoded.
-    pub fn encode(&self, head: Head) -> Vec<u8> {
+    pub fn encode(&self, header: Header) -> Vec<u8> {
         let mut json = String::from("{");
         if !self.rxpks.is_empty() {
             json.push_str(r#""rxpk":["#);
@@ -77,7 +77,7 @@ impl PushData {
             stat.encode(&mut json);
         }
         json.push('}');
-        let mut datagram = push_data_head(head);
+        let mut datagram = push_data_header(header);
         datagram.extend_from_slice(json.as_bytes());
         datagram
     }

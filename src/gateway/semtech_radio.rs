@@ -31,7 +31,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 pub(crate) enum PayloadFault {
     Base64,
     Length(usize),
-    Size { told: u64, seen: usize },
+    Size { declared: u64, seen: usize },
 }
 
 /// Decodes the base64 text `data`, and checks that the result has `size` bytes if `size` is given.
@@ -44,8 +44,8 @@ pub(crate) fn decode_payload(text: &str, size: Option<u64>) -> Result<Bytes, Pay
         return Err(PayloadFault::Length(payload.len()));
     }
     match size {
-        Some(told) if told != payload.len() as u64 => {
-            Err(PayloadFault::Size { told, seen: payload.len() })
+        Some(declared) if declared != payload.len() as u64 => {
+            Err(PayloadFault::Size { declared, seen: payload.len() })
         }
         Some(_) | None => Ok(payload.into()),
     }
@@ -56,7 +56,7 @@ pub(crate) fn decode_payload(text: &str, size: Option<u64>) -> Result<Bytes, Pay
 ///
 /// The field `size` is ignored, because some forwarders write the length of the base64 text there.
 /// A truncated or corrupted payload is detected later, by the MIC check.
-pub(crate) fn heard_payload(text: &str) -> Result<Bytes, PayloadFault> {
+pub(crate) fn received_payload(text: &str) -> Result<Bytes, PayloadFault> {
     let standard = |letter| match letter {
         '-' => '+',
         '_' => '/',
@@ -82,7 +82,7 @@ pub(crate) fn hertz(megahertz: f64) -> Option<u32> {
 /// Converts the field `freq` of a received frame to hertz. The protocol demands megahertz, but
 /// home-made gateways also write kilohertz or hertz. The function infers from the number's
 /// magnitude whether it is in MHz, kHz or Hz.
-pub(crate) fn heard_hertz(freq: f64) -> Option<u32> {
+pub(crate) fn received_hertz(freq: f64) -> Option<u32> {
     [1.0, 1e-3, 1e-6].into_iter().find_map(|unit| hertz(freq * unit))
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn parse_modulation(
 /// shows the kind of modulation. If the code rate of a LoRa frame is unknown, the function assumes
 /// 4/5, the standard code rate in LoRaWAN. For LR-FHSS, an unknown code rate is an error, because
 /// the code rate is needed to determine the data rate.
-pub(crate) fn heard_modulation(datr: &str, codr: Option<&str>) -> Option<Modulation> {
+pub(crate) fn received_modulation(datr: &str, codr: Option<&str>) -> Option<Modulation> {
     let datr: String = datr.chars().filter(|letter| !letter.is_whitespace()).collect();
     let datr = datr.to_ascii_uppercase();
     if let Some((spreading_factor, bandwidth_hz)) = parse_lora_datr(&datr) {

@@ -20,8 +20,8 @@ use crate::semtech_context;
 use crate::semtech_fields::Fields;
 use crate::semtech_head::short;
 use crate::semtech_radio::{
-    PayloadFault, encode_modulation, encode_payload, heard_hertz, heard_modulation, heard_payload,
-    megahertz, rounded,
+    PayloadFault, encode_modulation, encode_payload, megahertz, received_hertz,
+    received_modulation, received_payload, rounded,
 };
 use crate::semtech_stat::parse_time;
 
@@ -143,14 +143,14 @@ impl Rxpk {
         };
         let needed = |name| fields.text(name).ok_or(RxpkError::Missing(name));
         let (freq, datr, data) = (needed("freq")?, needed("datr")?, needed("data")?);
-        let frequency_hz = fields.real("freq").and_then(heard_hertz);
+        let frequency_hz = fields.real("freq").and_then(received_hertz);
         let frequency_hz = frequency_hz.ok_or_else(|| RxpkError::Frequency(quoted(&freq)))?;
-        let modulation = heard_modulation(&datr, fields.text("codr").as_deref())
+        let modulation = received_modulation(&datr, fields.text("codr").as_deref())
             .ok_or_else(|| RxpkError::Modulation(quoted(&datr)))?;
         let signal = best_signal(&fields, modulation);
         let gps_millis = fields.whole::<u64>("tmms").filter(|millis| *millis <= TMMS_MAX);
         Ok(Self {
-            phy_payload: heard_payload(&data)?,
+            phy_payload: received_payload(&data)?,
             gateway_time: fields.text("time").as_deref().and_then(plausible_time),
             gps_time: gps_millis.map(|millis| GpsTime::from_micros(millis * 1_000)),
             frequency_hz,

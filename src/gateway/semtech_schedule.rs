@@ -37,7 +37,7 @@ struct Entry {
 
 /// The downlinks of version 1 forwarders that are not over yet.
 #[derive(Debug, Default)]
-pub(crate) struct TxSchedule {
+pub(crate) struct JitSchedule {
     entries: BTreeMap<Key, Entry>,
     deadlines: BTreeSet<(Instant, Key)>,
 }
@@ -48,7 +48,7 @@ pub(crate) fn start_of(downlink: &Downlink) -> Option<Instant> {
     Some(downlink.uplink_at? + delay)
 }
 
-impl TxSchedule {
+impl JitSchedule {
     /// Adds a downlink that begins at `start`, and returns what a forwarder with a queue would
     /// answer. Unless that is [`TxStatus::Ok`], nothing is added.
     pub(crate) fn add(

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use clock::{Duration, Instant};
-use lorawan::{CounterSight, GatewayEui};
+use lorawan::{CounterSample, GatewayEui};
 use sabotage::Bug;
 
 use crate::semtech_head::Version;
-use crate::semtech_power::Powers;
-use crate::semtech_ways::Ways;
+use crate::semtech_power::TxPowers;
+use crate::semtech_ways::ReturnAddresses;
 
 /// The path to a gateway: the address to which its downlinks are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +47,10 @@ pub struct SeenGateway {
     pub frames: u64,
     /// The address for the gateway's downlinks; `None` until its first PULL_DATA.
     pub path: Option<Path>,
-    pub(crate) powers: Powers,
-    counter: Option<CounterSight>,
+    pub(crate) powers: TxPowers,
+    counter: Option<CounterSample>,
     /// The addresses of any other packet forwarders that use the same gateway EUI.
-    pub(crate) ways: Ways,
+    pub(crate) addresses: ReturnAddresses,
 }
 
 impl SeenGateway {
@@ -63,9 +63,9 @@ impl SeenGateway {
             pulls: 0,
             frames: 0,
             path: None,
-            powers: Powers::default(),
+            powers: TxPowers::default(),
             counter: None,
-            ways: Ways::default(),
+            addresses: ReturnAddresses::default(),
         }
     }
 
@@ -73,13 +73,13 @@ impl SeenGateway {
     /// server received the counter value. Because of network latency, the sample is already
     /// slightly out of date when it arrives.
     pub(crate) fn observe_counter(&mut self, at: Instant, tmst: u32) {
-        if !self.ways.is_one() {
+        if !self.addresses.is_one() {
             return;
         }
-        let counter = CounterSight { tmst, at };
+        let counter = CounterSample { tmst, at };
         if self.counter.is_some_and(|before| before.is_across_restart(counter)) {
             // The gateway has restarted, and might have a different power table now.
-            self.powers = Powers::default();
+            self.powers = TxPowers::default();
         }
         self.counter = Some(counter);
     }
@@ -92,7 +92,7 @@ impl SeenGateway {
     /// The result is slightly too large, because the gateway's latest `tmst` reading was already a
     /// little old when it reached the server.
     pub(crate) fn time_until(&self, now: Instant, tmst: u32) -> Option<Duration> {
-        let CounterSight { tmst: seen, at } = self.counter.filter(|_| self.ways.is_one())?;
+        let CounterSample { tmst: seen, at } = self.counter.filter(|_| self.addresses.is_one())?;
         let elapsed = now.since(at).as_micros();
         // The concentrator's counter wraps every 71.6 minutes. With wrapping subtraction, a `tmst`
         // that has just passed appears to be almost 71.6 minutes in the future. If `tmst` appears

@@ -8,7 +8,7 @@
 //! discards the uplink frames of unregistered gateways. Source: PROTOCOL.TXT §3-§6.
 //!
 //! Every downlink that [`Server::send`] accepted has exactly one outcome: [`Output::TxAck`], or
-//! [`Output::TxSilent`] after [`ACK_TIMEOUT`](crate::semtech::ACK_TIMEOUT). A TX_ACK that arrives
+//! [`Output::TxAckTimeout`] after [`ACK_TIMEOUT`](crate::semtech::ACK_TIMEOUT). A TX_ACK that arrives
 //! after the downlink's outcome has been reported produces an [`Output::StrayTxAck`].
 
 use std::collections::VecDeque;
@@ -19,8 +19,8 @@ use lorawan::{Downlink, DownlinkTiming, GatewayEui, Modulation, TxAck, TxStatus,
 use sabotage::Bug;
 
 use crate::semtech_context;
-use crate::semtech_flight::{Flight, Flights};
-use crate::semtech_head::{AckKind, Head, UpwardKind, Version, encode_ack, split_upward};
+use crate::semtech_flight::{InFlight, InFlightTable};
+use crate::semtech_head::{AckKind, Header, UpstreamKind, Version, encode_ack, split_upstream};
 use crate::semtech_push::PushData;
 use crate::semtech_radio::PHY_PAYLOAD_LEN_MAX;
 use crate::semtech_refusal::Refusal;
@@ -29,7 +29,7 @@ use crate::semtech_seen::{Path, SeenGateway, SeenList};
 use crate::semtech_stat::Stat;
 use crate::semtech_txack::TxReply;
 use crate::semtech_txpk::{TxTiming, Txpk};
-use crate::semtech_ways::Move;
+use crate::semtech_ways::AddressChange;
 use crate::values::{Acknowledging, GatewaySettings, PATH_AGE_MAX, SendError};
 
 /// Maximum number of registered gateways that one listener remembers.
@@ -67,7 +67,7 @@ pub enum Output {
     /// A gateway has accepted or rejected a downlink.
     TxAck(TxAck),
     /// A gateway did not send a TX_ACK in time, so the downlink has failed.
-    TxSilent {
+    TxAckTimeout {
         /// The gateway that did not respond.
         gateway: GatewayEui,
         /// The identifier of the downlink.
@@ -100,7 +100,7 @@ pub enum Output {
     /// Two packet forwarders are using the same gateway EUI. The listener reports a duplicate
     /// gateway EUI only once, not for every datagram. A downlink that responds to an uplink is sent
     /// to the packet forwarder that received that uplink.
-    Twins {
+    DuplicateEui {
         /// The gateway EUI that the two packet forwarders share.
         gateway: GatewayEui,
         /// The addresses from which the two packet forwarders send PULL_DATA. The most recently
@@ -130,7 +130,7 @@ pub enum Output {
 /// The number of received datagrams, broken down by how they were handled. Each datagram is counted
 /// in exactly one category.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct DatagramStats {
     /// Number of PUSH_DATA datagrams with a valid body, including datagrams whose frames were
     /// rejected.
     pub push_data: u64,
@@ -152,8 +152,8 @@ pub struct Server {
     acknowledging: Acknowledging,
     registered: SeenList,
     unregistered: SeenList,
-    flights: Flights,
-    tally: Tally,
+    flights: InFlightTable,
+    stats: DatagramStats,
     outputs: VecDeque<Output>,
 }
 
@@ -168,8 +168,8 @@ impl Server {
             acknowledging: Acknowledging::All,
             registered: SeenList::new(REGISTERED_MAX),
             unregistered: SeenList::new(UNREGISTERED_MAX),
-            flights: Flights::new(seed),
-            tally: Tally::default(),
+            flights: InFlightTable::new(seed),
+            stats: DatagramStats::default(),
             outputs: VecDeque::new(),
         }
     }
@@ -194,20 +194,20 @@ impl Server {
         datagram: &[u8],
         is_registered: impl FnOnce(GatewayEui) -> bool,
     ) {
-        let (head, kind, body) = match split_upward(datagram) {
+        let (header, kind, body) = match split_upstream(datagram) {
             Ok(parts) => parts,
             Err(_) if sabotage::planted(Bug::SilentRefusal) => return,
             Err(error) => {
-                self.tally.unreadable += 1;
+                self.stats.unreadable += 1;
                 return self.refuse(from, None, error.into());
             }
         };
-        let registered = is_registered(head.gateway);
-        self.note(now, from, head.gateway, registered);
+        let registered = is_registered(header.gateway);
+        self.note(now, from, header.gateway, registered);
         match kind {
-            UpwardKind::PushData => self.handle_push(now, from, head, body, registered),
-            UpwardKind::PullData => self.handle_pull(now, from, head),
-            UpwardKind::TxAck => self.handle_tx_ack(now, from, head, (body, datagram)),
+            UpstreamKind::PushData => self.handle_push(now, from, header, body, registered),
+            UpstreamKind::PullData => self.handle_pull(now, from, header),
+            UpstreamKind::TxAck => self.handle_tx_ack(now, from, header, (body, datagram)),
         }
     }
 
@@ -215,10 +215,12 @@ impl Server {
     ///
     /// * Returns whether the TX_ACK matches a downlink that is in flight on this listener.
     pub fn handle_stray_tx_ack(&mut self, now: Instant, datagram: &[u8]) -> bool {
-        let Ok((head, UpwardKind::TxAck, body)) = split_upward(datagram) else { return false };
+        let Ok((header, UpstreamKind::TxAck, body)) = split_upstream(datagram) else {
+            return false;
+        };
         let Ok(reply) = TxReply::parse(body) else { return false };
-        let Some(flight) = self.flights.land(head.gateway, head.token) else { return false };
-        self.landed(now, head.gateway, flight, &reply, None);
+        let Some(flight) = self.flights.remove(header.gateway, header.token) else { return false };
+        self.complete(now, header.gateway, flight, &reply, None);
         true
     }
 
@@ -245,7 +247,7 @@ impl Server {
         let (source, _) = semtech_context::split(&downlink.context);
         let path = self
             .seen(downlink.gateway)
-            .and_then(|entry| Some(entry.ways.of_frame(now, entry.path?, source)));
+            .and_then(|entry| Some(entry.addresses.of_frame(now, entry.path?, source)));
         let path_age = path.map(|path| now.since(path.last_pull));
         let Some(path) = path.filter(|path| now.since(path.last_pull) <= PATH_AGE_MAX) else {
             return Err(SendError::NoPath { path_age });
@@ -272,7 +274,8 @@ impl Server {
     /// Reports every downlink whose TX_ACK did not arrive in time.
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some((gateway, flight)) = self.flights.expire(now) {
-            self.outputs.push_back(Output::TxSilent { gateway, downlink_id: flight.downlink_id });
+            self.outputs
+                .push_back(Output::TxAckTimeout { gateway, downlink_id: flight.downlink_id });
         }
     }
 
@@ -303,8 +306,8 @@ impl Server {
     }
 
     /// Returns the number of received datagrams, broken down by how they were handled.
-    pub const fn tally(&self) -> Tally {
-        self.tally
+    pub const fn stats(&self) -> DatagramStats {
+        self.stats
     }
 
     /// Returns the number of downlinks that are awaiting a TX_ACK.
@@ -339,14 +342,14 @@ impl Server {
         }
     }
 
-    fn acknowledge(&mut self, to: SocketAddr, kind: AckKind, head: Head) {
+    fn acknowledge(&mut self, to: SocketAddr, kind: AckKind, header: Header) {
         let is_due = match self.acknowledging {
             Acknowledging::All => true,
             Acknowledging::Frames => kind == AckKind::Push,
             Acknowledging::Nothing => false,
         };
         if is_due {
-            let bytes = encode_ack(kind, head.version, head.token).to_vec();
+            let bytes = encode_ack(kind, header.version, header.token).to_vec();
             self.outputs.push_back(Output::Send { to, bytes });
         }
     }
@@ -355,14 +358,14 @@ impl Server {
         &mut self,
         now: Instant,
         from: SocketAddr,
-        head: Head,
+        header: Header,
         body: &[u8],
         registered: bool,
     ) {
-        let gateway = head.gateway;
+        let gateway = header.gateway;
         // The listener acknowledges a datagram before it decodes the body. An acknowledgement means
         // that a datagram has arrived, not that it is valid.
-        self.acknowledge(from, AckKind::Push, head);
+        self.acknowledge(from, AckKind::Push, header);
         let push = PushData::parse(body);
         if let Some(entry) = self.seen_mut(gateway) {
             entry.pushes += 1;
@@ -376,11 +379,11 @@ impl Server {
         let push = match push {
             Ok(push) => push,
             Err(error) => {
-                self.tally.unreadable += 1;
+                self.stats.unreadable += 1;
                 return self.refuse(from, Some(gateway), error.into());
             }
         };
-        self.tally.push_data += 1;
+        self.stats.push_data += 1;
         for error in push.refused {
             self.refuse(from, Some(gateway), error.into());
         }
@@ -397,35 +400,36 @@ impl Server {
         if let Some(stat) = push.stat {
             self.outputs.push_back(Output::Stat { gateway, stat });
         }
-        let context = self.seen(gateway).map(|entry| entry.ways.context(from)).unwrap_or_default();
+        let context =
+            self.seen(gateway).map(|entry| entry.addresses.context(from)).unwrap_or_default();
         let uplink = |rxpk: Rxpk| rxpk.into_uplink(gateway, now, context.clone());
         self.outputs.extend(push.rxpks.into_iter().map(uplink).map(Output::Uplink));
     }
 
-    fn handle_pull(&mut self, now: Instant, from: SocketAddr, head: Head) {
-        let gateway = head.gateway;
-        self.tally.pull_data += 1;
-        self.acknowledge(from, AckKind::Pull, head);
-        let path = Path { address: from, last_pull: now, version: head.version };
+    fn handle_pull(&mut self, now: Instant, from: SocketAddr, header: Header) {
+        let gateway = header.gateway;
+        self.stats.pull_data += 1;
+        self.acknowledge(from, AckKind::Pull, header);
+        let path = Path { address: from, last_pull: now, version: header.version };
         let Some(entry) = self.seen_mut(gateway) else { return };
         entry.pulls += 1;
         let before = entry.path.replace(path);
         if before.is_some_and(|before| before.address == from) {
-            entry.ways.stay(now);
+            entry.addresses.stay(now);
         }
         let moved = match before {
-            Some(before) if before.address != from => entry.ways.turn(before, path),
-            Some(before) if before.version == head.version => Move::Turn,
-            Some(_) | None => Move::New,
+            Some(before) if before.address != from => entry.addresses.turn(before, path),
+            Some(before) if before.version == header.version => AddressChange::Alternation,
+            Some(_) | None => AddressChange::New,
         };
         let last_pull = before.map(|path| path.last_pull);
         self.outputs.push_back(Output::Pulled { gateway, before: last_pull });
         match moved {
-            Move::New => self.outputs.push_back(Output::PathChanged { gateway, path }),
-            Move::Twin { other } => {
-                self.outputs.push_back(Output::Twins { gateway, addresses: [from, other] });
+            AddressChange::New => self.outputs.push_back(Output::PathChanged { gateway, path }),
+            AddressChange::DuplicateEui { other } => {
+                self.outputs.push_back(Output::DuplicateEui { gateway, addresses: [from, other] });
             }
-            Move::Turn => {}
+            AddressChange::Alternation => {}
         }
     }
 
@@ -433,20 +437,20 @@ impl Server {
         &mut self,
         now: Instant,
         from: SocketAddr,
-        head: Head,
+        header: Header,
         (body, datagram): (&[u8], &[u8]),
     ) {
-        let Head { gateway, token, .. } = head;
+        let Header { gateway, token, .. } = header;
         let reply = match TxReply::parse(body) {
             Ok(reply) => reply,
             // If a TX_ACK cannot be decoded, the listener keeps waiting for a valid TX_ACK.
             Err(error) => {
-                self.tally.unreadable += 1;
+                self.stats.unreadable += 1;
                 return self.refuse(from, Some(gateway), error.into());
             }
         };
-        let Some(flight) = self.flights.land(gateway, token) else {
-            self.tally.tx_ack_unknown += 1;
+        let Some(flight) = self.flights.remove(gateway, token) else {
+            self.stats.tx_ack_unknown += 1;
             self.refuse(from, Some(gateway), Refusal::UnknownToken { token });
             if datagram.len() <= STRAY_TX_ACK_LEN_MAX {
                 let datagram = datagram.to_vec();
@@ -454,22 +458,22 @@ impl Server {
             }
             return;
         };
-        self.tally.tx_ack += 1;
-        self.landed(now, gateway, flight, &reply, Some(from));
+        self.stats.tx_ack += 1;
+        self.complete(now, gateway, flight, &reply, Some(from));
     }
 
     /// Handles a gateway's TX_ACK for a downlink that this listener sent.
     ///
     /// * `from`: the source address of the TX_ACK, or `None` if another node received the TX_ACK.
-    fn landed(
+    fn complete(
         &mut self,
         now: Instant,
         gateway: GatewayEui,
-        flight: Flight,
+        flight: InFlight,
         reply: &TxReply,
         from: Option<SocketAddr>,
     ) {
-        let Flight { downlink_id, .. } = flight;
+        let InFlight { downlink_id, .. } = flight;
         let (status, power_dbm) = (reply.status, flight.txpk.power_dbm);
         if let Some(entry) = self.seen_mut(gateway) {
             if status == TxStatus::Ok {
@@ -493,13 +497,13 @@ impl Server {
         &mut self,
         now: Instant,
         gateway: GatewayEui,
-        flight: Flight,
+        flight: InFlight,
         from: Option<SocketAddr>,
     ) -> bool {
-        let Flight { downlink_id, mut txpk, .. } = flight;
+        let InFlight { downlink_id, mut txpk, .. } = flight;
         let Some(entry) = self.seen(gateway) else { return false };
         let Some(latest) = entry.path else { return false };
-        let path = from.map_or(latest, |from| entry.ways.of_address(now, latest, from));
+        let path = from.map_or(latest, |from| entry.addresses.of_address(now, latest, from));
         let left = match txpk.timing {
             TxTiming::Counter(tmst) => entry.time_until(now, tmst),
             TxTiming::Immediately | TxTiming::Gps(_) => None,
@@ -527,12 +531,12 @@ impl Server {
         downlink_id: u32,
         txpk: Txpk,
     ) -> Option<(SocketAddr, Vec<u8>)> {
-        let token = self.flights.launch(now, gateway, downlink_id, txpk.clone())?;
+        let token = self.flights.insert(now, gateway, downlink_id, txpk.clone())?;
         let bytes = txpk.encode(path.version, token);
         if path.version == Version::V1 {
             // Version 1 of the protocol has no TX_ACK, so immediately report the downlink as
             // successful.
-            self.flights.land(gateway, token);
+            self.flights.remove(gateway, token);
             let status = TxStatus::Ok;
             self.outputs.push_back(Output::TxAck(TxAck { gateway, downlink_id, status }));
         }

@@ -10,9 +10,9 @@ use lorawan::{
 };
 
 use crate::semtech::{
-    DatagramError, Downward, GatewaySettings, Head, Output, PushData, Refusal, Rxpk, SendError,
-    Server, Stat, Tally, TxReply, TxTiming, Txpk, UNREGISTERED_MAX, Version, encode_pull_data,
-    parse_downward,
+    DatagramError, DatagramStats, Downstream, GatewaySettings, Header, Output, PushData, Refusal,
+    Rxpk, SendError, Server, Stat, TxReply, TxTiming, Txpk, UNREGISTERED_MAX, Version,
+    encode_pull_data, parse_downstream,
 };
 use crate::values::Acknowledging;
 
@@ -31,8 +31,8 @@ fn eui(number: u64) -> GatewayEui {
     GatewayEui::from_be_bytes(number.to_be_bytes())
 }
 
-fn head(gateway: u64, token: u16) -> Head {
-    Head { version: Version::V2, token, gateway: eui(gateway) }
+fn header(gateway: u64, token: u16) -> Header {
+    Header { version: Version::V2, token, gateway: eui(gateway) }
 }
 
 fn at(millis: u64) -> Instant {
@@ -60,7 +60,7 @@ fn rxpk(tmst: u32) -> Rxpk {
 fn push(gateway: u64, token: u16, tmst: u32) -> Vec<u8> {
     let stat = Stat { rx_ok: Some(1), ..Stat::default() };
     PushData { rxpks: vec![rxpk(tmst)], stat: Some(stat), ..PushData::default() }
-        .encode(head(gateway, token))
+        .encode(header(gateway, token))
 }
 
 fn downlink(downlink_id: u32, eirp_dbm: i8, timing: DownlinkTiming) -> Downlink {
@@ -97,7 +97,7 @@ impl World {
     /// Creates a listener and delivers a PULL_DATA from gateway 1 to it at time 0.
     fn with_path() -> Self {
         let mut world = Self::new();
-        world.datagram(0, DOWN, &encode_pull_data(head(1, 1)));
+        world.datagram(0, DOWN, &encode_pull_data(header(1, 1)));
         world
     }
 
@@ -120,13 +120,13 @@ impl World {
 
     fn tx_ack(&mut self, millis: u64, token: u16, status: TxStatus) -> Vec<Output> {
         let reply = TxReply { status, power_used_dbm: None };
-        self.datagram(millis, DOWN, &reply.encode(head(1, token)))
+        self.datagram(millis, DOWN, &reply.encode(header(1, token)))
     }
 }
 
 fn pull_resp(bytes: &[u8]) -> (u16, Txpk) {
-    match parse_downward(bytes) {
-        Ok(Downward::PullResp { token, txpk }) => (token, txpk),
+    match parse_downstream(bytes) {
+        Ok(Downstream::PullResp { token, txpk }) => (token, txpk),
         other => panic!("{other:?}"),
     }
 }
@@ -154,7 +154,7 @@ fn a_push_is_acknowledged_first_then_its_frames_come_out() {
 #[test]
 fn a_version_1_gateway_is_answered_in_version_1_and_owes_no_tx_ack() {
     let mut world = World::new();
-    let pull = encode_pull_data(Head { version: Version::V1, ..head(1, 7) });
+    let pull = encode_pull_data(Header { version: Version::V1, ..header(1, 7) });
     let outputs = world.datagram(0, DOWN, &pull);
     assert_eq!(outputs[0], Output::Send { to: address(DOWN), bytes: vec![1, 0, 7, 4] });
     let sent = world.server.send(at(1), &downlink(5, 14, in_one_second(0)), Default::default());
@@ -181,7 +181,7 @@ fn a_listener_can_acknowledge_frames_and_leave_the_pull_data_unanswered() {
     world.server.set_acknowledging(Acknowledging::Frames);
     let is_answered = |outputs: Vec<Output>| matches!(outputs[0], Output::Send { .. });
     assert!(is_answered(world.datagram(0, UP, &push(1, 1, 0))));
-    assert!(!is_answered(world.datagram(0, DOWN, &encode_pull_data(head(1, 7)))));
+    assert!(!is_answered(world.datagram(0, DOWN, &encode_pull_data(header(1, 7)))));
     assert!(world.server.path(eui(1)).is_some(), "downlinks still reach the gateway");
 }
 
@@ -209,7 +209,7 @@ fn an_unregistered_gateway_is_acknowledged_and_listed_but_not_heard() {
 #[test]
 fn registering_a_gateway_keeps_the_path_it_had_opened() {
     let mut server = Server::new(0);
-    let pull = encode_pull_data(head(10, 1));
+    let pull = encode_pull_data(header(10, 1));
     server.handle_datagram(at(0), address(DOWN), &pull, |_| false);
     server.handle_datagram(at(1), address(UP), &push(10, 1, 0), |_| true);
     assert_eq!(server.unregistered().count(), 0);
@@ -227,7 +227,7 @@ fn registering_a_gateway_keeps_the_path_it_had_opened() {
 fn a_flood_of_unregistered_gateways_stays_bounded_and_harms_no_registered_one() {
     let mut world = World::with_path();
     for number in 1..=2_000 {
-        world.datagram(number, UP, &encode_pull_data(head(1_000 + number, 1)));
+        world.datagram(number, UP, &encode_pull_data(header(1_000 + number, 1)));
     }
     assert_eq!(world.server.unregistered().count(), UNREGISTERED_MAX);
     let oldest = world.server.unregistered().map(|(_, entry)| entry.first_seen).min();
@@ -240,7 +240,7 @@ fn downlinks_go_where_the_latest_pull_came_from() {
     let mut world = World::with_path();
     let path = world.server.path(eui(1)).unwrap();
     assert_eq!((path.address, path.last_pull), (address(DOWN), at(0)));
-    let refresh = world.datagram(5_000, DOWN, &encode_pull_data(head(1, 2)));
+    let refresh = world.datagram(5_000, DOWN, &encode_pull_data(header(1, 2)));
     let [Output::Send { .. }, Output::Pulled { before, .. }] = &refresh[..] else {
         panic!("a refresh is acknowledged and told, no more: {refresh:?}")
     };
@@ -248,7 +248,7 @@ fn downlinks_go_where_the_latest_pull_came_from() {
     world.datagram(6_000, UP, &push(1, 1, 0));
     assert_eq!(world.send(6_001, &downlink(1, 14, in_one_second(0))).0, address(DOWN));
 
-    let outputs = world.datagram(7_000, MOVED, &encode_pull_data(head(1, 3)));
+    let outputs = world.datagram(7_000, MOVED, &encode_pull_data(header(1, 3)));
     assert!(matches!(outputs[2], Output::PathChanged { gateway, path }
         if gateway == eui(1) && path.address == address(MOVED)));
     assert_eq!(world.send(7_001, &downlink(2, 14, in_one_second(0))).0, address(MOVED));
@@ -258,10 +258,11 @@ fn downlinks_go_where_the_latest_pull_came_from() {
 fn of_two_forwarders_with_one_eui_the_one_that_heard_answers() {
     const TWIN_UP: &str = "198.51.100.9:778";
     let mut world = World::with_path();
-    let pull = encode_pull_data(head(1, 2));
+    let pull = encode_pull_data(header(1, 2));
     assert!(matches!(world.datagram(100, MOVED, &pull)[..], [_, _, Output::PathChanged { .. }]));
-    let told = Output::Twins { gateway: eui(1), addresses: [address(DOWN), address(MOVED)] };
-    assert_eq!(world.datagram(200, DOWN, &pull)[2..], [told]);
+    let expected =
+        Output::DuplicateEui { gateway: eui(1), addresses: [address(DOWN), address(MOVED)] };
+    assert_eq!(world.datagram(200, DOWN, &pull)[2..], [expected]);
     for (millis, from) in [(300, MOVED), (400, DOWN), (500, MOVED), (600, DOWN)] {
         assert_eq!(world.datagram(millis, from, &pull).len(), 2, "told once");
     }
@@ -281,11 +282,11 @@ fn of_two_forwarders_with_one_eui_the_one_that_heard_answers() {
     // If a forwarder rejects the transmit power, the server resends the downlink to the same
     // forwarder at a lower power.
     let token = world.send(900, &answer(2, 14, &twins)).1;
-    let reply = |status| TxReply { status, power_used_dbm: None }.encode(head(1, token));
+    let reply = |status| TxReply { status, power_used_dbm: None }.encode(header(1, token));
     world.datagram(900, MOVED, &reply(TxStatus::Ok));
     let (_, token, _) = world.send(910, &answer(3, 27, &twins));
     let refused = TxReply { status: TxStatus::TxPower, power_used_dbm: None };
-    let outputs = world.datagram(920, MOVED, &refused.encode(head(1, token)));
+    let outputs = world.datagram(920, MOVED, &refused.encode(header(1, token)));
     assert!(matches!(&outputs[..], [Output::Send { to, .. }] if *to == address(MOVED)));
     // One of the two forwarders has stopped sending PULL_DATA, so all downlinks now go to the
     // remaining forwarder.
@@ -303,7 +304,7 @@ fn without_a_fresh_pull_there_is_no_path() {
         world.server.send(at(millis), &frame, GatewaySettings::default()).map(|_| ())
     };
     assert_eq!(send(&mut world, 1), Err(SendError::NoPath { path_age: None }));
-    world.datagram(1_000, DOWN, &encode_pull_data(head(1, 1)));
+    world.datagram(1_000, DOWN, &encode_pull_data(header(1, 1)));
     assert_eq!(send(&mut world, 61_000), Ok(()));
     let path_age = Some(Duration::from_micros(60_001_000));
     assert_eq!(send(&mut world, 61_001), Err(SendError::NoPath { path_age }));
@@ -381,7 +382,7 @@ fn each_downlink_has_its_token_and_one_outcome() {
     world.server.handle_timeout(at(1_009));
     assert_eq!(world.drain(), []);
     world.server.handle_timeout(at(1_010));
-    let silent = |downlink_id| Output::TxSilent { gateway: eui(1), downlink_id };
+    let silent = |downlink_id| Output::TxAckTimeout { gateway: eui(1), downlink_id };
     assert_eq!(world.drain(), [silent(1), silent(2)]);
     assert_eq!((world.server.poll_timeout(), world.server.in_flight()), (None, 0));
 }
@@ -390,10 +391,10 @@ fn each_downlink_has_its_token_and_one_outcome() {
 fn a_token_is_worth_nothing_from_another_gateway_nor_unreadable() {
     let mut world = World::with_path();
     let token = world.send(10, &downlink(1, 14, in_one_second(0))).1;
-    let outputs = world.datagram(11, DOWN, &TxReply::OK.encode(head(2, token)));
+    let outputs = world.datagram(11, DOWN, &TxReply::OK.encode(header(2, token)));
     let unknown = Refusal::UnknownToken { token };
     assert!(matches!(&outputs[0], Output::Refused { refusal, .. } if *refusal == unknown));
-    let mut garbled = TxReply::OK.encode(head(1, token));
+    let mut garbled = TxReply::OK.encode(header(1, token));
     garbled.push(b'{');
     let outputs = world.datagram(12, DOWN, &garbled);
     assert!(matches!(
@@ -422,10 +423,10 @@ fn a_token_in_flight_is_not_given_again_and_flights_are_bounded() {
 /// succeeds or the server stops retrying.
 ///
 /// * Returns the transmit power of each attempt, and the final status of the downlink.
-fn ask(world: &mut World, now: u64, table: &[i8], eirp_dbm: i8) -> (Vec<i8>, TxStatus) {
+fn request_power(world: &mut World, now: u64, table: &[i8], eirp_dbm: i8) -> (Vec<i8>, TxStatus) {
     let (_, mut token, mut txpk) =
         world.send(now, &downlink(1, eirp_dbm, DownlinkTiming::Immediately));
-    let mut asked = vec![txpk.power_dbm];
+    let mut requested = vec![txpk.power_dbm];
     loop {
         let known = table.contains(&txpk.power_dbm);
         let status = if known { TxStatus::Ok } else { TxStatus::TxPower };
@@ -433,9 +434,9 @@ fn ask(world: &mut World, now: u64, table: &[i8], eirp_dbm: i8) -> (Vec<i8>, TxS
             [Output::Send { to, bytes }] => {
                 assert_eq!(*to, address(DOWN));
                 (token, txpk) = pull_resp(bytes);
-                asked.push(txpk.power_dbm);
+                requested.push(txpk.power_dbm);
             }
-            [Output::TxAck(ack)] => return (asked, ack.status),
+            [Output::TxAck(ack)] => return (requested, ack.status),
             outputs => panic!("{outputs:?}"),
         }
     }
@@ -447,12 +448,16 @@ fn the_highest_power_that_a_gateway_can_make_is_found_once_and_remembered() {
     // use 29 dBm, but this gateway supports at most 27 dBm.
     let stock = [-6, -3, 0, 3, 6, 10, 11, 12, 13, 14, 16, 20, 23, 25, 26, 27];
     let mut world = World::with_path();
-    assert_eq!(ask(&mut world, 10, &stock, 16), (vec![16], TxStatus::Ok));
-    assert_eq!(ask(&mut world, 20, &stock, 29), (vec![29, 27], TxStatus::Ok));
-    assert_eq!(ask(&mut world, 30, &stock, 29), (vec![27], TxStatus::Ok));
-    assert_eq!(ask(&mut world, 40, &stock, 16), (vec![16], TxStatus::Ok), "not more than wanted");
+    assert_eq!(request_power(&mut world, 10, &stock, 16), (vec![16], TxStatus::Ok));
+    assert_eq!(request_power(&mut world, 20, &stock, 29), (vec![29, 27], TxStatus::Ok));
+    assert_eq!(request_power(&mut world, 30, &stock, 29), (vec![27], TxStatus::Ok));
+    assert_eq!(
+        request_power(&mut world, 40, &stock, 16),
+        (vec![16], TxStatus::Ok),
+        "not more than wanted"
+    );
 
-    let (tried, status) = ask(&mut World::with_path(), 10, &[], 14);
+    let (tried, status) = request_power(&mut World::with_path(), 10, &[], 14);
     assert_eq!((tried.first(), tried.last(), status), (Some(&14), Some(&-6), TxStatus::TxPower));
 }
 
@@ -460,12 +465,12 @@ fn the_highest_power_that_a_gateway_can_make_is_found_once_and_remembered() {
 fn a_restarted_gateway_may_have_other_powers() {
     let mut world = World::with_path();
     world.datagram(100_000, UP, &push(1, 1, 90_000_000));
-    world.datagram(100_000, DOWN, &encode_pull_data(head(1, 1)));
-    assert_eq!(ask(&mut world, 100_010, &[14, 20], 21), (vec![21, 20], TxStatus::Ok));
+    world.datagram(100_000, DOWN, &encode_pull_data(header(1, 1)));
+    assert_eq!(request_power(&mut world, 100_010, &[14, 20], 21), (vec![21, 20], TxStatus::Ok));
     world.datagram(110_000, UP, &push(1, 1, 100_000_000));
-    assert_eq!(ask(&mut world, 110_010, &[14, 20], 21), (vec![20], TxStatus::Ok));
+    assert_eq!(request_power(&mut world, 110_010, &[14, 20], 21), (vec![20], TxStatus::Ok));
     world.datagram(120_000, UP, &push(1, 1, 2_000_000));
-    assert_eq!(ask(&mut world, 120_010, &[14, 21], 21), (vec![21], TxStatus::Ok));
+    assert_eq!(request_power(&mut world, 120_010, &[14, 21], 21), (vec![21], TxStatus::Ok));
 }
 
 #[test]
@@ -496,11 +501,11 @@ fn what_cannot_be_read_is_counted_and_an_unreadable_push_still_acknowledged() {
             | Output::Uplink(_)
             | Output::Stat { .. }
             | Output::TxAck(_)
-            | Output::TxSilent { .. }
+            | Output::TxAckTimeout { .. }
             | Output::Pulled { .. }
             | Output::StrayTxAck { .. }
             | Output::PathChanged { .. }
-            | Output::Twins { .. }
+            | Output::DuplicateEui { .. }
             | Output::UnregisteredGateway { .. } => None,
         });
         refusals.collect()
@@ -522,23 +527,23 @@ fn what_cannot_be_read_is_counted_and_an_unreadable_push_still_acknowledged() {
 #[test]
 fn every_datagram_is_counted_once() {
     let mut server = Server::new(5);
-    let sum = |tally: Tally| {
-        let Tally { push_data, pull_data, tx_ack, tx_ack_unknown, unreadable } = tally;
+    let sum = |stats: DatagramStats| {
+        let DatagramStats { push_data, pull_data, tx_ack, tx_ack_unknown, unreadable } = stats;
         push_data + pull_data + tx_ack + tx_ack_unknown + unreadable
     };
     let mut taken = 0;
     let mut take = |server: &mut Server, datagram: &[u8]| {
         server.handle_datagram(at(1), address(UP), datagram, |gateway| gateway == eui(1));
         taken += 1;
-        assert_eq!(sum(server.tally()), taken, "{datagram:02x?}");
+        assert_eq!(sum(server.stats()), taken, "{datagram:02x?}");
     };
-    take(&mut server, &encode_pull_data(head(1, 1)));
+    take(&mut server, &encode_pull_data(header(1, 1)));
     take(&mut server, &push(1, 2, 9));
     take(&mut server, &push(2, 3, 9));
     let (_, pull_resp) =
         server.send(at(1), &downlink(7, 14, in_one_second(9)), GatewaySettings::default()).unwrap();
-    let Ok(Downward::PullResp { token, .. }) = parse_downward(&pull_resp) else { panic!() };
-    let ack = TxReply { status: TxStatus::Ok, power_used_dbm: None }.encode(head(1, token));
+    let Ok(Downstream::PullResp { token, .. }) = parse_downstream(&pull_resp) else { panic!() };
+    let ack = TxReply { status: TxStatus::Ok, power_used_dbm: None }.encode(header(1, token));
     take(&mut server, &ack);
     take(&mut server, &ack);
     let mut broken = push(1, 4, 9);
@@ -546,6 +551,7 @@ fn every_datagram_is_counted_once() {
     take(&mut server, &broken);
     take(&mut server, b"\x02");
     take(&mut server, &[&ack[..], b"x"].concat());
-    let wanted = Tally { push_data: 2, pull_data: 1, tx_ack: 1, tx_ack_unknown: 1, unreadable: 3 };
-    assert_eq!(server.tally(), wanted);
+    let wanted =
+        DatagramStats { push_data: 2, pull_data: 1, tx_ack: 1, tx_ack_unknown: 1, unreadable: 3 };
+    assert_eq!(server.stats(), wanted);
 }

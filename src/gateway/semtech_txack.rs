@@ -6,8 +6,8 @@
 
 use lorawan::TxStatus;
 
-use crate::semtech_fields::{Fields, heard_text};
-use crate::semtech_head::{DatagramError, Head, json_error, tx_ack_head};
+use crate::semtech_fields::{Fields, received_text};
+use crate::semtech_head::{DatagramError, Header, json_error, tx_ack_header};
 
 /// A packet forwarder's response to a PULL_RESP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl TxReply {
 
     /// Decodes the body of a TX_ACK.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, DatagramError> {
-        let text = heard_text(body)?;
+        let text = received_text(body)?;
         if text.trim().is_empty() {
             return Ok(Self::OK);
         }
@@ -47,8 +47,8 @@ impl TxReply {
 
     /// Encodes a complete TX_ACK, as a packet forwarder does. If there is neither an error nor a
     /// warning, the body is empty.
-    pub fn encode(&self, head: Head) -> Vec<u8> {
-        let mut datagram = tx_ack_head(head);
+    pub fn encode(&self, header: Header) -> Vec<u8> {
+        let mut datagram = tx_ack_header(header);
         if self.status != TxStatus::Ok {
             let name = name_from_status(self.status);
             let body = format!(r#"{{"txpk_ack":{{"error":"{name}"}}}}"#);

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::semtech_head::{
-    DatagramError, Version, from_object, json_error, json_text, pull_resp_head,
+    DatagramError, Version, from_object, json_error, json_text, pull_resp_header,
 };
 use crate::semtech_radio::{
     PayloadFault, decode_payload, encode_modulation, encode_payload, hertz, megahertz,
@@ -54,10 +54,10 @@ pub enum TxpkError {
     #[error("a PHYPayload cannot have {0} bytes")]
     PayloadLength(usize),
     /// `size` differs from the number of bytes in `data`.
-    #[error("size says {told}, data holds {seen}")]
+    #[error("size says {declared}, data holds {seen}")]
     Size {
         /// The payload length declared in the `size` field.
-        told: u64,
+        declared: u64,
         /// Number of bytes in `data`.
         seen: usize,
     },
@@ -68,7 +68,7 @@ impl From<PayloadFault> for TxpkError {
         match fault {
             PayloadFault::Base64 => Self::Base64,
             PayloadFault::Length(len) => Self::PayloadLength(len),
-            PayloadFault::Size { told, seen } => Self::Size { told, seen },
+            PayloadFault::Size { declared, seen } => Self::Size { declared, seen },
         }
     }
 }
@@ -147,13 +147,13 @@ impl RawTxpk<'_> {
     fn modulation(&self) -> Option<Modulation> {
         let modulation =
             parse_modulation(Some(&self.modu), self.datr, self.codr.as_deref(), self.fdev)?;
-        let told = match modulation {
+        let stated = match modulation {
             Modulation::Lora { .. } => self.codr.is_some(),
             Modulation::Fsk { .. } => self.fdev.is_some(),
             // LR-FHSS exists only for uplinks.
             Modulation::LrFhss { .. } => false,
         };
-        told.then_some(modulation)
+        stated.then_some(modulation)
     }
 }
 
@@ -208,7 +208,7 @@ impl Txpk {
         let (ipol, ncrc) = (self.inverted_polarity, self.no_crc);
         let (size, data) = (self.phy_payload.len(), encode_payload(&self.phy_payload));
         let _ = write!(json, r#","ipol":{ipol},"ncrc":{ncrc},"size":{size},"data":"{data}"}}}}"#);
-        let mut datagram = pull_resp_head(version, token).to_vec();
+        let mut datagram = pull_resp_header(version, token).to_vec();
         datagram.extend_from_slice(json.as_bytes());
         datagram
     }

@@ -32,24 +32,24 @@ const OTHERS_MAX: usize = 3;
 
 /// Describes whether a gateway's PULL_DATA came from a new address or from an address seen before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Move {
+pub(crate) enum AddressChange {
     /// The PULL_DATA came from an address that is new or was not used recently.
     New,
     /// The source address of PULL_DATA has switched back to a recently used address. A NAT would
     /// not give a forwarder its old address back. If PULL_DATA arrives from the old address again,
     /// a second forwarder must therefore be using the same gateway EUI.
-    Twin {
+    DuplicateEui {
         /// The address of the other packet forwarder that uses the gateway EUI.
         other: SocketAddr,
     },
     /// The PULL_DATA came from an address that is already known for this gateway.
-    Turn,
+    Alternation,
 }
 
 /// Remembers the addresses from which a gateway EUI has recently sent PULL_DATA. These addresses
 /// reveal whether several packet forwarders share the EUI.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ways {
+pub(crate) struct ReturnAddresses {
     /// All known addresses except the most recent, sorted from oldest to newest.
     others: Vec<Path>,
     /// Whether two packet forwarders appear to share this gateway EUI. This flag is set when the
@@ -57,9 +57,9 @@ pub(crate) struct Ways {
     are_two: bool,
 }
 
-impl Ways {
+impl ReturnAddresses {
     /// Records that the source address of the gateway's PULL_DATA has changed.
-    pub(crate) fn turn(&mut self, before: Path, latest: Path) -> Move {
+    pub(crate) fn turn(&mut self, before: Path, latest: Path) -> AddressChange {
         let now = latest.last_pull;
         self.others.retain(|path| now.since(path.last_pull) <= PATH_AGE_MAX);
         let back = self.others.iter().position(|path| path.address == latest.address);
@@ -71,9 +71,9 @@ impl Ways {
         }
         self.others.push(before);
         match back {
-            None => Move::New,
-            Some(_) if core::mem::replace(&mut self.are_two, true) => Move::Turn,
-            Some(_) => Move::Twin { other: before.address },
+            None => AddressChange::New,
+            Some(_) if core::mem::replace(&mut self.are_two, true) => AddressChange::Alternation,
+            Some(_) => AddressChange::DuplicateEui { other: before.address },
         }
     }
 
@@ -141,28 +141,29 @@ mod tests {
 
     #[test]
     fn one_forwarder_is_left_once_the_other_has_been_silent() {
-        let mut ways = Ways::default();
-        assert_eq!(ways.turn(path(1, 0), path(2, 5)), Move::New);
-        let twin = Move::Twin { other: path(2, 5).address };
-        assert_eq!(ways.turn(path(2, 5), path(1, 10)), twin);
-        ways.stay(Instant::from_secs(20));
-        assert!(!ways.is_one());
-        ways.stay(Instant::from_secs(10) + PATH_AGE_MAX);
-        assert!(ways.is_one());
+        let mut addresses = ReturnAddresses::default();
+        assert_eq!(addresses.turn(path(1, 0), path(2, 5)), AddressChange::New);
+        let twin = AddressChange::DuplicateEui { other: path(2, 5).address };
+        assert_eq!(addresses.turn(path(2, 5), path(1, 10)), twin);
+        addresses.stay(Instant::from_secs(20));
+        assert!(!addresses.is_one());
+        addresses.stay(Instant::from_secs(10) + PATH_AGE_MAX);
+        assert!(addresses.is_one());
     }
 
     #[test]
     fn a_context_chooses_among_the_paths_of_two_forwarders() {
         let now = Instant::from_secs(12);
         let (old, latest) = (path(1, 5), path(2, 10));
-        let mut ways = Ways::default();
-        ways.turn(old, latest);
-        assert_eq!(ways.context(old.address), "", "a NAT has moved one forwarder");
-        assert_eq!(ways.of_frame(now, latest, b"192.0.2.1:1"), latest);
-        ways.turn(latest, path(1, 11));
-        ways.turn(path(1, 11), latest);
-        assert_eq!(ways.context(old.address), "192.0.2.1:1");
-        let chosen = |context: &str| ways.of_frame(now, latest, context.as_bytes()).address.port();
+        let mut addresses = ReturnAddresses::default();
+        addresses.turn(old, latest);
+        assert_eq!(addresses.context(old.address), "", "a NAT has moved one forwarder");
+        assert_eq!(addresses.of_frame(now, latest, b"192.0.2.1:1"), latest);
+        addresses.turn(latest, path(1, 11));
+        addresses.turn(path(1, 11), latest);
+        assert_eq!(addresses.context(old.address), "192.0.2.1:1");
+        let chosen =
+            |context: &str| addresses.of_frame(now, latest, context.as_bytes()).address.port();
         assert_eq!(chosen("192.0.2.1:1"), 1);
         assert_eq!(chosen("192.0.2.1:3"), 2, "the latest of the same host");
         assert_eq!(chosen("198.51.100.9:1"), 2, "as another node sees a forwarder behind a NAT");
@@ -173,7 +174,8 @@ mod tests {
     fn the_longest_address_fits_into_a_context() {
         let ip = std::net::Ipv6Addr::from([0xFFFF_u16; 8]);
         let address = std::net::SocketAddrV6::new(ip, u16::MAX, 0, u32::MAX).into();
-        let context = Ways { are_two: true, ..Ways::default() }.context(address);
+        let context =
+            ReturnAddresses { are_two: true, ..ReturnAddresses::default() }.context(address);
         assert!(context.len() <= lorawan::CONTEXT_LEN_MAX);
         let text = core::str::from_utf8(&context).unwrap();
         assert_eq!(text.parse(), Ok(address));

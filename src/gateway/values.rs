@@ -101,7 +101,7 @@ pub enum Output {
     /// A gateway has accepted or rejected a downlink.
     TxAck(TxAck),
     /// A gateway did not send a TX_ACK in time, so the downlink has failed.
-    TxSilent {
+    TxAckTimeout {
         /// The gateway that did not respond.
         gateway: GatewayEui,
         /// The identifier of the downlink.
@@ -137,7 +137,7 @@ pub enum Output {
     /// Two gateways have the same EUI. The listener reports a duplicate gateway EUI only once, not
     /// for every datagram. A downlink that responds to an uplink is sent to the gateway that
     /// received that uplink.
-    Twins {
+    DuplicateEui {
         /// The EUI that two different gateways are mistakenly both using.
         gateway: GatewayEui,
         /// The IP address and port at which each of the two gateways receives downlinks. The most

@@ -13,18 +13,18 @@ use clock::{Duration, Instant};
 use crate::peer::Peers;
 use crate::peer::link::Link;
 use crate::runtime::AsyncRuntime;
-use crate::seldom::Seldom;
+use crate::seldom::LogLimiter;
 use crate::world::World;
 
 /// How often this node checks the links to the other members.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a member must be unreachable before the node reports an outage. The delay keeps brief
 /// network interruptions out of the log.
 const AWAY_AFTER: Duration = Duration::from_secs(2);
 
 /// A log line about another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum News {
+enum OutageEvent {
     /// The member has become unreachable. Logging is rate-limited, so one log line can cover
     /// several outages. The `u64` is the number of outages that this log line covers: the current
     /// outage and any unlogged ones before it.
@@ -35,7 +35,7 @@ enum News {
 
 /// Tracks the periods during which one member is unreachable.
 #[derive(Clone, Copy, Debug, Default)]
-struct Absence {
+struct Outage {
     /// The time at which the member became unreachable, or `None` if the member is currently
     /// reachable.
     since: Option<Instant>,
@@ -44,57 +44,57 @@ struct Absence {
     counted: bool,
     /// Whether the member's current outage has been logged.
     logged: bool,
-    seldom: Seldom,
+    limiter: LogLimiter,
 }
 
-impl Absence {
+impl Outage {
     /// Updates the member's reachability state, and returns a log line if one is due.
     ///
     /// * `is_reached`: whether the member can be reached now.
-    fn look(&mut self, now: Instant, is_reached: bool) -> Option<News> {
+    fn check(&mut self, now: Instant, is_reached: bool) -> Option<OutageEvent> {
         if is_reached {
             let away = now.since(self.since.take()?);
             self.counted = false;
-            return core::mem::take(&mut self.logged).then_some(News::Back(away));
+            return core::mem::take(&mut self.logged).then_some(OutageEvent::Back(away));
         }
         let since = *self.since.get_or_insert(now);
         if self.counted || now.since(since) < AWAY_AFTER {
             return None;
         }
         self.counted = true;
-        let count = self.seldom.happened(now)?;
+        let count = self.limiter.happened(now)?;
         self.logged = true;
-        Some(News::Away(count))
+        Some(OutageEvent::Away(count))
     }
 }
 
 /// Watches the links to all members until the node stops.
 pub(crate) async fn watch<W: World>(peers: Peers<W>) {
-    let mut absences: BTreeMap<u64, Absence> = BTreeMap::new();
+    let mut outages: BTreeMap<u64, Outage> = BTreeMap::new();
     loop {
-        W::Runtime::sleep(LOOK_EVERY).await;
-        let (now, lines) = (peers.now(), peers.lines());
-        absences.retain(|raft_id, _| lines.contains_key(raft_id));
-        for (raft_id, line) in lines {
-            let absence = absences.entry(raft_id).or_default();
-            if let Some(news) = absence.look(now, line.lively.is_some()) {
-                log(&peers, raft_id, news);
+        W::Runtime::sleep(CHECK_INTERVAL).await;
+        let (now, states) = (peers.now(), peers.statuses());
+        outages.retain(|raft_id, _| states.contains_key(raft_id));
+        for (raft_id, state) in states {
+            let outage = outages.entry(raft_id).or_default();
+            if let Some(event) = outage.check(now, state.responsive.is_some()) {
+                log(&peers, raft_id, event);
             }
         }
     }
 }
 
-fn log<W: World>(peers: &Peers<W>, raft_id: u64, news: News) {
+fn log<W: World>(peers: &Peers<W>, raft_id: u64, event: OutageEvent) {
     let contact = peers.contacts().into_iter().find(|contact| contact.raft_id == raft_id);
     let node = contact.map_or_else(|| raft_id.to_string(), |contact| contact.name);
-    match news {
-        News::Away(count) => {
+    match event {
+        OutageEvent::Away(count) => {
             let silent = || "it gives no sign of life".to_owned();
             let reason = peers.link(raft_id).as_ref().and_then(Link::why_down);
             let reason = reason.unwrap_or_else(silent);
             tracing::warn!(node, reason, count, "a member is away");
         }
-        News::Back(away) => {
+        OutageEvent::Back(away) => {
             tracing::info!(node, away_s = away.as_secs(), "a member is back");
         }
     }
@@ -109,30 +109,30 @@ mod tests {
     /// * `is_reached`: a callback that returns whether the member is reachable during the given
     ///   second of the simulation.
     /// * Returns the log lines, each paired with its timestamp in seconds.
-    fn lines(seconds: u64, is_reached: impl Fn(u64) -> bool) -> Vec<(u64, News)> {
-        let mut absence = Absence::default();
-        let look = |quarter: u64| {
-            let news = absence.look(Instant::from_millis(quarter * 250), is_reached(quarter / 4));
-            news.map(|news| (quarter / 4, news))
+    fn events(seconds: u64, is_reached: impl Fn(u64) -> bool) -> Vec<(u64, OutageEvent)> {
+        let mut outage = Outage::default();
+        let check = |quarter: u64| {
+            let event = outage.check(Instant::from_millis(quarter * 250), is_reached(quarter / 4));
+            event.map(|event| (quarter / 4, event))
         };
-        (0..seconds * 4).filter_map(look).collect()
+        (0..seconds * 4).filter_map(check).collect()
     }
 
     #[test]
     fn ten_minutes_away_are_two_lines_and_a_short_break_is_none() {
-        let away = lines(700, |second| !(10..610).contains(&second));
-        let back = News::Back(Duration::from_secs(600));
-        assert_eq!(away, [(12, News::Away(1)), (610, back)]);
-        assert!(lines(60, |second| second != 30).is_empty());
+        let away = events(700, |second| !(10..610).contains(&second));
+        let back = OutageEvent::Back(Duration::from_secs(600));
+        assert_eq!(away, [(12, OutageEvent::Away(1)), (610, back)]);
+        assert!(events(60, |second| second != 30).is_empty());
     }
 
     #[test]
     fn a_member_that_restarts_all_the_time_does_not_fill_the_log() {
-        let lines = lines(600, |second| second % 5 == 0);
-        assert!(lines.len() <= 8, "{lines:?}");
-        let counted = lines.iter().filter_map(|(_, news)| match news {
-            News::Away(count) => Some(*count),
-            News::Back(_) => None,
+        let events = events(600, |second| second % 5 == 0);
+        assert!(events.len() <= 8, "{events:?}");
+        let counted = events.iter().filter_map(|(_, event)| match event {
+            OutageEvent::Away(count) => Some(*count),
+            OutageEvent::Back(_) => None,
         });
         assert!(counted.sum::<u64>() > 50, "the lines say how often it went");
     }

@@ -66,7 +66,7 @@ pub fn vote_of(record: &[u8]) -> Result<Vote, StorageError> {
 /// snapshot includes.
 ///
 /// * Errors: the same errors as [`command_of`].
-pub fn reach_of(record: &[u8]) -> Result<Option<u64>, StorageError> {
+pub fn snapshot_index_of(record: &[u8]) -> Result<Option<u64>, StorageError> {
     let record = decode_snapshot(record).map_err(|error| error.at("meta", "snapshot"))?;
     Ok(record.meta.last_log_id.map(|last| last.index()))
 }
@@ -88,9 +88,9 @@ pub fn snapshot_of(database: &Database) -> Result<StoredState, StorageError> {
             key: format!("{}/{chunk}", record.generation),
             text,
         };
-        let piece = database.snapshot_chunk(record.generation, chunk)?;
-        let piece = piece.ok_or_else(|| unreadable("missing".to_owned()))?;
-        builder.feed(&piece).map_err(|error| unreadable(error.to_string()))?;
+        let bytes = database.snapshot_chunk(record.generation, chunk)?;
+        let chunk = bytes.ok_or_else(|| unreadable("missing".to_owned()))?;
+        builder.feed(&chunk).map_err(|error| unreadable(error.to_string()))?;
     }
     let state = builder.finish().map_err(|error| StorageError::Unreadable {
         table: "snapshot",
@@ -133,15 +133,15 @@ mod tests {
 
         let command = Bytes::from_static(b"command");
         let normal = record(1, EntryPayload::Normal(Payload(command.clone())));
-        let mut pieces = State::new().snapshot();
-        let piece: Bytes = pieces.next_piece().unwrap().into();
-        assert_eq!(pieces.next_piece(), None, "an empty state is one piece");
+        let mut chunks = State::new().snapshot();
+        let chunk: Bytes = chunks.next_chunk().unwrap().into();
+        assert_eq!(chunks.next_chunk(), None, "an empty state is one piece");
         let meta = SnapshotMeta { last_log_id: Some(log_id(0)), ..SnapshotMeta::default() };
-        let snapshot = SnapshotRecord { generation: 3, chunks: 1, bytes: piece.len() as u64, meta };
+        let snapshot = SnapshotRecord { generation: 3, chunks: 1, bytes: chunk.len() as u64, meta };
         let batch = Batch::new()
             .with(Op::PutLog { after: None, index: 0, record: record(0, EntryPayload::Blank) })
             .with(Op::PutLog { after: Some(0), index: 1, record: normal })
-            .with(Op::PutSnapshotChunk { generation: 3, chunk: 0, bytes: piece })
+            .with(Op::PutSnapshotChunk { generation: 3, chunk: 0, bytes: chunk })
             .with(Op::PutMeta { key: Meta::Snapshot, value: encode_snapshot(&snapshot) });
         database.commit_one(batch).unwrap();
 

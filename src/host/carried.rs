@@ -7,16 +7,16 @@ use bytes::Bytes;
 use minicbor::bytes::ByteVec;
 
 use crate::disk::Disk;
-use crate::forming::FormError;
+use crate::forming::BootstrapError;
 use crate::storage::{Batch, Op, StorageError};
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// Copies the node's buffered uplinks from the database to a separate file. Call this function
 /// before moving the storage to another folder.
 ///
 /// * Errors: if the storage cannot be read, or the file cannot be written.
-pub fn carry_frames<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError> {
-    let frames = disk.database().cursors(node::KEPT)?;
+pub fn export_uplinks<W: World>(world: &W, disk: &W::Disk) -> Result<(), BootstrapError> {
+    let frames = disk.database().local_records(node::BUFFERED)?;
     if frames.is_empty() {
         return Ok(());
     }
@@ -28,21 +28,28 @@ pub fn carry_frames<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError
     let owned = |bytes: &Bytes| ByteVec::from(bytes.to_vec());
     let frames: Vec<_> = frames.iter().map(|(key, value)| (owned(key), owned(value))).collect();
     let bytes = minicbor::to_vec(&frames).expect("writing to a vector cannot fail");
-    world.keep(Kept::Frames, Some(&bytes)).map_err(FormError::Kept)
+    world.write_state_file(StateFile::Frames, Some(&bytes)).map_err(BootstrapError::StateFile)
 }
 
-/// Imports the uplinks that `carry_frames` saved from the node's previous database. Runs at
+/// Imports the uplinks that `export_uplinks` saved from the node's previous database. Runs at
 /// startup.
-pub(crate) async fn take_in<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError> {
-    let Some(kept) = world.kept(Kept::Frames).map_err(FormError::Kept)? else { return Ok(()) };
-    let frames: Vec<(ByteVec, ByteVec)> = minicbor::decode(&kept).map_err(|error| {
+pub(crate) async fn import_uplinks<W: World>(
+    world: &W,
+    disk: &W::Disk,
+) -> Result<(), BootstrapError> {
+    let Some(saved) =
+        world.read_state_file(StateFile::Frames).map_err(BootstrapError::StateFile)?
+    else {
+        return Ok(());
+    };
+    let frames: Vec<(ByteVec, ByteVec)> = minicbor::decode(&saved).map_err(|error| {
         StorageError::Unreadable { table: "frames", key: String::new(), text: error.to_string() }
     })?;
     tracing::info!(frames = frames.len(), "frames that waited in the former storage go on waiting");
-    let put = |(key, value): (ByteVec, ByteVec)| Op::PutCursor {
+    let put = |(key, value): (ByteVec, ByteVec)| Op::PutLocalRecord {
         key: Vec::from(key).into(),
         value: Vec::from(value).into(),
     };
     disk.commit(frames.into_iter().map(put).collect::<Batch>()).await?;
-    world.keep(Kept::Frames, None).map_err(FormError::Kept)
+    world.write_state_file(StateFile::Frames, None).map_err(BootstrapError::StateFile)
 }

@@ -32,55 +32,55 @@ use futures_util::future::join_all;
 use openraft::impls::leader_id_std::LeaderId;
 use store::{NodeId, SAVED_AGE_MAX};
 
-use crate::desk::{FrontDesk, Office, contacts};
+use crate::desk::{MemberContext, PeerRpc, contacts};
 use crate::disk::Disk;
-use crate::folder::{claim, count_start, disown};
-use crate::forming::{ADMISSION_MAX, ASK_AGAIN, FormError, draw_request};
+use crate::folder::{mark_as_copy, record_stamp, save_boot_counter};
+use crate::forming::{ADMISSION_MAX, BootstrapError, RETRY_DELAY, new_request_id};
 use crate::handle::StartError;
-use crate::identity::{Identity, Intent, encode};
-use crate::message::local::{Ended, Fatal};
-use crate::message::peer::{Admission, Answer, Ask, Contact, Denial};
+use crate::identity::{Identity, PendingChange, encode};
+use crate::message::local::{Fatal, StopReason};
+use crate::message::peer::{Admission, Contact, Rejection, Request, Response};
 use crate::message::raft::codec::encode_vote;
-use crate::message::raft::types::VoteGiven;
-use crate::message::recall::{Reach, Recollection};
+use crate::message::raft::types::RaftVote;
+use crate::message::recall::{LogState, LogSummary};
 use crate::peer::Peers;
-use crate::peer::link::{Line, Link, Whom};
-use crate::recall::{Recalled, recall};
+use crate::peer::link::{Expected, Link, LinkState};
+use crate::recall::{StoredLog, read_stored_log};
 use crate::runtime::{AsyncRuntime, WatchReceiver};
 use crate::storage::{Batch, Meta, Op, StorageError};
 use crate::whereabouts;
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// Timeout for asking another member about its Raft log. The timeout allows for an extra round
 /// trip, because the other member first checks with the leader that the cluster has a quorum.
-const RECALL_MAX: Duration = Duration::from_secs(4);
+const SUMMARY_TIMEOUT: Duration = Duration::from_secs(4);
 /// After all voters have responded, the node waits this long before it rejoins Raft under its
 /// existing raft id. The delay gives the other members time to elect a leader without this node.
 /// The delay also gives recently added members time to connect. If a member was added after the
 /// data folder was copied, this node does not know about it and cannot connect to it.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REJOIN_WAIT: Duration = Duration::from_secs(3);
 /// How often this node checks for a peer's report of lost data.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Explains why a node is not ready just after booting from a copied or rolled-back data folder.
 /// The node gives a more detailed reason after it has found out which members are unreachable.
-const ASKING: &str = "this data folder is a copy or an older state of itself: the node asks the \
+const CHECKING: &str = "this data folder is a copy or an older state of itself: the node asks the \
                       other members whether it has forgotten something";
 
 /// The next step for a node whose data folder is a copy or was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Verdict {
+enum Decision {
     /// Ask the member with the given raft id to admit this node as a new member.
-    Return(u64),
+    Rejoin(u64),
     /// Rejoin Raft under this node's existing raft id. The node's own term and log might be
     /// outdated, so it catches up to the voters' highest term and rejects candidates whose logs are
     /// behind any voter's.
     Continue {
         /// The highest term that any voter has seen, and the position of the last entry in the most
         /// up-to-date log.
-        floor: Reach,
+        floor: LogState,
         /// The highest boot counter that any member has recorded for this node.
-        starts: u64,
+        boots: u64,
     },
     /// Wait for the voters with these raft ids.
     Wait(BTreeSet<u64>),
@@ -97,54 +97,54 @@ enum Verdict {
 ///
 /// * `own`: a summary of this node's own Raft log. `me` is this node's raft id.
 /// * `others`: the responses of the other members, keyed by raft id.
-/// * `is_patient`: whether enough time ([`PATIENCE`]) has passed for the voters to elect a leader.
+/// * `is_patient`: whether enough time ([`REJOIN_WAIT`]) has passed for the voters to elect a leader.
 ///   The wait begins when all voters have responded.
 fn decide(
-    (me, own): (u64, &Recollection),
-    others: &BTreeMap<u64, Recollection>,
+    (me, own): (u64, &LogSummary),
+    others: &BTreeMap<u64, LogSummary>,
     is_patient: bool,
-) -> Verdict {
+) -> Decision {
     let all = || others.values().chain([own]);
-    let newest = |all: &mut dyn Iterator<Item = &Recollection>| {
-        let newest = all.max_by_key(|one| one.reach.last);
-        newest.map_or((None, BTreeSet::new()), |one| (one.reach.last, one.voters.clone()))
+    let newest = |all: &mut dyn Iterator<Item = &LogSummary>| {
+        let newest = all.max_by_key(|one| one.log_state.last);
+        newest.map_or((None, BTreeSet::new()), |one| (one.log_state.last, one.voters.clone()))
     };
     let (known, listed) = newest(&mut others.values());
-    let is_astray = own.voters.iter().eq([&me]) && !others.is_empty() && own.reach.last > known;
+    let is_astray = own.voters.iter().eq([&me]) && !others.is_empty() && own.log_state.last > known;
     let (last, voters) = if is_astray { (known, listed) } else { newest(&mut all()) };
     let silent = voters.into_iter().filter(|id| *id != me && !others.contains_key(id));
     let missing: BTreeSet<u64> = silent.collect();
     if missing.is_empty() && is_patient && !is_astray {
-        let term = all().map(|one| one.reach.term).max().unwrap_or_default();
-        let starts = all().map(|one| one.starts).max().unwrap_or_default();
-        return Verdict::Continue { floor: Reach { term, last }, starts };
+        let term = all().map(|one| one.log_state.term).max().unwrap_or_default();
+        let boots = all().map(|one| one.boots).max().unwrap_or_default();
+        return Decision::Continue { floor: LogState { term, last }, boots };
     }
-    match others.iter().find(|(_, one)| one.decides) {
-        Some((id, _)) => Verdict::Return(*id),
-        None => Verdict::Wait(missing),
+    match others.iter().find(|(_, one)| one.can_commit) {
+        Some((id, _)) => Decision::Rejoin(*id),
+        None => Decision::Wait(missing),
     }
 }
 
 /// A member that has booted from a copied or rolled-back data folder. The member must not take part
 /// in Raft yet.
-pub(crate) struct Doubtful<'a, W: World> {
+pub(crate) struct RollbackCheck<'a, W: World> {
     pub(crate) world: &'a W,
     pub(crate) disk: &'a W::Disk,
-    pub(crate) desk: &'a FrontDesk<W>,
+    pub(crate) rpc: &'a PeerRpc<W>,
     pub(crate) identity: &'a Identity,
 }
 
-impl<W: World> Doubtful<'_, W> {
+impl<W: World> RollbackCheck<'_, W> {
     /// Waits until this node can safely take part in Raft again under its existing raft id.
     ///
     /// * `boot`: the node's boot count, as stored on its own disk.
     /// * Returns the boot count that the node must use from now on. The boot count in an old copy
     ///   of the data folder might be too low. The corrected count is higher than any boot count
     ///   that the cluster has recorded for this node.
-    /// * Errors: [`Ended::Rejoin`] if the node was admitted as a new member, [`Ended::Removed`] if
+    /// * Errors: [`StopReason::Rejoin`] if the node was admitted as a new member, [`StopReason::Removed`] if
     ///   the node was removed from the cluster, or a storage error.
-    pub(crate) async fn settle(&self, boot: u64) -> Result<u64, StartError> {
-        self.world.explain(ASKING);
+    pub(crate) async fn run(&self, boot: u64) -> Result<u64, StartError> {
+        self.world.explain(CHECKING);
         let mut links = BTreeMap::new();
         let settled = self.wait(boot, &mut links).await;
         links.values().for_each(Link::close);
@@ -153,7 +153,7 @@ impl<W: World> Doubtful<'_, W> {
     }
 
     fn peers(&self) -> &Peers<W> {
-        &self.desk.peers
+        &self.rpc.peers
     }
 
     async fn wait(
@@ -162,17 +162,18 @@ impl<W: World> Doubtful<'_, W> {
         links: &mut BTreeMap<NodeKey, Link<W>>,
     ) -> Result<u64, StartError> {
         let me = self.identity.raft_id;
-        let (own, members, removed, state_time) = self.recollect()?;
+        let (own, members, removed, state_time) = self.load_summary()?;
         // A node that was removed from the cluster might still connect to this node. The peer layer
         // needs the list of removed raft ids, so that it can tell those nodes that they were
         // removed.
         self.peers().set_members(&[], removed);
-        self.desk.recalled.set(own.clone()).ok();
+        self.rpc.log_summary.set(own.clone()).ok();
         let mut names: BTreeMap<u64, String> = BTreeMap::new();
         for one in members {
             names.entry(one.raft_id).or_insert(one.name);
             if one.key != self.peers().key() {
-                let link = || Link::open(self.peers().clone(), one.address, Whom::Node(one.key));
+                let link =
+                    || Link::open(self.peers().clone(), one.address, Expected::Node(one.key));
                 links.entry(one.key).or_insert_with(link);
             }
         }
@@ -182,86 +183,91 @@ impl<W: World> Doubtful<'_, W> {
             // new members might have joined. To reach these members anyway, connect back to every
             // member that connects to this node, using its current address.
             for (key, address) in self.peers().callers() {
-                let link = || Link::open(self.peers().clone(), address.clone(), Whom::Node(key));
+                let link =
+                    || Link::open(self.peers().clone(), address.clone(), Expected::Node(key));
                 links.entry(key).or_insert_with(link).readdress(vec![address]);
             }
             if links.values().any(Link::is_removed) {
-                return Err(StartError::Ended(Ended::Removed));
+                return Err(StartError::Ended(StopReason::Removed));
             }
-            let others = self.ask(links).await;
+            let others = self.request_summaries(links).await;
             let now = self.peers().now();
-            let is_patient = since.is_some_and(|since| now.since(since) >= PATIENCE);
+            let is_patient = since.is_some_and(|since| now.since(since) >= REJOIN_WAIT);
             match decide((me, &own), &others, is_patient) {
-                Verdict::Continue { floor, starts } => {
-                    return self.go_on(boot.max(starts + 1), floor, state_time).await;
+                Decision::Continue { floor, boots } => {
+                    return self.resume(boot.max(boots + 1), floor, state_time).await;
                 }
-                Verdict::Return(id) => {
-                    let link = links.values().find(|link| answers_as(link, id));
+                Decision::Rejoin(id) => {
+                    let link = links.values().find(|link| responds_as(link, id));
                     if let Some(link) = link
                         && let Some(admission) = self.admitted(link).await?
                     {
-                        return Err(self.return_as(admission)?);
+                        return Err(self.rejoin_as(admission)?);
                     }
                 }
-                Verdict::Wait(missing) => {
-                    if let Some(end_sessions) = self.world.told_to_recover()
-                        && others.values().all(|one| one.reach.last <= own.reach.last)
+                Decision::Wait(missing) => {
+                    if let Some(end_sessions) = self.world.recovery_requested()
+                        && others.values().all(|one| one.log_state.last <= own.log_state.last)
                     {
-                        return Err(self.give_up(state_time, end_sessions)?);
+                        return Err(self.recover(state_time, end_sessions)?);
                     }
                     since = if missing.is_empty() { since.or(Some(now)) } else { None };
                     if is_patient || !missing.is_empty() {
-                        self.tell(&missing, &names);
+                        self.report_waiting(&missing, &names);
                     }
                     // If every node changed its network address at the same time, all stored
                     // addresses are stale. In that case, this node's configuration is the only
                     // source of current addresses. This node therefore connects to each configured
                     // address. Each member that is contacted learns this node's new address, and
                     // can then connect to this node.
-                    if !missing.is_empty() && whereabouts::ask(self.peers(), &self.desk.board).await
+                    if !missing.is_empty()
+                        && whereabouts::dial_all(self.peers(), &self.rpc.discovery).await
                     {
-                        return Err(StartError::Ended(Ended::Removed));
+                        return Err(StartError::Ended(StopReason::Removed));
                     }
                 }
             }
-            W::Runtime::sleep(ASK_AGAIN).await;
+            W::Runtime::sleep(RETRY_DELAY).await;
         }
     }
 
     /// Loads the Raft log position, the current members, the raft ids of removed members, and the
     /// time stored in the replicated state.
-    fn recollect(&self) -> Result<(Recollection, Vec<Contact>, Vec<u64>, WallTime), StorageError> {
-        let Recalled { reach, voters, state } = recall(self.disk.database())?;
+    fn load_summary(&self) -> Result<(LogSummary, Vec<Contact>, Vec<u64>, WallTime), StorageError> {
+        let StoredLog { log_state, voters, state } = read_stored_log(self.disk.database())?;
         let own = state.member(NodeId(self.identity.raft_id));
-        let starts = own.map_or(0, |member| member.boot);
+        let boots = own.map_or(0, |member| member.boot);
         // If a member appears twice in the list, the caller uses the first address. Put the
         // addresses from the replicated state first. The addresses in `identity.contacts` were
         // saved when this node joined the cluster, and might be stale.
         let members = contacts(&state).into_iter().chain(self.identity.contacts.iter().cloned());
         let removed = state.members().filter(|(_, member)| !member.is_live());
         let removed = removed.map(|(id, _)| id.0).collect();
-        let recollection = Recollection { reach, voters, starts, decides: false };
-        Ok((recollection, members.collect(), removed, state.now()))
+        let summary = LogSummary { log_state, voters, boots, can_commit: false };
+        Ok((summary, members.collect(), removed, state.now()))
     }
 
     /// Asks all reachable members about their logs.
-    async fn ask(&self, links: &BTreeMap<NodeKey, Link<W>>) -> BTreeMap<u64, Recollection> {
-        let answers = join_all(links.values().map(|link| self.ask_one(link))).await;
-        answers.into_iter().flatten().collect()
+    async fn request_summaries(
+        &self,
+        links: &BTreeMap<NodeKey, Link<W>>,
+    ) -> BTreeMap<u64, LogSummary> {
+        let responses = join_all(links.values().map(|link| self.request_summary(link))).await;
+        responses.into_iter().flatten().collect()
     }
 
-    async fn ask_one(&self, link: &Link<W>) -> Option<(u64, Recollection)> {
-        let answer = link.ask(&Ask::Recall, RECALL_MAX).await;
-        let Ok(Answer::Recalled(recalled)) = answer else { return None };
-        let line = link.line();
-        let Line::Up { hello, .. } = &*line.borrow_watched() else { return None };
+    async fn request_summary(&self, link: &Link<W>) -> Option<(u64, LogSummary)> {
+        let response = link.request(&Request::LogSummary, SUMMARY_TIMEOUT).await;
+        let Ok(Response::LogSummary(recalled)) = response else { return None };
+        let state = link.watch();
+        let LinkState::Up { hello, .. } = &*state.borrow_watched() else { return None };
         let is_member = hello.cluster == Some(self.identity.cluster);
         Some((hello.raft_id.filter(|_| is_member)?, *recalled))
     }
 
     /// Tells the operator which members this node is waiting for, and how to get the node running
     /// again.
-    fn tell(&self, missing: &BTreeSet<u64>, names: &BTreeMap<u64, String>) {
+    fn report_waiting(&self, missing: &BTreeSet<u64>, names: &BTreeMap<u64, String>) {
         let name = |id: &u64| names.get(id).cloned().unwrap_or_else(|| format!("member {id}"));
         let missing = missing.iter().map(name).collect::<Vec<_>>().join(", ");
         let missing = if missing.is_empty() { "none" } else { &missing };
@@ -278,23 +284,25 @@ impl<W: World> Doubtful<'_, W> {
 
     /// Asks a member to admit this node as a new member. Returns `None` if the member rejects the
     /// request or does not respond.
-    async fn admitted(&self, link: &Link<W>) -> Result<Option<Admission>, FormError> {
-        let kept = self.disk.database().meta(Meta::Admission)?;
-        let request = match kept.and_then(|bytes| bytes[..].try_into().ok()) {
+    async fn admitted(&self, link: &Link<W>) -> Result<Option<Admission>, BootstrapError> {
+        let stored = self.disk.database().meta(Meta::Admission)?;
+        let request = match stored.and_then(|bytes| bytes[..].try_into().ok()) {
             Some(request) => request,
-            None => draw_request(self.world, self.disk).await?,
+            None => new_request_id(self.world, self.disk).await?,
         };
-        let ask = Ask::Admit { request, cluster: Some(self.identity.cluster) };
-        match link.ask(&ask, ADMISSION_MAX).await {
-            Ok(Answer::Admitted(admission)) => return Ok(Some(*admission)),
-            Ok(Answer::No(Denial::Because(why))) => tracing::warn!(reason = %why, "not admitted"),
-            Ok(Answer::No(Denial::Refused(why))) => {
+        let message = Request::Admit { request, cluster: Some(self.identity.cluster) };
+        match link.request(&message, ADMISSION_MAX).await {
+            Ok(Response::Admitted(admission)) => return Ok(Some(*admission)),
+            Ok(Response::No(Rejection::Because(why))) => {
+                tracing::warn!(reason = %why, "not admitted")
+            }
+            Ok(Response::No(Rejection::Refused(why))) => {
                 // The state machine always returns the same reply for a given request id. This node
                 // might be reusing the request id with which it first joined the cluster. A retry
                 // with the same request id would be rejected again. Generate a new id for the next
                 // attempt.
                 tracing::info!(reason = %why, "not admitted under this request");
-                draw_request(self.world, self.disk).await?;
+                new_request_id(self.world, self.disk).await?;
             }
             Ok(_) | Err(_) => {}
         }
@@ -303,7 +311,7 @@ impl<W: World> Doubtful<'_, W> {
 
     /// Saves the cluster's `Admission` response, so that this node starts as a new member at its
     /// next boot.
-    fn return_as(&self, admission: Admission) -> Result<StartError, FormError> {
+    fn rejoin_as(&self, admission: Admission) -> Result<StartError, BootstrapError> {
         let cluster = Some(self.identity.cluster);
         let target = admission.members.first().map(|one| one.address.clone()).unwrap_or_default();
         tracing::warn!(
@@ -312,20 +320,25 @@ impl<W: World> Doubtful<'_, W> {
             "this data folder is a copy or an older state of itself: the node returns as a new \
              member, copies everything from the others, and sets this data aside"
         );
-        let granted = Some(Box::new(admission));
-        let intent = Intent::Join { target, from: cluster, to: cluster, granted };
-        self.world.keep(Kept::Intent, Some(&intent.encode()))?;
-        Ok(StartError::Ended(Ended::Rejoin))
+        let admitted = Some(Box::new(admission));
+        let intent =
+            PendingChange::Join { target, from: cluster, to: cluster, admission: admitted };
+        self.world.write_state_file(StateFile::Intent, Some(&intent.encode()))?;
+        Ok(StartError::Ended(StopReason::Rejoin))
     }
 
     /// Carries out `tern cluster recover`, which rebuilds the cluster without the unreachable
     /// members. The node restarts and forms a new single-node cluster from its own data.
-    fn give_up(&self, state_time: WallTime, end_sessions: bool) -> Result<StartError, FormError> {
+    fn recover(
+        &self,
+        state_time: WallTime,
+        end_sessions: bool,
+    ) -> Result<StartError, BootstrapError> {
         let is_old = self.world.now().wall.since(state_time) > SAVED_AGE_MAX;
         let (from, end_sessions) = (self.identity.cluster, end_sessions || is_old);
-        let intent = Intent::Recover { from, end_sessions };
-        self.world.keep(Kept::Intent, Some(&intent.encode()))?;
-        Ok(StartError::Ended(Ended::Recover))
+        let intent = PendingChange::Recover { from, end_sessions };
+        self.world.write_state_file(StateFile::Intent, Some(&intent.encode()))?;
+        Ok(StartError::Ended(StopReason::Recover))
     }
 
     /// Prepares the storage so that this node can take part in Raft again under its existing raft
@@ -337,24 +350,24 @@ impl<W: World> Doubtful<'_, W> {
     ///   estimate of when the data folder was copied. The cluster might have sent more downlinks
     ///   after the data folder was copied. The state machine therefore advances the downlink frame
     ///   counters, so that no value is used twice.
-    async fn go_on(
+    async fn resume(
         &self,
         boot: u64,
-        floor: Reach,
+        floor: LogState,
         state_time: WallTime,
     ) -> Result<u64, StartError> {
         let copied = Op::PutMeta { key: Meta::Copied, value: encode(&state_time) };
-        let mut batch = Batch::new().with(count_start(boot)).with(copied);
+        let mut batch = Batch::new().with(save_boot_counter(boot)).with(copied);
         // Save the highest term and log position, so that this node cannot help to elect a leader
         // that lacks committed entries. If every member's log is empty, no entry can have been
         // lost, so skip this step.
         if let Some(last) = floor.last {
             let leader_id = LeaderId { term: floor.term + 1, voted_for: self.identity.raft_id };
-            let vote = VoteGiven { leader_id, committed: false };
+            let vote = RaftVote { leader_id, committed: false };
             batch.push(Op::PutMeta { key: Meta::Vote, value: encode_vote(&vote) });
             batch.push(Op::PutMeta { key: Meta::Floor, value: encode(&last) });
         }
-        claim(self.disk.database())?.into_iter().for_each(|op| batch.push(op));
+        record_stamp(self.disk.database())?.into_iter().for_each(|op| batch.push(op));
         self.disk.commit(batch).await?;
         tracing::info!(
             "this data folder is a copy, but no member has newer data: the node goes on with it"
@@ -363,28 +376,28 @@ impl<W: World> Doubtful<'_, W> {
     }
 }
 
-fn answers_as<W: World>(link: &Link<W>, id: u64) -> bool {
-    matches!(&*link.line().borrow_watched(), Line::Up { hello, .. } if hello.raft_id == Some(id))
+fn responds_as<W: World>(link: &Link<W>, id: u64) -> bool {
+    matches!(&*link.watch().borrow_watched(), LinkState::Up { hello, .. } if hello.raft_id == Some(id))
 }
 
 /// Stops this node if a peer reports that this node's storage lacks previously acknowledged data.
 /// At its next boot, the node treats its storage as possibly outdated, and checks with the other
 /// members before it takes part in Raft.
-pub(crate) async fn heed<W: World>(
+pub(crate) async fn stop_if_rolled_back<W: World>(
     peers: Peers<W>,
-    office: Arc<Office<W>>,
+    context: Arc<MemberContext<W>>,
     fatal: Fatal<W::Runtime>,
 ) {
     loop {
-        if let Some(why) = peers.forgotten() {
+        if let Some(why) = peers.rolled_back() {
             tracing::error!(reason = %why, "this node has forgotten something: it starts again");
-            let ended = match office.disk.commit(Batch::new().with(disown())).await {
-                Ok(()) => Ended::Again,
-                Err(error) => Ended::Failed(error.to_string()),
+            let ended = match context.disk.commit(Batch::new().with(mark_as_copy())).await {
+                Ok(()) => StopReason::Again,
+                Err(error) => StopReason::Failed(error.to_string()),
             };
             return fatal.raise(ended);
         }
-        W::Runtime::sleep(LOOK_EVERY).await;
+        W::Runtime::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -392,12 +405,17 @@ pub(crate) async fn heed<W: World>(
 mod tests {
     use super::*;
 
-    fn knows(last: (u64, u64), voters: &[u64]) -> Recollection {
-        let reach = Reach { term: last.0, last: Some(last) };
-        Recollection { reach, voters: voters.iter().copied().collect(), starts: 2, decides: false }
+    fn knows(last: (u64, u64), voters: &[u64]) -> LogSummary {
+        let log_state = LogState { term: last.0, last: Some(last) };
+        LogSummary {
+            log_state,
+            voters: voters.iter().copied().collect(),
+            boots: 2,
+            can_commit: false,
+        }
     }
 
-    fn decided(own: &Recollection, others: &[(u64, Recollection)], is_patient: bool) -> Verdict {
+    fn decided(own: &LogSummary, others: &[(u64, LogSummary)], is_patient: bool) -> Decision {
         decide((3, own), &others.iter().cloned().collect(), is_patient)
     }
 
@@ -406,30 +424,30 @@ mod tests {
     #[test]
     fn a_majority_takes_the_copy_in_as_a_new_member() {
         let own = knows((2, 50), THREE);
-        let decides = Recollection { decides: true, ..knows((4, 90), THREE) };
+        let decides = LogSummary { can_commit: true, ..knows((4, 90), THREE) };
         let others = [(1, decides), (2, knows((4, 90), THREE))];
-        assert_eq!(decided(&own, &others, false), Verdict::Return(1));
-        assert_eq!(decided(&own, &others[..1], false), Verdict::Return(1));
-        assert_eq!(decided(&own, &others[1..], true), Verdict::Wait([1].into()));
+        assert_eq!(decided(&own, &others, false), Decision::Rejoin(1));
+        assert_eq!(decided(&own, &others[..1], false), Decision::Rejoin(1));
+        assert_eq!(decided(&own, &others[1..], true), Decision::Wait([1].into()));
     }
 
     #[test]
     fn copies_go_on_when_all_voters_are_there_and_nothing_below_the_longest_log_leads() {
         let own = knows((2, 50), THREE);
         let others = [(1, knows((3, 40), THREE)), (2, knows((2, 90), THREE))];
-        assert_eq!(decided(&own, &others, false), Verdict::Wait(BTreeSet::new()));
-        let floor = Reach { term: 3, last: Some((3, 40)) };
-        assert_eq!(decided(&own, &others, true), Verdict::Continue { floor, starts: 2 });
+        assert_eq!(decided(&own, &others, false), Decision::Wait(BTreeSet::new()));
+        let floor = LogState { term: 3, last: Some((3, 40)) };
+        assert_eq!(decided(&own, &others, true), Decision::Continue { floor, boots: 2 });
     }
 
     #[test]
     fn a_node_without_other_members_goes_on() {
         let own = knows((2, 50), &[3]);
-        assert_eq!(decided(&own, &[], false), Verdict::Wait(BTreeSet::new()));
-        let Verdict::Continue { floor, .. } = decided(&own, &[], true) else {
+        assert_eq!(decided(&own, &[], false), Decision::Wait(BTreeSet::new()));
+        let Decision::Continue { floor, .. } = decided(&own, &[], true) else {
             panic!("it must not wait for anybody");
         };
-        assert_eq!(floor, own.reach);
+        assert_eq!(floor, own.log_state);
     }
 
     #[test]
@@ -437,14 +455,14 @@ mod tests {
         // Two new members joined after this node's data folder was copied.
         let own = knows((2, 50), &[3]);
         let others = [(1_009, knows((2, 70), &[3, 1_009, 1_020]))];
-        assert_eq!(decided(&own, &others, true), Verdict::Wait([1_020].into()));
+        assert_eq!(decided(&own, &others, true), Decision::Wait([1_020].into()));
         // This node has kept running in isolation, while the other members have carried on without
         // it.
         let alone = knows((9, 60), &[3]);
-        assert_eq!(decided(&alone, &others, true), Verdict::Wait([1_020].into()));
+        assert_eq!(decided(&alone, &others, true), Decision::Wait([1_020].into()));
         let others = [(1_009, knows((2, 70), &[3, 1_009]))];
-        assert_eq!(decided(&alone, &others, true), Verdict::Wait(BTreeSet::new()));
+        assert_eq!(decided(&alone, &others, true), Decision::Wait(BTreeSet::new()));
         let behind = knows((2, 60), &[3]);
-        assert!(matches!(decided(&behind, &others, true), Verdict::Continue { .. }));
+        assert!(matches!(decided(&behind, &others, true), Decision::Continue { .. }));
     }
 }

@@ -5,8 +5,8 @@
 //! A Raft member must never forget its votes or the log entries that it has acknowledged. A copy of
 //! the storage file lacks any votes and log entries that the member wrote after the copy was made.
 //! To detect that the storage file has been copied, the node records the file's inode and creation
-//! time ([`Stamp`]) inside the file. A node that boots from a copied storage file therefore cannot
-//! simply resume its role in Raft. The [`crate::doubt`] module decides how a node with a copied
+//! time ([`FileStamp`]) inside the file. A node that boots from a copied storage file therefore cannot
+//! simply resume its role in Raft. The [`crate::mark_suspect`] module decides how a node with a copied
 //! storage file can rejoin the cluster.
 
 use bytes::Bytes;
@@ -20,46 +20,46 @@ use store::State;
 use store::model::Device;
 
 use crate::disk::Disk;
-use crate::forming::{FormError, Formed};
+use crate::forming::{BootstrapError, Bootstrapped};
 use crate::identity::{Identity, decode, encode};
-use crate::message::recall::Reach;
-use crate::reach::reach_of;
-use crate::recall::recall;
-use crate::storage::{Batch, Database, Meta, Op, Stamp, StorageError};
+use crate::message::recall::LogState;
+use crate::reach::log_state_of;
+use crate::recall::read_stored_log;
+use crate::storage::{Batch, Database, FileStamp, Meta, Op, StorageError};
 
 /// The result of examining the data folder at boot.
-pub(crate) struct Found {
+pub(crate) struct FolderState {
     /// The cluster and the member that the storage belongs to, or `None` if the storage is new.
     pub(crate) identity: Option<Identity>,
     /// The boot counter: how many times the node has booted, including this time.
     pub(crate) boot: u64,
-    pub(crate) reach: Reach,
+    pub(crate) log_state: LogState,
     /// Whether the node might have forgotten votes that it cast or log entries that it
     /// acknowledged.
-    pub(crate) is_doubtful: bool,
+    pub(crate) is_maybe_stale: bool,
 }
 
 /// Reads the storage and increments the node's stored boot counter. The counter records how often
 /// the node has booted. Its new value is written to disk before the node sends any message.
 ///
 /// * Errors: the storage cannot be read or written.
-pub(crate) async fn examine(disk: &impl Disk) -> Result<Found, StorageError> {
+pub(crate) async fn examine(disk: &impl Disk) -> Result<FolderState, StorageError> {
     let database = disk.database();
-    let (identity, reach) = (Identity::read(database)?, reach_of(database)?);
-    let is_doubtful = identity.is_some() && is_copy(database)?;
+    let (identity, log_state) = (Identity::read(database)?, log_state_of(database)?);
+    let is_maybe_stale = identity.is_some() && is_copy(database)?;
     let last = database.meta(Meta::Boot)?;
     let last = last.and_then(|bytes| Some(u64::from_le_bytes(bytes.as_ref().try_into().ok()?)));
     let boot = last.unwrap_or(0) + 1;
-    let mut batch = Batch::new().with(count_start(boot));
-    if !is_doubtful {
-        claim(database)?.into_iter().for_each(|op| batch.push(op));
+    let mut batch = Batch::new().with(save_boot_counter(boot));
+    if !is_maybe_stale {
+        record_stamp(database)?.into_iter().for_each(|op| batch.push(op));
     }
     disk.commit(batch).await?;
-    Ok(Found { identity, boot, reach, is_doubtful })
+    Ok(FolderState { identity, boot, log_state, is_maybe_stale })
 }
 
 /// Returns the storage operation that saves the boot counter.
-pub(crate) fn count_start(boot: u64) -> Op {
+pub(crate) fn save_boot_counter(boot: u64) -> Op {
     Op::PutMeta { key: Meta::Boot, value: Bytes::copy_from_slice(&boot.to_le_bytes()) }
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn count_start(boot: u64) -> Op {
 /// backend does not report an inode and a creation time.
 ///
 /// * Errors: the file's metadata cannot be read.
-pub(crate) fn claim(database: &Database) -> Result<Option<Op>, StorageError> {
+pub(crate) fn record_stamp(database: &Database) -> Result<Option<Op>, StorageError> {
     let stamp = database.stamp()?;
     Ok(stamp.map(|stamp| Op::PutMeta { key: Meta::File, value: encode(&stamp) }))
 }
@@ -77,7 +77,7 @@ pub(crate) fn claim(database: &Database) -> Result<Option<Op>, StorageError> {
 /// this write when a peer reports that the node has lost acknowledged data. A node that boots from
 /// a file marked as a copy does not take part in Raft right away. It first asks the other members
 /// for their last log positions.
-pub(crate) const fn disown() -> Op {
+pub(crate) const fn mark_as_copy() -> Op {
     Op::PutMeta { key: Meta::File, value: Bytes::new() }
 }
 
@@ -111,14 +111,14 @@ fn is_copy(database: &Database) -> Result<bool, StorageError> {
     if noted.is_empty() {
         return Ok(true);
     }
-    let noted: Stamp = decode("file", &noted)?;
+    let noted: FileStamp = decode("file", &noted)?;
     Ok(database.stamp()?.is_some_and(|now| now.is_other_than(&noted)))
 }
 
 /// Fingerprints of the node's identity key and data encryption key. The node saves the key
 /// fingerprints in its storage file, and compares them at boot to detect a replaced key file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-struct Keys {
+struct KeyFingerprints {
     /// The public half of the node's identity key.
     #[n(0)]
     node: NodeKey,
@@ -134,37 +134,37 @@ struct Keys {
 /// checks.
 ///
 /// * `node`: the public half of the node's identity key.
-/// * Errors: [`FormError::ForeignDataKey`], [`FormError::ForeignNodeKey`], or a storage error.
+/// * Errors: [`BootstrapError::ForeignDataKey`], [`BootstrapError::ForeignNodeKey`], or a storage error.
 pub(crate) async fn check_keys(
     disk: &impl Disk,
     node: NodeKey,
-    formed: &Formed,
-) -> Result<(), FormError> {
+    bootstrapped: &Bootstrapped,
+) -> Result<(), BootstrapError> {
     let database = disk.database();
     let mut data = [0; 16];
-    data.copy_from_slice(&Sha256::digest(&formed.data_key[..])[..16]);
-    let keys = Keys { node, data };
+    data.copy_from_slice(&Sha256::digest(&bootstrapped.data_key[..])[..16]);
+    let keys = KeyFingerprints { node, data };
     match database.meta(Meta::Keys)? {
         Some(noted) => {
-            let noted: Keys = decode("keys", &noted)?;
+            let noted: KeyFingerprints = decode("keys", &noted)?;
             if noted == keys {
                 return Ok(());
             }
             if noted.data != keys.data {
-                return Err(FormError::ForeignDataKey);
+                return Err(BootstrapError::ForeignDataKey);
             }
             // The other members identify this node by its identity key, and would not recognise it
             // under a new key. A changed identity key is therefore an error, unless the cluster has
             // no other voters.
-            if !recall(database)?.voters.iter().eq([&formed.identity.raft_id]) {
-                return Err(FormError::ForeignNodeKey);
+            if !read_stored_log(database)?.voters.iter().eq([&bootstrapped.identity.raft_id]) {
+                return Err(BootstrapError::ForeignNodeKey);
             }
             tracing::warn!("node.key is another one than before: the node is alone and goes on");
         }
         // No key fingerprints are stored, because the storage is new or was written by an older
         // Tern version.
-        None if !opens(&recall(database)?.state, &formed.data_key) => {
-            return Err(FormError::ForeignDataKey);
+        None if !decrypts(&read_stored_log(database)?.state, &bootstrapped.data_key) => {
+            return Err(BootstrapError::ForeignDataKey);
         }
         None => {}
     }
@@ -175,7 +175,7 @@ pub(crate) async fn check_keys(
 
 /// Returns whether `data_key` decrypts the device keys in the replicated state. All device keys are
 /// encrypted with the same key, so testing one device is enough.
-fn opens(state: &State, data_key: &[u8; 32]) -> bool {
+fn decrypts(state: &State, data_key: &[u8; 32]) -> bool {
     let sealed = |device: &Device| {
         let root = device.keys.as_ref().map(|keys| (aad_root(device.dev_eui), &keys.nwk_key));
         let session = device.session.as_ref();

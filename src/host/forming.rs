@@ -13,29 +13,29 @@ use bytes::Bytes;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use clock::Duration;
-use cluster::founding::{Electorate, Genesis, Message, SeedList};
+use cluster::founding::{BootstrapRecord, Electorate, Message, SeedList};
 use cluster::identity::{NodeKey, PeerAddress};
 use sabotage::Bug;
 use sha2::{Digest as _, Sha256};
 use store::Id;
 use zeroize::Zeroizing;
 
-use crate::discovery::calls::{Calls, attempts, is_open_cluster};
-use crate::discovery::{Board, Subject};
+use crate::discovery::calls::{CandidateLinks, attempts, is_open_cluster};
+use crate::discovery::{DiscoveryHandle, Problem};
 use crate::disk::Disk;
-use crate::identity::{Identity, Intent};
+use crate::identity::{Identity, PendingChange};
 use crate::mailbox::Inbox;
-use crate::message::peer::{Admission, Answer, Ask, Denial};
-use crate::peer::link::{Line, Whom};
+use crate::message::peer::{Admission, Rejection, Request, Response};
+use crate::peer::link::{Expected, LinkState};
 use crate::peer::{Contact, Peers, SAME_NODE};
 use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Meta, Op};
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// How long this node waits for a member to respond to a request to join the cluster.
 pub(crate) const ADMISSION_MAX: Duration = Duration::from_secs(8);
 /// Delay before this node retries its request to join the cluster.
-pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(500);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The message shown to the operator when the cluster has no quorum and therefore cannot admit this
 /// node.
@@ -44,7 +44,7 @@ const NO_MAJORITY: &str = "the cluster that was found has no majority, and admit
 
 /// The ways in which a node with empty storage can become a cluster member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Beginning {
+pub enum BootstrapMode {
     /// The node founds a new single-node cluster.
     Alone,
     /// The node founds a cluster together with the nodes at these addresses. If one of the seed
@@ -54,7 +54,7 @@ pub enum Beginning {
     /// it to a cluster.
     Join(Vec<PeerAddress>),
     /// The node uses automatic discovery to find other nodes. The discovery task publishes their
-    /// addresses in a shared [`Board`]. The node joins the cluster of the discovered nodes, or
+    /// addresses in a shared [`DiscoveryHandle`]. The node joins the cluster of the discovered nodes, or
     /// founds a cluster with them if none exists yet.
     Discover {
         /// The expected number of nodes in the initial cluster, from 1 to 9. Founding the cluster
@@ -63,7 +63,7 @@ pub enum Beginning {
     },
 }
 
-impl Beginning {
+impl BootstrapMode {
     /// Returns the nodes that vote on creating a new cluster, or `None` if this node takes part in
     /// no such vote.
     fn electorate(&self) -> Option<Electorate> {
@@ -89,32 +89,32 @@ impl Beginning {
 /// cluster. Returns `None` if no change is in progress.
 ///
 /// * Errors: the stored membership change cannot be read.
-pub(crate) fn intent_of<W: World>(world: &W) -> Result<Option<Intent>, FormError> {
-    Ok(world.kept(Kept::Intent)?.and_then(|bytes| Intent::decode(&bytes)))
+pub(crate) fn intent_of<W: World>(world: &W) -> Result<Option<PendingChange>, BootstrapError> {
+    Ok(world.read_state_file(StateFile::Intent)?.and_then(|bytes| PendingChange::decode(&bytes)))
 }
 
 /// A message about the founding of a cluster, received from another node.
-pub(crate) struct Heard {
+pub(crate) struct BootstrapMessage {
     pub(crate) from: NodeKey,
     pub(crate) message: Message,
 }
 
 /// A node's identity as a cluster member, together with its data encryption key. The data key
 /// encrypts the secrets in the node's storage.
-pub(crate) struct Formed {
+pub(crate) struct Bootstrapped {
     pub(crate) identity: Identity,
     pub(crate) data_key: Zeroizing<[u8; 32]>,
 }
 
 /// The reason why the node did not become a member of a cluster.
 #[derive(Debug, thiserror::Error)]
-pub enum FormError {
+pub enum BootstrapError {
     /// Reading or writing the storage failed.
     #[error(transparent)]
     Storage(#[from] crate::storage::StorageError),
     /// One of the small files next to the node's storage file could not be read or written.
     #[error("cannot read or write what this node keeps beside its storage: {0}")]
-    Kept(#[from] std::io::Error),
+    StateFile(#[from] std::io::Error),
     /// The stored identity key has the wrong length. The number is the length of the stored key, in
     /// bytes.
     #[error(
@@ -147,10 +147,10 @@ pub enum FormError {
     ForeignNodeKey,
     /// The node's stored Paxos promises cannot be read.
     #[error("the founding that was under way cannot be resumed: {0}")]
-    Founding(String),
+    PaxosState(String),
 }
 
-pub(crate) struct Forming<W: World> {
+pub(crate) struct Bootstrapper<W: World> {
     pub(crate) world: W,
     pub(crate) disk: W::Disk,
     pub(crate) peers: Peers<W>,
@@ -160,37 +160,40 @@ pub(crate) struct Forming<W: World> {
     pub(crate) address: PeerAddress,
     /// State shared with the discovery task. The discovery task adds the peer addresses that it
     /// finds. This node records in the shared state whether it could connect to each address.
-    pub(crate) board: Board,
+    pub(crate) discovery: DiscoveryHandle,
     /// Id of the cluster that the node must join. `None` if the node is allowed to join any
     /// cluster.
     pub(crate) wanted: Option<Id>,
     /// The cluster's response to this node's join request, if the node has already been admitted.
-    pub(crate) granted: Option<Box<Admission>>,
-    pub(crate) heard: Inbox<W::Runtime, Heard>,
+    pub(crate) admission: Option<Box<Admission>>,
+    pub(crate) inbox: Inbox<W::Runtime, BootstrapMessage>,
 }
 
-impl<W: World> Forming<W> {
+impl<W: World> Bootstrapper<W> {
     /// Makes the node a cluster member, unless the node already belongs to a cluster.
-    pub(crate) async fn form(&mut self, beginning: &Beginning) -> Result<Formed, FormError> {
+    pub(crate) async fn run(
+        &mut self,
+        bootstrap_mode: &BootstrapMode,
+    ) -> Result<Bootstrapped, BootstrapError> {
         if let Some(identity) = Identity::read(self.disk.database())? {
-            let data_key = self.kept_key()?.ok_or(FormError::DataKey)?;
-            if let Beginning::Join(targets) = beginning {
+            let data_key = self.stored_key()?.ok_or(BootstrapError::DataKey)?;
+            if let BootstrapMode::Join(targets) = bootstrap_mode {
                 let target = targets.last().map(ToString::to_string);
                 tracing::info!(target, "not asked for admission: this node has a cluster already");
             }
-            return Ok(Formed { identity, data_key });
+            return Ok(Bootstrapped { identity, data_key });
         }
-        if let Some(granted) = self.granted.take() {
-            return self.begin_as(*granted).await;
+        if let Some(admission) = self.admission.take() {
+            return self.begin_as(*admission).await;
         }
-        let formed = match beginning {
-            Beginning::Alone | Beginning::Seeds(_) | Beginning::Discover { .. } => {
-                match beginning.electorate() {
+        let bootstrapped = match bootstrap_mode {
+            BootstrapMode::Alone | BootstrapMode::Seeds(_) | BootstrapMode::Discover { .. } => {
+                match bootstrap_mode.electorate() {
                     Some(electorate) => self.with_others(electorate).await,
                     None => self.alone().await,
                 }
             }
-            Beginning::Join(targets) => {
+            BootstrapMode::Join(targets) => {
                 let others = targets.iter().filter(|target| **target != self.address);
                 let mut asked: Vec<String> = others.map(ToString::to_string).collect();
                 if asked.is_empty() {
@@ -204,13 +207,13 @@ impl<W: World> Forming<W> {
                 self.admitted(asked).await
             }
         };
-        self.board.advise(Subject::Waiting, None);
-        formed
+        self.discovery.advise(Problem::Waiting, None);
+        bootstrapped
     }
 
-    fn kept_key(&self) -> Result<Option<Zeroizing<[u8; 32]>>, FormError> {
-        let Some(bytes) = self.world.kept(Kept::DataKey)? else { return Ok(None) };
-        let key = bytes.as_slice().try_into().map_err(|_| FormError::DataKey)?;
+    fn stored_key(&self) -> Result<Option<Zeroizing<[u8; 32]>>, BootstrapError> {
+        let Some(bytes) = self.world.read_state_file(StateFile::DataKey)? else { return Ok(None) };
+        let key = bytes.as_slice().try_into().map_err(|_| BootstrapError::DataKey)?;
         Ok(Some(Zeroizing::new(key)))
     }
 
@@ -222,36 +225,36 @@ impl<W: World> Forming<W> {
         &self,
         identity: Identity,
         data_key: Zeroizing<[u8; 32]>,
-    ) -> Result<Formed, FormError> {
-        self.world.keep(Kept::DataKey, Some(&data_key[..]))?;
+    ) -> Result<Bootstrapped, BootstrapError> {
+        self.world.write_state_file(StateFile::DataKey, Some(&data_key[..]))?;
         identity.write(&self.disk).await?;
-        Ok(Formed { identity, data_key })
+        Ok(Bootstrapped { identity, data_key })
     }
 
     /// Returns whether the list of peer addresses can change while this node is looking for its
     /// cluster.
     fn discovers(&self) -> bool {
-        self.peers.hello().posture.is_some()
+        self.peers.hello().discovery_state.is_some()
     }
 
     /// Returns the addresses found by discovery, plus the addresses of the nodes that have
     /// connected to this node.
     fn candidates(&self) -> Vec<String> {
-        [self.board.addresses(), self.peers.visitors()].concat()
+        [self.discovery.addresses(), self.peers.visitors()].concat()
     }
 
     /// Tells the operator why the cluster has not admitted this node.
     fn explain(&self, why: &str) {
-        if self.board.advise(Subject::Waiting, Some(why.to_owned())) {
+        if self.discovery.advise(Problem::Waiting, Some(why.to_owned())) {
             tracing::warn!(reason = why, "not admitted");
         }
     }
 
     /// Records the state of each outgoing connection, so that the operator can see how discovery is
     /// going.
-    fn report(&self, calls: &Calls<W>) {
-        let attempts = attempts(&self.peers.hello(), &self.board.addresses(), &calls.lines());
-        self.board.report(attempts);
+    fn report(&self, calls: &CandidateLinks<W>) {
+        let attempts = attempts(&self.peers.hello(), &self.discovery.addresses(), &calls.states());
+        self.discovery.report(attempts);
     }
 
     fn contact(&self, raft_id: u64) -> Contact {
@@ -259,17 +262,17 @@ impl<W: World> Forming<W> {
         Contact { raft_id, key: self.peers.key(), name, address, boot: 0 }
     }
 
-    async fn alone(&self) -> Result<Formed, FormError> {
-        let data_key = match self.kept_key()? {
-            Some(kept) => kept,
+    async fn alone(&self) -> Result<Bootstrapped, BootstrapError> {
+        let data_key = match self.stored_key()? {
+            Some(stored) => stored,
             None => Zeroizing::new(self.world.seed()),
         };
         let identity = Identity {
-            cluster: draw_id(&self.world.seed()),
+            cluster: random_id(&self.world.seed()),
             raft_id: 1,
-            founders: BTreeSet::from([1]),
+            initial_voters: BTreeSet::from([1]),
             contacts: vec![self.contact(1)],
-            genesis: None,
+            bootstrap_record: None,
         };
         self.begin(identity, data_key).await
     }
@@ -278,14 +281,14 @@ impl<W: World> Forming<W> {
     /// node. With discovery enabled, the node also sends its join request to any cluster member
     /// that it discovers. If `wanted` names a specific cluster, the node asks only the addresses in
     /// `targets`.
-    async fn admitted(&self, targets: Vec<String>) -> Result<Formed, FormError> {
+    async fn admitted(&self, targets: Vec<String>) -> Result<Bootstrapped, BootstrapError> {
         let discovers = self.discovers() && self.wanted.is_none();
-        let whom = if discovers { Whom::Guessed } else { Whom::Anybody };
-        let mut calls = Calls::open(&self.peers, &targets, whom);
-        let kept = self.disk.database().meta(Meta::Admission)?;
-        let mut request = match kept.and_then(|bytes| bytes[..].try_into().ok()) {
+        let expected = if discovers { Expected::Guessed } else { Expected::Any };
+        let mut calls = CandidateLinks::open(&self.peers, &targets, expected);
+        let stored = self.disk.database().meta(Meta::Admission)?;
+        let mut request = match stored.and_then(|bytes| bytes[..].try_into().ok()) {
             Some(request) if !sabotage::planted(Bug::AdmissionRenamed) => request,
-            _ => self.draw_request().await?,
+            _ => self.new_request_id().await?,
         };
         let admission = loop {
             let mut found = None;
@@ -295,45 +298,48 @@ impl<W: World> Forming<W> {
             self.report(&calls);
             for link in calls.links() {
                 let is_open =
-                    matches!(link.now(), Line::Up { hello, .. } if is_open_cluster(&hello));
+                    matches!(link.state(), LinkState::Up { hello, .. } if is_open_cluster(&hello));
                 if discovers && (found.is_some() || !is_open) {
                     continue;
                 }
-                match link.ask(&Ask::Admit { request, cluster: self.wanted }, ADMISSION_MAX).await {
-                    Ok(Answer::Admitted(admission)) => found = Some(*admission),
+                match link
+                    .request(&Request::Admit { request, cluster: self.wanted }, ADMISSION_MAX)
+                    .await
+                {
+                    Ok(Response::Admitted(admission)) => found = Some(*admission),
                     // Keep the same request id when asking to join again. An earlier join request
                     // that timed out might still be committed later. A retry under a new id would
                     // look like a separate request. The cluster would then assign this node a raft
                     // id for each of the two requests, and the second raft id would replace the
                     // first.
-                    Ok(Answer::No(Denial::Because(why))) => {
+                    Ok(Response::No(Rejection::Because(why))) => {
                         self.peers.note(format!("not admitted: {why}"), |count| {
                             tracing::warn!(reason = %why, count, "not admitted here");
                         });
                     }
-                    Ok(Answer::No(Denial::Refused(why))) => {
-                        self.board.advise(Subject::Waiting, discovers.then(|| why.clone()));
+                    Ok(Response::No(Rejection::Refused(why))) => {
+                        self.discovery.advise(Problem::Waiting, discovers.then(|| why.clone()));
                         self.peers.note(format!("refused: {why}"), |count| {
                             tracing::warn!(reason = %why, count, "not admitted");
                         });
                         // The state machine always returns the same reply for a given request id.
                         // Retrying a rejected request under the same id would fail again, so
                         // generate a new id.
-                        request = self.draw_request().await?;
+                        request = self.new_request_id().await?;
                     }
-                    Ok(Answer::No(Denial::NoQuorum)) if discovers => self.explain(NO_MAJORITY),
+                    Ok(Response::No(Rejection::NoQuorum)) if discovers => self.explain(NO_MAJORITY),
                     Ok(_) | Err(_) => {}
                 }
             }
             match found {
                 Some(admission) => break admission,
-                None => W::Runtime::sleep(ASK_AGAIN).await,
+                None => W::Runtime::sleep(RETRY_DELAY).await,
             }
             if discovers {
                 // A peer might have joined a cluster since this node connected to it. Peers send
                 // their cluster id only in the handshake, so reconnect to get the current id.
                 calls.retain(
-                    |_, line| !matches!(line, Line::Up { hello, .. } if !is_open_cluster(hello)),
+                    |_, state| !matches!(state, LinkState::Up { hello, .. } if !is_open_cluster(hello)),
                 );
             }
         };
@@ -344,39 +350,46 @@ impl<W: World> Forming<W> {
     /// Saves the raft id, the member list and the key that the cluster sent when it admitted this
     /// node. Returns the node's identity as a member, and the key that encrypts the secrets in its
     /// storage.
-    async fn begin_as(&self, admission: Admission) -> Result<Formed, FormError> {
+    async fn begin_as(&self, admission: Admission) -> Result<Bootstrapped, BootstrapError> {
         let Admission { cluster, raft_id, data_key, members } = admission;
         let identity = Identity {
             cluster,
             raft_id,
-            founders: BTreeSet::new(),
+            initial_voters: BTreeSet::new(),
             contacts: members,
-            genesis: None,
+            bootstrap_record: None,
         };
         self.begin(identity, Zeroizing::new(data_key)).await
     }
 
-    async fn draw_request(&self) -> Result<[u8; 16], FormError> {
-        draw_request(&self.world, &self.disk).await
+    async fn new_request_id(&self) -> Result<[u8; 16], BootstrapError> {
+        new_request_id(&self.world, &self.disk).await
     }
 
-    async fn as_founder(&self, genesis: Genesis) -> Result<Formed, FormError> {
-        let own = genesis.raft_id(self.peers.key());
+    async fn as_initial_voter(
+        &self,
+        bootstrap_record: BootstrapRecord,
+    ) -> Result<Bootstrapped, BootstrapError> {
+        let own = bootstrap_record.raft_id(self.peers.key());
         let Some(raft_id) = own else {
-            let mut founders = addresses_of(&genesis);
-            founders.retain(|founder| *founder != self.address.to_string());
-            return self.admitted(founders).await;
+            let mut initial_voters = addresses_of(&bootstrap_record);
+            initial_voters.retain(|founder| *founder != self.address.to_string());
+            return self.admitted(initial_voters).await;
         };
-        let cluster = Id(genesis.cluster_id);
-        let data_key = self.unseal(cluster, &genesis.sealed_key).ok_or_else(|| {
-            FormError::Founding("the agreed data key cannot be opened: another cookie?".into())
+        let cluster = Id(bootstrap_record.cluster_id);
+        let data_key = self.unseal(cluster, &bootstrap_record.sealed_key).ok_or_else(|| {
+            BootstrapError::PaxosState(
+                "the agreed data key cannot be opened: another cookie?".into(),
+            )
         })?;
         let identity = Identity {
             cluster,
             raft_id,
-            founders: genesis.voters.iter().map(|voter| voter.raft_id).collect(),
-            contacts: contacts_of(&genesis),
-            genesis: Some(minicbor::to_vec(&genesis).expect("writing to a vector cannot fail")),
+            initial_voters: bootstrap_record.voters.iter().map(|voter| voter.raft_id).collect(),
+            contacts: contacts_of(&bootstrap_record),
+            bootstrap_record: Some(
+                minicbor::to_vec(&bootstrap_record).expect("writing to a vector cannot fail"),
+            ),
         };
         self.begin(identity, data_key).await
     }
@@ -416,10 +429,10 @@ impl<W: World> Forming<W> {
 /// the node sent before the restart might still be committed later. A retry under a new id would
 /// look like a separate request. The cluster would then assign this node a raft id for each of the
 /// two requests, and the second raft id would replace the first.
-pub(crate) async fn draw_request<W: World>(
+pub(crate) async fn new_request_id<W: World>(
     world: &W,
     disk: &W::Disk,
-) -> Result<[u8; 16], FormError> {
+) -> Result<[u8; 16], BootstrapError> {
     let mut request = [0; 16];
     request.copy_from_slice(&world.seed()[..16]);
     let value = Bytes::copy_from_slice(&request);
@@ -430,8 +443,8 @@ pub(crate) async fn draw_request<W: World>(
 
 /// Returns the contact details of each initial member of the cluster: its raft id, key, name and
 /// address.
-pub(crate) fn contacts_of(genesis: &Genesis) -> Vec<Contact> {
-    let voters = genesis.voters.iter();
+pub(crate) fn contacts_of(bootstrap_record: &BootstrapRecord) -> Vec<Contact> {
+    let voters = bootstrap_record.voters.iter();
     voters
         .map(|voter| Contact {
             raft_id: voter.raft_id,
@@ -443,11 +456,11 @@ pub(crate) fn contacts_of(genesis: &Genesis) -> Vec<Contact> {
         .collect()
 }
 
-fn addresses_of(genesis: &Genesis) -> Vec<String> {
-    genesis.voters.iter().map(|voter| voter.address.clone()).collect()
+fn addresses_of(bootstrap_record: &BootstrapRecord) -> Vec<String> {
+    bootstrap_record.voters.iter().map(|voter| voter.address.clone()).collect()
 }
 
-pub(crate) fn draw_id(seed: &[u8; 32]) -> Id {
+pub(crate) fn random_id(seed: &[u8; 32]) -> Id {
     let mut bytes = [0; 16];
     bytes.copy_from_slice(&seed[..16]);
     Id::from_random(bytes)

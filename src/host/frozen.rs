@@ -7,7 +7,7 @@ use crate::handle::Handle;
 use crate::world::World;
 
 /// A copy of a node's state at one position in the Raft log, taken for a backup.
-pub struct Frozen<W: World> {
+pub struct BackupSource<W: World> {
     /// A clone of the replicated state. Cloning the state is cheap.
     pub state: State,
     /// The node's storage. The event log is read from this storage when the backup is written.
@@ -24,12 +24,12 @@ impl<W: World> Handle<W> {
     /// includes all log entries that were committed before the call.
     ///
     /// * Returns `None` if the node has stopped or does not know its cluster yet.
-    pub async fn freeze(&self) -> Option<Frozen<W>> {
+    pub async fn backup_source(&self) -> Option<BackupSource<W>> {
         let is_alone = self.consensus.is_alone();
-        let has_quorum = is_alone || self.office.read_barrier(&self.peers).await;
-        let state = self.office.look(State::clone).await?;
+        let has_quorum = is_alone || self.context.read_barrier(&self.peers).await;
+        let state = self.context.with_state(State::clone).await?;
         state.cluster()?;
-        let (disk, data_key) = (self.office.disk.clone(), self.office.data_key.clone());
-        Some(Frozen { state, disk, data_key, has_quorum })
+        let (disk, data_key) = (self.context.disk.clone(), self.context.data_key.clone());
+        Some(BackupSource { state, disk, data_key, has_quorum })
     }
 }

@@ -20,20 +20,20 @@ const PROPOSAL_MS: [u64; 8] = [1, 3, 10, 30, 100, 300, 1_000, 3_000];
 /// Statistics on the count and duration of this node's Raft proposals. The proposer updates these
 /// statistics, while other tasks read them concurrently to report metrics.
 #[derive(Debug)]
-pub(crate) struct Proposals {
+pub(crate) struct ProposalStats {
     /// Number of proposals that the cluster has not committed yet.
     waiting: AtomicUsize,
     /// Histogram of the time from submitting a proposal to applying it.
     times: Histogram,
 }
 
-impl Default for Proposals {
+impl Default for ProposalStats {
     fn default() -> Self {
         Self { waiting: AtomicUsize::new(0), times: Histogram::new(&PROPOSAL_MS) }
     }
 }
 
-impl Proposals {
+impl ProposalStats {
     /// Records how many proposals are waiting to be committed.
     pub(crate) fn set_waiting(&self, waiting: usize) {
         self.waiting.store(waiting, Ordering::Relaxed);
@@ -43,7 +43,7 @@ impl Proposals {
     ///
     /// * `after`: the time from submitting the proposal until this node applied the committed
     ///   entry.
-    pub(crate) fn decided(&self, after: Duration) {
+    pub(crate) fn committed(&self, after: Duration) {
         self.times.observe(after);
     }
 }
@@ -51,7 +51,7 @@ impl Proposals {
 /// A snapshot of a node's measurements, from which the metrics are built. The default value
 /// describes a node that has just booted.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct Stats {
     /// The percentage of the last few seconds during which the node's main loop was busy.
     pub(crate) load: u32,
     /// Free disk space for new data, in bytes. `None` if the free disk space is unknown.
@@ -68,10 +68,10 @@ pub struct Figures {
     /// member's clock offset is unknown.
     pub(crate) clocks: BTreeMap<u64, Option<i64>>,
     /// Statistics on the count and duration of this node's Raft proposals since the node booted.
-    pub(crate) proposals: Arc<Proposals>,
+    pub(crate) proposals: Arc<ProposalStats>,
 }
 
-impl Figures {
+impl Stats {
     /// Converts the measurements to `Metric` values, the type that [`node::Node`] also uses for its
     /// own metrics.
     pub fn metrics(&self) -> Vec<Metric> {
@@ -134,14 +134,14 @@ mod tests {
 
     #[test]
     fn what_is_not_known_has_no_sample() {
-        let figures = Figures::default();
+        let stats = Stats::default();
         let of = |name: &str| {
-            let all = figures.metrics();
+            let all = stats.metrics();
             all.into_iter().find(|metric| metric.name == name).unwrap().samples
         };
         assert!(of("tern_disk_free_bytes").is_empty() && of("tern_log_lag_entries").is_empty());
-        figures.proposals.set_waiting(2);
-        figures.proposals.decided(Duration::from_millis(10));
+        stats.proposals.set_waiting(2);
+        stats.proposals.committed(Duration::from_millis(10));
         assert_eq!(of("tern_proposals_waiting"), [(Vec::new(), 2.0)]);
         let buckets = of("tern_proposal_seconds").into_iter().map(|(_, count)| count);
         assert_eq!(

@@ -11,27 +11,27 @@ use node::api::wire::Health;
 use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use node::{CallId, Input};
 use sabotage::Bug;
-use store::{Id, Nameplate, NodeId};
+use store::{Id, NodeId, NodeIdentity};
 use zeroize::Zeroizing;
 
-use crate::desk::Office;
-use crate::discovery::Board;
+use crate::desk::MemberContext;
+use crate::discovery::DiscoveryHandle;
 use crate::disk::Disk as _;
-use crate::forming::{Beginning, FormError};
-use crate::gauges::Figures;
+use crate::forming::{BootstrapError, BootstrapMode};
+use crate::gauges::Stats;
 use crate::load::Load;
 use crate::mailbox::Mailbox;
-use crate::message::local::{CallReply, Ended, Local};
+use crate::message::local::{CallReply, Local, StopReason};
 use crate::peer::{CookieKey, Peers};
-use crate::people::{Caller, Callers};
+use crate::people::{ApiSender, Caller};
 use crate::raft::{ConsensusError, ConsensusOf};
-use crate::room::Disks;
+use crate::room::DiskStatus;
 use crate::runtime::{AsyncRuntime, WatchReceiver, WatchRx, once};
 use crate::storage::StorageError;
 use crate::world::World;
 
 /// How long a leader that is shutting down waits for another node to take over.
-const HAND_OVER_MAX: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for draining a node before it shuts down. Draining a healthy node takes at most 23 s.
 const DRAIN_MAX: Duration = Duration::from_secs(25);
 
@@ -67,10 +67,10 @@ pub struct PeerSettings {
     /// The handshake key, which is derived from the cluster cookie.
     pub cookie: CookieKey,
     /// Determines how the node creates or joins a cluster if its storage is empty.
-    pub beginning: Beginning,
+    pub bootstrap_mode: BootstrapMode,
     /// The shared state that contains the peer addresses found by discovery. At startup, the node
     /// adds its statically configured peer addresses to the discovered addresses.
-    pub board: Board,
+    pub discovery: DiscoveryHandle,
     /// Default region for device profiles that are created on this node without a region. An empty
     /// string means that there is no default region.
     pub region: String,
@@ -83,11 +83,11 @@ pub struct Membership {
     pub raft_id: u64,
     /// The cluster id, if this node helped to create the cluster. `None` if this node joined an
     /// existing cluster.
-    pub founds: Option<Id>,
+    pub bootstraps: Option<Id>,
     /// All founders of the cluster, this node included.
-    pub founders: Vec<(NodeId, Nameplate)>,
+    pub initial_voters: Vec<(NodeId, NodeIdentity)>,
     /// The node's identity key, its name, and the address at which other nodes reach it.
-    pub plate: Nameplate,
+    pub identity: NodeIdentity,
     /// The data encryption key, shared by all members. It encrypts the secrets in the node's
     /// storage.
     pub data_key: Zeroizing<[u8; 32]>,
@@ -128,21 +128,21 @@ pub enum StartError {
     Storage(#[from] StorageError),
     /// The node did not become a member of a cluster.
     #[error(transparent)]
-    Form(#[from] FormError),
+    Bootstrap(#[from] BootstrapError),
     /// The replicated log could not be opened.
     #[error(transparent)]
     Log(#[from] ConsensusError),
     /// The node stopped during startup, for the given reason.
     #[error("the node has ended before it ran: {0:?}")]
-    Ended(Ended),
+    Ended(StopReason),
 }
 
 /// A handle to a running node. Clones of a handle refer to the same node.
 pub struct Handle<W: World> {
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    pub(crate) callers: Callers<W::Runtime>,
-    pub(crate) fatal: WatchRx<W::Runtime, Option<Ended>>,
-    pub(crate) office: Arc<Office<W>>,
+    pub(crate) callers: ApiSender<W::Runtime>,
+    pub(crate) fatal: WatchRx<W::Runtime, Option<StopReason>>,
+    pub(crate) context: Arc<MemberContext<W>>,
     pub(crate) peers: Peers<W>,
     pub(crate) consensus: ConsensusOf<W>,
     pub(crate) addresses: Arc<Addresses>,
@@ -157,7 +157,7 @@ impl<W: World> Clone for Handle<W> {
             callers: self.callers.clone(),
             fatal: self.fatal.clone(),
             consensus: self.consensus.clone(),
-            office: Arc::clone(&self.office),
+            context: Arc::clone(&self.context),
             peers: self.peers.clone(),
             addresses: Arc::clone(&self.addresses),
             load: Arc::clone(&self.load),
@@ -179,7 +179,7 @@ pub struct Addresses {
 
 /// A drop guard for an API call. If the caller stops waiting for the response, the guard notifies
 /// the node's main loop.
-struct Dropped<W: World> {
+struct CancelGuard<W: World> {
     call: CallId,
     /// The reference count of this `Arc` shows whether the caller is still waiting for the
     /// response. The node's main loop holds a weak reference, and skips the API call if this `Arc`
@@ -188,7 +188,7 @@ struct Dropped<W: World> {
     local: Mailbox<W::Runtime, Local<W::Runtime>>,
 }
 
-impl<W: World> Drop for Dropped<W> {
+impl<W: World> Drop for CancelGuard<W> {
     fn drop(&mut self) {
         self.caller = None;
         self.local.push(Local::Input(Input::CallDropped { call: self.call }));
@@ -197,15 +197,15 @@ impl<W: World> Drop for Dropped<W> {
 
 impl<W: World> Handle<W> {
     /// Returns this node's current measurements, from which the metrics are built.
-    pub(crate) fn figures(&self) -> Figures {
-        Figures {
+    pub(crate) fn stats(&self) -> Stats {
+        Stats {
             load: self.load.percent(self.world.now().instant),
-            free_bytes: self.office.disk.free_bytes(),
-            full: Disks::look::<W>(&self.consensus, &self.peers).full,
-            messages: self.office.unheard.load(Ordering::Relaxed),
-            lags: self.consensus.composition().lag,
+            free_bytes: self.context.disk.free_bytes(),
+            full: DiskStatus::collect::<W>(&self.consensus, &self.peers).full,
+            messages: self.context.queued_messages.load(Ordering::Relaxed),
+            lags: self.consensus.membership().lag,
             clocks: self.peers.clocks(),
-            proposals: Arc::clone(&self.office.proposals),
+            proposals: Arc::clone(&self.context.proposals),
         }
     }
 
@@ -217,28 +217,28 @@ impl<W: World> Handle<W> {
         // This way a caller sees every previously committed change, whichever node it queries.
         let of_cluster = !operation.is_of_this_node() && !self.consensus.is_alone();
         let is_bound = of_cluster && !sabotage::planted(Bug::ReadWithoutBarrier);
-        if is_bound && !self.office.read_barrier(&self.peers).await {
+        if is_bound && !self.context.read_barrier(&self.peers).await {
             return Err(ApiError::Unavailable(Unavailable::NoQuorum));
         }
-        let (answer, reply) = once::<W::Runtime, _>();
+        let (response, reply) = once::<W::Runtime, _>();
         let caller = Arc::new(());
-        let to = Caller { answer, caller: Arc::downgrade(&caller) };
-        let call = self.callers.ask(credentials, operation, to);
-        let _dropped = Dropped::<W> { call, caller: Some(caller), local: self.local.clone() };
+        let to = Caller { response, caller: Arc::downgrade(&caller) };
+        let call = self.callers.send(credentials, operation, to);
+        let _dropped = CancelGuard::<W> { call, caller: Some(caller), local: self.local.clone() };
         // If the node stops before it responds, the operation might have been committed anyway.
-        let answer = reply.await.unwrap_or(Err(ApiError::UnknownOutcome));
-        match answer {
+        let response = reply.await.unwrap_or(Err(ApiError::UnknownOutcome));
+        match response {
             Ok(Outcome::Health(health)) => {
                 let load = self.load.percent(self.world.now().instant);
                 let health = Outcome::Health(Health { load, ..health });
-                Ok(self.office.corrected(&self.peers, health).await)
+                Ok(self.context.corrected(&self.peers, health).await)
             }
             Ok(Outcome::Metrics(mut metrics)) => {
-                metrics.extend(self.figures().metrics());
-                Ok(self.office.corrected(&self.peers, Outcome::Metrics(metrics)).await)
+                metrics.extend(self.stats().metrics());
+                Ok(self.context.corrected(&self.peers, Outcome::Metrics(metrics)).await)
             }
-            Ok(outcome) => Ok(self.office.corrected(&self.peers, outcome).await),
-            Err(ApiError::Unavailable(Unavailable::Starting)) if !self.consensus.has_room() => {
+            Ok(outcome) => Ok(self.context.corrected(&self.peers, outcome).await),
+            Err(ApiError::Unavailable(Unavailable::Starting)) if !self.consensus.has_space() => {
                 Err(ApiError::Unavailable(Unavailable::DiskFull))
             }
             Err(error) => Err(error),
@@ -247,7 +247,7 @@ impl<W: World> Handle<W> {
 
     /// Returns whether a user with this id exists in the cluster.
     pub async fn knows_user(&self, id: Id) -> bool {
-        self.office.look(move |state| state.user(id).is_some()).await.unwrap_or(false)
+        self.context.with_state(move |state| state.user(id).is_some()).await.unwrap_or(false)
     }
 
     /// Returns the addresses on which the node listens.
@@ -256,10 +256,10 @@ impl<W: World> Handle<W> {
     }
 
     /// Waits until the node stops without being asked to, and returns the reason.
-    pub async fn ended(&self) -> Ended {
+    pub async fn ended(&self) -> StopReason {
         let mut fatal = self.fatal.clone();
         let first = fatal.wait_until(Option::is_some).await;
-        let gone = || Ended::Failed("the node's loop has ended".to_owned());
+        let gone = || StopReason::Failed("the node's loop has ended".to_owned());
         first.ok().flatten().unwrap_or_else(gone)
     }
 
@@ -267,11 +267,11 @@ impl<W: World> Handle<W> {
     /// the operator.
     pub async fn failed(&self) -> String {
         match self.ended().await {
-            Ended::Failed(text) => text,
-            Ended::Removed => "this node was removed from its cluster".to_owned(),
-            Ended::Rejoin | Ended::Merge => "this node joins another cluster".to_owned(),
-            Ended::Again => "this node has forgotten something and starts again".to_owned(),
-            Ended::Recover => "this node goes on without its lost cluster".to_owned(),
+            StopReason::Failed(text) => text,
+            StopReason::Removed => "this node was removed from its cluster".to_owned(),
+            StopReason::Rejoin | StopReason::Merge => "this node joins another cluster".to_owned(),
+            StopReason::Again => "this node has forgotten something and starts again".to_owned(),
+            StopReason::Recover => "this node goes on without its lost cluster".to_owned(),
         }
     }
 
@@ -292,8 +292,14 @@ impl<W: World> Handle<W> {
         let (done, drained) = once::<W::Runtime, _>();
         let drained = W::Runtime::timeout(DRAIN_MAX, drained);
         match ended {
-            Some(Ended::Failed(_)) => {}
-            Some(Ended::Removed | Ended::Rejoin | Ended::Again | Ended::Recover | Ended::Merge) => {
+            Some(StopReason::Failed(_)) => {}
+            Some(
+                StopReason::Removed
+                | StopReason::Rejoin
+                | StopReason::Again
+                | StopReason::Recover
+                | StopReason::Merge,
+            ) => {
                 self.local.push(Local::BufferFrames(done));
                 let _ = drained.await;
             }
@@ -308,20 +314,23 @@ impl<W: World> Handle<W> {
     /// leadership to another node. The node also completes its pending writes before it stops.
     pub async fn stop(&self) {
         self.drain().await;
-        self.hand_over().await;
+        self.transfer_leadership().await;
         self.consensus.shutdown().await;
         self.peers.close();
         self.local.push(Local::Stop);
     }
 
     /// If this node is the leader, transfers the leadership to the voter with the longest log.
-    /// Waits up to [`HAND_OVER_MAX`] for another node to become the leader.
-    async fn hand_over(&self) {
-        let Some(heir) = self.consensus.heir().filter(|_| self.leads()) else { return };
-        self.consensus.hand_over(heir).await;
+    /// Waits up to [`TRANSFER_TIMEOUT`] for another node to become the leader.
+    async fn transfer_leadership(&self) {
+        let Some(transfer_target) = self.consensus.transfer_target().filter(|_| self.leads())
+        else {
+            return;
+        };
+        self.consensus.transfer_leadership(transfer_target).await;
         let mut health = self.consensus.health();
         let own = self.consensus.status().id;
         let moved = health.wait_until(|now| now.leader.is_some_and(|leader| leader != own));
-        let _ = W::Runtime::timeout(HAND_OVER_MAX, moved).await;
+        let _ = W::Runtime::timeout(TRANSFER_TIMEOUT, moved).await;
     }
 }

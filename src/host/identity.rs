@@ -17,7 +17,7 @@ use crate::message::peer::Admission;
 use crate::peer::Contact;
 use crate::storage::{Batch, Database, Meta, Op, StorageError};
 
-/// Version of the encodings of [`Identity`] and [`Intent`].
+/// Version of the encodings of [`Identity`] and [`PendingChange`].
 const VERSION: u8 = 1;
 
 /// Identifies the cluster and the member that a storage file belongs to.
@@ -32,7 +32,7 @@ pub(crate) struct Identity {
     /// The raft ids of the cluster's initial voters, if this node is one of the founders. The set
     /// is empty if this node joined an existing cluster.
     #[n(2)]
-    pub(crate) founders: BTreeSet<u64>,
+    pub(crate) initial_voters: BTreeSet<u64>,
     /// The initial list of peers to contact. The node uses the initial peer list until it has
     /// received the member list through Raft.
     #[n(3)]
@@ -42,7 +42,7 @@ pub(crate) struct Identity {
     /// created the cluster together with other nodes.
     #[n(4)]
     #[cbor(with = "minicbor::bytes")]
-    pub(crate) genesis: Option<Vec<u8>>,
+    pub(crate) bootstrap_record: Option<Vec<u8>>,
 }
 
 impl Identity {
@@ -66,7 +66,7 @@ impl Identity {
 /// An unfinished membership change. The node saves this value to disk, so that it can finish
 /// joining or leaving after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Intent {
+pub(crate) enum PendingChange {
     /// The node is joining the cluster that the node at address `target` belongs to.
     #[n(0)]
     Join {
@@ -87,7 +87,7 @@ pub(crate) enum Intent {
         /// field is set when a node with a copied or outdated storage file has been readmitted
         /// under a new raft id.
         #[n(3)]
-        granted: Option<Box<Admission>>,
+        admission: Option<Box<Admission>>,
     },
     /// The node is leaving its cluster.
     #[n(1)]
@@ -115,7 +115,7 @@ pub(crate) enum Intent {
         #[n(1)]
         end_sessions: bool,
     },
-    /// The node merges its data into another cluster. [`Intent::Join`] follows.
+    /// The node merges its data into another cluster. [`PendingChange::Join`] follows.
     #[n(5)]
     Merge {
         /// Address of a node of the other cluster.
@@ -130,7 +130,7 @@ pub(crate) enum Intent {
     },
 }
 
-impl Intent {
+impl PendingChange {
     pub(crate) fn encode(&self) -> Bytes {
         encode(self)
     }
@@ -146,8 +146,8 @@ impl Intent {
     /// remains a member until the cluster has removed it.
     pub(crate) fn sets_aside(&self, identity: Option<&Identity>) -> bool {
         match self {
-            Self::Join { from, granted, .. } => identity.is_some_and(|identity| {
-                let is_new = granted.as_ref().is_some_and(|new| new.raft_id == identity.raft_id);
+            Self::Join { from, admission, .. } => identity.is_some_and(|identity| {
+                let is_new = admission.as_ref().is_some_and(|new| new.raft_id == identity.raft_id);
                 *from == Some(identity.cluster) && !is_new
             }),
             Self::Leave { .. }
@@ -158,7 +158,7 @@ impl Intent {
         }
     }
 
-    /// Returns the `Intent` to keep on disk after a boot. `identity` holds the cluster id and raft
+    /// Returns the `PendingChange` to keep on disk after a boot. `identity` holds the cluster id and raft
     /// id that the node now has. Returns `None` if the membership change is complete.
     pub(crate) fn then(self, identity: &Identity) -> Option<Self> {
         match self {

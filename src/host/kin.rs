@@ -10,21 +10,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::BytesMut;
 use clock::Duration;
-use cluster::clocks::Reading;
+use cluster::clocks::ClockReading;
 use cluster::identity::NodeKey;
 use futures_util::future::join_all;
 use store::Id;
 use zeroize::Zeroizing;
 
-use crate::message::peer::{Answer, Ask, Frame, Greeting, Hello, VERSIONS, Vitals, decode, encode};
+use crate::message::peer::{
+    Frame, Hello, HelloResponse, NodeStatus, Request, Response, VERSIONS, decode, encode,
+};
 use crate::net::{Stream, Writer};
-use crate::peer::noise::{self, Channel, Identity, NoiseError};
+use crate::peer::noise::{self, Channel, KeyPair, NoiseError};
 use crate::peer::{CookieKey, Peers};
 use crate::world::{StreamOf, World};
 
 /// A running node that [`find_member`] has found in the requested cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Relative {
+pub struct FoundNode {
     /// Name of the node, in the form `name@host`.
     pub name: String,
     /// The address at which the node responded.
@@ -44,14 +46,14 @@ pub async fn find_member<W: World>(
     cookie: CookieKey,
     cluster: Id,
     addresses: &[String],
-) -> Option<Relative> {
-    let peers = visitor(world, cookie, "restore@localhost");
+) -> Option<FoundNode> {
+    let peers = client_peers(world, cookie, "restore@localhost");
     let looked = join_all(addresses.iter().map(|address| async {
         let dialled = peers.dial(address, None).await.ok()?;
         let hello = Arc::clone(&dialled.hello);
         let address = address.clone();
         let is_relative = hello.cluster == Some(cluster) || hello.parent == Some(cluster);
-        is_relative.then(|| Relative { name: hello.name.clone(), address })
+        is_relative.then(|| FoundNode { name: hello.name.clone(), address })
     }));
     let found = looked.await.into_iter().flatten().next();
     peers.close();
@@ -61,7 +63,7 @@ pub async fn find_member<W: World>(
 /// Creates a peer connection manager for a command-line tool that connects to nodes but is not a
 /// node itself. The tool sends no cluster id and no address in its handshake, so the nodes keep no
 /// record of the tool.
-fn visitor<W: World>(world: &W, cookie: CookieKey, name: &str) -> Peers<W> {
+fn client_peers<W: World>(world: &W, cookie: CookieKey, name: &str) -> Peers<W> {
     let hello = Hello {
         versions: VERSIONS,
         cluster: None,
@@ -78,35 +80,35 @@ fn visitor<W: World>(world: &W, cookie: CookieKey, name: &str) -> Peers<W> {
         started: world.now().wall.unix_micros(),
         connection: None,
         to: None,
-        reach: None,
-        doubtful: false,
+        log_state: None,
+        maybe_stale: false,
         parent: None,
-        posture: None,
+        discovery_state: None,
         holds: None,
         origin: None,
         seeks: None,
     };
     // Use a random identity key, so that no node mistakes the command-line tool for a cluster
     // member.
-    let identity = Identity::new(Zeroizing::new(world.seed()));
+    let identity = KeyPair::new(Zeroizing::new(world.seed()));
     Peers::new(world.clone(), identity, cookie, hello)
 }
 
 /// The information that a command-line tool obtains by connecting to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Greeted {
+pub struct HandshakeInfo {
     /// Name of the node, in the form `name@host`.
     pub name: String,
     /// The id of the node's cluster, or `None` if the node does not belong to a cluster yet.
     pub cluster: Option<Id>,
     /// The difference between the node's wall clock and this machine's clock. `None` if the node
     /// runs a Tern version that does not report its time.
-    pub clock: Option<Offset>,
+    pub clock: Option<ClockOffset>,
 }
 
 /// The difference between a node's wall clock and this machine's wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Offset {
+pub struct ClockOffset {
     /// The remote node's clock minus the local clock, in microseconds.
     pub ahead_us: i64,
     /// The maximum measurement error, which is half the round-trip time.
@@ -115,7 +117,7 @@ pub struct Offset {
 
 /// The reason why a command-line tool's handshake with a node failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rebuff {
+pub enum HandshakeError {
     /// The remote side closed the connection after the first handshake message. A node closes the
     /// connection at this point if its cluster cookie differs from the tool's cookie.
     Cookie,
@@ -123,7 +125,7 @@ pub enum Rebuff {
     Other(String),
 }
 
-impl From<NoiseError> for Rebuff {
+impl From<NoiseError> for HandshakeError {
     fn from(error: NoiseError) -> Self {
         match error {
             NoiseError::HungUp | NoiseError::WrongCookie => Self::Cookie,
@@ -136,13 +138,13 @@ impl From<NoiseError> for Rebuff {
 /// wall-clock time. This function tries only once. If the attempt fails, the error says whether the
 /// cause was a wrong cluster cookie. This function has no timeout, so the caller must apply one.
 ///
-/// * Errors: [`Rebuff`].
-pub async fn greet<W: World>(
+/// * Errors: [`HandshakeError`].
+pub async fn handshake<W: World>(
     world: &W,
     cookie: &CookieKey,
     stream: StreamOf<W>,
-) -> Result<Greeted, Rebuff> {
-    let peers = visitor(world, cookie.clone(), "doctor@localhost");
+) -> Result<HandshakeInfo, HandshakeError> {
+    let peers = client_peers(world, cookie.clone(), "doctor@localhost");
     let (reader, mut writer) = stream.split();
     let Channel { mut sealer, mut opener, .. } =
         noise::initiate(reader, &mut writer, &peers.credentials()).await?;
@@ -153,47 +155,50 @@ pub async fn greet<W: World>(
         opener.next().await
     };
     let hello = match decode(&exchange(&encode(&peers.hello())).await?) {
-        Some(Greeting::Welcome(hello)) if hello.is_sound() => hello,
-        Some(Greeting::Refused(why)) => return Err(Rebuff::Other(why)),
-        Some(_) | None => return Err(Rebuff::Other("it does not greet as a node does".into())),
+        Some(HelloResponse::Welcome(hello)) if hello.is_valid() => hello,
+        Some(HelloResponse::Refused(why)) => return Err(HandshakeError::Other(why)),
+        Some(_) | None => {
+            return Err(HandshakeError::Other("it does not greet as a node does".into()));
+        }
     };
     let asked = world.now().instant;
-    let answer = exchange(&Frame::Ask { number: 1, body: encode(&Ask::Alive) }.encode()).await?;
+    let response =
+        exchange(&Frame::Request { number: 1, body: encode(&Request::Ping) }.encode()).await?;
     let now = world.now();
     let mut clock = None;
-    if let Some(Frame::Answer { body, .. }) = Frame::decode(&answer)
-        && let Some(Answer::Alive(Vitals { wall: Some(wall), .. })) = decode(&body)
+    if let Some(Frame::Response { body, .. }) = Frame::decode(&response)
+        && let Some(Response::Pong(NodeStatus { wall: Some(wall), .. })) = decode(&body)
     {
-        let ahead_us = Reading::new(wall, asked, now.instant).ahead(now);
-        clock = Some(Offset { ahead_us, error: now.instant.since(asked) / 2 });
+        let ahead_us = ClockReading::new(wall, asked, now.instant).ahead(now);
+        clock = Some(ClockOffset { ahead_us, error: now.instant.since(asked) / 2 });
     }
-    Ok(Greeted { name: hello.name, cluster: hello.cluster, clock })
+    Ok(HandshakeInfo { name: hello.name, cluster: hello.cluster, clock })
 }
 
 /// Tracks whether any node of the old cluster is still running after a restore or recovery. A
 /// restore or recovery creates a new cluster from the old cluster's data. If both clusters kept
 /// running, they would serve the same devices.
 #[derive(Debug, Default)]
-pub(crate) struct Kin(Mutex<Option<(NodeKey, String)>>);
+pub(crate) struct ParentCluster(Mutex<Option<(NodeKey, String)>>);
 
-impl Kin {
+impl ParentCluster {
     /// Records that a node of the old cluster is still running. The argument is that node's
     /// identity key and name. Pass `None` to clear the record. Callers pass `None` when the old
     /// cluster's node joins this cluster, or when the operator runs `tern cluster standalone`.
-    pub(crate) fn set(&self, met: Option<(NodeKey, String)>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = met;
+    pub(crate) fn set(&self, running_node: Option<(NodeKey, String)>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = running_node;
     }
 
     /// Returns the identity key and name of a node that is still running in the old cluster.
     /// Returns `None` if no such node has been found.
-    pub(crate) fn met(&self) -> Option<(NodeKey, String)> {
+    pub(crate) fn running_node(&self) -> Option<(NodeKey, String)> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns a message that tells the operator why this node has stopped serving gateways, and
     /// what to do. Returns `None` if this node has not found a running node of the old cluster.
     pub(crate) fn warning(&self) -> Option<String> {
-        let (_, name) = self.met()?;
+        let (_, name) = self.running_node()?;
         Some(format!(
             "{name} runs in the cluster from which this one was made, and both would serve the \
              same devices, so this node serves no gateways. If that cluster shall live, let this \

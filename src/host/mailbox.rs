@@ -89,12 +89,12 @@ impl<R: AsyncRuntime, T: Send> Drop for Inbox<R, T> {
 }
 
 /// An inbox that returns one item at a time, so that its owner can do other work between two items.
-pub(crate) struct Line<R: AsyncRuntime, T: Send> {
+pub(crate) struct ItemInbox<R: AsyncRuntime, T: Send> {
     inbox: Inbox<R, T>,
     taken: VecDeque<T>,
 }
 
-impl<R: AsyncRuntime, T: Send> Line<R, T> {
+impl<R: AsyncRuntime, T: Send> ItemInbox<R, T> {
     pub(crate) const fn new(inbox: Inbox<R, T>) -> Self {
         Self { inbox, taken: VecDeque::new() }
     }

@@ -9,40 +9,40 @@ use std::sync::Arc;
 use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{
-    IGNORED, LEFT, REMOVED, RemoveRefusal, RemoveVerdict, decide_leave, decide_remove,
+    IGNORED, LEFT, REMOVED, RemoveDecision, RemoveRefusal, decide_leave, decide_remove,
 };
 use node::api::wire::{ClusterInfo, MemberInfo};
 use node::api::{ApiError, Outcome, Unavailable};
-use node::{CallId, ClusterAsk};
+use node::{CallId, ClusterRequest};
 use store::{Command, Member, MemberStatus, NodeId, Reply, RequestId};
 
 use crate::advice;
 use crate::clocks;
-use crate::desk::{FrontDesk, Office};
-use crate::identity::Intent;
-use crate::lookout::{self, Enabled};
+use crate::desk::{MemberContext, PeerRpc};
+use crate::identity::PendingChange;
+use crate::lookout::{self, EnableOutcome};
 use crate::mailbox::Mailbox;
-use crate::message::local::{CallReply, Local, said};
+use crate::message::local::{CallReply, Local, membership_reply};
 use crate::peer::Peers;
 use crate::regions;
-use crate::room::Disks;
+use crate::room::DiskStatus;
 use crate::rotation;
 use crate::runtime::AsyncRuntime;
 use crate::upgrade::{self, Levels};
 use crate::vigil;
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// How long an API call waits for the cluster to remove a member.
 const REMOVAL_MAX: Duration = Duration::from_secs(15);
 /// The interval at which `cluster remove` checks whether the removal is complete.
-const REMOVAL_LOOK: Duration = Duration::from_millis(50);
+const REMOVAL_POLL: Duration = Duration::from_millis(50);
 /// Delay before a leaving node retries its proposal to leave the cluster.
 const LEAVE_AGAIN: Duration = Duration::from_secs(1);
 
 /// Handles the API calls that concern cluster membership.
-pub(crate) struct Registrar<W: World> {
+pub(crate) struct MembershipApi<W: World> {
     pub(crate) world: W,
-    pub(crate) desk: Arc<FrontDesk<W>>,
+    pub(crate) rpc: Arc<PeerRpc<W>>,
 }
 
 /// The result of an API call that concerns cluster membership.
@@ -73,15 +73,15 @@ impl Target {
     /// `host:port`. A name without a host means a node on this machine.
     fn parse(text: &str, local_host: &str) -> Result<Self, String> {
         let text = text.trim();
-        let (name, place) = match text.split_once('@') {
-            Some((name, place)) => (Some(name), place),
+        let (name, location) = match text.split_once('@') {
+            Some((name, location)) => (Some(name), location),
             None if text.contains(':') || text.parse::<std::net::IpAddr>().is_ok() => (None, text),
             None => (Some(text), local_host),
         };
-        let (host, port) = match place.rsplit_once(':') {
+        let (host, port) = match location.rsplit_once(':') {
             // In an IPv6 address without brackets, the last colon does not introduce a port.
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, Some(port)),
-            Some(_) | None => (place, None),
+            Some(_) | None => (location, None),
         };
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let host = if bare.contains(':') { format!("[{bare}]") } else { bare.to_owned() };
@@ -93,57 +93,57 @@ impl Target {
     }
 }
 
-impl<W: World> Registrar<W> {
+impl<W: World> MembershipApi<W> {
     /// Handles an API call that concerns cluster membership, and sends the response to the main
     /// loop.
     pub(crate) async fn serve(
         self,
         call: CallId,
-        ask: ClusterAsk,
+        request: ClusterRequest,
         local: Mailbox<W::Runtime, Local<W::Runtime>>,
     ) {
-        let handled = self.handle(ask).await;
+        let handled = self.handle(request).await;
         let Handled { reply, restart } = handled.unwrap_or_else(|error| Err(error).into());
         // Queue the response before the restart. A node that stops drops its unanswered calls, so
         // the caller would not learn that the command has succeeded.
-        local.push(Local::Answer(call, reply));
+        local.push(Local::Response(call, reply));
         if let Some(restart) = restart {
             local.push(restart);
         }
     }
 
-    async fn handle(&self, ask: ClusterAsk) -> Result<Handled<W>, ApiError> {
-        let office = self.desk.office.get().ok_or_else(starting)?;
-        Ok(match ask {
-            ClusterAsk::Describe => self.describe(office).await.into(),
-            ClusterAsk::DescribeDiscovery => {
-                let info = lookout::describe(self.peers(), &self.desk.board).await;
+    async fn handle(&self, request: ClusterRequest) -> Result<Handled<W>, ApiError> {
+        let context = self.rpc.context.get().ok_or_else(starting)?;
+        Ok(match request {
+            ClusterRequest::Describe => self.describe(context).await.into(),
+            ClusterRequest::DescribeDiscovery => {
+                let info = lookout::describe(self.peers(), &self.rpc.discovery).await;
                 Ok(Outcome::Discovery(Box::new(info))).into()
             }
-            ClusterAsk::EnableDiscovery => match lookout::enable(&self.desk, office).await? {
-                Enabled::Answer(state, text) => {
-                    said(state, text, &self.peers().hello().name).into()
+            ClusterRequest::EnableDiscovery => match lookout::enable(&self.rpc, context).await? {
+                EnableOutcome::Done(state, text) => {
+                    membership_reply(state, text, &self.peers().hello().name).into()
                 }
-                Enabled::Found(address) => self.join(office, &address, false, false).await?,
+                EnableOutcome::Found(address) => self.join(context, &address, false, false).await?,
             },
-            ClusterAsk::Join { target, discard_local, attach } => {
-                self.join(office, &target, discard_local, attach).await?
+            ClusterRequest::Join { target, discard_local, attach } => {
+                self.join(context, &target, discard_local, attach).await?
             }
-            ClusterAsk::Upgrade { finish } => {
-                upgrade::answer(office, self.peers(), finish).await.into()
+            ClusterRequest::Upgrade { finish } => {
+                upgrade::respond(context, self.peers(), finish).await.into()
             }
-            ClusterAsk::RotateCookie(order) => {
-                rotation::rotate(office, self.peers(), &order).await.into()
+            ClusterRequest::RotateCookie(order) => {
+                rotation::rotate(context, self.peers(), &order).await.into()
             }
-            ClusterAsk::Leave => self.leave(office).await.into(),
-            ClusterAsk::StandAlone => vigil::stand_alone(office, self.peers()).await.into(),
-            ClusterAsk::Remove { member } => self.remove(office, &member).await.into(),
-            ClusterAsk::Recover { end_sessions } => self.recover(office, end_sessions).await?,
+            ClusterRequest::Leave => self.leave(context).await.into(),
+            ClusterRequest::StandAlone => vigil::stand_alone(context, self.peers()).await.into(),
+            ClusterRequest::Remove { member } => self.remove(context, &member).await.into(),
+            ClusterRequest::Recover { end_sessions } => self.recover(context, end_sessions).await?,
         })
     }
 
     fn peers(&self) -> &Peers<W> {
-        &self.desk.peers
+        &self.rpc.peers
     }
 
     fn own_name(&self) -> Result<NodeName, ApiError> {
@@ -151,30 +151,30 @@ impl<W: World> Registrar<W> {
         name.parse().map_err(|_| ApiError::Conflict(format!("this node's name is invalid: {name}")))
     }
 
-    async fn describe(&self, office: &Arc<Office<W>>) -> CallReply {
-        let own = office.identity.raft_id;
-        let status = office.consensus.status();
-        let composition = office.consensus.composition();
-        let lags = office.lags(self.peers()).await;
-        let lively = self.peers().lively();
-        let is_running = move |id: u64| id == own || lively.contains(&id);
+    async fn describe(&self, context: &Arc<MemberContext<W>>) -> CallReply {
+        let own = context.identity.raft_id;
+        let status = context.consensus.status();
+        let composition = context.consensus.membership();
+        let lags = context.lags(self.peers()).await;
+        let responsive = self.peers().responsive();
+        let is_running = move |id: u64| id == own || responsive.contains(&id);
         let reached = composition.voters.iter().filter(|id| is_running(**id)).count();
         let quorum = status.leader.is_some() && reached > composition.voters.len() / 2;
         let leader = status.leader;
-        let disks = Disks::look::<W>(&office.consensus, self.peers());
+        let disks = DiskStatus::collect::<W>(&context.consensus, self.peers());
         let full_disks = disks.advice();
-        let own_witness = office.consensus.vitals().witness.then_some(own);
-        let lines = self.peers().lines().into_iter();
-        let others = lines.filter(|(_, line)| line.vitals.witness).map(|(id, _)| id);
+        let own_witness = context.consensus.node_status().witness.then_some(own);
+        let states = self.peers().statuses().into_iter();
+        let others = states.filter(|(_, state)| state.status.witness).map(|(id, _)| id);
         let witnesses: BTreeSet<u64> = others.chain(own_witness).collect();
-        let looked = office.look(move |state| {
+        let looked = context.with_state(move |state| {
             let cluster = state.cluster().map(|one| (one.id.to_string(), one.name.clone()));
             let member = |(id, member): (NodeId, &Member)| MemberInfo {
-                name: member.plate.name.clone(),
+                name: member.identity.name.clone(),
                 node_id: id.0,
                 status: if quorum || is_running(id.0) { member.status.name() } else { "down" }
                     .to_owned(),
-                address: member.plate.address.clone(),
+                address: member.identity.address.clone(),
                 boot: member.boot,
                 running: is_running(id.0),
                 votes: composition.voters.contains(&id.0),
@@ -182,7 +182,7 @@ impl<W: World> Registrar<W> {
                 lag: if leader == Some(id.0) { Some(0) } else { lags.get(&id.0).copied() },
                 clock_offset: None,
                 witness: witnesses.contains(&id.0),
-                disk_full: disks.is_full(&member.plate.name),
+                disk_full: disks.is_full(&member.identity.name),
             };
             (cluster, state.live_members().map(member).collect::<Vec<_>>(), Levels::of(state))
         });
@@ -190,8 +190,8 @@ impl<W: World> Registrar<W> {
         let (cluster_id, cluster_name) = cluster.unwrap_or_default();
         let mut advice = advice::about_members(&members, quorum);
         advice.extend(full_disks);
-        advice.extend(self.desk.board.rival());
-        advice.extend(self.desk.board.refused());
+        advice.extend(self.rpc.discovery.second_cluster());
+        advice.extend(self.rpc.discovery.refused());
         advice.extend(regions::advice(self.peers()));
         advice.extend(clocks::advice(self.peers(), own, &mut members));
         advice.extend(levels.advice(own, self.peers()));
@@ -211,20 +211,20 @@ impl<W: World> Registrar<W> {
         Ok(Outcome::Cluster(Box::new(info)))
     }
 
-    async fn leave(&self, office: &Arc<Office<W>>) -> CallReply {
-        let own = NodeId(office.identity.raft_id);
-        let members = office.look(|state| state.live_members().count()).await;
+    async fn leave(&self, context: &Arc<MemberContext<W>>) -> CallReply {
+        let own = NodeId(context.identity.raft_id);
+        let members = context.with_state(|state| state.live_members().count()).await;
         let members = u32::try_from(members.ok_or_else(starting)?).unwrap_or(u32::MAX);
         decide_leave(members).map_err(|refusal| ApiError::Conflict(refusal.to_string()))?;
-        let intent = Intent::Leave { from: office.identity.cluster };
-        let kept = self.world.keep(Kept::Intent, Some(&intent.encode()));
-        kept.map_err(|error| failed_to("leave the cluster", &error.to_string()))?;
-        match self.let_go(office, own).await {
-            Ok(()) => said("underway", LEFT, &self.peers().hello().name),
+        let intent = PendingChange::Leave { from: context.identity.cluster };
+        let stored = self.world.write_state_file(StateFile::Intent, Some(&intent.encode()));
+        stored.map_err(|error| failed_to("leave the cluster", &error.to_string()))?;
+        match self.propose_leaving(context, own).await {
+            Ok(()) => membership_reply("underway", LEFT, &self.peers().hello().name),
             Err(error) => {
                 // The API call returns an error, but the proposal to remove this node might still
                 // be committed later. If the cluster does remove this node later, the node stops.
-                if let Err(error) = self.world.keep(Kept::Intent, None) {
+                if let Err(error) = self.world.write_state_file(StateFile::Intent, None) {
                     tracing::warn!(%error, "cannot withdraw the intent to leave");
                 }
                 Err(error)
@@ -233,12 +233,16 @@ impl<W: World> Registrar<W> {
     }
 
     /// Proposes a command that marks a member as leaving the cluster.
-    async fn let_go(&self, office: &Arc<Office<W>>, node: NodeId) -> Result<(), ApiError> {
+    async fn propose_leaving(
+        &self,
+        context: &Arc<MemberContext<W>>,
+        node: NodeId,
+    ) -> Result<(), ApiError> {
         let mut request = [0; 16];
         request.copy_from_slice(&self.world.seed()[..16]);
         let command = Command::SetMemberStatus { node, status: MemberStatus::Leaving };
-        let reply = office.decide(RequestId(request), command).await;
-        let going = office.look(move |state| {
+        let reply = context.commit(RequestId(request), command).await;
+        let going = context.with_state(move |state| {
             state.member(node).is_none_or(|one| {
                 matches!(one.status, MemberStatus::Leaving | MemberStatus::Revoked)
             })
@@ -253,7 +257,7 @@ impl<W: World> Registrar<W> {
         }
     }
 
-    async fn remove(&self, office: &Arc<Office<W>>, text: &str) -> CallReply {
+    async fn remove(&self, context: &Arc<MemberContext<W>>, text: &str) -> CallReply {
         let own = self.own_name()?;
         let (given, is_number) = (text.trim().to_owned(), text.trim().parse::<u64>().ok());
         let name = match is_number {
@@ -261,15 +265,15 @@ impl<W: World> Registrar<W> {
             None => Target::parse(&given, own.host()).ok().and_then(|target| target.name),
         };
         let wanted = name.clone();
-        let found = office.look(move |state| {
+        let found = context.with_state(move |state| {
             let is_it = |id: NodeId, member: &Member| match (is_number, &wanted) {
                 (Some(number), _) => id.0 == number,
-                (None, Some(name)) => member.plate.name == name.as_str(),
+                (None, Some(name)) => member.identity.name == name.as_str(),
                 (None, None) => false,
             };
             let mut live = state.live_members();
             let found = live.find(|(id, member)| is_it(*id, member));
-            found.map(|(id, member)| (id, member.plate.name.clone()))
+            found.map(|(id, member)| (id, member.identity.name.clone()))
         });
         let found = found.await.ok_or_else(starting)?;
         let asked = found.as_ref().and_then(|(_, name)| name.parse().ok()).or(name);
@@ -279,29 +283,31 @@ impl<W: World> Registrar<W> {
         };
         let verdict = decide_remove(&own, &asked, found.is_some());
         let (node, name) = match (verdict, found) {
-            (RemoveVerdict::Ignore, _) => return said("ignored", IGNORED, own.as_str()),
-            (RemoveVerdict::Remove, Some(found)) => found,
-            (RemoveVerdict::Remove, None) => {
+            (RemoveDecision::Ignore, _) => {
+                return membership_reply("ignored", IGNORED, own.as_str());
+            }
+            (RemoveDecision::Remove, Some(found)) => found,
+            (RemoveDecision::Remove, None) => {
                 let refusal = RemoveRefusal::NotInCluster(asked);
                 return Err(ApiError::NotFound(refusal.to_string()));
             }
-            (RemoveVerdict::Refuse(refusal), _) => {
+            (RemoveDecision::Refuse(refusal), _) => {
                 return Err(ApiError::NotFound(refusal.to_string()));
             }
         };
-        self.let_go(office, node).await?;
+        self.propose_leaving(context, node).await?;
         let gone = async {
             loop {
-                let live =
-                    office.look(move |state| state.member(node).is_some_and(Member::is_live));
+                let live = context
+                    .with_state(move |state| state.member(node).is_some_and(Member::is_live));
                 if live.await != Some(true) {
                     return;
                 }
-                W::Runtime::sleep(REMOVAL_LOOK).await;
+                W::Runtime::sleep(REMOVAL_POLL).await;
             }
         };
         let is_gone = W::Runtime::timeout(REMOVAL_MAX, gone).await.is_ok();
-        said(if is_gone { "done" } else { "underway" }, REMOVED, &name)
+        membership_reply(if is_gone { "done" } else { "underway" }, REMOVED, &name)
     }
 }
 
@@ -315,12 +321,12 @@ fn failed_to(what: &str, why: &str) -> ApiError {
 
 /// Asks the cluster to remove this node, and retries until the proposal is committed. The node
 /// calls this function at boot if a restart interrupted `cluster leave`.
-pub(crate) async fn go_on_leaving<W: World>(registrar: Registrar<W>) {
+pub(crate) async fn keep_leaving<W: World>(registrar: MembershipApi<W>) {
     loop {
         W::Runtime::sleep(LEAVE_AGAIN).await;
-        let Some(office) = registrar.desk.office.get() else { continue };
-        let own = NodeId(office.identity.raft_id);
-        if registrar.let_go(office, own).await.is_ok() {
+        let Some(context) = registrar.rpc.context.get() else { continue };
+        let own = NodeId(context.identity.raft_id);
+        if registrar.propose_leaving(context, own).await.is_ok() {
             return;
         }
     }

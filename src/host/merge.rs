@@ -9,27 +9,27 @@ mod known;
 mod receive;
 
 use clock::Duration;
-use node::KEPT;
+use node::BUFFERED;
 use store::limits::MERGE_ITEMS_MAX;
-use store::{Command, Entry, EventRow, Id, Proposal, RequestId, State};
+use store::{Command, Entry, EventRecord, Id, Proposal, RequestId, State};
 
 use self::known::KnownEvents;
-use crate::desk::FrontDesk;
-use crate::discovery::Subject;
+use crate::desk::PeerRpc;
+use crate::discovery::Problem;
 use crate::disk::Disk;
-use crate::forming::{ASK_AGAIN, FormError, Formed, intent_of};
+use crate::forming::{BootstrapError, Bootstrapped, RETRY_DELAY, intent_of};
 use crate::handle::StartError;
-use crate::identity::Intent;
-use crate::message::local::Ended;
+use crate::identity::PendingChange;
+use crate::message::local::StopReason;
 use crate::message::merge::{DataKey, MergeRequest};
-use crate::message::peer::{Answer, Ask, Denial, encode};
-use crate::node_loop::read_rows;
+use crate::message::peer::{Rejection, Request, Response, encode};
+use crate::node_loop::read_records;
 use crate::peer::Dialled;
-use crate::peer::door::UNKNOWN_ASK;
+use crate::peer::door::UNKNOWN_REQUEST;
 use crate::recovery::replay;
 use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Op, StorageError};
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// Begins the reason why a node is not ready while it merges.
 pub const MERGING: &str = "it brings its frame counters and events to";
@@ -49,17 +49,21 @@ enum Interrupted {
     Retry(String),
 }
 
-async fn ask<W: World>(
+async fn request<W: World>(
     other: &Dialled<W>,
     cluster: Id,
     step: MergeRequest,
-) -> Result<Answer, Interrupted> {
-    match other.link.ask(&Ask::Merge { cluster, step }, STEP_MAX).await {
-        Ok(Answer::No(Denial::Refused(_))) => Err(Interrupted::Unsupported),
-        Ok(Answer::No(Denial::Because(why))) if why == UNKNOWN_ASK => Err(Interrupted::Unsupported),
-        Ok(Answer::No(Denial::Because(why))) => Err(Interrupted::Retry(why)),
-        Ok(Answer::No(_)) => Err(Interrupted::Retry("it is not ready, or has no majority".into())),
-        Ok(answer) => Ok(answer),
+) -> Result<Response, Interrupted> {
+    match other.link.request(&Request::Merge { cluster, step }, STEP_MAX).await {
+        Ok(Response::No(Rejection::Refused(_))) => Err(Interrupted::Unsupported),
+        Ok(Response::No(Rejection::Because(why))) if why == UNKNOWN_REQUEST => {
+            Err(Interrupted::Unsupported)
+        }
+        Ok(Response::No(Rejection::Because(why))) => Err(Interrupted::Retry(why)),
+        Ok(Response::No(_)) => {
+            Err(Interrupted::Retry("it is not ready, or has no majority".into()))
+        }
+        Ok(response) => Ok(response),
         Err(error) => Err(Interrupted::Retry(error.to_string())),
     }
 }
@@ -70,25 +74,25 @@ fn unexpected() -> Interrupted {
 
 /// Performs the merge that `cluster join` has asked for before the restart, if there is one.
 ///
-/// * Errors: [`Ended::Rejoin`] when the merge is done, or the storage fails.
-pub(crate) async fn carry_out<W: World>(
+/// * Errors: [`StopReason::Rejoin`] when the merge is done, or the storage fails.
+pub(crate) async fn run_pending<W: World>(
     disk: &W::Disk,
-    desk: &FrontDesk<W>,
-    formed: &Formed,
+    rpc: &PeerRpc<W>,
+    bootstrapped: &Bootstrapped,
 ) -> Result<(), StartError> {
-    let world = desk.peers.world();
-    let Some(Intent::Merge { target, from, to }) = intent_of(world)? else { return Ok(()) };
-    if from != formed.identity.cluster {
+    let world = rpc.peers.world();
+    let Some(PendingChange::Merge { target, from, to }) = intent_of(world)? else { return Ok(()) };
+    if from != bootstrapped.identity.cluster {
         return Ok(());
     }
     let mut state = replay(disk).await?;
     let stored = state.next_event();
-    let frames = disk.database().cursors(&[KEPT, &from.0].concat())?;
+    let frames = disk.database().local_records(&[BUFFERED, &from.0].concat())?;
     let buffered = accept_buffered(&mut state, &frames);
-    let data_key = DataKey(*formed.data_key);
+    let data_key = DataKey(*bootstrapped.data_key);
     let mut merge = Merge {
         disk,
-        desk,
+        rpc,
         target: &target,
         to,
         next: state.first_event(),
@@ -102,22 +106,26 @@ pub(crate) async fn carry_out<W: World>(
         left_behind: 0,
     };
     if merge.run().await? {
-        let drops = frames.into_iter().map(|(key, _)| Op::DropCursor { key });
+        let drops = frames.into_iter().map(|(key, _)| Op::DropLocalRecord { key });
         disk.commit(drops.collect::<Batch>()).await?;
     }
-    desk.board.advise(Subject::Waiting, None);
-    let intent = Intent::Join { target, from: Some(from), to: Some(to), granted: None };
-    world.keep(Kept::Intent, Some(&intent.encode())).map_err(FormError::Kept)?;
-    Err(StartError::Ended(Ended::Rejoin))
+    rpc.discovery.advise(Problem::Waiting, None);
+    let intent = PendingChange::Join { target, from: Some(from), to: Some(to), admission: None };
+    world
+        .write_state_file(StateFile::Intent, Some(&intent.encode()))
+        .map_err(BootstrapError::StateFile)?;
+    Err(StartError::Ended(StopReason::Rejoin))
 }
 
 /// Applies the uplinks that the node had buffered to its copy of the state, and returns their
 /// events. Their own cluster will never commit them.
-fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -> Vec<EventRow> {
-    let mut uplinks: Vec<_> =
-        frames.iter().filter_map(|(key, value)| Some(node::kept_frame(key, value)?.1)).collect();
+fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -> Vec<EventRecord> {
+    let mut uplinks: Vec<_> = frames
+        .iter()
+        .filter_map(|(key, value)| Some(node::buffered_uplink(key, value)?.1))
+        .collect();
     uplinks.sort_by_key(|uplink| uplink.received_at);
-    let mut rows = Vec::new();
+    let mut records = Vec::new();
     for (number, mut uplink) in (0_u128..).zip(uplinks) {
         uplink.late = true;
         let (request, wall) = (RequestId(number.to_be_bytes()), uplink.received_at);
@@ -125,22 +133,22 @@ fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -
             vec![Proposal { request, command: Command::AcceptUplink(Box::new(uplink)) }];
         let entry = Entry { wall, elapsed_micros: 0, proposals };
         let applied = state.apply(state.applied_index() + 1, &entry);
-        rows.extend(applied.expect("the index rises, and no feature level is asked for").rows);
+        records.extend(applied.expect("the index rises, and no feature level is asked for").events);
     }
-    rows
+    records
 }
 
 /// The progress of a merge.
 struct Merge<'a, W: World> {
     disk: &'a W::Disk,
-    desk: &'a FrontDesk<W>,
+    rpc: &'a PeerRpc<W>,
     target: &'a str,
     to: Id,
     state: State,
     data_key: DataKey,
     /// The events below this sequence number are on disk, the others in `buffered`.
     stored: u64,
-    buffered: Vec<EventRow>,
+    buffered: Vec<EventRecord>,
     known: KnownEvents,
     has_sent_devices: bool,
     /// Sequence number of the first event that has not been dealt with.
@@ -159,7 +167,7 @@ impl<W: World> Merge<'_, W> {
                 Err(Interrupted::Storage(error)) => return Err(error),
                 Err(Interrupted::Unsupported) => {
                     tracing::warn!(
-                        set_aside = %self.state.holdings(),
+                        set_aside = %self.state.inventory(),
                         "the other cluster has not finished its upgrade: no frame counters, \
                          sessions or events come along"
                     );
@@ -167,13 +175,13 @@ impl<W: World> Merge<'_, W> {
                 }
                 Err(Interrupted::Retry(why)) => self.explain(&why),
             }
-            W::Runtime::sleep(ASK_AGAIN).await;
+            W::Runtime::sleep(RETRY_DELAY).await;
         }
         tracing::warn!(
             events_merged = self.merged,
             events_of_unknown_devices = self.left_behind,
             queued_downlinks = self.state.devices().map(|one| one.queue.len()).sum::<usize>(),
-            set_aside = %self.state.holdings(),
+            set_aside = %self.state.inventory(),
             "frame counters, nonces, sessions and events are merged into the other cluster; \
              registrations and queued downlinks stay in the data that is set aside"
         );
@@ -186,17 +194,17 @@ impl<W: World> Merge<'_, W> {
              delete the file `intent` in its data folder, and start it again",
             self.target
         );
-        self.desk.peers.note("merge".to_owned(), |_| tracing::warn!("not joined yet: {text}"));
-        self.desk.board.advise(Subject::Waiting, Some(text));
+        self.rpc.peers.note("merge".to_owned(), |_| tracing::warn!("not joined yet: {text}"));
+        self.rpc.discovery.advise(Problem::Waiting, Some(text));
     }
 
     fn report(&self, progress: &str) {
         let text = format!("{MERGING} {}: {progress}", self.target);
-        self.desk.board.advise(Subject::Waiting, Some(text));
+        self.rpc.discovery.advise(Problem::Waiting, Some(text));
     }
 
     async fn attempt(&mut self) -> Result<(), Interrupted> {
-        let other = self.desk.peers.dial(self.target, None).await.map_err(Interrupted::Retry)?;
+        let other = self.rpc.peers.dial(self.target, None).await.map_err(Interrupted::Retry)?;
         // The counters go first: until they have arrived, devices ignore the other cluster.
         if !self.has_sent_devices {
             self.send_devices(&other).await?;
@@ -209,15 +217,16 @@ impl<W: World> Merge<'_, W> {
             parent == Some(self.to) || origin == Some(id) || parent.is_some() && parent == origin;
         let mut merges = self.learn_events(&other).await?;
         while self.next < self.state.next_event() {
-            let mut rows = self.read_events().map_err(Interrupted::Storage)?;
-            let until = rows.last().map_or(self.stored.max(self.next + 1), |row| row.sequence + 1);
-            rows.retain(|row| self.known.lacks(row, &self.state));
-            if rows.is_empty() {
+            let mut records = self.read_events().map_err(Interrupted::Storage)?;
+            let until =
+                records.last().map_or(self.stored.max(self.next + 1), |record| record.sequence + 1);
+            records.retain(|record| self.known.lacks(record, &self.state));
+            if records.is_empty() {
                 W::Runtime::sleep(Duration::ZERO).await;
             } else {
-                let sent = rows.len() as u64;
-                let step = MergeRequest::Events { merges, is_related, rows };
-                let Answer::Merged(taken) = ask(&other, self.to, step).await? else {
+                let sent = records.len() as u64;
+                let step = MergeRequest::Events { merges, is_related, records };
+                let Response::Merged(taken) = request(&other, self.to, step).await? else {
                     return Err(unexpected());
                 };
                 self.merged += taken;
@@ -249,7 +258,7 @@ impl<W: World> Merge<'_, W> {
             }
             sent += devices.len();
             let step = MergeRequest::Devices { data_key: self.data_key.clone(), devices };
-            if ask(other, self.to, step).await? != Answer::Yes {
+            if request(other, self.to, step).await? != Response::Yes {
                 return Err(unexpected());
             }
         }
@@ -262,7 +271,7 @@ impl<W: World> Merge<'_, W> {
         let mut goal = None;
         loop {
             let step = MergeRequest::Fingerprints { from: self.known.until() };
-            let Answer::Fingerprints(page) = ask(other, self.to, step).await? else {
+            let Response::Fingerprints(page) = request(other, self.to, step).await? else {
                 return Err(unexpected());
             };
             let (merges, end) = *goal.get_or_insert((page.merges, page.bounds.1));
@@ -277,13 +286,13 @@ impl<W: World> Merge<'_, W> {
         }
     }
 
-    fn read_events(&self) -> Result<Vec<EventRow>, StorageError> {
+    fn read_events(&self) -> Result<Vec<EventRecord>, StorageError> {
         if self.next >= self.stored {
-            let at = self.buffered.partition_point(|row| row.sequence < self.next);
+            let at = self.buffered.partition_point(|record| record.sequence < self.next);
             return Ok(self.buffered[at..].iter().take(MERGE_ITEMS_MAX).cloned().collect());
         }
-        let mut rows = read_rows(self.disk.database().event_rows(self.next, MERGE_ITEMS_MAX))?;
-        rows.retain(|row| row.sequence < self.stored);
-        Ok(rows)
+        let mut records = read_records(self.disk.database().events(self.next, MERGE_ITEMS_MAX))?;
+        records.retain(|record| record.sequence < self.stored);
+        Ok(records)
     }
 }

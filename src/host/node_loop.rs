@@ -8,87 +8,89 @@ use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
 use node::api::Scan;
-use node::{CallId, ClusterAsk, Effect, Input, Node, StreamId, Token};
-use store::{Command, EventRow, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
+use node::{CallId, ClusterRequest, Effect, Input, Node, StreamId, Token};
+use store::{Command, EventRecord, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
 
-use crate::desk::{FrontDesk, contacts};
+use crate::desk::{PeerRpc, contacts};
 use crate::disk::Disk;
-use crate::identity::Intent;
+use crate::identity::PendingChange;
 use crate::load::Load;
-use crate::mailbox::{Line, Mailbox};
-use crate::membership::Registrar;
-use crate::message::local::{CallReply, Ended, Event, Fatal, Local, Outgoing, Told, Way};
-use crate::message::peer::Tell;
+use crate::mailbox::{ItemInbox, Mailbox};
+use crate::membership::MembershipApi;
+use crate::message::local::{
+    CallReply, Event, Fatal, Local, Outgoing, ProposerMessage, StopReason, StreamControl,
+};
+use crate::message::peer::Notification;
 use crate::net::Datagrams;
 use crate::peer::Peers;
-use crate::people::{Caller, People};
-use crate::raft::machine::{Call, StoredChunks, answer};
+use crate::people::{ApiQueue, Caller};
+use crate::raft::machine::{Call, StoredChunks, response};
 use crate::raft::{self, Chunks, Content, MachineError, Outcome};
-use crate::rows::Ledger;
+use crate::rows::Backfill;
 use crate::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach, once};
 use crate::storage::{Batch, Op, StorageError};
 use crate::stream_inputs::StreamInputs;
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// Delay before retrying an event log read that failed because of a full disk.
 const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
 
-pub(crate) struct NodeLoop<W: World> {
+pub(crate) struct EventLoop<W: World> {
     pub(crate) world: W,
     pub(crate) disk: W::Disk,
     pub(crate) node: Node,
     pub(crate) sockets: Vec<Arc<W::Datagrams>>,
-    pub(crate) calls_of_log: Rx<W::Runtime, Call<W::Runtime>>,
-    pub(crate) locals: Line<W::Runtime, Local<W::Runtime>>,
+    pub(crate) raft_calls: Rx<W::Runtime, Call<W::Runtime>>,
+    pub(crate) locals: ItemInbox<W::Runtime, Local<W::Runtime>>,
     /// The state for serving API calls. The field holds the queue of incoming API calls, and a
     /// handle to the background task that runs slow read requests.
-    pub(crate) people: People<W::Runtime>,
+    pub(crate) api: ApiQueue<W::Runtime>,
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
     pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
     pub(crate) streams: StreamInputs<OnceTx<W::Runtime, ()>>,
     /// Where the log waits while another thread decodes a snapshot. Its next call waits, too.
     pub(crate) restoring: Option<OnceTx<W::Runtime, Result<(), MachineError>>>,
-    pub(crate) told: Mailbox<W::Runtime, Told<W::Runtime>>,
+    pub(crate) proposer: Mailbox<W::Runtime, ProposerMessage<W::Runtime>>,
     /// Reply channels for pending membership commands, keyed by request id.
-    pub(crate) decisions: BTreeMap<RequestId, OnceTx<W::Runtime, Reply>>,
+    pub(crate) commit_replies: BTreeMap<RequestId, OnceTx<W::Runtime, Reply>>,
     /// Reply channels for pending drain requests. A reply is sent when this node has finished its
     /// outstanding work and is ready to shut down.
     pub(crate) drains: Vec<OnceTx<W::Runtime, ()>>,
     pub(crate) peers: Peers<W>,
     pub(crate) raft_id: u64,
     /// Size of one snapshot chunk, in bytes.
-    pub(crate) piece_bytes: usize,
+    pub(crate) chunk_bytes: usize,
     /// How many messages from other nodes are waiting in the main loop's queue. Each is a
-    /// [`Local::Heard`].
-    pub(crate) unheard: Arc<AtomicUsize>,
+    /// [`Local::PeerMessage`].
+    pub(crate) queued_messages: Arc<AtomicUsize>,
     /// Tracks the gaps in this node's copy of the event log. Installing a snapshot can leave a gap,
     /// because snapshots do not contain events.
-    pub(crate) rows: Arc<Ledger<W::Runtime, W::Disk>>,
+    pub(crate) backfill: Arc<Backfill<W::Runtime, W::Disk>>,
     pub(crate) fatal: Fatal<W::Runtime>,
-    pub(crate) ways: BTreeMap<StreamId, Way<W::Runtime>>,
+    pub(crate) controls: BTreeMap<StreamId, StreamControl<W::Runtime>>,
     pub(crate) calls: BTreeMap<CallId, Caller<W::Runtime>>,
-    pub(crate) desk: Arc<FrontDesk<W>>,
+    pub(crate) rpc: Arc<PeerRpc<W>>,
     /// What this node most recently announced to other nodes as its cluster's content.
-    pub(crate) holdings: Option<store::Holdings>,
+    pub(crate) holdings: Option<store::Inventory>,
     pub(crate) load: Arc<Load>,
 }
 
-impl<W: World> NodeLoop<W> {
-    pub(crate) fn decide(&mut self, call: Call<W::Runtime>) -> bool {
+impl<W: World> EventLoop<W> {
+    pub(crate) fn commit(&mut self, call: Call<W::Runtime>) -> bool {
         match call {
-            Call::Apply { entries, answer: to } => {
+            Call::Apply { entries, response: to } => {
                 let outcome = self.apply(entries);
                 let failed = outcome.is_err();
-                answer::<W::Runtime, _>(to, outcome);
+                response::<W::Runtime, _>(to, outcome);
                 !failed
             }
-            Call::Snapshot { answer: to } => {
-                let reader = self.node.state().snapshot().in_pieces_of(self.piece_bytes);
-                let frozen: Box<dyn Chunks> = Box::new(Frozen(reader));
-                answer::<W::Runtime, _>(to, Ok(frozen));
+            Call::Snapshot { response: to } => {
+                let reader = self.node.state().snapshot().in_chunks_of(self.chunk_bytes);
+                let frozen: Box<dyn Chunks> = Box::new(SnapshotChunks(reader));
+                response::<W::Runtime, _>(to, Ok(frozen));
                 true
             }
-            Call::Restore { chunks, answer: to } => {
+            Call::Restore { chunks, response: to } => {
                 // Decoding a large state takes seconds, in which the node goes on with the old one.
                 self.restoring = Some(to);
                 let local = self.local.clone();
@@ -107,9 +109,9 @@ impl<W: World> NodeLoop<W> {
         let Some(to) = self.restoring.take() else { return };
         let read = read.map_err(|text| MachineError { text });
         let old = self.node.state().clone();
-        answer::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
+        response::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
         // Freeing a large state takes long, too.
-        self.people.readers.read(move || drop(old));
+        self.api.readers.read(move || drop(old));
     }
 
     /// Replaces the replicated state with the state from a snapshot. Snapshots do not contain
@@ -119,25 +121,25 @@ impl<W: World> NodeLoop<W> {
     /// fetched.
     fn restore(&mut self, state: State) -> Result<(), MachineError> {
         let before = self.node.state().next_event();
-        let jumped = self.rows.jump(before, &state);
+        let jumped = self.backfill.jump(before, &state);
         jumped.map_err(|error| MachineError { text: error.to_string() })?;
-        self.tell_missing_rows();
+        self.report_missing_events();
         self.node.restore(self.world.now(), state);
         self.world.restored(self.node.state());
         self.announce_holdings();
         Ok(())
     }
 
-    pub(crate) fn tell_missing_rows(&mut self) {
-        let missing = self.rows.ranges();
-        self.node.handle(self.world.now(), Input::RowsLacking { missing });
+    pub(crate) fn report_missing_events(&mut self) {
+        let missing = self.backfill.ranges();
+        self.node.handle(self.world.now(), Input::EventsMissing { missing });
     }
 
     fn apply(&mut self, entries: Vec<raft::Entry>) -> Result<Outcome, MachineError> {
         let mut outcome = Outcome::default();
         let mut looked = self.world.now().instant;
         for entry in entries {
-            self.look_up(&mut looked);
+            self.serve_between_batches(&mut looked);
             outcome.replies.push(Bytes::new());
             let Content::Command(bytes) = &entry.content else {
                 self.world.applied(&entry, &[], self.node.state());
@@ -145,27 +147,27 @@ impl<W: World> NodeLoop<W> {
             };
             let wrong = |text: String| MachineError { text };
             let decoded = store::decode_entry(bytes).map_err(|error| wrong(error.to_string()))?;
-            let rows = self
+            let records = self
                 .node
                 .apply(self.world.now(), entry.index, &decoded)
                 .map_err(|error| wrong(error.to_string()))?;
-            self.world.applied(&entry, &rows.replies, self.node.state());
-            for (request, reply) in &rows.replies {
-                if let Some(to) = self.decisions.remove(request) {
-                    answer::<W::Runtime, _>(to, reply.clone());
+            self.world.applied(&entry, &records.replies, self.node.state());
+            for (request, reply) in &records.replies {
+                if let Some(to) = self.commit_replies.remove(request) {
+                    response::<W::Runtime, _>(to, reply.clone());
                 }
             }
-            let decided = rows.replies.iter().map(|(request, _)| *request).collect();
-            self.told.push(Told::Decided(decided));
+            let committed = records.replies.iter().map(|(request, _)| *request).collect();
+            self.proposer.push(ProposerMessage::Committed(committed));
             if decoded.proposals.iter().any(|one| matches!(one.command, Command::Boot { .. })) {
-                self.peers.know_starts(self.node.state());
+                self.peers.record_boots(self.node.state());
             }
-            for row in &rows.rows {
-                let bytes = store::encode_event_row(row).into();
-                outcome.batch.push(Op::PutEventRow { sequence: row.sequence, row: bytes });
+            for record in &records.events {
+                let bytes = store::encode_event_record(record).into();
+                outcome.batch.push(Op::PutEvent { sequence: record.sequence, record: bytes });
             }
-            if let Some(sequence) = rows.drop_below {
-                outcome.batch.push(Op::DropEventRowsBelow { sequence });
+            if let Some(sequence) = records.drop_below {
+                outcome.batch.push(Op::DropEventsBelow { sequence });
             }
         }
         self.announce_holdings();
@@ -174,7 +176,7 @@ impl<W: World> NodeLoop<W> {
 
     pub(crate) fn handle(&mut self, input: Input) {
         if let Input::StreamClosed { stream } = &input {
-            self.ways.remove(stream);
+            self.controls.remove(stream);
         }
         if let Input::CallDropped { call } = &input {
             self.calls.remove(call);
@@ -193,46 +195,48 @@ impl<W: World> NodeLoop<W> {
                     }
                 }
                 Effect::Write { stream, bytes } => {
-                    if let Some(way) = self.ways.get(&stream) {
-                        way.outbox.push(Outgoing::Bytes(bytes));
+                    if let Some(control) = self.controls.get(&stream) {
+                        control.outbox.push(Outgoing::Bytes(bytes));
                     }
                 }
                 Effect::PauseReading { stream, pause } => {
-                    if let Some(way) = self.ways.get(&stream) {
-                        way.pause.send_if_different(pause);
+                    if let Some(control) = self.controls.get(&stream) {
+                        control.pause.send_if_different(pause);
                     }
                 }
                 Effect::Close { stream } => {
-                    if let Some(way) = self.ways.remove(&stream) {
-                        way.outbox.push(Outgoing::Close);
+                    if let Some(control) = self.controls.remove(&stream) {
+                        control.outbox.push(Outgoing::Close);
                     }
                 }
                 Effect::Reply { call, result } => self.reply(call, result),
-                Effect::Look { call, question } => {
+                Effect::RunList { call, request: question } => {
                     if let Some(to) = self.calls.remove(&call) {
-                        self.people.readers.answer(question, to);
+                        self.api.readers.queue_call(question, to);
                     }
                 }
-                Effect::Cluster { call, ask } => self.ask_cluster(call, ask),
-                Effect::HandOver => self.hand_over(),
+                Effect::Cluster { call, request } => self.handle_cluster_call(call, request),
+                Effect::TransferLeadership => self.hand_over(),
                 Effect::Drained => {
                     for waiting in self.drains.drain(..) {
-                        answer::<W::Runtime, _>(waiting, ());
+                        response::<W::Runtime, _>(waiting, ());
                     }
                 }
                 Effect::Propose(proposal) => self.propose(proposal),
-                Effect::Withdraw(request) => self.told.push(Told::Withdrawn(request)),
-                Effect::Tell { to, bytes } => {
+                Effect::Withdraw(request) => {
+                    self.proposer.push(ProposerMessage::Withdrawn(request))
+                }
+                Effect::SendPeer { to, bytes } => {
                     if let Some(link) = self.peers.link(to) {
-                        link.tell(&Tell::Node(bytes.into()));
+                        link.notify(&Notification::Node(bytes.into()));
                     }
                 }
                 Effect::MembersChanged => self.follow_members(),
-                Effect::Fatal(text) => self.fatal.raise(Ended::Failed(text)),
-                Effect::Restart => self.fatal.raise(Ended::Again),
-                Effect::PersistCursor { token, key, value } => self.persist(token, key, value),
-                Effect::ForgetCursor { key } => {
-                    let op = Op::DropCursor { key: key.into() };
+                Effect::Fatal(text) => self.fatal.raise(StopReason::Failed(text)),
+                Effect::Restart => self.fatal.raise(StopReason::Again),
+                Effect::PersistRecord { token, key, value } => self.persist(token, key, value),
+                Effect::DeleteRecord { key } => {
+                    let op = Op::DropLocalRecord { key: key.into() };
                     drop(self.disk.commit(Batch::new().with(op).lazily()));
                 }
                 // Defer reading the event log until a later iteration of the main loop. The
@@ -245,7 +249,7 @@ impl<W: World> NodeLoop<W> {
                 Effect::CheckPassword { token, password, phc } => {
                     self.work(move || Input::PasswordChecked {
                         token,
-                        fits: crate::password::fits(&password, &phc),
+                        is_correct: crate::password::verify(&password, &phc),
                     });
                 }
                 Effect::HashPassword { token, password, salt } => {
@@ -260,31 +264,31 @@ impl<W: World> NodeLoop<W> {
 
     fn propose(&self, proposal: store::Proposal) {
         let steps = self.node.state().steps_of(&proposal.command);
-        self.told.push(Told::Propose(Box::new(proposal), steps));
+        self.proposer.push(ProposerMessage::Propose(Box::new(proposal), steps));
     }
 
     pub(crate) fn reply(&mut self, call: CallId, result: CallReply) {
         // If the API caller has stopped waiting, `calls` has no entry for it, and the response is
         // discarded.
         if let Some(to) = self.calls.remove(&call) {
-            answer::<W::Runtime, _>(to.answer, result);
+            response::<W::Runtime, _>(to.response, result);
         }
     }
 
-    fn ask_cluster(&self, call: CallId, ask: ClusterAsk) {
-        let registrar = Registrar { world: self.world.clone(), desk: Arc::clone(&self.desk) };
-        let serving = registrar.serve(call, ask, self.local.clone());
+    fn handle_cluster_call(&self, call: CallId, request: ClusterRequest) {
+        let registrar = MembershipApi { world: self.world.clone(), rpc: Arc::clone(&self.rpc) };
+        let serving = registrar.serve(call, request, self.local.clone());
         detach::<W::Runtime>(self.peers.clone().while_open(serving));
     }
 
     fn hand_over(&self) {
-        let Some(office) = self.desk.office.get().map(Arc::clone) else { return };
+        let Some(context) = self.rpc.context.get().map(Arc::clone) else { return };
         detach::<W::Runtime>(async move {
-            let status = office.consensus.status();
+            let status = context.consensus.status();
             if status.leader == Some(status.id)
-                && let Some(heir) = office.consensus.heir()
+                && let Some(transfer_target) = context.consensus.transfer_target()
             {
-                office.consensus.hand_over(heir).await;
+                context.consensus.transfer_leadership(transfer_target).await;
             }
         });
     }
@@ -293,9 +297,9 @@ impl<W: World> NodeLoop<W> {
     fn announce_holdings(&mut self) {
         let state = self.node.state();
         let Some(cluster) = state.cluster() else { return };
-        let holdings = state.holdings();
+        let holdings = state.inventory();
         if self.holdings.as_ref() != Some(&holdings) {
-            self.peers.introduce(|hello| {
+            self.peers.update_hello(|hello| {
                 hello.devices = u64::try_from(state.device_count()).unwrap_or(u64::MAX);
                 hello.holds = Some(holdings.to_string());
                 hello.origin = cluster.parent.as_ref().map(|parent| parent.id);
@@ -314,12 +318,12 @@ impl<W: World> NodeLoop<W> {
         let gone = state.members().filter(|(_, member)| !member.is_live());
         let gone: Vec<u64> = gone.map(|(id, _)| id.0).collect();
         if gone.contains(&self.raft_id) {
-            self.fatal.raise(Ended::Removed);
+            self.fatal.raise(StopReason::Removed);
         }
-        self.peers.know_starts(state);
+        self.peers.record_boots(state);
         let contacts = contacts(state);
         let members = u32::try_from(contacts.len()).unwrap_or(u32::MAX);
-        self.peers.introduce(|hello| hello.members = members);
+        self.peers.update_hello(|hello| hello.members = members);
         // While this node is catching up with the Raft log, its replicated state might not list it
         // as a member yet. Until the replicated state lists this node as a member, the node keeps
         // the peer list that it received when it joined.
@@ -334,27 +338,27 @@ impl<W: World> NodeLoop<W> {
     pub(crate) fn leave_for(&self, target: String, to: Option<Id>, discard_local: bool) {
         let state = self.node.state();
         // The cluster might have gained data or a member since the join was decided.
-        let is_empty = state.holdings().is_empty();
+        let is_empty = state.inventory().is_empty();
         if !discard_local && (state.live_members().count() > 1 || !is_empty) {
             tracing::warn!(%target, "not joining: this node has data or other members by now");
-            return self.peers.introduce(|hello| hello.joining = false);
+            return self.peers.update_hello(|hello| hello.joining = false);
         }
         let intent = match (state.cluster().map(|cluster| cluster.id), to) {
-            (Some(from), Some(to)) if !is_empty => Intent::Merge { target, from, to },
-            (from, to) => Intent::Join { target, from, to, granted: None },
+            (Some(from), Some(to)) if !is_empty => PendingChange::Merge { target, from, to },
+            (from, to) => PendingChange::Join { target, from, to, admission: None },
         };
-        if let Err(error) = self.world.keep(Kept::Intent, Some(&intent.encode())) {
+        if let Err(error) = self.world.write_state_file(StateFile::Intent, Some(&intent.encode())) {
             tracing::error!(%error, "cannot store the intent to join");
-            return self.peers.introduce(|hello| hello.joining = false);
+            return self.peers.update_hello(|hello| hello.joining = false);
         }
-        if !matches!(intent, Intent::Merge { .. }) {
-            return self.fatal.raise(Ended::Rejoin);
+        if !matches!(intent, PendingChange::Merge { .. }) {
+            return self.fatal.raise(StopReason::Rejoin);
         }
         let ((done, drained), fatal) = (once::<W::Runtime, _>(), self.fatal.clone());
         self.local.push(Local::Drain(done));
         detach::<W::Runtime>(async move {
             if drained.await.is_ok() {
-                fatal.raise(Ended::Merge);
+                fatal.raise(StopReason::Merge);
             }
         });
     }
@@ -368,29 +372,31 @@ impl<W: World> NodeLoop<W> {
             if let Err(error) = written.await {
                 tracing::error!(%error, "the frames that were just received are not stored");
             }
-            answer::<W::Runtime, _>(done, ());
+            response::<W::Runtime, _>(done, ());
         });
     }
 
     fn persist(&self, token: Token, key: Vec<u8>, value: Vec<u8>) {
-        let op = Op::PutCursor { key: key.into(), value: value.into() };
+        let op = Op::PutLocalRecord { key: key.into(), value: value.into() };
         let commit = self.disk.commit(Batch::new().with(op));
         let (local, fatal) = (self.local.clone(), self.fatal.clone());
         detach::<W::Runtime>(async move {
             match commit.await {
-                Ok(()) => local.push(Local::Input(Input::CursorPersisted { token })),
-                // The disk is full, so the write failed. Do not send `CursorPersisted`, because
+                Ok(()) => local.push(Local::Input(Input::RecordPersisted { token })),
+                // The disk is full, so the write failed. Do not send `RecordPersisted`, because
                 // nothing was saved. A failed write is safe, because `Node` uses a downlink frame
-                // counter only after `CursorPersisted` confirms that it is on disk.
+                // counter only after `RecordPersisted` confirms that it is on disk.
                 Err(StorageError::Full) => {}
-                Err(error) => fatal.raise(Ended::Failed(error.to_string())),
+                Err(error) => fatal.raise(StopReason::Failed(error.to_string())),
             }
         });
     }
 
     pub(crate) fn read_events(&mut self, token: Token, from: u64, limit: usize) {
-        match read_rows(self.disk.database().event_rows(from, limit)) {
-            Ok(rows) => self.node.handle(self.world.now(), Input::EventsRead { token, rows }),
+        match read_records(self.disk.database().events(from, limit)) {
+            Ok(records) => {
+                self.node.handle(self.world.now(), Input::EventsRead { token, events: records })
+            }
             // A disk-full error temporarily closes the storage file, which makes reads fail too.
             // Retry the read later.
             Err(StorageError::Full) => {
@@ -400,19 +406,19 @@ impl<W: World> NodeLoop<W> {
                     local.push(Local::ReadEvents(token, from, limit));
                 });
             }
-            Err(error) => self.fatal.raise(Ended::Failed(error.to_string())),
+            Err(error) => self.fatal.raise(StopReason::Failed(error.to_string())),
         }
     }
 
     /// Searches the event log on behalf of an API call, outside the node's main loop.
     pub(crate) fn scan_events(&self, token: Token, mut scan: Box<Scan>) {
         let (disk, local, fatal) = (self.disk.clone(), self.local.clone(), self.fatal.clone());
-        self.people.readers.read(move || {
+        self.api.readers.read(move || {
             while let Some((from, limit)) = scan.next() {
-                match read_rows(disk.database().event_rows(from, limit)) {
-                    Ok(rows) => scan.take(&rows),
+                match read_records(disk.database().events(from, limit)) {
+                    Ok(records) => scan.take(&records),
                     Err(StorageError::Full) => return local.push(Local::ScanAgain(token, scan)),
-                    Err(error) => return fatal.raise(Ended::Failed(error.to_string())),
+                    Err(error) => return fatal.raise(StopReason::Failed(error.to_string())),
                 }
             }
             local.push(Local::Input(Input::EventsScanned { token, scan }));
@@ -440,26 +446,26 @@ impl<W: World> NodeLoop<W> {
     }
 }
 
-pub(crate) fn read_rows(
-    rows: Result<Vec<(u64, Bytes)>, StorageError>,
-) -> Result<Vec<EventRow>, StorageError> {
+pub(crate) fn read_records(
+    records: Result<Vec<(u64, Bytes)>, StorageError>,
+) -> Result<Vec<EventRecord>, StorageError> {
     let unreadable = |(sequence, bytes): &(u64, Bytes)| {
-        store::decode_event_row(bytes).map_err(|error| StorageError::Unreadable {
+        store::decode_event_record(bytes).map_err(|error| StorageError::Unreadable {
             table: "events",
             key: sequence.to_string(),
             text: error.to_string(),
         })
     };
-    rows?.iter().map(unreadable).collect()
+    records?.iter().map(unreadable).collect()
 }
 
 /// A point-in-time snapshot of the replicated state. The snapshot is encoded one chunk at a time.
 /// Log entries that are applied later do not affect the snapshot.
-struct Frozen(SnapshotReader);
+struct SnapshotChunks(SnapshotReader);
 
-impl Chunks for Frozen {
+impl Chunks for SnapshotChunks {
     fn next_chunk(&mut self) -> Option<Bytes> {
-        self.0.next_piece().map(Bytes::from)
+        self.0.next_chunk().map(Bytes::from)
     }
 }
 

@@ -11,7 +11,7 @@ use node::hashes::KnownHash;
 use sha2::{Digest as _, Sha512};
 
 /// Hashes a password. Returns the hash as a string in PHC format. To verify a password later, pass
-/// the password and the hash to [`fits`].
+/// the password and the hash to [`verify`].
 ///
 /// The returned string is empty if the Argon2 library rejects the password, for example because the
 /// password is 4 GiB long. Checking any password against an empty hash fails.
@@ -22,7 +22,7 @@ pub fn hash(password: &Secret, salt: &[u8; 16]) -> String {
 
 /// Returns whether a password matches a stored hash. The hash can come from [`hash`], or can be
 /// imported from another system. Returns `false` if the stored hash is malformed.
-pub fn fits(password: &Secret, phc: &str) -> bool {
+pub fn verify(password: &Secret, phc: &str) -> bool {
     let password = password.expose().as_bytes();
     match KnownHash::read(phc) {
         Some(KnownHash::Argon2) => Argon2::default().verify_password(password, phc).is_ok(),
@@ -56,9 +56,9 @@ mod tests {
         let secret = |text: &str| Secret::new(text.to_owned());
         let phc = hash(&secret("correct horse"), &[7; 16]);
         assert!(phc.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{phc}");
-        assert!(fits(&secret("correct horse"), &phc));
-        assert!(!fits(&secret("correct horsf"), &phc));
-        assert!(!fits(&secret(""), ""));
+        assert!(verify(&secret("correct horse"), &phc));
+        assert!(!verify(&secret("correct horsf"), &phc));
+        assert!(!verify(&secret(""), ""));
         assert_ne!(hash(&secret("correct horse"), &[8; 16]), phc);
     }
 }

@@ -5,16 +5,16 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use node::api::{Credentials, Operation, Question};
+use node::api::{Credentials, ListRequest, Operation};
 use node::{CallId, Input};
 
-use crate::mailbox::{Line, Mailbox, mailbox};
+use crate::mailbox::{ItemInbox, Mailbox, mailbox};
 use crate::message::local::CallReply;
-use crate::raft::machine::answer;
+use crate::raft::machine::response;
 use crate::runtime::{AsyncRuntime, OnceTx, detach};
 
 /// An API call that is queued for the node's main loop.
-pub(crate) struct Asked<R: AsyncRuntime> {
+pub(crate) struct QueuedCall<R: AsyncRuntime> {
     pub(crate) call: CallId,
     pub(crate) input: Input,
     pub(crate) to: Caller<R>,
@@ -22,7 +22,7 @@ pub(crate) struct Asked<R: AsyncRuntime> {
 
 /// A handle for sending the response back to the caller of an API operation.
 pub(crate) struct Caller<R: AsyncRuntime> {
-    pub(crate) answer: OnceTx<R, CallReply>,
+    pub(crate) response: OnceTx<R, CallReply>,
     /// Lets the main loop detect that the API call has been cancelled. The caller holds the `Arc`
     /// behind this weak reference while it waits for the response. If the `Arc` has no strong
     /// references left, the caller has cancelled the API call.
@@ -37,34 +37,34 @@ impl<R: AsyncRuntime> Caller<R> {
 }
 
 /// Sends API calls to a node's main loop. All clones send to the same node.
-pub(crate) struct Callers<R: AsyncRuntime> {
-    asked: Mailbox<R, Asked<R>>,
+pub(crate) struct ApiSender<R: AsyncRuntime> {
+    queued: Mailbox<R, QueuedCall<R>>,
     next: Arc<AtomicU64>,
 }
 
-impl<R: AsyncRuntime> Clone for Callers<R> {
+impl<R: AsyncRuntime> Clone for ApiSender<R> {
     fn clone(&self) -> Self {
-        Self { asked: self.asked.clone(), next: Arc::clone(&self.next) }
+        Self { queued: self.queued.clone(), next: Arc::clone(&self.next) }
     }
 }
 
 /// Holds the receiving end of the API call queue, and a handle to the background task that runs
 /// slow read queries.
-pub(crate) struct People<R: AsyncRuntime> {
-    pub(crate) line: Line<R, Asked<R>>,
+pub(crate) struct ApiQueue<R: AsyncRuntime> {
+    pub(crate) inbox: ItemInbox<R, QueuedCall<R>>,
     pub(crate) readers: Readers<R>,
 }
 
-impl<R: AsyncRuntime> Callers<R> {
+impl<R: AsyncRuntime> ApiSender<R> {
     /// Creates the queue for API calls and returns both ends.
-    pub(crate) fn open() -> (Self, People<R>) {
-        let (asked, line) = mailbox();
-        let people = People { line: Line::new(line), readers: Readers::spawn() };
-        (Self { asked, next: Arc::new(AtomicU64::new(1)) }, people)
+    pub(crate) fn open() -> (Self, ApiQueue<R>) {
+        let (queued, inbox) = mailbox();
+        let queue = ApiQueue { inbox: ItemInbox::new(inbox), readers: Readers::spawn() };
+        (Self { queued, next: Arc::new(AtomicU64::new(1)) }, queue)
     }
 
     /// Adds an API call to the end of the queue.
-    pub(crate) fn ask(
+    pub(crate) fn send(
         &self,
         credentials: Credentials,
         operation: Operation,
@@ -72,7 +72,7 @@ impl<R: AsyncRuntime> Callers<R> {
     ) -> CallId {
         let call = CallId(self.next.fetch_add(1, Ordering::Relaxed));
         let input = Input::Call { call, credentials, operation };
-        self.asked.push(Asked { call, input, to });
+        self.queued.push(QueuedCall { call, input, to });
         call
     }
 }
@@ -103,10 +103,10 @@ impl<R: AsyncRuntime> Readers<R> {
 
     /// Queues an API call that reads many objects. The background task skips the API call if the
     /// caller has stopped waiting.
-    pub(crate) fn answer(&self, question: Box<Question>, to: Caller<R>) {
+    pub(crate) fn queue_call(&self, question: Box<ListRequest>, to: Caller<R>) {
         self.read(move || {
             if !to.has_left() {
-                answer::<R, _>(to.answer, question.answer());
+                response::<R, _>(to.response, question.run());
             }
         });
     }

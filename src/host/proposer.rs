@@ -15,13 +15,13 @@ use clock::{Duration, Instant};
 use node::{Input, ProposalError};
 use store::{Entry, Proposal, RequestId};
 
-use crate::gauges::Proposals;
+use crate::gauges::ProposalStats;
 use crate::mailbox::{Inbox, Mailbox};
-use crate::message::local::{Local, Refused, Told};
-use crate::message::peer::{Answer, Ask, Denial};
+use crate::message::local::{ForwardError, Local, ProposerMessage};
+use crate::message::peer::{Rejection, Request, Response};
 use crate::peer::Peers;
-use crate::peer::link::AskError;
-use crate::raft::{ConsensusOf, Pending, ProposeError, Standing};
+use crate::peer::link::RequestError;
+use crate::raft::{ConsensusOf, Pending, ProposeError, RaftStatus};
 use crate::runtime::{AsyncRuntime, OnceTx, OneshotSender, Select3, WatchReceiver, detach};
 use crate::world::World;
 
@@ -37,11 +37,11 @@ const ENTRY_BYTES: usize = 512 * 1024;
 const ELAPSED_MAX: Duration = Duration::from_secs(10);
 /// How often this task reads the monotonic clock while idle. The interval must stay below
 /// `ELAPSED_MAX`, because any longer gap between two readings is not counted in full.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the proposer waits for a proposal to be committed before it gives up.
-const PATIENCE: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the proposer waits for a proposal to be committed before it resends the proposal.
-const AGAIN_AFTER: Duration = Duration::from_secs(2);
+const RESEND_AFTER: Duration = Duration::from_secs(2);
 /// Delay before retrying after the leader has rejected proposals or failed to respond.
 const PAUSE: Duration = Duration::from_millis(30);
 /// Timeout for the leader to commit the proposals that this node has forwarded to it.
@@ -58,10 +58,10 @@ struct Item {
     since: Instant,
     until: Instant,
     /// Time at which the proposal was last sent to a leader.
-    told: Option<Instant>,
+    sent_at: Option<Instant>,
     /// True if a leader might have received the proposal, so that the proposal could end up in the
     /// Raft log.
-    perhaps: bool,
+    maybe_written: bool,
 }
 
 impl Item {
@@ -72,8 +72,8 @@ impl Item {
 
     /// Returns the error to report to the node's main loop when the proposal is abandoned. The
     /// error is `Unknown` if the proposal might have been committed or might be committed later.
-    const fn verdict(&self, why: ProposalError) -> ProposalError {
-        if self.perhaps { ProposalError::Unknown } else { why }
+    const fn timeout_error(&self, why: ProposalError) -> ProposalError {
+        if self.maybe_written { ProposalError::Unknown } else { why }
     }
 }
 
@@ -81,10 +81,10 @@ pub(crate) struct Proposer<W: World> {
     pub(crate) world: W,
     pub(crate) peers: Peers<W>,
     pub(crate) consensus: ConsensusOf<W>,
-    pub(crate) told: Inbox<W::Runtime, Told<W::Runtime>>,
-    pub(crate) own: Mailbox<W::Runtime, Told<W::Runtime>>,
+    pub(crate) inbox: Inbox<W::Runtime, ProposerMessage<W::Runtime>>,
+    pub(crate) own: Mailbox<W::Runtime, ProposerMessage<W::Runtime>>,
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    pub(crate) measured: Arc<Proposals>,
+    pub(crate) measured: Arc<ProposalStats>,
 }
 
 /// The outstanding proposals, in the order in which the node's main loop submitted them.
@@ -95,16 +95,16 @@ struct Outstanding {
     last: u64,
     /// Records how far sending has progressed. The tuple holds the leader and the sequence number
     /// of the last proposal sent to it.
-    told_upto: Option<(Leadership, u64)>,
+    sent_upto: Option<(Leadership, u64)>,
     /// True while this node waits for the leader's response to a forwarded batch of proposals (a
-    /// [`Lot`]). The node forwards only one batch to the leader at a time.
+    /// [`ProposalBatch`]). The node forwards only one batch to the leader at a time.
     forwarding: bool,
     paused_until: Option<Instant>,
 }
 
 impl Outstanding {
     fn push(&mut self, proposal: Proposal, steps: usize, now: Instant) {
-        let until = now + PATIENCE;
+        let until = now + COMMIT_TIMEOUT;
         self.last += 1;
         // A proposal with this request id is already outstanding, so just extend its deadline.
         if let Some(number) = self.numbers.get(&proposal.request)
@@ -114,7 +114,7 @@ impl Outstanding {
             return;
         }
         self.numbers.insert(proposal.request, self.last);
-        let item = Item { proposal, steps, since: now, until, told: None, perhaps: false };
+        let item = Item { proposal, steps, since: now, until, sent_at: None, maybe_written: false };
         self.items.insert(self.last, item);
     }
 
@@ -134,24 +134,25 @@ impl Outstanding {
     /// Marks the proposals in the range `first..=last` as possibly written to the Raft log. Call
     /// this method when the proposals are handed to a leader.
     fn may_be_written(&mut self, (first, last): (u64, u64)) {
-        self.items.range_mut(first..=last).for_each(|(_, item)| item.perhaps = true);
+        self.items.range_mut(first..=last).for_each(|(_, item)| item.maybe_written = true);
     }
 
     /// Schedules the proposal with sequence number `first`, and all later proposals, to be resent.
-    fn untell_from(&mut self, first: u64) {
-        if let Some((_, upto)) = &mut self.told_upto {
+    fn resend_from(&mut self, first: u64) {
+        if let Some((_, upto)) = &mut self.sent_upto {
             *upto = (*upto).min(first.saturating_sub(1));
         }
     }
 
     /// Returns the next batch of proposals to send to the leader, and marks them as sent. A batch
     /// contains as many proposals as fit into one log entry. If the oldest proposal was sent at
-    /// least [`AGAIN_AFTER`] ago, all outstanding proposals are due to be resent, starting with the
+    /// least [`RESEND_AFTER`] ago, all outstanding proposals are due to be resent, starting with the
     /// oldest.
-    fn take_lot(&mut self, leadership: Leadership, now: Instant) -> Option<Lot> {
-        let stale =
-            |(_, item): (_, &Item)| item.told.is_some_and(|told| now.since(told) >= AGAIN_AFTER);
-        let upto = match self.told_upto {
+    fn take_batch(&mut self, leadership: Leadership, now: Instant) -> Option<ProposalBatch> {
+        let stale = |(_, item): (_, &Item)| {
+            item.sent_at.is_some_and(|sent_at| now.since(sent_at) >= RESEND_AFTER)
+        };
+        let upto = match self.sent_upto {
             Some((to, upto))
                 if to == leadership && !self.items.iter().next().is_some_and(stale) =>
             {
@@ -160,35 +161,35 @@ impl Outstanding {
             Some(_) | None => 0,
         };
         let (first, _) = self.items.range(upto + 1..).next()?;
-        let mut lot = Lot { first: *first, last: *first, proposals: Vec::new() };
+        let mut batch = ProposalBatch { first: *first, last: *first, proposals: Vec::new() };
         let (mut bytes, mut steps) = (0, 0);
-        for (number, item) in self.items.range_mut(lot.first..) {
+        for (number, item) in self.items.range_mut(batch.first..) {
             let size = store::proposal_size(&item.proposal);
-            let full = lot.proposals.len() == PROPOSALS_PER_ENTRY || bytes + size > ENTRY_BYTES;
+            let full = batch.proposals.len() == PROPOSALS_PER_ENTRY || bytes + size > ENTRY_BYTES;
             steps += item.steps;
-            if (full || steps > store::limits::ENTRY_STEPS) && !lot.proposals.is_empty() {
+            if (full || steps > store::limits::ENTRY_STEPS) && !batch.proposals.is_empty() {
                 break;
             }
             bytes += size;
-            item.told = Some(now);
-            lot.last = *number;
-            lot.proposals.push(item.proposal.clone());
+            item.sent_at = Some(now);
+            batch.last = *number;
+            batch.proposals.push(item.proposal.clone());
         }
-        self.told_upto = Some((leadership, lot.last));
-        Some(lot)
+        self.sent_upto = Some((leadership, batch.last));
+        Some(batch)
     }
 
     /// Returns the time at which the oldest proposal must be resent or abandoned. This function
     /// checks only the oldest proposal, which normally has the earliest deadline. A newer proposal
     /// can expire first only if the oldest was submitted again, which extends its deadline.
     ///
-    /// * `can_tell`: whether this node can currently send proposals to the leader. While this node
+    /// * `can_send`: whether this node can currently send proposals to the leader. While this node
     ///   cannot send, this function ignores the resend timer. Otherwise the resend timer would stay
     ///   expired, and the proposer task would spin in a busy loop. When sending becomes possible
     ///   again, the proposer task wakes up and performs any overdue resend.
-    fn next_deadline(&self, can_tell: bool) -> Option<Instant> {
+    fn next_deadline(&self, can_send: bool) -> Option<Instant> {
         let (_, oldest) = self.items.iter().next()?;
-        let again = oldest.told.filter(|_| can_tell).map(|told| told + AGAIN_AFTER);
+        let again = oldest.sent_at.filter(|_| can_send).map(|sent_at| sent_at + RESEND_AFTER);
         [Some(oldest.until), again, self.paused_until].into_iter().flatten().min()
     }
 
@@ -200,7 +201,7 @@ impl Outstanding {
     }
 }
 
-struct Lot {
+struct ProposalBatch {
     first: u64,
     last: u64,
     proposals: Vec<Proposal>,
@@ -215,15 +216,15 @@ impl<W: World> Proposer<W> {
     async fn run(mut self) {
         let mut health = self.consensus.health();
         let mut outstanding = Outstanding::default();
-        let mut clock = Stamp::new(self.world.now().instant, 0);
+        let mut clock = ElapsedClock::new(self.world.now().instant, 0);
         loop {
             let now = self.world.now().instant;
-            clock.look(now, self.consensus.status().term);
-            let look = now + LOOK_EVERY;
-            let can_tell = self.can_tell(&outstanding);
-            let deadline = outstanding.next_deadline(can_tell).map_or(look, |at| at.min(look));
+            clock.advance(now, self.consensus.status().term);
+            let look = now + CHECK_INTERVAL;
+            let can_send = self.can_send(&outstanding);
+            let deadline = outstanding.next_deadline(can_send).map_or(look, |at| at.min(look));
             let next = W::Runtime::select3(
-                self.told.take(),
+                self.inbox.take(),
                 health.changed(),
                 self.world.sleep_until(deadline),
             );
@@ -235,13 +236,13 @@ impl<W: World> Proposer<W> {
                 Select3::Second(Ok(())) | Select3::Third(()) => {}
             }
             self.expire(&mut outstanding);
-            self.tell_leader(&mut outstanding, &mut clock).await;
+            self.send_to_leader(&mut outstanding, &mut clock).await;
             self.measured.set_waiting(outstanding.items.len());
         }
     }
 
     /// Returns whether proposals can be sent to the leader now.
-    fn can_tell(&self, outstanding: &Outstanding) -> bool {
+    fn can_send(&self, outstanding: &Outstanding) -> bool {
         let status = self.consensus.status();
         let free = |leader| leader == status.id || !outstanding.forwarding;
         outstanding.paused_until.is_none() && status.leader.is_some_and(free)
@@ -249,26 +250,30 @@ impl<W: World> Proposer<W> {
 
     async fn take(
         &self,
-        items: Vec<Told<W::Runtime>>,
+        items: Vec<ProposerMessage<W::Runtime>>,
         outstanding: &mut Outstanding,
-        clock: &mut Stamp,
+        clock: &mut ElapsedClock,
     ) {
         let now = self.world.now().instant;
         for item in items {
             match item {
-                Told::Propose(proposal, steps) => outstanding.push(*proposal, steps, now),
-                Told::Decided(requests) => {
-                    let since = requests.into_iter().filter_map(|name| outstanding.settled(name));
-                    since.for_each(|since| self.measured.decided(now.since(since)));
+                ProposerMessage::Propose(proposal, steps) => {
+                    outstanding.push(*proposal, steps, now)
                 }
-                Told::Withdrawn(request) => {
+                ProposerMessage::Committed(requests) => {
+                    let since = requests.into_iter().filter_map(|name| outstanding.settled(name));
+                    since.for_each(|since| self.measured.committed(now.since(since)));
+                }
+                ProposerMessage::Withdrawn(request) => {
                     outstanding.settled(request);
                 }
-                Told::Forwarded(proposals, answer) => match self.append(proposals, clock).await {
-                    Ok(pending) => answer_when_decided::<W>(pending, answer),
-                    Err(error) => drop(answer.send(Answer::No(denial(&error)))),
-                },
-                Told::Ended { first, last, result } => {
+                ProposerMessage::Forwarded(proposals, response) => {
+                    match self.append(proposals, clock).await {
+                        Ok(pending) => respond_when_committed::<W>(pending, response),
+                        Err(error) => drop(response.send(Response::No(rejection(&error)))),
+                    }
+                }
+                ProposerMessage::StopReason { first, last, result } => {
                     self.ended(outstanding, (first, last), result);
                 }
             }
@@ -279,18 +284,18 @@ impl<W: World> Proposer<W> {
         &self,
         outstanding: &mut Outstanding,
         (first, last): (u64, u64),
-        result: Result<(), Refused>,
+        result: Result<(), ForwardError>,
     ) {
         match result {
             Ok(()) => {}
-            Err(again @ (Refused::Again | Refused::Unknown)) => {
-                if again == Refused::Unknown {
+            Err(again @ (ForwardError::Again | ForwardError::Unknown)) => {
+                if again == ForwardError::Unknown {
                     outstanding.may_be_written((first, last));
                 }
-                outstanding.untell_from(first);
+                outstanding.resend_from(first);
                 outstanding.paused_until = Some(self.world.now().instant + PAUSE);
             }
-            Err(Refused::For(why)) => {
+            Err(ForwardError::For(why)) => {
                 // The leader rejects a whole batch if it rejects one proposal in it. The cluster
                 // accepts some proposals, such as deletions, even when disks are full. After a
                 // disk-full error, keep those proposals and resend them. Report the error for all
@@ -300,7 +305,7 @@ impl<W: World> Proposer<W> {
                     (first..=last).contains(&number) && !stays(item)
                 });
                 if why == ProposalError::DiskFull {
-                    outstanding.untell_from(first);
+                    outstanding.resend_from(first);
                     outstanding.paused_until = Some(self.world.now().instant + PAUSE);
                 }
             }
@@ -315,16 +320,18 @@ impl<W: World> Proposer<W> {
             outstanding.paused_until = None;
         }
         while let Some(item) = outstanding.take_late(now) {
-            self.fail(item.proposal.request, item.verdict(ProposalError::NoQuorum));
+            self.fail(item.proposal.request, item.timeout_error(ProposalError::NoQuorum));
         }
     }
 
-    async fn tell_leader(&self, outstanding: &mut Outstanding, clock: &mut Stamp) {
+    async fn send_to_leader(&self, outstanding: &mut Outstanding, clock: &mut ElapsedClock) {
         let status = self.consensus.status();
-        match &status.standing {
-            Standing::Running => {}
-            Standing::Full => return self.fail_all(outstanding, ProposalError::DiskFull),
-            Standing::Stopped { .. } => return self.fail_all(outstanding, ProposalError::Stopping),
+        match &status.status {
+            RaftStatus::Running => {}
+            RaftStatus::Full => return self.fail_all(outstanding, ProposalError::DiskFull),
+            RaftStatus::Stopped { .. } => {
+                return self.fail_all(outstanding, ProposalError::Stopping);
+            }
         }
         let Some(leader) = status.leader else { return };
         let leadership = (leader, status.term);
@@ -332,24 +339,24 @@ impl<W: World> Proposer<W> {
         if outstanding.paused_until.is_some() {
             return;
         }
-        if !outstanding.items.is_empty() && self.consensus.lacks_room() {
+        if !outstanding.items.is_empty() && self.consensus.lacks_disk_space() {
             // When disk space is low, a proposal is rejected only if it has never been sent to a
             // leader. A proposal that has been sent might already be in the Raft log.
-            let refused = |_, item: &Item| item.told.is_none() && !item.passes();
+            let refused = |_, item: &Item| item.sent_at.is_none() && !item.passes();
             self.fail_some(outstanding, ProposalError::DiskFull, refused);
         }
         if leader != status.id {
             if !outstanding.forwarding
-                && let Some(lot) = outstanding.take_lot(leadership, now)
+                && let Some(batch) = outstanding.take_batch(leadership, now)
             {
                 outstanding.forwarding = true;
-                outstanding.may_be_written((lot.first, lot.last));
-                self.forward(leader, lot);
+                outstanding.may_be_written((batch.first, batch.last));
+                self.forward(leader, batch);
             }
             return;
         }
-        while let Some(lot) = outstanding.take_lot(leadership, now) {
-            let Lot { first, last, proposals } = lot;
+        while let Some(batch) = outstanding.take_batch(leadership, now) {
+            let ProposalBatch { first, last, proposals } = batch;
             match self.append(proposals, clock).await {
                 Ok(pending) => {
                     outstanding.may_be_written((first, last));
@@ -377,7 +384,7 @@ impl<W: World> Proposer<W> {
         let chosen = outstanding.items.iter().filter(|(number, item)| which(**number, item));
         let numbers: Vec<u64> = chosen.map(|(number, _)| *number).collect();
         for item in numbers.into_iter().filter_map(|number| outstanding.remove(number)) {
-            self.fail(item.proposal.request, item.verdict(why));
+            self.fail(item.proposal.request, item.timeout_error(why));
         }
     }
 
@@ -386,11 +393,11 @@ impl<W: World> Proposer<W> {
     async fn append(
         &self,
         proposals: Vec<Proposal>,
-        clock: &mut Stamp,
+        clock: &mut ElapsedClock,
     ) -> Result<Pending<W::Runtime>, ProposeError> {
         let pass = proposals.iter().all(|proposal| proposal.command.passes_full_disks());
         let now = self.world.now();
-        clock.look(now.instant, self.consensus.status().term);
+        clock.advance(now.instant, self.consensus.status().term);
         let elapsed_micros = u64::try_from(clock.passed.as_micros()).unwrap_or(0);
         let entry = Entry { wall: now.wall, elapsed_micros, proposals };
         let bytes = store::encode_entry(&entry)
@@ -415,27 +422,29 @@ impl<W: World> Proposer<W> {
         let own = self.own.clone();
         detach::<W::Runtime>(async move {
             if let Err(error) = pending.await {
-                own.push(Told::Ended { first, last, result: Err(refused(&error)) });
+                own.push(ProposerMessage::StopReason { first, last, result: Err(refused(&error)) });
             }
         });
     }
 
-    fn forward(&self, leader: u64, lot: Lot) {
-        let Lot { first, last, proposals } = lot;
+    fn forward(&self, leader: u64, batch: ProposalBatch) {
+        let ProposalBatch { first, last, proposals } = batch;
         let link = self.peers.link(leader);
         let own = self.own.clone();
         detach::<W::Runtime>(async move {
             let asked = match link {
-                Some(link) => link.ask(&Ask::Forward(proposals), FORWARD_MAX).await,
-                None => Err(AskError::Unreachable("not a known member".into())),
+                Some(link) => link.request(&Request::Forward(proposals), FORWARD_MAX).await,
+                None => Err(RequestError::Unreachable("not a known member".into())),
             };
             let result = match asked {
-                Ok(Answer::Yes) => Ok(()),
-                Ok(Answer::No(Denial::DiskFull)) => Err(Refused::For(ProposalError::DiskFull)),
-                Ok(_) | Err(AskError::Unreachable(_)) => Err(Refused::Again),
-                Err(AskError::Unknown) => Err(Refused::Unknown),
+                Ok(Response::Yes) => Ok(()),
+                Ok(Response::No(Rejection::DiskFull)) => {
+                    Err(ForwardError::For(ProposalError::DiskFull))
+                }
+                Ok(_) | Err(RequestError::Unreachable(_)) => Err(ForwardError::Again),
+                Err(RequestError::Unknown) => Err(ForwardError::Unknown),
             };
-            own.push(Told::Ended { first, last, result });
+            own.push(ProposerMessage::StopReason { first, last, result });
         });
     }
 
@@ -447,19 +456,22 @@ impl<W: World> Proposer<W> {
 /// Waits until a batch of forwarded proposals has been committed or rejected, and then responds to
 /// the node that forwarded the batch. The forwarding node waits for this response before it sends
 /// its next batch, so that its proposals stay in order.
-fn answer_when_decided<W: World>(pending: Pending<W::Runtime>, answer: OnceTx<W::Runtime, Answer>) {
+fn respond_when_committed<W: World>(
+    pending: Pending<W::Runtime>,
+    response: OnceTx<W::Runtime, Response>,
+) {
     detach::<W::Runtime>(async move {
         let said = match pending.await {
-            Ok(_) => Answer::Yes,
-            Err(error) => Answer::No(denial(&error)),
+            Ok(_) => Response::Yes,
+            Err(error) => Response::No(rejection(&error)),
         };
-        answer.send(said).ok();
+        response.send(said).ok();
     });
 }
 
 /// Measures the time since this node last appended a log entry. Each new log entry records how much
 /// time has passed since the previous entry.
-struct Stamp {
+struct ElapsedClock {
     /// The last reading of the monotonic clock. The `term` field holds the Raft term at the time of
     /// the last clock reading.
     at: Instant,
@@ -467,7 +479,7 @@ struct Stamp {
     passed: Duration,
 }
 
-impl Stamp {
+impl ElapsedClock {
     const fn new(at: Instant, term: u64) -> Self {
         Self { at, term, passed: Duration::ZERO }
     }
@@ -475,7 +487,7 @@ impl Stamp {
     /// Adds the time elapsed since the last call to the running total in the `passed` field. The
     /// running total is reset to zero in each new Raft term. A previous leader might already have
     /// added the same period to the cluster's elapsed time, and no period must count twice.
-    fn look(&mut self, now: Instant, term: u64) {
+    fn advance(&mut self, now: Instant, term: u64) {
         if self.term != term {
             *self = Self::new(now, term);
         }
@@ -484,23 +496,23 @@ impl Stamp {
     }
 }
 
-fn refused(error: &ProposeError) -> Refused {
+fn refused(error: &ProposeError) -> ForwardError {
     match error {
-        ProposeError::NotLeader { .. } | ProposeError::NoQuorum => Refused::Again,
-        ProposeError::Unknown => Refused::Unknown,
-        ProposeError::Full => Refused::For(ProposalError::DiskFull),
-        ProposeError::TooLarge { .. } => Refused::For(ProposalError::TooLarge),
-        ProposeError::Stopped { .. } => Refused::For(ProposalError::Stopping),
+        ProposeError::NotLeader { .. } | ProposeError::NoQuorum => ForwardError::Again,
+        ProposeError::Unknown => ForwardError::Unknown,
+        ProposeError::Full => ForwardError::For(ProposalError::DiskFull),
+        ProposeError::TooLarge { .. } => ForwardError::For(ProposalError::TooLarge),
+        ProposeError::Stopped { .. } => ForwardError::For(ProposalError::Stopping),
     }
 }
 
-fn denial(error: &ProposeError) -> Denial {
+fn rejection(error: &ProposeError) -> Rejection {
     match error {
-        ProposeError::NotLeader { leader } => Denial::NotLeader(Some(*leader)),
-        ProposeError::NoQuorum | ProposeError::Unknown => Denial::NoQuorum,
-        ProposeError::Full => Denial::DiskFull,
+        ProposeError::NotLeader { leader } => Rejection::NotLeader(Some(*leader)),
+        ProposeError::NoQuorum | ProposeError::Unknown => Rejection::NoQuorum,
+        ProposeError::Full => Rejection::DiskFull,
         ProposeError::TooLarge { .. } | ProposeError::Stopped { .. } => {
-            Denial::Because(error.to_string())
+            Rejection::Because(error.to_string())
         }
     }
 }
@@ -519,7 +531,7 @@ mod tests {
             let proposal = Proposal { request: RequestId([name; 16]), command };
             outstanding.push(proposal, steps, Instant::ZERO);
         }
-        let lots = core::iter::from_fn(|| outstanding.take_lot((1, 1), Instant::ZERO));
-        assert_eq!(lots.map(|lot| lot.proposals.len()).collect::<Vec<_>>(), [2, 1, 1, 2]);
+        let lots = core::iter::from_fn(|| outstanding.take_batch((1, 1), Instant::ZERO));
+        assert_eq!(lots.map(|batch| batch.proposals.len()).collect::<Vec<_>>(), [2, 1, 1, 2]);
     }
 }

@@ -10,11 +10,11 @@ use clock::Duration;
 use node::Input;
 
 use crate::mailbox::Mailbox;
-use crate::message::local::{Ended, Fatal, Local};
-use crate::message::peer::{Answer, Ask, Denial};
+use crate::message::local::{Fatal, Local, StopReason};
+use crate::message::peer::{Rejection, Request, Response};
 use crate::peer::Peers;
-use crate::raft::{ConsensusOf, Standing};
-use crate::room::Disks;
+use crate::raft::{ConsensusOf, RaftStatus};
+use crate::room::DiskStatus;
 use crate::runtime::{AsyncRuntime, Select2, WatchReceiver, detach};
 use crate::world::World;
 
@@ -22,9 +22,9 @@ use crate::world::World;
 const QUORUM_MAX: Duration = Duration::from_secs(2);
 /// Interval between two routine quorum checks. A change of leader, or of the Raft log's status,
 /// triggers a check immediately.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before a node retries a quorum check that got no response.
-const ASK_AGAIN: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Returns the log index for a consistent read (Raft's ReadIndex). Every entry that was committed
 /// before this call has an index at or below the returned index. The read index comes from the
@@ -35,10 +35,10 @@ pub(crate) async fn read_index<W: World>(
 ) -> Option<u64> {
     let asked = async {
         match consensus.read_index().await {
-            Err(Denial::NotLeader(Some(leader))) => {
-                let answer = peers.link(leader)?.ask(&Ask::ReadIndex, QUORUM_MAX).await;
-                match answer {
-                    Ok(Answer::Index(index)) => Some(index),
+            Err(Rejection::NotLeader(Some(leader))) => {
+                let response = peers.link(leader)?.request(&Request::ReadIndex, QUORUM_MAX).await;
+                match response {
+                    Ok(Response::Index(index)) => Some(index),
                     Ok(_) | Err(_) => None,
                 }
             }
@@ -58,33 +58,32 @@ pub(crate) async fn watch<W: World>(
     fatal: Fatal<W::Runtime>,
 ) {
     let mut health = consensus.health();
-    let (mut told, mut disks) = (None, Disks::default());
+    let (mut reported, mut disks) = (None, DiskStatus::default());
     loop {
         let now = health.borrow_and_update().clone();
-        if let Standing::Stopped { text } = &now.standing {
-            fatal.raise(Ended::Failed(text.clone()));
+        if let RaftStatus::Stopped { text } = &now.status {
+            fatal.raise(StopReason::Failed(text.clone()));
             return;
         }
-        let before = core::mem::replace(&mut disks, Disks::look::<W>(&consensus, &peers));
+        let before = core::mem::replace(&mut disks, DiskStatus::collect::<W>(&consensus, &peers));
         disks.note_change(&before, &peers);
-        let disk_full = consensus.is_full() || disks.stop_the_log;
+        let disk_full = consensus.is_full() || disks.block_commits;
         let quorum = match now.leader {
             None => false,
             Some(_) if consensus.is_alone() => true,
             Some(_) => read_index::<W>(&consensus, &peers).await.is_some(),
         };
-        let standing = (quorum && !disk_full, disk_full, now.leader.filter(|_| quorum));
-        if told != Some(standing) {
-            told = Some(standing);
-            let (available, disk_full, leader) = standing;
+        let status = (quorum && !disk_full, disk_full, now.leader.filter(|_| quorum));
+        if reported != Some(status) {
+            reported = Some(status);
+            let (available, disk_full, leader) = status;
             local.push(Local::Input(Input::Quorum { available, disk_full, leader }));
         }
         // No event signals a lost quorum or a change in disk space, so check for these conditions
         // periodically.
-        let pause = if quorum || now.leader.is_none() { ASK_EVERY } else { ASK_AGAIN };
-        let (leader, standing) = (now.leader, now.standing);
-        let changed =
-            health.wait_until(move |now| now.leader != leader || now.standing != standing);
+        let pause = if quorum || now.leader.is_none() { CHECK_INTERVAL } else { RETRY_DELAY };
+        let (leader, status) = (now.leader, now.status);
+        let changed = health.wait_until(move |now| now.leader != leader || now.status != status);
         let waited = W::Runtime::select2(changed, W::Runtime::sleep(pause)).await;
         if let Select2::First(Err(_)) = waited {
             return;

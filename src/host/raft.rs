@@ -28,10 +28,10 @@ mod transfer;
 mod voters;
 
 pub use consensus::{Consensus, Pending};
-pub use health::{ConsensusError, Health, ProposeError, Standing};
+pub use health::{ConsensusError, Health, ProposeError, RaftStatus};
 pub use log::{LogReader, LogStore};
 pub use machine::{Chunks, Machine, MachineError, Outcome};
-pub(crate) use serve::Composition;
+pub(crate) use serve::MembershipView;
 pub(crate) use settings::LEASE;
 pub use settings::{LOW_SPACE_BYTES, Settings};
 pub use snapshot::StoredSnapshot;

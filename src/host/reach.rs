@@ -2,13 +2,13 @@
 
 use crate::autopsy;
 use crate::message::raft::codec::{decode_log_id, decode_snapshot};
-use crate::message::recall::{Reach, place};
+use crate::message::recall::{LogState, log_position};
 use crate::storage::{Database, Meta, StorageError};
 
 /// Reads the last vote and the last log entry.
 ///
 /// * Errors: a record is damaged, or this version does not know its format.
-pub(crate) fn reach_of(database: &Database) -> Result<Reach, StorageError> {
+pub(crate) fn log_state_of(database: &Database) -> Result<LogState, StorageError> {
     let vote = database.meta(Meta::Vote)?;
     let term = vote.map(|record| autopsy::vote_of(&record)).transpose()?.map_or(0, |it| it.term);
     let purged = database.purged()?.map(|(_, record)| decode_log_id(&record)).transpose();
@@ -24,6 +24,6 @@ pub(crate) fn reach_of(database: &Database) -> Result<Reach, StorageError> {
             Some((autopsy::term_of(index, &record)?, index))
         }
     };
-    let last = last.max(purged.as_ref().map(place)).max(snapshot.as_ref().map(place));
-    Ok(Reach { term, last })
+    let last = last.max(purged.as_ref().map(log_position)).max(snapshot.as_ref().map(log_position));
+    Ok(LogState { term, last })
 }

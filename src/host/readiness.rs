@@ -15,14 +15,14 @@ use node::api::wire::{Health, NodeInfo, NodeState};
 use node::api::{ApiError, Outcome};
 use node::metrics::READY;
 
-use crate::desk::Office;
-use crate::identity::Intent;
-use crate::message::local::{CallReply, said};
+use crate::desk::MemberContext;
+use crate::identity::PendingChange;
+use crate::message::local::{CallReply, membership_reply};
 use crate::peer::Peers;
-use crate::peer::link::Line;
-use crate::room::Disks;
+use crate::peer::link::LinkState;
+use crate::room::DiskStatus;
 use crate::vacancy;
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// The "not ready" message of a node that has left its cluster or has been removed.
 pub(crate) const LEFT: &str = "this node has left its cluster, or was removed from it, and has no \
@@ -73,9 +73,9 @@ fn unreached<W: World>(peers: &Peers<W>) -> String {
     let own = peers.hello().raft_id;
     let others = peers.contacts().into_iter().filter(|one| Some(one.raft_id) != own);
     let named: Vec<String> = others
-        .filter_map(|one| match peers.link(one.raft_id)?.now() {
-            Line::Down(why) => Some(format!("{} ({why})", one.name)),
-            Line::Up { .. } | Line::Removed => None,
+        .filter_map(|one| match peers.link(one.raft_id)?.state() {
+            LinkState::Down(why) => Some(format!("{} ({why})", one.name)),
+            LinkState::Up { .. } | LinkState::Removed => None,
         })
         .collect();
     if named.is_empty() {
@@ -88,7 +88,7 @@ fn unreached<W: World>(peers: &Peers<W>) -> String {
     )
 }
 
-impl<W: World> Office<W> {
+impl<W: World> MemberContext<W> {
     /// Returns whether this node is out of service after leaving its cluster. After leaving its
     /// cluster, a node becomes ready again as soon as it is back in use. It is in use if it has a
     /// registered gateway or device, or has formed a cluster with other nodes. Running
@@ -97,7 +97,7 @@ impl<W: World> Office<W> {
         if !self.has_left() {
             return false;
         }
-        let is_idle = self.look(|state| {
+        let is_idle = self.with_state(|state| {
             let has_gateways = state.gateways().next().is_some();
             state.live_members().count() <= 1 && state.device_count() == 0 && !has_gateways
         });
@@ -113,13 +113,14 @@ impl<W: World> Office<W> {
     /// serving the same devices, a warning about that cluster takes priority over any other reason.
     /// The warning names a node of the second cluster.
     fn reason(&self, peers: &Peers<W>, state: NodeState) -> String {
-        if let Some(warning) = self.kin.warning() {
+        if let Some(warning) = self.parent.warning() {
             return warning;
         }
         if let Some(seeker) = peers.seeker().filter(|_| state == NodeState::Left) {
             return vacancy::advice(&seeker);
         }
-        let full = (state == NodeState::DiskFull).then(|| Disks::look::<W>(&self.consensus, peers));
+        let full = (state == NodeState::DiskFull)
+            .then(|| DiskStatus::collect::<W>(&self.consensus, peers));
         let named = full.and_then(|disks| disks.advice());
         let waits = matches!(state, NodeState::Starting | NodeState::NoQuorum);
         let missing = if waits { unreached(peers) } else { String::new() };
@@ -135,7 +136,7 @@ impl<W: World> Office<W> {
             Outcome::Health(mut health) => {
                 // Every boot of a node must be recorded in the Raft log. A node with a full disk
                 // therefore cannot finish booting.
-                if health.state == NodeState::Starting && !self.consensus.has_room() {
+                if health.state == NodeState::Starting && !self.consensus.has_space() {
                     health.state = NodeState::DiskFull;
                 }
                 if health.ready && self.is_left().await {
@@ -158,7 +159,7 @@ impl<W: World> Office<W> {
                 } else if self.is_left().await {
                     info.advice.insert(0, LEFT.to_owned());
                 }
-                info.advice.extend(self.kin.warning());
+                info.advice.extend(self.parent.warning());
                 Outcome::Cluster(info)
             }
             Outcome::Metrics(mut metrics) => {
@@ -187,12 +188,15 @@ impl<W: World> Office<W> {
             return Err(ApiError::Conflict(why.to_owned()));
         }
         if !self.has_left() {
-            return said("ignored", IS_MEMBER, &name);
+            return membership_reply("ignored", IS_MEMBER, &name);
         }
-        let kept = peers.world().keep(Kept::Intent, Some(&Intent::Standalone.encode()));
-        kept.map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
+        let stored = peers
+            .world()
+            .write_state_file(StateFile::Intent, Some(&PendingChange::Standalone.encode()));
+        stored
+            .map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
         self.left.store(false, Ordering::Relaxed);
         tracing::info!("this node is a cluster of its own now, as its operator says");
-        said("done", STANDALONE, &name)
+        membership_reply("done", STANDALONE, &name)
     }
 }

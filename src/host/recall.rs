@@ -1,7 +1,7 @@
 //! Reads the replicated state and the set of voters from a node's storage, without starting Raft.
 //!
 //! A booting node uses this module to read its own storage. A member that might have lost log
-//! entries asks the other members how far their logs extend: see [`crate::doubt`]. This module also
+//! entries asks the other members how far their logs extend: see [`crate::mark_suspect`]. This module also
 //! responds when another member asks how far this node's log extends.
 
 use std::collections::BTreeSet;
@@ -10,16 +10,16 @@ use openraft::EntryPayload;
 use store::{NodeId, State};
 
 use crate::autopsy;
-use crate::desk::Office;
+use crate::desk::MemberContext;
 use crate::disk::Disk;
-use crate::message::peer::{Answer, Denial};
+use crate::message::peer::{Rejection, Response};
 use crate::message::raft::codec::{decode_entry, decode_snapshot};
 use crate::message::raft::types::Payload;
-use crate::message::recall::{Reach, Recollection};
+use crate::message::recall::{LogState, LogSummary};
 use crate::peer::Peers;
 use crate::peer::door::Caller;
 use crate::quorum::read_index;
-use crate::reach::reach_of;
+use crate::reach::log_state_of;
 use crate::storage::{Batch, Database, Meta, StorageError};
 use crate::world::World;
 
@@ -27,8 +27,8 @@ use crate::world::World;
 const READ_BYTES: usize = 4 << 20;
 
 /// The result of reading a node's storage directly, without starting Raft.
-pub(crate) struct Recalled {
-    pub(crate) reach: Reach,
+pub(crate) struct StoredLog {
+    pub(crate) log_state: LogState,
     /// Raft ids of the voters after the last membership change in the log.
     pub(crate) voters: BTreeSet<u64>,
     /// The state that results from replaying the whole stored log. The replay includes entries that
@@ -39,9 +39,9 @@ pub(crate) struct Recalled {
 /// Rebuilds the replicated state from the stored snapshot and all later log entries. Rebuilding the
 /// state takes as long as booting the node.
 ///
-/// * Errors: the same as for [`reach_of`].
-pub(crate) fn recall(database: &Database) -> Result<Recalled, StorageError> {
-    let reach = reach_of(database)?;
+/// * Errors: the same as for [`log_state_of`].
+pub(crate) fn read_stored_log(database: &Database) -> Result<StoredLog, StorageError> {
+    let log_state = log_state_of(database)?;
     let snapshot = database.meta(Meta::Snapshot)?.map(|record| decode_snapshot(&record));
     let snapshot = snapshot.transpose().map_err(|error| error.at("meta", "snapshot"))?;
     let members = snapshot.map(|record| record.meta.last_membership);
@@ -68,29 +68,35 @@ pub(crate) fn recall(database: &Database) -> Result<Recalled, StorageError> {
             }
         }
     }
-    Ok(Recalled { reach, voters, state })
+    Ok(StoredLog { log_state, voters, state })
 }
 
-impl<W: World> Office<W> {
+impl<W: World> MemberContext<W> {
     /// Handles a request for this node's last log position. A member sends this request when it
     /// suspects that it has lost log entries.
-    pub(crate) async fn recall(&self, peers: &Peers<W>, caller: &Caller) -> Answer {
-        let not_ready = Answer::No(Denial::NotReady);
-        let Ok(reach) = reach_of(self.disk.database()) else { return not_ready };
+    pub(crate) async fn log_summary(&self, peers: &Peers<W>, caller: &Caller) -> Response {
+        let not_ready = Response::No(Rejection::NotReady);
+        let Ok(log_state) = log_state_of(self.disk.database()) else { return not_ready };
         // The reported term and log position must be durable, so force an fsync by committing an
         // empty batch. The requesting node relies on the reported log position, so a power failure
         // must not roll that position back.
         if self.disk.commit(Batch::new()).await.is_err() {
             return not_ready;
         }
-        let voters = self.consensus.composition().voters;
+        let voters = self.consensus.membership().voters;
         if voters.is_empty() {
             return not_ready;
         }
         let id = NodeId(caller.hello.raft_id.unwrap_or_default());
-        let starts = self.look(move |state| state.member(id).map_or(0, |member| member.boot)).await;
+        let starts =
+            self.with_state(move |state| state.member(id).map_or(0, |member| member.boot)).await;
         let decides = read_index::<W>(&self.consensus, peers).await.is_some();
         let starts = starts.unwrap_or_default();
-        Answer::Recalled(Box::new(Recollection { reach, voters, starts, decides }))
+        Response::LogSummary(Box::new(LogSummary {
+            log_state,
+            voters,
+            boots: starts,
+            can_commit: decides,
+        }))
     }
 }

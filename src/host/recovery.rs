@@ -15,29 +15,29 @@ use node::api::ApiError;
 use store::{Id, Renewal, SAVED_AGE_MAX, State, Usage};
 
 use crate::autopsy::{self, StoredState};
-use crate::desk::Office;
+use crate::desk::MemberContext;
 use crate::disk::Disk;
-use crate::forming::{FormError, draw_id, intent_of};
-use crate::identity::{Identity, Intent};
-use crate::membership::{Handled, Registrar};
-use crate::message::local::{Ended, Local, said};
-use crate::message::peer::{Answer, Ask, Contact};
-use crate::message::raft::VoteForm;
+use crate::forming::{BootstrapError, intent_of, random_id};
+use crate::identity::{Identity, PendingChange};
+use crate::membership::{Handled, MembershipApi};
+use crate::message::local::{Local, StopReason, membership_reply};
+use crate::message::peer::{Contact, Request, Response};
+use crate::message::raft::WireVoteRequest;
 use crate::peer::Peers;
-use crate::renewal::Beginning;
+use crate::renewal::NewClusterBatches;
 use crate::rows;
 use crate::storage::{Batch, Database, Op, StorageError};
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// Timeout for asking another node for its last log entry.
-const ASK_MAX: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of bytes to read from the Raft log at a time.
 const LOG_BYTES: usize = 4 << 20;
 /// Number of event rows to read at a time.
-const ROWS: usize = 2_000;
+const EVENTS_PER_READ: usize = 2_000;
 /// Maximum number of recent event rows that are scanned to estimate each device's traffic. Scanning
 /// a million event rows takes a few seconds.
-const ROWS_COUNTED: u64 = 1_000_000;
+const EVENTS_COUNTED: u64 = 1_000_000;
 /// The error that `tern cluster recover` reports if the cluster still has a majority.
 const HAS_MAJORITY: &str = "this cluster has a majority, so there is nothing to recover; `tern \
                             cluster remove NAME` takes out a node that is lost";
@@ -70,32 +70,33 @@ pub(crate) async fn replay<D: Disk>(disk: &D) -> Result<State, StorageError> {
             let entry = entry.map_err(|error| unreadable(error.to_string()))?;
             let applied = state.apply(index, &entry);
             let applied = applied.map_err(|error| unreadable(error.to_string()))?;
-            put_rows(&mut batch, &applied.rows);
+            put_events(&mut batch, &applied.events);
         }
         disk.commit(batch).await?;
         next = last + 1;
     }
 }
 
-fn put_rows(batch: &mut Batch, rows: &[store::EventRow]) {
-    for row in rows {
-        let bytes = store::encode_event_row(row).into();
-        batch.push(Op::PutEventRow { sequence: row.sequence, row: bytes });
+fn put_events(batch: &mut Batch, records: &[store::EventRecord]) {
+    for record in records {
+        let bytes = store::encode_event_record(record).into();
+        batch.push(Op::PutEvent { sequence: record.sequence, record: bytes });
     }
 }
 
 /// Reads the most recent part of the event log, and counts how many uplinks each device has sent.
 fn usage_of(database: &Database, state: &State) -> Result<Usage, StorageError> {
     let mut usage = Usage::default();
-    let mut from = state.first_event().max(state.next_event().saturating_sub(ROWS_COUNTED));
+    let mut from = state.first_event().max(state.next_event().saturating_sub(EVENTS_COUNTED));
     loop {
-        let rows = database.event_rows(from, ROWS)?;
-        let Some((last, _)) = rows.last() else { return Ok(usage) };
+        let records = database.events(from, EVENTS_PER_READ)?;
+        let Some((last, _)) = records.last() else { return Ok(usage) };
         from = last + 1;
         // Skip rows that cannot be decoded. The only harm of skipping an unreadable event is that a
         // device's uplink count comes out too low.
-        let readable = rows.iter().filter_map(|(_, row)| store::decode_event_row(row).ok());
-        readable.for_each(|row| usage.note(&row));
+        let readable =
+            records.iter().filter_map(|(_, record)| store::decode_event_record(record).ok());
+        readable.for_each(|record| usage.note(&record));
     }
 }
 
@@ -104,15 +105,17 @@ fn usage_of(database: &Database, state: &State) -> Result<Usage, StorageError> {
 /// operator has run `tern cluster recover`.
 ///
 /// * Errors: the storage cannot be read or written.
-pub(crate) async fn carry_out<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError> {
-    let Some(Intent::Recover { from, end_sessions }) = intent_of(world)? else { return Ok(()) };
+pub(crate) async fn run_pending<W: World>(world: &W, disk: &W::Disk) -> Result<(), BootstrapError> {
+    let Some(PendingChange::Recover { from, end_sessions }) = intent_of(world)? else {
+        return Ok(());
+    };
     let database = disk.database();
     if Identity::read(database)?.is_none_or(|identity| identity.cluster != from) {
         return Ok(());
     }
     let mut state = replay(disk).await?;
     let renewal = Renewal {
-        cluster: draw_id(&world.seed()),
+        cluster: random_id(&world.seed()),
         elapsed: world.now().wall.since(state.now()),
         usage: usage_of(database, &state)?,
         first_event: rows::whole_from(database, &state)?,
@@ -121,9 +124,9 @@ pub(crate) async fn carry_out<W: World>(world: &W, disk: &W::Disk) -> Result<(),
     };
     let Some(renewed) = state.renew(&renewal) else { return Ok(()) };
     let mut batch = Batch::new();
-    put_rows(&mut batch, &renewed.rows);
+    put_events(&mut batch, &renewed.events);
     disk.commit(batch).await?;
-    for batch in Beginning::new(database, &state)? {
+    for batch in NewClusterBatches::new(database, &state)? {
         disk.commit(batch).await?;
     }
     tracing::warn!(
@@ -140,7 +143,7 @@ pub(crate) async fn carry_out<W: World>(world: &W, disk: &W::Disk) -> Result<(),
 }
 
 /// The result of contacting another member after the cluster has lost its majority.
-enum Other {
+enum MemberProbe {
     /// The other node still belongs to the same cluster as this node. The field contains the term
     /// and index of the node's last log entry.
     Survivor(Option<(u64, u64)>),
@@ -150,19 +153,23 @@ enum Other {
 
 /// Asks another member for the position of its last log entry. Returns `None` if the node cannot be
 /// reached.
-async fn look_at<W: World>(peers: &Peers<W>, contact: &Contact, ask: &Ask) -> Option<Other> {
+async fn probe<W: World>(
+    peers: &Peers<W>,
+    contact: &Contact,
+    request: &Request,
+) -> Option<MemberProbe> {
     let dialled = peers.dial(&contact.address, Some(contact.key)).await.ok()?;
     let cluster = dialled.hello.cluster?;
     if peers.hello().cluster != Some(cluster) {
-        return Some(Other::Elsewhere(cluster));
+        return Some(MemberProbe::Elsewhere(cluster));
     }
-    match dialled.link.ask(ask, ASK_MAX).await {
-        Ok(Answer::Vote(answer)) => Some(Other::Survivor(answer.last_entry())),
+    match dialled.link.request(request, REQUEST_TIMEOUT).await {
+        Ok(Response::Vote(response)) => Some(MemberProbe::Survivor(response.last_entry())),
         Ok(_) | Err(_) => None,
     }
 }
 
-impl<W: World> Registrar<W> {
+impl<W: World> MembershipApi<W> {
     /// Starts the recovery of this node after its cluster has lost its majority.
     ///
     /// * Errors: recovery is unnecessary, because the cluster still has a majority. Recovery is
@@ -170,34 +177,39 @@ impl<W: World> Registrar<W> {
     ///   error text says what the operator can do instead.
     pub(crate) async fn recover(
         &self,
-        office: &Arc<Office<W>>,
+        context: &Arc<MemberContext<W>>,
         end_sessions: bool,
     ) -> Result<Handled<W>, ApiError> {
-        self.may_recover(office, end_sessions).await.map_err(ApiError::Conflict)?;
-        let intent = Intent::Recover { from: office.identity.cluster, end_sessions };
-        let kept = self.world.keep(Kept::Intent, Some(&intent.encode()));
-        kept.map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
-        let reply = said("underway", RECOVERING, &self.desk.peers.hello().name);
-        Ok(Handled { reply, restart: Some(Local::End(Ended::Recover)) })
+        self.may_recover(context, end_sessions).await.map_err(ApiError::Conflict)?;
+        let intent = PendingChange::Recover { from: context.identity.cluster, end_sessions };
+        let stored = self.world.write_state_file(StateFile::Intent, Some(&intent.encode()));
+        stored
+            .map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
+        let reply = membership_reply("underway", RECOVERING, &self.rpc.peers.hello().name);
+        Ok(Handled { reply, restart: Some(Local::End(StopReason::Recover)) })
     }
 
-    async fn may_recover(&self, office: &Arc<Office<W>>, end_sessions: bool) -> Result<(), String> {
-        let peers = &self.desk.peers;
-        if office.read_barrier(peers).await {
+    async fn may_recover(
+        &self,
+        context: &Arc<MemberContext<W>>,
+        end_sessions: bool,
+    ) -> Result<(), String> {
+        let peers = &self.rpc.peers;
+        if context.read_barrier(peers).await {
             return Err(HAS_MAJORITY.to_owned());
         }
-        let own = office.identity.raft_id;
-        let voters = office.consensus.composition().voters;
-        let status = office.consensus.status();
-        let ask = Ask::PreVote(VoteForm::about_log(status.term, own));
-        let ours = match office.consensus.answer(ask.clone()).await {
-            Some(Answer::Vote(answer)) => answer.last_entry(),
+        let own = context.identity.raft_id;
+        let voters = context.consensus.membership().voters;
+        let status = context.consensus.status();
+        let request = Request::PreVote(WireVoteRequest::about_log(status.term, own));
+        let ours = match context.consensus.handle_request(request.clone()).await {
+            Some(Response::Vote(response)) => response.last_entry(),
             Some(_) | None => return Err("the node is starting: try again in a moment".to_owned()),
         };
         let others: Vec<Contact> = peers.contacts();
-        let looked = join_all(others.iter().map(|other| look_at(peers, other, &ask))).await;
-        let is_voter = |(other, found): &(&Contact, &Option<Other>)| {
-            matches!(found, Some(Other::Survivor(_))) && voters.contains(&other.raft_id)
+        let looked = join_all(others.iter().map(|other| probe(peers, other, &request))).await;
+        let is_voter = |(other, found): &(&Contact, &Option<MemberProbe>)| {
+            matches!(found, Some(MemberProbe::Survivor(_))) && voters.contains(&other.raft_id)
         };
         let alive = 1 + others.iter().zip(&looked).filter(is_voter).count();
         if alive > voters.len() / 2 {
@@ -206,14 +218,14 @@ impl<W: World> Registrar<W> {
         for (other, found) in others.iter().zip(looked) {
             let name = &other.name;
             match found {
-                Some(Other::Survivor(theirs)) if theirs > ours => {
+                Some(MemberProbe::Survivor(theirs)) if theirs > ours => {
                     return Err(format!(
                         "{name} is alive and knows more than this node: run `tern cluster \
                          recover` there instead, then `tern cluster join {name} --discard-local` \
                          here"
                     ));
                 }
-                Some(Other::Elsewhere(cluster)) => {
+                Some(MemberProbe::Elsewhere(cluster)) => {
                     return Err(format!(
                         "{name} belongs to cluster {cluster} by now, so it has probably been \
                          recovered: let this node follow with `tern cluster join {} \
@@ -221,11 +233,11 @@ impl<W: World> Registrar<W> {
                         other.address
                     ));
                 }
-                Some(Other::Survivor(_)) | None => {}
+                Some(MemberProbe::Survivor(_)) | None => {}
             }
         }
         let now = self.world.now().wall;
-        let age = office.look(move |state| now.since(state.now())).await.unwrap_or_default();
+        let age = context.with_state(move |state| now.since(state.now())).await.unwrap_or_default();
         if age > SAVED_AGE_MAX && !end_sessions {
             let days = age.as_secs() / 86_400;
             return Err(format!(

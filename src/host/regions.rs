@@ -8,7 +8,7 @@
 //! warns the operator.
 
 use crate::peer::Peers;
-use crate::peer::link::Line;
+use crate::peer::link::LinkState;
 use crate::runtime::WatchReceiver;
 use crate::world::World;
 
@@ -17,8 +17,8 @@ use crate::world::World;
 fn differs<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<String> {
     let own = peers.hello();
     let link = peers.link(raft_id)?;
-    let line = link.line();
-    let Line::Up { hello, .. } = &*line.borrow_watched() else { return None };
+    let state = link.watch();
+    let LinkState::Up { hello, .. } = &*state.borrow_watched() else { return None };
     let (ours, theirs) = (own.region.as_ref()?, hello.region.as_ref()?);
     (ours != theirs).then(|| {
         format!(

@@ -5,14 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use node::KEPT;
+use node::BUFFERED;
 use openraft::Membership;
 use store::{Id, SnapshotReader, State};
 
 use crate::identity::Identity;
 use crate::message::raft::codec::{
-    Ballot, Position, SnapshotRecord, decode_snapshot, decode_vote, encode_log_id, encode_snapshot,
-    encode_vote,
+    SnapshotRecord, WireLogId, WireVote, decode_snapshot, decode_vote, encode_log_id,
+    encode_snapshot, encode_vote,
 };
 use crate::message::raft::types::{Members, SnapshotMeta};
 use crate::rows;
@@ -24,23 +24,23 @@ use crate::storage::{Batch, Database, Meta, Op, StorageError};
 /// atomically switches the node to the new cluster. A crash before the final write leaves the node
 /// in its original cluster. The new cluster takes over the old cluster's event log, and any
 /// uncommitted uplinks that are buffered on disk. The old Raft log and the old snapshot are
-/// discarded. The records in the `cursors` table are deleted too. Only the buffered uplinks in that
+/// discarded. The records in the `local_records` table are deleted too. Only the buffered uplinks in that
 /// table are kept.
-pub struct Beginning {
-    pieces: SnapshotReader,
+pub struct NewClusterBatches {
+    reader: SnapshotReader,
     generation: u64,
     chunks: u32,
     bytes: u64,
     /// The Raft log position (term and index) at which the new cluster's first snapshot is taken.
-    last: Position,
+    last: WireLogId,
     identity: Option<Identity>,
-    cursors: Vec<Op>,
+    local_records: Vec<Op>,
     /// A write batch that deletes leftover snapshot chunks. An interrupted restore or recovery can
     /// leave chunks on disk.
     sweep: Option<Batch>,
 }
 
-impl Beginning {
+impl NewClusterBatches {
     /// Prepares the write batches that store `state` as the first snapshot of a new cluster.
     ///
     /// * `state`: the replicated state, which the caller must already have prepared for the new
@@ -67,28 +67,28 @@ impl Beginning {
         let identity = Identity {
             cluster: cluster.id,
             raft_id,
-            founders: BTreeSet::from([raft_id]),
+            initial_voters: BTreeSet::from([raft_id]),
             contacts: Vec::new(),
-            genesis: None,
+            bootstrap_record: None,
         };
         let keep = current.iter().map(|current| current.generation).collect();
         Ok(Self {
-            pieces: state.snapshot(),
+            reader: state.snapshot(),
             generation: generation + 1,
             chunks: 0,
             bytes: 0,
-            last: Position { term, index },
+            last: WireLogId { term, index },
             identity: Some(identity),
-            cursors: moved_cursors(database, cluster.id)?,
+            local_records: moved_local_records(database, cluster.id)?,
             sweep: Some(Batch::new().with(Op::DropSnapshotsExcept { keep })),
         })
     }
 
     /// Returns the last write batch. This batch stores the node's new identity, and so switches the
     /// node to the new cluster.
-    fn turn(&mut self, identity: &Identity) -> Batch {
+    fn last_batch(&mut self, identity: &Identity) -> Batch {
         let last = self.last.build();
-        let (node, alone) = (identity.raft_id, vec![identity.founders.clone()]);
+        let (node, alone) = (identity.raft_id, vec![identity.initial_voters.clone()]);
         let members = Membership::new(alone, BTreeMap::from([(node, ())]));
         let members = members.expect("one voter is a valid membership");
         let last_membership = Members::new(Some(last), members);
@@ -98,9 +98,9 @@ impl Beginning {
             bytes: self.bytes,
             meta: SnapshotMeta { last_log_id: Some(last), last_membership },
         };
-        let vote = Ballot::in_term(self.last.term, node).build();
+        let vote = WireVote::in_term(self.last.term, node).build();
         let put = |key, value| Op::PutMeta { key, value };
-        let mut batch: Batch = core::mem::take(&mut self.cursors).into_iter().collect();
+        let mut batch: Batch = core::mem::take(&mut self.local_records).into_iter().collect();
         batch.push(Op::PurgeLogThrough { index: last.index(), log_id: encode_log_id(&last) });
         batch.push(put(Meta::Vote, encode_vote(&vote)));
         batch.push(put(Meta::Committed, encode_log_id(&last)));
@@ -112,40 +112,40 @@ impl Beginning {
     }
 }
 
-/// Returns the operations that prepare the `cursors` table for the new cluster. Uplinks that are
+/// Returns the operations that prepare the `local_records` table for the new cluster. Uplinks that are
 /// waiting to be committed are kept, and all other records are deleted. Buffered uplinks are keyed
 /// by cluster id. Each buffered uplink is therefore stored again under the new cluster's id, so
 /// that the new cluster can find it.
-fn moved_cursors(database: &Database, new: Id) -> Result<Vec<Op>, StorageError> {
-    let old = Identity::read(database)?.map(|identity| [KEPT, &identity.cluster.0].concat());
+fn moved_local_records(database: &Database, new: Id) -> Result<Vec<Op>, StorageError> {
+    let old = Identity::read(database)?.map(|identity| [BUFFERED, &identity.cluster.0].concat());
     let mut ops = Vec::new();
-    for (key, value) in database.cursors(b"")? {
+    for (key, value) in database.local_records(b"")? {
         let frame = old.as_ref().and_then(|old| key.strip_prefix(&old[..]));
         if let Some(frame) = frame {
-            ops.push(Op::PutCursor { key: [KEPT, &new.0, frame].concat().into(), value });
+            ops.push(Op::PutLocalRecord { key: [BUFFERED, &new.0, frame].concat().into(), value });
         }
-        if frame.is_some() || !key.starts_with(KEPT) {
-            ops.push(Op::DropCursor { key });
+        if frame.is_some() || !key.starts_with(BUFFERED) {
+            ops.push(Op::DropLocalRecord { key });
         }
     }
     Ok(ops)
 }
 
-impl Iterator for Beginning {
+impl Iterator for NewClusterBatches {
     type Item = Batch;
 
     fn next(&mut self) -> Option<Batch> {
         if let Some(sweep) = self.sweep.take() {
             return Some(sweep);
         }
-        if let Some(piece) = self.pieces.next_piece() {
-            let (generation, chunk, bytes) = (self.generation, self.chunks, Bytes::from(piece));
+        if let Some(data) = self.reader.next_chunk() {
+            let (generation, chunk, bytes) = (self.generation, self.chunks, Bytes::from(data));
             self.chunks += 1;
             self.bytes += bytes.len() as u64;
             return Some(Batch::new().with(Op::PutSnapshotChunk { generation, chunk, bytes }));
         }
         let identity = self.identity.take()?;
-        Some(self.turn(&identity))
+        Some(self.last_batch(&identity))
     }
 }
 
@@ -172,13 +172,13 @@ mod tests {
             created_at: clock::WallTime::UNIX_EPOCH,
             updated_at: clock::WallTime::UNIX_EPOCH,
         };
-        let command = store::Command::Found {
+        let command = store::Command::Bootstrap {
             cluster_id: Id([9; 16]),
             cluster_name: "test".into(),
             node: NodeId(3),
             admin: user,
             tenant: store::model::Tenant::default(),
-            founders: Vec::new(),
+            initial_members: Vec::new(),
             feature_level: Some(4),
         };
         let proposals = vec![store::Proposal { request: store::RequestId([1; 16]), command }];
@@ -201,24 +201,24 @@ mod tests {
         let before = Identity {
             cluster: Id([9; 16]),
             raft_id: 3,
-            founders: BTreeSet::from([1, 2, 3]),
+            initial_voters: BTreeSet::from([1, 2, 3]),
             contacts: vec![contact],
-            genesis: None,
+            bootstrap_record: None,
         };
-        let row = Bytes::from_static(b"row");
-        let waits = |cluster: [u8; 16]| Bytes::from([KEPT, &cluster, b"frame"].concat());
+        let record = Bytes::from_static(b"row");
+        let waits = |cluster: [u8; 16]| Bytes::from([BUFFERED, &cluster, b"frame"].concat());
         let old = Batch::new()
             .with(before.note())
-            .with(Op::PutLog { after: None, index: 0, record: row.clone() })
-            .with(Op::PutLog { after: Some(0), index: 1, record: row.clone() })
-            .with(Op::PutCursor { key: row.clone(), value: row.clone() })
-            .with(Op::PutCursor { key: waits([9; 16]), value: row.clone() })
-            .with(Op::PutEventRow { sequence: 4, row: row.clone() });
+            .with(Op::PutLog { after: None, index: 0, record: record.clone() })
+            .with(Op::PutLog { after: Some(0), index: 1, record: record.clone() })
+            .with(Op::PutLocalRecord { key: record.clone(), value: record.clone() })
+            .with(Op::PutLocalRecord { key: waits([9; 16]), value: record.clone() })
+            .with(Op::PutEvent { sequence: 4, record: record.clone() });
         database.commit_one(old).unwrap();
 
         let mut state = state();
         state.renew(&Renewal { cluster: Id([8; 16]), ..Renewal::default() }).unwrap();
-        let batches: Vec<Batch> = Beginning::new(&database, &state).unwrap().collect();
+        let batches: Vec<Batch> = NewClusterBatches::new(&database, &state).unwrap().collect();
         let (last, first) = batches.split_last().unwrap();
         first.iter().for_each(|batch| database.commit_one(batch.clone()).unwrap());
         assert_eq!(Identity::read(&database).unwrap(), Some(before), "a crash changes nothing");
@@ -231,7 +231,7 @@ mod tests {
         assert_eq!(stored.through, Some(5));
         assert_eq!(stored.state.state_hash(), state.state_hash());
         assert!(log_of(&database).unwrap().is_empty());
-        assert_eq!(database.cursors(b"").unwrap(), [(waits([8; 16]), row.clone())]);
-        assert_eq!(database.event_rows(0, 9).unwrap(), [(4, row)]);
+        assert_eq!(database.local_records(b"").unwrap(), [(waits([8; 16]), record.clone())]);
+        assert_eq!(database.events(0, 9).unwrap(), [(4, record)]);
     }
 }

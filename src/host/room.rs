@@ -1,6 +1,6 @@
 //! Tells operators which members have full disks, and how to free space.
 //!
-//! Each member reports whether its disk is full: see [`crate::message::peer::Vitals`].
+//! Each member reports whether its disk is full: see [`crate::message::peer::NodeStatus`].
 
 use std::collections::BTreeMap;
 
@@ -10,27 +10,27 @@ use crate::world::World;
 
 /// The disk status of the cluster members, as seen by this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Disks {
+pub(crate) struct DiskStatus {
     /// Whether each member's disk is full. The map's keys are the names of the members. The map
     /// omits members that are not responding.
     pub(crate) full: BTreeMap<String, bool>,
     /// Whether the cluster rejects changes because too few voters have free disk space.
-    pub(crate) stop_the_log: bool,
+    pub(crate) block_commits: bool,
 }
 
-impl Disks {
+impl DiskStatus {
     /// Checks whether this node's disk is full, and collects the disk status that each other member
     /// last reported.
-    pub(crate) fn look<W: World>(consensus: &ConsensusOf<W>, peers: &Peers<W>) -> Self {
-        let lines = peers.lines();
+    pub(crate) fn collect<W: World>(consensus: &ConsensusOf<W>, peers: &Peers<W>) -> Self {
+        let states = peers.statuses();
         let others = peers.contacts().into_iter().filter_map(|one| {
-            let line = lines.get(&one.raft_id).filter(|line| line.lively.is_some())?;
-            Some((one.name, line.vitals.disk_full))
+            let state = states.get(&one.raft_id).filter(|state| state.responsive.is_some())?;
+            Some((one.name, state.status.disk_full))
         });
         let own = consensus.is_full();
-        let stop_the_log = consensus.lacks_room() || (own && consensus.is_alone());
+        let block_commits = consensus.lacks_disk_space() || (own && consensus.is_alone());
         let own = (peers.hello().name, own);
-        Self { full: others.chain([own]).collect(), stop_the_log }
+        Self { full: others.chain([own]).collect(), block_commits }
     }
 
     /// Returns whether the disk of the member with this name is full.
@@ -46,7 +46,7 @@ impl Disks {
         if names.is_empty() {
             return None;
         }
-        let effect = match self.stop_the_log {
+        let effect = match self.block_commits {
             true => "; until then you can delete things, but change nothing else",
             false => "",
         };
@@ -76,9 +76,9 @@ mod tests {
 
     #[test]
     fn the_advice_names_the_full_disks_and_what_they_stop() {
-        let disks = |full: [bool; 3], stop_the_log| {
+        let disks = |full: [bool; 3], block_commits| {
             let names = ["n1@a", "n2@b", "n3@c"].map(str::to_owned);
-            Disks { full: names.into_iter().zip(full).collect(), stop_the_log }
+            DiskStatus { full: names.into_iter().zip(full).collect(), block_commits }
         };
         assert_eq!(disks([false; 3], false).advice(), None);
         let one = disks([false, true, false], false);

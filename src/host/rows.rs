@@ -2,7 +2,7 @@
 //! members. Installing a Raft snapshot leaves a gap in the event log, because snapshots do not
 //! contain events. The node needs the missing events in order to deliver them to its MQTT clients.
 //!
-//! After the node installs a snapshot, it calls [`Ledger::jump`] to record the gap. A background
+//! After the node installs a snapshot, it calls [`Backfill::jump`] to record the gap. A background
 //! task fetches the missing events from other members in chunks, skipping events that have already
 //! expired.
 //!
@@ -19,40 +19,40 @@ use bytes::Bytes;
 use clock::{Duration, Instant};
 use store::State;
 
-use crate::desk::Office;
+use crate::desk::MemberContext;
 use crate::disk::Disk;
 use crate::mailbox::{Inbox, Mailbox, mailbox};
 use crate::message::local::Local;
-use crate::message::peer::{Answer, Ask, Row};
+use crate::message::peer::{EventRecord, Request, Response};
 use crate::peer::Peers;
 use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Database, Meta, Op, StorageError};
 use crate::world::World;
 
 /// Timeout for a member to send one chunk of the event log.
-const PIECE_MAX: Duration = Duration::from_secs(10);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between two requests for missing events. The delay keeps the transfer from slowing down
 /// Raft, which uses the same peer links and the same disk.
-const PIECE_PAUSE: Duration = Duration::from_millis(5);
+const CHUNK_PAUSE: Duration = Duration::from_millis(5);
 /// Delay before retrying when no member could supply the requested part of the event log.
-const AGAIN_AFTER: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long the node keeps retrying when all other members report that they lack an event. After
 /// this time, the event is considered lost.
 const LOST_AFTER: Duration = Duration::from_secs(60);
 /// Initial interval between the progress messages that the node logs while it fetches missing
 /// events.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of events to read from the local disk at a time.
-const LOOK_ROWS: usize = 512;
-/// Encoding version of the [`Meta::Rows`] record.
+const SCAN_EVENTS: usize = 512;
+/// Encoding version of the [`Meta::MissingEvents`] record.
 const VERSION: u8 = 1;
 
 /// The gaps in this node's event log, in the order in which they will be filled. Each gap is a
 /// half-open range of sequence numbers: the start is inclusive and the end is exclusive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Missing(Vec<(u64, u64)>);
+struct MissingEvents(Vec<(u64, u64)>);
 
-impl Missing {
+impl MissingEvents {
     /// Records that the events with sequence numbers `from..to` are missing. The most recent range
     /// of missing events is fetched first, because connected MQTT clients are waiting for those
     /// events.
@@ -99,21 +99,24 @@ impl Missing {
     }
 
     fn note(&self) -> Op {
-        Op::PutMeta { key: Meta::Rows, value: self.encode() }
+        Op::PutMeta { key: Meta::MissingEvents, value: self.encode() }
     }
 }
 
 /// Returns a write operation that saves an empty list of missing events, meaning that this node's
 /// event log is complete.
 pub(crate) fn note_whole() -> Op {
-    Missing::default().note()
+    MissingEvents::default().note()
 }
 
 /// Returns whether this node still has events to fetch from other members.
 ///
 /// * Errors: the disk cannot be read.
 pub(crate) fn is_fetching(database: &Database) -> Result<bool, StorageError> {
-    let noted = database.meta(Meta::Rows)?.map(|bytes| Missing::decode(&bytes)).transpose()?;
+    let noted = database
+        .meta(Meta::MissingEvents)?
+        .map(|bytes| MissingEvents::decode(&bytes))
+        .transpose()?;
     Ok(noted.is_some_and(|missing| missing.cover().is_some()))
 }
 
@@ -124,8 +127,9 @@ pub(crate) fn is_fetching(database: &Database) -> Result<bool, StorageError> {
 /// * Errors: the disk cannot be read.
 pub(crate) fn whole_from(database: &Database, state: &State) -> Result<u64, StorageError> {
     let next = state.next_event();
-    let noted = database.meta(Meta::Rows)?;
-    let missing = noted.map_or(Ok(Missing::default()), |bytes| Missing::decode(&bytes))?;
+    let noted = database.meta(Meta::MissingEvents)?;
+    let missing =
+        noted.map_or(Ok(MissingEvents::default()), |bytes| MissingEvents::decode(&bytes))?;
     let behind = missing.cover().map_or(0, |(_, to)| to);
     Ok(match database.event_bounds()? {
         Some((first, last)) if last + 1 >= next => first.max(behind).min(next),
@@ -136,22 +140,23 @@ pub(crate) fn whole_from(database: &Database, state: &State) -> Result<u64, Stor
 /// Tracks the gaps in this node's copy of the event log. The node's main loop records which events
 /// are missing. A background task fetches the missing events, and removes each gap that it has
 /// filled.
-pub(crate) struct Ledger<R: AsyncRuntime, D> {
+pub(crate) struct Backfill<R: AsyncRuntime, D> {
     disk: D,
-    missing: Mutex<Missing>,
+    missing: Mutex<MissingEvents>,
     wake: Mailbox<R, ()>,
 }
 
-impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
+impl<R: AsyncRuntime, D: Disk> Backfill<R, D> {
     /// Loads the saved list of gaps in the event log.
     pub(crate) fn load(disk: D) -> Result<(Self, Inbox<R, ()>), StorageError> {
-        let noted = disk.database().meta(Meta::Rows)?;
-        let missing = noted.map_or(Ok(Missing::default()), |bytes| Missing::decode(&bytes))?;
+        let noted = disk.database().meta(Meta::MissingEvents)?;
+        let missing =
+            noted.map_or(Ok(MissingEvents::default()), |bytes| MissingEvents::decode(&bytes))?;
         let (wake, woken) = mailbox();
         Ok((Self { disk, missing: Mutex::new(missing), wake }, woken))
     }
 
-    fn missing(&self) -> MutexGuard<'_, Missing> {
+    fn missing(&self) -> MutexGuard<'_, MissingEvents> {
         self.missing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -211,8 +216,8 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
     /// Writes consecutive events to this node's event log. Returns false if the events have not
     /// reached the storage file yet. After a disk-full error, the storage might buffer writes in
     /// memory.
-    async fn store(&self, rows: Vec<Row>) -> Result<bool, StorageError> {
-        let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Ok(false) };
+    async fn store(&self, records: Vec<EventRecord>) -> Result<bool, StorageError> {
+        let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(false) };
         let (from, to) = (first.sequence, last.sequence + 1);
         let commit = {
             // This batch replaces the list of gaps on disk. Hold the lock until the batch is
@@ -221,15 +226,18 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
             let missing = self.missing();
             let mut rest = missing.clone();
             rest.remove(from, to);
-            let put = |row: Row| Op::PutEventRow { sequence: row.sequence, row: row.record.into() };
-            let batch: Batch = rows.into_iter().map(put).chain([rest.note()]).collect();
+            let put = |record: EventRecord| Op::PutEvent {
+                sequence: record.sequence,
+                record: record.record.into(),
+            };
+            let batch: Batch = records.into_iter().map(put).chain([rest.note()]).collect();
             self.disk.commit(batch.lazily())
         };
         commit.await?;
         // After a disk-full error, the storage might accept new events but only buffer them in
         // memory. Reads see only the storage file, not the memory buffer. Try to read the last
         // event, to confirm that the write has reached the file.
-        let found = self.disk.database().event_rows(to - 1, 1)?;
+        let found = self.disk.database().events(to - 1, 1)?;
         let there = found.first().is_some_and(|(sequence, _)| *sequence == to - 1);
         if there {
             self.missing().remove(from, to);
@@ -241,8 +249,8 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
     /// `from..to` in order and marks each event as present, stopping at the first event that is not
     /// on disk. Returns true if at least one event was found on disk.
     fn skip_present(&self, from: u64, to: u64) -> Result<bool, StorageError> {
-        let rows = self.disk.database().event_rows(from, LOOK_ROWS)?;
-        let present = (from..to).zip(rows).take_while(|(wanted, (found, _))| wanted == found);
+        let records = self.disk.database().events(from, SCAN_EVENTS)?;
+        let present = (from..to).zip(records).take_while(|(wanted, (found, _))| wanted == found);
         let end = from + u64::try_from(present.count()).unwrap_or(0);
         self.missing().remove(from, end);
         Ok(end > from)
@@ -258,17 +266,17 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
 
 /// Validates the events that a member has sent in response to a request for the range `from..to`.
 /// Returns the events that precede the first gap or invalid event.
-fn sound(rows: Vec<Row>, from: u64, to: u64) -> Vec<Row> {
-    let fits = |(wanted, row): &(u64, Row)| {
-        let decoded = store::decode_event_row(&row.record);
-        row.sequence == *wanted && decoded.is_ok_and(|decoded| decoded.sequence == *wanted)
+fn validate(records: Vec<EventRecord>, from: u64, to: u64) -> Vec<EventRecord> {
+    let fits = |(wanted, record): &(u64, EventRecord)| {
+        let decoded = store::decode_event_record(&record.record);
+        record.sequence == *wanted && decoded.is_ok_and(|decoded| decoded.sequence == *wanted)
     };
-    (from..to).zip(rows).take_while(fits).map(|(_, row)| row).collect()
+    (from..to).zip(records).take_while(fits).map(|(_, record)| record).collect()
 }
 
 /// The result of asking the other members for one chunk of the event log.
-enum Piece {
-    Rows(Vec<Row>),
+enum FetchOutcome {
+    Events(Vec<EventRecord>),
     /// All other members have responded that they lack the event at the start of the requested
     /// range. The field is the sequence number of the next event that at least one member can
     /// supply. It is `None` if no member has a later event.
@@ -282,8 +290,8 @@ enum Piece {
 /// lifetime of the node.
 pub(crate) struct Fetcher<W: World> {
     pub(crate) peers: Peers<W>,
-    pub(crate) office: Arc<Office<W>>,
-    pub(crate) ledger: Arc<Ledger<W::Runtime, W::Disk>>,
+    pub(crate) context: Arc<MemberContext<W>>,
+    pub(crate) backfill: Arc<Backfill<W::Runtime, W::Disk>>,
     /// Raft id of the member from which this node last fetched events. The node asks this member
     /// first when it needs the next chunk.
     pub(crate) source: Option<u64>,
@@ -291,47 +299,48 @@ pub(crate) struct Fetcher<W: World> {
 
 impl<W: World> Fetcher<W> {
     pub(crate) async fn run(mut self, mut woken: Inbox<W::Runtime, ()>) {
-        let mut told: Option<(Instant, Duration)> = None;
+        let mut logged: Option<(Instant, Duration)> = None;
         let mut barren: Option<(u64, Instant)> = None;
         loop {
-            let Some(look) = self.office.look(|state| (state.first_event(), live(state))).await
+            let Some(look) =
+                self.context.with_state(|state| (state.first_event(), live(state))).await
             else {
                 return;
             };
             let (first, members) = look;
-            self.ledger.trim(first);
-            let Some((from, to)) = self.ledger.next() else {
-                if told.take().is_some() {
+            self.backfill.trim(first);
+            let Some((from, to)) = self.backfill.next() else {
+                if logged.take().is_some() {
                     tracing::info!("no event rows are missing any more");
                 }
-                self.tell_loop();
+                self.notify_loop();
                 if woken.take().await.is_none() {
                     return;
                 }
                 continue;
             };
-            self.tell(&mut told, to - from);
+            self.log_progress(&mut logged, to - from);
             let pause = match self.step(from, to, &members).await {
-                Ok(Piece::Rows(_)) => PIECE_PAUSE,
-                Ok(Piece::Nobody(next)) => {
+                Ok(FetchOutcome::Events(_)) => CHUNK_PAUSE,
+                Ok(FetchOutcome::Nobody(next)) => {
                     let now = self.peers.now();
                     let known = barren.filter(|(at, _)| *at == from);
                     let (_, since) = *barren.insert(known.unwrap_or((from, now)));
                     if now.since(since) >= LOST_AFTER {
-                        self.ledger.give_up(from, next.unwrap_or(to).clamp(from + 1, to));
+                        self.backfill.give_up(from, next.unwrap_or(to).clamp(from + 1, to));
                     }
-                    AGAIN_AFTER
+                    RETRY_DELAY
                 }
-                Ok(Piece::Later) => {
+                Ok(FetchOutcome::Later) => {
                     barren = None;
-                    AGAIN_AFTER
+                    RETRY_DELAY
                 }
                 Err(error) => {
                     tracing::debug!(%error, "event rows are not fetched now");
-                    AGAIN_AFTER
+                    RETRY_DELAY
                 }
             };
-            self.tell_loop();
+            self.notify_loop();
             W::Runtime::sleep(pause).await;
         }
     }
@@ -341,68 +350,68 @@ impl<W: World> Fetcher<W> {
         from: u64,
         to: u64,
         members: &BTreeSet<u64>,
-    ) -> Result<Piece, StorageError> {
-        if self.ledger.skip_present(from, to)? {
-            return Ok(Piece::Rows(Vec::new()));
+    ) -> Result<FetchOutcome, StorageError> {
+        if self.backfill.skip_present(from, to)? {
+            return Ok(FetchOutcome::Events(Vec::new()));
         }
         // Stop fetching old events while the disk is nearly full, because the remaining space is
         // reserved for essential writes.
-        if self.office.consensus.is_full() {
-            return Ok(Piece::Later);
+        if self.context.consensus.is_full() {
+            return Ok(FetchOutcome::Later);
         }
-        Ok(match self.ask_around(from, to, members).await {
-            Piece::Rows(rows) => match self.ledger.store(rows).await? {
-                true => Piece::Rows(Vec::new()),
-                false => Piece::Later,
+        Ok(match self.fetch(from, to, members).await {
+            FetchOutcome::Events(records) => match self.backfill.store(records).await? {
+                true => FetchOutcome::Events(Vec::new()),
+                false => FetchOutcome::Later,
             },
-            other @ (Piece::Nobody(_) | Piece::Later) => other,
+            other @ (FetchOutcome::Nobody(_) | FetchOutcome::Later) => other,
         })
     }
 
-    async fn ask_around(&mut self, from: u64, to: u64, members: &BTreeSet<u64>) -> Piece {
-        let own = self.office.consensus.status().id;
+    async fn fetch(&mut self, from: u64, to: u64, members: &BTreeSet<u64>) -> FetchOutcome {
+        let own = self.context.consensus.status().id;
         let others = members.iter().copied().filter(|id| *id != own);
         let (mut all, mut nearest) = (true, None::<u64>);
         let first = self.source.filter(|id| members.contains(id));
         for id in first.into_iter().chain(others.filter(|id| Some(*id) != first)) {
-            let answer = match self.peers.link(id) {
-                Some(link) => link.ask(&Ask::Rows { from, to }, PIECE_MAX).await.ok(),
+            let response = match self.peers.link(id) {
+                Some(link) => link.request(&Request::Events { from, to }, CHUNK_TIMEOUT).await.ok(),
                 None => None,
             };
-            match answer {
-                Some(Answer::Rows(rows)) => {
-                    let rows = sound(rows, from, to);
-                    if !rows.is_empty() {
+            match response {
+                Some(Response::Events(records)) => {
+                    let records = validate(records, from, to);
+                    if !records.is_empty() {
                         self.source = Some(id);
-                        return Piece::Rows(rows);
+                        return FetchOutcome::Events(records);
                     }
                     all = false;
                 }
-                Some(Answer::RowsLacking { next }) => {
+                Some(Response::EventsMissing { next }) => {
                     nearest = nearest.into_iter().chain(next).min();
                 }
                 Some(_) | None => all = false,
             }
         }
-        if all { Piece::Nobody(nearest) } else { Piece::Later }
+        if all { FetchOutcome::Nobody(nearest) } else { FetchOutcome::Later }
     }
 
-    fn tell_loop(&self) {
-        let missing = self.ledger.ranges();
-        self.office.local.push(Local::Input(node::Input::RowsLacking { missing }));
+    fn notify_loop(&self) {
+        let missing = self.backfill.ranges();
+        self.context.local.push(Local::Input(node::Input::EventsMissing { missing }));
     }
 
     /// Logs how many events are missing from this node's event log. Fetching the events can take a
     /// long time, so the interval between these progress messages doubles each time to avoid
     /// flooding the output.
     ///
-    /// * `told`: the rate limiter's state. It holds the time of the last progress message and the
+    /// * `logged`: the rate limiter's state. It holds the time of the last progress message and the
     ///   delay before the next message.
-    fn tell(&self, told: &mut Option<(Instant, Duration)>, rows: u64) {
+    fn log_progress(&self, logged: &mut Option<(Instant, Duration)>, records: u64) {
         let now = self.peers.now();
-        if told.is_none_or(|(at, pause)| now.since(at) >= pause) {
-            *told = Some((now, told.map_or(TELL_EVERY, |(_, pause)| pause * 2)));
-            tracing::info!(rows, "event rows still missing");
+        if logged.is_none_or(|(at, pause)| now.since(at) >= pause) {
+            *logged = Some((now, logged.map_or(LOG_INTERVAL, |(_, pause)| pause * 2)));
+            tracing::info!(records, "event rows still missing");
         }
     }
 }

@@ -15,11 +15,11 @@ const OVER_AFTER: Duration = Duration::from_secs(600);
 
 /// A rate limiter for the log messages about one kind of failure.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Seldom(Option<Spell>);
+pub(crate) struct LogLimiter(Option<Burst>);
 
 /// Tracks a series of repeated failures of one kind.
 #[derive(Clone, Copy, Debug)]
-struct Spell {
+struct Burst {
     logged: Instant,
     happened: Instant,
     /// How long to wait after logging the failure before logging it again.
@@ -28,15 +28,15 @@ struct Spell {
     count: u64,
 }
 
-impl Seldom {
+impl LogLimiter {
     /// Records one occurrence of the failure that this rate limiter tracks.
     ///
     /// * If the failure should be logged now, returns the number of occurrences since the last log
     ///   message.
     pub(crate) fn happened(&mut self, now: Instant) -> Option<u64> {
-        let before = self.0.filter(|spell| now.since(spell.happened) < OVER_AFTER);
+        let before = self.0.filter(|burst| now.since(burst.happened) < OVER_AFTER);
         let Some(before) = before else {
-            self.0 = Some(Spell { logged: now, happened: now, pause: PAUSE.0, count: 0 });
+            self.0 = Some(Burst { logged: now, happened: now, pause: PAUSE.0, count: 0 });
             return Some(1);
         };
         let count = before.count + 1;
@@ -44,9 +44,9 @@ impl Seldom {
         self.0 = Some(match is_due {
             true => {
                 let pause = (before.pause * 2).min(PAUSE.1);
-                Spell { logged: now, happened: now, pause, count: 0 }
+                Burst { logged: now, happened: now, pause, count: 0 }
             }
-            false => Spell { happened: now, count, ..before },
+            false => Burst { happened: now, count, ..before },
         });
         is_due.then_some(count)
     }
@@ -54,7 +54,7 @@ impl Seldom {
     /// Returns whether this rate limiter has recorded a failure recently. `within`: how far back
     /// from `now` to look.
     pub(crate) fn is_fresh(&self, now: Instant, within: Duration) -> bool {
-        self.0.is_some_and(|spell| now.since(spell.happened) < within)
+        self.0.is_some_and(|burst| now.since(burst.happened) < within)
     }
 }
 
@@ -65,9 +65,9 @@ mod tests {
     /// Simulates a failure that occurs four times a second. Returns the times at which the rate
     /// limiter allows a log message, in seconds since the first failure.
     fn logged(seconds: u64) -> Vec<u64> {
-        let mut seldom = Seldom::default();
+        let mut limiter = LogLimiter::default();
         let looks = (0..seconds * 4).map(|quarter| quarter * 250);
-        let due = looks.filter(|millis| seldom.happened(Instant::from_millis(*millis)).is_some());
+        let due = looks.filter(|millis| limiter.happened(Instant::from_millis(*millis)).is_some());
         due.map(|millis| millis / 1_000).collect()
     }
 
@@ -79,8 +79,8 @@ mod tests {
 
     #[test]
     fn a_line_says_how_often_it_happened_and_a_new_failure_is_logged_at_once() {
-        let mut seldom = Seldom::default();
-        let mut at = |seconds: u64| seldom.happened(Instant::from_millis(seconds * 1_000));
+        let mut limiter = LogLimiter::default();
+        let mut at = |seconds: u64| limiter.happened(Instant::from_millis(seconds * 1_000));
         assert_eq!([at(0), at(1), at(59), at(60)], [Some(1), None, None, Some(3)]);
         assert_eq!([at(61), at(660)], [None, Some(2)]);
         assert_eq!(at(1_300), Some(1), "it was over");

@@ -106,14 +106,14 @@ mod tests {
     #[test]
     fn others_are_told_the_port_that_is_listened_on_unless_another_was_given() {
         let bound: SocketAddr = "0.0.0.0:6469".parse().unwrap();
-        for (given, told) in [
+        for (given, expected) in [
             ("h1:0", "h1:6469"),
             ("h1", "h1:6469"),
             ("[::1]", "[::1]:6469"),
             ("[::1]:0", "[::1]:6469"),
             ("h1:6369", "h1:6369"),
         ] {
-            assert_eq!(advertised(given, Some(bound)).unwrap().to_string(), told);
+            assert_eq!(advertised(given, Some(bound)).unwrap().to_string(), expected);
         }
         assert_eq!(advertised("h1", None).unwrap().to_string(), "h1:6369");
     }

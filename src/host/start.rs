@@ -7,45 +7,47 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use clock::Duration;
-use cluster::discovery::{Finding, Posture};
+use cluster::discovery::{DiscoveryState, Lookup};
 use cluster::identity::PeerAddress;
 use futures_util::FutureExt as _;
 use node::{Input, Node};
-use store::{Nameplate, NodeId};
+use store::{NodeId, NodeIdentity};
 use zeroize::Zeroizing;
 
 use crate::absence;
 use crate::carried;
 use crate::clocks;
-use crate::desk::{FrontDesk, Office};
-use crate::discovery::Board;
+use crate::desk::{MemberContext, PeerRpc};
+use crate::discovery::DiscoveryHandle;
 use crate::disk::Disk;
-use crate::doubt::{self, Doubtful};
-use crate::folder::{Found, check_keys, copied_at, examine, floor_of};
-use crate::forming::{Beginning, FormError, Formed, Forming, Heard, intent_of};
+use crate::doubt::{self, RollbackCheck};
+use crate::folder::{FolderState, check_keys, copied_at, examine, floor_of};
+use crate::forming::{
+    BootstrapError, BootstrapMessage, BootstrapMode, Bootstrapped, Bootstrapper, intent_of,
+};
 use crate::handle::{Addresses, Handle, Membership, PeerSettings, Settings, StartError};
-use crate::identity::{Identity, Intent};
-use crate::kin::Kin;
+use crate::identity::{Identity, PendingChange};
+use crate::kin::ParentCluster;
 use crate::load::Load;
 use crate::lookout;
-use crate::mailbox::{Inbox, Line, Mailbox, mailbox};
-use crate::membership::{Registrar, go_on_leaving};
+use crate::mailbox::{Inbox, ItemInbox, Mailbox, mailbox};
+use crate::membership::{MembershipApi, keep_leaving};
 use crate::merge;
-use crate::message::local::{Ended, Event, Fatal, Local, Told};
+use crate::message::local::{Event, Fatal, Local, ProposerMessage, StopReason};
 use crate::message::peer::{Contact, Hello, VERSIONS};
 use crate::net::{Datagrams, Listener};
-use crate::node_loop::NodeLoop;
+use crate::node_loop::EventLoop;
 use crate::peer::Peers;
-use crate::peer::door::Door;
-use crate::people::Callers;
+use crate::peer::door::Acceptor;
+use crate::people::ApiSender;
 use crate::proposer::Proposer;
 use crate::quorum;
 use crate::raft::Consensus;
 use crate::raft::machine::link;
-use crate::reach::reach_of;
+use crate::reach::log_state_of;
 use crate::recovery;
 use crate::regions;
-use crate::rows::{Fetcher, Ledger};
+use crate::rows::{Backfill, Fetcher};
 use crate::runtime::{AsyncRuntime, Tx, detach, queue, watched};
 use crate::sockets::{advertised, bind_gateways, bind_mqtt, bind_peers, receive};
 use crate::steward;
@@ -55,25 +57,25 @@ use crate::succession;
 use crate::vacancy;
 use crate::vigil;
 use crate::whereabouts;
-use crate::world::{Kept, World};
+use crate::world::{StateFile, World};
 
 /// Maximum number of network inputs that can be queued for the node's event loop. When the queue is
 /// full, further inputs wait in the operating system's buffers.
 const EVENTS_MAX: usize = 4_096;
 /// How often the node checks the state of its links to the members.
-const LINES_LOOK: Duration = Duration::from_millis(50);
+const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// If a peer connection stays silent for this many consecutive checks, the node assumes that the
 /// network is partitioned or the peer has lost power. A process crash is different: the peer's
 /// operating system keeps running and closes the connection immediately.
-const SILENT_LOOKS: u32 = 30;
+const SILENT_CHECKS: u32 = 30;
 /// Smallest change in a peer link's latency that is reported to the node's event loop.
-const TRANSIT_APART: Duration = Duration::from_millis(5);
+const TRANSIT_CHANGE_MIN: Duration = Duration::from_millis(5);
 
 /// Returns whether the old storage must be moved to another folder before booting, because the node
 /// is switching to another cluster.
 ///
 /// * Errors: reading the storage fails, or reading the node's pending membership change fails.
-pub fn must_be_set_aside<W: World>(world: &W, disk: &W::Disk) -> Result<bool, FormError> {
+pub fn must_be_set_aside<W: World>(world: &W, disk: &W::Disk) -> Result<bool, BootstrapError> {
     let identity = Identity::read(disk.database())?;
     let intent = intent_of(world)?;
     Ok(intent.is_some_and(|intent| intent.sets_aside(identity.as_ref())))
@@ -93,27 +95,35 @@ pub fn has_cluster(disk: &impl Disk) -> Result<bool, StorageError> {
 ///   function changes nothing.
 /// * Errors: if the file that records the node's pending membership change cannot be read or
 ///   written.
-pub fn note_removal<W: World>(world: &W) -> Result<bool, FormError> {
-    if matches!(intent_of(world)?, Some(Intent::Leave { .. })) {
+pub fn note_removal<W: World>(world: &W) -> Result<bool, BootstrapError> {
+    if matches!(intent_of(world)?, Some(PendingChange::Leave { .. })) {
         return Ok(true);
     }
-    world.keep(Kept::Intent, Some(&Intent::Alone.encode()))?;
+    world.write_state_file(StateFile::Intent, Some(&PendingChange::Alone.encode()))?;
     Ok(false)
 }
 
 /// Decides how a node with empty storage becomes a member of a cluster. The argument `told` comes
 /// from the settings, and says whether to create a new cluster or join an existing one. If a
 /// pending membership change is recorded on disk, that change overrides the settings.
-fn beginning_of<W: World>(world: &W, told: Beginning) -> Result<Beginning, FormError> {
+fn bootstrap_mode_of<W: World>(
+    world: &W,
+    configured: BootstrapMode,
+) -> Result<BootstrapMode, BootstrapError> {
     Ok(match intent_of(world)? {
-        Some(Intent::Join { target, .. } | Intent::Merge { target, .. }) => match target.parse() {
-            Ok(target) => Beginning::Join(vec![target]),
-            Err(_) => told,
-        },
+        Some(PendingChange::Join { target, .. } | PendingChange::Merge { target, .. }) => {
+            match target.parse() {
+                Ok(target) => BootstrapMode::Join(vec![target]),
+                Err(_) => configured,
+            }
+        }
         Some(
-            Intent::Leave { .. } | Intent::Alone | Intent::Standalone | Intent::Recover { .. },
-        ) => Beginning::Alone,
-        None => told,
+            PendingChange::Leave { .. }
+            | PendingChange::Alone
+            | PendingChange::Standalone
+            | PendingChange::Recover { .. },
+        ) => BootstrapMode::Alone,
+        None => configured,
     })
 }
 
@@ -128,32 +138,32 @@ pub async fn start<W: World>(
     disk: W::Disk,
     settings: Settings,
 ) -> Result<Handle<W>, StartError> {
-    let Settings { gateways, mqtt, connections_max, peers: place, node: make, raft } = settings;
-    let bound = Bound::bind(&world, &gateways, &mqtt, &place.listen).await?;
-    recovery::carry_out(&world, &disk).await?;
+    let Settings { gateways, mqtt, connections_max, peers: config, node: make, raft } = settings;
+    let bound = BoundSockets::bind(&world, &gateways, &mqtt, &config.listen).await?;
+    recovery::run_pending(&world, &disk).await?;
     let found = examine(&disk).await?;
-    let address = advertised(&place.address, bound.addresses.peers)?;
-    let peers = meet(&world, &place, &address, &found)?;
-    let (heard_in, heard) = mailbox();
-    let desk = FrontDesk::new(peers.clone(), place.board.clone(), heard_in);
-    match &place.beginning {
-        Beginning::Alone => {}
-        Beginning::Seeds(all) | Beginning::Join(all) => {
-            place.board.post(Ok(Finding { addresses: all.clone(), obstacle: None }));
+    let address = advertised(&config.address, bound.addresses.peers)?;
+    let peers = create_peers(&world, &config, &address, &found)?;
+    let (bootstrap_tx, inbox) = mailbox();
+    let rpc = PeerRpc::new(peers.clone(), config.discovery.clone(), bootstrap_tx);
+    match &config.bootstrap_mode {
+        BootstrapMode::Alone => {}
+        BootstrapMode::Seeds(all) | BootstrapMode::Join(all) => {
+            config.discovery.record_lookup(Ok(Lookup { addresses: all.clone(), blocker: None }));
         }
-        Beginning::Discover { .. } => {
-            detach::<W::Runtime>(peers.clone().while_open(lookout::watch(Arc::clone(&desk))));
+        BootstrapMode::Discover { .. } => {
+            detach::<W::Runtime>(peers.clone().while_open(lookout::watch(Arc::clone(&rpc))));
         }
     }
-    let Bound { sockets, mqtt, peer_listener, addresses } = bound;
+    let BoundSockets { sockets, mqtt, peer_listener, addresses } = bound;
     if let Some(listener) = peer_listener {
-        let door = Door::new(peers.clone(), Arc::clone(&desk));
+        let door = Acceptor::new(peers.clone(), Arc::clone(&rpc));
         detach::<W::Runtime>(peers.clone().while_open(door.serve(listener)));
     }
-    let gates = Gates { sockets, mqtt, addresses, connections_max };
-    let newcomer = Newcomer { world, disk, peers: peers.clone(), place, address, heard };
-    let started = match newcomer.enter(make, &desk, &found).await {
-        Ok((member, next)) => member.run(raft, gates, desk, next).await,
+    let listeners = Listeners { sockets, mqtt, addresses, connections_max };
+    let booting = BootingNode { world, disk, peers: peers.clone(), config, address, inbox };
+    let started = match booting.enter(make, &rpc, &found).await {
+        Ok((member, next)) => member.run(raft, listeners, rpc, next).await,
         Err(error) => Err(error),
     };
     // Other nodes can connect while this node is still booting. If the boot fails, close the
@@ -163,74 +173,77 @@ pub async fn start<W: World>(
 
 /// A node that is still booting. At this stage, the node accepts peer connections but might not be
 /// a cluster member yet.
-struct Newcomer<W: World> {
+struct BootingNode<W: World> {
     world: W,
     disk: W::Disk,
     peers: Peers<W>,
-    place: PeerSettings,
+    config: PeerSettings,
     address: PeerAddress,
-    heard: Inbox<W::Runtime, Heard>,
+    inbox: Inbox<W::Runtime, BootstrapMessage>,
 }
 
-impl<W: World> Newcomer<W> {
+impl<W: World> BootingNode<W> {
     /// Makes the node a member of a cluster, if it does not belong to a cluster yet. If the node
     /// has an unfinished membership change, such as leaving the cluster, that change is returned as
     /// well.
     async fn enter(
         self,
         make: Box<dyn FnOnce(&Membership) -> node::Config + Send>,
-        desk: &FrontDesk<W>,
-        found: &Found,
-    ) -> Result<(Member<W>, Option<Intent>), StartError> {
-        let Self { world, disk, peers, place, address, heard } = self;
-        let PeerSettings { name, beginning, board, .. } = place;
-        let is_listed = matches!(beginning, Beginning::Seeds(_) | Beginning::Join(_));
-        let listed = is_listed.then(|| board.clone());
-        let beginning = beginning_of(&world, beginning)?;
-        let (wanted, granted) = match intent_of(&world)? {
-            Some(Intent::Join { to, granted, .. }) => (to, granted),
+        rpc: &PeerRpc<W>,
+        found: &FolderState,
+    ) -> Result<(Member<W>, Option<PendingChange>), StartError> {
+        let Self { world, disk, peers, config, address, inbox } = self;
+        let PeerSettings { name, bootstrap_mode, discovery, .. } = config;
+        let is_listed = matches!(bootstrap_mode, BootstrapMode::Seeds(_) | BootstrapMode::Join(_));
+        let listed = is_listed.then(|| discovery.clone());
+        let bootstrap_mode = bootstrap_mode_of(&world, bootstrap_mode)?;
+        let (wanted, admission) = match intent_of(&world)? {
+            Some(PendingChange::Join { to, admission, .. }) => (to, admission),
             Some(_) | None => (None, None),
         };
-        let mut forming = Forming {
+        let mut forming = Bootstrapper {
             world: world.clone(),
             disk: disk.clone(),
             peers: peers.clone(),
             name: name.clone(),
             address: address.clone(),
-            board,
+            discovery,
             wanted,
-            granted,
-            heard,
+            admission,
+            inbox,
         };
-        let formed = forming.form(&beginning).await?;
-        check_keys(&disk, peers.key(), &formed).await?;
-        merge::carry_out(&disk, desk, &formed).await?;
-        let boot = if found.is_doubtful {
-            let identity = &formed.identity;
-            let doubtful = Doubtful { world: &world, disk: &disk, desk, identity };
-            doubtful.settle(found.boot).await?
+        let bootstrapped = forming.run(&bootstrap_mode).await?;
+        check_keys(&disk, peers.key(), &bootstrapped).await?;
+        merge::run_pending(&disk, rpc, &bootstrapped).await?;
+        let boot = if found.is_maybe_stale {
+            let identity = &bootstrapped.identity;
+            let maybe_stale = RollbackCheck { world: &world, disk: &disk, rpc, identity };
+            maybe_stale.run(found.boot).await?
         } else {
             found.boot
         };
-        let reach = reach_of(disk.database())?;
-        let next = intent_of(&world)?.and_then(|intent| intent.then(&formed.identity));
-        let kept = next.as_ref().map(Intent::encode);
-        world.keep(Kept::Intent, kept.as_deref()).map_err(FormError::Kept)?;
-        peers.introduce(|hello| {
-            hello.cluster = Some(formed.identity.cluster);
+        let log_state = log_state_of(disk.database())?;
+        let next = intent_of(&world)?.and_then(|intent| intent.then(&bootstrapped.identity));
+        let kept = next.as_ref().map(PendingChange::encode);
+        world
+            .write_state_file(StateFile::Intent, kept.as_deref())
+            .map_err(BootstrapError::StateFile)?;
+        peers.update_hello(|hello| {
+            hello.cluster = Some(bootstrapped.identity.cluster);
             (hello.joining, hello.seeds) = (false, None);
-            hello.raft_id = Some(formed.identity.raft_id);
+            hello.raft_id = Some(bootstrapped.identity.raft_id);
             hello.members = hello.members.max(1);
-            (hello.boot, hello.reach, hello.doubtful) = (boot, Some(reach), false);
+            (hello.boot, hello.log_state, hello.maybe_stale) = (boot, Some(log_state), false);
         });
-        let plates = membership_of(&formed, &peers, &address, &name);
+        let plates = membership_of(&bootstrapped, &peers, &address, &name);
         let mut node = Node::new(make(&plates), boot, world.seed());
         node.set_copied_at(copied_at(disk.database())?);
-        carried::take_in(&world, &disk).await?;
-        let keys = Node::recalled_keys(formed.identity.cluster);
-        let [used, kept] = keys.map(|key| disk.database().cursors(&key));
-        let cluster = formed.identity.cluster;
-        let unknown = node.recall(world.now(), cluster, used?.into_iter().chain(kept?));
+        carried::import_uplinks(&world, &disk).await?;
+        let keys = Node::local_record_prefixes(bootstrapped.identity.cluster);
+        let [used, kept] = keys.map(|key| disk.database().local_records(&key));
+        let cluster = bootstrapped.identity.cluster;
+        let unknown =
+            node.restore_local_records(world.now(), cluster, used?.into_iter().chain(kept?));
         if unknown > 0 {
             tracing::error!(
                 unknown,
@@ -238,20 +251,20 @@ impl<W: World> Newcomer<W> {
                  upgrade this node"
             );
         }
-        node.set_left(next == Some(Intent::Alone));
-        Ok((Member { world, disk, peers, address, listed, formed, node }, next))
+        node.set_left(next == Some(PendingChange::Alone));
+        Ok((Member { world, disk, peers, address, listed, bootstrapped, node }, next))
     }
 }
 
 /// All sockets on which a node listens.
-struct Bound<W: World> {
+struct BoundSockets<W: World> {
     sockets: Vec<Arc<W::Datagrams>>,
     mqtt: Vec<W::Listener>,
     peer_listener: Option<W::Listener>,
     addresses: Addresses,
 }
 
-impl<W: World> Bound<W> {
+impl<W: World> BoundSockets<W> {
     async fn bind(
         world: &W,
         gateways: &[SocketAddr],
@@ -271,7 +284,7 @@ impl<W: World> Bound<W> {
 }
 
 /// The sockets for gateways and MQTT clients.
-struct Gates<W: World> {
+struct Listeners<W: World> {
     sockets: Vec<Arc<W::Datagrams>>,
     mqtt: Vec<W::Listener>,
     addresses: Addresses,
@@ -285,8 +298,8 @@ struct Member<W: World> {
     peers: Peers<W>,
     address: PeerAddress,
     /// The addresses of other nodes, if this node's settings list some.
-    listed: Option<Board>,
-    formed: Formed,
+    listed: Option<DiscoveryHandle>,
+    bootstrapped: Bootstrapped,
     node: Node,
 }
 
@@ -296,52 +309,53 @@ impl<W: World> Member<W> {
     async fn run(
         self,
         raft: crate::raft::Settings,
-        gates: Gates<W>,
-        desk: Arc<FrontDesk<W>>,
-        next: Option<Intent>,
+        listeners: Listeners<W>,
+        rpc: Arc<PeerRpc<W>>,
+        next: Option<PendingChange>,
     ) -> Result<Handle<W>, StartError> {
-        let Self { world, disk, peers, address, listed, formed, node } = self;
-        let Formed { identity, data_key } = formed;
-        let ((machine, calls_of_log), (callers, people)) = (link::<W::Runtime>(), Callers::open());
+        let Self { world, disk, peers, address, listed, bootstrapped, node } = self;
+        let Bootstrapped { identity, data_key } = bootstrapped;
+        let ((machine, calls_of_log), (callers, people)) =
+            (link::<W::Runtime>(), ApiSender::open());
         let (events_in, events) = queue::<W::Runtime, _>(EVENTS_MAX);
-        let ((local, locals), (told_in, told)) = (mailbox(), mailbox());
-        let (first_failure, fatal) = watched::<W::Runtime, Option<Ended>>(None);
+        let ((local, locals), (proposer_tx, proposer_rx)) = (mailbox(), mailbox());
+        let (first_failure, fatal) = watched::<W::Runtime, Option<StopReason>>(None);
         let first_failure = Fatal::new(Mutex::new(first_failure));
         peers.set_members(&identity.contacts, []);
-        let (load, unheard) = (Arc::new(Load::default()), Arc::new(AtomicUsize::new(0)));
-        let (ledger, missing_rows) = Ledger::load(disk.clone())?;
+        let (load, queued_messages) = (Arc::new(Load::default()), Arc::new(AtomicUsize::new(0)));
+        let (ledger, missing_events) = Backfill::load(disk.clone())?;
         let (members, ledger) = (Arc::new(peers.clone()), Arc::new(ledger));
-        let node_loop = NodeLoop {
+        let node_loop = EventLoop {
             world: world.clone(),
             disk: disk.clone(),
             node,
-            sockets: gates.sockets.clone(),
-            calls_of_log,
-            locals: Line::new(locals),
-            people,
+            sockets: listeners.sockets.clone(),
+            raft_calls: calls_of_log,
+            locals: ItemInbox::new(locals),
+            api: people,
             local: local.clone(),
             events,
             streams: crate::stream_inputs::StreamInputs::new(),
             restoring: None,
-            told: told_in.clone(),
-            decisions: BTreeMap::new(),
+            proposer: proposer_tx.clone(),
+            commit_replies: BTreeMap::new(),
             drains: Vec::new(),
             peers: peers.clone(),
             raft_id: identity.raft_id,
-            piece_bytes: raft.piece_bytes,
-            unheard: Arc::clone(&unheard),
-            rows: Arc::clone(&ledger),
+            chunk_bytes: raft.chunk_bytes,
+            queued_messages: Arc::clone(&queued_messages),
+            backfill: Arc::clone(&ledger),
             fatal: first_failure.clone(),
-            ways: BTreeMap::new(),
+            controls: BTreeMap::new(),
             calls: BTreeMap::new(),
-            desk: Arc::clone(&desk),
+            rpc: Arc::clone(&rpc),
             holdings: None,
             load: Arc::clone(&load),
         };
         detach::<W::Runtime>(node_loop.run());
         let raft = of_member(raft, &identity, &disk)?;
         let consensus = Consensus::start_among(members, disk.clone(), machine, raft).await?;
-        let office = Arc::new(Office {
+        let context = Arc::new(MemberContext {
             consensus: consensus.clone(),
             identity,
             data_key,
@@ -350,24 +364,28 @@ impl<W: World> Member<W> {
             local: local.clone(),
             announced: Mutex::default(),
             inviting: AtomicBool::new(false),
-            left: AtomicBool::new(next == Some(Intent::Alone)),
-            told: told_in,
-            unheard,
+            left: AtomicBool::new(next == Some(PendingChange::Alone)),
+            proposer: proposer_tx,
+            queued_messages,
             proposals: Arc::default(),
-            kin: Kin::default(),
+            parent: ParentCluster::default(),
         });
-        desk.office.set(Arc::clone(&office)).ok();
+        rpc.context.set(Arc::clone(&context)).ok();
         whereabouts::spawn(&peers, listed, first_failure.clone());
-        attend(&world, &desk, &office, told, first_failure);
+        spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
         let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
-        let fetcher =
-            Fetcher { peers: peers.clone(), office: Arc::clone(&office), ledger, source: None };
-        open(fetcher.run(missing_rows).boxed());
-        if matches!(next, Some(Intent::Leave { .. })) {
-            open(go_on_leaving(Registrar { world: world.clone(), desk }).boxed());
+        let fetcher = Fetcher {
+            peers: peers.clone(),
+            context: Arc::clone(&context),
+            backfill: ledger,
+            source: None,
+        };
+        open(fetcher.run(missing_events).boxed());
+        if matches!(next, Some(PendingChange::Leave { .. })) {
+            open(keep_leaving(MembershipApi { world: world.clone(), rpc }).boxed());
         }
-        let addresses = gates.open(events_in, &peers);
-        Ok(Handle { local, callers, fatal, consensus, office, peers, addresses, load, world })
+        let addresses = listeners.open(events_in, &peers);
+        Ok(Handle { local, callers, fatal, consensus, context, peers, addresses, load, world })
     }
 }
 
@@ -380,7 +398,7 @@ fn of_member(
 ) -> Result<crate::raft::Settings, StorageError> {
     Ok(crate::raft::Settings {
         raft_id: identity.raft_id,
-        founders: identity.founders.clone(),
+        initial_voters: identity.initial_voters.clone(),
         floor: floor_of(disk.database())?,
         ..raft
     })
@@ -388,37 +406,37 @@ fn of_member(
 
 /// Starts the background tasks that connect the Raft log to the node's event loop and to other
 /// nodes.
-fn attend<W: World>(
+fn spawn_tasks<W: World>(
     world: &W,
-    desk: &Arc<FrontDesk<W>>,
-    office: &Arc<Office<W>>,
-    told: Inbox<W::Runtime, Told<W::Runtime>>,
+    rpc: &Arc<PeerRpc<W>>,
+    context: &Arc<MemberContext<W>>,
+    proposer_rx: Inbox<W::Runtime, ProposerMessage<W::Runtime>>,
     failure: Fatal<W::Runtime>,
 ) {
-    let (peers, consensus, local) = (&desk.peers, office.consensus.clone(), office.local.clone());
+    let (peers, consensus, local) = (&rpc.peers, context.consensus.clone(), context.local.clone());
     let proposer = Proposer {
         world: world.clone(),
         peers: peers.clone(),
         consensus: consensus.clone(),
-        told,
-        own: office.told.clone(),
+        inbox: proposer_rx,
+        own: context.proposer.clone(),
         local: local.clone(),
-        measured: Arc::clone(&office.proposals),
+        measured: Arc::clone(&context.proposals),
     };
     proposer.spawn();
     let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
     open(succession::watch::<W>(consensus.clone(), peers.clone()).boxed());
     quorum::spawn::<W>(consensus, peers.clone(), local.clone(), failure.clone());
-    open(doubt::heed(peers.clone(), Arc::clone(office), failure.clone()).boxed());
-    open(vigil::watch(peers.clone(), Arc::clone(office)).boxed());
-    open(vacancy::watch(Arc::clone(desk), Arc::clone(office)).boxed());
-    open(steward::keep(world.clone(), peers.clone(), Arc::clone(office)).boxed());
-    open(clocks::watch(world.clone(), peers.clone(), Arc::clone(office)).boxed());
+    open(doubt::stop_if_rolled_back(peers.clone(), Arc::clone(context), failure.clone()).boxed());
+    open(vigil::watch(peers.clone(), Arc::clone(context)).boxed());
+    open(vacancy::watch(Arc::clone(rpc), Arc::clone(context)).boxed());
+    open(steward::run(world.clone(), peers.clone(), Arc::clone(context)).boxed());
+    open(clocks::watch(world.clone(), peers.clone(), Arc::clone(context)).boxed());
     open(absence::watch(peers.clone()).boxed());
-    open(watch_lines(peers.clone(), local, failure).boxed());
+    open(watch_links(peers.clone(), local, failure).boxed());
 }
 
-impl<W: World> Gates<W> {
+impl<W: World> Listeners<W> {
     fn open(self, events: Tx<W::Runtime, Event<W::Runtime>>, peers: &Peers<W>) -> Arc<Addresses> {
         let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
         for (number, socket) in self.sockets.into_iter().enumerate() {
@@ -436,24 +454,26 @@ impl<W: World> Gates<W> {
 
 /// Sets up this node's peer links, with its identity key and its handshake message (`Hello`). At
 /// this point, the node does not know of any other members.
-fn meet<W: World>(
+fn create_peers<W: World>(
     world: &W,
     settings: &PeerSettings,
     address: &PeerAddress,
-    found: &Found,
-) -> Result<Peers<W>, FormError> {
-    let secret = match world.kept(Kept::NodeKey)? {
-        Some(kept) => kept.as_slice().try_into().map_err(|_| FormError::NodeKey(kept.len()))?,
+    found: &FolderState,
+) -> Result<Peers<W>, BootstrapError> {
+    let secret = match world.read_state_file(StateFile::NodeKey)? {
+        Some(kept) => {
+            kept.as_slice().try_into().map_err(|_| BootstrapError::NodeKey(kept.len()))?
+        }
         None => {
             let drawn = world.seed();
-            world.keep(Kept::NodeKey, Some(&drawn))?;
+            world.write_state_file(StateFile::NodeKey, Some(&drawn))?;
             drawn
         }
     };
     // Fill in all fields of the `Hello` message before this node accepts its first connection. A
     // peer reads the `Hello` message only once per connection, so it would not see fields that are
     // set later.
-    let beginning = beginning_of(world, settings.beginning.clone())?;
+    let bootstrap_mode = bootstrap_mode_of(world, settings.bootstrap_mode.clone())?;
     let hello = Hello {
         versions: VERSIONS,
         cluster: found.identity.as_ref().map(|identity| identity.cluster),
@@ -462,95 +482,106 @@ fn meet<W: World>(
         name: settings.name.clone(),
         address: address.to_string(),
         feature_level: store::limits::FEATURE_LEVEL,
-        seeds: beginning.seeds_hash().filter(|_| found.identity.is_none()),
+        seeds: bootstrap_mode.seeds_hash().filter(|_| found.identity.is_none()),
         members: 0,
         devices: 0,
-        joining: matches!(beginning, Beginning::Join(_)),
+        joining: matches!(bootstrap_mode, BootstrapMode::Join(_)),
         region: Some(settings.region.clone()).filter(|region| !region.is_empty()),
         started: world.now().wall.unix_micros(),
         connection: None,
         to: None,
-        reach: Some(found.reach),
-        doubtful: found.is_doubtful,
+        log_state: Some(found.log_state),
+        maybe_stale: found.is_maybe_stale,
         parent: None,
         holds: None,
         origin: None,
         seeks: None,
-        posture: matches!(settings.beginning, Beginning::Discover { .. })
-            .then(|| if lookout::is_apart(world) { Posture::Apart } else { Posture::Seeking }),
+        discovery_state: matches!(settings.bootstrap_mode, BootstrapMode::Discover { .. }).then(
+            || {
+                if lookout::is_apart(world) {
+                    DiscoveryState::Apart
+                } else {
+                    DiscoveryState::Seeking
+                }
+            },
+        ),
     };
-    let identity = crate::peer::noise::Identity::new(Zeroizing::new(secret));
+    let identity = crate::peer::noise::KeyPair::new(Zeroizing::new(secret));
     Ok(Peers::new(world.clone(), identity, settings.cookie.clone(), hello))
 }
 
 fn membership_of<W: World>(
-    Formed { identity, data_key }: &Formed,
+    Bootstrapped { identity, data_key }: &Bootstrapped,
     peers: &Peers<W>,
     address: &PeerAddress,
     name: &str,
 ) -> Membership {
-    let plate = |contact: &Contact| Nameplate {
+    let node_identity = |contact: &Contact| NodeIdentity {
         key: contact.key.0,
         name: contact.name.clone(),
         address: contact.address.clone(),
     };
-    let founders = identity.contacts.iter().filter(|one| identity.founders.contains(&one.raft_id));
+    let initial_voters =
+        identity.contacts.iter().filter(|one| identity.initial_voters.contains(&one.raft_id));
     let (name, address) = (name.to_owned(), address.to_string());
     Membership {
         raft_id: identity.raft_id,
-        founds: (!identity.founders.is_empty()).then_some(identity.cluster),
-        founders: founders.map(|one| (NodeId(one.raft_id), plate(one))).collect(),
-        plate: Nameplate { key: peers.key().0, name, address },
+        bootstraps: (!identity.initial_voters.is_empty()).then_some(identity.cluster),
+        initial_voters: initial_voters
+            .map(|one| (NodeId(one.raft_id), node_identity(one)))
+            .collect(),
+        identity: NodeIdentity { key: peers.key().0, name, address },
         data_key: data_key.clone(),
     }
 }
 
 /// Tells the node's event loop which other nodes are reachable, and shuts the node down if it has
 /// been removed from the cluster.
-async fn watch_lines<W: World>(
+async fn watch_links<W: World>(
     peers: Peers<W>,
     local: Mailbox<W::Runtime, Local<W::Runtime>>,
     fatal: Fatal<W::Runtime>,
 ) {
-    let mut told: BTreeMap<u64, (Option<u64>, Duration)> = BTreeMap::new();
+    let mut reported: BTreeMap<u64, (Option<u64>, Duration)> = BTreeMap::new();
     let mut silences: BTreeMap<u64, u32> = BTreeMap::new();
     loop {
-        let lines = peers.lines();
-        silences.retain(|id, _| lines.get(id).is_some_and(|line| line.silent));
-        for (id, _) in lines.iter().filter(|(_, line)| line.silent) {
+        let states = peers.statuses();
+        silences.retain(|id, _| states.get(id).is_some_and(|state| state.silent));
+        for (id, _) in states.iter().filter(|(_, state)| state.silent) {
             let looks = silences.entry(*id).or_default();
             *looks += 1;
-            if *looks == SILENT_LOOKS {
+            if *looks == SILENT_CHECKS {
                 local.push(Local::Input(Input::PeerSilent { node: *id }));
             }
         }
-        for (id, line) in &lines {
-            if line.removed {
-                fatal.raise(Ended::Removed);
+        for (id, state) in &states {
+            if state.removed {
+                fatal.raise(StopReason::Removed);
             }
-            let (node, transit) = (*id, line.transit);
-            let tell = |up| local.push(Local::Input(Input::PeerLine { node, up, transit }));
-            let before = told.get(id).copied();
-            let is_as_before = |(lively, told): (Option<u64>, Duration)| {
-                lively == line.lively && transit.abs_diff(told) <= TRANSIT_APART
+            let (node, transit) = (*id, state.transit);
+            let tell = |up| local.push(Local::Input(Input::PeerLink { node, up, transit }));
+            let before = reported.get(id).copied();
+            let is_as_before = |(responsive, reported): (Option<u64>, Duration)| {
+                responsive == state.responsive && transit.abs_diff(reported) <= TRANSIT_CHANGE_MIN
             };
             if before.is_some_and(is_as_before) {
                 continue;
             }
-            told.insert(node, (line.lively, transit));
+            reported.insert(node, (state.responsive, transit));
             // A new connection implies that the previous connection broke, so report the link as
             // down before reporting it as up.
-            let last = before.and_then(|(lively, _)| lively);
-            if line.lively.is_none() || last.is_some_and(|last| Some(last) != line.lively) {
+            let last = before.and_then(|(responsive, _)| responsive);
+            if state.responsive.is_none() || last.is_some_and(|last| Some(last) != state.responsive)
+            {
                 tell(false);
             }
-            if line.lively.is_some() {
+            if state.responsive.is_some() {
                 tell(true);
                 regions::note(&peers, *id);
             }
         }
-        told.retain(|id, _| lines.contains_key(id));
-        W::Runtime::sleep(LINES_LOOK).await;
+        reported.retain(|id, _| states.contains_key(id));
+        W::Runtime::sleep(LINK_CHECK_INTERVAL).await;
     }
 }
 

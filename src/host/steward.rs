@@ -20,20 +20,20 @@ use clock::{Duration, Instant};
 use cluster::steward::{self, Status, Step, View};
 use store::{Command, MemberStatus, NodeId, Reply, RequestId, State};
 
-use crate::desk::Office;
+use crate::desk::MemberContext;
 use crate::peer::Peers;
 use crate::peer::link::SILENT_AFTER;
-use crate::raft::Composition;
+use crate::raft::MembershipView;
 use crate::runtime::AsyncRuntime;
 use crate::world::World;
 
 /// How often the leader checks whether a change of Raft's configuration is due.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The leader hands over the leadership if it has not heard from a majority of the voters for this
 /// long. A follower sends four liveness checks within this time, so one late check does not cause a
 /// change of leader.
-const DEAF_AFTER: Duration = SILENT_AFTER;
+const ISOLATED_AFTER: Duration = SILENT_AFTER;
 
 /// How long another voter must remain better suited to lead before the current leader hands over.
 /// For example, if the leader's disk is full, a voter with free space would make a better leader.
@@ -43,27 +43,28 @@ const UNFIT_AFTER: Duration = Duration::from_secs(1);
 
 /// Tracks how long this node has been the leader without interruption.
 #[derive(Clone, Copy, Debug)]
-struct Reign {
+struct LeaderTerm {
     term: u64,
     since: Instant,
-    looked: Instant,
+    checked_at: Instant,
     /// The time at which another voter became better suited to lead, for example because this
     /// node's disk filled up. `None` if no voter would make a better leader.
     unfit: Option<Instant>,
 }
 
-impl Reign {
+impl LeaderTerm {
     /// Updates the timer that measures how long this node has been the leader without interruption.
     /// The timer restarts from zero when the Raft term changes. The timer also restarts after this
     /// process has been paused, for example because the machine was suspended. A paused leader
     /// receives no messages, even if the network is healthy. If the timer kept running during a
     /// pause, the leader would wrongly conclude afterwards that the voters cannot reach it.
     fn at(before: Option<Self>, now: Instant, term: u64) -> Self {
-        let goes_on =
-            |one: &Self| one.term == term && now.since(one.looked) < LOOK_EVERY + DEAF_AFTER / 2;
+        let goes_on = |one: &Self| {
+            one.term == term && now.since(one.checked_at) < CHECK_INTERVAL + ISOLATED_AFTER / 2
+        };
         let before = before.filter(goes_on);
         let since = before.map_or(now, |one| one.since);
-        Self { term, since, looked: now, unfit: before.and_then(|one| one.unfit) }
+        Self { term, since, checked_at: now, unfit: before.and_then(|one| one.unfit) }
     }
 
     /// Records whether another voter would currently be a better leader than this node, for example
@@ -71,64 +72,64 @@ impl Reign {
     ///
     /// * Returns true if `other_is_fitter` has been true continuously for at least [`UNFIT_AFTER`].
     fn is_unfit(&mut self, other_is_fitter: bool) -> bool {
-        self.unfit = other_is_fitter.then_some(self.unfit.unwrap_or(self.looked));
-        self.unfit.is_some_and(|since| self.looked.since(since) >= UNFIT_AFTER)
+        self.unfit = other_is_fitter.then_some(self.unfit.unwrap_or(self.checked_at));
+        self.unfit.is_some_and(|since| self.checked_at.since(since) >= UNFIT_AFTER)
     }
 
     /// Returns true if this node has lost contact with the majority, judging by which voters have
     /// sent it messages recently. The node always counts itself among the voters that it is in
     /// contact with.
-    fn is_deaf(&self, me: u64, voters: &BTreeSet<u64>, spoke: &BTreeMap<u64, Instant>) -> bool {
+    fn is_isolated(&self, me: u64, voters: &BTreeSet<u64>, spoke: &BTreeMap<u64, Instant>) -> bool {
         let last = |id: &u64| spoke.get(id).copied().unwrap_or_default().max(self.since);
-        let reaches = |id: &&u64| **id == me || self.looked.since(last(id)) < DEAF_AFTER;
+        let reaches = |id: &&u64| **id == me || self.checked_at.since(last(id)) < ISOLATED_AFTER;
         voters.iter().filter(reaches).count() <= voters.len() / 2
     }
 }
 
 /// Periodically checks whether Raft's membership configuration needs a change, and makes the
 /// change. Runs until the node stops.
-pub(crate) async fn keep<W: World>(world: W, peers: Peers<W>, office: Arc<Office<W>>) {
-    let (mut reign, mut tried) = (None, None);
+pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<MemberContext<W>>) {
+    let (mut term, mut tried) = (None, None);
     loop {
-        W::Runtime::sleep(LOOK_EVERY).await;
-        let status = office.consensus.status();
+        W::Runtime::sleep(CHECK_INTERVAL).await;
+        let status = context.consensus.status();
         if status.leader != Some(status.id) {
-            reign = None;
+            term = None;
             continue;
         }
-        let mut now = Reign::at(reign, peers.now(), status.term);
-        let successor = office.consensus.successor();
+        let mut now = LeaderTerm::at(term, peers.now(), status.term);
+        let successor = context.consensus.better_leader();
         let is_unfit = now.is_unfit(successor.is_some());
-        reign = Some(now);
-        if now.is_deaf(status.id, &office.consensus.composition().voters, &peers.spoke())
-            && let Some(to) = office.consensus.heir()
+        term = Some(now);
+        if now.is_isolated(status.id, &context.consensus.membership().voters, &peers.received_at())
+            && let Some(to) = context.consensus.transfer_target()
         {
             peers.note("deaf leader".to_owned(), |count| {
                 let why = "the other nodes do not reach this one: another shall lead";
                 tracing::warn!(to, count, "{why}");
             });
-            office.consensus.hand_over(to).await;
-            reign = None;
+            context.consensus.transfer_leadership(to).await;
+            term = None;
             continue;
         }
         if let Some(to) = successor.filter(|_| is_unfit) {
-            let disk_full = office.consensus.is_full();
+            let disk_full = context.consensus.is_full();
             tracing::warn!(to, disk_full, "another node is fitter to lead and takes over");
-            office.consensus.hand_over(to).await;
-            reign = None;
+            context.consensus.transfer_leadership(to).await;
+            term = None;
             continue;
         }
-        let composition = office.consensus.composition();
+        let composition = context.consensus.membership();
         if let Some(voters) = composition.half_way_to.clone() {
-            if let Err(why) = office.consensus.finish_change(voters).await {
+            if let Err(why) = context.consensus.finish_change(voters).await {
                 peers.note("change of members".to_owned(), |count| {
                     tracing::warn!(reason = %why, count, "change of members not finished");
                 });
             }
             continue;
         }
-        let Some(members) = office.look(members_of).await else { return };
-        let ranking = office.consensus.ranking();
+        let Some(members) = context.with_state(members_of).await else { return };
+        let ranking = context.consensus.ranking();
         let view = View { ranking, ..view_of(status.id, members, &composition, &peers) };
         let step = steward::next_step(&view);
         if let Some(step) = step {
@@ -137,7 +138,7 @@ pub(crate) async fn keep<W: World>(world: W, peers: Peers<W>, office: Arc<Office
             if tried != Some(step) {
                 tracing::info!(?step, "membership");
             }
-            take(&world, &peers, &office, step).await;
+            execute(&world, &peers, &context, step).await;
         }
         tried = step;
     }
@@ -163,11 +164,11 @@ fn members_of(state: &State) -> BTreeMap<u64, steward::Member> {
 fn view_of<W: World>(
     me: u64,
     members: BTreeMap<u64, steward::Member>,
-    composition: &Composition,
+    composition: &MembershipView,
     peers: &Peers<W>,
 ) -> View {
-    let Composition { voters, learners, changing, lag, .. } = composition;
-    let reachable: BTreeSet<u64> = peers.lively().into_iter().collect();
+    let MembershipView { voters, learners, changing, lag, .. } = composition;
+    let reachable: BTreeSet<u64> = peers.responsive().into_iter().collect();
     View {
         me,
         members,
@@ -179,19 +180,19 @@ fn view_of<W: World>(
     }
 }
 
-async fn take<W: World>(world: &W, peers: &Peers<W>, office: &Office<W>, step: Step) {
-    let consensus = &office.consensus;
+async fn execute<W: World>(world: &W, peers: &Peers<W>, context: &MemberContext<W>, step: Step) {
+    let consensus = &context.consensus;
     let done = match step {
         Step::AddLearner(id) => consensus.add_learner(id).await,
         Step::Forget(id) | Step::RemoveLearner(id) => consensus.remove_learner(id).await,
         Step::Promote { add, remove } => consensus.change_voters(Some(add), remove).await,
         Step::RemoveVoter(id) => consensus.change_voters(None, Some(id)).await,
-        Step::HandOver { to } => {
-            consensus.hand_over(to).await;
+        Step::TransferLeadership { to } => {
+            consensus.transfer_leadership(to).await;
             Ok(())
         }
-        Step::MarkUp(id) => set(world, office, id, MemberStatus::Up).await,
-        Step::Revoke(id) => set(world, office, id, MemberStatus::Revoked).await,
+        Step::MarkUp(id) => set(world, context, id, MemberStatus::Up).await,
+        Step::Revoke(id) => set(world, context, id, MemberStatus::Revoked).await,
     };
     if let Err(why) = done {
         peers.note(format!("{step:?}"), |count| {
@@ -202,14 +203,14 @@ async fn take<W: World>(world: &W, peers: &Peers<W>, office: &Office<W>, step: S
 
 async fn set<W: World>(
     world: &W,
-    office: &Office<W>,
+    context: &MemberContext<W>,
     id: u64,
     status: MemberStatus,
 ) -> Result<(), String> {
     let mut request = [0; 16];
     request.copy_from_slice(&world.seed()[..16]);
     let command = Command::SetMemberStatus { node: NodeId(id), status };
-    match office.decide(RequestId(request), command).await {
+    match context.commit(RequestId(request), command).await {
         Some(Reply::Refused(refusal)) => Err(refusal.to_string()),
         Some(_) => Ok(()),
         None => Err("no decision in time".to_owned()),
@@ -227,12 +228,12 @@ mod tests {
     #[test]
     fn a_leader_is_deaf_when_no_majority_has_reached_it_for_a_second() {
         let three = BTreeSet::from([1, 2, 3]);
-        let mut reign = None;
+        let mut term = None;
         let mut look = |millis, spoke: &[(u64, u64)], voters: &BTreeSet<u64>| {
-            let now = Reign::at(reign, at(millis), 7);
-            reign = Some(now);
+            let now = LeaderTerm::at(term, at(millis), 7);
+            term = Some(now);
             let spoke = spoke.iter().map(|(id, millis)| (*id, at(*millis))).collect();
-            now.is_deaf(1, voters, &spoke)
+            now.is_isolated(1, voters, &spoke)
         };
         assert!(!look(10_000, &[(2, 100), (3, 100)], &three), "no node could speak to it before");
         for millis in [10_200, 10_400, 10_600, 10_800] {
@@ -247,11 +248,11 @@ mod tests {
 
     #[test]
     fn a_leader_is_unfit_when_another_voter_has_been_fitter_for_a_second() {
-        let mut reign = None;
+        let mut term = None;
         let mut look = |millis, other_is_fitter| {
-            let mut now = Reign::at(reign, at(millis), 7);
+            let mut now = LeaderTerm::at(term, at(millis), 7);
             let is_unfit = now.is_unfit(other_is_fitter);
-            reign = Some(now);
+            term = Some(now);
             is_unfit
         };
         assert!(!look(10_000, true));

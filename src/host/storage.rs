@@ -39,7 +39,7 @@ use guard::guarded;
 pub use medium::Medium;
 use medium::{Failure, Watched};
 use sabotage::Bug;
-pub use stamp::Stamp;
+pub use stamp::FileStamp;
 
 /// Newest file format that this version writes and reads.
 const FORMAT: u32 = 1;
@@ -120,7 +120,7 @@ impl Database {
             tracing::warn!("an earlier fsync failed: the storage file is written anew");
             medium::rewrite(&*medium)?;
         }
-        let engine = Engine::open(&*medium).inspect_err(|error| doubt(&*medium, error))?;
+        let engine = Engine::open(&*medium).inspect_err(|error| mark_suspect(&*medium, error))?;
         engine.check_format()?;
         let progress = Progress::new(engine.position()?);
         Ok(Self {
@@ -196,7 +196,7 @@ impl Database {
     /// cannot provide them.
     ///
     /// Errors: any I/O error from the `Medium`.
-    pub fn stamp(&self) -> Result<Option<Stamp>, StorageError> {
+    pub fn stamp(&self) -> Result<Option<FileStamp>, StorageError> {
         self.medium.stamp().map_err(|error| StorageError::io("looking at the storage file", error))
     }
 
@@ -269,7 +269,7 @@ impl Database {
     fn latch(&self, error: StorageError) -> StorageError {
         if error != StorageError::Full && self.stopped.set(error.clone()).is_ok() {
             tracing::error!(%error, "storage stopped");
-            doubt(&*self.medium, &error);
+            mark_suspect(&*self.medium, &error);
         }
         error
     }
@@ -299,10 +299,10 @@ impl Position {
                 Op::PutMeta { .. }
                 | Op::PutSnapshotChunk { .. }
                 | Op::DropSnapshotsExcept { .. }
-                | Op::PutEventRow { .. }
-                | Op::DropEventRowsBelow { .. }
-                | Op::PutCursor { .. }
-                | Op::DropCursor { .. } => {}
+                | Op::PutEvent { .. }
+                | Op::DropEventsBelow { .. }
+                | Op::PutLocalRecord { .. }
+                | Op::DropLocalRecord { .. } => {}
             }
         }
         self.last_log = last;
@@ -339,7 +339,7 @@ impl Progress {
 /// If `error` is a failed fsync, flags the storage file to be rewritten at the next boot. After a
 /// failed fsync, the kernel's page cache might hold data that never reached the disk. Rewriting the
 /// file puts that data on the disk.
-fn doubt(medium: &dyn Medium, error: &StorageError) {
+fn mark_suspect(medium: &dyn Medium, error: &StorageError) {
     if matches!(error, StorageError::Sync { .. })
         && let Err(error) = medium.set_suspect(true)
     {

@@ -19,7 +19,7 @@ use node::{Input, Origin, StreamId};
 use sabotage::Bug;
 
 use crate::mailbox::{Inbox, mailbox};
-use crate::message::local::{Event, Outgoing, Way};
+use crate::message::local::{Event, Outgoing, StreamControl};
 use crate::net::{Listener, Reader, Stream, Writer};
 use crate::runtime::{
     AsyncRuntime, MpscSender, Select2, Tx, WatchReceiver, WatchRx, WatchSender, WatchTx, detach,
@@ -80,8 +80,8 @@ impl<W: World> Connections<W> {
         let (reader, writer) = stream.split();
         let (outbox, inbox) = mailbox();
         let (pause, paused) = watched::<W::Runtime, bool>(false);
-        let way = Way { outbox, pause };
-        let event = Event::StreamOpened { stream: id, origin, way };
+        let control = StreamControl { outbox, pause };
+        let event = Event::StreamOpened { stream: id, origin, control };
         self.events.send(event).await.map_err(|_| ())?;
         let (finished, ended) = watched::<W::Runtime, bool>(false);
         detach::<W::Runtime>(Arc::clone(self).read(id, reader, ended, paused));

@@ -22,15 +22,15 @@ use crate::runtime::AsyncRuntime;
 use crate::world::World;
 
 /// How often a node checks its link to the leader.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The delay between one voter's election attempt and the next voter's attempt. This delay gives
 /// each candidate enough time to request votes from the other voters and to write its own vote to
 /// disk.
-const TURN: Duration = Duration::from_millis(100);
+const STAGGER: Duration = Duration::from_millis(100);
 
 /// What this node knows about its link to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Sight {
+struct LeaderLink {
     leader: u64,
     term: u64,
     /// An id for the current connection to the leader; `None` if this node is not connected.
@@ -41,7 +41,7 @@ struct Sight {
     gone: Option<Instant>,
 }
 
-impl Sight {
+impl LeaderLink {
     /// Updates what this node knows about its link to the leader.
     ///
     /// * `leads`: the current leader, as a `(raft_id, term)` pair.
@@ -64,32 +64,32 @@ impl Sight {
     fn is_due(&self, now: Instant, me: u64, ranking: &[u64]) -> bool {
         let mut others = ranking.iter().filter(|id| **id != self.leader);
         let Some(before) = others.position(|id| *id == me) else { return false };
-        let turn = TURN * u32::try_from(before).unwrap_or(u32::MAX);
+        let turn = STAGGER * u32::try_from(before).unwrap_or(u32::MAX);
         self.gone.is_some_and(|since| now.since(since) >= LEASE + turn)
     }
 }
 
 /// Watches the link to the leader until the node stops.
 pub(crate) async fn watch<W: World>(consensus: ConsensusOf<W>, peers: Peers<W>) {
-    let mut sight = None;
+    let mut leader_link = None;
     loop {
-        W::Runtime::sleep(LOOK_EVERY).await;
+        W::Runtime::sleep(CHECK_INTERVAL).await;
         let status = consensus.status();
         let Some(leader) = status.leader.filter(|leader| *leader != status.id) else {
-            sight = None;
+            leader_link = None;
             continue;
         };
         let now = peers.now();
         let over = peers.connection(leader);
-        let seen = Sight::at(sight, now, (leader, status.term), over);
-        sight = Some(seen);
+        let seen = LeaderLink::at(leader_link, now, (leader, status.term), over);
+        leader_link = Some(seen);
         if seen.gone.is_some() && seen.is_due(now, status.id, &consensus.ranking()) {
             tracing::info!(leader, "the leader is gone: asking for the votes");
-            consensus.ask_for_votes().await;
+            consensus.campaign().await;
             // Trigger only one election each time the connection to the leader is lost. If that
             // election fails, Raft's own timers start the next one. Forget that the connection was
             // lost, so that the next loop iteration does not start a second election.
-            sight = None;
+            leader_link = None;
         }
     }
 }
@@ -101,8 +101,9 @@ mod tests {
     const SINCE: Instant = Instant::from_millis(1_000);
 
     fn due_at(me: u64, ranking: &[u64]) -> Option<u64> {
-        let sight = Sight { leader: 2, term: 7, over: None, gone: Some(SINCE) };
-        let due = |later: &u64| sight.is_due(SINCE + Duration::from_millis(*later), me, ranking);
+        let leader_link = LeaderLink { leader: 2, term: 7, over: None, gone: Some(SINCE) };
+        let due =
+            |later: &u64| leader_link.is_due(SINCE + Duration::from_millis(*later), me, ranking);
         (0..2_000).find(due)
     }
 
@@ -117,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_leader_is_gone_when_its_connection_is_although_another_comes_about() {
-        let look = |before, leads, over| Sight::at(before, SINCE, leads, over);
+        let look = |before, leads, over| LeaderLink::at(before, SINCE, leads, over);
         let first = look(None, (2, 7), Some(1));
         assert_eq!(first.gone, None);
         assert_eq!(look(Some(first), (2, 7), Some(1)).gone, None);

@@ -14,9 +14,9 @@ use std::task::Poll;
 use clock::{Duration, Instant};
 use node::Input;
 
-use crate::message::local::{Event, Local, Told};
-use crate::node_loop::NodeLoop;
-use crate::people::Asked;
+use crate::message::local::{Event, Local, ProposerMessage};
+use crate::node_loop::EventLoop;
+use crate::people::QueuedCall;
 use crate::raft::machine::Call;
 use crate::runtime::{AsyncRuntime, MpscReceiver, Select2, Select4};
 use crate::world::World;
@@ -43,15 +43,14 @@ const STREAMS_TIME: Duration = Duration::from_millis(2);
 /// A time that is later than any deadline.
 const NO_DEADLINE: Instant = Instant::from_secs(u64::MAX / 4_000_000);
 
-impl<W: World> NodeLoop<W> {
+impl<W: World> EventLoop<W> {
     pub(crate) async fn run(mut self) {
-        self.tell_missing_rows();
+        self.report_missing_events();
         loop {
             self.do_effects();
             self.load.rest(self.world.now().instant);
-            if self.locals.is_waiting() || self.people.line.is_waiting() || !self.streams.is_empty()
-            {
-                give_way().await;
+            if self.locals.is_waiting() || self.api.inbox.is_waiting() || !self.streams.is_empty() {
+                yield_now().await;
                 self.load.work(self.world.now().instant);
             } else if !self.wait().await {
                 return;
@@ -66,17 +65,17 @@ impl<W: World> NodeLoop<W> {
     /// shut down.
     async fn wait(&mut self) -> bool {
         let deadline = self.node.poll_timeout().map_or(NO_DEADLINE, |(at, _)| at);
-        let (calls, is_restoring) = (&mut self.calls_of_log, self.restoring.is_some());
+        let (calls, is_restoring) = (&mut self.raft_calls, self.restoring.is_some());
         let next = W::Runtime::select4(
             async move { if is_restoring { pending().await } else { calls.recv().await } },
             self.events.recv(),
-            W::Runtime::select2(self.locals.ready(), self.people.line.ready()),
+            W::Runtime::select2(self.locals.ready(), self.api.inbox.ready()),
             self.world.sleep_until(deadline),
         );
         let next = next.await;
         self.load.work(self.world.now().instant);
         match next {
-            Select4::First(Some(call)) => self.decide(call),
+            Select4::First(Some(call)) => self.commit(call),
             Select4::Second(Some(event)) => {
                 self.handle_event(event);
                 true
@@ -92,7 +91,7 @@ impl<W: World> NodeLoop<W> {
     fn turn(&mut self) -> bool {
         self.do_effects();
         self.do_what_is_due();
-        if !self.take_decisions() || !self.take_locals() {
+        if !self.take_raft_calls() || !self.take_locals() {
             return false;
         }
         self.take_events();
@@ -109,12 +108,12 @@ impl<W: World> NodeLoop<W> {
         }
     }
 
-    fn take_decisions(&mut self) -> bool {
+    fn take_raft_calls(&mut self) -> bool {
         while self.restoring.is_none()
-            && let Ok(call) = self.calls_of_log.try_recv()
+            && let Ok(call) = self.raft_calls.try_recv()
         {
             let is_apply = matches!(call, Call::Apply { .. });
-            if !self.decide(call) {
+            if !self.commit(call) {
                 return false;
             }
             self.do_effects();
@@ -128,7 +127,7 @@ impl<W: World> NodeLoop<W> {
     /// Keeps the node responsive while it applies a long batch of Raft log entries. The event loop
     /// calls this method before applying each entry. This method handles expired timers and pending
     /// network inputs. The method does this work at most once per `APPLY_TIME` interval.
-    pub(crate) fn look_up(&mut self, looked: &mut Instant) {
+    pub(crate) fn serve_between_batches(&mut self, looked: &mut Instant) {
         if self.world.now().instant.since(*looked) >= APPLY_TIME {
             self.do_what_is_due();
             self.take_events();
@@ -146,27 +145,27 @@ impl<W: World> NodeLoop<W> {
                 Local::ReadEvents(token, from, limit) => self.read_events(token, from, limit),
                 Local::Scan(token, scan) => self.scan_events(token, scan),
                 Local::ScanAgain(token, scan) => self.scan_later(token, scan),
-                Local::Decide(proposal, to) => {
-                    self.decisions.insert(proposal.request, to);
-                    self.told.push(Told::Propose(Box::new(proposal), 1));
+                Local::Commit(proposal, to) => {
+                    self.commit_replies.insert(proposal.request, to);
+                    self.proposer.push(ProposerMessage::Propose(Box::new(proposal), 1));
                 }
-                Local::Heard { from, bytes } => {
-                    self.unheard.fetch_sub(1, Ordering::Relaxed);
+                Local::PeerMessage { from, bytes } => {
+                    self.queued_messages.fetch_sub(1, Ordering::Relaxed);
                     self.handle(Input::Peer { from, bytes });
                 }
                 Local::Restored(read) => self.install(read),
-                Local::Look(look) => look(self.node.state()),
+                Local::WithState(look) => look(self.node.state()),
                 Local::Join { target, cluster, discard_local } => {
                     self.leave_for(target, cluster, discard_local);
                 }
                 Local::CountRefused(to) => {
-                    crate::raft::machine::answer::<W::Runtime, _>(
+                    crate::raft::machine::response::<W::Runtime, _>(
                         to,
                         self.node.unregistered_frames(),
                     );
                 }
                 Local::End(ended) => self.fatal.raise(ended),
-                Local::Answer(call, reply) => {
+                Local::Response(call, reply) => {
                     let reply = reply.map(|outcome| self.node.completed(outcome));
                     self.reply(call, reply);
                 }
@@ -222,8 +221,8 @@ impl<W: World> NodeLoop<W> {
         match event {
             Event::Input(input) => self.handle(input),
             Event::Stream(input, guard) => self.streams.push(input, guard),
-            Event::StreamOpened { stream, origin, way } => {
-                self.ways.insert(stream, way);
+            Event::StreamOpened { stream, origin, control } => {
+                self.controls.insert(stream, control);
                 self.handle(Input::StreamOpened { stream, origin });
             }
             Event::ConnectionRefused { peer } => {
@@ -236,7 +235,7 @@ impl<W: World> NodeLoop<W> {
     fn take_calls(&mut self) {
         let begun = self.world.now().instant;
         for _ in 0..CALLS_PER_TURN {
-            let Some(Asked { call, input, to }) = self.people.line.next() else { break };
+            let Some(QueuedCall { call, input, to }) = self.api.inbox.next() else { break };
             if to.has_left() {
                 continue;
             }
@@ -251,7 +250,7 @@ impl<W: World> NodeLoop<W> {
 }
 
 /// Yields to the other tasks on this thread.
-async fn give_way() {
+async fn yield_now() {
     let mut gave = false;
     poll_fn(|context| {
         if gave {

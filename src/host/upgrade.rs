@@ -5,17 +5,17 @@
 //! raises the cluster's feature level. [`cluster::upgrade`] decides whether the cluster is ready
 //! for a higher feature level.
 
-use cluster::upgrade::{FinishRefusal, Version, decide_finish};
+use cluster::upgrade::{FinishRefusal, MemberVersion, decide_finish};
 use node::api::wire::{MemberLevel, UpgradeInfo};
 use node::api::{ApiError, Outcome, Unavailable};
 use store::levels::switched_off;
 use store::limits::FEATURE_LEVEL;
 use store::{Command, Reply, RequestId, State};
 
-use crate::desk::Office;
+use crate::desk::MemberContext;
 use crate::message::local::CallReply;
 use crate::peer::Peers;
-use crate::peer::link::Line;
+use crate::peer::link::LinkState;
 use crate::runtime::WatchReceiver;
 use crate::world::World;
 
@@ -36,7 +36,7 @@ pub(crate) struct Levels {
 impl Levels {
     pub(crate) fn of(state: &State) -> Self {
         let members = state.live_members();
-        let members = members.map(|(id, one)| (id.0, one.plate.name.clone(), one.feature_level));
+        let members = members.map(|(id, one)| (id.0, one.identity.name.clone(), one.feature_level));
         Self { cluster: state.feature_level(), members: members.collect() }
     }
 
@@ -48,13 +48,13 @@ impl Levels {
         next_step(self.cluster, &self.versions(own, peers))
     }
 
-    fn versions<W: World>(self, own: u64, peers: &Peers<W>) -> Vec<Version> {
+    fn versions<W: World>(self, own: u64, peers: &Peers<W>) -> Vec<MemberVersion> {
         let version = |(id, name, logged): (u64, String, u32)| {
-            let running = if id == own { Some(FEATURE_LEVEL) } else { greeted_level(peers, id) };
+            let running = if id == own { Some(FEATURE_LEVEL) } else { announced_level(peers, id) };
             // When a member is downgraded, its handshake reveals the older version immediately, but
             // the replicated state is updated only later. Use the lower of the two feature levels.
             let level = running.map_or(logged, |running| running.min(logged));
-            Version { name, level, is_running: running.is_some() }
+            MemberVersion { name, level, is_running: running.is_some() }
         };
         self.members.into_iter().map(version).collect()
     }
@@ -62,14 +62,14 @@ impl Levels {
 
 /// Returns the highest feature level that a member's binary supports, as the member reported when
 /// the link connected. Returns `None` if the member is not responding.
-fn greeted_level<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<u32> {
-    let line = peers.link(raft_id).filter(|link| link.is_lively())?.line();
-    let Line::Up { hello, .. } = &*line.borrow_watched() else { return None };
+fn announced_level<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<u32> {
+    let state = peers.link(raft_id).filter(|link| link.is_responsive())?.watch();
+    let LinkState::Up { hello, .. } = &*state.borrow_watched() else { return None };
     Some(hello.feature_level)
 }
 
 /// Returns the next upgrade step for the operator, or `None` if no upgrade is in progress.
-fn next_step(level: u32, members: &[Version]) -> Option<String> {
+fn next_step(level: u32, members: &[MemberVersion]) -> Option<String> {
     match decide_finish(level, members) {
         Ok(higher) => higher.map(|_| READY.to_owned()),
         Err(refusal) => Some(format!("an upgrade is unfinished: {refusal}")),
@@ -79,19 +79,19 @@ fn next_step(level: u32, members: &[Version]) -> Option<String> {
 /// Responds to an API request for the upgrade status. If `finish` is true, this function also
 /// finalises the upgrade: it raises the cluster's feature level to enable the new version's
 /// commands.
-pub(crate) async fn answer<W: World>(
-    office: &Office<W>,
+pub(crate) async fn respond<W: World>(
+    context: &MemberContext<W>,
     peers: &Peers<W>,
     finish: bool,
 ) -> CallReply {
-    let levels = office.look(Levels::of).await;
+    let levels = context.with_state(Levels::of).await;
     let levels = levels.ok_or(ApiError::Unavailable(Unavailable::Starting))?;
-    let (mut level, members) = (levels.cluster, levels.versions(office.identity.raft_id, peers));
+    let (mut level, members) = (levels.cluster, levels.versions(context.identity.raft_id, peers));
     let refused = |refusal: FinishRefusal| ApiError::Conflict(refusal.to_string());
     if finish && let Some(higher) = decide_finish(level, &members).map_err(refused)? {
         let mut request = [0; 16];
         request.copy_from_slice(&peers.world().seed()[..16]);
-        match office.decide(RequestId(request), Command::RaiseFeatureLevel(higher)).await {
+        match context.commit(RequestId(request), Command::RaiseFeatureLevel(higher)).await {
             Some(Reply::Refused(refusal)) => return Err(ApiError::Conflict(refusal.to_string())),
             Some(_) => level = higher,
             None => return Err(ApiError::UnknownOutcome),
@@ -99,7 +99,7 @@ pub(crate) async fn answer<W: World>(
         tracing::info!(feature_level = level, "the upgrade is finished");
     }
     let next_step = next_step(level, &members);
-    let member = |Version { name, level, is_running }| MemberLevel {
+    let member = |MemberVersion { name, level, is_running }| MemberLevel {
         name,
         feature_level: level,
         running: is_running,

@@ -12,21 +12,21 @@ use std::sync::atomic::Ordering;
 use clock::Duration;
 use store::{Command, RequestId, State};
 
-use crate::desk::{FrontDesk, Office};
-use crate::discovery::Subject;
+use crate::desk::{MemberContext, PeerRpc};
+use crate::discovery::Problem;
 use crate::lookout::{is_apart, move_to};
 use crate::message::local::Local;
-use crate::message::peer::{Answer, Ask, Contact, Denial};
+use crate::message::peer::{Contact, Rejection, Request, Response};
 use crate::peer::Peers;
 use crate::runtime::{AsyncRuntime, once};
 use crate::world::World;
 
 /// How often a node that holds nothing checks whether a cluster calls for it.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a node that holds data does so, only to warn.
 const WARN_EVERY: Duration = Duration::from_secs(5);
 /// Timeout for asking the caller whether it would admit this node.
-const ASK_MAX: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Tells the operator that another cluster misses a member with this node's name.
 pub(crate) fn advice(Contact { name, address, .. }: &Contact) -> String {
@@ -39,15 +39,15 @@ pub(crate) fn advice(Contact { name, address, .. }: &Contact) -> String {
 }
 
 /// The part of the replicated state that decides whether the node may move.
-struct Content {
+struct StateSummary {
     is_empty: bool,
     members: u32,
     dissolved_into: Option<String>,
 }
 
-fn content_of(state: &State) -> Content {
-    Content {
-        is_empty: state.holdings().is_empty(),
+fn summary_of(state: &State) -> StateSummary {
+    StateSummary {
+        is_empty: state.inventory().is_empty(),
         members: u32::try_from(state.live_members().count()).unwrap_or(u32::MAX),
         dissolved_into: state.dissolved_into().map(str::to_owned),
     }
@@ -55,25 +55,25 @@ fn content_of(state: &State) -> Content {
 
 /// Watches for a cluster that calls for this node, and moves the node when its cluster has
 /// dissolved, for whatever reason.
-pub(crate) async fn watch<W: World>(desk: Arc<FrontDesk<W>>, office: Arc<Office<W>>) {
-    let peers = &desk.peers;
-    while let Some(content) = office.look(content_of).await {
-        let Content { is_empty, members, dissolved_into } = content;
+pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>, context: Arc<MemberContext<W>>) {
+    let peers = &rpc.peers;
+    while let Some(summary) = context.with_state(summary_of).await {
+        let StateSummary { is_empty, members, dissolved_into } = summary;
         if let Some(target) = dissolved_into {
-            report_refused(&desk, &office).await;
-            return move_to(peers, &office, target).await;
+            report_refused(&rpc, &context).await;
+            return move_to(peers, &context, target).await;
         }
         let is_founded = members > 0;
         if let Some(seeker) = peers.seeker().filter(|_| is_founded && !peers.hello().joining) {
             peers.note("sought".to_owned(), |_| tracing::warn!("{}", advice(&seeker)));
             if is_empty && !is_apart(peers.world()) {
-                office.left.store(true, Ordering::Relaxed);
-                if dissolve(peers, &office, seeker, members).await {
+                context.left.store(true, Ordering::Relaxed);
+                if dissolve(peers, &context, seeker, members).await {
                     continue;
                 }
             }
         }
-        W::Runtime::sleep(if is_empty || !is_founded { LOOK_EVERY } else { WARN_EVERY }).await;
+        W::Runtime::sleep(if is_empty || !is_founded { CHECK_INTERVAL } else { WARN_EVERY }).await;
     }
 }
 
@@ -81,13 +81,13 @@ pub(crate) async fn watch<W: World>(desk: Arc<FrontDesk<W>>, office: Arc<Office<
 /// refuses the end if anybody has stored something meanwhile.
 async fn dissolve<W: World>(
     peers: &Peers<W>,
-    office: &Office<W>,
+    context: &MemberContext<W>,
     seeker: Contact,
     members: u32,
 ) -> bool {
     let Ok(other) = peers.dial(&seeker.address, Some(seeker.key)).await else { return false };
-    let answer = other.link.ask(&Ask::MayJoin, ASK_MAX).await;
-    if let Ok(Answer::No(Denial::Because(why))) = &answer {
+    let response = other.link.request(&Request::MayJoin, REQUEST_TIMEOUT).await;
+    if let Ok(Response::No(Rejection::Because(why))) = &response {
         peers.note(format!("old place: {why}"), |count| {
             tracing::warn!(reason = %why, count, "this node cannot take its old place yet");
         });
@@ -95,21 +95,21 @@ async fn dissolve<W: World>(
     let mut request = [0; 16];
     request.copy_from_slice(&peers.world().seed()[..16]);
     let command = Command::Dissolve { into: seeker.address, members };
-    answer == Ok(Answer::Yes)
-        && office.decide(RequestId(request), command).await == Some(store::Reply::Done)
+    response == Ok(Response::Yes)
+        && context.commit(RequestId(request), command).await == Some(store::Reply::Done)
 }
 
 /// Stops taking frames, and tells how many the empty node has had to refuse.
-async fn report_refused<W: World>(desk: &FrontDesk<W>, office: &Office<W>) {
+async fn report_refused<W: World>(rpc: &PeerRpc<W>, context: &MemberContext<W>) {
     let (to, counted) = once::<W::Runtime, _>();
-    office.local.push(Local::Input(node::Input::Halt { halted: true }));
-    office.local.push(Local::CountRefused(to));
+    context.local.push(Local::Input(node::Input::Halt { halted: true }));
+    context.local.push(Local::CountRefused(to));
     if let Ok(frames @ 1..) = counted.await {
         let text = format!(
             "frames that gateways sent to this node while it was an empty server of its own are \
              lost, unless another node got them, too: {frames}"
         );
         tracing::error!("{text}");
-        desk.board.advise(Subject::Refused, Some(text));
+        rpc.discovery.advise(Problem::Refused, Some(text));
     }
 }

@@ -14,29 +14,29 @@ use cluster::identity::NodeKey;
 use futures_util::future::join_all;
 use node::Input;
 use node::api::ApiError;
-use store::{Id, Nameplate, Parent};
+use store::{Id, NodeIdentity, Parent};
 
-use crate::desk::Office;
+use crate::desk::MemberContext;
 use crate::disk::Disk;
-use crate::message::local::{CallReply, Local, said};
+use crate::message::local::{CallReply, Local, membership_reply};
 use crate::peer::Peers;
-use crate::peer::link::Whom;
+use crate::peer::link::Expected;
 use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Meta, Op};
 use crate::world::World;
 
 /// How often a node of a restored or recovered cluster checks whether the original cluster is still
 /// running.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay between boot and the first check for running nodes of the old cluster.
-const FIRST_LOOK: Duration = Duration::from_secs(1);
+const FIRST_CHECK: Duration = Duration::from_secs(1);
 /// The message that `tern cluster standalone` prints on a restored or recovered cluster. It
 /// confirms that this cluster will serve gateways even if the original cluster is still running.
 const ACCEPTED: &str = "This cluster goes on beside the one from which it was made, and \
      serves gateways. The same devices must never reach both.";
 
 /// The result of contacting a node that used to be in the old cluster.
-enum Now {
+enum Affiliation {
     /// The node belongs to this cluster.
     Ours,
     /// The node belongs to the old cluster, or to a third cluster that was also created from the
@@ -44,51 +44,56 @@ enum Now {
     Relative,
 }
 
-async fn look_at<W: World>(peers: &Peers<W>, parent: Id, plate: &Nameplate) -> Option<Now> {
+async fn probe<W: World>(
+    peers: &Peers<W>,
+    parent: Id,
+    identity: &NodeIdentity,
+) -> Option<Affiliation> {
     // Accept any identity key. A node of the old cluster might have been wiped before it joined the
     // new cluster, and would then have a new key.
-    let dialled = peers.dial_to(&plate.address, Whom::Guessed).await.ok()?;
+    let dialled = peers.dial_to(&identity.address, Expected::Guessed).await.ok()?;
     let theirs = &dialled.hello;
     if theirs.cluster == peers.hello().cluster {
-        return Some(Now::Ours);
+        return Some(Affiliation::Ours);
     }
     let is_relative = theirs.cluster == Some(parent) || theirs.parent == Some(parent);
-    is_relative.then_some(Now::Relative)
+    is_relative.then_some(Affiliation::Relative)
 }
 
 /// Periodically checks whether the old cluster is still running. The check applies only if this
 /// cluster was created from an old cluster's data. This task runs until the node stops or the
 /// operator runs `tern cluster standalone`.
-pub(crate) async fn watch<W: World>(peers: Peers<W>, office: Arc<Office<W>>) {
-    let mut pause = FIRST_LOOK;
+pub(crate) async fn watch<W: World>(peers: Peers<W>, context: Arc<MemberContext<W>>) {
+    let mut pause = FIRST_CHECK;
     loop {
         W::Runtime::sleep(pause).await;
         // A node that has just joined might not have received the cluster's replicated state yet.
-        match office.look(|state| state.cluster().is_some()).await {
+        match context.with_state(|state| state.cluster().is_some()).await {
             None => return,
             Some(false) => continue,
-            Some(true) => pause = LOOK_EVERY,
+            Some(true) => pause = CHECK_INTERVAL,
         }
-        let Some(parent) = parent_of(&office).await else { return };
-        peers.introduce(|hello| hello.parent = Some(parent.id));
-        let others: Vec<&Nameplate> =
-            parent.nodes.iter().filter(|plate| NodeKey(plate.key) != peers.key()).collect();
-        let looked = join_all(others.iter().map(|plate| look_at(&peers, parent.id, plate))).await;
-        let (mut met, before) = (office.kin.met(), office.kin.met());
-        for (plate, now) in others.iter().zip(looked) {
-            let key = NodeKey(plate.key);
+        let Some(parent) = parent_of(&context).await else { return };
+        peers.update_hello(|hello| hello.parent = Some(parent.id));
+        let others: Vec<&NodeIdentity> =
+            parent.nodes.iter().filter(|identity| NodeKey(identity.key) != peers.key()).collect();
+        let looked =
+            join_all(others.iter().map(|identity| probe(&peers, parent.id, identity))).await;
+        let (mut met, before) = (context.parent.running_node(), context.parent.running_node());
+        for (identity, now) in others.iter().zip(looked) {
+            let key = NodeKey(identity.key);
             match now {
-                Some(Now::Relative) => met = Some((key, plate.name.clone())),
-                Some(Now::Ours) => met = met.filter(|(known, _)| *known != key),
+                Some(Affiliation::Relative) => met = Some((key, identity.name.clone())),
+                Some(Affiliation::Ours) => met = met.filter(|(known, _)| *known != key),
                 None => {}
             }
         }
         if met == before {
             continue;
         }
-        office.kin.set(met.clone());
-        office.local.push(Local::Input(Input::Halt { halted: met.is_some() }));
-        match office.kin.warning() {
+        context.parent.set(met.clone());
+        context.local.push(Local::Input(Input::Halt { halted: met.is_some() }));
+        match context.parent.warning() {
             Some(warning) => tracing::error!("{warning}"),
             None => tracing::info!("gateways are served again"),
         }
@@ -98,11 +103,11 @@ pub(crate) async fn watch<W: World>(peers: Peers<W>, office: Arc<Office<W>>) {
 /// Returns the old cluster whose data was used to create this cluster. Returns `None` if this
 /// cluster was created from scratch. Also returns `None` if the operator has run
 /// `tern cluster standalone`, because this node then ignores the old cluster.
-async fn parent_of<W: World>(office: &Office<W>) -> Option<Parent> {
-    let parent = office.look(|state| state.cluster()?.parent.clone()).await??;
+async fn parent_of<W: World>(context: &MemberContext<W>) -> Option<Parent> {
+    let parent = context.with_state(|state| state.cluster()?.parent.clone()).await??;
     // If the storage cannot be read, assume that the operator has not run
     // `tern cluster standalone`.
-    let accepted = office.disk.database().meta(Meta::Parent).ok().flatten();
+    let accepted = context.disk.database().meta(Meta::Parent).ok().flatten();
     (accepted.as_deref() != Some(&parent.id.0[..])).then_some(parent)
 }
 
@@ -110,12 +115,15 @@ async fn parent_of<W: World>(office: &Office<W>) -> Option<Parent> {
 /// normally stops serving gateways while the old cluster is running. The `standalone` command lifts
 /// that restriction for this node. On a node that has left its cluster, `standalone` puts the node
 /// back into service as a single-node cluster.
-pub(crate) async fn stand_alone<W: World>(office: &Office<W>, peers: &Peers<W>) -> CallReply {
-    let is_accepted = accept(office).await?;
-    if is_accepted && !office.has_left() {
-        return said("done", ACCEPTED, &peers.hello().name);
+pub(crate) async fn stand_alone<W: World>(
+    context: &MemberContext<W>,
+    peers: &Peers<W>,
+) -> CallReply {
+    let is_accepted = accept(context).await?;
+    if is_accepted && !context.has_left() {
+        return membership_reply("done", ACCEPTED, &peers.hello().name);
     }
-    office.stand_alone(peers)
+    context.stand_alone(peers)
 }
 
 /// Saves the operator's decision to let this restored or recovered cluster run alongside the
@@ -124,13 +132,13 @@ pub(crate) async fn stand_alone<W: World>(office: &Office<W>, peers: &Peers<W>) 
 /// * Returns `false` if there is nothing to save: there is no original cluster, or the decision is
 ///   already saved.
 /// * Errors: the write to disk fails.
-async fn accept<W: World>(office: &Office<W>) -> Result<bool, ApiError> {
-    let Some(parent) = parent_of(office).await else { return Ok(false) };
+async fn accept<W: World>(context: &MemberContext<W>) -> Result<bool, ApiError> {
+    let Some(parent) = parent_of(context).await else { return Ok(false) };
     let value = Bytes::copy_from_slice(&parent.id.0);
     let put = Op::PutMeta { key: Meta::Parent, value };
-    let kept = office.disk.commit(Batch::new().with(put)).await;
-    kept.map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
-    office.kin.set(None);
-    office.local.push(Local::Input(Input::Halt { halted: false }));
+    let stored = context.disk.commit(Batch::new().with(put)).await;
+    stored.map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
+    context.parent.set(None);
+    context.local.push(Local::Input(Input::Halt { halted: false }));
     Ok(true)
 }

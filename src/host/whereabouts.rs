@@ -12,65 +12,70 @@ use std::collections::BTreeMap;
 use clock::Duration;
 use futures_util::FutureExt as _;
 
-use crate::discovery::Board;
-use crate::message::local::{Ended, Fatal};
-use crate::message::peer::Tell;
+use crate::discovery::DiscoveryHandle;
+use crate::message::local::{Fatal, StopReason};
+use crate::message::peer::Notification;
 use crate::peer::Peers;
-use crate::peer::link::{HOST_PLACES_MAX, Line, Link, NOT_TRIED, Whom};
+use crate::peer::link::{Expected, HOST_IPS_MAX, Link, LinkState, NOT_TRIED};
 use crate::runtime::{AsyncRuntime, WatchReceiver, detach};
 use crate::world::World;
 
 /// How often a node checks whether it has new addresses to send to the other members.
-const TELL_EVERY: Duration = Duration::from_millis(500);
+const GOSSIP_INTERVAL: Duration = Duration::from_millis(500);
 /// While a member is unreachable, the node retries the configured addresses. The pair holds the
 /// initial and the maximum retry delay.
 const SEARCH_EVERY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 /// How long to wait for responses after contacting the addresses in the settings.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Starts this module's background tasks, which run until the node stops.
 ///
 /// * `listed`: the peer addresses that are configured in this node's settings, or `None` if there
 ///   are none.
-pub(crate) fn spawn<W: World>(peers: &Peers<W>, listed: Option<Board>, fatal: Fatal<W::Runtime>) {
+pub(crate) fn spawn<W: World>(
+    peers: &Peers<W>,
+    listed: Option<DiscoveryHandle>,
+    fatal: Fatal<W::Runtime>,
+) {
     let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
-    open(tell(peers.clone()).boxed());
-    if let Some(board) = listed {
-        open(search(peers.clone(), board, fatal).boxed());
+    open(gossip(peers.clone()).boxed());
+    if let Some(discovery) = listed {
+        open(search(peers.clone(), discovery, fatal).boxed());
     }
 }
 
 /// Sends the known addresses to each member.
-async fn tell<W: World>(peers: Peers<W>) {
+async fn gossip<W: World>(peers: Peers<W>) {
     // For each member, remember which version of the address list was last sent, and over which
     // connection.
-    let mut told: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
+    let mut sent: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     loop {
-        W::Runtime::sleep(TELL_EVERY).await;
-        let (edition, places) = peers.places();
+        W::Runtime::sleep(GOSSIP_INTERVAL).await;
+        let (edition, entries) = peers.addresses();
         for contact in peers.contacts() {
             let Some(link) = peers.link(contact.raft_id).filter(Link::is_up) else { continue };
             let now = (link.connection(), edition);
-            if told.get(&contact.raft_id) != Some(&now) && link.tell(&Tell::Places(places.clone()))
+            if sent.get(&contact.raft_id) != Some(&now)
+                && link.notify(&Notification::Addresses(entries.clone()))
             {
-                told.insert(contact.raft_id, now);
+                sent.insert(contact.raft_id, now);
             }
         }
-        told.retain(|raft_id, _| peers.link(*raft_id).is_some());
+        sent.retain(|raft_id, _| peers.link(*raft_id).is_some());
     }
 }
 
 /// Periodically connects to the configured addresses for as long as any member is unreachable.
-async fn search<W: World>(peers: Peers<W>, board: Board, fatal: Fatal<W::Runtime>) {
+async fn search<W: World>(peers: Peers<W>, discovery: DiscoveryHandle, fatal: Fatal<W::Runtime>) {
     let mut pause = SEARCH_EVERY.0;
     loop {
         W::Runtime::sleep(pause).await;
-        if peers.lines().values().all(|line| line.lively.is_some()) {
+        if peers.statuses().values().all(|state| state.responsive.is_some()) {
             pause = SEARCH_EVERY.0;
             continue;
         }
-        if ask(&peers, &board).await {
-            fatal.raise(Ended::Removed);
+        if dial_all(&peers, &discovery).await {
+            fatal.raise(StopReason::Removed);
         }
         pause = (pause * 2).min(SEARCH_EVERY.1);
     }
@@ -81,23 +86,23 @@ async fn search<W: World>(peers: Peers<W>, board: Board, fatal: Fatal<W::Runtime
 ///
 /// * Returns true if any of the contacted nodes reports that this node was removed from the
 ///   cluster.
-pub(crate) async fn ask<W: World>(peers: &Peers<W>, board: &Board) -> bool {
+pub(crate) async fn dial_all<W: World>(peers: &Peers<W>, discovery: &DiscoveryHandle) -> bool {
     let own = peers.hello().address;
     let mut links = Vec::new();
-    for seed in board.addresses().iter().filter(|seed| **seed != own) {
+    for seed in discovery.addresses().iter().filter(|seed| **seed != own) {
         // One host name can resolve to several nodes, so connect to each of its IP addresses.
-        let found = W::Runtime::timeout(ANSWER_MAX, peers.world().resolve(seed)).await;
-        let places = found.ok().and_then(Result::ok).unwrap_or_default();
-        let places = places.into_iter().take(HOST_PLACES_MAX).map(|place| place.to_string());
-        links.extend(places.map(|place| Link::open(peers.clone(), place, Whom::Fellow)));
+        let found = W::Runtime::timeout(RESPONSE_TIMEOUT, peers.world().resolve(seed)).await;
+        let entries = found.ok().and_then(Result::ok).unwrap_or_default();
+        let entries = entries.into_iter().take(HOST_IPS_MAX).map(|ip| ip.to_string());
+        links.extend(entries.map(|ip| Link::open(peers.clone(), ip, Expected::AnyMember)));
     }
-    let answered = async {
+    let responded = async {
         for link in &links {
-            let mut line = link.line();
-            let _ = line.wait_until(|line| *line != Line::Down(NOT_TRIED.into())).await;
+            let mut state = link.watch();
+            let _ = state.wait_until(|state| *state != LinkState::Down(NOT_TRIED.into())).await;
         }
     };
-    let _ = W::Runtime::timeout(ANSWER_MAX, answered).await;
+    let _ = W::Runtime::timeout(RESPONSE_TIMEOUT, responded).await;
     let removed = links.iter().any(Link::is_removed);
     links.iter().for_each(Link::close);
     removed

@@ -31,7 +31,7 @@ pub(crate) type WriterOf<W> = <StreamOf<W> as Stream>::Writer;
 /// Identifies one of the small files that a node keeps outside its database. The files must not be
 /// readable by other users of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kept {
+pub enum StateFile {
     /// The private half of the node's identity key pair: 32 bytes.
     NodeKey,
     /// The data key, which encrypts the other keys in the storage. The data key is 32 bytes long
@@ -116,12 +116,12 @@ pub trait World: Clone + Send + Sync + 'static {
         address: SocketAddr,
     ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send;
 
-    /// Reads one of the small files that [`World::keep`] writes. Returns `None` if the file does
+    /// Reads one of the small files that [`World::write_state_file`] writes. Returns `None` if the file does
     /// not exist.
     ///
     /// This call blocks, because it reads a small file synchronously. Errors: a file system error
     /// occurs, or the file is readable by other users.
-    fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>>;
+    fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>>;
 
     /// A callback that the node invokes after it has applied each log entry. The simulator uses
     /// this callback to check the node's behaviour. Implementations must not call back into the
@@ -149,7 +149,7 @@ pub trait World: Clone + Send + Sync + 'static {
     /// Returns `Some` if the operator has told this node to stop waiting for the other members and
     /// to recover as a new single-node cluster. Otherwise returns `None`. The returned boolean is
     /// true if all device sessions must be ended, which forces the devices to activate again.
-    fn told_to_recover(&self) -> Option<bool> {
+    fn recovery_requested(&self) -> Option<bool> {
         None
     }
 
@@ -164,7 +164,7 @@ pub trait World: Clone + Send + Sync + 'static {
     /// resolves when the result is stored on disk and reflected in [`World::cookie_keys`].
     ///
     /// Errors: a message that explains the failure to an operator.
-    fn turn_cookie(&self, step: Step) -> impl Future<Output = Result<Report, String>> + Send {
+    fn rotate_cookie(&self, step: Step) -> impl Future<Output = Result<Report, String>> + Send {
         drop(step);
         async { Err("this node cannot store a cookie".to_owned()) }
     }
@@ -172,5 +172,5 @@ pub trait World: Clone + Send + Sync + 'static {
     /// Stores a value durably, replacing any previous value. Passing `None` deletes the value.
     ///
     /// This call blocks, because it writes and fsyncs a small file synchronously.
-    fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()>;
+    fn write_state_file(&self, what: StateFile, bytes: Option<&[u8]>) -> io::Result<()>;
 }

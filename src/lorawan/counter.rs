@@ -16,14 +16,14 @@ const JITTER_US: u32 = 1_000_000;
 /// The concentrator's timestamp for an uplink, paired with the time at which that uplink reached
 /// the server. The concentrator takes this timestamp when it finishes receiving the uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CounterSight {
+pub struct CounterSample {
     /// Value of the concentrator's counter (`tmst`), in microseconds.
     pub tmst: u32,
     /// Time at which the server received the uplink, on the server's monotonic clock.
     pub at: Instant,
 }
 
-impl CounterSight {
+impl CounterSample {
     /// Returns whether the concentrator has restarted between two uplinks. The caller can pass the
     /// two uplinks in either order.
     ///
@@ -51,29 +51,29 @@ impl CounterSight {
 mod tests {
     use super::*;
 
-    fn sight(at_ms: u64, tmst: u32) -> CounterSight {
-        CounterSight { tmst, at: Instant::from_millis(at_ms) }
+    fn sample(at_ms: u64, tmst: u32) -> CounterSample {
+        CounterSample { tmst, at: Instant::from_millis(at_ms) }
     }
 
     #[test]
     fn a_counter_that_began_again_is_told_from_one_that_wrapped_and_from_a_late_uplink() {
         let hour = 3_600_000_000_u32;
-        let before = sight(100_000, hour);
+        let before = sample(100_000, hour);
         let table = [
-            (sight(110_000, hour + 10_000_000), false, "it has gone on"),
-            (sight(110_000, hour + 9_100_000), false, "a little late"),
-            (sight(110_000, hour + 2_000_000), false, "8 s late"),
-            (sight(110_000, 3_000_000), true, "restarted 3 s ago"),
-            (sight(110_000, 0), true, "restarted just now"),
-            (sight(110_000, 11_000_000), false, "no restart can have been before the first one"),
-            (sight(3_600_000, 2_000_000), true, "restarted an hour later"),
+            (sample(110_000, hour + 10_000_000), false, "it has gone on"),
+            (sample(110_000, hour + 9_100_000), false, "a little late"),
+            (sample(110_000, hour + 2_000_000), false, "8 s late"),
+            (sample(110_000, 3_000_000), true, "restarted 3 s ago"),
+            (sample(110_000, 0), true, "restarted just now"),
+            (sample(110_000, 11_000_000), false, "no restart can have been before the first one"),
+            (sample(3_600_000, 2_000_000), true, "restarted an hour later"),
         ];
         for (after, expected, why) in table {
             assert_eq!(before.is_across_restart(after), expected, "{why}");
             assert_eq!(after.is_across_restart(before), expected, "{why}, the other way round");
         }
-        let wrapping = sight(100_000, u32::MAX - 500_000);
-        assert!(!wrapping.is_across_restart(sight(102_000, 1_500_000)), "a wrap is no restart");
-        assert!(!wrapping.is_across_restart(sight(102_000, 900_000)), "nor is one a little late");
+        let wrapping = sample(100_000, u32::MAX - 500_000);
+        assert!(!wrapping.is_across_restart(sample(102_000, 1_500_000)), "a wrap is no restart");
+        assert!(!wrapping.is_across_restart(sample(102_000, 900_000)), "nor is one a little late");
     }
 }

@@ -41,7 +41,7 @@ pub use channel_mask::{
 pub use command::{DeviceMode, MacCommand, MacCommandError, MacCommands};
 pub use command_down::{DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq};
 pub use command_up::UplinkMacCommand;
-pub use counter::CounterSight;
+pub use counter::CounterSample;
 pub use crypto::{
     Aes, Direction, FCntKind, Mic, MicContext, apply_f_opts_cipher, apply_payload_cipher,
     downlink_mic_1_1, mic_1_0, mic_eq, uplink_mic_1_1,

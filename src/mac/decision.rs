@@ -9,7 +9,7 @@ use lorawan::{
 };
 use minicbor::{Decode, Encode};
 
-use crate::{Digest, Grant, MacVersion, NodeId, Sealed, SessionEpoch};
+use crate::{Digest, FCntRange, MacVersion, NodeId, Sealed, SessionEpoch};
 
 /// Uniquely identifies a proposal submitted to the Raft log. A retry with the same identifier
 /// returns the same reply as the first attempt.
@@ -64,13 +64,13 @@ pub struct Reception {
     /// Flags for the metadata fields that the gateway omitted; `None` if the gateway omitted
     /// nothing.
     #[n(12)]
-    pub untold: Option<Untold>,
+    pub missing: Option<MissingMetadata>,
 }
 
 /// Records which metadata is missing from a gateway's report of an uplink. Some home-built gateways
 /// do not report the signal strength, the SNR or the concentrator timestamp (`tmst`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Untold {
+pub struct MissingMetadata {
     /// True if the gateway did not report the signal strength.
     #[n(0)]
     pub rssi: bool,
@@ -82,17 +82,17 @@ pub struct Untold {
     pub tmst: bool,
 }
 
-impl Untold {
+impl MissingMetadata {
     /// Determines which metadata fields the gateway omitted from `uplink`. Returns `None` if no
     /// field is missing.
     #[must_use]
     pub fn of(uplink: &Uplink) -> Option<Self> {
-        let untold = Self {
+        let missing = Self {
             rssi: uplink.rssi_dbm.is_none(),
             snr: uplink.snr_ddb.is_none(),
             tmst: uplink.tmst.is_none(),
         };
-        (untold != Self::default()).then_some(untold)
+        (missing != Self::default()).then_some(missing)
     }
 }
 
@@ -100,19 +100,19 @@ impl Reception {
     /// Signal strength in dBm, if the gateway reported it.
     #[must_use]
     pub fn known_rssi_dbm(&self) -> Option<i16> {
-        (!self.untold.unwrap_or_default().rssi).then_some(self.rssi_dbm)
+        (!self.missing.unwrap_or_default().rssi).then_some(self.rssi_dbm)
     }
 
     /// Signal-to-noise ratio in tenths of a decibel, if the gateway reported it.
     #[must_use]
     pub fn known_snr_ddb(&self) -> Option<i16> {
-        (!self.untold.unwrap_or_default().snr).then_some(self.snr_ddb)
+        (!self.missing.unwrap_or_default().snr).then_some(self.snr_ddb)
     }
 
     /// The concentrator timestamp (`tmst`) in microseconds, if the gateway reported it.
     #[must_use]
     pub fn known_tmst(&self) -> Option<u32> {
-        (!self.untold.unwrap_or_default().tmst).then_some(self.tmst)
+        (!self.missing.unwrap_or_default().tmst).then_some(self.tmst)
     }
 }
 
@@ -136,11 +136,11 @@ pub struct AcceptUplink {
     /// Identifies the node that submits this proposal. If the uplink needs a response, the same
     /// node sends the downlink.
     #[n(4)]
-    pub home: NodeId,
+    pub owner: NodeId,
     /// The downlink frame counter that the proposing node would use next. `None` if the node is not
     /// aware of any reserved counter range for the device.
     #[n(5)]
-    pub cursor: Option<u32>,
+    pub next_f_cnt: Option<u32>,
     /// Whether the device wants an acknowledgement (confirmed uplink).
     #[n(6)]
     pub confirmed: bool,
@@ -187,15 +187,15 @@ pub struct AcceptUplink {
     /// timestamp in its `time` field.
     #[n(18)]
     pub received_at: WallTime,
-    /// Identifies the node whose gateway received the frame best. `heard_by` is `None` if the node
+    /// Identifies the node whose gateway received the frame best. `received_by` is `None` if the node
     /// responsible for the device received the frame through one of its own gateways.
     #[n(19)]
-    pub heard_by: Option<NodeId>,
+    pub received_by: Option<NodeId>,
     /// Whether the device seems to have restarted its frame counter. The node suspects that the
     /// device has restarted if an identical frame arrives too late to be a retransmission.
     #[n(20)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
-    pub starts_anew: bool,
+    pub f_cnt_reset: bool,
     /// Whether a node had to buffer this frame because the cluster could not commit it promptly. A
     /// buffered frame can arrive after newer frames. The cluster still accepts a late frame if its
     /// counter fills a gap in the uplink counters received so far (see [`crate::Gap`]).
@@ -219,7 +219,7 @@ pub enum UplinkReply {
         /// different node is responsible for the device's downlinks. The proposing node can keep
         /// using any downlink frame counters that were reserved for it earlier.
         #[n(1)]
-        grant: Option<Grant>,
+        range: Option<FCntRange>,
     },
     /// The cluster has already accepted this same frame.
     #[n(1)]
@@ -293,7 +293,7 @@ pub struct AcceptJoin {
     pub extra_channels_hz: Vec<u32>,
     /// The node that submits this proposal.
     #[n(11)]
-    pub home: NodeId,
+    pub owner: NodeId,
     /// Data rate index of the join-request.
     #[n(12)]
     pub dr: u8,
@@ -353,14 +353,14 @@ pub struct PlanDownlink {
     pub session_epoch: SessionEpoch,
     /// The node that will send the downlink.
     #[n(2)]
-    pub home: NodeId,
+    pub owner: NodeId,
     /// The next unused NFCntDown, as tracked by the node that will send the downlink. `None` if
     /// that node is not aware of any reserved counter range for the device.
     #[n(3)]
-    pub cursor: Option<u32>,
+    pub next_f_cnt: Option<u32>,
     /// The AFCntDown that the sending node would use next (LoRaWAN 1.1).
     #[n(4)]
-    pub a_cursor: Option<u32>,
+    pub next_a_f_cnt: Option<u32>,
     /// Maximum combined length of FRMPayload and FOpts, in bytes. If the two receive windows have
     /// different limits, this is the larger limit.
     #[n(5)]
@@ -376,12 +376,12 @@ pub struct PlanDownlink {
     /// The cluster adds neither MAC commands nor a queued payload to that ACK. The node sets this
     /// flag if a device retransmits an uplink and the first response is no longer cached.
     #[n(8)]
-    pub number_only: bool,
+    pub f_cnt_only: bool,
 }
 
 /// A queued downlink. The cluster has chosen one node to transmit it to the device.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct HandedOut {
+pub struct AssignedItem {
     /// Identifies the queue item.
     #[n(0)]
     #[cbor(with = "minicbor::bytes")]
@@ -415,16 +415,16 @@ pub enum PlanReply {
         /// The queue item to send in the downlink. `None` if no item is ready, or if the item does
         /// not fit into the frame.
         #[n(1)]
-        item: Option<HandedOut>,
+        item: Option<AssignedItem>,
         /// Whether the device's downlink queue has more items.
         #[n(2)]
         f_pending: bool,
         /// NFCntDown values that the sending node is allowed to use.
         #[n(3)]
-        grant: Option<Grant>,
+        range: Option<FCntRange>,
         /// AFCntDown values that the sending node is allowed to use (LoRaWAN 1.1).
         #[n(4)]
-        a_grant: Option<Grant>,
+        a_range: Option<FCntRange>,
     },
     /// The device or its session no longer exists.
     #[n(1)]

@@ -75,7 +75,7 @@ pub enum EventSource {
     QueueItem([u8; 16]),
     /// The event is not tied to any frame, so it is identified by its device and timestamp instead.
     /// The `ordinal` field distinguishes events produced by the same Raft log entry.
-    Moment {
+    Timestamp {
         /// The time of the event, taken from the leader's timestamps in the Raft log.
         at: WallTime,
         /// One Raft log entry can produce several events, and this sequence number distinguishes
@@ -120,7 +120,7 @@ pub fn event_id(
             hash.update([3]);
             hash.update(id);
         }
-        EventSource::Moment { at, ordinal } => {
+        EventSource::Timestamp { at, ordinal } => {
             hash.update([4]);
             hash.update(at.unix_micros().to_be_bytes());
             hash.update(ordinal.to_be_bytes());

@@ -10,7 +10,7 @@ use crate::{
     SessionEpoch, SessionKeys,
 };
 
-pub(crate) const HOME: NodeId = NodeId(1);
+pub(crate) const OWNER: NodeId = NodeId(1);
 pub(crate) const DEV_EUI: DevEui = DevEui::from_be_bytes([2, 2, 3, 4, 5, 6, 7, 8]);
 pub(crate) const DEV_ADDR: DevAddr = DevAddr::from_u32(0x0102_0304);
 
@@ -83,8 +83,8 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         session_epoch: SessionEpoch(1),
         f_cnt,
         digest: Digest([digest; 16]),
-        home: HOME,
-        cursor: None,
+        owner: OWNER,
+        next_f_cnt: None,
         confirmed: false,
         adr: true,
         adr_ack_req: false,
@@ -98,22 +98,22 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         modulation: lora(10, 125),
         receptions: Vec::new(),
         received_at: wall(0),
-        heard_by: None,
-        starts_anew: false,
+        received_by: None,
+        f_cnt_reset: false,
         late: false,
     }
 }
 
-pub(crate) fn ask(max_payload: u8) -> PlanDownlink {
+pub(crate) fn plan_request(max_payload: u8) -> PlanDownlink {
     PlanDownlink {
         dev_eui: DEV_EUI,
         session_epoch: SessionEpoch(1),
-        home: HOME,
-        cursor: None,
-        a_cursor: None,
+        owner: OWNER,
+        next_f_cnt: None,
+        next_a_f_cnt: None,
         max_payload,
         answers_len: 0,
         uplink_f_cnt: 10,
-        number_only: false,
+        f_cnt_only: false,
     }
 }

@@ -35,22 +35,22 @@ pub mod transition;
 mod version;
 
 pub use decision::{
-    AcceptJoin, AcceptUplink, HandedOut, JoinReply, PlanDownlink, PlanReply, Reception,
-    RecordTxAck, RequestId, Untold, UplinkReply,
+    AcceptJoin, AcceptUplink, AssignedItem, JoinReply, MissingMetadata, PlanDownlink, PlanReply,
+    Reception, RecordTxAck, RequestId, UplinkReply,
 };
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
 pub use machine::{
-    CounterKind, CursorWrite, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect,
-    FrameName, GATEWAY_DELAY_DEFAULT, GatewayView, HOLD_BYTES_DEFAULT, HoldFigures, HoldWrite,
-    Home, JoinView, LogCode, LogEvent, LogLevel, Mac, MacConfig, NotSent, SessionView, Step,
-    UplinkError, UsedBefore, Verdict, What, WrongPlan,
+    BUFFER_BYTES_DEFAULT, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT,
+    DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect, FCntWrite, FrameId, FrameOutcome,
+    FrameReport, GATEWAY_DELAY_DEFAULT, GatewayView, JoinView, LogCode, LogEvent, LogLevel, Mac,
+    MacConfig, Milestone, NotSent, Owner, PersistedFCnt, SessionView, UplinkError, WrongPlan,
 };
 pub use profile::MacProfile;
 pub use region::EXTRA_CHANNELS_MAX;
 pub use sealed::Sealed;
 pub use session::{
-    ChannelSet, DeviceSession, Digest, DownlinkCounter, ExtraChannel, Gap, Grant, MacVersion,
+    ChannelSet, DeviceSession, Digest, DownlinkCounter, ExtraChannel, FCntRange, Gap, MacVersion,
     NodeId, PendingRequest, RxWindows, SessionEpoch, SessionKeys, Traffic, UplinkCounter,
 };
 pub use version::ParseVersionError;

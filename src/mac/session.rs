@@ -75,19 +75,19 @@ pub struct SessionKeys {
 /// A range of downlink frame counters that is reserved for one node. A node can send downlinks with
 /// its reserved counters without consulting the cluster again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
-pub struct Grant {
+pub struct FCntRange {
     /// The node that is allowed to use the reserved downlink frame counters.
     #[n(0)]
-    pub home: NodeId,
+    pub owner: NodeId,
     /// Sequence number of this reserved range. Each new range has a higher sequence number than all
-    /// earlier ranges. `home_epoch` stays the same when the cluster extends an existing range.
+    /// earlier ranges. `owner_epoch` stays the same when the cluster extends an existing range.
     #[n(1)]
-    pub home_epoch: u32,
+    pub owner_epoch: u32,
     /// Inclusive lower bound of the reserved range. The cluster raises `lo` whenever the node
     /// reports that it has used more frame counters.
     #[n(2)]
     pub lo: u32,
-    /// Exclusive upper bound of the reserved range. For the newest `Grant` of a session, `hi`
+    /// Exclusive upper bound of the reserved range. For the newest `FCntRange` of a session, `hi`
     /// always equals [`DownlinkCounter::next`].
     #[n(3)]
     pub hi: u32,
@@ -105,11 +105,11 @@ pub struct DownlinkCounter {
     /// reservation, or if the cluster has cancelled the reservation, for example because the node
     /// restarted.
     #[n(1)]
-    pub grant: Option<Grant>,
+    pub range: Option<FCntRange>,
     /// The sequence number of the most recently reserved range of downlink frame counters. The
-    /// sequence number is kept even when `grant` is reset to `None`.
+    /// sequence number is kept even when `range` is reset to `None`.
     #[n(2)]
-    pub home_epoch: u32,
+    pub owner_epoch: u32,
     /// Tracks the downlinks that gateways have confirmed sending. The value is the highest
     /// confirmed frame counter plus one. The API shows this value as `nFCntDown` or `aFCntDown`.
     #[n(3)]
@@ -139,13 +139,13 @@ pub struct Traffic {
     /// How many uplinks in a row were missed by the gateways of the device's home node. These
     /// uplinks arrived only through other nodes.
     #[n(3)]
-    pub away: u8,
+    pub remote_uplinks: u8,
     /// True if too many downlink frame counters have been skipped. A device can reject a downlink
     /// whose counter jumps too far ahead. While this flag is set, the cluster reserves only one
     /// downlink frame counter at a time, so that fewer are wasted. The application receives a
     /// warning as a `log` event.
     #[n(4)]
-    pub scarce: bool,
+    pub single_f_cnt_ranges: bool,
     /// Changes how the cluster reserves downlink frame counters for the device. If this flag is
     /// set, a session's first range of downlink frame counters goes to a node whose own gateways
     /// heard the device. The cluster also reserves the maximum number of counters if the device
@@ -153,7 +153,7 @@ pub struct Traffic {
     /// higher.
     #[n(5)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
-    pub generous: bool,
+    pub eager_ranges: bool,
 }
 
 /// The uplink counter of a session.

@@ -25,7 +25,7 @@ pub struct ClientConfig {
     /// Limits of the client's session.
     pub limits: SessionLimits,
     /// How long the client waits for a CONNACK or a PINGRESP.
-    pub answer_timeout: Duration,
+    pub response_timeout: Duration,
     /// Maximum size of a packet that the client accepts, in bytes including the fixed header.
     pub max_packet_bytes: u32,
     /// Whether the client acknowledges QoS 1 messages automatically. If the value is false, the
@@ -49,7 +49,7 @@ impl ClientConfig {
                 properties: ConnectProperties::default(),
             },
             limits: SessionLimits::default(),
-            answer_timeout: Duration::from_secs(10),
+            response_timeout: Duration::from_secs(10),
             max_packet_bytes: 1024 * 1024,
             auto_acknowledge: true,
         }
@@ -163,7 +163,7 @@ pub struct Client {
     keep_alive: Option<Duration>,
     sent_at: Instant,
     /// Deadline for receiving the CONNACK or the PINGRESP.
-    answer_deadline: Option<Instant>,
+    response_deadline: Option<Instant>,
 }
 
 impl Client {
@@ -179,7 +179,7 @@ impl Client {
             requests: 0,
             keep_alive: None,
             sent_at: now,
-            answer_deadline: None,
+            response_deadline: None,
             config,
         };
         client.reconnect(now);
@@ -199,7 +199,7 @@ impl Client {
         self.keep_alive = (secs > 0).then(|| Duration::from_secs(secs.into()));
         let connect = Packet::Connect(Box::new(connect.clone()));
         self.state = State::AwaitConnack;
-        self.answer_deadline = Some(now + self.config.answer_timeout);
+        self.response_deadline = Some(now + self.config.response_timeout);
         if self.write(now, &connect).is_err() {
             self.close(ClientClosed::Unexpected { kind: PacketKind::Connect });
         }
@@ -332,7 +332,7 @@ impl Client {
 
     /// Returns the next deadline and its name, or `None` if there is no deadline.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        match (self.state, self.answer_deadline) {
+        match (self.state, self.response_deadline) {
             (State::Closed, _) => None,
             (State::AwaitConnack | State::Connected, Some(at)) => Some((at, "answer")),
             (State::AwaitConnack | State::Connected, None) => {
@@ -347,7 +347,7 @@ impl Client {
     pub fn handle_timeout(&mut self, now: Instant) {
         match self.poll_timeout() {
             Some((at, "ping")) if at <= now => {
-                self.answer_deadline = Some(now + self.config.answer_timeout);
+                self.response_deadline = Some(now + self.config.response_timeout);
                 let _ = self.write(now, &Packet::Pingreq);
             }
             Some((at, _)) if at <= now => self.close(ClientClosed::Silent),
@@ -412,13 +412,17 @@ impl Client {
                 // A PUBCOMP with an unknown packet id changes nothing.
                 let _ = self.session.handle_pubcomp(ack.packet_id);
             }
-            (State::Connected, Packet::Suback(suback)) if self.answered(suback.packet_id) => {
+            (State::Connected, Packet::Suback(suback))
+                if self.response_received(suback.packet_id) =>
+            {
                 self.events.push_back(ClientEvent::Subscribed(suback));
             }
-            (State::Connected, Packet::Unsuback(suback)) if self.answered(suback.packet_id) => {
+            (State::Connected, Packet::Unsuback(suback))
+                if self.response_received(suback.packet_id) =>
+            {
                 self.events.push_back(ClientEvent::Unsubscribed(suback));
             }
-            (State::Connected, Packet::Pingresp) => self.answer_deadline = None,
+            (State::Connected, Packet::Pingresp) => self.response_deadline = None,
             (State::Connected, Packet::Disconnect(disconnect)) => {
                 self.close(ClientClosed::Server(disconnect.reason));
             }
@@ -428,7 +432,7 @@ impl Client {
         }
     }
 
-    fn answered(&mut self, packet_id: PacketId) -> bool {
+    fn response_received(&mut self, packet_id: PacketId) -> bool {
         let known = self.session.release(packet_id);
         self.requests -= usize::from(known);
         known
@@ -439,23 +443,23 @@ impl Client {
             return self.close(ClientClosed::Refused(connack.reason));
         }
         if !connack.session_present {
-            self.begin_anew();
+            self.start_new_session();
         }
         self.session.connected(connack.properties.receive_maximum.unwrap_or(u16::MAX));
         if connack.session_present {
-            self.session.goes_on();
+            self.session.resumed();
         }
         if let Some(secs) = connack.properties.server_keep_alive_secs {
             self.keep_alive = (secs > 0).then(|| Duration::from_secs(secs.into()));
         }
-        self.answer_deadline = None;
+        self.response_deadline = None;
         self.state = State::Connected;
         self.events.push_back(ClientEvent::Connected(connack));
     }
 
     /// Starts a new session, because the server has no session for this client. The client
     /// publishes its unacknowledged messages again, as new messages.
-    fn begin_anew(&mut self) {
+    fn start_new_session(&mut self) {
         let old = core::mem::replace(&mut self.session, Session::new(self.config.limits));
         let state = old.into_state();
         for inflight in state.inflight {

@@ -25,7 +25,7 @@ enum State {
     AwaitConnect,
     /// The connection reads no further packets until the broker has accepted or rejected the
     /// CONNECT.
-    AwaitVerdict,
+    AwaitAccept,
     Open,
     Closed,
 }
@@ -65,7 +65,7 @@ pub struct Connection {
     unacknowledged: BTreeSet<PacketId>,
     connect_deadline: Instant,
     /// Time at which the last complete packet arrived.
-    heard_at: Instant,
+    received_at: Instant,
     /// Deadline for the last byte of a packet whose first byte has arrived.
     packet_deadline: Option<Instant>,
     stream_ended: bool,
@@ -92,7 +92,7 @@ impl Connection {
             out: BytesMut::new(),
             unacknowledged: BTreeSet::new(),
             connect_deadline: now + config.connect_timeout,
-            heard_at: now,
+            received_at: now,
             packet_deadline: None,
             stream_ended: false,
             config,
@@ -114,7 +114,7 @@ impl Connection {
     /// (§3.1.4) or for acknowledgements.
     pub fn handle_end(&mut self) {
         self.stream_ended = true;
-        let is_paused = self.state == State::AwaitVerdict || self.is_window_full();
+        let is_paused = self.state == State::AwaitAccept || self.is_window_full();
         if !is_paused || self.decoder.buffered() == 0 {
             self.close(CloseCause::StreamEnded);
         }
@@ -128,7 +128,7 @@ impl Connection {
     /// Returns the next deadline and its name, or `None` if there is no deadline.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         match self.state {
-            State::AwaitConnect | State::AwaitVerdict => Some((self.connect_deadline, "connect")),
+            State::AwaitConnect | State::AwaitAccept => Some((self.connect_deadline, "connect")),
             State::Open => {
                 let packet = self.packet_deadline.map(|at| (at, "packet"));
                 packet.into_iter().chain(self.silence_deadline()).min()
@@ -142,9 +142,9 @@ impl Connection {
         let cause = match self.poll_timeout() {
             Some((at, name)) if at <= now => match (self.state, name) {
                 (State::AwaitConnect, _) => CloseCause::ConnectTimeout,
-                (State::AwaitVerdict, _) => return self.give_up(CloseCause::VerdictTimeout),
+                (State::AwaitAccept, _) => return self.give_up(CloseCause::AcceptTimeout),
                 (State::Open | State::Closed, "packet") => CloseCause::PacketTimeout,
-                (State::Open | State::Closed, "held_up") => CloseCause::HeldUp,
+                (State::Open | State::Closed, "held_up") => CloseCause::PausedTooLong,
                 (State::Open | State::Closed, _) => CloseCause::KeepAlive,
             },
             Some(_) | None => return,
@@ -169,7 +169,7 @@ impl Connection {
     pub fn wants_bytes(&self) -> bool {
         match self.state {
             State::AwaitConnect => true,
-            State::AwaitVerdict => self.decoder.buffered() < MAX_CONTROL_BYTES as usize,
+            State::AwaitAccept => self.decoder.buffered() < MAX_CONTROL_BYTES as usize,
             State::Open => !self.is_window_full(),
             State::Closed => false,
         }
@@ -210,7 +210,7 @@ impl Connection {
     /// * Errors: if no CONNECT is pending, or if the CONNACK is too large for the client. If the
     ///   CONNACK is too large, the connection is closed.
     pub fn accept(&mut self, now: Instant, accept: Accept) -> Result<(), SendError> {
-        if self.state != State::AwaitVerdict {
+        if self.state != State::AwaitAccept {
             return Err(SendError::NotOpen);
         }
         let keep_alive = self.keep_alive_secs();
@@ -228,14 +228,14 @@ impl Connection {
             return Err(error);
         }
         self.state = State::Open;
-        self.heard_at = now;
+        self.received_at = now;
         self.read(now);
         Ok(())
     }
 
     /// Rejects the CONNECT: sends the reason to the client, and closes the connection.
     pub fn refuse(&mut self, reason: ReasonCode) {
-        if self.state == State::AwaitVerdict {
+        if self.state == State::AwaitAccept {
             self.give_up(CloseCause::Refused(reason));
         }
     }
@@ -245,7 +245,7 @@ impl Connection {
     /// but exits after any CONNACK that rejects it (repository eclipse-mosquitto/mosquitto,
     /// `client/sub_client.c`).
     pub fn hang_up(&mut self) {
-        if self.state == State::AwaitVerdict {
+        if self.state == State::AwaitAccept {
             self.close(CloseCause::Broker(ReasonCode::ServerUnavailable));
         }
     }
@@ -253,7 +253,7 @@ impl Connection {
     /// Closes the connection, and sends the reason to an MQTT 5.0 client.
     pub fn disconnect(&mut self, reason: ReasonCode) {
         match self.state {
-            State::AwaitVerdict => self.give_up(CloseCause::Broker(reason)),
+            State::AwaitAccept => self.give_up(CloseCause::Broker(reason)),
             State::AwaitConnect | State::Open => self.close(CloseCause::Broker(reason)),
             State::Closed => {}
         }
@@ -363,7 +363,7 @@ impl Connection {
         if was_full && !self.is_window_full() {
             // The server could not see the client's packets while reading was paused, so restart
             // the keep-alive timer now.
-            self.heard_at = now;
+            self.received_at = now;
             self.read(now);
         }
     }
@@ -384,9 +384,9 @@ impl Connection {
         let secs = u64::from(self.keep_alive_secs());
         let patience = Duration::from_millis(secs * 1_500);
         if self.is_window_full() {
-            return Some((self.heard_at + patience.max(self.config.packet_timeout), "held_up"));
+            return Some((self.received_at + patience.max(self.config.packet_timeout), "held_up"));
         }
-        (secs > 0).then(|| (self.heard_at + patience, "keep_alive"))
+        (secs > 0).then(|| (self.received_at + patience, "keep_alive"))
     }
 
     /// Decodes buffered packets until no complete packet is left or reading must pause.
@@ -394,7 +394,7 @@ impl Connection {
         while matches!(self.state, State::AwaitConnect | State::Open) && !self.is_window_full() {
             match self.decoder.next_packet() {
                 Ok(Some(packet)) => {
-                    self.heard_at = now;
+                    self.received_at = now;
                     self.packet_deadline = None;
                     self.take(packet);
                 }
@@ -403,7 +403,7 @@ impl Connection {
             }
         }
         let limit = match self.state {
-            State::AwaitVerdict => MAX_CONTROL_BYTES as usize * 2,
+            State::AwaitAccept => MAX_CONTROL_BYTES as usize * 2,
             State::Open => self.config.max_packet_bytes.max(MAX_CONTROL_BYTES) as usize * 2,
             State::AwaitConnect | State::Closed => usize::MAX,
         };
@@ -492,7 +492,7 @@ impl Connection {
                 Version::V311 => !connect.clean_start,
                 Version::V5 => false,
             };
-        self.state = State::AwaitVerdict;
+        self.state = State::AwaitAccept;
         let will = connect.will.as_ref();
         if nameless || connect.client_id.len() > self.config.max_client_id_bytes {
             self.give_up(CloseCause::ClientId);

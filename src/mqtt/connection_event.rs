@@ -157,7 +157,7 @@ pub enum CloseCause {
     ConnectTimeout,
     /// The broker did not answer the CONNECT in time.
     #[error("no decision about CONNECT in time")]
-    VerdictTimeout,
+    AcceptTimeout,
     /// The client began a packet but did not complete it in time.
     #[error("a packet did not end in time")]
     PacketTimeout,
@@ -168,7 +168,7 @@ pub enum CloseCause {
     /// when too many messages from an MQTT 3.1.1 client are waiting for the broker's
     /// acknowledgement.
     #[error("the client's messages could not be answered in time")]
-    HeldUp,
+    PausedTooLong,
     /// The client sent bytes that are not a valid packet.
     #[error("{0}")]
     Packet(PacketError),
@@ -236,8 +236,8 @@ impl CloseCause {
         match self {
             Self::ClientLeft { reason } | Self::Refused(reason) | Self::Broker(reason) => reason,
             Self::StreamEnded | Self::ConnectTimeout => ReasonCode::UnspecifiedError,
-            Self::VerdictTimeout => ReasonCode::ServerUnavailable,
-            Self::HeldUp => ReasonCode::ServerBusy,
+            Self::AcceptTimeout => ReasonCode::ServerUnavailable,
+            Self::PausedTooLong => ReasonCode::ServerBusy,
             Self::PacketTimeout | Self::KeepAlive => ReasonCode::KeepAliveTimeout,
             Self::Packet(error) => error.reason(),
             Self::SecondConnect
@@ -261,10 +261,10 @@ impl CloseCause {
             Self::ClientLeft { .. } => "client_left",
             Self::StreamEnded => "stream_ended",
             Self::ConnectTimeout => "connect_timeout",
-            Self::VerdictTimeout => "verdict_timeout",
+            Self::AcceptTimeout => "verdict_timeout",
             Self::PacketTimeout => "packet_timeout",
             Self::KeepAlive => "keep_alive",
-            Self::HeldUp => "held_up",
+            Self::PausedTooLong => "held_up",
             Self::Packet(error) => error.name(),
             Self::SecondConnect => "second_connect",
             Self::Unexpected { .. } => "unexpected_packet",

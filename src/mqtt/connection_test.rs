@@ -250,7 +250,7 @@ fn deadlines() {
     pair.connect(connect(Version::V5));
     pair.server.handle_timeout(at(10_000));
     assert_eq!(connack_reason(&pair.received()), ReasonCode::ServerUnavailable);
-    assert!(!pair.closed(CloseCause::VerdictTimeout));
+    assert!(!pair.closed(CloseCause::AcceptTimeout));
 
     let mut pair = Pair::open(Version::V5, config.clone());
     pair.send(80_000, &Packet::Pingreq);
@@ -487,7 +487,10 @@ fn a_3_1_1_client_that_is_not_read_is_not_held_for_ever() {
     assert_eq!(pair.events().len(), 1);
     assert_eq!(pair.server.poll_timeout(), Some((at(91_000), "held_up")));
     pair.server.handle_timeout(at(91_000));
-    assert!(pair.closed(CloseCause::HeldUp), "it is unknown whether the client is still there");
+    assert!(
+        pair.closed(CloseCause::PausedTooLong),
+        "it is unknown whether the client is still there"
+    );
 }
 
 #[test]

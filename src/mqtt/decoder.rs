@@ -143,9 +143,9 @@ impl Decoder {
         };
         let limit = self.limit(kind);
         let header_bytes = 1 + length_bytes;
-        let told = u64::from(body_bytes) + header_bytes as u64;
-        if told > u64::from(limit) {
-            return Err(PacketError::TooLarge { told, limit });
+        let declared = u64::from(body_bytes) + header_bytes as u64;
+        if declared > u64::from(limit) {
+            return Err(PacketError::TooLarge { declared, limit });
         }
         Ok(Some(Header { kind, flags, header_bytes, body_bytes }))
     }

@@ -16,11 +16,11 @@ pub enum PacketError {
     RemainingLength,
     /// The fixed header declares a length above the limit. The decoder rejects the packet before
     /// allocating memory for it.
-    #[error("a packet of {told} bytes is above the limit of {limit}")]
+    #[error("a packet of {declared} bytes is above the limit of {limit}")]
     TooLarge {
         /// Total packet size in bytes, as declared by the fixed header. The size includes the fixed
         /// header itself.
-        told: u64,
+        declared: u64,
         /// Maximum size of the packet in bytes.
         limit: u32,
     },
@@ -103,10 +103,10 @@ pub enum PacketError {
     #[error("a property is malformed")]
     PropertyMalformed,
     /// The properties are longer than [`crate::MAX_PROPERTY_BYTES`].
-    #[error("properties of {told} bytes")]
+    #[error("properties of {declared} bytes")]
     PropertiesTooLong {
         /// Declared length of the properties in bytes.
-        told: u32,
+        declared: u32,
     },
     /// A subscription uses a reserved or forbidden option, or an MQTT 3.1.1 packet uses MQTT 5.0
     /// options.

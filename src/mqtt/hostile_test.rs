@@ -94,7 +94,7 @@ fn a_told_length_reserves_nothing() {
     decoder.feed(&[0x30, 0xFF, 0xFF, 0xFF, 0x7F]);
     assert_eq!(
         decoder.next_packet(),
-        Err(PacketError::TooLarge { told: 268_435_460, limit: 1 << 28 })
+        Err(PacketError::TooLarge { declared: 268_435_460, limit: 1 << 28 })
     );
     assert_eq!(decoder.buffered(), 0, "and what follows is not kept");
     decoder.feed(&[0; 1000]);
@@ -109,17 +109,17 @@ fn limits_are_exact() {
     let limit = u32::try_from(whole.len()).unwrap();
     assert!(decode(Decoder::client(Version::V311, limit), &whole).unwrap().is_some());
     // The decoder refuses a packet that is too large as soon as it has read the length.
-    let error = PacketError::TooLarge { told: u64::from(limit), limit: limit - 1 };
+    let error = PacketError::TooLarge { declared: u64::from(limit), limit: limit - 1 };
     assert_eq!(decode(Decoder::client(Version::V311, limit - 1), &whole[..2]), Err(error));
     // A CONNECT can have at most 16 KiB, and any other packet except PUBLISH at most 64 KiB.
-    let told = [0x10, 0x81, 0x80, 0x01];
-    let error = PacketError::TooLarge { told: 16_389, limit: MAX_CONNECT_BYTES };
-    assert_eq!(decode(Decoder::server(1 << 20), &told), Err(error));
-    let told = [0x82, 0x81, 0x80, 0x04];
-    let error = PacketError::TooLarge { told: 65_541, limit: MAX_CONTROL_BYTES };
-    assert_eq!(decode(Decoder::client(Version::V5, 1 << 20), &told), Err(error));
-    let told = [0x30, 0x81, 0x80, 0x04];
-    assert_eq!(decode(Decoder::client(Version::V5, 1 << 20), &told), Ok(None));
+    let header = [0x10, 0x81, 0x80, 0x01];
+    let error = PacketError::TooLarge { declared: 16_389, limit: MAX_CONNECT_BYTES };
+    assert_eq!(decode(Decoder::server(1 << 20), &header), Err(error));
+    let header = [0x82, 0x81, 0x80, 0x04];
+    let error = PacketError::TooLarge { declared: 65_541, limit: MAX_CONTROL_BYTES };
+    assert_eq!(decode(Decoder::client(Version::V5, 1 << 20), &header), Err(error));
+    let header = [0x30, 0x81, 0x80, 0x04];
+    assert_eq!(decode(Decoder::client(Version::V5, 1 << 20), &header), Ok(None));
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn connect_details() {
         (
             "properties told too long",
             connect(b"MQTT", 5, 2, b"\xFF\xFF\xFF\x7F\0\0"),
-            PacketError::PropertiesTooLong { told: 268_435_455 },
+            PacketError::PropertiesTooLong { declared: 268_435_455 },
         ),
     ];
     for (what, bytes, error) in table {
@@ -434,7 +434,7 @@ fn a_broken_stream_stays_broken() {
 fn what_a_peer_is_told() {
     let kind = PacketKind::Publish;
     for (error, reason) in [
-        (PacketError::TooLarge { told: 2, limit: 1 }, ReasonCode::PacketTooLarge),
+        (PacketError::TooLarge { declared: 2, limit: 1 }, ReasonCode::PacketTooLarge),
         (PacketError::Topic(TopicError::Empty), ReasonCode::ProtocolError),
         (PacketError::Topic(TopicError::WildcardInName), ReasonCode::TopicNameInvalid),
         (PacketError::Property, ReasonCode::ProtocolError),

@@ -166,7 +166,7 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
                 let slot = self.slots.insert(Keys::Few(Vec::new()));
                 self.filters.insert(filter.clone(), slot);
                 if filter.has_wildcard() {
-                    self.plant(filter, slot);
+                    self.insert_path(filter, slot);
                 }
                 slot
             }
@@ -188,7 +188,7 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
             self.slots.remove(slot);
             self.filters.remove(filter);
             if filter.has_wildcard() {
-                self.uproot(filter);
+                self.remove_path(filter);
             }
         }
         Some(value)
@@ -243,7 +243,7 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
     }
 
     /// Adds a filter with a wildcard to the trie.
-    fn plant(&mut self, filter: &TopicFilter, slot: u32) {
+    fn insert_path(&mut self, filter: &TopicFilter, slot: u32) {
         let mut at = self.root;
         for level in filter.levels() {
             if level == "#" {
@@ -294,7 +294,7 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
 
     /// Removes a filter with a wildcard from the trie, together with the trie nodes that no other
     /// filter needs.
-    fn uproot(&mut self, filter: &TopicFilter) {
+    fn remove_path(&mut self, filter: &TopicFilter) {
         let mut way: Vec<(u32, &str)> = Vec::new();
         let mut at = self.root;
         let mut ends_in_hash = false;

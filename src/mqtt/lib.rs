@@ -120,7 +120,7 @@ pub use error::{EncodeError, PacketError, SessionError};
 pub use index::{LOOKUP_BUDGET, Lookup, TopicIndex};
 pub use packet::*;
 pub use reason::ReasonCode;
-pub use routes::{RouteTable, Seat, Seats};
+pub use routes::{NodeSet, NodeSlot, RouteTable};
 pub use session::*;
 pub use topic::*;
 pub use wire_out::encode;

@@ -2,7 +2,7 @@
 //! filter.
 //!
 //! The table holds a copy of each remote node's set of topic filters. The table stores sets of
-//! nodes as bitmasks, and a [`Seat`] is the bit that stands for one remote node. The table has one
+//! nodes as bitmasks, and a [`NodeSlot`] is the bit that stands for one remote node. The table has one
 //! row per topic filter, with a bitmask of the nodes that subscribe to that filter. Dropping all of
 //! a node's routes takes constant time, because they are only marked as stale.
 //! [`RouteTable::sweep`] later removes the stale routes in small batches. Every table operation
@@ -18,16 +18,16 @@ const SWEEP_ROWS: usize = 512;
 
 /// The bit that represents one remote node in the bitmasks of a [`RouteTable`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seat(u32);
+pub struct NodeSlot(u32);
 
-/// A set of remote nodes, stored as a bitmask with one [`Seat`] bit per node.
+/// A set of remote nodes, stored as a bitmask with one [`NodeSlot`] bit per node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seats(u32);
+pub struct NodeSet(u32);
 
-impl Seats {
+impl NodeSet {
     /// Whether this set contains the given remote node.
-    pub const fn contains(self, seat: Seat) -> bool {
-        self.0 & seat.0 != 0
+    pub const fn contains(self, slot: NodeSlot) -> bool {
+        self.0 & slot.0 != 0
     }
 }
 
@@ -55,25 +55,25 @@ impl RouteTable {
     /// Adds a remote node with no routes to the table, and returns the bit that stands for the
     /// node. Returns `None` if the table already holds 32 nodes. A removed node still counts
     /// towards the limit of 32 nodes until its subscriptions have been deleted by `sweep`.
-    pub fn take_seat(&mut self) -> Option<Seat> {
+    pub fn take_slot(&mut self) -> Option<NodeSlot> {
         let bit = 1_u32.checked_shl((self.taken | self.left).trailing_ones())?;
         self.taken |= bit;
-        Some(Seat(bit))
+        Some(NodeSlot(bit))
     }
 
     /// Removes a remote node from the route table, so that lookups no longer return it. Call
     /// [`Self::sweep`] afterwards to free the memory.
-    pub const fn leave(&mut self, seat: Seat) {
-        self.taken &= !seat.0;
-        self.left |= seat.0;
+    pub const fn leave(&mut self, slot: NodeSlot) {
+        self.taken &= !slot.0;
+        self.left |= slot.0;
     }
 
     /// Records that the given remote node subscribes to `filter`. Returns false if the table
     /// already contained this route.
-    pub fn insert(&mut self, filter: &TopicFilter, seat: Seat) -> bool {
+    pub fn insert(&mut self, filter: &TopicFilter, slot: NodeSlot) -> bool {
         let bits = self.rows.entry(filter.as_str().into()).or_default();
-        let is_new = *bits & seat.0 == 0;
-        *bits |= seat.0;
+        let is_new = *bits & slot.0 == 0;
+        *bits |= slot.0;
         if is_new && filter.has_wildcard() {
             self.wildcards.insert(filter, (), *bits);
         }
@@ -82,14 +82,14 @@ impl RouteTable {
 
     /// Records that the given remote node no longer subscribes to `filter`. Returns false if the
     /// table did not contain this route.
-    pub fn remove(&mut self, filter: &TopicFilter, seat: Seat) -> bool {
-        self.clear(filter, seat.0)
+    pub fn remove(&mut self, filter: &TopicFilter, slot: NodeSlot) -> bool {
+        self.clear(filter, slot.0)
     }
 
-    fn clear(&mut self, filter: &TopicFilter, seats: u32) -> bool {
+    fn clear(&mut self, filter: &TopicFilter, slots: u32) -> bool {
         let Some(bits) = self.rows.get_mut(filter.as_str()) else { return false };
-        let was_there = *bits & seats != 0;
-        *bits &= !seats;
+        let was_there = *bits & slots != 0;
+        *bits &= !slots;
         if *bits == 0 {
             self.rows.remove(filter.as_str());
             self.wildcards.remove(filter, ());
@@ -102,18 +102,18 @@ impl RouteTable {
     /// Returns the remote nodes that have a subscription matching the topic `name`. If matching the
     /// wildcard filters takes more work than [`LOOKUP_BUDGET`] allows, the function returns all
     /// remote nodes, so that no subscriber is missed.
-    pub fn lookup(&self, name: &TopicName) -> Seats {
+    pub fn lookup(&self, name: &TopicName) -> NodeSet {
         let exact = self.rows.get(name.as_str()).copied().unwrap_or(0);
         let found = self.wildcards.lookup(name, LOOKUP_BUDGET);
         let bits = found.matches.iter().fold(exact, |all, ((), bits)| all | **bits);
-        Seats(if found.complete { bits & self.taken } else { self.taken })
+        NodeSet(if found.complete { bits & self.taken } else { self.taken })
     }
 
     /// Iterates over the routes, sorted bytewise by topic filter. The iteration starts at the first
     /// filter that is greater than the given string.
-    pub fn rows_after(&self, after: &str) -> impl Iterator<Item = (&str, Seats)> {
+    pub fn rows_after(&self, after: &str) -> impl Iterator<Item = (&str, NodeSet)> {
         let rows = self.rows.range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
-        rows.map(|(filter, bits)| (&**filter, Seats(*bits)))
+        rows.map(|(filter, bits)| (&**filter, NodeSet(*bits)))
     }
 
     /// Whether [`Self::sweep`] has work to do.
@@ -126,17 +126,17 @@ impl RouteTable {
         if !self.needs_sweep() {
             return;
         }
-        let (seats, after) = self.sweeping.take().unwrap_or((self.left, "".into()));
+        let (slots, after) = self.sweeping.take().unwrap_or((self.left, "".into()));
         let rows: Vec<_> = self.rows_after(&after).take(SWEEP_ROWS).collect();
         let last = rows.get(SWEEP_ROWS - 1).map(|(filter, _)| Box::from(*filter));
-        let stale = rows.iter().filter(|(_, bits)| bits.0 & seats != 0);
+        let stale = rows.iter().filter(|(_, bits)| bits.0 & slots != 0);
         let stale: Vec<TopicFilter> = stale.filter_map(|(text, _)| text.parse().ok()).collect();
         for filter in stale {
-            self.clear(&filter, seats);
+            self.clear(&filter, slots);
         }
         match last {
-            Some(last) => self.sweeping = Some((seats, last)),
-            None => self.left &= !seats,
+            Some(last) => self.sweeping = Some((slots, last)),
+            None => self.left &= !slots,
         }
     }
 }
@@ -152,17 +152,17 @@ mod tests {
     #[test]
     fn a_seat_is_free_again_only_after_all_its_rows_are_gone() {
         let mut table = RouteTable::default();
-        let seats: Vec<Seat> = core::iter::from_fn(|| table.take_seat()).collect();
+        let slots: Vec<NodeSlot> = core::iter::from_fn(|| table.take_slot()).collect();
         for number in 0..2_000 {
-            table.insert(&format!("a/{number}/#").parse().unwrap(), seats[5]);
+            table.insert(&format!("a/{number}/#").parse().unwrap(), slots[5]);
         }
-        table.leave(seats[5]);
+        table.leave(slots[5]);
         while table.needs_sweep() {
-            assert_eq!(table.take_seat(), None);
+            assert_eq!(table.take_slot(), None);
             table.sweep();
         }
         assert!(table.rows.is_empty() && table.wildcards.is_empty());
-        assert_eq!(table.take_seat(), Some(seats[5]));
+        assert_eq!(table.take_slot(), Some(slots[5]));
     }
 
     proptest! {
@@ -172,21 +172,21 @@ mod tests {
             name in "[ab](/[ab]){0,2}",
         ) {
             let (mut table, name) = (RouteTable::default(), TopicName::parse(&name).unwrap());
-            let mut sets = [(); 3].map(|()| (table.take_seat().unwrap(), BTreeSet::new()));
+            let mut sets = [(); 3].map(|()| (table.take_slot().unwrap(), BTreeSet::new()));
             for (step, node, filter) in steps {
-                let (filter, (seat, set)) = (TopicFilter::parse(&filter).unwrap(), &mut sets[node]);
+                let (filter, (slot, set)) = (TopicFilter::parse(&filter).unwrap(), &mut sets[node]);
                 match step {
                     0 => {
                         table.sweep();
-                        table.leave(*seat);
-                        sets[node] = (table.take_seat().unwrap(), BTreeSet::new());
+                        table.leave(*slot);
+                        sets[node] = (table.take_slot().unwrap(), BTreeSet::new());
                     }
-                    1..4 => prop_assert_eq!(table.remove(&filter, *seat), set.remove(&filter)),
-                    _ => prop_assert_eq!(table.insert(&filter, *seat), set.insert(filter)),
+                    1..4 => prop_assert_eq!(table.remove(&filter, *slot), set.remove(&filter)),
+                    _ => prop_assert_eq!(table.insert(&filter, *slot), set.insert(filter)),
                 }
-                for (seat, set) in &sets {
+                for (slot, set) in &sets {
                     let wanted = set.iter().any(|filter| filter.matches(&name));
-                    prop_assert_eq!(table.lookup(&name).contains(*seat), wanted);
+                    prop_assert_eq!(table.lookup(&name).contains(*slot), wanted);
                 }
             }
         }

@@ -212,7 +212,7 @@ impl<M: Clone> Session<M> {
     /// Records that the other end of the connection has resumed its session from an earlier
     /// connection. After a session is resumed, the other end might resend old packets, so an
     /// unknown packet id is not an error. Source: MQTT 5.0 §3.6.2.1, §3.7.2.1.
-    pub fn goes_on(&mut self) {
+    pub fn resumed(&mut self) {
         self.recovers = true;
     }
 

@@ -346,7 +346,7 @@ fn what_was_done_on_an_earlier_connection_is_no_mismatch() {
     // Simulate a lost PUBCOMP, after which the client repeats its PUBREL.
     session.disconnected();
     session.connected(u16::MAX);
-    session.goes_on();
+    session.resumed();
     assert_eq!(session.handle_pubrel(id(1)).reason, ReasonCode::Success);
     let pubrel = session.handle_pubrec(id(9), ReasonCode::Success).pubrel.unwrap();
     assert_eq!(pubrel.reason, ReasonCode::Success);

@@ -16,7 +16,7 @@ use mqtt_protocol_core::mqtt::packet::{Properties, SubEntry, v3_1_1, v5_0};
 use crate::alias::Aliases;
 use crate::packet::*;
 use crate::wire_fault::{Cursor, fault, publish_fault};
-use crate::wire_properties::{Bag, block_bytes, check_canonical, text};
+use crate::wire_properties::{PropertySet, block_bytes, check_canonical, text};
 use crate::wire_v31::Protocol;
 use crate::{PacketError, ReasonCode, TopicName};
 
@@ -94,7 +94,7 @@ fn connect(body: &[u8]) -> Result<Packet, PacketError> {
             let (p, used) = v3_1_1::Connect::parse(body).map_err(|_| fault(version, kind, body))?;
             consumed(kind, body, used)?;
             let will = p.will_topic().zip(p.will_payload()).map(|(topic, payload)| {
-                will(topic, payload, p.will_qos() as u8, p.will_retain(), Bag::default())
+                will(topic, payload, p.will_qos() as u8, p.will_retain(), PropertySet::default())
             });
             Ok(Packet::Connect(Box::new(Connect {
                 version,
@@ -116,8 +116,8 @@ fn connect(body: &[u8]) -> Result<Packet, PacketError> {
                 let behind_props = 10 + block_bytes(kind, body, 10)?;
                 let will_props = behind_props + 2 + p.client_id().len();
                 check_canonical(kind, body, will_props, p.will_props())?;
-                let bag = Bag::from_list(p.will_props())?;
-                will(topic, payload, p.will_qos() as u8, p.will_retain(), bag)
+                let properties = PropertySet::from_list(p.will_props())?;
+                will(topic, payload, p.will_qos() as u8, p.will_retain(), properties)
             });
             Ok(Packet::Connect(Box::new(Connect {
                 version,
@@ -128,7 +128,7 @@ fn connect(body: &[u8]) -> Result<Packet, PacketError> {
                 username: p.user_name().map(text).transpose()?,
                 password: p.password().map(password),
                 will: will.transpose()?,
-                properties: Bag::from_list(p.props())?.into_connect(),
+                properties: PropertySet::from_list(p.props())?.into_connect(),
             })))
         }
     }
@@ -138,14 +138,20 @@ fn password(bytes: &[u8]) -> Password {
     Password(Bytes::copy_from_slice(bytes))
 }
 
-fn will(topic: &str, payload: &[u8], qos: u8, retain: bool, bag: Bag) -> Result<Will, PacketError> {
+fn will(
+    topic: &str,
+    payload: &[u8],
+    qos: u8,
+    retain: bool,
+    properties: PropertySet,
+) -> Result<Will, PacketError> {
     Ok(Will {
         topic: TopicName::parse(topic).map_err(PacketError::Topic)?,
         payload: Bytes::copy_from_slice(payload),
         qos: Qos::from_u8(qos).ok_or(PacketError::Qos)?,
         retain,
-        delay_secs: bag.will_delay_secs.unwrap_or(0),
-        properties: bag.into_message(),
+        delay_secs: properties.will_delay_secs.unwrap_or(0),
+        properties: properties.into_message(),
     })
 }
 
@@ -172,7 +178,7 @@ fn connack(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
             Connack {
                 session_present: p.session_present(),
                 reason: reason(kind, p.reason_code() as u8)?,
-                properties: Bag::from_list(p.props())?.into_connack(),
+                properties: PropertySet::from_list(p.props())?.into_connack(),
             }
         }
     };
@@ -204,20 +210,20 @@ fn publish(
     };
     // The codec library would copy the payload, so let it parse only the headers.
     let head = Arc::from(&body[..payload_at]);
-    let (topic, bag) = match version {
+    let (topic, properties) = match version {
         Version::V31 | Version::V311 => {
             let parsed = v3_1_1::Publish::parse(flags, head);
             let (p, _) = parsed.map_err(|_| publish_fault(version, body, properties_at))?;
-            (TopicName::parse(p.topic_name()), Bag::default())
+            (TopicName::parse(p.topic_name()), PropertySet::default())
         }
         Version::V5 => {
             let parsed = v5_0::Publish::parse(flags, head);
             let (p, _) = parsed.map_err(|_| publish_fault(version, body, properties_at))?;
             check_canonical(kind, body, properties_at, p.props())?;
-            (TopicName::parse(p.topic_name()), Bag::from_list(p.props())?)
+            (TopicName::parse(p.topic_name()), PropertySet::from_list(p.props())?)
         }
     };
-    let topic = match bag.topic_alias {
+    let topic = match properties.topic_alias {
         Some(alias) => aliases.resolve(alias, topic)?,
         None => topic.map_err(PacketError::Topic)?,
     };
@@ -233,8 +239,8 @@ fn publish(
         payload: Bytes::copy_from_slice(&body[payload_at..]),
         delivery,
         retain: flags & 1 != 0,
-        subscription_ids: bag.subscription_ids.clone(),
-        properties: bag.into_message(),
+        subscription_ids: properties.subscription_ids.clone(),
+        properties: properties.into_message(),
     }))
 }
 
@@ -281,19 +287,19 @@ fn notes(
 ) -> Result<(Option<String>, UserProperties), PacketError> {
     let Some(list) = list else { return Ok((None, UserProperties::new())) };
     check_canonical(kind, body, offset, list)?;
-    let bag = Bag::from_list(list)?;
-    Ok((bag.reason_string, bag.user))
+    let properties = PropertySet::from_list(list)?;
+    Ok((properties.reason_string, properties.user))
 }
 
 fn subscribe(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Subscribe;
     let packet_id = packet_id(kind, body)?;
-    let (entries, bag) = match version {
+    let (entries, properties) = match version {
         Version::V31 | Version::V311 => {
             let parsed = v3_1_1::Subscribe::parse(body);
             let (p, used) = parsed.map_err(|_| fault(version, kind, body))?;
             consumed(kind, body, used)?;
-            (p.entries().iter().map(|e| request(version, e)).collect(), Bag::default())
+            (p.entries().iter().map(|e| request(version, e)).collect(), PropertySet::default())
         }
         Version::V5 => {
             let parsed = v5_0::Subscribe::parse(body);
@@ -301,12 +307,12 @@ fn subscribe(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
             consumed(kind, body, used)?;
             check_canonical(kind, body, 2, p.props())?;
             let entries = p.entries().iter().map(|e| request(version, e)).collect();
-            (entries, Bag::from_list(p.props())?)
+            (entries, PropertySet::from_list(p.props())?)
         }
     };
     // MQTT allows at most one subscription identifier in a SUBSCRIBE (§3.8.2.1.2). The codec
     // library does not enforce this rule.
-    let subscription_id = match bag.subscription_ids[..] {
+    let subscription_id = match properties.subscription_ids[..] {
         [] => None,
         [id] => Some(id),
         _ => return Err(PacketError::PropertyTwice { id: 11 }),
@@ -316,7 +322,7 @@ fn subscribe(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
         packet_id,
         requests: requests?,
         subscription_id,
-        user: bag.user,
+        user: properties.user,
     }))
 }
 
@@ -387,7 +393,7 @@ fn unsubscribe(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
             consumed(kind, body, used)?;
             check_canonical(kind, body, 2, p.props())?;
             let filters = p.entries().iter().map(|entry| text(entry.as_str())).collect();
-            (filters, Bag::from_list(p.props())?.user)
+            (filters, PropertySet::from_list(p.props())?.user)
         }
     };
     let filters: Result<Vec<String>, PacketError> = filters;
@@ -424,19 +430,19 @@ fn disconnect(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
     }
     let (p, used) = v5_0::Disconnect::parse(body).map_err(|_| fault(version, kind, body))?;
     consumed(kind, body, used)?;
-    let bag = match p.props() {
+    let properties = match p.props() {
         Some(list) => {
             check_canonical(kind, body, 1, list)?;
-            Bag::from_list(list)?
+            PropertySet::from_list(list)?
         }
-        None => Bag::default(),
+        None => PropertySet::default(),
     };
     Ok(Packet::Disconnect(Disconnect {
         reason: reason(kind, p.reason_code().map_or(0, |code| code as u8))?,
-        session_expiry_secs: bag.session_expiry_secs,
-        reason_string: bag.reason_string,
-        server_reference: bag.server_reference,
-        user: bag.user,
+        session_expiry_secs: properties.session_expiry_secs,
+        reason_string: properties.reason_string,
+        server_reference: properties.server_reference,
+        user: properties.user,
     }))
 }
 
@@ -444,18 +450,18 @@ fn auth(body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Auth;
     let (p, used) = v5_0::Auth::parse(body).map_err(|_| fault(Version::V5, kind, body))?;
     consumed(kind, body, used)?;
-    let bag = match p.props() {
+    let properties = match p.props() {
         Some(list) => {
             check_canonical(kind, body, 1, list)?;
-            Bag::from_list(list)?
+            PropertySet::from_list(list)?
         }
-        None => Bag::default(),
+        None => PropertySet::default(),
     };
     Ok(Packet::Auth(Auth {
         reason: reason(kind, p.reason_code().map_or(0, |code| code as u8))?,
-        method: bag.authentication_method,
-        data: bag.authentication_data,
-        reason_string: bag.reason_string,
-        user: bag.user,
+        method: properties.authentication_method,
+        data: properties.authentication_data,
+        reason_string: properties.reason_string,
+        user: properties.user,
     }))
 }

@@ -13,7 +13,7 @@ use mqtt_protocol_core::mqtt::result_code::MqttError;
 use crate::alias::Alias;
 use crate::decoder::MAX_REMAINING_BYTES;
 use crate::packet::*;
-use crate::wire_properties::{List, clean, put};
+use crate::wire_properties::{PropertyList, clean, put};
 use crate::wire_v31::{PROTOCOL_BYTES, Protocol};
 use crate::{EncodeError, ReasonCode};
 
@@ -260,7 +260,7 @@ fn v5(packet: &Packet, out: &mut BytesMut) -> Result<(), EncodeError> {
         Packet::Connack(p) => {
             let builder = v5_0::Connack::builder().session_present(p.session_present);
             let builder = builder.reason_code(code(kind, p.reason)?);
-            let list = List::connack(&p.properties).map_err(&bad)?;
+            let list = PropertyList::connack(&p.properties).map_err(&bad)?;
             write(&builder.props(list.0).build().map_err(bad)?, out);
         }
         Packet::Publish(p) => publish_v5(p, None, out).map_err(bad)?,
@@ -269,7 +269,7 @@ fn v5(packet: &Packet, out: &mut BytesMut) -> Result<(), EncodeError> {
         Packet::Pubrel(p) => pubrel_v5(p, out)?,
         Packet::Pubcomp(p) => pubcomp_v5(p, out)?,
         Packet::Subscribe(p) => {
-            let mut list = List::default();
+            let mut list = PropertyList::default();
             let entries = entries(Version::V5, &p.requests).map_err(&bad)?;
             identifier(&mut list, p.subscription_id).map_err(&bad)?;
             list.user(&p.user).map_err(&bad)?;
@@ -277,20 +277,20 @@ fn v5(packet: &Packet, out: &mut BytesMut) -> Result<(), EncodeError> {
             write(&builder.props(list.0).entries(entries).build().map_err(bad)?, out);
         }
         Packet::Suback(p) => {
-            let list = List::ack(p.reason_string.as_deref(), &p.user).map_err(&bad)?;
+            let list = PropertyList::ack(p.reason_string.as_deref(), &p.user).map_err(&bad)?;
             let reasons = p.reasons.iter().map(|reason| code(kind, *reason));
             let builder = v5_0::Suback::builder().packet_id(p.packet_id.get()).props(list.0);
             let builder = builder.reason_codes(reasons.collect::<Result<_, _>>()?);
             write(&builder.build().map_err(bad)?, out);
         }
         Packet::Unsubscribe(p) => {
-            let list = List::ack(None, &p.user).map_err(&bad)?;
+            let list = PropertyList::ack(None, &p.user).map_err(&bad)?;
             let builder = v5_0::Unsubscribe::builder().packet_id(p.packet_id.get()).props(list.0);
             let builder = builder.entries(filters(p).map_err(&bad)?).map_err(&bad)?;
             write(&builder.build().map_err(bad)?, out);
         }
         Packet::Unsuback(p) => {
-            let list = List::ack(p.reason_string.as_deref(), &p.user).map_err(&bad)?;
+            let list = PropertyList::ack(p.reason_string.as_deref(), &p.user).map_err(&bad)?;
             let reasons = p.reasons.iter().map(|reason| code(kind, *reason));
             let builder = v5_0::Unsuback::builder().packet_id(p.packet_id.get()).props(list.0);
             let builder = builder.reason_codes(reasons.collect::<Result<_, _>>()?);
@@ -304,7 +304,7 @@ fn v5(packet: &Packet, out: &mut BytesMut) -> Result<(), EncodeError> {
     Ok(())
 }
 
-fn identifier(list: &mut List, id: Option<u32>) -> Result<(), MqttError> {
+fn identifier(list: &mut PropertyList, id: Option<u32>) -> Result<(), MqttError> {
     put!(list, SubscriptionIdentifier, id);
     Ok(())
 }
@@ -314,9 +314,9 @@ fn connect_v5(p: &Connect, out: &mut BytesMut) -> Result<(), MqttError> {
         .client_id(clean(&p.client_id)?)?
         .clean_start(p.clean_start)
         .keep_alive(p.keep_alive_secs)
-        .props(List::connect(&p.properties)?.0);
+        .props(PropertyList::connect(&p.properties)?.0);
     if let Some(will) = &p.will {
-        let mut list = List::default();
+        let mut list = PropertyList::default();
         let delay = (will.delay_secs > 0).then_some(will.delay_secs);
         put!(list, WillDelayInterval, delay);
         list.message(&will.properties)?;
@@ -348,7 +348,7 @@ pub(crate) fn aliased(packet: &Packet, alias: Alias, limit: usize, out: &mut Byt
 }
 
 fn publish_v5(p: &Publish, alias: Option<Alias>, out: &mut BytesMut) -> Result<(), MqttError> {
-    let mut list = List::default();
+    let mut list = PropertyList::default();
     list.message(&p.properties)?;
     for id in &p.subscription_ids {
         identifier(&mut list, Some(*id))?;
@@ -372,7 +372,8 @@ macro_rules! ack_v5 {
     ($name:ident, $kind:ident) => {
         fn $name(p: &Ack, out: &mut BytesMut) -> Result<(), EncodeError> {
             let kind = PacketKind::$kind;
-            let list = List::ack(p.reason_string.as_deref(), &p.user).map_err(field(kind))?;
+            let list =
+                PropertyList::ack(p.reason_string.as_deref(), &p.user).map_err(field(kind))?;
             let mut builder = v5_0::$kind::builder().packet_id(p.packet_id.get());
             if p.reason != ReasonCode::Success || !list.0.is_empty() {
                 builder = builder.reason_code(code(kind, p.reason)?);
@@ -405,8 +406,8 @@ fn disconnect_v5(p: &Disconnect, out: &mut BytesMut) -> Result<(), EncodeError> 
     Ok(())
 }
 
-fn disconnect_list(p: &Disconnect) -> Result<List, MqttError> {
-    let mut list = List::default();
+fn disconnect_list(p: &Disconnect) -> Result<PropertyList, MqttError> {
+    let mut list = PropertyList::default();
     put!(list, SessionExpiryInterval, p.session_expiry_secs);
     put!(list, ReasonString, p.reason_string.as_deref().map(clean).transpose()?);
     put!(list, ServerReference, p.server_reference.as_deref().map(clean).transpose()?);
@@ -422,8 +423,8 @@ fn auth_v5(p: &Auth, out: &mut BytesMut) -> Result<(), EncodeError> {
     Ok(())
 }
 
-fn auth_list(p: &Auth) -> Result<List, MqttError> {
-    let mut list = List::default();
+fn auth_list(p: &Auth) -> Result<PropertyList, MqttError> {
+    let mut list = PropertyList::default();
     list.authentication(p.method.as_deref(), p.data.as_ref())?;
     put!(list, ReasonString, p.reason_string.as_deref().map(clean).transpose()?);
     list.user(&p.user)?;

@@ -17,7 +17,7 @@ use crate::{PacketError, PacketKind, TopicName};
 /// The properties of one packet. The struct has a field for every property that MQTT defines. Most
 /// fields stay empty, because each kind of packet can contain only some of the properties.
 #[derive(Default)]
-pub(crate) struct Bag {
+pub(crate) struct PropertySet {
     pub(crate) connect: ConnectProperties,
     pub(crate) connack: ConnackProperties,
     pub(crate) message: MessageProperties,
@@ -38,14 +38,14 @@ pub(crate) fn text(text: &str) -> Result<String, PacketError> {
     if text.contains('\0') { Err(PacketError::Nul) } else { Ok(text.to_owned()) }
 }
 
-impl Bag {
+impl PropertySet {
     /// Builds the struct from a list of properties that the codec library has parsed.
     pub(crate) fn from_list(list: &[Property]) -> Result<Self, PacketError> {
-        let mut bag = Self::default();
+        let mut properties = Self::default();
         for property in list {
-            bag.take(property)?;
+            properties.take(property)?;
         }
-        Ok(bag)
+        Ok(properties)
     }
 
     fn take(&mut self, property: &Property) -> Result<(), PacketError> {
@@ -152,13 +152,13 @@ pub(crate) fn block_bytes(
     offset: usize,
 ) -> Result<usize, PacketError> {
     let rest = body.get(offset..).ok_or(PacketError::Malformed { kind })?;
-    let (told, length_bytes) = variable_byte_integer(rest)
+    let (declared, length_bytes) = variable_byte_integer(rest)
         .map_err(|_| PacketError::LeftOver { kind })?
         .ok_or(PacketError::Malformed { kind })?;
-    if told > MAX_PROPERTY_BYTES {
-        return Err(PacketError::PropertiesTooLong { told });
+    if declared > MAX_PROPERTY_BYTES {
+        return Err(PacketError::PropertiesTooLong { declared });
     }
-    let block = length_bytes + told as usize;
+    let block = length_bytes + declared as usize;
     if rest.len() < block { Err(PacketError::Malformed { kind }) } else { Ok(block) }
 }
 
@@ -238,7 +238,7 @@ pub(crate) const WILL_PROPERTIES: &[u8] = &[1, 2, 3, 8, 9, 24, 38];
 /// A builder for a property list in the codec library's format. Properties whose value is `None`
 /// are left out of the list.
 #[derive(Default)]
-pub(crate) struct List(pub(crate) Vec<Property>);
+pub(crate) struct PropertyList(pub(crate) Vec<Property>);
 
 /// Appends a property to a list if `$value` is `Some`. `$name` is the codec library's type for that
 /// property.
@@ -251,7 +251,7 @@ macro_rules! put {
 }
 pub(crate) use put;
 
-impl List {
+impl PropertyList {
     /// Adds user properties to the list, in order.
     pub(crate) fn user(&mut self, user: &UserProperties) -> Result<(), MqttError> {
         for (name, value) in user {

@@ -5,22 +5,22 @@
 //! as a drain begins, the node tells load balancers and the other nodes that it is out of service.
 //! A graceful shutdown has three steps:
 //!
-//! 1. `Step::Moving`: the draining node waits until its gateways have connected to other nodes. A
+//! 1. `DrainStep::MovingGateways`: the draining node waits until its gateways have connected to other nodes. A
 //!    gateway is considered connected to another node as soon as that node receives a PULL_DATA
 //!    from it. While waiting, the draining node keeps accepting uplinks from its gateways. It also
 //!    keeps relaying downlinks to its gateways, including downlinks from other nodes. If no other
 //!    node is available to take over the gateways, the draining node does not wait for them to
 //!    move.
-//! 2. `Step::Finishing`: the node finishes processing its pending uplinks. It no longer accepts
+//! 2. `DrainStep::Finishing`: the node finishes processing its pending uplinks. It no longer accepts
 //!    uplinks from gateways or acknowledges gateway packets. The node waits until every uplink that
 //!    it has accepted is committed and any resulting downlink is sent.
-//! 3. `Step::Parting`: as the last step of the shutdown, the node disconnects its MQTT clients. If
+//! 3. `DrainStep::Disconnecting`: as the last step of the shutdown, the node disconnects its MQTT clients. If
 //!    another node can take the MQTT clients immediately, the draining node disconnects them in an
 //!    earlier step.
 //!
 //! Each shutdown step has a time limit, because a node without a quorum would otherwise wait
 //! forever for its uplinks to be committed. An operator can also take a node out of service without
-//! shutting it down. The node then stays in `Step::Moving` until the operator puts it back into
+//! shutting it down. The node then stays in `DrainStep::MovingGateways` until the operator puts it back into
 //! service.
 
 use clock::{Duration, Instant, Now};
@@ -43,66 +43,74 @@ const BALANCER_NOTICES: Duration = Duration::from_secs(5);
 /// before it shuts down.
 const FINISHING_MAX: Duration = Duration::from_secs(5);
 /// Time limit during shutdown for flushing the remaining output to MQTT clients.
-const PARTING_MAX: Duration = Duration::from_secs(3);
+const DISCONNECTING_MAX: Duration = Duration::from_secs(3);
 /// How long a draining node waits for an MQTT client's in-flight messages to be acknowledged before
 /// it disconnects the client.
 const IN_FLIGHT_MAX: Duration = Duration::from_secs(1);
 /// A gateway that has sent no PULL_DATA for this long is probably switched off.
 const GATEWAY_SILENT: Duration = Duration::from_secs(30);
 /// How often a draining node checks whether its gateways have switched to another node.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// How often a node that is shutting down checks its progress during `Step::Finishing` and
-/// `Step::Parting`.
-const LOOK_OFTEN: Duration = Duration::from_millis(20);
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// How often a node that is shutting down checks its progress during `DrainStep::Finishing` and
+/// `DrainStep::Disconnecting`.
+const CHECK_OFTEN: Duration = Duration::from_millis(20);
 
 /// A step in draining a node. The module documentation describes the steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    Moving,
+enum DrainStep {
+    MovingGateways,
     Finishing,
-    Parting,
-    Over,
+    Disconnecting,
+    Done,
 }
 
 /// Tracks the progress of taking a node out of service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Drain {
-    step: Step,
+    step: DrainStep,
     /// Whether the process exits when the drain is complete.
     ends: bool,
     /// Whether the node starts again by itself when the drain is complete.
     restarts: bool,
     /// Time at which the node was taken out of service.
     began: Instant,
-    /// Time at which the node entered its current `Step`.
+    /// Time at which the node entered its current `DrainStep`.
     since: Instant,
     /// Time at which the node began to disconnect its MQTT clients.
-    parting_since: Option<Instant>,
-    /// Time of the next check on whether the node can advance to the next `Step`.
-    look_at: Instant,
+    disconnecting_since: Option<Instant>,
+    /// Time of the next check on whether the node can advance to the next `DrainStep`.
+    check_at: Instant,
 }
 
 impl Drain {
     /// Creates the state for a node that begins to drain at `now`.
     ///
     /// * `has_served`: whether the node was in service when the drain began. A node that was not
-    ///   serving has no gateways to wait for, so it skips `Step::Moving`.
+    ///   serving has no gateways to wait for, so it skips `DrainStep::MovingGateways`.
     const fn new(now: Instant, has_served: bool) -> Self {
-        let step = if has_served { Step::Moving } else { Step::Finishing };
-        let (began, since, look_at) = (now, now, now);
-        Self { step, ends: false, restarts: false, began, since, parting_since: None, look_at }
+        let step = if has_served { DrainStep::MovingGateways } else { DrainStep::Finishing };
+        let (began, since, check_at) = (now, now, now);
+        Self {
+            step,
+            ends: false,
+            restarts: false,
+            began,
+            since,
+            disconnecting_since: None,
+            check_at,
+        }
     }
 
     /// Returns whether the draining node still accepts uplinks directly from gateways.
     pub(crate) fn takes_frames(&self) -> bool {
-        self.step == Step::Moving
+        self.step == DrainStep::MovingGateways
     }
 
     /// Returns whether the draining node still accepts uplinks that are forwarded by other nodes.
     /// The other nodes stop forwarding new uplinks when they learn that this node is going out of
     /// service.
-    pub(crate) fn takes_over_frames(&self) -> bool {
-        self.step != Step::Over
+    pub(crate) fn takes_forwarded_frames(&self) -> bool {
+        self.step != DrainStep::Done
     }
 
     /// Returns whether the node is shutting down, rather than just being taken out of service.
@@ -113,24 +121,24 @@ impl Drain {
     /// Returns the time at which the node must next check whether the current drain step is
     /// complete.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        (self.step != Step::Over).then_some(self.look_at)
+        (self.step != DrainStep::Done).then_some(self.check_at)
     }
 
     /// Advances the graceful shutdown to its next step, if the current step is complete or has
     /// timed out.
     ///
-    /// * `is_held`: true if the shutdown is being held up by unfinished work, such as an
+    /// * `is_blocked`: true if the shutdown is being held up by unfinished work, such as an
     ///   uncommitted uplink.
-    /// * Returns the `Step` that the node has just entered, or `None` if the node stays in its
+    /// * Returns the `DrainStep` that the node has just entered, or `None` if the node stays in its
     ///   current step.
-    fn advance(&mut self, now: Instant, is_held: bool) -> Option<Step> {
+    fn advance(&mut self, now: Instant, is_blocked: bool) -> Option<DrainStep> {
         let (next, limit) = match self.step {
-            Step::Moving if self.ends => (Step::Finishing, MOVING_MAX),
-            Step::Finishing => (Step::Parting, FINISHING_MAX),
-            Step::Parting => (Step::Over, PARTING_MAX),
-            Step::Moving | Step::Over => return None,
+            DrainStep::MovingGateways if self.ends => (DrainStep::Finishing, MOVING_MAX),
+            DrainStep::Finishing => (DrainStep::Disconnecting, FINISHING_MAX),
+            DrainStep::Disconnecting => (DrainStep::Done, DISCONNECTING_MAX),
+            DrainStep::MovingGateways | DrainStep::Done => return None,
         };
-        if is_held && now.since(self.since) < limit {
+        if is_blocked && now.since(self.since) < limit {
             return None;
         }
         (self.step, self.since) = (next, now);
@@ -143,17 +151,17 @@ impl Drain {
     /// * Returns `Some(true)` to disconnect all clients, or `Some(false)` to disconnect only the
     ///   clients that have no messages in flight. Returns `None` if no client should be
     ///   disconnected yet.
-    fn parts(&mut self, now: Instant, elsewhere: bool) -> Option<bool> {
-        if !elsewhere && self.step != Step::Parting {
+    fn should_disconnect(&mut self, now: Instant, elsewhere: bool) -> Option<bool> {
+        if !elsewhere && self.step != DrainStep::Disconnecting {
             return None;
         }
-        let since = *self.parting_since.get_or_insert(now);
+        let since = *self.disconnecting_since.get_or_insert(now);
         Some(now.since(since) >= IN_FLIGHT_MAX)
     }
 
-    fn look_again(&mut self, now: Instant) {
-        let pause = if self.step == Step::Moving { LOOK_EVERY } else { LOOK_OFTEN };
-        self.look_at = now + pause;
+    fn schedule_check(&mut self, now: Instant) {
+        let pause = if self.step == DrainStep::MovingGateways { CHECK_EVERY } else { CHECK_OFTEN };
+        self.check_at = now + pause;
     }
 }
 
@@ -178,11 +186,11 @@ impl Node {
         drain.ends |= ends;
         // A request to stop wins over a pending restart.
         drain.restarts &= !ends;
-        if drain.step == Step::Over {
+        if drain.step == DrainStep::Done {
             self.effects.push_back(Effect::Drained);
         }
         self.phase = Phase::Draining(drain);
-        self.go_on_draining(now);
+        self.continue_drain(now);
     }
 
     /// Drains this node as for a shutdown, and then emits [`Effect::Restart`].
@@ -191,7 +199,7 @@ impl Node {
         let Phase::Draining(drain) = &mut self.phase else { return };
         (drain.ends, drain.restarts) = (true, true);
         if sabotage::planted(Bug::RestartUndrained) {
-            drain.step = Step::Over;
+            drain.step = DrainStep::Done;
             self.effects.push_back(Effect::Restart);
         }
     }
@@ -199,7 +207,7 @@ impl Node {
     /// Stops taking frames at once, and buffers those that are not committed yet. This is for a
     /// node that must restart without a drain, because it changes its cluster.
     pub(crate) fn buffer_frames(&mut self, now: Now) {
-        if !matches!(self.phase, Phase::Draining(Drain { step: Step::Over, .. })) {
+        if !matches!(self.phase, Phase::Draining(Drain { step: DrainStep::Done, .. })) {
             self.halted = true;
             self.announce();
             self.mac.buffer_uncommitted(now);
@@ -220,61 +228,61 @@ impl Node {
         if let Phase::Draining(drain) = self.phase
             && drain.poll_timeout().is_some_and(|at| at <= now.instant)
         {
-            self.go_on_draining(now);
+            self.continue_drain(now);
         }
     }
 
-    fn go_on_draining(&mut self, now: Now) {
+    fn continue_drain(&mut self, now: Now) {
         let Phase::Draining(mut drain) = self.phase else { return };
-        self.part(now, &mut drain);
+        self.disconnect_clients(now, &mut drain);
         loop {
-            let is_held = self.is_held(now.instant, &drain);
-            let Some(step) = drain.advance(now.instant, is_held) else { break };
+            let is_blocked = self.is_blocked(now.instant, &drain);
+            let Some(step) = drain.advance(now.instant, is_blocked) else { break };
             match step {
-                Step::Finishing => {
+                DrainStep::Finishing => {
                     self.gateways.set_acknowledging(Acknowledging::Nothing);
-                    if is_held {
+                    if is_blocked {
                         tracing::info!("not all gateways have turned to another node in time");
                     }
                 }
-                Step::Parting => {
+                DrainStep::Disconnecting => {
                     let downlinks = self.gateways.scheduled();
                     if downlinks > 0 {
                         tracing::warn!(downlinks, "downlinks are due after the stop: not sent");
                     }
-                    if is_held {
-                        let frames = self.mac.frames_in_hand();
+                    if is_blocked {
+                        let frames = self.mac.frames_in_progress();
                         tracing::warn!(frames, "the log has not decided all frames in time");
                         self.mac.buffer_uncommitted(now);
                     }
-                    self.part(now, &mut drain);
+                    self.disconnect_clients(now, &mut drain);
                 }
-                Step::Over if drain.restarts => self.effects.push_back(Effect::Restart),
-                Step::Over => self.effects.push_back(Effect::Drained),
-                Step::Moving => {}
+                DrainStep::Done if drain.restarts => self.effects.push_back(Effect::Restart),
+                DrainStep::Done => self.effects.push_back(Effect::Drained),
+                DrainStep::MovingGateways => {}
             }
         }
-        drain.look_again(now.instant);
+        drain.schedule_check(now.instant);
         self.phase = Phase::Draining(drain);
     }
 
     /// Disconnects the draining node's MQTT clients if it is time to do so. Clients with messages
     /// in flight get a short grace period. If no other node is in service, the clients stay
     /// connected until the final step of the shutdown.
-    fn part(&mut self, now: Now, drain: &mut Drain) {
-        let parts = drain.parts(now.instant, self.peers.has_server());
-        self.broker.set_serving(parts.is_none() && !drain.ends);
-        if let Some(all) = parts {
-            self.broker.send_away(BrokerView { now, state: &self.state }, all);
+    fn disconnect_clients(&mut self, now: Now, drain: &mut Drain) {
+        let should_disconnect = drain.should_disconnect(now.instant, self.peers.has_server());
+        self.broker.set_serving(should_disconnect.is_none() && !drain.ends);
+        if let Some(all) = should_disconnect {
+            self.broker.disconnect_for_drain(BrokerView { now, state: &self.state }, all);
         }
     }
 
     /// Returns whether unfinished work is holding up the node's graceful shutdown. Depending on the
     /// step, the node waits for gateways to switch nodes, for uplinks to be processed, or for MQTT
     /// clients to disconnect.
-    fn is_held(&self, now: Instant, drain: &Drain) -> bool {
+    fn is_blocked(&self, now: Instant, drain: &Drain) -> bool {
         match drain.step {
-            Step::Moving => {
+            DrainStep::MovingGateways => {
                 let draining = now.since(drain.began);
                 let stays = |(gateway, known): (GatewayEui, KnownGateway)| {
                     let own = known.path_at.map(|at| now.since(at));
@@ -287,18 +295,18 @@ impl Node {
                 };
                 drain.ends && self.peers.has_server() && self.gateways.registered().any(stays)
             }
-            Step::Finishing if sabotage::planted(Bug::FramesDroppedAtStop) => false,
-            Step::Finishing => {
-                let sends = !self.orders.is_empty() || self.gateways.scheduled() > 0;
+            DrainStep::Finishing if sabotage::planted(Bug::FramesDroppedAtStop) => false,
+            DrainStep::Finishing => {
+                let sends = !self.peer_downlinks.is_empty() || self.gateways.scheduled() > 0;
                 self.mac.is_busy(now) || sends || self.api.is_writing()
             }
             // Without a quorum, the clients' disconnections cannot be committed, so the node does
             // not wait for those commits. The cluster marks the node's MQTT clients as disconnected
             // when it learns that the node has rebooted.
-            Step::Parting => {
+            DrainStep::Disconnecting => {
                 self.broker.has_connections() || self.quorum && self.broker.is_writing()
             }
-            Step::Over => false,
+            DrainStep::Done => false,
         }
     }
 }
@@ -312,13 +320,13 @@ mod tests {
     }
 
     /// Simulates a node's graceful shutdown. The simulated node is busy until the clock reaches
-    /// `held_until`. A busy node stays in each shutdown step until the step's timeout expires.
+    /// `blocked_until`. A busy node stays in each shutdown step until the step's timeout expires.
     /// Returns the time at which each shutdown step begins. All times are in milliseconds.
-    fn steps(held_until: u64) -> Vec<(u64, Step)> {
+    fn steps(blocked_until: u64) -> Vec<(u64, DrainStep)> {
         let mut drain = Drain { ends: true, ..Drain::new(at(0), true) };
         let mut steps = Vec::new();
         for millis in (0..60_000).step_by(10) {
-            while let Some(step) = drain.advance(at(millis), millis < held_until) {
+            while let Some(step) = drain.advance(at(millis), millis < blocked_until) {
                 steps.push((millis, step));
             }
         }
@@ -327,7 +335,7 @@ mod tests {
 
     #[test]
     fn a_node_that_nothing_holds_stops_at_once_and_any_other_in_limited_time() {
-        let all = [Step::Finishing, Step::Parting, Step::Over];
+        let all = [DrainStep::Finishing, DrainStep::Disconnecting, DrainStep::Done];
         let at = |times: [u64; 3]| times.into_iter().zip(all).collect::<Vec<_>>();
         assert_eq!(steps(0), at([0, 0, 0]));
         assert_eq!(steps(300), at([300, 300, 300]));
@@ -340,21 +348,25 @@ mod tests {
         assert_eq!(drain.advance(at(3_600_000), false), None);
         assert!(drain.takes_frames());
         drain.ends = true;
-        assert_eq!(drain.advance(at(3_600_000), true), Some(Step::Finishing), "it has waited");
-        assert!(!drain.takes_frames() && drain.takes_over_frames());
+        assert_eq!(drain.advance(at(3_600_000), true), Some(DrainStep::Finishing), "it has waited");
+        assert!(!drain.takes_frames() && drain.takes_forwarded_frames());
     }
 
     #[test]
     fn clients_go_when_another_node_serves_or_when_the_frames_are_finished() {
         let mut drain = Drain { ends: true, ..Drain::new(at(0), true) };
-        assert_eq!(drain.parts(at(0), false), None);
-        assert_eq!(drain.parts(at(10), true), Some(false), "only those without messages in flight");
-        assert_eq!(drain.parts(at(1_010), true), Some(true));
+        assert_eq!(drain.should_disconnect(at(0), false), None);
+        assert_eq!(
+            drain.should_disconnect(at(10), true),
+            Some(false),
+            "only those without messages in flight"
+        );
+        assert_eq!(drain.should_disconnect(at(1_010), true), Some(true));
         let mut alone = Drain { ends: true, ..Drain::new(at(0), true) };
-        for step in [Step::Finishing, Step::Parting] {
-            assert_eq!(alone.parts(at(0), false), None);
+        for step in [DrainStep::Finishing, DrainStep::Disconnecting] {
+            assert_eq!(alone.should_disconnect(at(0), false), None);
             assert_eq!(alone.advance(at(0), false), Some(step));
         }
-        assert_eq!(alone.parts(at(0), false), Some(false));
+        assert_eq!(alone.should_disconnect(at(0), false), Some(false));
     }
 }

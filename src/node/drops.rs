@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use clock::{Duration, Instant, Now, WallTime};
-use mac::{UplinkError, Verdict, What};
-use store::{Dropped, Event, EventRow};
+use mac::{FrameOutcome, FrameReport, UplinkError};
+use store::{Dropped, Event, EventRecord};
 
 use crate::api::wire::{DropInfo, Metric, MetricKind};
-use crate::broker::Note;
+use crate::broker::Incident;
 use crate::machine::{Node, Phase};
 use crate::metrics::number;
 use crate::show;
@@ -115,7 +115,7 @@ impl DropReason {
 }
 
 #[derive(Debug)]
-struct Tally {
+struct DropCount {
     count: u64,
     last: (Instant, WallTime),
     subject: String,
@@ -123,7 +123,7 @@ struct Tally {
 
 /// The drops since the node started, by reason.
 #[derive(Debug, Default)]
-pub(crate) struct Drops(BTreeMap<DropReason, Tally>);
+pub(crate) struct Drops(BTreeMap<DropReason, DropCount>);
 
 impl Drops {
     /// Counts drops.
@@ -140,11 +140,11 @@ impl Drops {
         }
         let count = known.map_or(0, |tally| tally.count).saturating_add(count);
         let (last, subject) = ((now.instant, now.wall), subject.to_owned());
-        self.0.insert(reason, Tally { count, last, subject });
+        self.0.insert(reason, DropCount { count, last, subject });
     }
 
     pub(crate) fn list(&self) -> Vec<DropInfo> {
-        let info = |(reason, tally): (&DropReason, &Tally)| {
+        let info = |(reason, tally): (&DropReason, &DropCount)| {
             let (label, what, advice) = reason.describe();
             DropInfo {
                 reason: label.to_owned(),
@@ -172,7 +172,12 @@ impl Drops {
 impl Node {
     /// Counts what a log entry has dropped. A starting node replays entries that it has counted
     /// before.
-    pub(crate) fn count_applied_drops(&mut self, now: Now, dropped: &[Dropped], rows: &[EventRow]) {
+    pub(crate) fn count_applied_drops(
+        &mut self,
+        now: Now,
+        dropped: &[Dropped],
+        events: &[EventRecord],
+    ) {
         if self.phase == Phase::Starting {
             return;
         }
@@ -190,21 +195,21 @@ impl Node {
                 self.broker.count_dropped(count);
             }
         }
-        for row in rows {
-            if let Event::Log { context, .. } = &row.event
+        for record in events {
+            if let Event::Log { context, .. } = &record.event
                 && context.contains_key("queue_item_id")
             {
-                let device = row.device.dev_eui.to_string();
+                let device = record.device.dev_eui.to_string();
                 self.metrics.drops.add(now, DropReason::DownlinkDiscarded, 1, &device);
             }
         }
     }
 
     /// Counts a verified uplink that does not become an event, if the verdict reports one.
-    pub(crate) fn count_dropped_uplink(&mut self, now: Now, verdict: &Verdict) {
-        let reason = if matches!(verdict.what, What::Dropped { .. }) {
+    pub(crate) fn count_dropped_uplink(&mut self, now: Now, verdict: &FrameReport) {
+        let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
             DropReason::UplinkBufferFull
-        } else if matches!(verdict.what, What::Refused(UplinkError::Gone { .. })) {
+        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
             DropReason::UplinkDeviceGone
         } else {
             return;
@@ -223,12 +228,14 @@ impl Node {
             self.metrics.add("tern_mqtt_refused_total", label, count);
             self.metrics.drops.add(now, reason, count, "");
         }
-        for note in self.broker.take_notes() {
-            let (name, reason) = show::note_metric(&note);
+        for note in self.broker.take_incidents() {
+            let (name, reason) = show::incident_metric(&note);
             self.metrics.count(name, reason);
-            if let Note::NotAllowed { name, .. } = &note {
+            if let Incident::NotAllowed { name, .. } = &note {
                 self.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
-            } else if let Note::NoRoom { name, .. } | Note::BadCommand { topic: name, .. } = &note {
+            } else if let Incident::QuotaExceeded { name, .. }
+            | Incident::BadCommand { topic: name, .. } = &note
+            {
                 self.metrics.drops.add(now, DropReason::MessageRefused, 1, name);
             }
             if let Some(line) = show::broker(now, &note) {

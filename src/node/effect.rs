@@ -5,9 +5,9 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use store::{EventRow, Proposal, Reply, RequestId};
+use store::{EventRecord, Proposal, Reply, RequestId};
 
-use crate::api::{ApiError, Outcome, Question, Scan};
+use crate::api::{ApiError, ListRequest, Outcome, Scan};
 use crate::input::{CallId, StreamId, Token};
 
 /// An action that the node asks the I/O layer to perform, such as sending a datagram or writing to
@@ -50,15 +50,15 @@ pub enum Effect {
         /// The response to send.
         result: Result<Outcome, ApiError>,
     },
-    /// Compute the response to an API call by calling the [`Question::answer`] method, and send the
+    /// Compute the response to an API call by calling the [`ListRequest::answer`] method, and send the
     /// response to the client. Computing the response can be slow, so the I/O layer must do it
     /// outside the node's main loop.
-    Look {
+    RunList {
         /// The API call to respond to.
         call: CallId,
         /// The API query, such as "list devices". The query carries all the data that is needed to
         /// compute its response.
-        question: Box<Question>,
+        request: Box<ListRequest>,
     },
     /// Propose a command for the Raft log. If the command is committed, the node receives it in a
     /// log entry through [`crate::Node::apply`]. If the proposal fails, the node receives
@@ -68,10 +68,10 @@ pub enum Effect {
     /// proposal to the Raft log.
     Withdraw(RequestId),
     /// Write `value` under `key` in the cursor table, which is the node's local key-value store on
-    /// disk. After the fsync, the I/O layer must send [`crate::Input::CursorPersisted`] to the
+    /// disk. After the fsync, the I/O layer must send [`crate::Input::RecordPersisted`] to the
     /// node. The I/O layer must not reorder writes to the same key.
-    PersistCursor {
-        /// A request ID, which the I/O layer passes back in [`crate::Input::CursorPersisted`].
+    PersistRecord {
+        /// A request ID, which the I/O layer passes back in [`crate::Input::RecordPersisted`].
         token: Token,
         /// The key of the record to write.
         key: Vec<u8>,
@@ -80,7 +80,7 @@ pub enum Effect {
     },
     /// Delete a record from the node's local key-value store on disk. The deletion does not have to
     /// be made durable immediately.
-    ForgetCursor {
+    DeleteRecord {
         /// The key of the record to delete.
         key: Vec<u8>,
     },
@@ -103,7 +103,7 @@ pub enum Effect {
     },
     /// Send a message to the state machine of another node. If there is no connection to the
     /// destination node, drop the message.
-    Tell {
+    SendPeer {
         /// Raft ID of the destination node.
         to: u64,
         /// The encoded message. The destination node receives the message as
@@ -118,10 +118,10 @@ pub enum Effect {
         /// The API call to respond to.
         call: CallId,
         /// The operation to carry out.
-        ask: ClusterAsk,
+        request: ClusterRequest,
     },
     /// If this node is the leader, transfer the leadership to another node.
-    HandOver,
+    TransferLeadership,
     /// The node's graceful shutdown has completed or timed out. The process can now exit. The node
     /// emits this effect in response to every [`crate::Input::Stop`].
     Drained,
@@ -152,7 +152,7 @@ pub enum Effect {
 
 /// The cluster management operations that can be requested through the API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClusterAsk {
+pub enum ClusterRequest {
     /// List the members of the cluster and the state of each member.
     Describe,
     /// Connect to each address found by node discovery, and report the results.
@@ -177,7 +177,7 @@ pub enum ClusterAsk {
         finish: bool,
     },
     /// Change the cluster cookie (the shared secret) on all members.
-    RotateCookie(cluster::rotation::Order),
+    RotateCookie(cluster::rotation::RotationRequest),
     /// Leave the cluster.
     Leave,
     /// Create a new cluster on a node that has left its old cluster.
@@ -221,9 +221,9 @@ impl core::fmt::Debug for Secret {
 /// The result of applying Raft log entries. The I/O layer stores the new event rows together with
 /// the index of the last applied entry.
 #[derive(Debug, Default)]
-pub struct AppliedRows {
+pub struct AppliedEvents {
     /// New rows for the event log.
-    pub rows: Vec<EventRow>,
+    pub events: Vec<EventRecord>,
     /// The I/O layer is allowed to delete all event log rows whose sequence number is below this
     /// value.
     pub drop_below: Option<u64>,

@@ -18,7 +18,7 @@ use lorawan::{CodeRate, LrFhssCodeRate, Modulation};
 use mac::Reception;
 use serde::Serialize;
 use store::model::{Location, Tags};
-use store::{DeviceInfo, Event, EventRow, LogCode, LogLevel, TxAckEvent, UpEvent};
+use store::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent};
 
 /// Returns an event's kind, such as `up` or `join`, which is also the last level of the event's
 /// MQTT topic.
@@ -34,20 +34,21 @@ pub const fn kind(event: &Event) -> &'static str {
 }
 
 /// Returns the MQTT topic of an event.
-pub fn topic(row: &EventRow) -> String {
-    let DeviceInfo { application_id, dev_eui, .. } = &*row.device;
-    format!("application/{application_id}/device/{dev_eui}/event/{}", kind(&row.event))
+pub fn topic(record: &EventRecord) -> String {
+    let DeviceInfo { application_id, dev_eui, .. } = &*record.device;
+    format!("application/{application_id}/device/{dev_eui}/event/{}", kind(&record.event))
 }
 
 /// Returns the topic and the payload of the MQTT message for an event.
-pub fn topic_and_json(row: &EventRow) -> (String, Vec<u8>) {
-    let json = serde_json::to_vec(&Message::of(row));
-    (topic(row), json.expect("text keys and finite numbers always have a JSON"))
+pub fn topic_and_json(record: &EventRecord) -> (String, Vec<u8>) {
+    let json = serde_json::to_vec(&EventJson::of(record));
+    (topic(record), json.expect("text keys and finite numbers always have a JSON"))
 }
 
 /// Converts an event to a `serde_json::Value`.
-pub fn body(row: &EventRow) -> serde_json::Value {
-    serde_json::to_value(Message::of(row)).expect("text keys and finite numbers always have a JSON")
+pub fn body(record: &EventRecord) -> serde_json::Value {
+    serde_json::to_value(EventJson::of(record))
+        .expect("text keys and finite numbers always have a JSON")
 }
 
 /// Converts the battery level in a DevStatusAns to percent.
@@ -71,14 +72,14 @@ pub fn log_event(
     description: &str,
     context: &Tags,
 ) -> (String, Vec<u8>) {
-    let message = Message {
+    let message = EventJson {
         time: Some(time),
         device_info: Some(DeviceInfoJson::of(device)),
         level: Some(level_name(level)),
         code: Some(code_name(code)),
         description: Some(description.to_owned()),
         context: Some(context.clone()),
-        ..Message::default()
+        ..EventJson::default()
     };
     let topic =
         format!("application/{}/device/{}/event/log", device.application_id, device.dev_eui);
@@ -97,7 +98,7 @@ fn unset<T: Default + PartialEq>(value: &T) -> bool {
 /// the protobuf messages.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Message {
+struct EventJson {
     #[serde(skip_serializing_if = "unset")]
     deduplication_id: String,
     #[serde(skip_serializing_if = "unset")]
@@ -252,16 +253,16 @@ struct Delay {
     delay: String,
 }
 
-impl Message {
-    fn of(row: &EventRow) -> Self {
-        let device = &row.device;
+impl EventJson {
+    fn of(record: &EventRecord) -> Self {
+        let device = &record.device;
         let message = Self {
-            deduplication_id: row.id.to_string(),
-            time: Some(row.time),
+            deduplication_id: record.id.to_string(),
+            time: Some(record.time),
             device_info: Some(DeviceInfoJson::of(device)),
             ..Self::default()
         };
-        match &row.event {
+        match &record.event {
             Event::Up(up) => message.up(up, &device.region),
             Event::Join { dev_addr } => Self {
                 dev_addr: dev_addr.to_string(),
@@ -355,25 +356,25 @@ impl DeviceInfoJson {
 }
 
 impl RxInfo {
-    fn of((heard, location): (&Reception, Option<Location>)) -> Self {
+    fn of((reception, location): (&Reception, Option<Location>)) -> Self {
         Self {
-            gateway_id: heard.gateway.to_string(),
-            uplink_id: heard.uplink_id,
-            gw_time: heard.gw_time,
-            ns_time: heard.ns_time,
-            time_since_gps_epoch: heard.gps_micros.map(duration_text),
-            rssi: heard.known_rssi_dbm(),
-            snr: heard.known_snr_ddb().map(|snr| f64::from(snr) / 10.0),
-            channel: heard.channel,
-            rf_chain: heard.rf_chain,
-            antenna: heard.antenna,
+            gateway_id: reception.gateway.to_string(),
+            uplink_id: reception.uplink_id,
+            gw_time: reception.gw_time,
+            ns_time: reception.ns_time,
+            time_since_gps_epoch: reception.gps_micros.map(duration_text),
+            rssi: reception.known_rssi_dbm(),
+            snr: reception.known_snr_ddb().map(|snr| f64::from(snr) / 10.0),
+            channel: reception.channel,
+            rf_chain: reception.rf_chain,
+            antenna: reception.antenna,
             location: location.map(|Location { latitude, longitude, altitude }| LocationJson {
                 latitude,
                 longitude,
                 altitude,
             }),
-            context: STANDARD.encode(heard.tmst.to_be_bytes()),
-            crc_status: if heard.crc_ok { "CRC_OK" } else { "" },
+            context: STANDARD.encode(reception.tmst.to_be_bytes()),
+            crc_status: if reception.crc_ok { "CRC_OK" } else { "" },
         }
     }
 }

@@ -36,8 +36,8 @@ fn device_json() -> serde_json::Value {
     })
 }
 
-fn row(event: Event) -> EventRow {
-    EventRow {
+fn row(event: Event) -> EventRecord {
+    EventRecord {
         sequence: 1,
         id: Id([4; 16]),
         time: WallTime::from_unix_micros(1_795_176_000_250_000),
@@ -72,7 +72,7 @@ fn an_uplink_has_every_field() {
             antenna: 0,
             tmst: 1_000_000,
             crc_ok: true,
-            untold: None,
+            missing: None,
         }],
         frequency_hz: 868_100_000,
         modulation: LORA,
@@ -122,7 +122,7 @@ fn zero_and_false_are_values() {
         antenna: 0,
         tmst: 0,
         crc_ok: false,
-        untold: None,
+        missing: None,
     };
     let heard = |locations| {
         row(Event::Up(Box::new(UpEvent {

@@ -7,7 +7,7 @@ use store::MemberStatus;
 use crate::api::NodeView;
 use crate::api::wire::{Metric, NodeState};
 use crate::metrics::{READY, gauge, gauge_by, number};
-use crate::views::NodeFacts;
+use crate::views::LocalView;
 
 /// The member statuses, in the order in which the `tern_cluster_members` gauge lists them. Nodes
 /// with the status `Revoked` are no longer members, so the gauge does not count them.
@@ -22,23 +22,23 @@ const STATUSES: [MemberStatus; 6] = [
 
 /// Values that other parts of the node compute for the gauges.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Readings {
+pub(crate) struct GaugeValues {
     /// Whether this node is in contact with a majority of the voters.
     pub(crate) has_quorum: bool,
     /// Whether this node is the leader of the cluster.
     pub(crate) leads: bool,
     /// Number of device frames that this node is currently processing.
-    pub(crate) frames_in_hand: usize,
+    pub(crate) frames_in_flight: usize,
     /// Statistics on the uplinks that are buffered on disk until the cluster can commit them.
-    pub(crate) kept: mac::HoldFigures,
+    pub(crate) buffer: mac::BufferStats,
     /// Number of MQTT clients that are logged in on this node.
     pub(crate) mqtt_clients: usize,
 }
 
-impl NodeFacts<'_> {
+impl LocalView<'_> {
     /// Returns all gauges of the node.
     pub(crate) fn gauges(&self) -> Vec<Metric> {
-        let (state, readings) = (self.replicated, self.readings);
+        let (state, readings) = (self.replicated, self.gauges);
         let uptime_s = number(self.now.instant.as_micros()) / 1e6;
         vec![
             gauge("tern_uptime_seconds", "Time since the node started.", uptime_s),
@@ -78,17 +78,17 @@ impl NodeFacts<'_> {
             gauge(
                 "tern_frames_in_hand",
                 "Frames of devices that this node still handles.",
-                number(readings.frames_in_hand),
+                number(readings.frames_in_flight),
             ),
             gauge(
                 "tern_frames_kept",
                 "Frames of devices that wait on this node's disk, because the log does not decide.",
-                number(readings.kept.frames),
+                number(readings.buffer.frames),
             ),
             gauge(
                 "tern_frames_kept_bytes",
                 "Memory and disk space of the frames that wait, in bytes.",
-                number(readings.kept.bytes),
+                number(readings.buffer.bytes),
             ),
         ]
     }
@@ -130,30 +130,30 @@ mod tests {
     use std::collections::BTreeMap;
 
     use clock::{Duration, Instant, Now, WallTime};
-    use gateway::semtech::{Head, Version, encode_pull_data};
+    use gateway::semtech::{Header, Version, encode_pull_data};
     use lorawan::{GatewayEui, NetId};
     use mac::MacConfig;
     use store::model::{PasswordHash, Tenant, User};
-    use store::{Entry, Id, Nameplate, NodeId};
+    use store::{Entry, Id, NodeId, NodeIdentity};
 
     use super::number;
     use crate::api::wire::{self, NodeInfo};
     use crate::api::{ApiSettings, Credentials, Operation, Outcome};
     use crate::broker::BrokerConfig;
     use crate::vault::Vault;
-    use crate::{CallId, Config, Effect, Founding, Input, Node};
+    use crate::{BootstrapConfig, CallId, Config, Effect, Input, Node};
 
     /// A test fixture for a single-node cluster, which commits each proposal immediately.
-    struct Alone {
+    struct SingleNode {
         node: Node,
         /// Time since the node started, in seconds.
         uptime_s: u64,
         index: u64,
         calls: u64,
-        answer: Option<Outcome>,
+        response: Option<Outcome>,
     }
 
-    impl Alone {
+    impl SingleNode {
         fn new() -> Self {
             let (node, net_id) = (NodeId(1), NetId::default());
             let admin = User {
@@ -177,9 +177,9 @@ mod tests {
                 broker: BrokerConfig::new(node),
                 api: ApiSettings { region, channels: None, net_id, mqtt_port: 1_883 },
                 ticktime: Duration::from_secs(10),
-                rules: crate::rules::Rules::default(),
-                plate: Nameplate::default(),
-                founding: Some(Founding {
+                rules: crate::rules::MemberSettings::default(),
+                identity: NodeIdentity::default(),
+                bootstrap: Some(BootstrapConfig {
                     cluster_id: None,
                     founders: Vec::new(),
                     cluster_name: "test".to_owned(),
@@ -189,7 +189,7 @@ mod tests {
                 info: NodeInfo::default(),
             };
             let node = Node::new(config, 1, [3; 32]);
-            Self { node, uptime_s: 90, index: 0, calls: 0, answer: None }
+            Self { node, uptime_s: 90, index: 0, calls: 0, response: None }
         }
 
         fn handle(&mut self, input: Input) {
@@ -202,7 +202,7 @@ mod tests {
                     let entry = Entry { wall, elapsed_micros: 0, proposals: vec![proposal] };
                     self.node.apply(now, self.index, &entry).unwrap();
                 } else if let Effect::Reply { result, .. } = effect {
-                    self.answer = Some(result.unwrap());
+                    self.response = Some(result.unwrap());
                 }
             }
         }
@@ -211,7 +211,7 @@ mod tests {
             self.calls += 1;
             let (call, credentials) = (CallId(self.calls), Credentials::Local);
             self.handle(Input::Call { call, credentials, operation });
-            self.answer.take().expect("this call is answered at once")
+            self.response.take().expect("this call is answered at once")
         }
 
         /// Returns the value of each metric sample. Each map key is the metric's name followed by
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn the_gauges_follow_the_node_and_its_cluster() {
-        let mut alone = Alone::new();
+        let mut alone = SingleNode::new();
         let values = alone.values();
         for name in ["tern_ready", "tern_quorum", "tern_leader", "tern_cluster_members up"] {
             assert_eq!(values[name], 0.0, "{name} before the founding");
@@ -242,7 +242,7 @@ mod tests {
             let gateway = wire::Gateway { gateway_id, name, ..wire::Gateway::default() };
             alone.call(Operation::CreateGateway(gateway));
         }
-        let head = Head { version: Version::V2, token: 1, gateway: gateways[0] };
+        let head = Header { version: Version::V2, token: 1, gateway: gateways[0] };
         let (from, bytes) = (([192, 0, 2, 1], 1_700).into(), encode_pull_data(head).into());
         alone.handle(Input::Datagram { listener: 0, from, bytes });
         let values = alone.values();

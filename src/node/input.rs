@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use store::{EventRow, RequestId};
+use store::{EventRecord, RequestId};
 
 use crate::api::{Credentials, Operation, Scan};
 
@@ -29,9 +29,9 @@ pub enum Token {
     /// Identifies a request made by the MQTT broker.
     Broker(u64),
     /// Identifies a request made by the `mac` crate, which handles LoRaWAN frames.
-    Radio(u64),
+    Mac(u64),
     /// Identifies a request to buffer an uplink on disk until the cluster can commit it.
-    Hold(u64),
+    Buffer(u64),
 }
 
 /// The reason why a Raft proposal failed.
@@ -133,7 +133,7 @@ pub enum Input {
     /// A record that the node asked to persist is now durable on disk. The node sends a downlink
     /// only after the I/O layer has confirmed that the downlink's frame counter is recorded on
     /// disk.
-    CursorPersisted {
+    RecordPersisted {
         /// The request ID that the node passed in [`crate::Effect::PersistCursor`].
         token: Token,
     },
@@ -142,7 +142,7 @@ pub enum Input {
         /// The request ID that the node passed in [`crate::Effect::ReadEvents`].
         token: Token,
         /// The event log rows, ordered by sequence number.
-        rows: Vec<EventRow>,
+        events: Vec<EventRecord>,
     },
     /// The I/O layer has scanned part of the event log for an API call.
     EventsScanned {
@@ -153,9 +153,9 @@ pub enum Input {
     },
     /// Some rows of the event log have not been copied to this node's disk yet. A Raft snapshot
     /// does not include the event log. Before the node installs a snapshot, the I/O layer tells it
-    /// which event log rows will be missing. The I/O layer sends an updated `RowsLacking` after it
+    /// which event log rows will be missing. The I/O layer sends an updated `EventsMissing` after it
     /// has fetched some event log rows from another node.
-    RowsLacking {
+    EventsMissing {
         /// The missing rows as ranges of sequence numbers. Each range is `(start, end)`, where
         /// `end` is exclusive.
         missing: Vec<(u64, u64)>,
@@ -165,7 +165,7 @@ pub enum Input {
         /// The request ID that the node passed in [`crate::Effect::CheckPassword`].
         token: Token,
         /// Whether the password is correct.
-        fits: bool,
+        is_correct: bool,
     },
     /// The I/O layer has finished hashing a password.
     PasswordHashed {
@@ -192,7 +192,7 @@ pub enum Input {
         halted: bool,
     },
     /// The link to another node was established or lost.
-    PeerLine {
+    PeerLink {
         /// Raft id of the other node.
         node: u64,
         /// Whether the other node is responding on the link.
@@ -209,7 +209,7 @@ pub enum Input {
     Peer {
         /// Raft id of the other node.
         from: u64,
-        /// The encoded message, exactly as the sending node passed it to [`crate::Effect::Tell`].
+        /// The encoded message, exactly as the sending node passed it to [`crate::Effect::SendPeer`].
         bytes: Bytes,
     },
     /// Begin a graceful shutdown. The node finishes processing everything that it has acknowledged,

@@ -5,9 +5,9 @@
 /// The gaps in this node's event log. Each gap is a range of sequence numbers. The end of each
 /// range is exclusive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Lacking(Vec<(u64, u64)>);
+pub(crate) struct MissingEvents(Vec<(u64, u64)>);
 
-impl Lacking {
+impl MissingEvents {
     pub(crate) fn new(ranges: Vec<(u64, u64)>) -> Self {
         Self(ranges)
     }
@@ -26,9 +26,9 @@ mod tests {
 
     #[test]
     fn a_gap_ends_before_the_first_row_that_is_here() {
-        let lacking = Lacking::new(vec![(20, 30), (5, 10)]);
-        assert_eq!([4, 5, 9, 10].map(|at| lacking.gap_end(at)), [None, Some(10), Some(10), None]);
-        assert_eq!(lacking.gap_end(29), Some(30));
-        assert_eq!(Lacking::default().gap_end(1), None);
+        let missing = MissingEvents::new(vec![(20, 30), (5, 10)]);
+        assert_eq!([4, 5, 9, 10].map(|at| missing.gap_end(at)), [None, Some(10), Some(10), None]);
+        assert_eq!(missing.gap_end(29), Some(30));
+        assert_eq!(MissingEvents::default().gap_end(1), None);
     }
 }

@@ -32,7 +32,7 @@ pub mod vault;
 mod views;
 pub mod watch;
 
-pub use cut_off::{KEPT, kept_frame, kept_name};
-pub use effect::{AppliedRows, ClusterAsk, Effect, Secret};
+pub use cut_off::{BUFFERED, buffered_name, buffered_uplink};
+pub use effect::{AppliedEvents, ClusterRequest, Effect, Secret};
 pub use input::{CallId, Input, Origin, ProposalError, StreamId, Token};
-pub use machine::{Config, Founding, Node};
+pub use machine::{BootstrapConfig, Config, Node};

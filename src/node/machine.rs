@@ -19,44 +19,44 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use store::model::{Tenant, User};
 use store::{
-    Applied, ApplyError, Change, Command, Entry, Id, Nameplate, NodeId, Reply, RequestId, State,
+    Applied, ApplyError, Change, Command, Entry, Id, NodeId, NodeIdentity, Reply, RequestId, State,
 };
 
 use crate::api::wire::{NodeInfo, NodeState};
-use crate::api::{Api, ApiSettings, View};
+use crate::api::{Api, ApiSettings, ApiView};
 use crate::broker::{Broker, BrokerConfig, BrokerView};
-use crate::cut_off::CutOff;
+use crate::cut_off::QuorumLoss;
 use crate::drain::Drain;
 use crate::drops::DropReason;
-use crate::effect::{AppliedRows, Effect};
+use crate::effect::{AppliedEvents, Effect};
 use crate::event_json;
-use crate::gauges::Readings;
+use crate::gauges::GaugeValues;
 use crate::input::{Input, ProposalError, Token};
-use crate::lacking::Lacking;
+use crate::lacking::MissingEvents;
 use crate::liveness::Liveness;
 use crate::metrics::Metrics;
-use crate::own::Own;
-use crate::partition::{Partition, Picture};
+use crate::own::Housekeeping;
+use crate::partition::{Connectivity, Partition};
 use crate::peers::Peers;
-use crate::rules::Rules;
+use crate::rules::MemberSettings;
 use crate::show;
-use crate::tending::Tending;
+use crate::tending::LeaderChecks;
 use crate::vault::Vault;
-use crate::views::{NodeFacts, StateView};
+use crate::views::{LocalView, StateView};
 use crate::watch::{Watch, WatchLine};
 
 /// Delay before the node retries one of its own housekeeping proposals, such as the announcement
 /// that it has booted.
-const AGAIN_AFTER: Duration = Duration::from_millis(100);
+const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// The initial data of a new cluster.
 #[derive(Clone, Debug)]
-pub struct Founding {
+pub struct BootstrapConfig {
     /// The cluster ID that the founding nodes have agreed on; `None` if this node must generate the
     /// ID.
     pub cluster_id: Option<Id>,
     /// All founding nodes of the cluster, each with its Raft ID.
-    pub founders: Vec<(NodeId, Nameplate)>,
+    pub founders: Vec<(NodeId, NodeIdentity)>,
     /// The cluster's human-readable name. The cluster name is also the salt for deriving the key
     /// that secures the links between nodes.
     pub cluster_name: String,
@@ -82,16 +82,16 @@ pub struct Config {
     /// Settings of the API.
     pub api: ApiSettings,
     /// The node's name, its public key, and the address at which other nodes can reach it.
-    pub plate: Nameplate,
+    pub identity: NodeIdentity,
     /// The data needed to create a new cluster. Only a founding node uses this data, and only while
     /// its Raft log is empty.
-    pub founding: Option<Founding>,
+    pub bootstrap: Option<BootstrapConfig>,
     /// Information about this node, for display in the API.
     pub info: NodeInfo,
     /// A node is considered down if no member has received a message from it for this long.
     pub ticktime: Duration,
     /// Settings that control how the node behaves as a cluster member.
-    pub rules: Rules,
+    pub rules: MemberSettings,
 }
 
 /// The node's lifecycle phase, which determines whether it serves devices and clients.
@@ -130,13 +130,13 @@ pub struct Node {
     pub(crate) mac: Mac,
     pub(crate) broker: Broker,
     pub(crate) api: Api,
-    pub(crate) founding: Option<Box<Founding>>,
-    pub(crate) own: BTreeMap<RequestId, Own>,
-    pub(crate) own_again: Option<(Instant, RequestId)>,
-    pub(crate) cut_off: CutOff,
-    pub(crate) rules: Rules,
+    pub(crate) bootstrap: Option<Box<BootstrapConfig>>,
+    pub(crate) housekeeping: BTreeMap<RequestId, Housekeeping>,
+    pub(crate) housekeeping_retry: Option<(Instant, RequestId)>,
+    pub(crate) quorum_loss: QuorumLoss,
+    pub(crate) rules: MemberSettings,
     pub(crate) partition: Partition,
-    pub(crate) tending: Tending,
+    pub(crate) leader_checks: LeaderChecks,
     pub(crate) rng: ChaCha20Rng,
     pub(crate) info: NodeInfo,
     pub(crate) metrics: Metrics,
@@ -145,9 +145,9 @@ pub struct Node {
     pub(crate) liveness: Liveness,
     /// The downlinks that this node is sending on behalf of other nodes. Each value is the ID of
     /// the requesting node. The map is keyed by gateway EUI and downlink ID.
-    pub(crate) orders: BTreeMap<(GatewayEui, u32), NodeId>,
+    pub(crate) peer_downlinks: BTreeMap<(GatewayEui, u32), NodeId>,
     pub(crate) leader: Option<NodeId>,
-    pub(crate) plate: Nameplate,
+    pub(crate) identity: NodeIdentity,
     pub(crate) effects: VecDeque<Effect>,
 }
 
@@ -194,22 +194,22 @@ impl Node {
             mac,
             broker,
             api,
-            founding: config.founding.map(Box::new),
-            own: BTreeMap::new(),
-            own_again: None,
-            cut_off: CutOff::default(),
+            bootstrap: config.bootstrap.map(Box::new),
+            housekeeping: BTreeMap::new(),
+            housekeeping_retry: None,
+            quorum_loss: QuorumLoss::default(),
             rules: config.rules,
             partition: Partition::default(),
-            tending: Tending::default(),
+            leader_checks: LeaderChecks::default(),
             rng,
             info: config.info,
             metrics: Metrics::default(),
             watch: Watch::default(),
             peers: Peers::new(config.node),
             liveness,
-            orders: BTreeMap::new(),
+            peer_downlinks: BTreeMap::new(),
             leader: None,
-            plate: config.plate,
+            identity: config.identity,
             effects: VecDeque::new(),
         }
     }
@@ -231,17 +231,19 @@ impl Node {
     /// Returns the time at which [`Self::handle_timeout`] must next be called, and a short string
     /// that describes the reason.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let own = self.own_again.map(|(at, _)| (at, "own proposal"));
-        let news = self.peers.paths.poll_timeout().map(|at| (at, "gateway paths"));
+        let housekeeping = self.housekeeping_retry.map(|(at, _)| (at, "own proposal"));
+        let paths = self.peers.paths.poll_timeout().map(|at| (at, "gateway paths"));
         let others = self.liveness.poll_timeout();
         let drain = match &self.phase {
             Phase::Draining(drain) => drain.poll_timeout().map(|at| (at, "drain")),
             Phase::Starting | Phase::Serving => None,
         };
         let (gateways, mac) = (self.gateways.poll_timeout(), self.mac.poll_timeout());
-        let (cut_off, tending) = (self.cut_off.poll_timeout(), self.tending.poll_timeout());
+        let (quorum_loss, leader_checks) =
+            (self.quorum_loss.poll_timeout(), self.leader_checks.poll_timeout());
         let broker = self.broker.poll_timeout();
-        let parts = [gateways, mac, broker, own, news, others, drain, cut_off, tending];
+        let parts =
+            [gateways, mac, broker, housekeeping, paths, others, drain, quorum_loss, leader_checks];
         parts.into_iter().flatten().min()
     }
 
@@ -252,12 +254,12 @@ impl Node {
         self.broker.handle_timeout(BrokerView { now, state: &self.state });
         self.gateways.handle_timeout(now.instant);
         self.handle_silence(now);
-        if let Some((_, request)) = self.own_again.take_if(|(at, _)| *at <= now.instant) {
-            self.propose_own(request);
+        if let Some((_, request)) = self.housekeeping_retry.take_if(|(at, _)| *at <= now.instant) {
+            self.propose_housekeeping(request);
         }
         self.handle_drain_due(now);
-        self.handle_cut_off_due(now);
-        self.tend(now);
+        self.handle_quorum_timeout(now);
+        self.run_leader_checks(now);
         self.settle(now);
     }
 
@@ -286,25 +288,25 @@ impl Node {
             }
             Input::CallDropped { call } => self.api.handle_call_dropped(call),
             Input::ProposalFailed { request, why } => self.proposal_failed(now, request, why),
-            Input::CursorPersisted { token } => match token {
-                Token::Radio(number) => self.mac.handle_cursor_persisted(now, number),
-                Token::Hold(number) => self.handle_held(now, number),
+            Input::RecordPersisted { token } => match token {
+                Token::Mac(number) => self.mac.handle_f_cnt_persisted(now, number),
+                Token::Buffer(number) => self.handle_buffered(now, number),
                 Token::Api(_) | Token::Broker(_) => {}
             },
-            Input::EventsRead { token, rows } => {
+            Input::EventsRead { token, events } => {
                 let view = BrokerView { now, state: &self.state };
-                self.broker.handle_events_read(view, token, &rows);
+                self.broker.handle_events_read(view, token, &events);
             }
             Input::EventsScanned { token, scan } => {
                 self.with_api(now, |api, view| api.handle_events_scanned(view, token, *scan));
             }
-            Input::RowsLacking { missing } => {
-                let lacking = Lacking::new(missing);
+            Input::EventsMissing { missing } => {
+                let gaps = MissingEvents::new(missing);
                 let view = BrokerView { now, state: &self.state };
-                self.broker.handle_lacking(view, lacking.clone());
-                self.with_api(now, |api, view| api.handle_lacking(view, lacking));
+                self.broker.handle_missing_events(view, gaps.clone());
+                self.with_api(now, |api, view| api.handle_missing_events(view, gaps));
             }
-            Input::PasswordChecked { token, fits } => {
+            Input::PasswordChecked { token, is_correct: fits } => {
                 let view = BrokerView { now, state: &self.state };
                 if !self.broker.handle_password_checked(view, token, fits) {
                     self.api.handle_password_checked(now, token, fits);
@@ -318,8 +320,8 @@ impl Node {
                 self.handle_quorum(now, available, disk_full);
             }
             Input::Halt { halted } => self.halt(halted),
-            Input::PeerLine { node, up, transit } => {
-                self.handle_peer_line(now, NodeId(node), up, transit);
+            Input::PeerLink { node, up, transit } => {
+                self.handle_peer_link(now, NodeId(node), up, transit);
             }
             Input::PeerSilent { node } => self.handle_peer_silent(now, NodeId(node)),
             Input::Peer { from, bytes } => self.handle_peer(now, NodeId(from), &bytes),
@@ -338,19 +340,19 @@ impl Node {
         now: Now,
         index: u64,
         entry: &Entry,
-    ) -> Result<AppliedRows, ApplyError> {
-        let Applied { replies, rows, drop_below, changes, retained, dropped } =
+    ) -> Result<AppliedEvents, ApplyError> {
+        let Applied { replies, events, drop_below, changes, retained, dropped } =
             self.state.apply(index, entry)?;
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
-        self.count_applied_drops(now, &dropped, &rows);
+        self.count_applied_drops(now, &dropped, &events);
         let view = BrokerView { now, state: &self.state };
-        self.broker.handle_rows(view, &rows);
+        self.broker.handle_events(view, &events);
         for (request, message) in &retained {
             self.broker.handle_retained(view, *request, message);
         }
-        for row in &rows {
-            self.metrics.count("tern_events_total", event_json::kind(&row.event));
-            self.api.handle_row(row);
+        for record in &events {
+            self.metrics.count("tern_events_total", event_json::kind(&record.event));
+            self.api.handle_event(record);
         }
         for change in &changes {
             self.broker.handle_change(BrokerView { now, state: &self.state }, change);
@@ -365,13 +367,13 @@ impl Node {
         }
         for (proposal, (request, reply)) in entry.proposals.iter().zip(&replies) {
             if matches!(proposal.command, Command::AcceptUplink(_)) {
-                self.cut_off.note_frame(now.instant, index);
+                self.quorum_loss.note_frame(now.instant, index);
             }
             self.handle_others_frame(now, &proposal.command, reply);
             self.handle_reply(now, *request, reply.clone());
         }
         self.settle(now);
-        Ok(AppliedRows { rows, drop_below, replies })
+        Ok(AppliedEvents { events, drop_below, replies })
     }
 
     /// Replaces the replicated state with the state from a snapshot.
@@ -414,8 +416,8 @@ impl Node {
         }
     }
 
-    fn with_api(&mut self, now: Now, call: impl FnOnce(&mut Api, &View<'_>)) {
-        let facts = NodeFacts {
+    fn with_api(&mut self, now: Now, call: impl FnOnce(&mut Api, &ApiView<'_>)) {
+        let facts = LocalView {
             now,
             state: self.node_state(),
             gateways: &self.gateways,
@@ -425,15 +427,15 @@ impl Node {
             cluster: self.state.cluster().map(|one| (one.id.to_string(), one.name.clone())),
             applied: self.state.applied_index(),
             replicated: &self.state,
-            readings: Readings {
+            gauges: GaugeValues {
                 has_quorum: self.leader.is_some(),
                 leads: self.leader == Some(self.node),
-                frames_in_hand: self.mac.frames_in_hand(),
-                kept: self.mac.kept_frames(),
+                frames_in_flight: self.mac.frames_in_progress(),
+                buffer: self.mac.buffer_stats(),
                 mqtt_clients: self.broker.client_count(),
             },
             is_ending: matches!(self.phase, Phase::Draining(drain) if drain.is_end()),
-            picture: Picture {
+            connectivity: Connectivity {
                 node: self.node,
                 state: &self.state,
                 peers: &self.peers,
@@ -442,7 +444,7 @@ impl Node {
                 rules: self.rules,
             },
         };
-        let view = View { now, state: &self.state, vault: &self.vault, node: &facts };
+        let view = ApiView { now, state: &self.state, vault: &self.vault, node: &facts };
         call(&mut self.api, &view);
     }
 
@@ -469,7 +471,7 @@ impl Node {
                 let taken = self.broker.handle_reply(view, request, &reply, &mut self.metrics)
                     || self.api.handle_reply(request, &reply);
                 if !taken {
-                    self.own_reply(request, &reply);
+                    self.handle_housekeeping_reply(request, &reply);
                 }
             }
         }
@@ -484,9 +486,11 @@ impl Node {
             || self.api.handle_proposal_failed(request, why);
         // If the failed proposal was a change to a member's status, do not retry it. The leader
         // will check the member's status again later, and make a new proposal if necessary.
-        self.own.retain(|name, own| *name != request || !matches!(own, Own::Status(..)));
-        if !taken && self.own.contains_key(&request) {
-            self.own_again = Some((now.instant + AGAIN_AFTER, request));
+        self.housekeeping.retain(|name, housekeeping| {
+            *name != request || !matches!(housekeeping, Housekeeping::Status(..))
+        });
+        if !taken && self.housekeeping.contains_key(&request) {
+            self.housekeeping_retry = Some((now.instant + RETRY_AFTER, request));
         }
     }
 
@@ -530,13 +534,13 @@ impl Node {
                 self.handle_output(now, output);
             }
             let Some(effect) = self.mac.poll_effect() else { break };
-            self.do_mac(now, effect);
+            self.handle_mac_effect(now, effect);
         }
         let view = BrokerView { now, state: &self.state };
         for (call, query) in self.api.take_queries() {
             self.broker.handle_call(view, call, query);
         }
-        self.broker.tell_peers(view);
+        self.broker.flush_peers(view);
         self.count_broker_drops(now);
         match self.api.take_drain() {
             Some(true) => self.drain(now, false),
@@ -546,8 +550,8 @@ impl Node {
         while let Some(effect) = self.broker.poll_effect() {
             self.effects.push_back(effect);
         }
-        self.watch_others(now);
-        self.tell_peers(now);
+        self.poll_detector(now);
+        self.send_path_updates(now);
         while let Some(effect) = self.api.poll_effect() {
             self.effects.push_back(effect);
         }

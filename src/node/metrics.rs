@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use clock::Duration;
-use mac::Step;
+use mac::Milestone;
 
 use crate::api::wire::{Metric, MetricKind, Sample};
 use crate::drops::Drops;
@@ -160,10 +160,10 @@ impl Metrics {
 
     /// Records how long an uplink took to reach the processing step `step`, measured from the
     /// arrival of its first copy.
-    pub fn reached(&self, step: Step, after: Duration) {
+    pub fn reached(&self, step: Milestone, after: Duration) {
         match step {
-            Step::Accepted => self.accepted.observe(after),
-            Step::Answered => self.answered.observe(after),
+            Milestone::Accepted => self.accepted.observe(after),
+            Milestone::Responded => self.answered.observe(after),
         }
     }
 

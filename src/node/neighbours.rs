@@ -5,38 +5,38 @@ use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use gateway::KnownGateway;
 use lorawan::{GatewayEui, TxAck, TxStatus};
-use mac::{FrameName, JoinReply, NodeId, UplinkReply};
+use mac::{FrameId, JoinReply, NodeId, UplinkReply};
 use store::{Command, Reply};
 
 use crate::broker::BrokerView;
 use crate::effect::Effect;
-use crate::liveness::Pulse;
+use crate::liveness::PeerReport;
 use crate::machine::{Node, Phase, state_view};
-use crate::peers::{HandedOver, PathEntry, PeerMessage, SendOrder};
+use crate::peers::{DownlinkRequest, ForwardedUplink, PathEntry, PeerMessage};
 use crate::show;
 
 /// A peer can ask this node to send a downlink. This node then tracks the downlink until the
 /// gateway's TX_ACK arrives. This constant is the maximum number of tracked downlinks. If the table
 /// of tracked downlinks is full, the entry with the lowest key is evicted to make room.
-const ORDERS_MAX: usize = 16_384;
+const PEER_DOWNLINKS_MAX: usize = 16_384;
 
 impl Node {
     /// Called when the link to another node comes up or goes down.
-    pub(crate) fn handle_peer_line(&mut self, now: Now, node: NodeId, up: bool, transit: Duration) {
+    pub(crate) fn handle_peer_link(&mut self, now: Now, node: NodeId, up: bool, transit: Duration) {
         tracing::debug!(node = node.0, up, "link to a peer");
         if up {
-            self.handle_heard(now, node);
+            self.handle_alive(now, node);
         } else {
-            self.handle_line_lost(now, node);
+            self.handle_link_down(now, node);
         }
-        if !self.peers.handle_line(node, up, transit) {
+        if !self.peers.handle_link(node, up, transit) {
             return;
         }
-        self.broker.handle_line(BrokerView { now, state: &self.state }, node, up);
-        self.tell_hearing(now);
+        self.broker.handle_link(BrokerView { now, state: &self.state }, node, up);
+        self.report_reachable(now);
         if up {
-            self.tell_hearing_to(node);
-            self.tell_paths(now.instant, node, None);
+            self.report_reachable_to(node);
+            self.send_paths(now.instant, node, None);
         } else {
             self.node_lost(now, node);
         }
@@ -49,50 +49,61 @@ impl Node {
 
     /// Handles a message from the state machine of another node.
     pub(crate) fn handle_peer(&mut self, now: Now, from: NodeId, bytes: &Bytes) {
-        self.handle_heard(now, from);
-        self.peers.ask_standing_again(now.instant, from);
+        self.handle_alive(now, from);
+        self.peers.request_status_again(now.instant, from);
         let Some(message) = PeerMessage::decode(bytes) else {
             return self.metrics.count("tern_network_total", "peer_message_unknown");
         };
         match message {
-            PeerMessage::Uplink(handed_over) => self.handle_handed_over(now, from, *handed_over),
-            PeerMessage::Send(order) => self.handle_order(now, from, *order),
+            PeerMessage::Uplink(handed_over) => {
+                self.handle_forwarded_uplink(now, from, *handed_over)
+            }
+            PeerMessage::Send(request) => self.handle_downlink_request(now, from, *request),
             PeerMessage::TxAck { gateway, downlink_id, status } => {
                 self.mac.handle_tx_ack(now, TxAck { gateway, downlink_id, status });
             }
             PeerMessage::StrayTxAck { datagram, .. } => {
                 self.gateways.handle_stray_tx_ack(now.instant, &datagram);
             }
-            PeerMessage::Paths(news) => {
-                if self.peers.paths.handle_news(now.instant, from, &news) {
-                    self.peers.tell(from, PeerMessage::PathsWanted);
+            PeerMessage::Paths(update) => {
+                if self.peers.paths.handle_update(now.instant, from, &update) {
+                    self.peers.send(from, PeerMessage::PathsWanted);
                 }
             }
-            PeerMessage::PathsWanted => self.tell_paths(now.instant, from, None),
-            PeerMessage::Broker(letter) => {
-                self.broker.handle_letter(BrokerView { now, state: &self.state }, from, letter);
+            PeerMessage::PathsWanted => self.send_paths(now.instant, from, None),
+            PeerMessage::Broker(broker_message) => {
+                self.broker.handle_message(
+                    BrokerView { now, state: &self.state },
+                    from,
+                    broker_message,
+                );
             }
-            PeerMessage::Ping => self.answer_ping(now, from),
-            PeerMessage::Pong { applied, boot, kept } => {
-                self.handle_pong(from, Pulse { applied, boot, kept: kept.unwrap_or(0) });
+            PeerMessage::Ping => self.handle_ping(now, from),
+            PeerMessage::Pong { applied, boot, buffered } => {
+                self.handle_pong(
+                    from,
+                    PeerReport { applied, boot, buffered: buffered.unwrap_or(0) },
+                );
             }
-            PeerMessage::Hears { nodes } => self.handle_hears(now, from, nodes),
+            PeerMessage::Reachable { nodes } => self.handle_reachable(now, from, nodes),
             PeerMessage::Reboot { boot } => self.handle_reboot(now, from, boot),
-            PeerMessage::Keep { frame } => self.handle_keep(now, from, frame.into()),
-            PeerMessage::Kept { name } => {
-                if let Some(name) = FrameName::from_bytes(&name) {
-                    self.mac.handle_held_elsewhere(now, &name);
+            PeerMessage::BufferUplink { frame } => {
+                self.handle_buffer_request(now, from, frame.into())
+            }
+            PeerMessage::UplinkBuffered { name } => {
+                if let Some(name) = FrameId::from_bytes(&name) {
+                    self.mac.handle_replica_stored(now, &name);
                 }
             }
             PeerMessage::Probe { target } => self.handle_probe(now, from, target),
             PeerMessage::Probed { target } => self.handle_probed(now, from, target),
-            PeerMessage::Standing { serving, asks } => {
+            PeerMessage::Status { serving, wants_reply } => {
                 tracing::debug!(from = from.0, serving, "standing of a peer");
-                self.peers.handle_standing(from, serving);
-                if asks {
-                    self.peers.tell_standing(from);
-                    self.tell_hearing_to(from);
-                    self.tell_paths(now.instant, from, None);
+                self.peers.handle_status(from, serving);
+                if wants_reply {
+                    self.peers.send_status(from);
+                    self.report_reachable_to(from);
+                    self.send_paths(now.instant, from, None);
                 }
                 // A peer that is gracefully going out of service finishes its own in-flight
                 // uplinks, so this node must not take them over.
@@ -105,33 +116,33 @@ impl Node {
 
     /// Sends a downlink through one of this node's gateways, on behalf of another node. Rejects the
     /// downlink if the gateway is already scheduled to transmit another frame at that time.
-    fn handle_order(&mut self, now: Now, from: NodeId, order: SendOrder) {
-        let downlink = order.build(now.instant, self.peers.transit(from));
+    fn handle_downlink_request(&mut self, now: Now, from: NodeId, request: DownlinkRequest) {
+        let downlink = request.build(now.instant, self.peers.transit(from));
         let (gateway, downlink_id) = (downlink.gateway, downlink.downlink_id);
-        if self.orders.len() >= ORDERS_MAX {
-            self.orders.pop_first();
+        if self.peer_downlinks.len() >= PEER_DOWNLINKS_MAX {
+            self.peer_downlinks.pop_first();
         }
-        self.orders.insert((gateway, downlink_id), from);
-        let refusal = if !self.mac.handle_order(now, &downlink) {
+        self.peer_downlinks.insert((gateway, downlink_id), from);
+        let refusal = if !self.mac.handle_peer_downlink(now, &downlink) {
             Some(TxStatus::CollisionPacket)
-        } else if !self.send_here(now, &downlink) {
-            self.mac.handle_order_refused(gateway, downlink_id);
+        } else if !self.send_locally(now, &downlink) {
+            self.mac.handle_peer_downlink_refused(gateway, downlink_id);
             Some(TxStatus::InternalError)
         } else {
             None
         };
         if let Some(status) = refusal {
-            self.orders.remove(&(gateway, downlink_id));
+            self.peer_downlinks.remove(&(gateway, downlink_id));
             let ack = PeerMessage::tx_ack(TxAck { gateway, downlink_id, status });
-            self.peers.tell(from, ack);
+            self.peers.send(from, ack);
         }
     }
 
-    fn handle_handed_over(&mut self, now: Now, from: NodeId, handed_over: HandedOver) {
+    fn handle_forwarded_uplink(&mut self, now: Now, from: NodeId, handed_over: ForwardedUplink) {
         let takes_over = match &self.phase {
             Phase::Starting => false,
             Phase::Serving => true,
-            Phase::Draining(drain) => drain.takes_over_frames(),
+            Phase::Draining(drain) => drain.takes_forwarded_frames(),
         };
         if !takes_over {
             return self.metrics.count("tern_uplinks_refused_total", "not_serving");
@@ -139,7 +150,7 @@ impl Node {
         let uplink = handed_over.build(now.instant, self.peers.transit(from));
         let gateway = uplink.gateway;
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
-        match self.mac.handle_handed_over(now, &devices, uplink, from) {
+        match self.mac.handle_forwarded(now, &devices, uplink, from) {
             Ok(()) => self.metrics.count("tern_uplinks_total", "taken_over"),
             Err(error) => {
                 self.metrics.count("tern_uplinks_refused_total", error.reason());
@@ -153,14 +164,14 @@ impl Node {
     /// no longer needs to propose its own copy.
     pub(crate) fn handle_others_frame(&mut self, now: Now, command: &Command, reply: &Reply) {
         if let (Command::AcceptUplink(accept), Reply::Uplink(reply)) = (command, reply)
-            && accept.home != self.node
+            && accept.owner != self.node
             && let UplinkReply::Accepted { session_epoch, .. } = reply
         {
             let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
             self.mac.handle_accepted_elsewhere(now, &devices, accept, *session_epoch);
         }
         if let (Command::AcceptUplink(accept), Reply::Uplink(reply)) = (command, reply)
-            && accept.home != self.node
+            && accept.owner != self.node
         {
             let is_final = match reply {
                 UplinkReply::Accepted { .. }
@@ -171,12 +182,12 @@ impl Node {
             };
             if is_final {
                 let accepted = !matches!(reply, UplinkReply::Conflict);
-                self.mac.handle_decided(&FrameName::of(accept), accepted);
+                self.mac.handle_committed(&FrameId::of(accept), accepted);
             }
         }
         if let (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) =
             (command, reply)
-            && join.home != self.node
+            && join.owner != self.node
         {
             self.mac.handle_joined_elsewhere(now, join);
         }
@@ -198,22 +209,22 @@ impl Node {
 
     /// Notifies the other nodes if this node's list of reachable gateways has changed. This method
     /// also sends all queued peer messages.
-    pub(crate) fn tell_peers(&mut self, now: Now) {
-        let news = self.peers.paths.take_news(now.instant);
-        if !news.is_empty() {
-            for node in self.peers.within_reach() {
-                self.tell_paths(now.instant, node, Some(&news));
+    pub(crate) fn send_path_updates(&mut self, now: Now) {
+        let update = self.peers.paths.take_update(now.instant);
+        if !update.is_empty() {
+            for node in self.peers.connected() {
+                self.send_paths(now.instant, node, Some(&update));
             }
         }
         while let Some((to, message)) = self.peers.poll_message() {
             let bytes = message.encode().into();
-            self.effects.push_back(Effect::Tell { to: to.0, bytes });
+            self.effects.push_back(Effect::SendPeer { to: to.0, bytes });
         }
     }
 
     /// Tells another node how recently this node has heard from each of its gateways. If `only` is
     /// `Some`, the message includes just the listed gateways.
-    fn tell_paths(&mut self, now: Instant, to: NodeId, only: Option<&[GatewayEui]>) {
+    fn send_paths(&mut self, now: Instant, to: NodeId, only: Option<&[GatewayEui]>) {
         let millis = |at: Instant| u64::try_from(now.since(at).as_millis()).unwrap_or(u64::MAX);
         let entry = |(gateway, known): (GatewayEui, KnownGateway)| PathEntry {
             gateway,
@@ -227,8 +238,8 @@ impl Node {
             }
             None => self.gateways.registered().map(entry).collect(),
         };
-        for news in self.peers.paths.messages(to, &entries, only.is_none()) {
-            self.peers.tell(to, PeerMessage::Paths(news));
+        for update in self.peers.paths.messages(to, &entries, only.is_none()) {
+            self.peers.send(to, PeerMessage::Paths(update));
         }
     }
 
@@ -237,7 +248,7 @@ impl Node {
         self.watch_members(now);
         self.note_healing(now.instant);
         self.broker.handle_members(BrokerView { now, state: &self.state });
-        self.tell_hearing(now);
+        self.report_reachable(now);
         // Forget a peer's connection status only if the cluster has explicitly removed that peer.
         // Do not forget a peer just because it is missing from the member list. The peer might have
         // just joined the cluster, in a log entry that this node has not applied yet. The I/O layer
@@ -255,12 +266,12 @@ impl Node {
     pub(crate) fn advise_finish(&mut self) {
         let known = self.state.live_members().map(|(_, member)| member.feature_level).min();
         let is_due = self.phase == Phase::Serving && known > Some(self.state.feature_level());
-        if is_due && !self.tending.has_advised_finish {
+        if is_due && !self.leader_checks.has_advised_finish {
             tracing::warn!(
                 "all members run the new version, but what it adds is switched off. When you no \
                  longer need a way back, run `tern cluster upgrade finish`"
             );
         }
-        self.tending.has_advised_finish = is_due;
+        self.leader_checks.has_advised_finish = is_due;
     }
 }

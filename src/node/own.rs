@@ -6,7 +6,7 @@ use rand_chacha::rand_core::Rng as _;
 use store::{Command, MemberStatus, NodeId, Proposal, Reply, RequestId};
 
 use crate::effect::Effect;
-use crate::machine::{Founding, Node, Phase};
+use crate::machine::{BootstrapConfig, Node, Phase};
 
 /// The highest cluster feature level that this version of Tern supports.
 const FEATURE_LEVEL: u32 = store::limits::FEATURE_LEVEL;
@@ -14,14 +14,14 @@ const FEATURE_LEVEL: u32 = store::limits::FEATURE_LEVEL;
 /// A housekeeping proposal: one that the node makes on its own initiative, rather than on behalf of
 /// a device or a client.
 #[derive(Clone, Debug)]
-pub(crate) enum Own {
-    Found(Box<Founding>),
+pub(crate) enum Housekeeping {
+    Bootstrap(Box<BootstrapConfig>),
     Boot,
     /// Skip ahead in the downlink frame counters. The node has booted from a copy of its data
     /// folder. The original node might have kept running after the copy was made, and used more
     /// downlink frame counters. The node cannot tell which counter values were used, so it skips
     /// ahead to avoid reusing any of them.
-    Skip(WallTime),
+    SkipFCnts(WallTime),
     /// Commit a no-op log entry. The cluster's replicated clock advances only when an entry is
     /// committed.
     Tick,
@@ -40,55 +40,57 @@ impl Node {
         self.disk_full = disk_full;
         self.broker.set_quorum(available);
         self.mac.handle_quorum(now, available);
-        self.cut_off.handle_leader(now, self.leader.is_some());
+        self.quorum_loss.handle_leader(now, self.leader.is_some());
         self.announce();
         // Announce this node's boot to the cluster even if a full disk is blocking normal
         // proposals. Boot announcements (`Boot` commands) are exempt from the restriction on
         // writing to a full disk.
-        if self.leader.is_none() || self.cut_off.has_reported || !self.own.is_empty() {
+        if self.leader.is_none() || self.quorum_loss.has_reported || !self.housekeeping.is_empty() {
             return;
         }
         // If no cluster exists yet, this node proposes creating one. If another founding node has
         // already created the cluster, this node just announces that it has booted.
-        let own = match self.founding.take() {
-            Some(founding) if self.state.cluster().is_none() => Own::Found(founding),
+        let own = match self.bootstrap.take() {
+            Some(bootstrap) if self.state.cluster().is_none() => Housekeeping::Bootstrap(bootstrap),
             Some(_) | None => self.first_report(),
         };
-        self.ask(own);
+        self.start_housekeeping(own);
     }
 
     /// Proposes a command on the node's own behalf, under a new request ID. For example, a node
     /// uses this method to announce its boot to the cluster.
-    pub(crate) fn ask(&mut self, own: Own) {
+    pub(crate) fn start_housekeeping(&mut self, own: Housekeeping) {
         let mut name = [0; 16];
         self.rng.fill_bytes(&mut name);
-        self.own.insert(RequestId(name), own);
-        self.propose_own(RequestId(name));
+        self.housekeeping.insert(RequestId(name), own);
+        self.propose_housekeeping(RequestId(name));
     }
 
-    pub(crate) fn propose_own(&mut self, request: RequestId) {
-        let drawn = self.draw_id();
-        let command = match self.own.get(&request) {
-            Some(Own::Found(founding)) => Command::Found {
-                cluster_id: founding.cluster_id.unwrap_or(drawn),
-                cluster_name: founding.cluster_name.clone(),
+    pub(crate) fn propose_housekeeping(&mut self, request: RequestId) {
+        let drawn = self.random_id();
+        let command = match self.housekeeping.get(&request) {
+            Some(Housekeeping::Bootstrap(bootstrap)) => Command::Bootstrap {
+                cluster_id: bootstrap.cluster_id.unwrap_or(drawn),
+                cluster_name: bootstrap.cluster_name.clone(),
                 node: self.node,
-                admin: founding.admin.clone(),
-                tenant: founding.tenant.clone(),
-                founders: founding.founders.clone(),
+                admin: bootstrap.admin.clone(),
+                tenant: bootstrap.tenant.clone(),
+                initial_members: bootstrap.founders.clone(),
                 feature_level: Some(FEATURE_LEVEL),
             },
-            Some(Own::Boot) => {
+            Some(Housekeeping::Boot) => {
                 let (node, boot) = (self.node, self.boot);
-                let plate = Some(self.plate.clone());
-                Command::Boot { node, boot, feature_level: FEATURE_LEVEL, plate }
+                let identity = Some(self.identity.clone());
+                Command::Boot { node, boot, feature_level: FEATURE_LEVEL, identity }
             }
-            Some(Own::Skip(copied_at)) => Command::SkipNumbers(*copied_at),
+            Some(Housekeeping::SkipFCnts(copied_at)) => Command::SkipFCnts(*copied_at),
             // As a no-op, set the feature level to the value that it already has. Every version of
             // Tern understands this command.
-            Some(Own::Tick) => Command::RaiseFeatureLevel(self.state.feature_level()),
-            Some(Own::Settled(index)) => Command::Settled { node: self.node, index: *index },
-            Some(Own::Status(node, status)) => {
+            Some(Housekeeping::Tick) => Command::RaiseFeatureLevel(self.state.feature_level()),
+            Some(Housekeeping::Settled(index)) => {
+                Command::Settled { node: self.node, index: *index }
+            }
+            Some(Housekeeping::Status(node, status)) => {
                 Command::SetMemberStatus { node: *node, status: *status }
             }
             None => return,
@@ -97,22 +99,28 @@ impl Node {
     }
 
     /// Handles the result of one of this node's housekeeping proposals.
-    pub(crate) fn own_reply(&mut self, request: RequestId, reply: &Reply) {
-        match (self.own.remove(&request), reply) {
+    pub(crate) fn handle_housekeeping_reply(&mut self, request: RequestId, reply: &Reply) {
+        match (self.housekeeping.remove(&request), reply) {
             // The cluster now exists. It does not matter whether this node or another founding node
             // created the cluster.
-            (Some(Own::Found(_) | Own::Skip(_)), _) => self.ask(Own::Boot),
-            (Some(Own::Boot), Reply::Refused(refusal)) => {
+            (Some(Housekeeping::Bootstrap(_) | Housekeeping::SkipFCnts(_)), _) => {
+                self.start_housekeeping(Housekeeping::Boot)
+            }
+            (Some(Housekeeping::Boot), Reply::Refused(refusal)) => {
                 self.effects.push_back(Effect::Fatal(refusal.to_string()));
             }
-            (Some(Own::Boot), _) => {
-                self.cut_off.has_reported = true;
-                self.mac.void_numbers();
+            (Some(Housekeeping::Boot), _) => {
+                self.quorum_loss.has_reported = true;
+                self.mac.void_ranges();
                 if self.phase == Phase::Starting {
                     self.serve();
                 }
             }
-            (Some(Own::Tick | Own::Settled(_) | Own::Status(..)) | None, _) => {}
+            (
+                Some(Housekeeping::Tick | Housekeeping::Settled(_) | Housekeeping::Status(..))
+                | None,
+                _,
+            ) => {}
         }
     }
 }

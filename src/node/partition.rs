@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Now, WallTime};
-use cluster::partition::{Sides, Views, sides};
+use cluster::partition::{Partitions, Views, partitions};
 use mac::NodeId;
 use store::State;
 use store::limits::MEMBERS_MAX;
@@ -12,7 +12,7 @@ use store::limits::MEMBERS_MAX;
 use crate::api::wire::{Autoheal, PartitionInfo, PartitionView};
 use crate::machine::Node;
 use crate::peers::{PeerMessage, Peers};
-use crate::rules::{HealMode, Rules};
+use crate::rules::{HealMode, MemberSettings};
 
 /// Tracks the connectivity between cluster members, in order to detect network partitions.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Partition {
     /// loaded the member list.
     others: BTreeMap<NodeId, BTreeSet<NodeId>>,
     /// The list of reachable members in this node's most recent report to its peers.
-    told: BTreeSet<NodeId>,
+    reported: BTreeSet<NodeId>,
     /// The time at which the current network partition was first noticed; `None` if all members can
     /// reach each other.
     since: Option<WallTime>,
@@ -30,49 +30,49 @@ pub(crate) struct Partition {
 
 /// This node's view of the network connectivity between the cluster's members.
 #[derive(Clone, Copy)]
-pub(crate) struct Picture<'a> {
+pub(crate) struct Connectivity<'a> {
     pub(crate) node: NodeId,
     pub(crate) state: &'a State,
     pub(crate) peers: &'a Peers,
     pub(crate) partition: &'a Partition,
     pub(crate) leader: Option<NodeId>,
-    pub(crate) rules: Rules,
+    pub(crate) rules: MemberSettings,
 }
 
-impl Picture<'_> {
+impl Connectivity<'_> {
     /// Returns the members that this node can reach, including itself.
-    fn heard(&self) -> BTreeSet<NodeId> {
+    fn reachable(&self) -> BTreeSet<NodeId> {
         let live = self.state.live_members().map(|(id, _)| id);
-        live.filter(|id| *id == self.node || self.peers.is_within_reach(*id)).collect()
+        live.filter(|id| *id == self.node || self.peers.is_connected(*id)).collect()
     }
 
     fn views(&self) -> Views {
         let ids = |nodes: &BTreeSet<NodeId>| nodes.iter().map(|id| id.0).collect();
-        let heard = self.heard();
-        let others = self.partition.others.iter().filter(|(id, _)| heard.contains(id));
-        let others = others.map(|(id, heard)| (id.0, ids(heard)));
-        others.chain([(self.node.0, ids(&heard))]).collect()
+        let reachable = self.reachable();
+        let others = self.partition.others.iter().filter(|(id, _)| reachable.contains(id));
+        let others = others.map(|(id, reachable)| (id.0, ids(reachable)));
+        others.chain([(self.node.0, ids(&reachable))]).collect()
     }
 
-    fn sides(&self) -> Sides {
+    fn sides(&self) -> Partitions {
         let members = self.state.live_members().map(|(id, _)| id.0).collect();
-        sides(&members, &self.views())
+        partitions(&members, &self.views())
     }
 
     /// Returns a description of the cluster's network connectivity, for display to operators.
     pub(crate) fn info(&self) -> PartitionInfo {
         let name = |id: &u64| {
             let member = self.state.member(NodeId(*id));
-            member.map_or_else(|| id.to_string(), |member| member.plate.name.clone())
+            member.map_or_else(|| id.to_string(), |member| member.identity.name.clone())
         };
         let names = |ids: &BTreeSet<u64>| ids.iter().map(name).collect::<Vec<_>>();
-        let Sides { cliques, unheard } = self.sides();
+        let Partitions { cliques, unreachable } = self.sides();
         let leader = self.leader.map(|id| id.0);
         let majority = cliques.iter().find(|one| leader.is_some_and(|id| one.contains(&id)));
-        let view = |(id, heard): (&u64, &BTreeSet<u64>)| PartitionView {
+        let view = |(id, reachable): (&u64, &BTreeSet<u64>)| PartitionView {
             name: name(id),
             node_id: *id,
-            hears: names(heard),
+            hears: names(reachable),
         };
         PartitionInfo {
             partitioned: self.partition.since.is_some(),
@@ -80,7 +80,7 @@ impl Picture<'_> {
             reporter: name(&self.node.0),
             views: self.views().iter().map(view).collect(),
             cliques: cliques.iter().map(names).collect(),
-            unheard: names(&unheard),
+            unheard: names(&unreachable),
             majority: majority.map(names).unwrap_or_default(),
             coordinator: leader.as_ref().map(name),
             autoheal: match (self.rules.autoheal, self.rules.heal_mode) {
@@ -93,35 +93,36 @@ impl Picture<'_> {
 }
 
 impl Node {
-    fn picture(&self) -> Picture<'_> {
+    fn connectivity(&self) -> Connectivity<'_> {
         let Self { node, state, peers, partition, leader, rules, .. } = self;
-        Picture { node: *node, state, peers, partition, leader: *leader, rules: *rules }
+        Connectivity { node: *node, state, peers, partition, leader: *leader, rules: *rules }
     }
 
     /// Sends this node's list of reachable members to the other nodes, if the list has changed.
-    pub(crate) fn tell_hearing(&mut self, now: Now) {
-        let heard = self.picture().heard();
-        if heard != self.partition.told {
-            self.partition.told.clone_from(&heard);
-            self.peers.tell_all(&PeerMessage::Hears { nodes: heard.into_iter().collect() });
+    pub(crate) fn report_reachable(&mut self, now: Now) {
+        let reachable = self.connectivity().reachable();
+        if reachable != self.partition.reported {
+            self.partition.reported.clone_from(&reachable);
+            self.peers
+                .broadcast(&PeerMessage::Reachable { nodes: reachable.into_iter().collect() });
         }
-        let is_whole = self.picture().sides().are_whole();
+        let is_whole = self.connectivity().sides().are_whole();
         let since = self.partition.since.unwrap_or(now.wall);
         self.partition.since = (!is_whole).then_some(since);
     }
 
     /// Sends this node's list of reachable members to a node that has just connected.
-    pub(crate) fn tell_hearing_to(&mut self, node: NodeId) {
-        let nodes = self.picture().heard().into_iter().collect();
-        self.peers.tell(node, PeerMessage::Hears { nodes });
+    pub(crate) fn report_reachable_to(&mut self, node: NodeId) {
+        let nodes = self.connectivity().reachable().into_iter().collect();
+        self.peers.send(node, PeerMessage::Reachable { nodes });
     }
 
-    pub(crate) fn handle_hears(&mut self, now: Now, from: NodeId, nodes: Vec<NodeId>) {
+    pub(crate) fn handle_reachable(&mut self, now: Now, from: NodeId, nodes: Vec<NodeId>) {
         if self.partition.others.len() >= MEMBERS_MAX {
-            let heard = self.picture().heard();
-            self.partition.others.retain(|id, _| heard.contains(id));
+            let reachable = self.connectivity().reachable();
+            self.partition.others.retain(|id, _| reachable.contains(id));
         }
         self.partition.others.insert(from, nodes.into_iter().collect());
-        self.tell_hearing(now);
+        self.report_reachable(now);
     }
 }

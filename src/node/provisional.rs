@@ -10,33 +10,33 @@
 use std::sync::Arc;
 
 use clock::Now;
-use mac::{AcceptUplink, EventKind, EventSource, FrameName, event_id};
+use mac::{AcceptUplink, EventKind, EventSource, FrameId, event_id};
 use serde_json::{Value, json};
-use store::{Event, EventRow, Id, UpEvent};
+use store::{Event, EventRecord, Id, UpEvent};
 
 use crate::broker::BrokerView;
 use crate::event_json;
 use crate::machine::Node;
 
 impl Node {
-    fn event_of(&self, name: &FrameName) -> Id {
+    fn event_of(&self, name: &FrameId) -> Id {
         let cluster = self.state.cluster().map_or([0; 16], |cluster| cluster.id.0);
-        let FrameName { dev_eui, session_epoch, f_cnt, digest } = *name;
+        let FrameId { dev_eui, session_epoch, f_cnt, digest } = *name;
         let source = EventSource::Uplink { session_epoch, f_cnt, digest };
         Id(event_id(cluster, dev_eui, EventKind::Up, &source))
     }
 
     /// Publishes an uplink over MQTT before the cluster has committed it, and marks the event as
     /// provisional.
-    pub(crate) fn tell_provisional(&mut self, now: Now, accept: &AcceptUplink) {
+    pub(crate) fn publish_provisional(&mut self, now: Now, accept: &AcceptUplink) {
         let Some(device) = self.state.device(accept.dev_eui).filter(|_| self.rules.provisional)
         else {
             return;
         };
         let sessions = device.session.iter().chain(&device.pending_session);
         let session = sessions.into_iter().find(|one| one.epoch == accept.session_epoch);
-        let location = |heard: &mac::Reception| {
-            self.state.gateway(heard.gateway).map(|gateway| gateway.location)
+        let location = |reception: &mac::Reception| {
+            self.state.gateway(reception.gateway).map(|gateway| gateway.location)
         };
         let up = UpEvent {
             dev_addr: session.map(|session| session.dev_addr).unwrap_or_default(),
@@ -52,16 +52,16 @@ impl Node {
             late: true,
             locations: Some(accept.receptions.iter().map(location).collect()),
         };
-        let row = EventRow {
+        let record = EventRecord {
             sequence: 0,
-            id: self.event_of(&FrameName::of(accept)),
+            id: self.event_of(&FrameId::of(accept)),
             time: accept.received_at,
             device: Arc::new(self.state.device_info(device)),
             event: Event::Up(Box::new(up)),
         };
-        let mut body = event_json::body(&row);
+        let mut body = event_json::body(&record);
         body["provisional"] = json!(true);
-        self.tell_here(now, &event_json::topic(&row), &body);
+        self.publish_locally(now, &event_json::topic(&record), &body);
     }
 
     /// Publishes a `confirmed` or `withdrawn` event for an uplink that this node published before
@@ -70,7 +70,7 @@ impl Node {
     /// * `outcome`: `Some(true)` if the cluster accepted the uplink, and `Some(false)` if the
     ///   cluster rejected it. `None` means that this node did not publish the uplink ahead of its
     ///   commit, so there is nothing to confirm or withdraw.
-    pub(crate) fn tell_outcome(&mut self, now: Now, name: &FrameName, outcome: Option<bool>) {
+    pub(crate) fn publish_outcome(&mut self, now: Now, name: &FrameId, outcome: Option<bool>) {
         let device = self.state.device(name.dev_eui).filter(|_| self.rules.provisional);
         let (Some(device), Some(accepted)) = (device, outcome) else { return };
         let kind = if accepted { "confirmed" } else { "withdrawn" };
@@ -82,10 +82,10 @@ impl Node {
             "devEui": name.dev_eui.to_string(),
             "fCnt": name.f_cnt,
         });
-        self.tell_here(now, &topic, &body);
+        self.publish_locally(now, &topic, &body);
     }
 
-    fn tell_here(&mut self, now: Now, topic: &str, body: &Value) {
+    fn publish_locally(&mut self, now: Now, topic: &str, body: &Value) {
         let json = body.to_string().into_bytes();
         self.broker.handle_notice(BrokerView { now, state: &self.state }, topic, json);
     }

@@ -15,7 +15,7 @@ use crate::drops::DropReason;
 use crate::effect::Effect;
 use crate::event_json;
 use crate::machine::{Node, Phase, state_view};
-use crate::peers::{HandedOver, PeerMessage, SendOrder};
+use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 use crate::show;
 
 impl Node {
@@ -54,26 +54,27 @@ impl Node {
             }
             Output::Uplink(uplink) => self.handle_uplink(now, uplink),
             Output::Stat { .. } => self.metrics.count("tern_uplinks_total", "gateway_stat"),
-            Output::TxAck(ack) => match self.orders.remove(&(ack.gateway, ack.downlink_id)) {
+            Output::TxAck(ack) => match self.peer_downlinks.remove(&(ack.gateway, ack.downlink_id))
+            {
                 Some(node) => {
                     if ack.status != TxStatus::Ok {
-                        self.mac.handle_order_refused(ack.gateway, ack.downlink_id);
+                        self.mac.handle_peer_downlink_refused(ack.gateway, ack.downlink_id);
                     }
-                    self.peers.tell(node, PeerMessage::tx_ack(ack));
+                    self.peers.send(node, PeerMessage::tx_ack(ack));
                 }
                 None => self.mac.handle_tx_ack(now, ack),
             },
             // The gateway has not sent a TX_ACK in time. Do not retry the downlink here. The MAC
             // layer has its own timeout, and has already moved on to the next gateway or receive
             // window.
-            Output::TxSilent { gateway, downlink_id } => {
-                self.orders.remove(&(gateway, downlink_id));
+            Output::TxAckTimeout { gateway, downlink_id } => {
+                self.peer_downlinks.remove(&(gateway, downlink_id));
                 self.metrics.count("tern_downlinks_total", "no_tx_ack");
             }
             Output::PathConfirmed { gateway, before } => self.note_path(now, gateway, before),
             Output::StrayTxAck { gateway, datagram } => {
                 if self.state.gateway(gateway).is_some() {
-                    self.peers.tell_all(&PeerMessage::StrayTxAck { gateway, datagram });
+                    self.peers.broadcast(&PeerMessage::StrayTxAck { gateway, datagram });
                 }
             }
             Output::PathChanged { gateway, address } => {
@@ -81,8 +82,8 @@ impl Node {
                     self.show(now, show::path_changed(now, gateway, address));
                 }
             }
-            Output::Twins { gateway, addresses } => {
-                self.show(now, show::twins(now, gateway, addresses));
+            Output::DuplicateEui { gateway, addresses } => {
+                self.show(now, show::duplicate_gateway(now, gateway, addresses));
             }
             Output::UnregisteredGateway { gateway, from } => {
                 self.show(now, show::unknown_gateway(now, gateway, from));
@@ -97,45 +98,46 @@ impl Node {
         }
     }
 
-    pub(crate) fn do_mac(&mut self, now: Now, effect: mac::Effect) {
+    pub(crate) fn handle_mac_effect(&mut self, now: Now, effect: mac::Effect) {
         let (request, command) = match effect {
             mac::Effect::Accept { request, accept } => (request, Command::AcceptUplink(accept)),
             mac::Effect::Join { request, join } => (request, Command::AcceptJoin(join)),
             mac::Effect::Plan { request, plan } => (request, Command::PlanDownlink(plan)),
             mac::Effect::Record { request, record } => (request, Command::RecordTxAck(record)),
-            mac::Effect::PersistCursor(write) => return self.persist(&write),
-            mac::Effect::Hold(write) => return self.hold(&write),
-            mac::Effect::Forget { name, outcome } => {
+            mac::Effect::PersistFCnt(write) => return self.persist(&write),
+            mac::Effect::Buffer(write) => return self.buffer_uplink(&write),
+            mac::Effect::Unbuffer { id: name, outcome } => {
                 self.forget(&name);
-                return self.tell_outcome(now, &name, outcome);
+                return self.publish_outcome(now, &name, outcome);
             }
-            mac::Effect::Waits(accept) => return self.tell_provisional(now, &accept),
+            mac::Effect::AnnounceBuffered(accept) => return self.publish_provisional(now, &accept),
             mac::Effect::Send(downlink) => return self.send(now, &downlink),
-            mac::Effect::HandOver { to, uplink } => {
-                let message = PeerMessage::Uplink(Box::new(HandedOver::of(&uplink, now.instant)));
+            mac::Effect::ForwardUplink { to, uplink } => {
+                let message =
+                    PeerMessage::Uplink(Box::new(ForwardedUplink::of(&uplink, now.instant)));
                 self.metrics.count("tern_uplinks_total", "handed_over");
-                return self.peers.tell(to, message);
+                return self.peers.send(to, message);
             }
-            mac::Effect::Verdict(verdict) => {
-                let name = match verdict.what {
-                    mac::What::Accepted { .. }
-                    | mac::What::Kept { .. }
-                    | mac::What::Late { .. }
-                    | mac::What::Joined { .. }
-                    | mac::What::WrongPlan(_)
-                    | mac::What::Repeated { .. } => "tern_uplinks_total",
-                    mac::What::Refused(_) | mac::What::Dropped { .. } => {
+            mac::Effect::Report(verdict) => {
+                let name = match verdict.outcome {
+                    mac::FrameOutcome::Accepted { .. }
+                    | mac::FrameOutcome::Buffered { .. }
+                    | mac::FrameOutcome::Late { .. }
+                    | mac::FrameOutcome::Joined { .. }
+                    | mac::FrameOutcome::WrongPlan(_)
+                    | mac::FrameOutcome::Repeated { .. } => "tern_uplinks_total",
+                    mac::FrameOutcome::Refused(_) | mac::FrameOutcome::Dropped { .. } => {
                         "tern_uplinks_refused_total"
                     }
-                    mac::What::Sent { .. }
-                    | mac::What::GatewayRefused { .. }
-                    | mac::What::NotSent(_)
-                    | mac::What::ItemUnsent
-                    | mac::What::GivenUp => "tern_downlinks_total",
+                    mac::FrameOutcome::Sent { .. }
+                    | mac::FrameOutcome::GatewayRefused { .. }
+                    | mac::FrameOutcome::NotSent(_)
+                    | mac::FrameOutcome::ItemUnsent
+                    | mac::FrameOutcome::GivenUp => "tern_downlinks_total",
                 };
-                self.metrics.count(name, verdict.what.reason());
+                self.metrics.count(name, verdict.outcome.reason());
                 self.count_dropped_uplink(now, &verdict);
-                tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.what);
+                tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
                 return self.show(now, show::verdict(now, &verdict));
             }
             mac::Effect::Reached { step, after } => return self.metrics.reached(step, after),
@@ -153,11 +155,11 @@ impl Node {
         if let Some((node, age)) = self.peers.path(now.instant, gateway)
             && own_age.is_none_or(|own| age < own)
         {
-            let order = PeerMessage::Send(Box::new(SendOrder::of(downlink, now.instant)));
+            let request = PeerMessage::Send(Box::new(DownlinkRequest::of(downlink, now.instant)));
             self.metrics.count("tern_downlinks_total", "over_another_node");
-            return self.peers.tell(node, order);
+            return self.peers.send(node, request);
         }
-        if !self.send_here(now, downlink) {
+        if !self.send_locally(now, downlink) {
             let (downlink_id, status) = (downlink.downlink_id, TxStatus::InternalError);
             self.mac.handle_tx_ack(now, TxAck { gateway, downlink_id, status });
         }
@@ -165,7 +167,7 @@ impl Node {
 
     /// Sends a downlink through one of this node's own sockets. Returns false if this node cannot
     /// send the downlink.
-    pub(crate) fn send_here(&mut self, now: Now, downlink: &Downlink) -> bool {
+    pub(crate) fn send_locally(&mut self, now: Now, downlink: &Downlink) -> bool {
         let settings = self.state.gateway(downlink.gateway).map(settings_of).unwrap_or_default();
         match self.gateways.send(now.instant, downlink, settings) {
             Ok(output) => {

@@ -20,7 +20,7 @@ pub enum HealMode {
 
 /// Settings that control how a node behaves as a cluster member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub struct MemberSettings {
     /// Whether the node is a witness, which votes in Raft but serves no gateways, clients or
     /// devices.
     pub witness: bool,
@@ -40,7 +40,7 @@ pub struct Rules {
     pub provisional: bool,
 }
 
-impl Default for Rules {
+impl Default for MemberSettings {
     fn default() -> Self {
         Self {
             witness: false,

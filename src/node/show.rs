@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 use clock::Now;
 use gateway::Refusal;
 use lorawan::{GatewayEui, TxStatus};
-use mac::{NotSent, UplinkError, Verdict, What};
+use mac::{FrameOutcome, FrameReport, NotSent, UplinkError};
 use mqtt::{CloseCause, ReasonCode};
 use store::State;
 
-use crate::broker::Note;
+use crate::broker::Incident;
 use crate::watch::{WatchLevel, WatchLine};
 
 /// Prefixes a line in the activity feed with the name of the device that the line is about. If the
@@ -64,33 +64,35 @@ const fn is_join(error: &UplinkError) -> bool {
 }
 
 /// Describes what the server did with a frame, for the operator's activity feed.
-pub(crate) fn verdict(now: Now, verdict: &Verdict) -> WatchLine {
-    let (kind, level, remedy) = match &verdict.what {
-        What::Accepted { .. } | What::Late { .. } => ("uplink", WatchLevel::Good, None),
-        What::Kept { .. } | What::Refused(UplinkError::LateCopy { .. }) => {
+pub(crate) fn verdict(now: Now, verdict: &FrameReport) -> WatchLine {
+    let (kind, level, remedy) = match &verdict.outcome {
+        FrameOutcome::Accepted { .. } | FrameOutcome::Late { .. } => {
+            ("uplink", WatchLevel::Good, None)
+        }
+        FrameOutcome::Buffered { .. } | FrameOutcome::Refused(UplinkError::LateCopy { .. }) => {
             ("uplink", WatchLevel::Note, None)
         }
-        What::WrongPlan(report) => ("gateway", WatchLevel::Bad, Some(report.remedy())),
-        What::Dropped { .. } => {
+        FrameOutcome::WrongPlan(report) => ("gateway", WatchLevel::Bad, Some(report.remedy())),
+        FrameOutcome::Dropped { .. } => {
             ("uplink", WatchLevel::Bad, Some("raise the setting storage.hold".to_owned()))
         }
-        What::Joined { .. } => ("join", WatchLevel::Good, None),
-        What::Refused(error) => {
+        FrameOutcome::Joined { .. } => ("join", WatchLevel::Good, None),
+        FrameOutcome::Refused(error) => {
             let kind = if is_join(error) { "join" } else { "uplink" };
             (kind, WatchLevel::Bad, error.remedy())
         }
-        What::Repeated { .. } => ("uplink", WatchLevel::Note, None),
-        What::Sent { .. } => ("downlink", WatchLevel::Good, None),
-        What::GatewayRefused { status, .. } => {
+        FrameOutcome::Repeated { .. } => ("uplink", WatchLevel::Note, None),
+        FrameOutcome::Sent { .. } => ("downlink", WatchLevel::Good, None),
+        FrameOutcome::GatewayRefused { status, .. } => {
             ("downlink", WatchLevel::Bad, Some(of_status(*status).to_owned()))
         }
-        What::NotSent(reason) => {
+        FrameOutcome::NotSent(reason) => {
             ("downlink", WatchLevel::Bad, of_not_sent(*reason).map(str::to_owned))
         }
-        What::ItemUnsent => ("downlink", WatchLevel::Note, None),
-        What::GivenUp => ("uplink", WatchLevel::Bad, None),
+        FrameOutcome::ItemUnsent => ("downlink", WatchLevel::Note, None),
+        FrameOutcome::GivenUp => ("uplink", WatchLevel::Bad, None),
     };
-    let mut line = WatchLine::new(now, kind, level, verdict.what.to_string());
+    let mut line = WatchLine::new(now, kind, level, verdict.outcome.to_string());
     line.time = verdict.at;
     line.gateway_id = verdict.gateway;
     line.dev_eui = Some(verdict.dev_eui);
@@ -129,8 +131,8 @@ const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
         }
         NotSent::TooLate => Some("the way to the gateway is too slow: look at its network"),
         NotSent::Busy => Some("add gateways, or use faster data rates, to free air-time"),
-        NotSent::NoNumber => Some("let the device join anew"),
-        NotSent::NotGranted => Some("bring the missing nodes back: see `tern cluster status`"),
+        NotSent::FCntExhausted => Some("let the device join anew"),
+        NotSent::NoFCntRange => Some("bring the missing nodes back: see `tern cluster status`"),
         NotSent::NoKey => Some("this node lacks the key file of the data folder"),
         NotSent::OutOfBand => Some("check the gateway's frequency plan and the profile's region"),
         NotSent::Refused | NotSent::NoWindow | NotSent::TooLarge => None,
@@ -180,7 +182,11 @@ pub(crate) fn path_changed(now: Now, gateway: GatewayEui, address: SocketAddr) -
 
 /// Creates a line for the operator's activity feed, warning that two packet forwarders use the same
 /// gateway EUI.
-pub(crate) fn twins(now: Now, gateway: GatewayEui, [one, other]: [SocketAddr; 2]) -> WatchLine {
+pub(crate) fn duplicate_gateway(
+    now: Now,
+    gateway: GatewayEui,
+    [one, other]: [SocketAddr; 2],
+) -> WatchLine {
     let verdict = format!(
         "two gateways have the ID {gateway}, at {one} and {other}: each answers the devices that \
          it hears"
@@ -204,41 +210,47 @@ pub(crate) fn refused_connection(now: Now, peer: SocketAddr) -> WatchLine {
 
 /// Describes something that happened to an MQTT client, for the operator's activity feed. Returns
 /// `None` for a normal client disconnect.
-pub(crate) fn broker(now: Now, note: &Note) -> Option<WatchLine> {
+pub(crate) fn broker(now: Now, note: &Incident) -> Option<WatchLine> {
     let (level, verdict) = match note {
-        Note::Ended { cause: CloseCause::ClientLeft { reason: ReasonCode::Success }, .. } => {
+        Incident::Ended {
+            cause: CloseCause::ClientLeft { reason: ReasonCode::Success }, ..
+        } => {
             return None;
         }
-        Note::Ended { peer, name, cause } => {
+        Incident::Ended { peer, name, cause } => {
             let who = if name.is_empty() { peer.to_string() } else { format!("{name} ({peer})") };
             (WatchLevel::Note, format!("{who}: {cause}"))
         }
-        Note::NotAllowed { name, topic } => {
+        Incident::NotAllowed { name, topic } => {
             (WatchLevel::Bad, format!("{name} may not publish on {topic}"))
         }
-        Note::NotGranted { name, wanted, reason } => {
+        Incident::NotGranted { name, wanted, reason } => {
             (WatchLevel::Bad, format!("{name}: subscription to {wanted} refused: {reason:?}"))
         }
-        Note::NotReading { name } => {
+        Incident::NotReading { name } => {
             (WatchLevel::Bad, format!("{name} does not read: messages are dropped"))
         }
-        Note::NoSession { name, why } => (WatchLevel::Bad, format!("{name} is not let in: {why}")),
-        Note::NoRoom { name, why } => (WatchLevel::Bad, format!("{name}: message refused: {why}")),
-        Note::BadCommand { topic, error } => (WatchLevel::Bad, format!("{topic}: {error}")),
+        Incident::NoSession { name, why } => {
+            (WatchLevel::Bad, format!("{name} is not let in: {why}"))
+        }
+        Incident::QuotaExceeded { name, why } => {
+            (WatchLevel::Bad, format!("{name}: message refused: {why}"))
+        }
+        Incident::BadCommand { topic, error } => (WatchLevel::Bad, format!("{topic}: {error}")),
     };
     Some(WatchLine::new(now, "mqtt", level, verdict))
 }
 
 /// Returns the metric name and the `reason` label under which an MQTT client event is counted.
-pub(crate) const fn note_metric(note: &Note) -> (&'static str, &'static str) {
+pub(crate) const fn incident_metric(note: &Incident) -> (&'static str, &'static str) {
     match note {
-        Note::Ended { cause, .. } => ("tern_mqtt_closed_total", cause.name()),
-        Note::NotAllowed { .. } => ("tern_mqtt_refused_total", "not_allowed"),
-        Note::NotGranted { reason, .. } => ("tern_mqtt_refused_total", reason.name()),
-        Note::NotReading { .. } => ("tern_mqtt_refused_total", "slow_reader"),
-        Note::NoSession { .. } => ("tern_mqtt_refused_total", "no_session"),
-        Note::NoRoom { .. } => ("tern_mqtt_refused_total", "refused_by_log"),
-        Note::BadCommand { .. } => ("tern_mqtt_refused_total", "bad_command"),
+        Incident::Ended { cause, .. } => ("tern_mqtt_closed_total", cause.name()),
+        Incident::NotAllowed { .. } => ("tern_mqtt_refused_total", "not_allowed"),
+        Incident::NotGranted { reason, .. } => ("tern_mqtt_refused_total", reason.name()),
+        Incident::NotReading { .. } => ("tern_mqtt_refused_total", "slow_reader"),
+        Incident::NoSession { .. } => ("tern_mqtt_refused_total", "no_session"),
+        Incident::QuotaExceeded { .. } => ("tern_mqtt_refused_total", "refused_by_log"),
+        Incident::BadCommand { .. } => ("tern_mqtt_refused_total", "bad_command"),
     }
 }
 
@@ -301,7 +313,7 @@ mod tests {
     fn who_leaves_as_agreed_is_no_news() {
         let ended = |cause| {
             let peer = from("192.0.2.7:4000");
-            broker(NOW, &Note::Ended { peer, name: "dashboard".into(), cause })
+            broker(NOW, &Incident::Ended { peer, name: "dashboard".into(), cause })
         };
         assert_eq!(ended(CloseCause::ClientLeft { reason: ReasonCode::Success }), None);
         let line = ended(CloseCause::KeepAlive).unwrap();
@@ -311,8 +323,10 @@ mod tests {
     #[test]
     fn a_gateway_with_the_wrong_plan_is_named() {
         let report = mac::WrongPlan { gateway: ID, frequency_hz: 904_100_000, region: "EU868" };
-        let (dev_eui, what) = (lorawan::DevEui::from_be_bytes([2; 8]), What::WrongPlan(report));
-        let line = verdict(NOW, &Verdict { at: NOW.wall, dev_eui, gateway: Some(ID), what });
+        let (dev_eui, what) =
+            (lorawan::DevEui::from_be_bytes([2; 8]), FrameOutcome::WrongPlan(report));
+        let line =
+            verdict(NOW, &FrameReport { at: NOW.wall, dev_eui, gateway: Some(ID), outcome: what });
         let text = "gateway 0101010101010101 reports 904.1 MHz, outside the frequency plan EU868";
         assert_eq!((line.verdict.as_str(), line.level), (text, WatchLevel::Bad));
         assert!(line.remedy.unwrap().starts_with("set gateway 0101010101010101 to EU868"));

@@ -7,7 +7,7 @@ use store::Id;
 use store::limits::CLOCKS_LEVEL;
 
 use crate::machine::Node;
-use crate::own::Own;
+use crate::own::Housekeeping;
 
 impl Node {
     /// Tells the node whether it booted from an earlier copy of its data folder, such as a disk
@@ -21,15 +21,15 @@ impl Node {
     /// Returns the first Raft proposal to make after booting. Normally the first proposal is
     /// `Boot`, which announces that the node has booted. A node that boots from a copied data
     /// folder might not know which downlink frame counters were already used. To avoid reusing a
-    /// frame counter, the node first proposes a `Skip` command, and only then announces its boot.
-    /// `Skip` advances the downlink frame counters. Proposing the same `Skip` command twice is
+    /// frame counter, the node first proposes a `SkipFCnts` command, and only then announces its boot.
+    /// `SkipFCnts` advances the downlink frame counters. Proposing the same `SkipFCnts` command twice is
     /// harmless, because the counters advance only the first time.
-    pub(crate) fn first_report(&self) -> Own {
+    pub(crate) fn first_report(&self) -> Housekeeping {
         let can_skip = self.state.feature_level() >= CLOCKS_LEVEL;
-        self.copied_at.filter(|_| can_skip).map_or(Own::Boot, Own::Skip)
+        self.copied_at.filter(|_| can_skip).map_or(Housekeeping::Boot, Housekeeping::SkipFCnts)
     }
 
-    pub(crate) fn draw_id(&mut self) -> Id {
+    pub(crate) fn random_id(&mut self) -> Id {
         let mut drawn = [0; 16];
         self.rng.fill_bytes(&mut drawn);
         Id::from_random(drawn)

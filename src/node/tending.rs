@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use clock::{Duration, Instant, Now};
-use cluster::autoclean::{self, Autoclean, Sight};
+use cluster::autoclean::{self, Autoclean, Observation};
 use mac::NodeId;
 use sabotage::Bug;
 use store::limits::{ELAPSED_MICROS_MAX_LEVEL_2, RELEASED_LEVEL, RETURN_LEVEL};
@@ -15,15 +15,15 @@ use store::{ClusterSettings, MemberStatus, State};
 
 use crate::broker::BrokerView;
 use crate::machine::{Node, Phase};
-use crate::own::Own;
+use crate::own::Housekeeping;
 use crate::peers::PeerMessage;
-use crate::rules::{HealMode, Rules};
+use crate::rules::{HealMode, MemberSettings};
 
 /// The state that the leader keeps about members that are unreachable or have just reconnected.
 #[derive(Debug, Default)]
-pub(crate) struct Tending {
+pub(crate) struct LeaderChecks {
     autoclean: Autoclean,
-    look_at: Option<Instant>,
+    check_at: Option<Instant>,
     /// Measures how long the Raft log has been idle. The first value is the index of the last
     /// applied log entry. The `Instant` is the time at which the leader first noticed that this
     /// entry had been applied.
@@ -35,7 +35,7 @@ pub(crate) struct Tending {
     /// the restart, and the time when the leader requested the restart.
     rebooting: Option<(NodeId, u64, Instant)>,
     /// The members that the leader does not hear, and when it first noticed that.
-    unheard: BTreeMap<NodeId, Instant>,
+    silent_since: BTreeMap<NodeId, Instant>,
     /// Whether this node has already logged its reminder to finish the cluster upgrade.
     pub(crate) has_advised_finish: bool,
 }
@@ -43,16 +43,16 @@ pub(crate) struct Tending {
 /// How long the leader waits for one member to restart before asking the next member to restart.
 const REBOOT_MAX: Duration = Duration::from_secs(60);
 
-impl Tending {
+impl LeaderChecks {
     pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.look_at.map(|at| (at, "members that are away"))
+        self.check_at.map(|at| (at, "members that are away"))
     }
 }
 
 /// Returns the autoclean settings. These settings determine when the leader stops expecting an
 /// unreachable member to return. Cluster-wide settings take precedence over this node's own
 /// settings.
-pub(crate) fn clean_rules(state: &State, own: &Rules) -> autoclean::Rules {
+pub(crate) fn clean_rules(state: &State, own: &MemberSettings) -> autoclean::Rules {
     let ClusterSettings { autoclean_ms, min_members, .. } = state.cluster_settings();
     let min = min_members.and_then(|least| usize::try_from(least).ok());
     autoclean::Rules {
@@ -65,22 +65,22 @@ impl Node {
     /// Runs the leader's periodic checks on the cluster members. The checks only run while this
     /// node is the leader, has a quorum and is serving traffic. At any other time, this method
     /// resets its timers and clears the list of members that are waiting to be restarted.
-    pub(crate) fn tend(&mut self, now: Now) {
+    pub(crate) fn run_leader_checks(&mut self, now: Now) {
         let leads = self.leader == Some(self.node) && self.quorum && self.phase == Phase::Serving;
         let usurps = sabotage::planted(Bug::CleanedByMinority) && !self.quorum;
         if !leads && !usurps {
             if !sabotage::planted(Bug::CleanedTooEarly) {
-                self.tending.autoclean.reset();
+                self.leader_checks.autoclean.reset();
             }
-            (self.tending.look_at, self.tending.rebooting) = (None, None);
-            self.tending.healing.clear();
-            self.tending.unheard.clear();
+            (self.leader_checks.check_at, self.leader_checks.rebooting) = (None, None);
+            self.leader_checks.healing.clear();
+            self.leader_checks.silent_since.clear();
             return;
         }
-        if self.tending.look_at.is_some_and(|at| at > now.instant) {
+        if self.leader_checks.check_at.is_some_and(|at| at > now.instant) {
             return;
         }
-        self.tending.look_at = Some(now.instant + autoclean::LOOK_EVERY);
+        self.leader_checks.check_at = Some(now.instant + autoclean::CHECK_INTERVAL);
         // The autoclean check marks long-absent members as `Cleaned`. Do not run it until the
         // cluster has been upgraded to feature level `RETURN_LEVEL`. Older versions of Tern always
         // remove a `Cleaned` member from the set of Raft voters.
@@ -95,12 +95,12 @@ impl Node {
 
     /// Returns the members that count as down, each with the time since which it is unheard.
     fn silent_members(&mut self, now: Instant) -> BTreeMap<NodeId, Instant> {
-        let before = core::mem::take(&mut self.tending.unheard);
+        let before = core::mem::take(&mut self.leader_checks.silent_since);
         let mut silent = BTreeMap::new();
         for (id, one) in self.state.live_members() {
             if id != self.node && !self.liveness.hears(id) {
                 let since = before.get(&id).copied().unwrap_or(now);
-                self.tending.unheard.insert(id, since);
+                self.leader_checks.silent_since.insert(id, since);
                 silent.extend((one.status == MemberStatus::Down).then_some((id, since)));
             }
         }
@@ -112,8 +112,8 @@ impl Node {
     /// cluster, the clock would otherwise stand still and no session would ever expire.
     fn expire_sessions(&mut self, now: Instant) {
         let index = self.state.applied_index();
-        self.tending.idle.take_if(|(known, _)| *known != index);
-        let idle = now.since(self.tending.idle.get_or_insert((index, now)).1);
+        self.leader_checks.idle.take_if(|(known, _)| *known != index);
+        let idle = now.since(self.leader_checks.idle.get_or_insert((index, now)).1);
         // In a cluster that is still compatible with Tern 0.1.0, each log entry advances the
         // cluster's clock by at most one minute. While any session has an expiry pending, propose a
         // no-op whenever the Raft log has been idle for 30 seconds. Otherwise the cluster's clock
@@ -121,8 +121,8 @@ impl Node {
         let is_short = self.state.feature_level() <= RELEASED_LEVEL;
         let step = if is_short { ELAPSED_MICROS_MAX_LEVEL_2 / 2 } else { u64::MAX };
         let left = self.state.next_session_end().map(|left| Duration::from_micros(left.min(step)));
-        if self.own.is_empty() && left.is_some_and(|left| left <= idle) {
-            self.ask(Own::Tick);
+        if self.housekeeping.is_empty() && left.is_some_and(|left| left <= idle) {
+            self.start_housekeeping(Housekeeping::Tick);
         }
     }
 
@@ -133,8 +133,8 @@ impl Node {
     /// dead only after the autoclean timeout, when its status becomes `Cleaned`.
     fn dead_members(&self) -> Vec<NodeId> {
         let members = self.state.live_members();
-        let unheard = members.filter(|(id, _)| *id != self.node && !self.liveness.hears(*id));
-        let dead = unheard.filter(|(id, one)| {
+        let silent_since = members.filter(|(id, _)| *id != self.node && !self.liveness.hears(*id));
+        let dead = silent_since.filter(|(id, one)| {
             one.status == MemberStatus::Cleaned
                 || one.status == MemberStatus::Down && !self.liveness.fell_silent(*id)
         });
@@ -150,27 +150,30 @@ impl Node {
         // absent members, leaving fewer than `min_members` that are `Up`, `Healing` or `Down`.
         let full = [MemberStatus::Up, MemberStatus::Healing, MemberStatus::Down];
         let members = self.state.live_members().filter(|(_, one)| full.contains(&one.status));
-        let sight = Sight {
+        let sight = Observation {
             away: away.map(|(id, _)| id.0).collect(),
             down: down.map(|(id, _)| id.0).collect(),
             members: members.count(),
-            is_changing: self.own.values().any(|own| matches!(own, Own::Status(..))),
+            is_changing: self
+                .housekeeping
+                .values()
+                .any(|own| matches!(own, Housekeeping::Status(..))),
         };
         let mut rules = clean_rules(&self.state, &self.rules);
         if sabotage::planted(Bug::CleanedBelowLeast) {
             rules.min_members = 0;
         }
         if sabotage::planted(Bug::NeverCleaned) {
-            self.tending.autoclean.reset();
+            self.leader_checks.autoclean.reset();
         }
-        if let Some(id) = self.tending.autoclean.look(now, rules, &sight) {
-            let name = self.state.member(NodeId(id)).map_or("", |member| &member.plate.name);
+        if let Some(id) = self.leader_checks.autoclean.check(now, rules, &sight) {
+            let name = self.state.member(NodeId(id)).map_or("", |member| &member.identity.name);
             tracing::warn!(
                 node = name,
                 "this member has been away for the time cluster.autoclean: the cluster no longer \
                  waits for it; it can return at any time"
             );
-            self.ask(Own::Status(NodeId(id), MemberStatus::Cleaned));
+            self.start_housekeeping(Housekeeping::Status(NodeId(id), MemberStatus::Cleaned));
         }
     }
 
@@ -179,8 +182,8 @@ impl Node {
     /// `Healing` status.
     pub(crate) fn note_healing(&mut self, now: Instant) {
         for (id, one) in self.state.live_members() {
-            if one.status == MemberStatus::Healing && self.liveness.was_parted(id, one.boot) {
-                self.tending.healing.entry(id).or_insert((now, one.boot));
+            if one.status == MemberStatus::Healing && self.liveness.was_partitioned(id, one.boot) {
+                self.leader_checks.healing.entry(id).or_insert((now, one.boot));
             }
         }
     }
@@ -197,29 +200,29 @@ impl Node {
         // restart one at a time, so a member might have a long wait. A waiting member usually
         // catches up on the Raft log and becomes `Up` before its turn.
         let returned = [MemberStatus::Healing, MemberStatus::Up];
-        self.tending.healing.retain(|id, (_, boot)| {
+        self.leader_checks.healing.retain(|id, (_, boot)| {
             let member = self.state.member(*id);
             member.is_some_and(|one| one.boot == *boot && returned.contains(&one.status))
         });
         self.note_healing(now);
-        if let Some((id, boot, since)) = self.tending.rebooting {
+        if let Some((id, boot, since)) = self.leader_checks.rebooting {
             let is_back = self
                 .state
                 .member(id)
                 .is_none_or(|one| one.boot > boot && one.status == MemberStatus::Up);
             if sabotage::planted(Bug::RebootedTogether) {
-                self.tending.healing.remove(&id);
+                self.leader_checks.healing.remove(&id);
             } else if !is_back && now.since(since) < REBOOT_MAX {
                 return;
             }
-            self.tending.rebooting = None;
+            self.leader_checks.rebooting = None;
         }
-        let mut due = self.tending.healing.iter();
+        let mut due = self.leader_checks.healing.iter();
         let due = due.find(|(_, (since, _))| now.since(*since) >= after);
         if let Some((id, (_, boot))) = due.map(|(id, at)| (*id, *at)) {
             tracing::info!(node = id.0, "this member was cut off: it starts its services anew");
-            self.tending.rebooting = Some((id, boot, now));
-            self.peers.tell(id, PeerMessage::Reboot { boot });
+            self.leader_checks.rebooting = Some((id, boot, now));
+            self.peers.send(id, PeerMessage::Reboot { boot });
         }
     }
 

@@ -78,13 +78,13 @@ impl<'de> Deserializer<'de> for Tolerant<'de> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let answer = match self.0 {
-            Value::Bool(answer) => Some(*answer),
+        let flag = match self.0 {
+            Value::Bool(flag) => Some(*flag),
             Value::String(text) => yes_or_no(text),
             Value::Number(number) => yes_or_no(&number.to_string()),
             Value::Null | Value::Array(_) | Value::Object(_) => None,
         };
-        visitor.visit_bool(answer.ok_or_else(|| self.needs("true or false"))?)
+        visitor.visit_bool(flag.ok_or_else(|| self.needs("true or false"))?)
     }
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

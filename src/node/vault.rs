@@ -42,14 +42,14 @@ impl Vault {
     }
 
     /// Signs a login token. Returns the HMAC-SHA256 of the given token payload.
-    pub(crate) fn login_seal(&self, said: &[u8]) -> [u8; 32] {
-        hmac(&self.login_key, said).finalize().into_bytes().into()
+    pub(crate) fn login_seal(&self, payload: &[u8]) -> [u8; 32] {
+        hmac(&self.login_key, payload).finalize().into_bytes().into()
     }
 
-    /// Verifies the HMAC-SHA256 signature of a login token. `said` is the signed part of the token,
+    /// Verifies the HMAC-SHA256 signature of a login token. `payload` is the signed part of the token,
     /// and `seal` is the signature to check. The comparison runs in constant time.
-    pub(crate) fn is_login_seal(&self, said: &[u8], seal: &[u8]) -> bool {
-        hmac(&self.login_key, said).verify_slice(seal).is_ok()
+    pub(crate) fn is_login_seal(&self, payload: &[u8], seal: &[u8]) -> bool {
+        hmac(&self.login_key, payload).verify_slice(seal).is_ok()
     }
 
     /// Encrypts `secret` with the associated data `aad`.
@@ -79,9 +79,9 @@ impl Vault {
     }
 }
 
-fn hmac(key: &[u8; 32], said: &[u8]) -> Hmac<Sha256> {
+fn hmac(key: &[u8; 32], payload: &[u8]) -> Hmac<Sha256> {
     let keyed = Hmac::<Sha256>::new_from_slice(key);
-    keyed.expect("a key of any length does").chain_update(said)
+    keyed.expect("a key of any length does").chain_update(payload)
 }
 
 /// Returns the additional authenticated data (AAD) to use when encrypting a device's root keys.

@@ -9,17 +9,17 @@ use gateway::{Gateways, PATH_AGE_MAX};
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, Key};
 use mac::transition::QueueItem;
 use mac::{
-    DeviceSession, Devices, GatewayView, Home, JoinView, NodeId, Sealed, SessionEpoch, SessionKeys,
-    SessionView,
+    DeviceSession, Devices, GatewayView, JoinView, NodeId, Owner, Sealed, SessionEpoch,
+    SessionKeys, SessionView,
 };
 use store::State;
 use store::model::Device;
 
 use crate::api::wire::{Metric, MetricKind, NodeInfo, NodeState, PartitionInfo, UnknownGateway};
 use crate::api::{GatewayPath, NodeView};
-use crate::gauges::Readings;
+use crate::gauges::GaugeValues;
 use crate::metrics::{Metrics, number};
-use crate::partition::Picture;
+use crate::partition::Connectivity;
 use crate::peers::{Ages, Peers};
 use crate::tending::clean_rules;
 use crate::vault::{Vault, aad_root, aad_session};
@@ -112,31 +112,31 @@ impl Devices for StateView<'_> {
         own.into_iter().chain(other).min()
     }
 
-    fn home(&self, dev_eui: DevEui) -> Home {
+    fn owner(&self, dev_eui: DevEui) -> Owner {
         let own = self.peers.own();
-        let holder = self.state.home_of(dev_eui);
+        let holder = self.state.owner_of(dev_eui);
         let can_decide = |node: &NodeId| match *node == own {
             true => self.peers.is_serving(),
             false => self.peers.serves(*node),
         };
-        let home = match holder.filter(can_decide) {
+        let owner = match holder.filter(can_decide) {
             Some(holder) => holder,
             None => self.peers.rendezvous(dev_eui),
         };
-        if home == own { Home::Here } else { Home::There(home) }
+        if owner == own { Owner::Local } else { Owner::Remote(owner) }
     }
 
     fn is_reachable(&self, node: NodeId) -> bool {
         self.peers.finishes(node)
     }
 
-    fn second(&self, dev_eui: DevEui) -> Option<NodeId> {
+    fn replica(&self, dev_eui: DevEui) -> Option<NodeId> {
         self.peers.second(dev_eui)
     }
 }
 
 /// The node's local data that the API reads.
-pub(crate) struct NodeFacts<'a> {
+pub(crate) struct LocalView<'a> {
     pub(crate) now: Now,
     pub(crate) state: NodeState,
     pub(crate) gateways: &'a Gateways,
@@ -146,12 +146,12 @@ pub(crate) struct NodeFacts<'a> {
     pub(crate) applied: u64,
     pub(crate) cluster: Option<(String, String)>,
     pub(crate) replicated: &'a State,
-    pub(crate) readings: Readings,
+    pub(crate) gauges: GaugeValues,
     pub(crate) is_ending: bool,
-    pub(crate) picture: Picture<'a>,
+    pub(crate) connectivity: Connectivity<'a>,
 }
 
-impl NodeFacts<'_> {
+impl LocalView<'_> {
     fn wall(&self, at: clock::Instant) -> WallTime {
         let ago = i64::try_from(self.now.instant.since(at).as_micros()).unwrap_or(0);
         WallTime::from_unix_micros(self.now.wall.unix_micros().saturating_sub(ago))
@@ -162,7 +162,7 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-impl NodeView for NodeFacts<'_> {
+impl NodeView for LocalView<'_> {
     fn gateway_path(&self, id: GatewayEui) -> Option<GatewayPath> {
         let now = self.now.instant;
         let own = self.gateways.known(id).map(|known| Ages {
@@ -214,11 +214,11 @@ impl NodeView for NodeFacts<'_> {
     }
 
     fn partitions(&self) -> PartitionInfo {
-        self.picture.info()
+        self.connectivity.info()
     }
 
     fn clean_rules(&self) -> autoclean::Rules {
-        clean_rules(self.replicated, &self.picture.rules)
+        clean_rules(self.replicated, &self.connectivity.rules)
     }
 
     fn metrics(&self) -> Vec<Metric> {
@@ -237,13 +237,13 @@ fn datagrams(gateways: &Gateways) -> Metric {
         name: "tern_gateway_datagrams_total",
         help: "Datagrams of gateways, each counted once, by what became of it.",
         kind: MetricKind::Counter,
-        samples: gateways.tally().into_iter().map(sample).collect(),
+        samples: gateways.stats().into_iter().map(sample).collect(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use gateway::semtech::{Head, PushData, Stat, TxReply, Version};
+    use gateway::semtech::{Header, PushData, Stat, TxReply, Version};
 
     use super::*;
 
@@ -252,7 +252,7 @@ mod tests {
         let mut gateways = Gateways::default();
         (0..2).for_each(|seed| gateways.add_semtech(seed));
         let gateway = GatewayEui::from_be_bytes([1; 8]);
-        let head = Head { version: Version::V2, token: 1, gateway };
+        let head = Header { version: Version::V2, token: 1, gateway };
         let push = PushData { stat: Some(Stat::default()), ..PushData::default() }.encode(head);
         let mut take = |listener, times, datagram: &[u8]| {
             let from = ([192, 0, 2, 1], 1_700).into();

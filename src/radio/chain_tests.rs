@@ -48,7 +48,7 @@ impl Chain {
             DeviceConfig::otaa(region, dev_eui, JoinEui::from_be_bytes([8; 8]), APP_KEY, [9; 32]);
         let list = channels.as_ref().and_then(|on| region.cf_list(&[], on.iter().copied()));
         config.channels = channels;
-        let conf = GlobalConf::stock(region, Concentrator::Sx1302);
+        let conf = GlobalConf::reference(region, Concentrator::Sx1302);
         let mut gateway = ForwarderConfig::new(GATEWAY, conf, [5; 32]);
         gateway.counter_at_zero = counter;
         let mut forwarder = Forwarder::new(gateway);
@@ -118,11 +118,11 @@ impl Chain {
             ForwarderEffect::Send { socket, bytes } => {
                 self.server.handle_datagram(self.now, address(socket), &bytes, |_| true);
             }
-            ForwarderEffect::Radiate(frame) => {
-                let heard = self.device.handle_frame(&frame, SIGNAL);
-                assert_eq!(heard, Ok(()), "{frame:?}");
+            ForwarderEffect::Transmit(frame) => {
+                let received = self.device.handle_frame(&frame, SIGNAL);
+                assert_eq!(received, Ok(()), "{frame:?}");
             }
-            ForwarderEffect::Decided { .. } => {}
+            ForwarderEffect::Scheduled { .. } => {}
             ForwarderEffect::Dropped { why } => panic!("dropped: {why}"),
         }
     }
@@ -150,16 +150,16 @@ impl Chain {
             | Output::StrayTxAck { .. }
             | Output::PathChanged { .. }
             | Output::Stat { .. } => {}
-            other @ (Output::TxSilent { .. }
+            other @ (Output::TxAckTimeout { .. }
             | Output::UnregisteredGateway { .. }
-            | Output::Twins { .. }
+            | Output::DuplicateEui { .. }
             | Output::Refused { .. }) => panic!("{other:?}"),
         }
     }
 
     fn answer(&mut self, uplink: &Uplink, phy: Vec<u8>, rx1: bool) {
         let frame = on_air(uplink);
-        let joining = self.network.heard.is_empty();
+        let joining = self.network.received.is_empty();
         let down = self.network.in_window(&frame, phy, rx1, joining);
         let downlink = Downlink {
             downlink_id: 1,
@@ -205,9 +205,9 @@ fn join_and_confirm(chain: &mut Chain) {
     for fcnt in 0..3 {
         chain.device.send(chain.now, AppUplink::confirmed(1, &b"hello"[..])).unwrap();
         let accepted = DeviceEffect::Judged(Verdict::Accepted { fcnt });
-        let done = DeviceEffect::Done { fcnt, acked: true, heard: true };
+        let done = DeviceEffect::Done { fcnt, acked: true, got_downlink: true };
         assert_eq!(chain.run(), [accepted, done]);
-        assert_eq!(chain.network.heard.last().unwrap().opened.payload, b"hello");
+        assert_eq!(chain.network.received.last().unwrap().opened.payload, b"hello");
     }
 }
 
@@ -235,6 +235,9 @@ fn a_refused_rx1_is_answered_in_rx2() {
     chain.forwarder.set_faults(Faults { fail: 1.0, fail_status, ..Faults::default() });
     chain.device.send(chain.now, AppUplink::confirmed(1, &b"x"[..])).unwrap();
     let effects = chain.run();
-    assert_eq!(effects.last(), Some(&DeviceEffect::Done { fcnt: 3, acked: true, heard: true }));
+    assert_eq!(
+        effects.last(),
+        Some(&DeviceEffect::Done { fcnt: 3, acked: true, got_downlink: true })
+    );
     assert_eq!(chain.failures, [TxStatus::TooEarly]);
 }

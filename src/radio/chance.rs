@@ -8,9 +8,9 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 /// A seeded generator of pseudo-random numbers.
 #[derive(Clone, Debug)]
-pub(crate) struct Chance(ChaCha8Rng);
+pub(crate) struct Rng(ChaCha8Rng);
 
-impl Chance {
+impl Rng {
     pub(crate) fn new(seed: [u8; 32]) -> Self {
         Self::stream(seed, 0)
     }

@@ -22,10 +22,10 @@ use lorawan::{
 };
 
 use crate::air::{OnAir, Signal, airtime};
-use crate::chance::Chance;
+use crate::chance::Rng;
 use crate::config::{Activation, AppUplink, DeviceConfig, DeviceVersion, SendError};
-use crate::exchange::{Errand, Exchange, Message, Phase, Window};
-use crate::plan::{Choice, Plan};
+use crate::exchange::{Exchange, Message, PendingFrame, Phase, Window};
+use crate::plan::{ChannelPlan, TxChannel};
 use crate::session::{BackOff, Session, SessionStart};
 use crate::verdict::{DeviceEffect, Missed, Sent};
 
@@ -37,8 +37,8 @@ const MAC_HEADER_LEN: usize = 8;
 #[derive(Clone, Debug)]
 pub struct Device {
     pub(crate) config: DeviceConfig,
-    pub(crate) chance: Chance,
-    pub(crate) plan: Plan,
+    pub(crate) rng: Rng,
+    pub(crate) plan: ChannelPlan,
     pub(crate) session: Option<Session>,
     pub(crate) exchange: Option<Exchange>,
     pub(crate) last_join_nonce: Option<JoinNonce>,
@@ -55,8 +55,8 @@ impl Device {
     /// Creates a device. An ABP device has a session from the start.
     pub fn new(config: DeviceConfig) -> Self {
         let mut device = Self {
-            chance: Chance::new(config.seed),
-            plan: Plan::new(config.region, config.channels.as_deref()),
+            rng: Rng::new(config.seed),
+            plan: ChannelPlan::new(config.region, config.channels.as_deref()),
             session: None,
             exchange: None,
             last_join_nonce: None,
@@ -80,7 +80,7 @@ impl Device {
             (Activation::Abp { .. }, false) => {}
             (Activation::Abp { .. } | Activation::Otaa { .. }, _) => {
                 self.session = None;
-                self.plan = Plan::new(self.config.region, self.config.channels.as_deref());
+                self.plan = ChannelPlan::new(self.config.region, self.config.channels.as_deref());
             }
         }
         if memory_lost {
@@ -101,8 +101,8 @@ impl Device {
             return Err(SendError::Activation);
         }
         let dev_nonce = self.draw_nonce()?;
-        self.plan = Plan::new(self.config.region, self.config.channels.as_deref());
-        self.begin(now, Errand::Join { dev_nonce }, 1)
+        self.plan = ChannelPlan::new(self.config.region, self.config.channels.as_deref());
+        self.begin(now, PendingFrame::Join { dev_nonce }, 1)
     }
 
     /// Starts sending an uplink.
@@ -126,7 +126,7 @@ impl Device {
         if self.config.adr && session.count_uplink() == BackOff::Step {
             self.back_off();
         }
-        self.begin(now, Errand::Data(message), attempts_max)
+        self.begin(now, PendingFrame::Data(message), attempts_max)
     }
 
     /// Starts receiving a downlink. The frame's start time ([`OnAir::starts_at`]), not the time of
@@ -167,12 +167,12 @@ impl Device {
             }
             Phase::Listening { reception, .. } => match reception.take() {
                 Some(reception) => {
-                    let heard = self.receive(reception);
+                    let received = self.receive(reception);
                     let over =
                         self.exchange.as_ref().is_none_or(|exchange| exchange.due().0 <= now);
                     // RX2 still opens if the frame received in RX1 was meant for another device.
-                    if heard || over {
-                        self.finish(now, heard);
+                    if received || over {
+                        self.finish(now, received);
                     }
                 }
                 None => self.finish(now, false),
@@ -258,7 +258,7 @@ impl Device {
 
     fn draw_nonce(&mut self) -> Result<DevNonce, SendError> {
         if self.config.version < DeviceVersion::V1_0_4 {
-            return Ok(DevNonce(self.chance.u16()));
+            return Ok(DevNonce(self.rng.u16()));
         }
         let nonce = self.next_dev_nonce.ok_or(SendError::DevNonceExhausted)?;
         self.next_dev_nonce = nonce.checked_add(1);
@@ -303,15 +303,20 @@ impl Device {
 
     /// Sets up the state for sending a new join-request or data frame, then transmits the frame for
     /// the first time.
-    fn begin(&mut self, now: Instant, errand: Errand, attempts_max: u8) -> Result<(), SendError> {
+    fn begin(
+        &mut self,
+        now: Instant,
+        pending: PendingFrame,
+        attempts_max: u8,
+    ) -> Result<(), SendError> {
         self.exchange = Some(Exchange {
-            errand,
+            pending,
             phase: Phase::Pausing { until: now },
             attempts: 0,
             attempts_max,
             sent_at: now,
             acked: false,
-            heard: false,
+            got_downlink: false,
         });
         self.transmit(now).inspect_err(|_| self.exchange = None)
     }
@@ -319,17 +324,17 @@ impl Device {
     /// Transmits the pending frame on a random channel, and schedules the receive windows.
     fn transmit(&mut self, now: Instant) -> Result<(), SendError> {
         let Some(exchange) = &self.exchange else { return Err(SendError::NoChannel) };
-        let joining = matches!(exchange.errand, Errand::Join { .. });
+        let joining = matches!(exchange.pending, PendingFrame::Join { .. });
         let attempt = exchange.attempts.saturating_add(1);
         let session = self.session.as_ref().filter(|_| !joining);
         let data_rate = session.map_or(self.config.data_rate, |session| session.data_rate);
         let tx_power = session.map_or(0, |session| session.tx_power);
-        let choice = self.plan.choose(data_rate, &mut self.chance).ok_or(SendError::NoChannel)?;
-        let (sent, phy_payload) = match &exchange.errand {
-            Errand::Join { dev_nonce } => {
+        let choice = self.plan.choose(data_rate, &mut self.rng).ok_or(SendError::NoChannel)?;
+        let (sent, phy_payload) = match &exchange.pending {
+            PendingFrame::Join { dev_nonce } => {
                 (Sent::Join { dev_nonce: *dev_nonce }, self.join_request(*dev_nonce))
             }
-            Errand::Data(message) => {
+            PendingFrame::Data(message) => {
                 (Sent::Data { fcnt: message.fcnt, attempt }, self.seal(message, choice)?)
             }
         };
@@ -361,7 +366,7 @@ impl Device {
         JoinRequest { join_eui, dev_eui, dev_nonce }.encode(&Aes::new(app_key)).into()
     }
 
-    fn seal(&self, message: &Message, choice: Choice) -> Result<Bytes, SendError> {
+    fn seal(&self, message: &Message, choice: TxChannel) -> Result<Bytes, SendError> {
         let session = self.session.as_ref().ok_or(SendError::Activation)?;
         let data = DataMessage {
             direction: Direction::Up,
@@ -385,7 +390,7 @@ impl Device {
 
     /// Computes the two receive windows that follow a transmission. The `ended` argument is the
     /// time at which the transmission ends.
-    fn windows(&self, ended: Instant, choice: Choice, joining: bool) -> [Option<Window>; 2] {
+    fn windows(&self, ended: Instant, choice: TxChannel, joining: bool) -> [Option<Window>; 2] {
         let region = self.config.region;
         let (delay, offset, rx2_hz, rx2_dr) = match self.session.as_ref().filter(|_| !joining) {
             Some(session) => (
@@ -413,27 +418,27 @@ impl Device {
     /// Schedules a retransmission of the current frame, or completes the exchange if no
     /// retransmission is due. This function is called when the device has stopped listening for a
     /// reply to a transmission.
-    fn finish(&mut self, now: Instant, heard: bool) {
+    fn finish(&mut self, now: Instant, received: bool) {
         let Some(mut exchange) = self.exchange.take() else { return };
-        let Errand::Data(message) = &exchange.errand else {
+        let PendingFrame::Data(message) = &exchange.pending else {
             // A successful join needs no event here, because the device emitted `Joined` when it
             // processed the join-accept.
-            if !heard {
+            if !received {
                 self.effects.push_back(DeviceEffect::JoinFailed);
             }
             return;
         };
-        exchange.heard |= heard;
-        let satisfied = if message.confirmed { exchange.acked } else { heard };
+        exchange.got_downlink |= received;
+        let satisfied = if message.confirmed { exchange.acked } else { received };
         if satisfied || exchange.attempts >= exchange.attempts_max {
-            let (fcnt, acked, heard) = (message.fcnt, exchange.acked, exchange.heard);
-            self.effects.push_back(DeviceEffect::Done { fcnt, acked, heard });
+            let (fcnt, acked, received) = (message.fcnt, exchange.acked, exchange.got_downlink);
+            self.effects.push_back(DeviceEffect::Done { fcnt, acked, got_downlink: received });
             return;
         }
         // RETRANSMIT_TIMEOUT is 1 to 3 s. An unconfirmed frame can be retransmitted without any
         // delay.
         let least = if message.confirmed { 1_000_000 } else { 0 };
-        let pause = least + u64::from(self.chance.below(2_000_000));
+        let pause = least + u64::from(self.rng.below(2_000_000));
         let until = (now + Duration::from_micros(pause)).max(self.silent_until);
         exchange.phase = Phase::Pausing { until };
         self.exchange = Some(exchange);

@@ -7,7 +7,7 @@ use lorawan::{
     MacCommand as _, Region, US915, UplinkMacCommand, derive_session_1_0,
 };
 
-use crate::testnet::{APP_KEY, Answer, DEV_ADDR, Network, SIGNAL, World};
+use crate::testnet::{APP_KEY, DEV_ADDR, Network, Response, SIGNAL, World};
 use crate::{
     Activation, AppDownlink, AppUplink, Device, DeviceConfig, DeviceEffect, DeviceVersion, Missed,
     OnAir, SendError, Sent, Verdict,
@@ -44,7 +44,7 @@ fn joined(mut world: World) -> World {
     world
 }
 
-fn send(world: &mut World, uplink: AppUplink, answer: Answer) -> Vec<DeviceEffect> {
+fn send(world: &mut World, uplink: AppUplink, answer: Response) -> Vec<DeviceEffect> {
     world.answers.push_back(answer);
     world.device.send(world.now, uplink).unwrap();
     world.run()
@@ -56,23 +56,23 @@ fn ping() -> AppUplink {
 
 /// Returns the MAC commands in the latest uplink.
 fn said(world: &World) -> Vec<UplinkMacCommand> {
-    let heard = world.network.heard.last().unwrap();
-    UplinkMacCommand::walk(&heard.opened.f_opts).map(Result::unwrap).collect()
+    let received = world.network.received.last().unwrap();
+    UplinkMacCommand::walk(&received.opened.f_opts).map(Result::unwrap).collect()
 }
 
 const ACCEPTED: fn(u32) -> DeviceEffect = |fcnt| DeviceEffect::Judged(Verdict::Accepted { fcnt });
 
-fn done(fcnt: u32, acked: bool, heard: bool) -> DeviceEffect {
-    DeviceEffect::Done { fcnt, acked, heard }
+fn done(fcnt: u32, acked: bool, received: bool) -> DeviceEffect {
+    DeviceEffect::Done { fcnt, acked, got_downlink: received }
 }
 
 #[test]
 fn it_joins_and_exchanges_confirmed_frames_in_both_regions_and_windows() {
     for (answer, mut world) in [
-        (Answer::Rx1, eu868()),
-        (Answer::Rx2, eu868()),
-        (Answer::Rx1, us915()),
-        (Answer::Rx2, us915()),
+        (Response::Rx1, eu868()),
+        (Response::Rx2, eu868()),
+        (Response::Rx1, us915()),
+        (Response::Rx2, us915()),
     ] {
         world.answers.push_back(answer.clone());
         world.device.join(world.now).unwrap();
@@ -90,11 +90,11 @@ fn it_joins_and_exchanges_confirmed_frames_in_both_regions_and_windows() {
                 f_pending: false,
             });
             assert_eq!(effects, [ACCEPTED(fcnt), delivered, done(fcnt, true, true)]);
-            let heard = world.network.heard.last().unwrap();
-            assert_eq!((heard.fcnt, heard.confirmed), (fcnt, true));
-            assert_eq!(heard.opened.payload, b"hi");
-            assert_eq!(heard.fctrl.ack, fcnt > 0, "each acknowledges the downlink before it");
-            assert!(heard.fctrl.adr);
+            let received = world.network.received.last().unwrap();
+            assert_eq!((received.fcnt, received.confirmed), (fcnt, true));
+            assert_eq!(received.opened.payload, b"hi");
+            assert_eq!(received.fctrl.ack, fcnt > 0, "each acknowledges the downlink before it");
+            assert!(received.fctrl.adr);
         }
         assert!(world.device.has_answers());
     }
@@ -105,7 +105,7 @@ fn it_keeps_to_the_channels_it_is_given() {
     let mut world = joined(us915());
     assert_eq!(world.device.enabled_channels(), [8, 9, 10, 11, 12, 13, 14, 15, 65]);
     for _ in 0..40 {
-        send(&mut world, ping(), Answer::Silence);
+        send(&mut world, ping(), Response::Silence);
     }
     for (frame, _) in &world.sent {
         let index = US915.uplink_channel_index(frame.frequency_hz, []).unwrap();
@@ -118,7 +118,7 @@ fn it_keeps_to_the_channels_it_is_given() {
     let mut world = joined(world);
     assert_eq!(world.device.enabled_channels(), [0, 1, 2, 3, 4, 5, 6]);
     for _ in 0..60 {
-        send(&mut world, ping(), Answer::Rx1);
+        send(&mut world, ping(), Response::Rx1);
     }
     let mut used: Vec<u32> = world.sent.iter().map(|(frame, _)| frame.frequency_hz).collect();
     used.sort_unstable();
@@ -192,8 +192,8 @@ fn judge(world: &mut World, phy: impl FnOnce(&mut World, OnAir) -> OnAir) -> Ver
     let effects = world.run();
     let Some(DeviceEffect::Judged(verdict)) = effects.first() else { panic!("{effects:?}") };
     let accepted = matches!(verdict, Verdict::Accepted { .. });
-    let heard = matches!(effects.last(), Some(DeviceEffect::Done { heard: true, .. }));
-    assert_eq!(accepted, heard, "{effects:?}");
+    let received = matches!(effects.last(), Some(DeviceEffect::Done { got_downlink: true, .. }));
+    assert_eq!(accepted, received, "{effects:?}");
     *verdict
 }
 
@@ -222,7 +222,7 @@ fn it_says_why_it_refuses_a_frame() {
     assert!(matches!(judge(&mut world, change(1)), Verdict::OtherAddress(_)));
     assert!(matches!(judge(&mut world, change(0)), Verdict::Malformed(_)));
     let verdict = judge(&mut world, |world, down| {
-        let phy_payload = world.network.heard.last().unwrap().frame.phy_payload.clone();
+        let phy_payload = world.network.received.last().unwrap().frame.phy_payload.clone();
         OnAir { phy_payload, ..down }
     });
     assert_eq!(verdict, Verdict::Unexpected, "an uplink");
@@ -262,7 +262,7 @@ fn a_gap_of_counters_is_refused_below_1_0_4_only() {
 #[test]
 fn a_join_accept_must_fit_key_nonce_and_region() {
     let verdict = |world: &mut World| {
-        world.answers.push_back(Answer::Rx1);
+        world.answers.push_back(Response::Rx1);
         world.device.join(world.now).unwrap();
         let effects = world.run();
         let Some(DeviceEffect::Judged(verdict)) = effects.first() else { panic!("{effects:?}") };
@@ -279,7 +279,7 @@ fn a_join_accept_must_fit_key_nonce_and_region() {
     assert_eq!(verdict(&mut world), Verdict::JoinSettings);
     world.network.accept.rx1_dr_offset = 3;
     assert_eq!(verdict(&mut world), Verdict::Accepted { fcnt: 0 });
-    let effects = send(&mut world, AppUplink::confirmed(1, &b"x"[..]), Answer::Rx1);
+    let effects = send(&mut world, AppUplink::confirmed(1, &b"x"[..]), Response::Rx1);
     assert_eq!(effects, [ACCEPTED(0), done(0, true, true)], "with the offset in RX1");
 
     let mut world = eu868_with(|config| config.version = DeviceVersion::V1_0_4);
@@ -294,7 +294,7 @@ fn a_join_accept_must_fit_key_nonce_and_region() {
 #[test]
 fn a_confirmed_uplink_is_repeated_byte_for_byte_until_acknowledged() {
     let mut world = joined(eu868());
-    world.answers = [Answer::Silence, Answer::Silence, Answer::Rx2].into();
+    world.answers = [Response::Silence, Response::Silence, Response::Rx2].into();
     world.device.send(world.now, AppUplink::confirmed(1, &b"x"[..])).unwrap();
     assert_eq!(world.run(), [ACCEPTED(2), done(0, true, true)]);
     assert_eq!(world.sent.len(), 3);
@@ -335,16 +335,16 @@ fn link_adr_is_obeyed_as_a_block_or_not_at_all() {
         DownlinkMacCommand::LinkAdrReq(adr(0, 0, 7, 0x0001, 1)),
         DownlinkMacCommand::LinkAdrReq(adr(3, 5, 0, 0x00FF, 3)),
     ];
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     assert_eq!(world.device.link_settings(), Some((3, 5, 3)));
     assert_eq!(world.device.enabled_channels(), [0, 1, 2, 3, 4, 5, 6, 7, 64]);
     world.sent.clear();
-    send(&mut world, ping(), Answer::Silence);
+    send(&mut world, ping(), Response::Silence);
     assert_eq!(said(&world), [ans(true, true, true); 2]);
     assert_eq!(world.sent.len(), 3, "NbTrans");
     assert_eq!(world.sent[0].0.eirp_dbm, 20);
     world.sent.clear();
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     assert_eq!(world.sent.len(), 1, "a downlink ends the repetitions");
 
     for (request, answer) in [
@@ -354,22 +354,22 @@ fn link_adr_is_obeyed_as_a_block_or_not_at_all() {
         (adr(15, 5, 0, 0x00FF, 1), ans(true, false, true)),
     ] {
         world.network.commands = vec![DownlinkMacCommand::LinkAdrReq(request)];
-        send(&mut world, ping(), Answer::Rx1);
-        send(&mut world, ping(), Answer::Rx1);
+        send(&mut world, ping(), Response::Rx1);
+        send(&mut world, ping(), Response::Rx1);
         assert_eq!(said(&world), [answer], "{request:?}");
         assert_eq!(world.device.link_settings(), Some((3, 5, 3)), "{request:?}");
     }
 
     let mut world = joined(eu868_with(|config| config.version = DeviceVersion::V1_0_4));
     world.network.commands = vec![DownlinkMacCommand::LinkAdrReq(adr(15, 15, 0, 0x0003, 0))];
-    send(&mut world, ping(), Answer::Rx1);
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     assert_eq!(said(&world), [ans(true, true, true)], "0xF keeps, from 1.0.4 on");
     assert_eq!(world.device.link_settings(), Some((5, 0, 1)));
     assert_eq!(world.device.enabled_channels(), [0, 1]);
     world.network.commands = vec![DownlinkMacCommand::LinkAdrReq(adr(5, 0, 0, 0x0008, 1))];
-    send(&mut world, ping(), Answer::Rx1);
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     assert_eq!(said(&world), [ans(false, true, true)], "channel 3 does not exist");
 }
 
@@ -381,7 +381,7 @@ fn answers_about_windows_are_repeated_until_a_downlink_comes() {
         DownlinkMacCommand::RxParamSetupReq { rx1_dr_offset: 2, rx2_dr: 3, freq_hz: 868_500_000 },
         DownlinkMacCommand::DevStatusReq,
     ];
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     (world.network.rx_delay, world.network.rx1_dr_offset) = (5, 2);
     let rx_param = UplinkMacCommand::RxParamSetupAns {
         channel_ack: true,
@@ -389,16 +389,16 @@ fn answers_about_windows_are_repeated_until_a_downlink_comes() {
         rx1_dr_offset_ack: true,
     };
     let sticky = [UplinkMacCommand::RxTimingSetupAns, rx_param];
-    send(&mut world, ping(), Answer::Silence);
+    send(&mut world, ping(), Response::Silence);
     let status = UplinkMacCommand::DevStatusAns { battery: 255, margin_db: 8 };
     assert_eq!(said(&world), [sticky[0], sticky[1], status]);
-    send(&mut world, ping(), Answer::Silence);
+    send(&mut world, ping(), Response::Silence);
     assert_eq!(said(&world), sticky);
     // The downlink is sent with the new RX1 delay and data rate offset. The device repeats its MAC
     // command answers in every uplink until it receives this downlink.
-    assert_eq!(send(&mut world, ping(), Answer::Rx1), [ACCEPTED(3), done(3, false, true)]);
+    assert_eq!(send(&mut world, ping(), Response::Rx1), [ACCEPTED(3), done(3, false, true)]);
     assert_eq!(said(&world), sticky);
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     assert_eq!(said(&world), []);
 }
 
@@ -412,21 +412,21 @@ fn channels_move_on_request() {
         max_dr,
     };
     world.network.commands = vec![new(3, 867_100_000, 5), new(0, 867_300_000, 5)];
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     world.network.commands =
         vec![DownlinkMacCommand::DlChannelReq { ch_index: 9, freq_hz: 868_100_000 }];
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     let answer = |ok| UplinkMacCommand::NewChannelAns { channel_freq_ok: ok, dr_range_ok: ok };
     assert_eq!(said(&world), [answer(true), answer(false)]);
     assert_eq!(world.device.enabled_channels(), [0, 1, 2, 3]);
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     let none = UplinkMacCommand::DlChannelAns { channel_freq_ok: true, uplink_freq_exists: false };
     assert_eq!(said(&world), [none]);
 
     let mut world = joined(us915());
     world.network.commands = vec![new(3, 902_300_000, 3)];
-    send(&mut world, ping(), Answer::Rx1);
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     assert_eq!(said(&world), [], "a fixed plan has no NewChannelReq");
 }
 
@@ -434,9 +434,9 @@ fn channels_move_on_request() {
 fn a_duty_cycle_of_the_network_keeps_it_silent() {
     let mut world = joined(eu868());
     world.network.commands = vec![DownlinkMacCommand::DutyCycleReq { max_duty_cycle: 7 }];
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     world.sent.clear();
-    send(&mut world, ping(), Answer::Rx1);
+    send(&mut world, ping(), Response::Rx1);
     assert_eq!(said(&world), [UplinkMacCommand::DutyCycleAns]);
     let frame = &world.sent[0].0;
     let until = frame.ends_at() + frame.airtime * 127;
@@ -452,7 +452,7 @@ fn it_asks_for_time_and_link_quality() {
         DownlinkMacCommand::DeviceTimeAns { gps_seconds: 1_400_000_000, fraction: 128 },
     ];
     let uplink = AppUplink { link_check: true, device_time: true, ..AppUplink::default() };
-    let effects = send(&mut world, uplink, Answer::Rx1);
+    let effects = send(&mut world, uplink, Response::Rx1);
     let asked = [UplinkMacCommand::LinkCheckReq, UplinkMacCommand::DeviceTimeReq];
     assert_eq!(said(&world), asked);
     let time = DeviceEffect::Time {
@@ -467,30 +467,30 @@ fn it_asks_for_time_and_link_quality() {
 fn without_downlinks_it_asks_for_one_and_then_steps_back() {
     let mut world = joined(eu868());
     world.network.commands = vec![DownlinkMacCommand::LinkAdrReq(adr(5, 3, 0, 0x0001, 1))];
-    send(&mut world, ping(), Answer::Rx1);
-    let asks = |world: &World| world.network.heard.last().unwrap().fctrl.adr_ack_req;
+    send(&mut world, ping(), Response::Rx1);
+    let asks = |world: &World| world.network.received.last().unwrap().fctrl.adr_ack_req;
     for _ in 0..64 {
-        send(&mut world, ping(), Answer::Silence);
+        send(&mut world, ping(), Response::Silence);
         assert!(!asks(&world));
     }
     for _ in 64..95 {
-        send(&mut world, ping(), Answer::Silence);
+        send(&mut world, ping(), Response::Silence);
         assert!(asks(&world));
     }
     assert_eq!(world.device.link_settings(), Some((5, 3, 1)));
     let mut settings = Vec::new();
     for _ in 0..7 {
-        send(&mut world, ping(), Answer::Silence);
+        send(&mut world, ping(), Response::Silence);
         settings.push(world.device.link_settings().unwrap());
         for _ in 0..31 {
-            send(&mut world, ping(), Answer::Silence);
+            send(&mut world, ping(), Response::Silence);
         }
     }
     let expected = [5, 4, 3, 2, 1, 0, 0].map(|data_rate| (data_rate, 0, 1));
     assert_eq!(settings, expected);
     assert_eq!(world.device.enabled_channels(), [0, 1, 2], "at the end every channel is on");
-    send(&mut world, ping(), Answer::Rx1);
-    send(&mut world, ping(), Answer::Silence);
+    send(&mut world, ping(), Response::Rx1);
+    send(&mut world, ping(), Response::Silence);
     assert!(!asks(&world), "one downlink is enough");
 }
 
@@ -503,7 +503,7 @@ fn payloads_fit_the_data_rate() {
     let asking = AppUplink { link_check: true, ..of(51) };
     let refused = world.device.send(world.now, asking);
     assert_eq!(refused, Err(SendError::TooLong { len: 51, max: 50 }));
-    assert_eq!(send(&mut world, of(51), Answer::Silence), [done(0, false, false)]);
+    assert_eq!(send(&mut world, of(51), Response::Silence), [done(0, false, false)]);
     let no_port = AppUplink { f_port: Some(0), ..of(1) };
     assert_eq!(world.device.send(world.now, no_port), Err(SendError::Port));
 }
@@ -535,7 +535,7 @@ fn an_abp_device_has_its_session_from_the_start_and_may_begin_anew() {
     });
     world.network.ciphers = Some(lorawan::SessionCiphers::new(&keys));
     assert_eq!(world.device.join(world.now), Err(SendError::Activation));
-    assert_eq!(send(&mut world, ping(), Answer::Rx1), [ACCEPTED(0), done(1, false, true)]);
+    assert_eq!(send(&mut world, ping(), Response::Rx1), [ACCEPTED(0), done(1, false, true)]);
     world.device.reboot(false);
     assert_eq!(world.device.next_fcnt_up(), Some(2));
     world.device.reboot(true);
@@ -543,7 +543,7 @@ fn an_abp_device_has_its_session_from_the_start_and_may_begin_anew() {
     // The device has forgotten its last downlink frame counter, so it now accepts even an old
     // counter.
     world.network.last_up = None;
-    assert_eq!(send(&mut world, ping(), Answer::Rx1), [ACCEPTED(1), done(1, false, true)]);
+    assert_eq!(send(&mut world, ping(), Response::Rx1), [ACCEPTED(1), done(1, false, true)]);
 }
 
 #[test]
@@ -551,7 +551,7 @@ fn the_same_seed_lives_the_same_life() {
     let life = || {
         let mut world = joined(eu868());
         for _ in 0..20 {
-            send(&mut world, AppUplink::confirmed(1, &b"x"[..]), Answer::Silence);
+            send(&mut world, AppUplink::confirmed(1, &b"x"[..]), Response::Silence);
         }
         world.sent
     };

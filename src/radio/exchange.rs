@@ -35,7 +35,7 @@ pub(crate) struct Message {
 
 /// The frame that a device is sending: a join-request or a data frame.
 #[derive(Clone, Debug)]
-pub(crate) enum Errand {
+pub(crate) enum PendingFrame {
     Join { dev_nonce: DevNonce },
     Data(Message),
 }
@@ -73,7 +73,7 @@ pub(crate) enum Phase {
 /// necessary.
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
-    pub(crate) errand: Errand,
+    pub(crate) pending: PendingFrame,
     pub(crate) phase: Phase,
     /// Number of transmissions so far.
     pub(crate) attempts: u8,
@@ -85,7 +85,7 @@ pub(crate) struct Exchange {
     pub(crate) acked: bool,
     /// Whether the device has received a downlink in reply to at least one transmission of this
     /// frame.
-    pub(crate) heard: bool,
+    pub(crate) got_downlink: bool,
 }
 
 impl Exchange {

@@ -9,7 +9,7 @@ use core::ops::Range;
 use clock::Duration;
 use lorawan::TxStatus;
 
-use crate::chance::Chance;
+use crate::chance::Rng;
 
 /// The ID of the random number stream that is reserved for faults.
 const STREAM: u64 = 1;
@@ -45,14 +45,14 @@ impl Default for Faults {
 /// Decides at random which faults to inject into each downlink, according to the configured fault
 /// rates.
 #[derive(Clone, Debug)]
-pub(crate) struct FaultDice {
+pub(crate) struct FaultInjector {
     pub(crate) faults: Faults,
-    chance: Chance,
+    rng: Rng,
 }
 
 /// The faults that affect one downlink and its TX_ACK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Blow {
+pub(crate) struct InjectedFaults {
     /// The error status with which the forwarder rejects the downlink, or `None` if no rejection is
     /// injected.
     pub(crate) refused: Option<TxStatus>,
@@ -62,18 +62,18 @@ pub(crate) struct Blow {
     pub(crate) ack_delay: Duration,
 }
 
-impl FaultDice {
+impl FaultInjector {
     pub(crate) fn new(seed: [u8; 32]) -> Self {
-        Self { faults: Faults::default(), chance: Chance::stream(seed, STREAM) }
+        Self { faults: Faults::default(), rng: Rng::stream(seed, STREAM) }
     }
 
     /// Decides which faults affect the next downlink.
-    pub(crate) fn strike(&mut self) -> Blow {
+    pub(crate) fn draw(&mut self) -> InjectedFaults {
         let Faults { lose_ack, fail, fail_status, ack_delay } = &self.faults;
-        let refused = self.chance.share(*fail).then_some(*fail_status);
-        let ack_lost = self.chance.share(*lose_ack);
-        let ack_delay = self.chance.between(ack_delay);
-        Blow { refused, ack_lost, ack_delay }
+        let refused = self.rng.share(*fail).then_some(*fail_status);
+        let ack_lost = self.rng.share(*lose_ack);
+        let ack_delay = self.rng.between(ack_delay);
+        InjectedFaults { refused, ack_lost, ack_delay }
     }
 }
 
@@ -81,10 +81,10 @@ impl FaultDice {
 mod tests {
     use super::*;
 
-    fn struck(faults: Faults) -> Vec<Blow> {
-        let mut dice = FaultDice::new([5; 32]);
-        dice.faults = faults;
-        (0..20_000).map(|_| dice.strike()).collect()
+    fn struck(faults: Faults) -> Vec<InjectedFaults> {
+        let mut injector = FaultInjector::new([5; 32]);
+        injector.faults = faults;
+        (0..20_000).map(|_| injector.draw()).collect()
     }
 
     #[test]
@@ -93,15 +93,17 @@ mod tests {
         let ack_delay = Duration::from_millis(10)..Duration::from_millis(20);
         let both = Faults { lose_ack: 0.0025, ack_delay: ack_delay.clone(), ..refusing.clone() };
         let (refusing, both) = (struck(refusing), struck(both));
-        let refusals = |blows: &[Blow]| -> Vec<bool> {
-            blows.iter().map(|blow| blow.refused.is_some()).collect()
+        let refusals = |blows: &[InjectedFaults]| -> Vec<bool> {
+            blows.iter().map(|injected| injected.refused.is_some()).collect()
         };
         assert_eq!(refusals(&refusing), refusals(&both));
-        let count = |blows: &[Blow], is: fn(&Blow) -> bool| blows.iter().filter(|b| is(b)).count();
-        assert!((4_700..5_300).contains(&count(&both, |blow| blow.refused.is_some())));
-        assert!((20..90).contains(&count(&both, |blow| blow.ack_lost)), "50 of 20,000");
-        assert_eq!(count(&refusing, |blow| blow.ack_lost), 0);
-        assert_eq!(count(&refusing, |blow| !blow.ack_delay.is_zero()), 0);
-        assert!(both.iter().all(|blow| ack_delay.contains(&blow.ack_delay)));
+        let count = |blows: &[InjectedFaults], is: fn(&InjectedFaults) -> bool| {
+            blows.iter().filter(|b| is(b)).count()
+        };
+        assert!((4_700..5_300).contains(&count(&both, |injected| injected.refused.is_some())));
+        assert!((20..90).contains(&count(&both, |injected| injected.ack_lost)), "50 of 20,000");
+        assert_eq!(count(&refusing, |injected| injected.ack_lost), 0);
+        assert_eq!(count(&refusing, |injected| !injected.ack_delay.is_zero()), 0);
+        assert!(both.iter().all(|injected| ack_delay.contains(&injected.ack_delay)));
     }
 }

@@ -16,16 +16,16 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use clock::{Duration, Instant};
 use gateway::semtech::{
-    Downward, Head, PushData, Rxpk, Stat, TxReply, TxTiming, Txpk, Version, encode_pull_data,
-    parse_downward,
+    Downstream, Header, PushData, Rxpk, Stat, TxReply, TxTiming, Txpk, Version, encode_pull_data,
+    parse_downstream,
 };
 use lorawan::{CrcStatus, GatewayEui, TxStatus};
 
 use crate::air::{OnAir, Signal, airtime};
-use crate::chance::Chance;
-use crate::faults::{FaultDice, Faults};
+use crate::chance::Rng;
+use crate::faults::{FaultInjector, Faults};
 use crate::jit::JitQueue;
-use crate::stock::{Concentrator, Ear, GlobalConf};
+use crate::stock::{Concentrator, GlobalConf, RxChannel};
 
 /// Maximum number of frames in one PUSH_DATA.
 const FRAMES_PER_PUSH_MAX: usize = 8;
@@ -33,13 +33,13 @@ const FRAMES_PER_PUSH_MAX: usize = 8;
 const FETCH_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum number of received frames in the concentrator's buffer. The limit mimics the small
 /// receive buffer of a real concentrator.
-const HEARD_MAX: usize = 64;
+const RECEIVED_MAX: usize = 64;
 /// Maximum number of TX_ACK messages that [`Faults::ack_delay`] can hold back at the same time.
 const DELAYED_MAX: usize = 64;
 /// Maximum number of uplinks that are waiting to be sent to the server a second time. Sending an
 /// uplink twice simulates a duplicated datagram. While 4,096 duplicates are pending, the forwarder
 /// ignores requests to duplicate more uplinks.
-const AGAIN_MAX: usize = 4_096;
+const DUPLICATES_MAX: usize = 4_096;
 
 /// Identifies one of the forwarder's two UDP sockets. Each socket has its own source port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,9 +95,9 @@ pub enum ForwarderEffect {
     },
     /// Sends a frame over the air. [`OnAir::starts_at`] is the scheduled start of the transmission.
     /// The start time is in the past if [`Forwarder::handle_timeout`] was called late.
-    Radiate(OnAir),
+    Transmit(OnAir),
     /// The forwarder has accepted or refused a PULL_RESP.
-    Decided {
+    Scheduled {
         /// The token of the PULL_RESP.
         token: u16,
         /// The status for the TX_ACK. An injected fault can still cause the TX_ACK to be lost.
@@ -115,7 +115,7 @@ pub enum ForwarderEffect {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ForwarderCounts {
     /// Frames received from devices.
-    pub heard: u32,
+    pub received: u32,
     /// Frames forwarded to the server.
     pub forwarded: u32,
     /// PUSH_DATA sent.
@@ -129,20 +129,20 @@ pub struct ForwarderCounts {
     /// PULL_RESP received.
     pub downlinks: u32,
     /// Frames sent over the air.
-    pub radiated: u32,
+    pub transmitted: u32,
 }
 
 /// A simulated packet forwarder. See the `forwarder` module for usage.
 #[derive(Clone, Debug)]
 pub struct Forwarder {
     config: ForwarderConfig,
-    faults: FaultDice,
-    chance: Chance,
+    faults: FaultInjector,
+    rng: Rng,
     counts: ForwarderCounts,
     queue: JitQueue,
     /// The time at which the forwarder's latest transmission ends.
     sends_until: Instant,
-    heard: Vec<Rxpk>,
+    received: Vec<Rxpk>,
     delayed: VecDeque<(Instant, Vec<u8>)>,
     /// Uplinks that will be sent to the server a second time, to simulate duplicated datagrams. The
     /// map is keyed by pairs: the time at which to send the duplicate, and a unique sequence
@@ -165,13 +165,13 @@ impl Forwarder {
     /// Creates a forwarder, which stays off until [`Self::start`] is called.
     pub fn new(config: ForwarderConfig) -> Self {
         Self {
-            chance: Chance::new(config.seed),
-            faults: FaultDice::new(config.seed),
+            rng: Rng::new(config.seed),
+            faults: FaultInjector::new(config.seed),
             queue: JitQueue::new(config.conf.concentrator),
             sends_until: Instant::ZERO,
             config,
             counts: ForwarderCounts::default(),
-            heard: Vec::new(),
+            received: Vec::new(),
             delayed: VecDeque::new(),
             again: BTreeMap::new(),
             again_number: 0,
@@ -196,7 +196,7 @@ impl Forwarder {
     /// Turns the forwarder off. All frames and datagrams that are queued in the forwarder are lost.
     pub fn stop(&mut self) {
         self.queue.clear();
-        self.heard.clear();
+        self.received.clear();
         self.delayed.clear();
         self.again.clear();
         self.effects.clear();
@@ -260,12 +260,12 @@ impl Forwarder {
     ///   does not receive frames with inverted polarity, so it never overhears a downlink that
     ///   another gateway transmits.
     pub fn handle_frame(&mut self, now: Instant, frame: &OnAir, signal: Signal) {
-        if !self.is_on() || self.heard.len() >= HEARD_MAX {
+        if !self.is_on() || self.received.len() >= RECEIVED_MAX {
             return;
         }
         let Some(rxpk) = self.rxpk(frame, signal) else { return };
-        self.counts.heard = self.counts.heard.wrapping_add(1);
-        self.heard.push(rxpk);
+        self.counts.received = self.counts.received.wrapping_add(1);
+        self.received.push(rxpk);
         if self.next_fetch.is_none() {
             self.next_fetch = Some(now + FETCH_INTERVAL);
         }
@@ -278,7 +278,7 @@ impl Forwarder {
     /// twice.
     pub fn forward_again(&mut self, frame: &OnAir, signal: Signal, at: Instant) {
         if self.is_on()
-            && self.again.len() < AGAIN_MAX
+            && self.again.len() < DUPLICATES_MAX
             && let Some(rxpk) = self.rxpk(frame, signal)
         {
             self.again_number += 1;
@@ -288,12 +288,12 @@ impl Forwarder {
 
     /// Whether one of the forwarder's channels can receive a frame.
     pub fn can_hear(&self, frame: &OnAir) -> bool {
-        self.ear(frame).is_some()
+        self.rx_channel(frame).is_some()
     }
 
-    fn ear(&self, frame: &OnAir) -> Option<Ear> {
-        let heard = self.config.conf.ear(frame.frequency_hz, frame.modulation);
-        heard.filter(|_| !frame.inverted_polarity)
+    fn rx_channel(&self, frame: &OnAir) -> Option<RxChannel> {
+        let received = self.config.conf.rx_channel(frame.frequency_hz, frame.modulation);
+        received.filter(|_| !frame.inverted_polarity)
     }
 
     /// Receives a datagram from the server.
@@ -304,17 +304,17 @@ impl Forwarder {
         if datagram.first() != Some(&Version::V2.to_byte()) {
             return self.drop("version");
         }
-        match (parse_downward(datagram), socket) {
-            (Ok(Downward::PushAck { token }), Socket::Up) if self.push_token == Some(token) => {
+        match (parse_downstream(datagram), socket) {
+            (Ok(Downstream::PushAck { token }), Socket::Up) if self.push_token == Some(token) => {
                 self.push_token = None;
                 self.counts.push_acks += 1;
             }
-            (Ok(Downward::PullAck { token }), Socket::Down) if self.pull_token == Some(token) => {
+            (Ok(Downstream::PullAck { token }), Socket::Down) if self.pull_token == Some(token) => {
                 self.pull_token = None;
                 self.pull_acked_at = Some(now);
                 self.counts.pull_acks += 1;
             }
-            (Ok(Downward::PullResp { token, txpk }), Socket::Down) => {
+            (Ok(Downstream::PullResp { token, txpk }), Socket::Down) => {
                 self.counts.downlinks += 1;
                 self.handle_txpk(now, token, &txpk);
             }
@@ -365,10 +365,10 @@ impl Forwarder {
                 self.drop("emitting");
                 continue;
             }
-            self.counts.radiated = self.counts.radiated.wrapping_add(1);
+            self.counts.transmitted = self.counts.transmitted.wrapping_add(1);
             let frame = OnAir { starts_at, ..queued.frame };
             self.sends_until = frame.ends_at();
-            self.effects.push_back(ForwarderEffect::Radiate(frame));
+            self.effects.push_back(ForwarderEffect::Transmit(frame));
         }
         while let Some(position) = self.delayed.iter().position(|(at, _)| *at <= now) {
             let bytes = self.delayed.remove(position).map(|(_, bytes)| bytes).unwrap_or_default();
@@ -383,8 +383,8 @@ impl Forwarder {
         }
         if self.next_fetch.is_some_and(|at| at <= now) {
             self.next_fetch = None;
-            let heard = core::mem::take(&mut self.heard);
-            for frames in heard.chunks(FRAMES_PER_PUSH_MAX) {
+            let received = core::mem::take(&mut self.received);
+            for frames in received.chunks(FRAMES_PER_PUSH_MAX) {
                 self.counts.forwarded =
                     self.counts.forwarded.wrapping_add(u32::try_from(frames.len()).unwrap_or(0));
                 self.push(frames.to_vec(), None);
@@ -403,7 +403,7 @@ impl Forwarder {
     /// Builds the `rxpk` object that reports a received frame to the server. Returns `None` if none
     /// of the gateway's channels can receive the frame.
     fn rxpk(&self, frame: &OnAir, signal: Signal) -> Option<Rxpk> {
-        let Ear { channel, rf_chain } = self.ear(frame)?;
+        let RxChannel { channel, rf_chain } = self.rx_channel(frame)?;
         Some(Rxpk {
             phy_payload: frame.phy_payload.clone(),
             gateway_time: None,
@@ -429,24 +429,24 @@ impl Forwarder {
         self.effects.push_back(ForwarderEffect::Send { socket, bytes });
     }
 
-    fn head(&self, token: u16) -> Head {
-        Head { version: Version::V2, token, gateway: self.config.gateway }
+    fn header(&self, token: u16) -> Header {
+        Header { version: Version::V2, token, gateway: self.config.gateway }
     }
 
     fn pull(&mut self, now: Instant) {
-        let token = self.chance.u16();
+        let token = self.rng.u16();
         self.pull_token = Some(token);
         self.next_pull = Some(now + self.config.keepalive);
         self.counts.pulls += 1;
-        self.send(Socket::Down, encode_pull_data(self.head(token)));
+        self.send(Socket::Down, encode_pull_data(self.header(token)));
     }
 
     fn push(&mut self, rxpks: Vec<Rxpk>, stat: Option<Stat>) {
-        let token = self.chance.u16();
+        let token = self.rng.u16();
         self.push_token = Some(token);
         self.counts.pushes += 1;
         let push = PushData { rxpks, stat, ..PushData::default() };
-        self.send(Socket::Up, push.encode(self.head(token)));
+        self.send(Socket::Up, push.encode(self.header(token)));
     }
 
     fn stat(&self) -> Stat {
@@ -455,37 +455,37 @@ impl Forwarder {
             .checked_div(u64::from(counts.pushes))
             .unwrap_or(0);
         Stat {
-            rx_received: Some(counts.heard),
-            rx_ok: Some(counts.heard),
+            rx_received: Some(counts.received),
+            rx_ok: Some(counts.received),
             rx_forwarded: Some(counts.forwarded),
             acknowledged_permille: u16::try_from(permille).ok(),
             downlinks_received: Some(counts.downlinks),
-            tx_sent: Some(counts.radiated),
+            tx_sent: Some(counts.transmitted),
             ..Stat::default()
         }
     }
 
     fn handle_txpk(&mut self, now: Instant, token: u16, txpk: &Txpk) {
-        let blow = self.faults.strike();
+        let injected = self.faults.draw();
         let conf = &self.config.conf;
         if conf.concentrator == Concentrator::Sx1302 && conf.sender(txpk.rf_chain).is_none() {
             return self.drop("rf_chain");
         }
-        let decided = match blow.refused {
+        let outcome = match injected.refused {
             Some(status) => Err(status),
             None => self.schedule(now, txpk),
         };
-        let status = decided.err().unwrap_or(TxStatus::Ok);
-        self.effects.push_back(ForwarderEffect::Decided { token, status });
-        if blow.ack_lost {
+        let status = outcome.err().unwrap_or(TxStatus::Ok);
+        self.effects.push_back(ForwarderEffect::Scheduled { token, status });
+        if injected.ack_lost {
             return;
         }
-        let reply = TxReply { status, power_used_dbm: decided.ok().flatten() };
-        let bytes = reply.encode(self.head(token));
-        if blow.ack_delay.is_zero() {
+        let reply = TxReply { status, power_used_dbm: outcome.ok().flatten() };
+        let bytes = reply.encode(self.header(token));
+        if injected.ack_delay.is_zero() {
             self.send(Socket::Down, bytes);
         } else if self.delayed.len() < DELAYED_MAX {
-            self.delayed.push_back((now + blow.ack_delay, bytes));
+            self.delayed.push_back((now + injected.ack_delay, bytes));
         }
     }
 

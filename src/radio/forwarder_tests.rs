@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use clock::{Duration, Instant};
 use gateway::semtech::{
-    AckKind, GatewaySettings, Output, Server, TxTiming, Txpk, Upward, Version, encode_ack,
-    parse_upward,
+    AckKind, GatewaySettings, Output, Server, TxTiming, Txpk, Upstream, Version, encode_ack,
+    parse_upstream,
 };
 use lorawan::{CodeRate, Downlink, DownlinkTiming, EU868, GatewayEui, Modulation, TxAck, TxStatus};
 
@@ -27,7 +27,7 @@ fn at(micros: u64) -> Instant {
 
 /// Semtech's reference configuration for EU868.
 fn config(concentrator: Concentrator) -> ForwarderConfig {
-    ForwarderConfig::new(EUI, GlobalConf::stock(&EU868, concentrator), [7; 32])
+    ForwarderConfig::new(EUI, GlobalConf::reference(&EU868, concentrator), [7; 32])
 }
 
 /// Returns a running forwarder that was started at time zero and has already sent its first
@@ -79,13 +79,13 @@ fn txpk(timing: TxTiming) -> Txpk {
 fn decide(forwarder: &mut Forwarder, now: u64, txpk: &Txpk) -> TxStatus {
     forwarder.handle_datagram(at(now), Socket::Down, &txpk.encode(Version::V2, 0x55AA));
     let effects = drain(forwarder);
-    let [ForwarderEffect::Decided { token, status }, ForwarderEffect::Send { socket, bytes }] =
+    let [ForwarderEffect::Scheduled { token, status }, ForwarderEffect::Send { socket, bytes }] =
         effects.as_slice()
     else {
         panic!("{effects:?}")
     };
     assert_eq!((*token, *socket), (0x55AA, Socket::Down));
-    let Ok(Upward::TxAck(head, reply)) = parse_upward(bytes) else { panic!("{bytes:?}") };
+    let Ok(Upstream::TxAck(head, reply)) = parse_upstream(bytes) else { panic!("{bytes:?}") };
     assert_eq!((head.token, head.gateway, reply.status), (0x55AA, EUI, *status));
     if *status == TxStatus::Ok {
         assert_eq!(bytes.len(), 12, "success has no body");
@@ -102,7 +102,7 @@ fn it_pulls_before_it_pushes_and_keeps_pulling() {
     let [ForwarderEffect::Send { socket: Socket::Down, bytes }] = effects.as_slice() else {
         panic!("{effects:?}")
     };
-    assert!(matches!(parse_upward(bytes), Ok(Upward::PullData(head)) if head.gateway == EUI));
+    assert!(matches!(parse_upstream(bytes), Ok(Upstream::PullData(head)) if head.gateway == EUI));
     let token = u16::from_be_bytes([bytes[1], bytes[2]]);
 
     let ack = encode_ack(AckKind::Pull, Version::V2, token);
@@ -142,14 +142,16 @@ fn frames_go_up_eight_at_a_time_with_the_counter_of_their_end() {
             let ForwarderEffect::Send { socket: Socket::Up, bytes } = effect else {
                 panic!("{effect:?}")
             };
-            match parse_upward(&bytes) {
-                Ok(Upward::PushData(_, push)) => push.rxpks.iter().filter_map(|r| r.tmst).collect(),
+            match parse_upstream(&bytes) {
+                Ok(Upstream::PushData(_, push)) => {
+                    push.rxpks.iter().filter_map(|r| r.tmst).collect()
+                }
                 other => panic!("{other:?}"),
             }
         })
         .collect();
     assert_eq!(pushes, [vec![0, 1, 2, 3, 4, 5, 6, 7], vec![8]]);
-    assert_eq!(forwarder.counts().heard, 9);
+    assert_eq!(forwarder.counts().received, 9);
 }
 
 #[test]
@@ -157,13 +159,13 @@ fn statistics_go_up_every_thirty_seconds() {
     let mut forwarder = started();
     forwarder.handle_timeout(Instant::from_secs(30));
     let pushed = drain(&mut forwarder).into_iter().find_map(|effect| match effect {
-        ForwarderEffect::Send { socket: Socket::Up, bytes } => parse_upward(&bytes).ok(),
+        ForwarderEffect::Send { socket: Socket::Up, bytes } => parse_upstream(&bytes).ok(),
         ForwarderEffect::Send { .. }
-        | ForwarderEffect::Radiate(_)
-        | ForwarderEffect::Decided { .. }
+        | ForwarderEffect::Transmit(_)
+        | ForwarderEffect::Scheduled { .. }
         | ForwarderEffect::Dropped { .. } => None,
     });
-    let Some(Upward::PushData(_, push)) = pushed else { panic!("{pushed:?}") };
+    let Some(Upstream::PushData(_, push)) = pushed else { panic!("{pushed:?}") };
     assert_eq!(push.stat.unwrap().rx_received, Some(0));
 }
 
@@ -227,12 +229,12 @@ fn sx1302_sends_at_the_next_lower_power_and_says_so() {
         let Some(ForwarderEffect::Send { bytes, .. }) = effects.last() else {
             panic!("{effects:?}")
         };
-        let Ok(Upward::TxAck(_, reply)) = parse_upward(bytes) else { panic!("{bytes:?}") };
+        let Ok(Upstream::TxAck(_, reply)) = parse_upstream(bytes) else { panic!("{bytes:?}") };
         let warned = (asked != used).then_some(used);
         assert_eq!((reply.status, reply.power_used_dbm), (TxStatus::Ok, warned));
         forwarder.handle_timeout(at(1_000_000));
         let effects = drain(&mut forwarder);
-        let [ForwarderEffect::Radiate(sent)] = &effects[..] else { panic!("{effects:?}") };
+        let [ForwarderEffect::Transmit(sent)] = &effects[..] else { panic!("{effects:?}") };
         assert_eq!(sent.eirp_dbm, used);
     }
 }
@@ -250,7 +252,7 @@ fn what_is_taken_while_the_radio_sends_is_not_sent() {
     let mut forwarder = started();
     assert_eq!(decide(&mut forwarder, 0, &txpk(TxTiming::Counter(100_000))), TxStatus::Ok);
     forwarder.handle_timeout(at(100_000));
-    assert!(matches!(drain(&mut forwarder)[..], [ForwarderEffect::Radiate(_)]));
+    assert!(matches!(drain(&mut forwarder)[..], [ForwarderEffect::Transmit(_)]));
     // The first frame has left the downlink queue, but it will be on the air for another 31 ms. The
     // forwarder checks for collisions only against queued frames. The forwarder therefore fails to
     // notice that the second frame overlaps the first, and accepts the second frame.
@@ -306,14 +308,14 @@ fn frames_leave_at_their_moment_also_across_the_wrap() {
     assert_eq!(drain(&mut forwarder), []);
     forwarder.handle_timeout(at(1_000_000));
     let effects = drain(&mut forwarder);
-    let [ForwarderEffect::Radiate(frame)] = effects.as_slice() else { panic!("{effects:?}") };
+    let [ForwarderEffect::Transmit(frame)] = effects.as_slice() else { panic!("{effects:?}") };
     assert_eq!((frame.starts_at, frame.eirp_dbm), (at(1_000_000), 14));
     assert_eq!(frame.airtime, airtime(SF7, 4, false));
     // A downlink starts at its scheduled time even if `handle_timeout` is called late.
     let mut late = forwarder.clone();
     late.handle_timeout(at(1_500_000));
     assert!(matches!(drain(&mut late).as_slice(),
-        [ForwarderEffect::Radiate(next)] if next.starts_at < at(1_200_000)));
+        [ForwarderEffect::Transmit(next)] if next.starts_at < at(1_200_000)));
     // The second frame has no scheduled time, so it is sent shortly after the first frame has
     // ended.
     let (next, _) = forwarder.poll_timeout(at(1_000_000)).unwrap();
@@ -346,8 +348,8 @@ fn faults_strike_as_told() {
     forwarder.set_faults(Faults { lose_ack: 1.0, ..Faults::default() });
     let frame = txpk(TxTiming::Counter(1_000_000));
     forwarder.handle_datagram(at(0), Socket::Down, &frame.encode(Version::V2, 1));
-    let decided = ForwarderEffect::Decided { token: 1, status: TxStatus::Ok };
-    assert_eq!(drain(&mut forwarder), [decided]);
+    let outcome = ForwarderEffect::Scheduled { token: 1, status: TxStatus::Ok };
+    assert_eq!(drain(&mut forwarder), [outcome]);
 
     let late = Duration::from_millis(700);
     forwarder.set_faults(Faults { ack_delay: late..late, ..Faults::default() });
@@ -378,7 +380,7 @@ fn pushed(forwarder: &mut Forwarder) -> Option<u32> {
         assert_eq!(effects, []);
         return None;
     };
-    let Ok(Upward::PushData(_, push)) = parse_upward(bytes) else { panic!("{bytes:?}") };
+    let Ok(Upstream::PushData(_, push)) = parse_upstream(bytes) else { panic!("{bytes:?}") };
     assert_eq!(push.rxpks.len(), 1);
     push.rxpks[0].tmst
 }
@@ -429,7 +431,7 @@ fn switched_off_it_forgets_everything_and_on_again_it_pulls_first() {
     );
     assert_eq!(forwarder.counter(at(60_000_001)), 501);
     assert_eq!(forwarder.poll_timeout(at(60_000_000)), Some((at(70_000_000), "keepalive")));
-    assert_eq!(forwarder.counts().heard, 0);
+    assert_eq!(forwarder.counts().received, 0);
 }
 
 #[test]
@@ -459,7 +461,7 @@ fn it_gets_on_with_our_own_server() {
     forwarder.start(Instant::ZERO);
     forwarder.handle_frame(at(1_000_000), &uplink(1_000_000), SIGNAL);
     forwarder.handle_timeout(at(1_010_000));
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     let exchange = |forwarder: &mut Forwarder, server: &mut Server, now: u64| {
         let mut outcomes = Vec::new();
         while let Some(effect) = forwarder.poll_effect() {
@@ -477,13 +479,13 @@ fn it_gets_on_with_our_own_server() {
         }
         outcomes
     };
-    heard.extend(exchange(&mut forwarder, &mut server, 1_020_000));
+    received.extend(exchange(&mut forwarder, &mut server, 1_020_000));
     let counts = forwarder.counts();
     assert_eq!((counts.push_acks, counts.pull_acks), (1, 1));
     let [Output::Pulled { .. }, Output::PathChanged { .. }, Output::Uplink(uplink)] =
-        heard.as_slice()
+        received.as_slice()
     else {
-        panic!("{heard:?}")
+        panic!("{received:?}")
     };
     let downlink = Downlink {
         downlink_id: 77,

@@ -11,7 +11,7 @@ use crate::verdict::DeviceEffect;
 impl Device {
     /// Executes a block of MAC commands in order. Parsing stops at the first unknown command,
     /// because the device cannot determine that command's length.
-    pub(crate) fn obey(&mut self, block: &[u8], signal: Signal) {
+    pub(crate) fn execute_commands(&mut self, block: &[u8], signal: Signal) {
         let mut adr_block = Vec::new();
         for command in DownlinkMacCommand::walk(block).map_while(Result::ok) {
             // Since LoRaWAN 1.0.2, consecutive LinkADRReq commands are atomic: the device applies
@@ -20,13 +20,13 @@ impl Device {
                 adr_block.push(request);
                 continue;
             }
-            self.obey_link_adr(&core::mem::take(&mut adr_block));
-            self.obey_one(command, signal);
+            self.execute_link_adr(&core::mem::take(&mut adr_block));
+            self.execute(command, signal);
         }
-        self.obey_link_adr(&adr_block);
+        self.execute_link_adr(&adr_block);
     }
 
-    fn obey_one(&mut self, command: DownlinkMacCommand, signal: Signal) {
+    fn execute(&mut self, command: DownlinkMacCommand, signal: Signal) {
         match command {
             DownlinkMacCommand::LinkCheckAns { margin_db, gateway_count } => {
                 self.effects.push_back(DeviceEffect::LinkCheck { margin_db, gateway_count });
@@ -41,7 +41,7 @@ impl Device {
                 self.answer(UplinkMacCommand::DutyCycleAns);
             }
             DownlinkMacCommand::RxParamSetupReq { rx1_dr_offset, rx2_dr, freq_hz } => {
-                self.obey_rx_param(rx1_dr_offset, rx2_dr, freq_hz);
+                self.execute_rx_param(rx1_dr_offset, rx2_dr, freq_hz);
             }
             DownlinkMacCommand::DevStatusReq => {
                 let margin = (signal.snr_ddb / 10).clamp(-32, 31);
@@ -62,20 +62,20 @@ impl Device {
                 if let Some(session) = self.session.as_mut() {
                     session.rx_delay = delay.max(1);
                 }
-                self.answer_until_heard(UplinkMacCommand::RxTimingSetupAns);
+                self.sticky_answer(UplinkMacCommand::RxTimingSetupAns);
             }
             DownlinkMacCommand::DlChannelReq { ch_index, freq_hz } => {
                 if !self.config.region.is_fixed_plan() {
                     let (channel_freq_ok, uplink_freq_exists) =
                         self.plan.dl_channel(ch_index, freq_hz);
-                    self.answer_until_heard(UplinkMacCommand::DlChannelAns {
+                    self.sticky_answer(UplinkMacCommand::DlChannelAns {
                         channel_freq_ok,
                         uplink_freq_exists,
                     });
                 }
             }
             // The caller never passes a LinkADRReq to this function, because consecutive LinkADRReq
-            // commands must be executed together. `obey_link_adr` executes each block of LinkADRReq
+            // commands must be executed together. `execute_link_adr` executes each block of LinkADRReq
             // commands. The device ignores all other commands listed here, because it does not
             // support LoRaWAN 1.1, class B or relays. TxParamSetupReq is ignored because the
             // regions that use it are not supported yet.
@@ -104,7 +104,7 @@ impl Device {
         self.session.iter_mut().for_each(|session| session.answers.push(answer));
     }
 
-    fn answer_until_heard(&mut self, answer: UplinkMacCommand) {
+    fn sticky_answer(&mut self, answer: UplinkMacCommand) {
         self.session.iter_mut().for_each(|session| session.sticky.push(answer));
     }
 
@@ -118,7 +118,7 @@ impl Device {
         }
     }
 
-    fn obey_rx_param(&mut self, rx1_dr_offset: u8, rx2_dr: u8, freq_hz: u32) {
+    fn execute_rx_param(&mut self, rx1_dr_offset: u8, rx2_dr: u8, freq_hz: u32) {
         let channel_ack = self.plan.knows_frequency(freq_hz);
         let rx2_dr_ack = self.plan.rx2(freq_hz, rx2_dr).is_some();
         let rx1_dr_offset_ack = self.plan.knows_offset(rx1_dr_offset);
@@ -131,7 +131,7 @@ impl Device {
             session.rx2_dr = rx2_dr;
             session.rx2_hz = freq_hz;
         }
-        self.answer_until_heard(UplinkMacCommand::RxParamSetupAns {
+        self.sticky_answer(UplinkMacCommand::RxParamSetupAns {
             channel_ack,
             rx2_dr_ack,
             rx1_dr_offset_ack,
@@ -141,7 +141,7 @@ impl Device {
     /// Executes a block of consecutive LinkADRReq commands. The channel masks are applied one after
     /// the other. The last LinkADRReq determines data rate, power and NbTrans. Every LinkADRReq in
     /// the block gets the same answer (LoRaWAN 1.0.2 to 1.0.4).
-    fn obey_link_adr(&mut self, block: &[LinkAdrReq]) {
+    fn execute_link_adr(&mut self, block: &[LinkAdrReq]) {
         let (Some(last), Some(session)) = (block.last(), self.session.as_mut()) else { return };
         let mask = block.iter().try_fold(self.plan.mask(), |mask, request| {
             self.plan.masked(mask, request.ch_mask_cntl, request.ch_mask)

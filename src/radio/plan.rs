@@ -5,7 +5,7 @@
 
 use lorawan::{CfList, ChMaskCntl, Modulation, Region};
 
-use crate::chance::Chance;
+use crate::chance::Rng;
 
 /// Maximum number of channels in a device with a dynamic channel plan. RP002-1.0.4 demands at least
 /// 16 channels.
@@ -23,7 +23,7 @@ struct PlanChannel {
 
 /// The channel and data rate of one uplink transmission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Choice {
+pub(crate) struct TxChannel {
     pub(crate) index: u8,
     pub(crate) uplink_hz: u32,
     pub(crate) data_rate: u8,
@@ -42,12 +42,12 @@ pub(crate) type Mask = Vec<bool>;
 
 /// The uplink channels of one device.
 #[derive(Clone, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct ChannelPlan {
     pub(crate) region: &'static Region,
     channels: Vec<Option<PlanChannel>>,
 }
 
-impl Plan {
+impl ChannelPlan {
     /// Creates the region's default channels. `enabled` lists the indices of the channels to
     /// enable, or is `None` to enable all channels.
     pub(crate) fn new(region: &'static Region, enabled: Option<&[u8]>) -> Self {
@@ -79,7 +79,7 @@ impl Plan {
     /// Chooses at random one of the enabled channels that allow `data_rate`. If no enabled channel
     /// allows `data_rate`, the function picks a random enabled channel and uses that channel's
     /// lowest data rate.
-    pub(crate) fn choose(&self, data_rate: u8, chance: &mut Chance) -> Option<Choice> {
+    pub(crate) fn choose(&self, data_rate: u8, rng: &mut Rng) -> Option<TxChannel> {
         let on: Vec<(u8, PlanChannel)> = (0_u8..)
             .zip(&self.channels)
             .filter_map(|(index, channel)| channel.filter(|c| c.on).map(|c| (index, c)))
@@ -89,16 +89,16 @@ impl Plan {
             .copied()
             .filter(|(_, channel)| (channel.min_dr..=channel.max_dr).contains(&data_rate))
             .collect();
-        let (index, channel, data_rate) = match chance.pick(&fitting) {
+        let (index, channel, data_rate) = match rng.pick(&fitting) {
             Some((index, channel)) => (*index, channel, data_rate),
-            None => chance.pick(&on).map(|(index, channel)| (*index, channel, channel.min_dr))?,
+            None => rng.pick(&on).map(|(index, channel)| (*index, channel, channel.min_dr))?,
         };
         let modulation = self.region.modulation(data_rate)?;
-        Some(Choice { index, uplink_hz: channel.uplink_hz, data_rate, modulation })
+        Some(TxChannel { index, uplink_hz: channel.uplink_hz, data_rate, modulation })
     }
 
     /// Returns the frequency and modulation of the RX1 window that follows the given uplink.
-    pub(crate) fn rx1(&self, sent: Choice, rx1_dr_offset: u8) -> Option<Tuning> {
+    pub(crate) fn rx1(&self, sent: TxChannel, rx1_dr_offset: u8) -> Option<Tuning> {
         let own = self.channel(sent.index).and_then(|channel| channel.rx1_hz);
         let frequency_hz = own.or_else(|| self.region.rx1_frequency(sent.uplink_hz))?;
         let data_rate = self.region.rx1_dr(sent.data_rate, rx1_dr_offset, false)?;
@@ -266,20 +266,20 @@ mod tests {
 
     use super::*;
 
-    fn on(plan: &Plan) -> Vec<u8> {
+    fn on(plan: &ChannelPlan) -> Vec<u8> {
         plan.enabled().collect()
     }
 
     #[test]
     fn a_fixed_plan_starts_with_the_channels_told() {
         let sub_band_2: Vec<u8> = (8..16).chain([65]).collect();
-        let plan = Plan::new(&US915, Some(&sub_band_2));
+        let plan = ChannelPlan::new(&US915, Some(&sub_band_2));
         assert_eq!(on(&plan), sub_band_2);
-        let mut chance = Chance::new([1; 32]);
+        let mut rng = Rng::new([1; 32]);
         for _ in 0..100 {
-            let narrow = plan.choose(0, &mut chance).unwrap();
+            let narrow = plan.choose(0, &mut rng).unwrap();
             assert!((8..16).contains(&narrow.index));
-            let wide = plan.choose(4, &mut chance).unwrap();
+            let wide = plan.choose(4, &mut rng).unwrap();
             assert_eq!((wide.index, wide.uplink_hz), (65, 904_600_000));
             assert_eq!(plan.rx1(wide, 0).unwrap().frequency_hz, 923_900_000);
         }
@@ -287,7 +287,7 @@ mod tests {
 
     #[test]
     fn masks_mean_what_the_region_says() {
-        let plan = Plan::new(&US915, None);
+        let plan = ChannelPlan::new(&US915, None);
         let apply = |cntl, bits| plan.masked(vec![false; 72], cntl, bits);
         let count = |mask: Option<Mask>| mask.map(|mask| mask.iter().filter(|on| **on).count());
         assert_eq!(count(apply(0, 0xFF00)), Some(8));
@@ -297,7 +297,7 @@ mod tests {
         assert_eq!(count(apply(7, 0x00FF)), Some(8));
         assert_eq!(count(apply(4, 0xFF01)), Some(1), "bits beyond the last channel are RFU");
 
-        let mut plan = Plan::new(&EU868, None);
+        let mut plan = ChannelPlan::new(&EU868, None);
         assert_eq!(plan.masked(plan.mask(), 0, 0x0008), None, "channel 3 does not exist");
         assert_eq!(plan.masked(plan.mask(), 1, 0x0001), None);
         assert_eq!(plan.masked(vec![false; 16], 6, 0).map(|m| m[..4].to_vec()), {
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn channels_come_and_go_but_not_the_regions_own() {
-        let mut plan = Plan::new(&EU868, None);
+        let mut plan = ChannelPlan::new(&EU868, None);
         assert_eq!(plan.new_channel(1, 867_100_000, 0, 5), (false, false));
         assert_eq!(plan.new_channel(3, 867_100_000, 0, 5), (true, true));
         assert_eq!(plan.new_channel(4, 915_000_000, 0, 5), (false, true));
@@ -320,7 +320,7 @@ mod tests {
         assert_eq!(plan.dl_channel(3, 869_525_000), (true, true));
         assert_eq!(plan.dl_channel(5, 869_525_000), (true, false));
         let modulation = EU868.modulation(5).unwrap();
-        let sent = Choice { index: 3, uplink_hz: 867_100_000, data_rate: 5, modulation };
+        let sent = TxChannel { index: 3, uplink_hz: 867_100_000, data_rate: 5, modulation };
         assert_eq!(plan.rx1(sent, 0).unwrap().frequency_hz, 869_525_000);
         assert_eq!(plan.new_channel(3, 0, 0, 5), (true, true));
         assert_eq!(on(&plan), [0, 1, 2]);

@@ -10,7 +10,7 @@ use lorawan::{
 
 use crate::config::{Activation, DeviceVersion};
 use crate::device::Device;
-use crate::exchange::{Errand, Reception};
+use crate::exchange::{PendingFrame, Reception};
 use crate::session::{Session, SessionStart};
 use crate::verdict::{AppDownlink, DeviceEffect, Verdict};
 
@@ -31,8 +31,8 @@ impl Device {
 
     fn judge(&self, reception: &Reception) -> Verdict {
         let joining = matches!(
-            self.exchange.as_ref().map(|exchange| &exchange.errand),
-            Some(Errand::Join { .. })
+            self.exchange.as_ref().map(|exchange| &exchange.pending),
+            Some(PendingFrame::Join { .. })
         );
         match Frame::parse(&reception.frame.phy_payload) {
             Err(error) => Verdict::Malformed(error),
@@ -101,12 +101,12 @@ impl Device {
     /// device's current uplink. In LoRaWAN 1.1, when a downlink acknowledges an uplink, the
     /// uplink's frame counter is an input to the downlink's MIC.
     fn mic_context(&self) -> MicContext {
-        match self.exchange.as_ref().map(|exchange| &exchange.errand) {
-            Some(Errand::Data(message)) => {
+        match self.exchange.as_ref().map(|exchange| &exchange.pending) {
+            Some(PendingFrame::Data(message)) => {
                 let [low, high, ..] = message.fcnt.to_le_bytes();
                 MicContext { conf_fcnt: u16::from_le_bytes([low, high]), ..MicContext::default() }
             }
-            Some(Errand::Join { .. }) | None => MicContext::default(),
+            Some(PendingFrame::Join { .. }) | None => MicContext::default(),
         }
     }
 
@@ -125,8 +125,8 @@ impl Device {
     }
 
     fn activate(&mut self, accept: &JoinAccept) {
-        let Some(Errand::Join { dev_nonce }) =
-            self.exchange.as_ref().map(|exchange| exchange.errand.clone())
+        let Some(PendingFrame::Join { dev_nonce }) =
+            self.exchange.as_ref().map(|exchange| exchange.pending.clone())
         else {
             return;
         };
@@ -165,13 +165,13 @@ impl Device {
             session.ack_due = Some(data.fcnt);
         }
         if let Some(exchange) = self.exchange.as_mut()
-            && let Errand::Data(message) = &exchange.errand
+            && let PendingFrame::Data(message) = &exchange.pending
         {
             exchange.acked |= message.confirmed && data.fctrl.ack;
         }
-        self.obey(&opened.f_opts, reception.signal);
+        self.execute_commands(&opened.f_opts, reception.signal);
         match data.f_port {
-            Some(0) => self.obey(&opened.payload, reception.signal),
+            Some(0) => self.execute_commands(&opened.payload, reception.signal),
             Some(f_port) => self.effects.push_back(DeviceEffect::Delivered(AppDownlink {
                 fcnt,
                 f_port,

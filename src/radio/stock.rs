@@ -168,7 +168,7 @@ const US915_SX1302: GlobalConf = GlobalConf {
 /// Identifies the channel and the RF chain on which a frame is received (the `chan` and `rfch`
 /// fields of an `rxpk`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Ear {
+pub(crate) struct RxChannel {
     pub(crate) channel: u8,
     pub(crate) rf_chain: u8,
 }
@@ -177,7 +177,7 @@ impl GlobalConf {
     /// Returns Semtech's reference configuration for the given region and concentrator chip. In
     /// US915, an SX1301 gateway listens on sub-band 1, and an SX1302 gateway listens on sub-band 2.
     #[must_use]
-    pub fn stock(region: &Region, concentrator: Concentrator) -> Self {
+    pub fn reference(region: &Region, concentrator: Concentrator) -> Self {
         match (region.is_fixed_plan(), concentrator) {
             (false, Concentrator::Sx1301) => EU868_SX1301,
             (false, Concentrator::Sx1302) => EU868_SX1302,
@@ -195,7 +195,7 @@ impl GlobalConf {
     pub fn mixed(region: &Region, number: usize) -> Self {
         let is_older = !region.is_fixed_plan() && number.is_multiple_of(2);
         let concentrator = if is_older { Concentrator::Sx1301 } else { Concentrator::Sx1302 };
-        Self::stock(region, concentrator)
+        Self::reference(region, concentrator)
     }
 
     /// Returns the settings of this RF chain; `None` if it cannot send.
@@ -221,7 +221,11 @@ impl GlobalConf {
     }
 
     /// Finds the channel that receives this frequency and modulation; `None` if there is none.
-    pub(crate) fn ear(&self, frequency_hz: u32, modulation: Modulation) -> Option<Ear> {
+    pub(crate) fn rx_channel(
+        &self,
+        frequency_hz: u32,
+        modulation: Modulation,
+    ) -> Option<RxChannel> {
         let is_there = |radio: u8, if_hz: i32| {
             let middle = self.radios.get(usize::from(radio)).map(|radio| radio.freq);
             middle.and_then(|freq| freq.checked_add_signed(if_hz)) == Some(frequency_hz)
@@ -229,19 +233,19 @@ impl GlobalConf {
         match modulation {
             Modulation::Lora { bandwidth_hz: 125_000, .. } => {
                 let channels = (0..).zip(&self.chan_multi_sf);
-                let mut heard = channels.filter(|(_, one)| is_there(one.radio, one.if_hz));
-                heard.next().map(|(channel, one)| Ear { channel, rf_chain: one.radio })
+                let mut received = channels.filter(|(_, one)| is_there(one.radio, one.if_hz));
+                received.next().map(|(channel, one)| RxChannel { channel, rf_chain: one.radio })
             }
             Modulation::Lora { bandwidth_hz, spreading_factor, .. } => {
                 let std = self.chan_lora_std;
                 let fits = (std.bandwidth, std.spread_factor) == (bandwidth_hz, spreading_factor);
-                let heard = fits && is_there(std.radio, std.if_hz);
-                heard.then_some(Ear { channel: 8, rf_chain: std.radio })
+                let received = fits && is_there(std.radio, std.if_hz);
+                received.then_some(RxChannel { channel: 8, rf_chain: std.radio })
             }
             Modulation::Fsk { bitrate_bps, .. } => {
                 let fsk = self.chan_fsk.filter(|fsk| fsk.datarate == bitrate_bps)?;
-                let heard = is_there(fsk.radio, fsk.if_hz);
-                heard.then_some(Ear { channel: 9, rf_chain: fsk.radio })
+                let received = is_there(fsk.radio, fsk.if_hz);
+                received.then_some(RxChannel { channel: 9, rf_chain: fsk.radio })
             }
             Modulation::LrFhss { .. } => None,
         }
@@ -258,32 +262,40 @@ mod tests {
 
     #[test]
     fn join_channels_of_eu868_are_heard_on_the_radio_that_does_not_send() {
-        for conf in BOTH.map(|chip| GlobalConf::stock(&EU868, chip)) {
+        for conf in BOTH.map(|chip| GlobalConf::reference(&EU868, chip)) {
             let sf7 = EU868.modulation(5).unwrap();
-            let joins = EU868.uplink_channels().map(|one| conf.ear(one.frequency_hz, sf7).unwrap());
-            let chains: Vec<_> = joins.map(|ear| (ear.channel, ear.rf_chain)).collect();
+            let joins =
+                EU868.uplink_channels().map(|one| conf.rx_channel(one.frequency_hz, sf7).unwrap());
+            let chains: Vec<_> =
+                joins.map(|rx_channel| (rx_channel.channel, rx_channel.rf_chain)).collect();
             assert_eq!(chains, [(0, 1), (1, 1), (2, 1)]);
             assert!(!conf.radios[1].tx_enable && conf.radios[0].tx_enable);
-            assert_eq!(conf.ear(867_900_000, sf7), Some(Ear { channel: 7, rf_chain: 0 }));
-            assert_eq!(conf.ear(868_200_000, sf7), None);
+            assert_eq!(
+                conf.rx_channel(867_900_000, sf7),
+                Some(RxChannel { channel: 7, rf_chain: 0 })
+            );
+            assert_eq!(conf.rx_channel(868_200_000, sf7), None);
             let fast = EU868.modulation(6).unwrap();
-            assert_eq!(conf.ear(868_300_000, fast), Some(Ear { channel: 8, rf_chain: 1 }));
-            assert_eq!(conf.ear(868_100_000, fast), None, "one channel has 250 kHz");
+            assert_eq!(
+                conf.rx_channel(868_300_000, fast),
+                Some(RxChannel { channel: 8, rf_chain: 1 })
+            );
+            assert_eq!(conf.rx_channel(868_100_000, fast), None, "one channel has 250 kHz");
         }
     }
 
     #[test]
     fn a_gateway_of_us915_hears_one_sub_band() {
-        let heard = BOTH.map(|chip| {
-            let conf = GlobalConf::stock(&US915, chip);
+        let received = BOTH.map(|chip| {
+            let conf = GlobalConf::reference(&US915, chip);
             let channels = (0_u8..).zip(US915.uplink_channels());
-            let heard = channels.filter(|(_, channel)| {
+            let received = channels.filter(|(_, channel)| {
                 let modulation = US915.modulation(channel.min_dr).unwrap();
-                conf.ear(channel.frequency_hz, modulation).is_some()
+                conf.rx_channel(channel.frequency_hz, modulation).is_some()
             });
-            heard.map(|(number, _)| number).collect::<Vec<u8>>()
+            received.map(|(number, _)| number).collect::<Vec<u8>>()
         });
         let sub_band = |first: u8, wide: u8| (first..first + 8).chain([wide]).collect::<Vec<_>>();
-        assert_eq!(heard, [sub_band(0, 64), sub_band(8, 65)]);
+        assert_eq!(received, [sub_band(0, 64), sub_band(8, 65)]);
     }
 }

@@ -23,7 +23,7 @@ pub(crate) const SIGNAL: Signal = Signal { rssi_dbm: -60, snr_ddb: 85 };
 
 /// Whether the mock server answers an uplink, and in which receive window.
 #[derive(Clone, Debug)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     Silence,
     Rx1,
     Rx2,
@@ -31,7 +31,7 @@ pub(crate) enum Answer {
 
 /// One uplink that the mock server has received and decrypted.
 #[derive(Clone, Debug)]
-pub(crate) struct Heard {
+pub(crate) struct ReceivedUplink {
     pub(crate) frame: OnAir,
     pub(crate) fcnt: u32,
     pub(crate) confirmed: bool,
@@ -53,7 +53,7 @@ pub(crate) struct Network {
     pub(crate) commands: Vec<DownlinkMacCommand>,
     /// Payload for the next downlink: FPort, bytes, and whether it is confirmed.
     pub(crate) payload: Option<(u8, &'static [u8], bool)>,
-    pub(crate) heard: Vec<Heard>,
+    pub(crate) received: Vec<ReceivedUplink>,
 }
 
 impl Network {
@@ -79,7 +79,7 @@ impl Network {
             rx_delay: 1,
             commands: Vec::new(),
             payload: None,
-            heard: Vec::new(),
+            received: Vec::new(),
         }
     }
 
@@ -110,7 +110,7 @@ impl Network {
                 self.last_up = Some(fcnt);
                 let (confirmed, fctrl) = (data.confirmed, data.fctrl);
                 let frame = frame.clone();
-                self.heard.push(Heard { frame, fcnt, confirmed, fctrl, opened });
+                self.received.push(ReceivedUplink { frame, fcnt, confirmed, fctrl, opened });
                 self.downlink(confirmed)
             }
             other @ (Frame::JoinAccept(_) | Frame::Rejoin(_) | Frame::Proprietary(_)) => {
@@ -177,7 +177,7 @@ pub(crate) struct World {
     pub(crate) now: Instant,
     /// The mock server's responses to the upcoming uplinks, in order. When this queue is empty, the
     /// mock server sends no downlinks.
-    pub(crate) answers: VecDeque<Answer>,
+    pub(crate) answers: VecDeque<Response>,
     pub(crate) sent: Vec<(OnAir, Sent)>,
 }
 
@@ -194,7 +194,7 @@ impl World {
 
     /// Makes the device join, and answers its join-request in RX1.
     pub(crate) fn join(&mut self) {
-        self.answers.push_back(Answer::Rx1);
+        self.answers.push_back(Response::Rx1);
         self.device.join(self.now).unwrap();
         let effects = self.run();
         assert!(
@@ -237,10 +237,10 @@ impl World {
     fn answer(&mut self, frame: &OnAir, sent: Sent) -> Option<OnAir> {
         let phy = self.network.handle(frame);
         let joining = matches!(sent, Sent::Join { .. });
-        match self.answers.pop_front().unwrap_or(Answer::Silence) {
-            Answer::Silence => None,
-            Answer::Rx1 => Some(self.network.in_window(frame, phy, true, joining)),
-            Answer::Rx2 => Some(self.network.in_window(frame, phy, false, joining)),
+        match self.answers.pop_front().unwrap_or(Response::Silence) {
+            Response::Silence => None,
+            Response::Rx1 => Some(self.network.in_window(frame, phy, true, joining)),
+            Response::Rx2 => Some(self.network.in_window(frame, phy, false, joining)),
         }
     }
 }

@@ -160,6 +160,6 @@ pub enum DeviceEffect {
         acked: bool,
         /// Whether the device received a downlink in reply to the uplink or to one of its
         /// retransmissions.
-        heard: bool,
+        got_downlink: bool,
     },
 }

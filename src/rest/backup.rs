@@ -8,30 +8,30 @@ use axum::http::{Response, StatusCode};
 use futures_util::stream;
 use node::api::{ApiError, Operation, Unavailable};
 
-use super::handler::{App, Asked};
-use super::response::{error_answer, with_type};
+use super::handler::{ApiRequest, App};
+use super::response::{error_response, with_type};
 
 /// Starts a backup if the caller has the necessary permissions.
-pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
+pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Body> {
     let begun = async {
-        let Operation::BackUp { passphrase, without_events } = asked.operation.clone() else {
+        let Operation::BackUp { passphrase, without_events } = request.operation.clone() else {
             return Err(ApiError::Unimplemented("only backups have this form".to_owned()));
         };
-        app.node.call(asked.credentials, asked.operation).await?;
+        app.node.call(request.credentials, request.operation).await?;
         let begun = app.node.back_up(passphrase, without_events).await;
         begun.ok_or(ApiError::Unavailable(Unavailable::Starting))
     };
     match begun.await {
-        Ok(pieces) => {
-            let body = stream::unfold(pieces, |mut pieces| async move {
-                let piece = pieces.recv().await?;
-                Some((piece, pieces))
+        Ok(chunks) => {
+            let body = stream::unfold(chunks, |mut chunks| async move {
+                let chunk = chunks.recv().await?;
+                Some((chunk, chunks))
             });
             with_type(StatusCode::OK, "application/octet-stream", Body::from_stream(body))
         }
         Err(error) => {
             app.refuse(error.reason());
-            error_answer(&error)
+            error_response(&error)
         }
     }
 }

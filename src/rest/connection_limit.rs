@@ -23,20 +23,20 @@ const FOR_HEALTH: usize = 16;
 
 /// Tracks the web layer's open TCP connections and enforces the connection limit.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct ConnectionSlots {
     limit: usize,
-    taken: Mutex<Taken>,
+    taken: Mutex<OpenConnections>,
 }
 
 #[derive(Debug, Default)]
-struct Taken {
+struct OpenConnections {
     next: u64,
-    all: BTreeMap<u64, Guest>,
+    all: BTreeMap<u64, ConnectionState>,
 }
 
 /// The state of one TCP connection.
 #[derive(Debug)]
-struct Guest {
+struct ConnectionState {
     /// The time at which the connection became idle, or `None` while a request is in progress.
     idle_since: Option<Instant>,
     /// Dropping this sender closes the connection.
@@ -46,8 +46,8 @@ struct Guest {
 /// A connection slot, which counts against the connection limit. Dropping this value frees the
 /// slot.
 #[derive(Debug)]
-pub(super) struct Place {
-    places: Arc<Places>,
+pub(super) struct Slot {
+    slots: Arc<ConnectionSlots>,
     number: u64,
     /// True if this connection exceeds the server's connection limit. Such a connection can only be
     /// used for health checks.
@@ -55,31 +55,31 @@ pub(super) struct Place {
 }
 
 /// The decision on whether to accept a new TCP connection.
-pub(super) enum Coming {
+pub(super) enum Admission {
     /// The new connection is accepted. The server must close this connection when the
     /// [`oneshot::Receiver`] completes.
-    Welcome(Place, oneshot::Receiver<()>),
+    Accepted(Slot, oneshot::Receiver<()>),
     /// The server is at its connection limit, so it closes an idle connection and accepts the new
     /// one. The new connection can later be evicted too. The server must close the new connection
     /// when the [`oneshot::Receiver`] completes.
-    InsteadOfAnother(Place, oneshot::Receiver<()>),
+    Replacing(Slot, oneshot::Receiver<()>),
     /// The new connection is rejected, because the connection limit is reached and all open
     /// connections are busy.
     Refused,
 }
 
-impl Places {
+impl ConnectionSlots {
     pub(super) fn new(limit: usize) -> Arc<Self> {
         Arc::new(Self { limit, taken: Mutex::default() })
     }
 
-    fn taken(&self) -> MutexGuard<'_, Taken> {
+    fn taken(&self) -> MutexGuard<'_, OpenConnections> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Accepts or rejects a new connection. If the connection limit is reached, this method closes
     /// an idle connection to make room.
-    pub(super) fn take(self: &Arc<Self>) -> Coming {
+    pub(super) fn take(self: &Arc<Self>) -> Admission {
         let mut taken = self.taken();
         let mut ended = None;
         while taken.all.len() >= self.limit {
@@ -90,17 +90,17 @@ impl Places {
         }
         let count = taken.all.len();
         if count >= self.limit + FOR_HEALTH {
-            return Coming::Refused;
+            return Admission::Refused;
         }
         let (end, until) = oneshot::channel();
         let number = taken.next;
         taken.next += 1;
-        taken.all.insert(number, Guest { idle_since: Some(Instant::now()), _end: end });
-        let places = Arc::clone(self);
-        let place = Place { places, number, is_for_health: count >= self.limit };
+        taken.all.insert(number, ConnectionState { idle_since: Some(Instant::now()), _end: end });
+        let slots = Arc::clone(self);
+        let slot = Slot { slots, number, is_for_health: count >= self.limit };
         match ended {
-            Some(_) => Coming::InsteadOfAnother(place, until),
-            None => Coming::Welcome(place, until),
+            Some(_) => Admission::Replacing(slot, until),
+            None => Admission::Accepted(slot, until),
         }
     }
 
@@ -111,49 +111,49 @@ impl Places {
     }
 }
 
-impl Place {
+impl Slot {
     /// Marks the connection as having a request in progress until the returned guard is dropped.
     /// Keep the returned guard alive by storing it in the response body. The connection then stays
     /// marked as busy until the whole response has been sent.
-    pub(super) fn work(&self) -> AtWork {
-        self.places.note(self.number, None);
-        AtWork { places: Arc::clone(&self.places), number: self.number }
+    pub(super) fn work(&self) -> BusyGuard {
+        self.slots.note(self.number, None);
+        BusyGuard { slots: Arc::clone(&self.slots), number: self.number }
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.places.taken().all.remove(&self.number);
+        self.slots.taken().all.remove(&self.number);
     }
 }
 
 /// A guard that is held while a connection serves a request. Dropping the guard marks the
 /// connection as idle.
-pub(super) struct AtWork {
-    places: Arc<Places>,
+pub(super) struct BusyGuard {
+    slots: Arc<ConnectionSlots>,
     number: u64,
 }
 
-impl Drop for AtWork {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
-        self.places.note(self.number, Some(Instant::now()));
+        self.slots.note(self.number, Some(Instant::now()));
     }
 }
 
 /// The body of an HTTP response. The connection stays marked as busy until the whole body has been
 /// sent.
-pub(super) struct Answer {
+pub(super) struct BusyBody {
     body: Body,
-    _work: Option<AtWork>,
+    _work: Option<BusyGuard>,
 }
 
-impl Answer {
-    pub(super) fn new(body: Body, work: Option<AtWork>) -> Self {
+impl BusyBody {
+    pub(super) fn new(body: Body, work: Option<BusyGuard>) -> Self {
         Self { body, _work: work }
     }
 }
 
-impl HttpBody for Answer {
+impl HttpBody for BusyBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -179,12 +179,12 @@ mod tests {
 
     #[test]
     fn the_connection_that_was_idle_longest_goes_and_none_that_is_at_work() {
-        let places = Places::new(2);
-        let take = || match places.take() {
-            Coming::Welcome(place, until) | Coming::InsteadOfAnother(place, until) => {
-                Some((place, until))
+        let slots = ConnectionSlots::new(2);
+        let take = || match slots.take() {
+            Admission::Accepted(slot, until) | Admission::Replacing(slot, until) => {
+                Some((slot, until))
             }
-            Coming::Refused => None,
+            Admission::Refused => None,
         };
         let (first, mut first_ends) = take().unwrap();
         let (_second, mut second_ends) = take().unwrap();
@@ -195,13 +195,13 @@ mod tests {
         assert!(!third.is_for_health);
         let _third_works = third.work();
         let others: Vec<_> = std::iter::from_fn(|| {
-            let (place, until) = take()?;
-            let work = place.work();
-            Some((place, until, work))
+            let (slot, until) = take()?;
+            let work = slot.work();
+            Some((slot, until, work))
         })
         .collect();
         assert_eq!(others.len(), FOR_HEALTH, "all at work");
-        assert!(others.iter().all(|(place, ..)| place.is_for_health));
+        assert!(others.iter().all(|(slot, ..)| slot.is_for_health));
         drop(work);
         assert!(take().is_some(), "the first is idle now");
         assert!(first_ends.try_recv() == Err(oneshot::error::TryRecvError::Closed));

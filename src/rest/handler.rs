@@ -18,10 +18,10 @@ use serde_json::Value;
 
 use super::json::parse_body;
 use super::listener::HttpSettings;
-use super::metrics::Counts;
+use super::metrics::HttpMetrics;
 use super::params::Params;
-use super::response::{error_answer, json_answer, outcome_answer, plain_error, with_type};
-use super::route::{Form, Route, Verb};
+use super::response::{error_response, json_response, outcome_response, plain_error, with_type};
+use super::route::{HttpMethod, ResponseFormat, Route};
 use super::routes::{chirpstack, cluster, native};
 use super::{backup, openapi, servers, stale, stream, websocket};
 use crate::node_handle::{CallResult, NodeHandle};
@@ -49,7 +49,7 @@ pub(super) enum Origin {
 #[derive(Debug)]
 pub(super) struct App {
     pub(super) node: NodeHandle,
-    pub(super) counts: Counts,
+    pub(super) counts: HttpMetrics,
     pub(super) routes: Vec<Arc<Route>>,
     /// Path of the data folder. `/api/servers` reports the usage of the disk that holds this
     /// folder.
@@ -66,12 +66,19 @@ impl App {
         data: Option<PathBuf>,
         settings: &HttpSettings,
     ) -> Arc<Self> {
-        let mut routes = chirpstack::field_routes();
+        let mut routes = chirpstack::chirpstack_routes();
         routes.extend(native::own_routes());
         routes.extend(cluster::cluster_routes());
         let routes = routes.into_iter().map(Arc::new).collect();
         let HttpSettings { body_time_max, ping_every, .. } = *settings;
-        Arc::new(Self { node, counts: Counts::default(), routes, data, body_time_max, ping_every })
+        Arc::new(Self {
+            node,
+            counts: HttpMetrics::default(),
+            routes,
+            data,
+            body_time_max,
+            ping_every,
+        })
     }
 
     /// Counts a rejected request, and reports it in the node's activity feed (the live view),
@@ -81,7 +88,7 @@ impl App {
         if matches!(reason, "not_found" | "already_exists" | "conflict" | "connection_broken") {
             return;
         }
-        if let Some(count) = self.counts.tell(reason) {
+        if let Some(count) = self.counts.should_report(reason) {
             let node = self.node.clone();
             let reason = reason.replace('_', " ");
             // Send the report to the node from a separate task, so that the HTTP response is not
@@ -99,12 +106,12 @@ pub(super) fn router(app: &Arc<App>) -> Router {
     let mut router = Router::new();
     for route in &app.routes {
         let (app, own) = (Arc::clone(app), Arc::clone(route));
-        let handler = move |request: Request<Body>| answer(app, own, request);
+        let handler = move |request: Request<Body>| respond(app, own, request);
         let method: MethodRouter = match route.verb {
-            Verb::Get => get(handler),
-            Verb::Post => post(handler),
-            Verb::Put => put(handler),
-            Verb::Delete => delete(handler),
+            HttpMethod::Get => get(handler),
+            HttpMethod::Post => post(handler),
+            HttpMethod::Put => put(handler),
+            HttpMethod::Delete => delete(handler),
         };
         router = router.route(route.path, method);
     }
@@ -121,16 +128,16 @@ pub(super) fn router(app: &Arc<App>) -> Router {
         })
 }
 
-async fn answer(app: Arc<App>, route: Arc<Route>, request: Request<Body>) -> Response<Body> {
+async fn respond(app: Arc<App>, route: Arc<Route>, request: Request<Body>) -> Response<Body> {
     let (begun, mut waits) = (Instant::now(), false);
     let response = match translate(&app, &route, request).await {
-        Ok(asked) => {
-            waits = waits_from(&asked.operation).is_some();
-            execute(&app, &route, asked).await
+        Ok(request) => {
+            waits = waits_from(&request.operation).is_some();
+            execute(&app, &route, request).await
         }
         Err(Refused::Api(error)) => {
             app.refuse(error.reason());
-            error_answer(&error)
+            error_response(&error)
         }
         Err(Refused::Web(status, reason)) => {
             app.refuse(reason);
@@ -138,12 +145,12 @@ async fn answer(app: Arc<App>, route: Arc<Route>, request: Request<Body>) -> Res
         }
     };
     let took = (!waits).then(|| begun.elapsed());
-    app.counts.answered(route.verb.name(), route.path, response.status().as_u16(), took);
+    app.counts.record_request(route.verb.name(), route.path, response.status().as_u16(), took);
     response
 }
 
 /// A validated request, together with the API operation that it maps to.
-pub(super) struct Asked {
+pub(super) struct ApiRequest {
     pub(super) credentials: Credentials,
     pub(super) operation: Operation,
     pub(super) is_sse: bool,
@@ -162,7 +169,11 @@ impl From<ApiError> for Refused {
     }
 }
 
-async fn translate(app: &App, route: &Route, request: Request<Body>) -> Result<Asked, Refused> {
+async fn translate(
+    app: &App,
+    route: &Route,
+    request: Request<Body>,
+) -> Result<ApiRequest, Refused> {
     let (mut parts, body) = request.into_parts();
     let origin = parts.extensions.get::<Origin>().copied();
     let mut credentials = credentials(&parts.headers, origin)?;
@@ -190,16 +201,18 @@ async fn translate(app: &App, route: &Route, request: Request<Body>) -> Result<A
     // Identify a login attempt by its IP address and ignore any bearer token, so that wrong
     // passwords are always counted per address.
     if let (Operation::Login { .. }, Some(Origin::Network(from))) = (&operation, origin) {
-        credentials = Credentials::Stranger(from);
+        credentials = Credentials::AnonymousFrom(from);
     }
-    let upgrade = match route.form == Form::Events && parts.headers.contains_key(header::UPGRADE) {
+    let upgrade = match route.form == ResponseFormat::Events
+        && parts.headers.contains_key(header::UPGRADE)
+    {
         true => {
             let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &()).await;
             Some(upgrade.map_err(|_| Refused::Web(StatusCode::BAD_REQUEST, "not_a_websocket"))?)
         }
         false => None,
     };
-    Ok(Asked { credentials, operation, is_sse, upgrade })
+    Ok(ApiRequest { credentials, operation, is_sse, upgrade })
 }
 
 async fn read_body(
@@ -207,9 +220,9 @@ async fn read_body(
     headers: &HeaderMap,
     time_max: Duration,
 ) -> Result<bytes::Bytes, Refused> {
-    let told = headers.get(header::CONTENT_LENGTH).and_then(|told| told.to_str().ok());
-    let told = told.and_then(|told| told.parse::<usize>().ok());
-    if told.is_some_and(|told| told > BODY_BYTES_MAX) {
+    let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
+    let length = length.and_then(|length| length.parse::<usize>().ok());
+    if length.is_some_and(|length| length > BODY_BYTES_MAX) {
         return Err(Refused::Web(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large"));
     }
     match tokio::time::timeout(time_max, to_bytes(body, BODY_BYTES_MAX)).await {
@@ -241,62 +254,71 @@ fn credentials(headers: &HeaderMap, origin: Option<Origin>) -> Result<Credential
     Ok(Credentials::Bearer(Secret::new(token.to_owned())))
 }
 
-async fn execute(app: &Arc<App>, route: &Route, asked: Asked) -> Response<Body> {
+async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response<Body> {
     match route.form {
-        Form::OpenApi => {
+        ResponseFormat::OpenApi => {
             let routes: Vec<&Route> = app.routes.iter().map(AsRef::as_ref).collect();
-            return json_answer(StatusCode::OK, openapi::text(&routes));
+            return json_response(StatusCode::OK, openapi::text(&routes));
         }
-        Form::EventStream | Form::WatchStream => return stream::answer(app, asked).await,
-        Form::Backup => return backup::answer(app, asked).await,
-        Form::Events if asked.upgrade.is_some() => return websocket::answer(app, asked).await,
-        Form::Events | Form::Json | Form::Health | Form::Servers | Form::Metrics => {}
+        ResponseFormat::EventStream | ResponseFormat::WatchStream => {
+            return stream::respond(app, request).await;
+        }
+        ResponseFormat::Backup => return backup::respond(app, request).await,
+        ResponseFormat::Events if request.upgrade.is_some() => {
+            return websocket::respond(app, request).await;
+        }
+        ResponseFormat::Events
+        | ResponseFormat::Json
+        | ResponseFormat::Health
+        | ResponseFormat::Servers
+        | ResponseFormat::Metrics => {}
     }
-    let next = waits_from(&asked.operation);
+    let next = waits_from(&request.operation);
     let limit = if next.is_some() { WAIT_TIME_MAX } else { CALL_TIME_MAX };
-    let again = stale::Question::of(&asked);
-    let called = app.node.call(asked.credentials, asked.operation);
+    let again = stale::ReadRequest::of(&request);
+    let called = app.node.call(request.credentials, request.operation);
     let result = match tokio::time::timeout(limit, called).await {
         Ok(result) => result,
         Err(_) => match next {
-            Some(page) => return json_answer(StatusCode::OK, page.to_string().into_bytes()),
+            Some(page) => return json_response(StatusCode::OK, page.to_string().into_bytes()),
             None => Err(ApiError::UnknownOutcome),
         },
     };
     let (result, is_stale) = match (result, again) {
-        (Err(error), Some(again)) => again.answer(&app.node, error).await,
+        (Err(error), Some(again)) => again.respond(&app.node, error).await,
         (result, _) => (result, false),
     };
-    let mut answer = answer_to(app, route, result);
+    let mut response = response_to(app, route, result);
     if is_stale {
-        answer.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
+        response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
     }
-    answer
+    response
 }
 
 /// Converts the result of an API call into an HTTP response.
-fn answer_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Body> {
+fn response_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Body> {
     match result {
         Err(error) => {
             app.refuse(error.reason());
-            error_answer(&error)
+            error_response(&error)
         }
         Ok(Outcome::Metrics(metrics)) => {
             let text = app.counts.text(&metrics);
             with_type(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", Body::from(text))
         }
         Ok(Outcome::Health(health)) => {
-            let refused = route.form == Form::Health && !health.ready;
+            let refused = route.form == ResponseFormat::Health && !health.ready;
             let status = if refused { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
-            let mut answer = json_answer(status, serde_json::to_vec(&health).unwrap_or_default());
-            answer.headers_mut().insert("x-load", health.load.into());
-            answer
+            let mut response =
+                json_response(status, serde_json::to_vec(&health).unwrap_or_default());
+            response.headers_mut().insert("x-load", health.load.into());
+            response
         }
-        Ok(Outcome::Cluster(cluster)) if route.form == Form::Servers => {
+        Ok(Outcome::Cluster(cluster)) if route.form == ResponseFormat::Servers => {
             let list = servers::list(&cluster, app.data.as_deref());
-            json_answer(StatusCode::OK, list.to_string().into_bytes())
+            json_response(StatusCode::OK, list.to_string().into_bytes())
         }
-        Ok(outcome) => outcome_answer(&outcome),
+        Ok(outcome) => outcome_response(&outcome),
     }
 }
 

@@ -5,7 +5,7 @@
 use lorawan::DevEui;
 use node::api::wire::{DeviceKeys, QueueItem};
 use node::{command_down, reading};
-use runtime::config::Source;
+use runtime::config::RawSettings;
 use serde_json::json;
 
 use super::json::parse_body;
@@ -87,18 +87,18 @@ fn a_setting_is_the_same_in_file_environment_and_command_line() {
         ("storage.reserve", &["64MiB", "64 MiB", "64mib", "67108864"], "67108864"),
     ] {
         for form in forms {
-            let mut file = Source::defaults();
+            let mut file = RawSettings::defaults();
             let text = format!("{name} = \"{form}\"\r\nregion = \"EU868\"\r\n");
             for bytes in encodings(&text) {
                 std::fs::write(&path, bytes).unwrap();
                 file.add_file(&path).unwrap();
             }
             let variable = format!("TERN_{}", name.to_uppercase().replace('.', "__"));
-            let mut environment = Source::defaults();
+            let mut environment = RawSettings::defaults();
             let pairs =
                 [(variable, format!("\"{form}\"")), ("TERN_REGION".into(), "'eu868'".into())];
             environment.add_environment(pairs.into_iter()).unwrap();
-            let mut command_line = Source::defaults();
+            let mut command_line = RawSettings::defaults();
             command_line.add("--set", name, (*form).to_owned()).unwrap();
             command_line.add("--region", "region", "EU868".into()).unwrap();
             for source in [file, environment, command_line] {

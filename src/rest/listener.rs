@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio_rustls::server::TlsStream;
 use tower_service::Service;
 
-use super::connection_limit::{Answer, Coming, Place, Places};
+use super::connection_limit::{Admission, BusyBody, ConnectionSlots, Slot};
 use super::handler::{App, Origin, router};
 use super::response::plain_error;
 use crate::node_handle::NodeHandle;
@@ -128,7 +128,7 @@ impl HttpServer {
         };
         let (stop, stopped) = watch::channel(());
         let (mut addresses, mut https) = (Vec::new(), None);
-        let places = Places::new(settings.connections_max);
+        let slots = ConnectionSlots::new(settings.connections_max);
         let mut listeners = Vec::new();
         let plain = settings.listen.into_iter().map(|address| (address, None));
         for (address, tls) in plain.chain(settings.https.map(|(address, tls)| (address, Some(tls))))
@@ -148,8 +148,8 @@ impl HttpServer {
             tokio::spawn(serve_socket(listener, uid, web.clone(), stopped.clone()));
         }
         for (listener, tls) in listeners {
-            let places = Arc::clone(&places);
-            tokio::spawn(serve_tcp(listener, tls, places, web.clone(), stopped.clone()));
+            let slots = Arc::clone(&slots);
+            tokio::spawn(serve_tcp(listener, tls, slots, web.clone(), stopped.clone()));
         }
         Ok(Self { addresses, https, socket: settings.socket, _stop: stop })
     }
@@ -196,7 +196,7 @@ fn bind_socket(path: &Path) -> io::Result<(UnixListener, u32)> {
 async fn serve_tcp(
     listener: TcpListener,
     tls: Option<Tls>,
-    places: Arc<Places>,
+    slots: Arc<ConnectionSlots>,
     web: Web,
     mut stopped: watch::Receiver<()>,
 ) {
@@ -211,13 +211,13 @@ async fn serve_tcp(
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let (place, until) = match places.take() {
-            Coming::Welcome(place, until) => (place, until),
-            Coming::InsteadOfAnother(place, until) => {
+        let (slot, until) = match slots.take() {
+            Admission::Accepted(slot, until) => (slot, until),
+            Admission::Replacing(slot, until) => {
                 web.app.refuse("too_many_connections");
-                (place, until)
+                (slot, until)
             }
-            Coming::Refused => {
+            Admission::Refused => {
                 web.app.refuse("too_many_connections");
                 continue;
             }
@@ -227,13 +227,13 @@ async fn serve_tcp(
         let (web, end, https) = (web.clone(), stopped.clone(), https.clone());
         let origin = Origin::Network(peer.ip());
         tokio::spawn(async move {
-            let place = Some(Arc::new(place));
+            let slot = Some(Arc::new(slot));
             let serving = async {
                 let Some(https) = https else {
-                    return serve_connection(stream, origin, place, web, end).await;
+                    return serve_connection(stream, origin, slot, web, end).await;
                 };
                 if let Some(stream) = https.open(stream, peer, &web.app).await {
-                    serve_connection(stream, origin, place, web, end).await;
+                    serve_connection(stream, origin, slot, web, end).await;
                 }
             };
             tokio::select! {
@@ -321,7 +321,7 @@ async fn serve_socket(
 async fn serve_connection<S>(
     stream: S,
     origin: Origin,
-    place: Option<Arc<Place>>,
+    slot: Option<Arc<Slot>>,
     web: Web,
     mut stopped: watch::Receiver<()>,
 ) where
@@ -331,16 +331,16 @@ async fn serve_connection<S>(
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(origin);
-        let is_refused = place.as_ref().is_some_and(|place| place.is_for_health)
+        let is_refused = slot.as_ref().is_some_and(|slot| slot.is_for_health)
             && !request.uri().path().starts_with("/health");
-        let work = place.as_ref().map(|place| place.work());
-        let answered = (!is_refused).then(|| routes.clone().call(request));
+        let work = slot.as_ref().map(|slot| slot.work());
+        let pending = (!is_refused).then(|| routes.clone().call(request));
         async move {
-            let answer = match answered {
-                Some(answered) => answered.await?,
-                None => no_place(),
+            let response = match pending {
+                Some(pending) => pending.await?,
+                None => no_slot(),
             };
-            Ok::<_, Infallible>(answer.map(|body| Answer::new(body, work)))
+            Ok::<_, Infallible>(response.map(|body| BusyBody::new(body, work)))
         }
     });
     let mut builder = http1::Builder::new();
@@ -373,9 +373,9 @@ async fn serve_connection<S>(
 /// Beyond its connection limit, the server accepts a few extra connections so that health checks
 /// keep working. These extra connections serve only health checks. Any other request gets the 503
 /// response.
-fn no_place() -> Response<Body> {
+fn no_slot() -> Response<Body> {
     let text = "all connections are busy: try again in a moment, or raise http.connections_max";
-    let mut answer = plain_error(StatusCode::SERVICE_UNAVAILABLE, 8, text);
-    answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
-    answer
+    let mut response = plain_error(StatusCode::SERVICE_UNAVAILABLE, 8, text);
+    response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    response
 }

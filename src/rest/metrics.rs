@@ -16,7 +16,7 @@ use node::metrics::{Histogram, number};
 
 /// Rate limit for reporting rejected requests in the operator's activity feed. The feed shows each
 /// rejection reason at most once every five seconds.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const REPORT_EVERY: Duration = Duration::from_secs(5);
 /// Upper bounds of the buckets in the HTTP request duration histogram, in milliseconds.
 ///
 /// Most requests take less than 10 ms. A search through 100,000 devices takes up to 60 ms. Write
@@ -25,22 +25,22 @@ const TELL_EVERY: Duration = Duration::from_secs(5);
 const REQUEST_MS: [u64; 8] = [3, 10, 30, 100, 300, 1_000, 3_000, 10_000];
 
 /// HTTP method and path of a route.
-type Route = (&'static str, &'static str);
+type RouteKey = (&'static str, &'static str);
 
 /// HTTP request metrics. Requests are counted per route and status code, and their durations are
 /// recorded per route.
 #[derive(Debug, Default)]
 struct Requests {
-    counts: BTreeMap<(Route, u16), u64>,
-    times: BTreeMap<Route, Histogram>,
+    counts: BTreeMap<(RouteKey, u16), u64>,
+    times: BTreeMap<RouteKey, Histogram>,
 }
 
 /// The web layer's counters: handled requests, and rejections by reason.
 #[derive(Debug, Default)]
-pub(super) struct Counts {
+pub(super) struct HttpMetrics {
     requests: Mutex<Requests>,
     refused: Mutex<BTreeMap<&'static str, u64>>,
-    told: Mutex<BTreeMap<&'static str, (Option<Instant>, u64)>>,
+    reported: Mutex<BTreeMap<&'static str, (Option<Instant>, u64)>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -48,13 +48,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Counts {
+impl HttpMetrics {
     /// Records a completed request to a known route.
     ///
     /// * `took`: the time from receiving the complete request headers to sending the response
     ///   headers. Pass `None` for a long-polling request (one with the `wait` parameter), because
     ///   the time spent waiting for events would distort the latency histogram.
-    pub(super) fn answered(
+    pub(super) fn record_request(
         &self,
         verb: &'static str,
         path: &'static str,
@@ -77,16 +77,16 @@ impl Counts {
 
     /// Records a rejected request or connection, and decides whether to report it in the node's
     /// activity feed now. Reports are rate-limited to one per reason every five seconds
-    /// ([`TELL_EVERY`]).
+    /// ([`REPORT_EVERY`]).
     ///
     /// * Returns `None` if the report is suppressed. If a report is due, returns the number of
     ///   rejections with this `reason` since the previous report.
-    pub(super) fn tell(&self, reason: &'static str) -> Option<u64> {
+    pub(super) fn should_report(&self, reason: &'static str) -> Option<u64> {
         let now = Instant::now();
-        let mut told = lock(&self.told);
-        let (last, count) = told.entry(reason).or_insert((None, 0));
+        let mut reported = lock(&self.reported);
+        let (last, count) = reported.entry(reason).or_insert((None, 0));
         *count += 1;
-        if last.is_some_and(|last| now.duration_since(last) < TELL_EVERY) {
+        if last.is_some_and(|last| now.duration_since(last) < REPORT_EVERY) {
             return None;
         }
         *last = Some(now);
@@ -104,7 +104,7 @@ impl Counts {
     }
 
     fn metrics(&self) -> [Metric; 3] {
-        let of_route = |(method, route): Route| {
+        let of_route = |(method, route): RouteKey| {
             vec![("method", method.to_owned()), ("route", route.to_owned())]
         };
         let requests = lock(&self.requests);
@@ -188,17 +188,17 @@ mod tests {
 
     #[test]
     fn a_flood_of_refusals_is_shown_once() {
-        let counts = Counts::default();
-        assert_eq!(counts.tell("body_too_large"), Some(1));
-        assert!((0..1_000).all(|_| counts.tell("body_too_large").is_none()));
-        assert_eq!(counts.tell("not_http"), Some(1));
+        let counts = HttpMetrics::default();
+        assert_eq!(counts.should_report("body_too_large"), Some(1));
+        assert!((0..1_000).all(|_| counts.should_report("body_too_large").is_none()));
+        assert_eq!(counts.should_report("not_http"), Some(1));
     }
 
     #[test]
     fn the_text_is_what_prometheus_reads() {
-        let counts = Counts::default();
-        counts.answered("get", "/api/tenants", 200, Some(Duration::from_millis(20)));
-        counts.answered("get", "/api/tenants", 200, None);
+        let counts = HttpMetrics::default();
+        counts.record_request("get", "/api/tenants", 200, Some(Duration::from_millis(20)));
+        counts.record_request("get", "/api/tenants", 200, None);
         counts.refused("body_too_large");
         let metric = Metric {
             name: "tern_uplinks_total",
@@ -219,10 +219,10 @@ mod tests {
 
     #[test]
     fn a_histogram_has_cumulative_buckets_a_sum_and_a_count() {
-        let counts = Counts::default();
+        let counts = HttpMetrics::default();
         for millis in [2, 250, 250, 20_000] {
             let took = Some(Duration::from_millis(millis));
-            counts.answered("get", "/health", 200, took);
+            counts.record_request("get", "/health", 200, took);
         }
         let text = counts.text(&[]);
         let (_, family) = text.split_once("# TYPE tern_http_request_seconds histogram\n").unwrap();

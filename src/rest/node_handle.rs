@@ -9,7 +9,7 @@ use node::Secret;
 use node::api::{ApiError, Credentials, Operation, Outcome};
 
 /// The chunks of a backup file, in order. After an error, the partial file is unusable.
-type Pieces = tokio::sync::mpsc::Receiver<std::io::Result<bytes::Bytes>>;
+type Chunks = tokio::sync::mpsc::Receiver<std::io::Result<bytes::Bytes>>;
 
 /// The result of an API call to a node.
 pub type CallResult = Result<Outcome, ApiError>;
@@ -19,7 +19,7 @@ type Call = dyn Fn(Credentials, Operation) -> Pin<Box<dyn Future<Output = CallRe
     + Sync;
 
 type BackUp =
-    dyn Fn(Secret, bool) -> Pin<Box<dyn Future<Output = Option<Pieces>> + Send>> + Send + Sync;
+    dyn Fn(Secret, bool) -> Pin<Box<dyn Future<Output = Option<Chunks>> + Send>> + Send + Sync;
 
 /// A handle for calling a node's API. Cloning the handle gives another handle to the same node. If
 /// the caller drops the future of a call, the node might still execute the operation.
@@ -57,7 +57,7 @@ impl NodeHandle {
     pub fn with_backups<F, Fut>(self, back_up: F) -> Self
     where
         F: Fn(Secret, bool) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Option<Pieces>> + Send + 'static,
+        Fut: Future<Output = Option<Chunks>> + Send + 'static,
     {
         let back_up: Arc<BackUp> =
             Arc::new(move |passphrase, bare| Box::pin(back_up(passphrase, bare)));
@@ -66,7 +66,7 @@ impl NodeHandle {
 
     /// Starts a backup: see [`Self::with_backups`]. The caller must first check that the user has
     /// permission to create a backup.
-    pub async fn back_up(&self, passphrase: Secret, without_events: bool) -> Option<Pieces> {
+    pub async fn back_up(&self, passphrase: Secret, without_events: bool) -> Option<Chunks> {
         self.back_up.as_ref()?(passphrase, without_events).await
     }
 

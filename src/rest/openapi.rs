@@ -9,7 +9,7 @@ use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::route::{Form, Route, Shape};
+use super::route::{ResponseFormat, Route, SchemaFn};
 
 /// Suffix for the schema names of types that are used in requests. A field can be optional in a
 /// request but always present in a response. A type that is used in both requests and responses
@@ -63,13 +63,13 @@ pub(super) fn text(routes: &[&Route]) -> Vec<u8> {
 
 /// Generates the OpenAPI document.
 pub(super) fn document(routes: &[&Route]) -> Value {
-    let (mut answers, mut requests) = (Schemas::of_answers(), Schemas::of_requests());
+    let (mut responses, mut requests) = (Schemas::of_responses(), Schemas::of_requests());
     let mut paths: Map<String, Value> = Map::new();
     for route in routes {
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
-        path[route.verb.name()] = operation(route, &mut answers, &mut requests);
+        path[route.verb.name()] = operation(route, &mut responses, &mut requests);
     }
-    let mut schemas = answers.0.take_definitions(true);
+    let mut schemas = responses.0.take_definitions(true);
     let inputs = requests.0.take_definitions(true).into_iter();
     schemas.extend(inputs.map(|(name, schema)| (name + INPUT, schema)));
     schemas.insert("Error".to_owned(), error());
@@ -95,18 +95,20 @@ pub(super) fn document(routes: &[&Route]) -> Value {
     })
 }
 
-fn operation(route: &Route, answers: &mut Schemas, requests: &mut Schemas) -> Value {
+fn operation(route: &Route, responses: &mut Schemas, requests: &mut Schemas) -> Value {
     let mut parameters: Vec<Value> = names_in(route.path).map(in_path).collect();
     parameters.extend(route.query.iter().map(|name| in_query(name)));
     let content_type = match route.form {
-        Form::Metrics => "text/plain",
-        Form::EventStream | Form::WatchStream => "application/x-ndjson",
-        Form::Backup => "application/octet-stream",
-        Form::Json | Form::Events | Form::Servers | Form::Health | Form::OpenApi => {
-            "application/json"
-        }
+        ResponseFormat::Metrics => "text/plain",
+        ResponseFormat::EventStream | ResponseFormat::WatchStream => "application/x-ndjson",
+        ResponseFormat::Backup => "application/octet-stream",
+        ResponseFormat::Json
+        | ResponseFormat::Events
+        | ResponseFormat::Servers
+        | ResponseFormat::Health
+        | ResponseFormat::OpenApi => "application/json",
     };
-    let content = json!({content_type: {"schema": answers.schema(route.response)}});
+    let content = json!({content_type: {"schema": responses.schema(route.response)}});
     let reference = json!({"$ref": "#/components/schemas/Error"});
     let mut responses = json!({
         "200": {"description": "Done.", "content": content},
@@ -115,7 +117,7 @@ fn operation(route: &Route, answers: &mut Schemas, requests: &mut Schemas) -> Va
             "content": {"application/json": {"schema": reference}},
         },
     });
-    if route.form == Form::Health {
+    if route.form == ResponseFormat::Health {
         responses["503"] = json!({"description": "The node is not ready.", "content": content});
     }
     let mut operation = json!({
@@ -213,7 +215,7 @@ fn error() -> Value {
 struct Schemas(SchemaGenerator);
 
 impl Schemas {
-    fn of_answers() -> Self {
+    fn of_responses() -> Self {
         Self::new(SchemaSettings::openapi3().for_serialize())
     }
 
@@ -228,7 +230,7 @@ impl Schemas {
     }
 
     /// Returns the JSON schema of a request body or a response body.
-    fn schema(&mut self, shape: Shape) -> Value {
+    fn schema(&mut self, shape: SchemaFn) -> Value {
         let mut schema = shape(&mut self.0);
         for transform in self.0.transforms_mut() {
             transform.transform(&mut schema);

@@ -1,4 +1,4 @@
-//! Tests the OpenAPI description of the API. [`Described`] uses the OpenAPI document as a client
+//! Tests the OpenAPI description of the API. [`OpenApiDocument`] uses the OpenAPI document as a client
 //! would: it looks up the schema of a body and validates values against that schema.
 
 use std::collections::BTreeSet;
@@ -10,14 +10,14 @@ use serde_json::{Map, Value, json};
 
 use super::openapi;
 use super::params::Params;
-use super::route::{Form, Route, Verb};
+use super::route::{HttpMethod, ResponseFormat, Route};
 use super::routes::{chirpstack, cluster, native};
 use super::servers;
 
 /// The OpenAPI document.
-pub(super) struct Described(Value);
+pub(super) struct OpenApiDocument(Value);
 
-impl Described {
+impl OpenApiDocument {
     pub(super) fn new(routes: &[Route]) -> Self {
         Self(openapi::document(&routes.iter().collect::<Vec<_>>()))
     }
@@ -29,7 +29,7 @@ impl Described {
     }
 
     /// Returns the schema of a route's response body.
-    pub(super) fn answer(&self, route: &Route) -> &Value {
+    pub(super) fn response(&self, route: &Route) -> &Value {
         let operation = &self.0["paths"][route.path][route.verb.name()];
         let content = operation["responses"]["200"]["content"].as_object();
         &content.and_then(|content| content.values().next()).expect("an answer")["schema"]
@@ -138,7 +138,7 @@ impl Described {
 }
 
 fn routes() -> Vec<Route> {
-    let mut routes = chirpstack::field_routes();
+    let mut routes = chirpstack::chirpstack_routes();
     routes.extend(native::own_routes());
     routes.extend(cluster::cluster_routes());
     routes
@@ -146,13 +146,13 @@ fn routes() -> Vec<Route> {
 
 #[test]
 fn the_description_is_openapi_3_0() {
-    let described = Described::new(&routes());
+    let described = OpenApiDocument::new(&routes());
     let document = &described.0;
     for needed in ["/openapi", "/info/title", "/info/version", "/servers/0/url"] {
         assert!(document.pointer(needed).is_some_and(Value::is_string), "{needed}");
     }
     let mut named = BTreeSet::new();
-    Described::visit(document, &mut |fields| {
+    OpenApiDocument::visit(document, &mut |fields| {
         if fields.contains_key("$ref") {
             assert!(described.resolved(&Value::Object(fields.clone())).is_object());
             named.insert(fields["$ref"].to_string());
@@ -176,7 +176,7 @@ fn the_description_is_openapi_3_0() {
 
 #[test]
 fn schemas_say_what_is_sent() {
-    let described = Described::new(&routes());
+    let described = OpenApiDocument::new(&routes());
     let schema = |name: &str| &described.0["components"]["schemas"][name];
     let field = |of: &str, name: &str| schema(of)["properties"][name].clone();
     assert_eq!(schema("TenantInput")["required"], json!(["name"]));
@@ -246,7 +246,7 @@ const FILLING: [(&str, &str); 15] = [
 
 /// Makes the API call that an HTTP route maps to, and validates the node's response against the
 /// route's schema.
-async fn ask(node: &LocalNode, described: &Described, route: &Route, body: &str) {
+async fn ask(node: &LocalNode, described: &OpenApiDocument, route: &Route, body: &str) {
     let title = format!("{} {}", route.verb.name(), route.path);
     let body: Value = serde_json::from_str(body).unwrap();
     if let Some(schema) = described.request(route) {
@@ -271,31 +271,36 @@ async fn ask(node: &LocalNode, described: &Described, route: &Route, body: &str)
     params.query = query.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let outcome =
         node.call(Credentials::Local, (route.build)(&params).unwrap()).await.expect(&title);
-    let answer = match (&outcome, route.form) {
-        (Outcome::Cluster(cluster), Form::Servers) => servers::list(cluster, None),
+    let response = match (&outcome, route.form) {
+        (Outcome::Cluster(cluster), ResponseFormat::Servers) => servers::list(cluster, None),
         _ => serde_json::to_value(&outcome).unwrap(),
     };
-    let misfit = described.misfit(described.answer(route), &answer);
-    assert_eq!(misfit, None, "{title} answers {answer}");
+    let misfit = described.misfit(described.response(route), &response);
+    assert_eq!(misfit, None, "{title} answers {response}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_of_a_node_fit_their_schemas() {
     let routes = routes();
-    let described = Described::new(&routes);
+    let described = OpenApiDocument::new(&routes);
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     let settings = ServeSettings { region: "EU868".into(), ..ServeSettings::on_loopback(data) };
     let node = runtime::start(&settings, None).await.unwrap().handle;
     for (path, body) in FILLING {
-        let route = routes.iter().find(|one| (one.verb, one.path) == (Verb::Post, path));
+        let route = routes.iter().find(|one| (one.verb, one.path) == (HttpMethod::Post, path));
         ask(&node, &described, route.unwrap(), body).await;
     }
     let is_asked = |route: &&Route| match route.form {
-        Form::Json | Form::Events | Form::Health | Form::Servers => route.verb == Verb::Get,
-        Form::Metrics | Form::EventStream | Form::WatchStream | Form::OpenApi | Form::Backup => {
-            false
-        }
+        ResponseFormat::Json
+        | ResponseFormat::Events
+        | ResponseFormat::Health
+        | ResponseFormat::Servers => route.verb == HttpMethod::Get,
+        ResponseFormat::Metrics
+        | ResponseFormat::EventStream
+        | ResponseFormat::WatchStream
+        | ResponseFormat::OpenApi
+        | ResponseFormat::Backup => false,
     };
     for route in routes.iter().filter(is_asked) {
         ask(&node, &described, route, "{}").await;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const RETRY_AFTER: &str = "5";
 
 /// Builds an HTTP response with a JSON body.
-pub(super) fn json_answer(status: StatusCode, body: Vec<u8>) -> Response<Body> {
+pub(super) fn json_response(status: StatusCode, body: Vec<u8>) -> Response<Body> {
     with_type(status, "application/json", Body::from(body))
 }
 
@@ -30,15 +30,15 @@ pub(super) fn with_type(
 }
 
 /// Builds the HTTP response for a successful API operation.
-pub(super) fn outcome_answer(outcome: &Outcome) -> Response<Body> {
+pub(super) fn outcome_response(outcome: &Outcome) -> Response<Body> {
     match serde_json::to_vec(outcome) {
-        Ok(body) => json_answer(StatusCode::OK, body),
+        Ok(body) => json_response(StatusCode::OK, body),
         Err(_) => plain_error(StatusCode::INTERNAL_SERVER_ERROR, 13, "this has no JSON"),
     }
 }
 
 /// Builds the HTTP response for an API operation that the node rejected.
-pub(super) fn error_answer(error: &ApiError) -> Response<Body> {
+pub(super) fn error_response(error: &ApiError) -> Response<Body> {
     let status = StatusCode::from_u16(error.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let details = match error {
@@ -71,5 +71,5 @@ pub(super) fn plain_error(status: StatusCode, code: u8, message: &str) -> Respon
 
 fn error_body(status: StatusCode, code: u8, message: &str, details: &Value) -> Response<Body> {
     let body = json!({"code": code, "message": message, "details": details});
-    json_answer(status, body.to_string().into_bytes())
+    json_response(status, body.to_string().into_bytes())
 }

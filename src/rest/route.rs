@@ -8,14 +8,14 @@ use super::params::Params;
 
 /// The HTTP methods that the API uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Verb {
+pub(super) enum HttpMethod {
     Get,
     Post,
     Put,
     Delete,
 }
 
-impl Verb {
+impl HttpMethod {
     /// Returns the lowercase method name that OpenAPI uses.
     pub(super) const fn name(self) -> &'static str {
         match self {
@@ -34,7 +34,7 @@ impl Verb {
 
 /// The format of a route's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum ResponseFormat {
     /// A JSON body.
     Json,
     /// A JSON body that reports the node's health, with status 200 or 503.
@@ -59,13 +59,13 @@ pub(super) enum Form {
 
 /// A function that generates the schema of a request or response body. The `SchemaGenerator`
 /// argument collects the schemas of all types that the body uses.
-pub(super) type Shape = fn(&mut SchemaGenerator) -> Schema;
+pub(super) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
 /// One entry of the route table.
 #[derive(Debug)]
 pub(super) struct Route {
     /// HTTP method of the route.
-    pub(super) verb: Verb,
+    pub(super) verb: HttpMethod,
     /// The route's path, with path parameters in braces.
     pub(super) path: &'static str,
     /// A one-sentence, human-readable description of the route.
@@ -73,11 +73,11 @@ pub(super) struct Route {
     /// Names of the query parameters.
     pub(super) query: &'static [&'static str],
     /// Schema of the request body, if the route accepts a body.
-    pub(super) request: Option<Shape>,
+    pub(super) request: Option<SchemaFn>,
     /// Schema of the response body.
-    pub(super) response: Shape,
+    pub(super) response: SchemaFn,
     /// The format of the response.
-    pub(super) form: Form,
+    pub(super) form: ResponseFormat,
     /// Whether clients can call the route without authentication.
     pub(super) is_public: bool,
     /// Builds the API operation from a request's parameters.
@@ -86,11 +86,11 @@ pub(super) struct Route {
 
 /// Creates a route that has a JSON response and no query parameters.
 pub(super) const fn route(
-    verb: Verb,
+    verb: HttpMethod,
     path: &'static str,
     summary: &'static str,
-    request: Option<Shape>,
-    response: Shape,
+    request: Option<SchemaFn>,
+    response: SchemaFn,
     build: fn(&Params) -> Result<Operation, ApiError>,
 ) -> Route {
     Route {
@@ -100,7 +100,7 @@ pub(super) const fn route(
         query: &[],
         request,
         response,
-        form: Form::Json,
+        form: ResponseFormat::Json,
         is_public: false,
         build,
     }
@@ -114,7 +114,7 @@ impl Route {
     }
 
     /// Sets the route's response format.
-    pub(super) const fn form(mut self, form: Form) -> Self {
+    pub(super) const fn form(mut self, form: ResponseFormat) -> Self {
         self.form = form;
         self
     }

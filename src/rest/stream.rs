@@ -14,8 +14,8 @@ use futures_util::stream;
 use node::api::{ApiError, Credentials, Operation, Outcome};
 use serde::Serialize;
 
-use super::handler::{App, Asked};
-use super::response::{error_answer, with_type};
+use super::handler::{ApiRequest, App};
+use super::response::{error_response, with_type};
 
 /// If the stream has been idle for this long, the server sends an empty line so that proxies keep
 /// the connection open.
@@ -36,12 +36,12 @@ struct Pages {
 
 /// Starts a streaming response. A client without read permission receives an ordinary HTTP error
 /// response.
-pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
+pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Body> {
     let mut pages = Pages {
         app: Arc::clone(app),
-        credentials: asked.credentials,
-        operation: asked.operation,
-        is_sse: asked.is_sse,
+        credentials: request.credentials,
+        operation: request.operation,
+        is_sse: request.is_sse,
         ready: VecDeque::new(),
         ended: false,
     };
@@ -49,7 +49,7 @@ pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
     // client gets an HTTP error status. This first fetch also determines where the stream begins.
     if let Err(error) = pages.first_page().await {
         app.refuse(error.reason());
-        return error_answer(&error);
+        return error_response(&error);
     }
     let content_type = if pages.is_sse { "text/event-stream" } else { "application/x-ndjson" };
     let body = stream::unfold(pages, |mut pages| async move {
@@ -63,7 +63,7 @@ impl Pages {
     /// Fetches the items that the node has already stored, without waiting for new ones.
     async fn first_page(&mut self) -> Result<(), ApiError> {
         self.set_wait(false);
-        self.ask().await?;
+        self.fetch().await?;
         self.set_wait(true);
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Pages {
             if self.ended {
                 return None;
             }
-            match tokio::time::timeout(QUIET_MAX, self.ask()).await {
+            match tokio::time::timeout(QUIET_MAX, self.fetch()).await {
                 Ok(Ok(())) if self.ready.is_empty() => tokio::time::sleep(EMPTY_PAUSE).await,
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
@@ -102,7 +102,7 @@ impl Pages {
         }
     }
 
-    async fn ask(&mut self) -> Result<(), ApiError> {
+    async fn fetch(&mut self) -> Result<(), ApiError> {
         let outcome = self.app.node.call(self.credentials.clone(), self.operation.clone()).await?;
         match (outcome, &mut self.operation) {
             (Outcome::Events(page), Operation::ReadEvents(filter)) => {

@@ -16,20 +16,22 @@ use super::handler::{App, BODY_BYTES_MAX};
 use super::*;
 use crate::node_handle::{CallResult, NodeHandle};
 
-type Asked = Arc<Mutex<Vec<(String, Operation)>>>;
+type RecordedCalls = Arc<Mutex<Vec<(String, Operation)>>>;
 
 /// Creates a mock node that records each operation and responds by calling the `answer` callback.
-fn node(answer: impl Fn(&Operation) -> CallResult + Send + Sync + 'static) -> (NodeHandle, Asked) {
-    let asked = Asked::default();
-    let own = Arc::clone(&asked);
-    let answer = Arc::new(answer);
+fn node(
+    respond: impl Fn(&Operation) -> CallResult + Send + Sync + 'static,
+) -> (NodeHandle, RecordedCalls) {
+    let calls = RecordedCalls::default();
+    let own = Arc::clone(&calls);
+    let respond = Arc::new(respond);
     let handle = NodeHandle::new(move |credentials, operation| {
         let who = match &credentials {
-            Credentials::Anonymous | Credentials::Stranger(_) => "nobody".to_owned(),
+            Credentials::Anonymous | Credentials::AnonymousFrom(_) => "nobody".to_owned(),
             Credentials::Local => "local".to_owned(),
             Credentials::Bearer(token) => token.expose().to_owned(),
         };
-        let result = answer(&operation);
+        let result = respond(&operation);
         // Do not record `NoteRefusals` operations, because the web layer sends them in the
         // background at unpredictable times.
         if !matches!(operation, Operation::NoteRefusals { .. }) {
@@ -37,7 +39,7 @@ fn node(answer: impl Fn(&Operation) -> CallResult + Send + Sync + 'static) -> (N
         }
         async move { result }
     });
-    (handle, asked)
+    (handle, calls)
 }
 
 fn done(_: &Operation) -> CallResult {
@@ -70,12 +72,12 @@ async fn raw(
     // Ignore write errors, because the server might reject the request and close the connection
     // before reading all of it.
     let _ = stream.write_all(request).await;
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer).await;
-    let text = String::from_utf8_lossy(&answer).into_owned();
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response).await;
+    let text = String::from_utf8_lossy(&response).into_owned();
     let status = text.get(9..12).and_then(|status| status.parse().ok()).unwrap_or(0);
-    let end = answer.windows(4).position(|four| four == b"\r\n\r\n").map_or(0, |at| at + 4);
-    (status, text, answer[end..].to_vec())
+    let end = response.windows(4).position(|four| four == b"\r\n\r\n").map_or(0, |at| at + 4);
+    (status, text, response[end..].to_vec())
 }
 
 async fn call(http: &HttpServer, method: &str, path: &str, head: &str, body: &str) -> (u16, Value) {
@@ -90,7 +92,7 @@ async fn call(http: &HttpServer, method: &str, path: &str, head: &str, body: &st
 
 #[tokio::test]
 async fn a_request_becomes_the_operation_it_means() {
-    let (handle, asked) = node(done);
+    let (handle, calls) = node(done);
     let http = server(handle, None).await;
     for (method, path, body, expected) in [
         ("GET", "/api/tenants?limit=5&search=a%20b", "", "ListTenants(ListQuery { limit: 5,"),
@@ -142,7 +144,7 @@ async fn a_request_becomes_the_operation_it_means() {
     ] {
         let (status, _) = call(&http, method, path, "", body).await;
         assert_eq!(status, 200, "{method} {path}");
-        let (_, operation) = asked.lock().unwrap().pop().unwrap();
+        let (_, operation) = calls.lock().unwrap().pop().unwrap();
         let text = format!("{operation:?}");
         assert!(text.starts_with(expected), "{method} {path}: {text}");
     }
@@ -150,13 +152,13 @@ async fn a_request_becomes_the_operation_it_means() {
 
 #[tokio::test]
 async fn who_asks_is_told_by_token_or_socket() {
-    let (handle, asked) = node(done);
+    let (handle, calls) = node(done);
     let folder = std::env::temp_dir().join(format!("tern-http-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
     let path = folder.join("tern.sock");
     let http = server(handle, Some(path.clone())).await;
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-    let last = || asked.lock().unwrap().pop().map(|(who, _)| who);
+    let last = || calls.lock().unwrap().pop().map(|(who, _)| who);
     for (head, who) in [
         ("", "nobody"),
         ("Authorization: Bearer abc\r\n", "abc"),
@@ -199,7 +201,7 @@ async fn errors_have_the_fields_form() {
 
 #[tokio::test]
 async fn hostile_requests_are_refused_and_counted() {
-    let (handle, asked) = node(done);
+    let (handle, calls) = node(done);
     let http = server(handle, None).await;
     let deep = format!("{{\"tenant\":{}1{}}}", "[".repeat(100), "]".repeat(100));
     for (method, path, body, status) in [
@@ -219,26 +221,26 @@ async fn hostile_requests_are_refused_and_counted() {
         ("PATCH", "/api/tenants", "", 405),
         ("GET", "/", "", 404),
     ] {
-        let (seen, answer) = call(&http, method, path, "", body).await;
-        assert_eq!(seen, status, "{method} {path} {}: {answer}", &body[..body.len().min(50)]);
-        assert!(answer["message"].is_string(), "{method} {path}");
+        let (seen, response) = call(&http, method, path, "", body).await;
+        assert_eq!(seen, status, "{method} {path} {}: {response}", &body[..body.len().min(50)]);
+        assert!(response["message"].is_string(), "{method} {path}");
     }
-    assert!(asked.lock().unwrap().is_empty(), "none of them reached the node");
+    assert!(calls.lock().unwrap().is_empty(), "none of them reached the node");
     let address = http.addresses()[0];
     let connect = || async move { TcpStream::connect(address).await.unwrap() };
     let head = format!("GET / HTTP/1.1\r\nHost: x\r\nX: {}\r\n\r\n", "a".repeat(64 * 1024));
     assert_eq!(exchange(connect().await, head.as_bytes()).await.0, 431);
-    let told = format!(
+    let request = format!(
         "POST /api/tenants HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
         BODY_BYTES_MAX + 1
     );
-    assert_eq!(exchange(connect().await, told.as_bytes()).await.0, 413);
+    assert_eq!(exchange(connect().await, request.as_bytes()).await.0, 413);
     assert_eq!(exchange(connect().await, b"\x16\x03\x01 no http\r\n\r\n").await.0, 400);
 }
 
 #[tokio::test]
 async fn slow_heads_and_slow_bodies_do_not_hold_a_connection() {
-    let (handle, asked) = node(|_| Ok(Outcome::Metrics(Vec::new())));
+    let (handle, calls) = node(|_| Ok(Outcome::Metrics(Vec::new())));
     let http = server(handle, None).await;
     let begun = b"POST /api/tenants HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\
         Content-Length: 10\r\n\r\n{";
@@ -247,10 +249,10 @@ async fn slow_heads_and_slow_bodies_do_not_hold_a_connection() {
     assert_eq!(slow_body.await.expect("it is cut off").0, 408);
     let mut stream = TcpStream::connect(http.addresses()[0]).await.unwrap();
     stream.write_all(b"GET /metrics HTTP/1.1\r\nHost:").await.unwrap();
-    let mut answer = Vec::new();
-    let slow_head = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut answer));
+    let mut response = Vec::new();
+    let slow_head = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut response));
     slow_head.await.expect("it is cut off").unwrap_or(0);
-    assert!(asked.lock().unwrap().is_empty());
+    assert!(calls.lock().unwrap().is_empty());
     let stream = TcpStream::connect(http.addresses()[0]).await.unwrap();
     let request = b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     let (_, text, _) = raw(stream, request).await;
@@ -366,7 +368,7 @@ fn three_events(operation: &Operation) -> CallResult {
 
 #[tokio::test]
 async fn events_stream_as_lines_or_as_server_sent_events() {
-    let (handle, asked) = node(three_events);
+    let (handle, calls) = node(three_events);
     let http = server(handle, None).await;
     for (head, needles) in [
         ("", ["{\"sequence\":2,", "{\"sequence\":3,"]),
@@ -387,9 +389,9 @@ async fn events_stream_as_lines_or_as_server_sent_events() {
         }
         assert!(!text.contains("\"sequence\":1,") && !text.contains("id: 1\n"), "{text}");
     }
-    let asked = asked.lock().unwrap();
+    let calls = calls.lock().unwrap();
     assert!(
-        asked.iter().any(
+        calls.iter().any(
             |(_, operation)| matches!(operation, Operation::ReadEvents(filter) if filter.wait)
         )
     );
@@ -405,10 +407,10 @@ async fn a_refused_stream_is_an_answer_of_its_own() {
 
 #[tokio::test]
 async fn secrets_do_not_show_in_what_is_asked() {
-    let (handle, asked) = node(|_| Ok(Outcome::Login(wire::LoginToken::default())));
+    let (handle, calls) = node(|_| Ok(Outcome::Login(wire::LoginToken::default())));
     let http = server(handle, None).await;
     let body = r#"{"email":"admin","password":"very secret"}"#;
     assert_eq!(call(&http, "POST", "/api/internal/login", "", body).await.0, 200);
-    let (_, operation) = asked.lock().unwrap().pop().unwrap();
+    let (_, operation) = calls.lock().unwrap().pop().unwrap();
     assert!(!format!("{operation:?}").contains("very secret"));
 }

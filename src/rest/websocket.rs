@@ -17,8 +17,8 @@ use axum::http::Response;
 use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::handler::{App, Asked};
-use super::response::{error_answer, plain_error};
+use super::handler::{ApiRequest, App};
+use super::response::{error_response, plain_error};
 
 /// The server drops a client that has left this many consecutive pings unanswered. The client only
 /// sends pongs, and the server does not ping the client while events are flowing. A plain idle
@@ -55,8 +55,8 @@ enum End {
 
 /// Upgrades the connection to a WebSocket and starts streaming events. A client without permission
 /// to read events receives an ordinary HTTP error response.
-pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
-    let Asked { credentials, operation, upgrade, .. } = asked;
+pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Body> {
+    let ApiRequest { credentials, operation, upgrade, .. } = request;
     let Some(upgrade) = upgrade else {
         return plain_error(axum::http::StatusCode::BAD_REQUEST, 3, "this is no WebSocket");
     };
@@ -68,14 +68,14 @@ pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
         Ok(first) => first,
         Err(error) => {
             app.refuse(error.reason());
-            return error_answer(&error);
+            return error_response(&error);
         }
     };
     upgrade
         .max_message_size(INCOMING_BYTES_MAX)
         .max_write_buffer_size(WAITING_BYTES_MAX)
         .on_upgrade(move |mut socket| async move {
-            if let End::Close(code, reason) = feed.converse(&mut socket, first).await {
+            if let End::Close(code, reason) = feed.run(&mut socket, first).await {
                 let reason = reason.chars().take(100).collect::<String>().into();
                 let close = Message::Close(Some(CloseFrame { code, reason }));
                 let _ = timeout(CLOSE_GRACE, socket.send(close)).await;
@@ -117,7 +117,7 @@ impl Feed {
         Ok(messages)
     }
 
-    async fn converse(&mut self, socket: &mut WebSocket, first: Vec<String>) -> End {
+    async fn run(&mut self, socket: &mut WebSocket, first: Vec<String>) -> End {
         let mut unanswered = 0;
         let mut ready = first;
         loop {
@@ -147,12 +147,12 @@ impl Feed {
         unanswered: &mut u32,
     ) -> Result<Vec<String>, End> {
         let ping_every = self.app.ping_every;
-        let mut asking = Box::pin(self.ask());
+        let mut fetching = Box::pin(self.fetch());
         let mut ping_at = Instant::now() + ping_every;
         loop {
             let word = tokio::select! {
                 biased;
-                page = asking.as_mut() => return page,
+                page = fetching.as_mut() => return page,
                 word = timeout_at(ping_at, socket.recv()) => word,
             };
             match word {
@@ -175,7 +175,7 @@ impl Feed {
         }
     }
 
-    async fn ask(&mut self) -> Result<Vec<String>, End> {
+    async fn fetch(&mut self) -> Result<Vec<String>, End> {
         loop {
             match self.page().await {
                 Ok(page) if page.is_empty() => sleep(EMPTY_PAUSE).await,
@@ -185,7 +185,7 @@ impl Feed {
                     Unavailable::NoQuorum
                     | Unavailable::CatchingUp
                     | Unavailable::DiskFull
-                    | Unavailable::Forming
+                    | Unavailable::Bootstrapping
                     | Unavailable::Copied
                     | Unavailable::Starting,
                 )) => sleep(AGAIN_AFTER).await,

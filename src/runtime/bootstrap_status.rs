@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use host::forming::Beginning;
+use host::forming::BootstrapMode;
 use node::api::wire::DiscoveryAttempt;
 
 use crate::config::ClusterSettings;
@@ -20,10 +20,10 @@ pub(crate) fn why_waiting(settings: &ClusterSettings) -> Option<String> {
     let attempts = board.info().attempts;
     let general = board.why_waiting().or_else(|| {
         let usual = match &settings.beginning {
-            Beginning::Seeds(_) => {
+            BootstrapMode::Seeds(_) => {
                 "it waits for a majority of cluster.static.seeds, or for a cluster"
             }
-            Beginning::Alone | Beginning::Join(_) | Beginning::Discover { .. } => {
+            BootstrapMode::Alone | BootstrapMode::Join(_) | BootstrapMode::Discover { .. } => {
                 "it waits until the cluster that it shall join admits it"
             }
         };

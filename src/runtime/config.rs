@@ -81,7 +81,7 @@ pub struct Config {
     /// Settings of the node.
     pub serve: ServeSettings,
     /// Warnings about settings that probably do not do what the operator expects.
-    pub remarks: Vec<&'static str>,
+    pub warnings: Vec<&'static str>,
     /// The path of the configuration file, if that file supplies a cluster cookie or a password.
     pub secrets_file: Option<PathBuf>,
 }
@@ -89,17 +89,17 @@ pub struct Config {
 /// The unparsed values of all settings, keyed by name. Each value records the file, environment
 /// variable or option that supplied it.
 #[derive(Clone, Debug, Default)]
-pub struct Source {
+pub struct RawSettings {
     values: BTreeMap<&'static str, (String, String)>,
     /// The non-empty environment variables whose names do not begin with `TERN_`.
     foreign: BTreeMap<String, String>,
     /// The configuration file, if one was read.
     file: Option<PathBuf>,
     /// Warnings that arose while the sources were read.
-    remarks: Vec<&'static str>,
+    warnings: Vec<&'static str>,
 }
 
-impl Source {
+impl RawSettings {
     /// Returns the default values of all settings.
     pub fn defaults() -> Self {
         let mut source = Self::default();
@@ -135,7 +135,7 @@ impl Source {
             .map_err(|why| ConfigError::File { path: place.into(), why: why.to_string() })?;
         for (name, value) in settings {
             match &*name {
-                eliasdb::FACTOR => self.remark(eliasdb::NO_FACTOR),
+                eliasdb::FACTOR => self.warn(eliasdb::NO_FACTOR),
                 name => self.add(place, name, value)?,
             }
         }
@@ -143,8 +143,8 @@ impl Source {
     }
 
     /// Adds a warning for the node's log and for `tern doctor`.
-    pub fn remark(&mut self, text: &'static str) {
-        self.remarks.push(text);
+    pub fn warn(&mut self, text: &'static str) {
+        self.warnings.push(text);
     }
 
     /// Adds the settings from the `TERN_..` environment variables. Variables whose names do not
@@ -210,7 +210,7 @@ impl Source {
         let offset = values.port_offset.read(parse::number)?;
         let serve = ServeSettings::parse(&values, offset, self.foreign.get("HOME").map(Path::new))?;
         Ok(Config {
-            remarks: [&self.remarks[..], &values.remarks(&serve.cluster)].concat(),
+            warnings: [&self.warnings[..], &values.warnings(&serve.cluster)].concat(),
             serve,
             secrets_file: self.file.clone().filter(|file| {
                 let secrets = self.values.iter().filter(|(name, _)| is_secret(name));

@@ -1,7 +1,7 @@
 //! Persists a node's cluster cookies (shared secrets) in its data folder, during and after a cookie
 //! rotation.
 //!
-//! The file `cookie.rotation` stores the node's key ring ([`Ring`]). The ring holds the current
+//! The file `cookie.rotation` stores the node's key ring ([`KeyRing`]). The ring holds the current
 //! cluster cookie, and during a rotation also the next or the previous cookie. The file does not
 //! exist until a cookie is rotated or imported. The node always writes the file `cookie.rotation`
 //! before it updates the file `cluster.cookie`. If the node crashes after writing only
@@ -12,16 +12,16 @@ use std::io;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError, RwLock};
 
-use cluster::cookie::{ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, is_from_erlang, judge_cookie};
-use cluster::rotation::{Cookie, Report, Ring, Stage, Step};
-use host::forming::Beginning;
+use cluster::cookie::{ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, check_cookie, is_from_erlang};
+use cluster::rotation::{Cookie, KeyRing, Report, Stage, Step};
+use host::forming::BootstrapMode;
 use host::peer::CookieKeys;
 use zeroize::Zeroizing;
 
 use crate::config::ClusterSettings;
 use crate::data_folder::{DataError, DataFolder, read_cookie, read_secret, write_secret};
 use crate::start::cookie_key;
-use crate::world::draw;
+use crate::world::random_bytes;
 
 /// Name of the file that stores the state of the cluster cookie rotation.
 const RING_FILE: &str = "cookie.rotation";
@@ -33,7 +33,7 @@ pub struct Cookies {
     cluster_name: String,
     /// The value of the setting `cluster.cookie`.
     setting: Option<Cookie>,
-    ring: Mutex<Ring>,
+    ring: Mutex<KeyRing>,
     /// The keys for the peer handshake, which are derived from the cluster cookies. The value is
     /// `None` if the node has not taken part in a cookie rotation at any time since it booted. A
     /// cookie rotation holds the `ring` mutex during an fsync. The handshake keys have a separate
@@ -55,7 +55,7 @@ impl Cookies {
         let given = given(&folder, setting.as_ref())?;
         let ring = match read(&folder)? {
             Some(stored) => resume(&folder, stored, given, setting.is_some())?,
-            None => Ring::new(given),
+            None => KeyRing::new(given),
         };
         if is_from_erlang(ring.current().expose()) {
             tracing::warn!("{ERLANG_COOKIE_IS_WEAK}; {ERLANG_COOKIE_ADVICE}");
@@ -83,11 +83,11 @@ impl Cookies {
     /// * Errors: a message that explains the failure to an operator.
     pub fn turn(&self, step: &Step) -> Result<Report, String> {
         if let Step::Accept { new, .. } = step {
-            judge_cookie(new.expose()).map_err(|why| why.to_string())?;
+            check_cookie(new.expose()).map_err(|why| why.to_string())?;
         }
         let mut ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
         let mut turned = ring.clone();
-        turned.take(step).map_err(|why| why.to_string())?;
+        turned.apply(step).map_err(|why| why.to_string())?;
         let report = turned.report(self.setting.as_ref());
         if turned != *ring {
             write(&self.folder, &turned).map_err(|error| error.to_string())?;
@@ -111,7 +111,7 @@ impl Cookies {
 pub fn current(folder: &DataFolder, setting: Option<&str>) -> Result<Zeroizing<String>, DataError> {
     let given = given(folder, setting.map(Cookie::new).as_ref())?;
     let ring = read(folder)?.and_then(|mut ring| ring.starts_with(&given).then_some(ring));
-    Ok(Zeroizing::new(ring.as_ref().map_or(&given, Ring::current).expose().to_owned()))
+    Ok(Zeroizing::new(ring.as_ref().map_or(&given, KeyRing::current).expose().to_owned()))
 }
 
 /// Reads `~/.erlang.cookie` for a node that has no other cookie. Returns `None` if there is no such
@@ -148,16 +148,16 @@ pub(crate) fn adopt_erlang_cookie(
     }
     match found {
         Ok(Some(cookie)) => {
-            folder.keep_cookie(&cookie).map_err(|source| DataError::File { path, source })?;
+            folder.store_cookie(&cookie).map_err(|source| DataError::File { path, source })?;
             tracing::info!("this node takes the cookie of {from}");
         }
-        Ok(None) if settings.beginning != Beginning::Alone => tracing::warn!(
+        Ok(None) if settings.beginning != BootstrapMode::Alone => tracing::warn!(
             "no cookie is given, so this node makes one that no other node has yet. All nodes need \
              the same: set cluster.cookie, or copy {} between them",
             path.display()
         ),
         Ok(None) => {}
-        Err(error) if settings.beginning != Beginning::Alone => return Err(error),
+        Err(error) if settings.beginning != BootstrapMode::Alone => return Err(error),
         Err(error) => tracing::warn!("this node makes a cookie of its own, and ignores {error}"),
     }
     Ok(())
@@ -168,7 +168,7 @@ pub(crate) fn adopt_erlang_cookie(
 ///
 /// * Errors: a file cannot be read or written.
 pub fn import(folder: &DataFolder, cookie: Cookie) -> Result<(), DataError> {
-    let mut ring = read(folder)?.unwrap_or_else(|| Ring::new(cookie.clone()));
+    let mut ring = read(folder)?.unwrap_or_else(|| KeyRing::new(cookie.clone()));
     ring.import(cookie);
     write(folder, &ring)
 }
@@ -178,7 +178,7 @@ pub fn import(folder: &DataFolder, cookie: Cookie) -> Result<(), DataError> {
 fn given(folder: &DataFolder, setting: Option<&Cookie>) -> Result<Cookie, DataError> {
     match setting {
         Some(setting) => Ok(setting.clone()),
-        None => Ok(Cookie::new(&folder.cookie(draw)?)),
+        None => Ok(Cookie::new(&folder.cookie(random_bytes)?)),
     }
 }
 
@@ -186,10 +186,10 @@ fn given(folder: &DataFolder, setting: Option<&Cookie>) -> Result<Cookie, DataEr
 /// the cookies that an earlier rotation saved in `cookie.rotation`, or only the configured cookie.
 fn resume(
     folder: &DataFolder,
-    stored: Ring,
+    stored: KeyRing,
     given: Cookie,
     is_setting: bool,
-) -> Result<Ring, DataError> {
+) -> Result<KeyRing, DataError> {
     let source = if is_setting { "the setting cluster.cookie" } else { "the file cluster.cookie" };
     let mut ring = stored.clone();
     if !ring.starts_with(&given) {
@@ -199,7 +199,7 @@ fn resume(
         );
         // Leave the `cookie.rotation` file unchanged. An operator who configured the wrong cookie
         // by mistake can revert the setting, and the node will use its stored cookies again.
-        return Ok(Ring::new(given));
+        return Ok(KeyRing::new(given));
     }
     let is_replaced = *ring.current() != given;
     if is_replaced {
@@ -214,12 +214,12 @@ fn resume(
     Ok(ring)
 }
 
-fn keys_of(ring: &Ring, cluster_name: &str) -> CookieKeys {
+fn keys_of(ring: &KeyRing, cluster_name: &str) -> CookieKeys {
     let key = |cookie: &Cookie| cookie_key(cookie.expose(), cluster_name);
     CookieKeys { current: key(ring.current()), other: ring.other().map(key) }
 }
 
-fn read(folder: &DataFolder) -> Result<Option<Ring>, DataError> {
+fn read(folder: &DataFolder) -> Result<Option<KeyRing>, DataError> {
     let path = folder.path().join(RING_FILE);
     let damaged = |_| {
         io::Error::other(
@@ -227,12 +227,12 @@ fn read(folder: &DataFolder) -> Result<Option<Ring>, DataError> {
              cluster cookie import`",
         )
     };
-    let decode = |bytes: Zeroizing<Vec<u8>>| Ring::from_bytes(&bytes).ok_or(()).map_err(damaged);
+    let decode = |bytes: Zeroizing<Vec<u8>>| KeyRing::from_bytes(&bytes).ok_or(()).map_err(damaged);
     let ring = read_secret(&path).and_then(|bytes| bytes.map(decode).transpose());
     ring.map_err(|source| DataError::File { path, source })
 }
 
-fn write(folder: &DataFolder, ring: &Ring) -> Result<(), DataError> {
+fn write(folder: &DataFolder, ring: &KeyRing) -> Result<(), DataError> {
     let line = Zeroizing::new(format!("{}\n", ring.current().expose()).into_bytes());
     let files = [(folder.path().join(RING_FILE), ring.to_bytes()), (folder.cookie_file(), line)];
     files.into_iter().try_for_each(|(path, bytes)| {

@@ -22,8 +22,8 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use cluster::cookie::{CookieError, cookie_from_random, judge_given_cookie};
-use host::world::Kept;
+use cluster::cookie::{CookieError, check_given_cookie, cookie_from_random};
+use host::world::StateFile;
 use rustix::fs::Access;
 use rustix::io::Errno;
 use zeroize::Zeroizing;
@@ -180,9 +180,9 @@ impl DataFolder {
         check(&self.path, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)
             .map_err(|errno| DataError::Folder { path: self.path.clone(), source: errno.into() })?;
         let written = [STORAGE_FILE, "lock"].map(|name| (name, Access::READ_OK | Access::WRITE_OK));
-        let kept = [Kept::NodeKey, Kept::DataKey, Kept::Intent, Kept::Frames];
+        let files = [StateFile::NodeKey, StateFile::DataKey, StateFile::Intent, StateFile::Frames];
         for (name, access) in
-            written.into_iter().chain(kept.map(|it| (file_of(it), Access::READ_OK)))
+            written.into_iter().chain(files.map(|it| (file_of(it), Access::READ_OK)))
         {
             let path = self.path.join(name);
             let source = match check(&path, access) {
@@ -202,9 +202,9 @@ impl DataFolder {
     /// * Errors: [`DataError::NoStorage`].
     pub fn check_storage(&self) -> Result<(), DataError> {
         let has = |what| self.path.join(file_of(what)).exists();
-        let key = [Kept::DataKey, Kept::NodeKey].into_iter().find(|key| has(*key));
+        let key = [StateFile::DataKey, StateFile::NodeKey].into_iter().find(|key| has(*key));
         match key {
-            Some(key) if !self.has_data() && !has(Kept::Intent) => {
+            Some(key) if !self.has_data() && !has(StateFile::Intent) => {
                 Err(DataError::NoStorage { path: self.path.clone(), key: file_of(key) })
             }
             Some(_) | None => Ok(()),
@@ -215,9 +215,9 @@ impl DataFolder {
     /// if that file does not exist.
     ///
     /// * Errors: the file cannot be read, or other users can read it.
-    pub fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+    pub fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
         // Buffered uplinks are bounded by `storage.hold`, not by the size of a secret.
-        let limit = if what == Kept::Frames { u64::MAX } else { SECRET_BYTES_MAX };
+        let limit = if what == StateFile::Frames { u64::MAX } else { SECRET_BYTES_MAX };
         read_private(&self.path.join(file_of(what)), limit)
     }
 
@@ -225,7 +225,7 @@ impl DataFolder {
     /// file.
     ///
     /// * Errors: the file cannot be written or deleted.
-    pub fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()> {
+    pub fn write_state_file(&self, what: StateFile, bytes: Option<&[u8]>) -> io::Result<()> {
         let path = self.path.join(file_of(what));
         match bytes {
             Some(bytes) => write_secret(&path, bytes),
@@ -254,7 +254,7 @@ impl DataFolder {
     /// Stores a cluster cookie, unless the data folder already contains one.
     ///
     /// * Errors: the file cannot be written.
-    pub fn keep_cookie(&self, cookie: &str) -> io::Result<()> {
+    pub fn store_cookie(&self, cookie: &str) -> io::Result<()> {
         match self.cookie_file().try_exists()? {
             true => Ok(()),
             false => write_secret(&self.cookie_file(), format!("{cookie}\n").as_bytes()),
@@ -295,7 +295,7 @@ impl DataFolder {
         let aside = named(seconds);
         let error = |source| DataError::Folder { path: aside.clone(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&aside).map_err(error)?;
-        for file in [PASSWORD_FILE, file_of(Kept::DataKey), STORAGE_FILE] {
+        for file in [PASSWORD_FILE, file_of(StateFile::DataKey), STORAGE_FILE] {
             match fs::rename(self.path.join(file), aside.join(file)) {
                 Err(source) if source.kind() != io::ErrorKind::NotFound => {
                     return Err(error(source));
@@ -349,12 +349,12 @@ impl DataFolder {
 }
 
 /// Returns the name of the file that stores the given secret.
-const fn file_of(what: Kept) -> &'static str {
+const fn file_of(what: StateFile) -> &'static str {
     match what {
-        Kept::NodeKey => "node.key",
-        Kept::DataKey => "data.key",
-        Kept::Intent => "intent",
-        Kept::Frames => "frames",
+        StateFile::NodeKey => "node.key",
+        StateFile::DataKey => "data.key",
+        StateFile::Intent => "intent",
+        StateFile::Frames => "frames",
     }
 }
 
@@ -398,7 +398,7 @@ pub(crate) fn read_cookie(path: &Path) -> Result<Option<Zeroizing<String>>, Data
     let Some(bytes) = read_secret(path).map_err(error)? else { return Ok(None) };
     let text = node::reading::text(&bytes).unwrap_or_default();
     let text = Zeroizing::new(text.trim().to_owned());
-    judge_given_cookie(&text)
+    check_given_cookie(&text)
         .map_err(|why| DataError::Cookie { path: path.display().to_string(), why })?;
     Ok(Some(text))
 }
@@ -449,9 +449,9 @@ mod tests {
     fn secrets_are_drawn_once_and_read_by_their_owner_alone() {
         let path = folder("new");
         let data = DataFolder::open(&path).unwrap();
-        assert!(data.kept(Kept::DataKey).unwrap().is_none());
-        data.keep(Kept::DataKey, Some(&[7; 32])).unwrap();
-        assert_eq!(data.kept(Kept::DataKey).unwrap().unwrap().as_slice(), [7; 32]);
+        assert!(data.read_state_file(StateFile::DataKey).unwrap().is_none());
+        data.write_state_file(StateFile::DataKey, Some(&[7; 32])).unwrap();
+        assert_eq!(data.read_state_file(StateFile::DataKey).unwrap().unwrap().as_slice(), [7; 32]);
         let cookie = data.cookie(|| RANDOM).unwrap();
         assert_eq!(*data.cookie(|| [4; 32]).unwrap(), *cookie, "drawn once");
         write_secret(&data.cookie_file(), format!("\u{feff}{}\r\n", *cookie).as_bytes()).unwrap();
@@ -464,8 +464,8 @@ mod tests {
             let mode = fs::metadata(path.join(file)).unwrap().permissions().mode();
             assert_eq!(mode & 0o777, 0o600, "{file}");
         }
-        data.keep(Kept::DataKey, None).unwrap();
-        assert!(data.kept(Kept::DataKey).unwrap().is_none());
+        data.write_state_file(StateFile::DataKey, None).unwrap();
+        assert!(data.read_state_file(StateFile::DataKey).unwrap().is_none());
         fs::remove_dir_all(path).unwrap();
     }
 
@@ -473,9 +473,9 @@ mod tests {
     fn what_others_may_read_or_guess_is_refused() {
         let path = folder("open");
         let data = DataFolder::open(&path).unwrap();
-        data.keep(Kept::DataKey, Some(&[7; 32])).unwrap();
+        data.write_state_file(StateFile::DataKey, Some(&[7; 32])).unwrap();
         fs::set_permissions(path.join("data.key"), fs::Permissions::from_mode(0o644)).unwrap();
-        let error = data.kept(Kept::DataKey).unwrap_err().to_string();
+        let error = data.read_state_file(StateFile::DataKey).unwrap_err().to_string();
         assert!(error.contains("chmod 600"), "{error}");
         write_secret(&data.cookie_file(), b"secret7\n").unwrap();
         let error = data.cookie(|| [1; 32]).unwrap_err().to_string();
@@ -489,12 +489,12 @@ mod tests {
         let data = DataFolder::open(&path).unwrap();
         data.cookie(|| RANDOM).unwrap();
         assert!(data.check_storage().is_ok(), "a new folder with a cookie");
-        data.keep(Kept::NodeKey, Some(&[8; 32])).unwrap();
+        data.write_state_file(StateFile::NodeKey, Some(&[8; 32])).unwrap();
         let error = data.check_storage().unwrap_err().to_string();
         assert!(error.contains("node.key") && error.contains("tern.redb"), "{error}");
-        data.keep(Kept::Intent, Some(&[1])).unwrap();
+        data.write_state_file(StateFile::Intent, Some(&[1])).unwrap();
         assert!(data.check_storage().is_ok(), "it has set its storage aside");
-        data.keep(Kept::Intent, None).unwrap();
+        data.write_state_file(StateFile::Intent, None).unwrap();
         fs::write(path.join(STORAGE_FILE), b"x").unwrap();
         assert!(data.check_storage().is_ok());
         fs::remove_dir_all(path).unwrap();
@@ -504,13 +504,13 @@ mod tests {
     fn what_is_set_aside_is_whole_and_the_identity_stays() {
         let path = folder("aside");
         let data = DataFolder::open(&path).unwrap();
-        data.keep(Kept::DataKey, Some(&[7; 32])).unwrap();
-        data.keep(Kept::NodeKey, Some(&[8; 32])).unwrap();
+        data.write_state_file(StateFile::DataKey, Some(&[7; 32])).unwrap();
+        data.write_state_file(StateFile::NodeKey, Some(&[8; 32])).unwrap();
         fs::write(path.join(STORAGE_FILE), b"x").unwrap();
         let aside = data.set_aside("pre-join").unwrap();
         assert_eq!(fs::read(aside.join(STORAGE_FILE)).unwrap(), b"x");
         assert_eq!(fs::read(aside.join("data.key")).unwrap(), [7; 32]);
-        assert!(!data.has_data() && data.kept(Kept::NodeKey).unwrap().is_some());
+        assert!(!data.has_data() && data.read_state_file(StateFile::NodeKey).unwrap().is_some());
         fs::write(path.join(STORAGE_FILE), b"y").unwrap();
         assert_ne!(data.set_aside("pre-join").unwrap(), aside, "within the same second");
         assert_eq!(fs::read(aside.join(STORAGE_FILE)).unwrap(), b"x");
@@ -521,8 +521,8 @@ mod tests {
     fn many_buffered_frames_are_read_back_whole() {
         let path = folder("frames");
         let (data, frames) = (DataFolder::open(&path).unwrap(), vec![7; 1 << 20]);
-        data.keep(Kept::Frames, Some(&frames)).unwrap();
-        assert_eq!(data.kept(Kept::Frames).unwrap().unwrap().len(), frames.len());
+        data.write_state_file(StateFile::Frames, Some(&frames)).unwrap();
+        assert_eq!(data.read_state_file(StateFile::Frames).unwrap().unwrap().len(), frames.len());
         fs::remove_dir_all(path).unwrap();
     }
 }

@@ -47,15 +47,15 @@ pub struct FileDisk {
 /// A future that resolves when a submitted batch has been durably written or rejected; see
 /// [`Disk::commit`].
 #[derive(Debug)]
-pub struct Ticket(oneshot::Receiver<Result<(), StorageError>>);
+pub struct CommitFuture(oneshot::Receiver<Result<(), StorageError>>);
 
-impl Future for Ticket {
+impl Future for CommitFuture {
     type Output = Result<(), StorageError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(context).map(|answer| {
+        Pin::new(&mut self.0).poll(context).map(|reply| {
             let gone = || StorageError::Stopped { text: "the disk thread has ended".to_string() };
-            answer.unwrap_or_else(|_| Err(gone()))
+            reply.unwrap_or_else(|_| Err(gone()))
         })
     }
 }
@@ -77,14 +77,14 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Queue {
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<PendingBatch>,
     closed: bool,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct PendingBatch {
     batch: Batch,
-    answer: oneshot::Sender<Result<(), StorageError>>,
+    reply: oneshot::Sender<Result<(), StorageError>>,
 }
 
 impl FileDisk {
@@ -126,19 +126,19 @@ impl FileDisk {
 }
 
 impl Disk for FileDisk {
-    type Commit = Ticket;
+    type Commit = CommitFuture;
 
-    fn commit(&self, batch: Batch) -> Ticket {
-        let (answer, ticket) = oneshot::channel();
+    fn commit(&self, batch: Batch) -> CommitFuture {
+        let (reply, ticket) = oneshot::channel();
         let shared = &*self.writer.shared;
         let mut queue = lock(&shared.queue);
         // If the storage is closed, the batch is not queued. The response channel is then dropped,
         // so the caller receives `StorageError::Stopped`.
         if !queue.closed {
-            queue.waiting.push_back(Waiting { batch, answer });
+            queue.waiting.push_back(PendingBatch { batch, reply });
             shared.filled.notify_one();
         }
-        Ticket(ticket)
+        CommitFuture(ticket)
     }
 
     fn database(&self) -> &Database {
@@ -172,19 +172,19 @@ impl Drop for Writer {
 impl Shared {
     fn run(&self) {
         while let Some(group) = self.next_group() {
-            let (batches, answers): (Vec<_>, Vec<_>) =
-                group.into_iter().map(|waiting| (waiting.batch, waiting.answer)).unzip();
-            for (answer, result) in answers.into_iter().zip(self.commit(&batches)) {
-                // Sending fails only if the caller has dropped its `Ticket` and no longer wants the
+            let (batches, replies): (Vec<_>, Vec<_>) =
+                group.into_iter().map(|waiting| (waiting.batch, waiting.reply)).unzip();
+            for (reply, result) in replies.into_iter().zip(self.commit(&batches)) {
+                // Sending fails only if the caller has dropped its `CommitFuture` and no longer wants the
                 // result.
-                answer.send(result).ok();
+                reply.send(result).ok();
             }
         }
     }
 
     /// Waits until writes are queued, and removes as many batches from the queue as fit into one
     /// transaction. Returns `None` when the queue is closed and empty.
-    fn next_group(&self) -> Option<Vec<Waiting>> {
+    fn next_group(&self) -> Option<Vec<PendingBatch>> {
         let mut queue = lock(&self.queue);
         while queue.waiting.is_empty() {
             if queue.closed {
@@ -300,7 +300,7 @@ fn reserved_in(folder: &Path) -> u64 {
     amount(*free), amount(reserve.saturating_add(LOW_SPACE_BYTES)), amount(*reserve),
     amount(LOW_SPACE_BYTES), remedy(*free)
 )]
-pub struct NoRoom {
+pub struct NoSpace {
     folder: String,
     free: u64,
     reserve: u64,
@@ -309,15 +309,15 @@ pub struct NoRoom {
 /// Checks that the disk has room for a new node's initial data, plus the space held back for
 /// emergencies (`reserve`).
 ///
-/// * Errors: [`NoRoom`]. The error message states the free space and the required space, and gives
+/// * Errors: [`NoSpace`]. The error message states the free space and the required space, and gives
 ///   advice to the operator.
-pub fn has_room_to_begin(folder: &Path, reserve: u64) -> Result<(), NoRoom> {
+pub fn has_space_to_begin(folder: &Path, reserve: u64) -> Result<(), NoSpace> {
     let Some(free) = available(folder) else { return Ok(()) };
     let free = free.saturating_add(reserved_in(folder));
     if free > reserve.saturating_add(LOW_SPACE_BYTES) {
         return Ok(());
     }
-    Err(NoRoom { folder: folder.display().to_string(), free, reserve })
+    Err(NoSpace { folder: folder.display().to_string(), free, reserve })
 }
 
 /// Formats a byte count in human-readable units.

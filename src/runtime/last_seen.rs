@@ -56,7 +56,7 @@ impl LastSeen {
     }
 
     /// Periodically saves the gateways' last-seen times while a node is running.
-    pub(crate) async fn keep(&self, node: &Handle<RealWorld>) {
+    pub(crate) async fn save_periodically(&self, node: &Handle<RealWorld>) {
         loop {
             tokio::time::sleep(NOTE_EVERY).await;
             self.note(node).await;
@@ -67,7 +67,7 @@ impl LastSeen {
     /// changed.
     pub(crate) async fn note(&self, node: &Handle<RealWorld>) {
         let mut offset = 0;
-        let mut has_news = false;
+        let mut has_changed = false;
         loop {
             let query = ListQuery {
                 limit: PAGE,
@@ -76,8 +76,8 @@ impl LastSeen {
                 order_by_desc: true,
                 ..ListQuery::default()
             };
-            let asked = node.call(Credentials::Local, Operation::ListGateways(query)).await;
-            let Ok(Outcome::Gateways(page)) = asked else { break };
+            let result = node.call(Credentials::Local, Operation::ListGateways(query)).await;
+            let Ok(Outcome::Gateways(page)) = result else { break };
             let before = offset;
             let mut known = self.known();
             for (gateway, at) in page.result.into_iter().filter_map(|one| {
@@ -87,7 +87,7 @@ impl LastSeen {
                 let is_new = known.get(&gateway).is_none_or(|known| *known < at);
                 if is_new && (known.len() < GATEWAYS_MAX || known.contains_key(&gateway)) {
                     known.insert(gateway, at);
-                    has_news = true;
+                    has_changed = true;
                     offset += 1;
                 }
             }
@@ -98,7 +98,7 @@ impl LastSeen {
                 break;
             }
         }
-        if has_news {
+        if has_changed {
             self.write();
         }
     }

@@ -33,5 +33,5 @@ pub use host::service::MERGING;
 pub use local_node::LocalNode;
 pub use partition::{LinkFilter, Partition};
 pub use start::{Prepared, Running, ServeError, prepare, start};
-pub use supervisor::Life;
+pub use supervisor::Supervisor;
 pub use system_clock::SystemClock;

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use self::template::{hold, read};
-use crate::config::{NAMES, Source};
+use self::template::{check_page, read};
+use crate::config::{NAMES, RawSettings};
 
 #[path = "../../tests/template.rs"]
 mod template;
@@ -25,7 +25,7 @@ fn settings() -> String {
 
 #[test]
 fn the_page_of_the_configuration_is_what_the_program_takes() {
-    hold("configuration.md", "manual/configuration.md", |name| match name {
+    check_page("configuration.md", "manual/configuration.md", |name| match name {
         "settings" => settings(),
         _ => panic!("no part is called {name}"),
     });
@@ -36,7 +36,7 @@ fn the_examples_of_the_configuration_work() {
     let template = read("manual/configuration.md");
     let mut examples = 0;
     for block in ["```toml\n", "```ini\n"].iter().flat_map(|fence| template.split(fence).skip(1)) {
-        let mut source = Source::defaults();
+        let mut source = RawSettings::defaults();
         source.add_toml("example", block.split("```").next().unwrap()).unwrap();
         source.finish().unwrap();
         examples += 1;
@@ -47,6 +47,6 @@ fn the_examples_of_the_configuration_work() {
     for (name, _) in explained {
         assert!(NAMES.iter().any(|(known, ..)| *known == name), "{name} is no setting");
         let pairs = [(variable(name), "x".to_owned())];
-        Source::defaults().add_environment(pairs.into_iter()).unwrap();
+        RawSettings::defaults().add_environment(pairs.into_iter()).unwrap();
     }
 }

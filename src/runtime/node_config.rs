@@ -9,13 +9,13 @@ use node::api::ApiSettings;
 use node::api::wire::{Listen, NodeInfo};
 use node::broker::BrokerConfig;
 use node::vault::Vault;
-use node::{Config, Founding, Secret};
+use node::{BootstrapConfig, Config, Secret};
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 use zeroize::Zeroizing;
 
 use crate::config::ServeSettings;
-use crate::world::draw;
+use crate::world::random_bytes;
 
 /// ID of the data key, which is used to encrypt the keys held in storage. Each encrypted key
 /// records the ID of the data key that is needed to decrypt it.
@@ -33,7 +33,7 @@ pub(crate) fn node_config(
     #[rustfmt::skip]
     let ServeSettings {
         region, channels, net_id, gateways, mqtt, http, dedup, downlink_wait, gateway_delay,
-        needs_second, session_expiry_s, hold_bytes, cluster_name, ticktime, mqtt_options, rules,
+        needs_second, session_expiry_s, buffer_bytes, cluster_name, ticktime, mqtt_options, rules,
         // `start` uses these.
         data: _, connections_max: _, reserve_bytes: _, cluster: _,
         // The command `serve` uses these.
@@ -44,11 +44,11 @@ pub(crate) fn node_config(
     mac.dedup = dedup;
     mac.downlink_wait = downlink_wait;
     mac.gateway_delay = gateway_delay;
-    mac.hold_bytes = hold_bytes;
-    mac.needs_second = needs_second;
+    mac.buffer_bytes = buffer_bytes;
+    mac.needs_replica = needs_second;
     let mut broker = BrokerConfig::new(raft_id);
     broker.session_expiry_s = session_expiry_s;
-    broker.divides_routes = mqtt_options.divides_routes;
+    broker.shards_routes = mqtt_options.shards_routes;
     broker.anonymous = mqtt_options.anonymous;
     broker.connection.max_keep_alive_secs = mqtt_options.keep_alive_max_s;
     let api = ApiSettings { region: region.clone(), channels, net_id, mqtt_port: mqtt.port() };
@@ -66,22 +66,22 @@ pub(crate) fn node_config(
         data: data.display().to_string(),
         ..NodeInfo::default()
     };
-    let founding = membership.founds.map(|cluster_id| Founding {
+    let founding = membership.bootstraps.map(|cluster_id| BootstrapConfig {
         cluster_id: Some(cluster_id),
-        founders: membership.founders.clone(),
+        founders: membership.initial_voters.clone(),
         cluster_name,
         admin,
         tenant: tenant(),
     });
     Config {
         node: raft_id,
-        plate: membership.plate.clone(),
+        identity: membership.identity.clone(),
         vault: Vault::new(DATA_KEY, &membership.data_key),
         listeners: u8::try_from(gateways.len()).unwrap_or(u8::MAX),
         mac,
         broker,
         api,
-        founding,
+        bootstrap: founding,
         info,
         ticktime,
         rules,
@@ -120,7 +120,7 @@ pub(crate) fn admin(password: Option<&Zeroizing<String>>) -> User {
 }
 
 fn halves() -> [[u8; 16]; 2] {
-    let seed = draw();
+    let seed = random_bytes();
     let mut halves = [[0; 16]; 2];
     for (half, bytes) in halves.iter_mut().zip(seed.chunks_exact(16)) {
         half.copy_from_slice(bytes);

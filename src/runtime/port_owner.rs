@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 /// The process that uses a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Holder {
+pub(crate) struct PortOwner {
     /// Process id.
     pub(crate) pid: u32,
     /// Name of the program that the process is running.
@@ -18,7 +18,7 @@ pub(crate) struct Holder {
 /// * `what`: the protocol, `udp` or `tcp`.
 /// * Returns `None` if no process is using the port, or if the process using the port belongs to
 ///   another user.
-pub(crate) fn holder(what: &str, address: SocketAddr) -> Option<Holder> {
+pub(crate) fn port_owner(what: &str, address: SocketAddr) -> Option<PortOwner> {
     let mut bound = bound(what);
     bound.retain(|(port, _)| *port == address.port());
     let processes = fs::read_dir("/proc").ok()?.flatten();
@@ -28,7 +28,7 @@ pub(crate) fn holder(what: &str, address: SocketAddr) -> Option<Holder> {
     };
     let pid = pids.find(holds)?;
     let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-    Some(Holder { pid, name: name.trim().to_owned() })
+    Some(PortOwner { pid, name: name.trim().to_owned() })
 }
 
 /// Returns the ports that a process is listening on, or `None` if the process belongs to another
@@ -107,8 +107,8 @@ mod tests {
     #[test]
     fn a_port_of_our_own_is_ours() {
         let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let holder = holder("udp", socket.local_addr().unwrap()).unwrap();
-        assert_eq!(holder.pid, std::process::id());
-        assert!(!holder.name.is_empty());
+        let port_owner = port_owner("udp", socket.local_addr().unwrap()).unwrap();
+        assert_eq!(port_owner.pid, std::process::id());
+        assert!(!port_owner.name.is_empty());
     }
 }

@@ -19,17 +19,17 @@ use zeroize::Zeroizing;
 use crate::config::ServeSettings;
 use crate::cookies::Cookies;
 use crate::data_folder::{DataError, DataFolder};
-use crate::disk::{FileDisk, NoRoom, has_room_to_begin};
+use crate::disk::{FileDisk, NoSpace, has_space_to_begin};
 use crate::local_node::LocalNode;
 use crate::node_config::{admin, node_config};
 use crate::partition::LinkFilter;
-use crate::world::{RealWorld, Reason, draw};
+use crate::world::{RealWorld, WaitReason, random_bytes};
 
 /// Interval at which a starting node is polled for readiness.
 const READY_POLL: Duration = Duration::from_millis(2);
 /// How long a starting node waits before it first logs why it is not ready. The delay doubles after
 /// each message.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 /// The reason why a node failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +46,7 @@ pub enum ServeError {
     Start(#[from] StartError),
     /// The disk has too little free space for a new node.
     #[error(transparent)]
-    NoRoom(#[from] NoRoom),
+    NoSpace(#[from] NoSpace),
     /// The node has stopped because of an error.
     #[error("{0}")]
     Failed(String),
@@ -86,13 +86,13 @@ impl Prepared {
     }
 
     /// Returns the reason why the node is not yet participating in its cluster.
-    pub(crate) fn reason(&self) -> Reason {
+    pub(crate) fn reason(&self) -> WaitReason {
         self.world.reason()
     }
 }
 
 /// A node that is a member of a cluster but might not be ready yet.
-pub(crate) struct Begun {
+pub(crate) struct Started {
     /// The handle for calling the node.
     pub(crate) handle: Handle<RealWorld>,
     folder: DataFolder,
@@ -134,20 +134,21 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     folder.check_access()?;
     folder.check_storage()?;
     if !folder.has_data() {
-        has_room_to_begin(folder.path(), settings.reserve_bytes)?;
+        has_space_to_begin(folder.path(), settings.reserve_bytes)?;
     }
     let setting = settings.cluster.cookie.as_ref().map(|cookie| cookie.as_str());
     if setting.is_none() {
         // Check the cookie file first, so that an invalid cookie aborts startup before any storage
         // is created.
         crate::cookies::adopt_erlang_cookie(&folder, &settings.cluster)?;
-        folder.cookie(draw)?;
+        folder.cookie(random_bytes)?;
     }
     let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);
-    let world = world.with_doors(&settings.mqtt_options.doors).with_gateways(&settings.gateways);
+    let world =
+        world.with_listeners(&settings.mqtt_options.listeners).with_gateways(&settings.gateways);
     let mut disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
-    if service::must_be_set_aside(&world, &disk).map_err(StartError::Form)? {
-        service::carry_frames(&world, &disk).map_err(StartError::Form)?;
+    if service::must_be_set_aside(&world, &disk).map_err(StartError::Bootstrap)? {
+        service::export_uplinks(&world, &disk).map_err(StartError::Bootstrap)?;
         drop(disk);
         let aside = folder.set_aside("pre-join")?;
         tracing::info!(to = %aside.display(), "the data of the former cluster is set aside");
@@ -164,20 +165,21 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
 pub(crate) async fn begin(
     settings: &ServeSettings,
     prepared: Prepared,
-) -> Result<Begun, ServeError> {
+) -> Result<Started, ServeError> {
     let Prepared { folder, cookie, world, disk } = prepared;
     // A previous run might have generated the admin password, but exited before the node became
     // part of a cluster. The operator has never seen that password, so treat it as new and display
     // it.
     let is_first = !service::has_cluster(&disk)?;
-    let password = folder.admin_password(draw)?.map(|(text, is_new)| (text, is_new || is_first));
+    let password =
+        folder.admin_password(random_bytes)?.map(|(text, is_new)| (text, is_new || is_first));
     let admin = admin(password.as_ref().map(|(password, _)| password));
     let (own, data, founder) = (settings.clone(), folder.path().to_owned(), admin.id);
     let name = settings.cluster_name.clone();
     let cookie = tokio::task::spawn_blocking(move || cookie_key(&cookie, &name));
     let cookie = cookie.await.map_err(|error| ServeError::Failed(error.to_string()))?;
     let witness = settings.rules.witness;
-    let doors = settings.mqtt_options.doors.iter().map(|door| door.address);
+    let doors = settings.mqtt_options.listeners.iter().map(|door| door.address);
     let settings = Settings {
         gateways: settings.gateways.clone(),
         mqtt: [settings.mqtt].into_iter().chain(doors).collect(),
@@ -187,23 +189,23 @@ pub(crate) async fn begin(
             name: settings.cluster.name.clone(),
             address: settings.cluster.address.clone(),
             cookie,
-            beginning: settings.cluster.beginning.clone(),
-            board: settings.cluster.discovery.board.clone(),
+            bootstrap_mode: settings.cluster.beginning.clone(),
+            discovery: settings.cluster.discovery.board.clone(),
             region: settings.region.clone(),
         },
         node: Box::new(move |membership| node_config(own, &data, membership, admin)),
         raft: host::raft::Settings { witness, ..host::raft::Settings::default() },
     };
     let handle = service::start(world, disk, settings).await?;
-    Ok(Begun { handle, folder, password, founder })
+    Ok(Started { handle, folder, password, founder })
 }
 
-impl Begun {
+impl Started {
     /// Waits until the node is ready to serve traffic. The wait also ends if the node is a witness,
     /// or if it has left its cluster. Such nodes never serve traffic.
     pub(crate) async fn ready(self) -> Running {
         let Self { handle, folder, password, founder } = self;
-        let (mut told, mut pause) = (std::time::Instant::now(), TELL_EVERY);
+        let (mut told, mut pause) = (std::time::Instant::now(), REPORT_EVERY);
         loop {
             let health = handle.call(Credentials::Anonymous, Operation::GetHealth).await;
             // Two kinds of node never become ready: witnesses, which only vote in Raft, and nodes

@@ -4,13 +4,13 @@
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
-use host::forming::FormError;
+use host::forming::BootstrapError;
 use host::raft::ConsensusError;
 use host::service::StartError;
 use host::storage::StorageError;
 
 use crate::config::Config;
-use crate::port_owner::holder;
+use crate::port_owner::port_owner;
 use crate::start::ServeError;
 
 /// Returns the message for a failed start.
@@ -21,10 +21,11 @@ pub fn explained(error: &ServeError, config: &Config) -> String {
     let (data, file) = (data.display(), file.display());
     match error {
         ServeError::Start(StartError::Bind { what, address, source }) => {
-            let door = serve.mqtt_options.doors.iter().find(|door| door.address == *address);
-            let setting = match door {
+            let listener =
+                serve.mqtt_options.listeners.iter().find(|listener| listener.address == *address);
+            let setting = match listener {
                 _ if *what == "udp" => "listen.gateways",
-                Some(door) => door.setting,
+                Some(listener) => listener.setting,
                 None if *address == serve.mqtt => "listen.mqtt",
                 None => "listen.peers",
             };
@@ -42,7 +43,7 @@ pub fn explained(error: &ServeError, config: &Config) -> String {
         ServeError::Storage(cause)
         | ServeError::Start(
             StartError::Storage(cause)
-            | StartError::Form(FormError::Storage(cause))
+            | StartError::Bootstrap(BootstrapError::Storage(cause))
             | StartError::Log(ConsensusError::Storage(cause)),
         ) => match cause {
             StorageError::Locked { .. } => format!(
@@ -59,15 +60,15 @@ pub fn explained(error: &ServeError, config: &Config) -> String {
             | StorageError::LogGap { .. }
             | StorageError::LogMissing { .. } => format!("{file}: {error}. {DAMAGED}"),
         },
-        ServeError::Start(StartError::Form(FormError::DataKey)) => {
+        ServeError::Start(StartError::Bootstrap(BootstrapError::DataKey)) => {
             format!("{data}/data.key: {error}")
         }
-        ServeError::Start(StartError::Form(_) | StartError::Log(_)) => {
+        ServeError::Start(StartError::Bootstrap(_) | StartError::Log(_)) => {
             format!("data folder {data}: {error}")
         }
         ServeError::Start(StartError::Ended(_))
         | ServeError::Data(_)
-        | ServeError::NoRoom(_)
+        | ServeError::NoSpace(_)
         | ServeError::Failed(_) => error.to_string(),
     }
 }
@@ -91,7 +92,7 @@ pub fn bind_advice(what: &str, address: SocketAddr, setting: &str, cause: &io::E
 
 /// Names the process that holds a port, as a part of a message.
 fn held(what: &str, address: SocketAddr) -> String {
-    match holder(what, address) {
+    match port_owner(what, address) {
         Some(holder) if holder.pid == std::process::id() => {
             "; another listen setting of this node has that port".to_owned()
         }

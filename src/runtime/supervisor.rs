@@ -11,19 +11,19 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use host::readiness;
-use host::service::{self, Ended, Handle, StartError};
+use host::service::{self, Handle, StartError, StopReason};
 use node::Secret;
 use node::api::wire::{Health, MembershipAnswer, NodeState};
 use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use node::metrics::{READY, gauge};
 
-use crate::backup::take::{Order, Pieces, take};
+use crate::backup::take::{BackupOptions, Chunks, take};
 use crate::bootstrap_status::{log_waiting, why_waiting};
 use crate::config::ServeSettings;
 use crate::data_folder::DataFolder;
 use crate::last_seen::LastSeen;
-use crate::start::{self, Begun, Prepared, Running, ServeError};
-use crate::world::{RealWorld, Reason};
+use crate::start::{self, Prepared, Running, ServeError, Started};
+use crate::world::{RealWorld, WaitReason};
 
 /// During shutdown, the server queries the node for each gateway's last-seen time. This is the
 /// timeout for that query.
@@ -34,15 +34,15 @@ type OnReady<'a> = dyn Fn(Running) -> LocalBoxFuture<'a, ()> + 'a;
 /// Manages the lifecycle of the node that runs in this process. A process can run several node
 /// instances one after another, but never two at the same time.
 #[derive(Clone)]
-pub struct Life {
+pub struct Supervisor {
     settings: Arc<ServeSettings>,
     current: Arc<Mutex<Option<Handle<RealWorld>>>>,
     /// The reason why the node is not yet participating in its cluster.
-    reason: Arc<Mutex<Reason>>,
+    reason: Arc<Mutex<WaitReason>>,
     seen: Arc<LastSeen>,
 }
 
-impl Life {
+impl Supervisor {
     /// Prepares to run a node with `settings`, but does not start the node yet.
     pub fn new(settings: ServeSettings) -> Self {
         let seen = Arc::new(LastSeen::read(&settings.data));
@@ -68,8 +68,8 @@ impl Life {
         let (life, current) = (self.clone(), self.current());
         let calling = async move {
             let Some(handle) = current else { return life.without_node(&credentials, &operation) };
-            let answer = handle.call(credentials, operation).await;
-            answer.map(|outcome| life.seen.complete(outcome))
+            let result = handle.call(credentials, operation).await;
+            result.map(|outcome| life.seen.complete(outcome))
         };
         calling.boxed()
     }
@@ -95,14 +95,14 @@ impl Life {
             let help = "1 if the node is ready, as `/health` says, else 0.";
             return Ok(Outcome::Metrics(vec![gauge(READY, help, 0.0)]));
         }
-        let is_doubtful = !waits.is_empty();
+        let is_held_back = !waits.is_empty();
         // The node has not finished booting, so it cannot verify tokens yet. Only an operator on
         // the local Unix socket is allowed to read the discovery status or to request a recovery.
         if let (Operation::GetDiscovery, Credentials::Local) = (operation, credentials) {
             return Ok(Outcome::Discovery(Box::new(board.info())));
         }
         if let (Operation::RecoverCluster { end_sessions }, Credentials::Local, true) =
-            (operation, credentials, is_doubtful)
+            (operation, credentials, is_held_back)
         {
             reason.recover(*end_sessions);
             let message = "This node goes on alone, unless a node with more data answers.";
@@ -112,7 +112,7 @@ impl Life {
                 node: self.settings.cluster.name.clone(),
             }));
         }
-        let why = if is_doubtful { Unavailable::Copied } else { Unavailable::Forming };
+        let why = if is_held_back { Unavailable::Copied } else { Unavailable::Bootstrapping };
         Err(ApiError::Unavailable(why))
     }
 
@@ -121,17 +121,17 @@ impl Life {
         &self,
         passphrase: Secret,
         without_events: bool,
-    ) -> BoxFuture<'static, Option<Pieces>> {
+    ) -> BoxFuture<'static, Option<Chunks>> {
         let life = self.clone();
         async move { life.start_backup(passphrase, without_events).await }.boxed()
     }
 
-    async fn start_backup(&self, passphrase: Secret, without_events: bool) -> Option<Pieces> {
+    async fn start_backup(&self, passphrase: Secret, without_events: bool) -> Option<Chunks> {
         let ServeSettings { cluster, cluster_name, region, .. } = &*self.settings;
         let setting = cluster.cookie.as_ref().map(|cookie| cookie.as_str());
         let cookie = crate::cookies::current(&self.folder().ok()?, setting).ok()?;
-        let frozen = self.current()?.freeze().await?;
-        let order = Order {
+        let frozen = self.current()?.backup_source().await?;
+        let options = BackupOptions {
             passphrase,
             without_events,
             cookie,
@@ -139,7 +139,7 @@ impl Life {
             node: cluster.name.clone(),
             region: region.clone(),
         };
-        Some(take(frozen, order))
+        Some(take(frozen, options))
     }
 
     /// Runs the node, restarting it as needed, until the node fails or is removed from its cluster.
@@ -147,7 +147,7 @@ impl Life {
     /// * `ready`: a callback that is called each time the node becomes ready.
     /// * Returns the folder to which the removed node's data was moved.
     /// * Errors: the reason why the node cannot continue.
-    pub fn live<'a>(
+    pub fn run<'a>(
         &'a self,
         prepared: Prepared,
         ready: &'a OnReady<'a>,
@@ -177,20 +177,20 @@ impl Life {
                 Err(ServeError::Start(StartError::Ended(ended))) => ended,
                 Err(error) => return Err(error),
             };
-            if matches!(ended, Ended::Rejoin | Ended::Removed) {
+            if matches!(ended, StopReason::Rejoin | StopReason::Removed) {
                 let world = RealWorld::new(self.folder()?, self.settings.cluster.family);
-                service::carry_frames(&world, &disk).map_err(StartError::Form)?;
+                service::export_uplinks(&world, &disk).map_err(StartError::Bootstrap)?;
             }
             // Close the storage explicitly. A background task of the stopped node might still hold
             // a handle to the storage, so dropping `disk` is not enough. The restarted node will
             // open its own handle to the storage.
             tokio::task::spawn_blocking(move || disk.close()).await.ok();
             match ended {
-                Ended::Failed(text) => return Err(ServeError::Failed(text)),
-                Ended::Rejoin => drop(self.folder()?.set_aside("pre-join")?),
+                StopReason::Failed(text) => return Err(ServeError::Failed(text)),
+                StopReason::Rejoin => drop(self.folder()?.set_aside("pre-join")?),
                 // The node restarts with its existing storage.
-                Ended::Again | Ended::Recover | Ended::Merge => {}
-                Ended::Removed => {
+                StopReason::Again | StopReason::Recover | StopReason::Merge => {}
+                StopReason::Removed => {
                     if let Some(aside) = self.set_aside()? {
                         return Ok(aside);
                     }
@@ -201,17 +201,17 @@ impl Life {
     }
 
     /// Runs a node until it stops, and returns the reason why it stopped.
-    async fn serve(&self, begun: Begun, ready: &OnReady<'_>) -> Ended {
+    async fn serve(&self, begun: Started, ready: &OnReady<'_>) -> StopReason {
         let handle = begun.handle.clone();
         self.become_current(Some(handle.clone()));
         let serving = async {
             ready(begun.ready().await).await;
-            self.seen.keep(&handle).await;
+            self.seen.save_periodically(&handle).await;
         };
         let ended = tokio::select! {
             biased;
             ended = handle.ended() => ended,
-            () = serving => Ended::Failed("the node serves no more".to_owned()),
+            () = serving => StopReason::Failed("the node serves no more".to_owned()),
         };
         handle.stop().await;
         self.become_current(None);

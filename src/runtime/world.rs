@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use clock::{Instant, Now};
 use cluster::rotation::{Report, Step};
 use host::peer::CookieKeys;
-use host::world::{Kept, World};
+use host::world::{StateFile, World};
 use openraft_rt_tokio::TokioRuntime;
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use crate::cookies::Cookies;
 use crate::data_folder::DataFolder;
 use crate::disk::FileDisk;
-use crate::listeners::{Door, TcpConnection, TcpListenerBound};
+use crate::listeners::{MqttListener, TcpConnection, TcpListenerBound};
 use crate::partition::LinkFilter;
 use crate::system_clock::SystemClock;
 use crate::udp::UdpSocketBound;
@@ -34,8 +34,8 @@ pub struct RealWorld {
     clock: SystemClock,
     folder: Option<Arc<DataFolder>>,
     family: Family,
-    reason: Reason,
-    doors: Arc<[Door]>,
+    reason: WaitReason,
+    listeners: Arc<[MqttListener]>,
     gateways: Arc<[SocketAddr]>,
     cookies: Option<Arc<Cookies>>,
     link_filter: Option<Arc<LinkFilter>>,
@@ -44,16 +44,16 @@ pub struct RealWorld {
 /// A message that explains why a node is not yet participating in its cluster. The message is empty
 /// if there is nothing to report. All clones of this value share the same message.
 #[derive(Clone, Debug, Default)]
-pub struct Reason(Arc<Mutex<Waiting>>);
+pub struct WaitReason(Arc<Mutex<Waiting>>);
 
 #[derive(Debug, Default)]
 struct Waiting {
     text: String,
-    /// See [`World::told_to_recover`].
+    /// See [`World::recovery_requested`].
     recover: Option<bool>,
 }
 
-impl Reason {
+impl WaitReason {
     /// Returns the message that explains why the node is waiting.
     pub fn text(&self) -> String {
         self.waiting().text.clone()
@@ -102,13 +102,13 @@ impl RealWorld {
     /// the given IP version.
     #[must_use]
     pub fn without_folder_over(family: Family) -> Self {
-        let (reason, doors) = (Reason::default(), Arc::default());
+        let (reason, listeners) = (WaitReason::default(), Arc::default());
         Self {
             clock: SystemClock::start(),
             folder: None,
             family,
             reason,
-            doors,
+            listeners,
             gateways: Arc::default(),
             cookies: None,
             link_filter: None,
@@ -117,8 +117,8 @@ impl RealWorld {
 
     /// Sets the additional MQTT listeners (TLS and WebSocket).
     #[must_use]
-    pub fn with_doors(self, doors: &[Door]) -> Self {
-        Self { doors: doors.into(), ..self }
+    pub fn with_listeners(self, listeners: &[MqttListener]) -> Self {
+        Self { listeners: listeners.into(), ..self }
     }
 
     /// Names all addresses for gateways, so that `[::]` can leave IPv4 to another one of them.
@@ -140,13 +140,13 @@ impl RealWorld {
     }
 
     /// Returns the reason why the node is not yet participating in its cluster.
-    pub fn reason(&self) -> Reason {
+    pub fn reason(&self) -> WaitReason {
         self.reason.clone()
     }
 }
 
 /// Returns 32 random bytes from the operating system.
-pub fn draw() -> [u8; 32] {
+pub fn random_bytes() -> [u8; 32] {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("without the system's randomness nothing is safe");
     seed
@@ -167,7 +167,7 @@ impl World for RealWorld {
     }
 
     fn seed(&self) -> [u8; 32] {
-        draw()
+        random_bytes()
     }
 
     async fn bind_datagrams(&self, address: SocketAddr) -> io::Result<UdpSocketBound> {
@@ -186,8 +186,8 @@ impl World for RealWorld {
 
     async fn bind_mqtt(&self, index: usize, address: SocketAddr) -> io::Result<TcpListenerBound> {
         let mut listener = self.bind_listener(address).await?;
-        if let Some(door) = index.checked_sub(1).and_then(|index| self.doors.get(index)) {
-            listener.wrap(door.wrapping.clone());
+        if let Some(extra) = index.checked_sub(1).and_then(|index| self.listeners.get(index)) {
+            listener.wrap(extra.transport.clone());
         }
         Ok(listener)
     }
@@ -208,20 +208,20 @@ impl World for RealWorld {
         Ok(TcpConnection::plain(stream).over(link))
     }
 
-    fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        self.folder.as_ref().map_or(Ok(None), |folder| folder.kept(what))
+    fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+        self.folder.as_ref().map_or(Ok(None), |folder| folder.read_state_file(what))
     }
 
-    fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()> {
+    fn write_state_file(&self, what: StateFile, bytes: Option<&[u8]>) -> io::Result<()> {
         let missing = || io::Error::other("there is no data folder");
-        self.folder.as_ref().ok_or_else(missing)?.keep(what, bytes)
+        self.folder.as_ref().ok_or_else(missing)?.write_state_file(what, bytes)
     }
 
     fn cookie_keys(&self) -> Option<CookieKeys> {
         self.cookies.as_ref()?.keys()
     }
 
-    async fn turn_cookie(&self, step: Step) -> Result<Report, String> {
+    async fn rotate_cookie(&self, step: Step) -> Result<Report, String> {
         let cookies = self.cookies.clone().ok_or("there is no data folder")?;
         let turned = tokio::task::spawn_blocking(move || cookies.turn(&step));
         turned.await.map_err(|error| error.to_string())?
@@ -231,7 +231,7 @@ impl World for RealWorld {
         why.clone_into(&mut self.reason.waiting().text);
     }
 
-    fn told_to_recover(&self) -> Option<bool> {
+    fn recovery_requested(&self) -> Option<bool> {
         self.reason.waiting().recover
     }
 }

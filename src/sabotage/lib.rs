@@ -19,7 +19,7 @@ mod props;
 
 #[cfg(any(test, feature = "sabotage"))]
 pub use planting::{Planted, plant, planted};
-pub use props::{as_hashed, last_answer};
+pub use props::{as_hashed, last_response};
 
 /// Returns whether the given deliberate bug is enabled. Without the feature `sabotage`, the result
 /// is always `false`.

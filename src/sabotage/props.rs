@@ -4,14 +4,14 @@
 #[cfg(any(test, feature = "sabotage"))]
 use std::{any::Any, cell::Cell, cell::RefCell, collections::BTreeMap};
 
-/// Maximum number of answers that [`last_answer`] remembers.
+/// Maximum number of answers that [`last_response`] remembers.
 #[cfg(any(test, feature = "sabotage"))]
-const ANSWERS_MAX: usize = 4_096;
+const RESPONSES_MAX: usize = 4_096;
 
 #[cfg(any(test, feature = "sabotage"))]
 thread_local! {
     static ORDERS: Cell<u32> = const { Cell::new(0) };
-    static ANSWERS: RefCell<BTreeMap<String, Box<dyn Any>>> = const {
+    static RESPONSES: RefCell<BTreeMap<String, Box<dyn Any>>> = const {
         RefCell::new(BTreeMap::new())
     };
 }
@@ -44,19 +44,19 @@ pub fn as_hashed<T>(things: &mut [T]) {
 /// Imitates a cache that returns outdated API responses. Stores a value under a key, and returns
 /// the value that was previously stored under the same key. If nothing was stored under the key
 /// yet, returns the value that was passed in.
-pub fn last_answer<T: Clone + 'static>(asked: String, fresh: T) -> T {
+pub fn last_response<T: Clone + 'static>(request: String, fresh: T) -> T {
     #[cfg(any(test, feature = "sabotage"))]
-    return ANSWERS.with_borrow_mut(|answers| {
-        if answers.len() >= ANSWERS_MAX {
-            answers.clear();
+    return RESPONSES.with_borrow_mut(|responses| {
+        if responses.len() >= RESPONSES_MAX {
+            responses.clear();
         }
-        let before = answers.insert(asked, Box::new(fresh.clone()));
+        let before = responses.insert(request, Box::new(fresh.clone()));
         let before = before.and_then(|before| before.downcast::<T>().ok());
         before.map_or(fresh, |before| *before)
     });
     #[cfg(not(any(test, feature = "sabotage")))]
     {
-        drop(asked);
+        drop(request);
         fresh
     }
 }
@@ -65,7 +65,7 @@ pub fn last_answer<T: Clone + 'static>(asked: String, fresh: T) -> T {
 #[cfg(any(test, feature = "sabotage"))]
 pub(crate) fn forget() {
     ORDERS.set(0);
-    ANSWERS.take();
+    RESPONSES.take();
 }
 
 #[cfg(test)]
@@ -74,9 +74,9 @@ mod tests {
 
     #[test]
     fn an_answer_is_one_behind() {
-        let ask = |fresh| last_answer("how many".to_owned(), fresh);
+        let ask = |fresh| last_response("how many".to_owned(), fresh);
         assert_eq!([ask(1), ask(2), ask(3)], [1, 1, 2]);
-        assert_eq!(last_answer("another".to_owned(), 9), 9);
+        assert_eq!(last_response("another".to_owned(), 9), 9);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::{MqttMessage, MqttSubscription, Qos2State};
 
 /// A reference from a session's queue entry to the event or message to deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub enum Pointer {
+pub enum MessageRef {
     /// A row of the event log, identified by its sequence number.
     #[n(0)]
     Event(#[n(0)] u64),
@@ -26,7 +26,7 @@ pub enum Pointer {
 /// MQTT 5 properties of a message that the broker delivers to a client. These properties depend on
 /// which of the client's subscriptions match the message.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Marks {
+pub struct DeliveryOptions {
     /// The retain flag of the delivered message.
     #[n(0)]
     pub retain: bool,
@@ -40,10 +40,10 @@ pub struct Marks {
 
 /// One entry in the queue of a persistent session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Queued {
+pub struct QueueEntry {
     /// Points to the event or message to deliver to the client.
     #[n(0)]
-    pub pointer: Pointer,
+    pub pointer: MessageRef,
     /// The delivery QoS, which is the lower of the message's QoS and the subscription's QoS. QoS 0
     /// messages are not normally queued; the exception is a message that matches a shared
     /// subscription.
@@ -52,7 +52,7 @@ pub struct Queued {
     /// The MQTT 5 properties to deliver the message with, or `None` if they all have their default
     /// values.
     #[n(2)]
-    pub marks: Option<Box<Marks>>,
+    pub options: Option<Box<DeliveryOptions>>,
 }
 
 /// An MQTT session that can outlive its connection.
@@ -78,7 +78,7 @@ pub struct ClientSession {
     /// The subscriptions of the session. The map key is the topic filter.
     pub subscriptions: OrdMap<String, MqttSubscription>,
     /// The queue of events and messages for the client. The map key is the queue sequence number.
-    pub queue: OrdMap<u64, Queued>,
+    pub queue: OrdMap<u64, QueueEntry>,
     /// The sequence number of the next queue entry. A session never reuses a queue sequence number.
     pub next: u64,
     /// Number of entries that were dropped from the queue, either because the queue was full or
@@ -175,7 +175,7 @@ pub(crate) struct SessionRecord {
     #[n(6)]
     subscriptions: Vec<MqttSubscription>,
     #[n(7)]
-    queue: Vec<(u64, Queued)>,
+    queue: Vec<(u64, QueueEntry)>,
     #[n(8)]
     next: u64,
     #[n(9)]

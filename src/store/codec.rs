@@ -12,7 +12,7 @@ use core::convert::Infallible;
 use minicbor::{Decode, Decoder, Encode};
 
 use crate::limits::ENTRY_BYTES_MAX;
-use crate::{Entry, EventRow, Proposal};
+use crate::{Entry, EventRecord, Proposal};
 
 /// The version of all encodings in this module.
 pub(crate) const VERSION: u8 = 1;
@@ -138,13 +138,13 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry, CodecError> {
 }
 
 /// Encodes a row of the event log.
-pub fn encode_event_row(row: &EventRow) -> Vec<u8> {
-    versioned(row)
+pub fn encode_event_record(record: &EventRecord) -> Vec<u8> {
+    versioned(record)
 }
 
 /// Decodes a row of the event log.
 ///
 /// * Errors: [`CodecError`].
-pub fn decode_event_row(bytes: &[u8]) -> Result<EventRow, CodecError> {
+pub fn decode_event_record(bytes: &[u8]) -> Result<EventRecord, CodecError> {
     read_versioned(bytes)
 }

@@ -16,7 +16,7 @@ use crate::model::{
 };
 use crate::{
     ClusterSettings, Id, ImportedDevice, MemberStatus, MqttMessage, MqttSubscription, MqttWill,
-    Nameplate, Qos2Ack, Qos2Publish, Stamp,
+    NodeIdentity, Qos2Ack, Qos2Publish, Stamp,
 };
 
 /// One Raft log entry, which holds a batch of proposals that the leader appended together.
@@ -53,7 +53,7 @@ pub struct Proposal {
 pub enum Command {
     /// Create the cluster. This command is in the first entry of the log.
     #[n(0)]
-    Found {
+    Bootstrap {
         /// The cluster's identifier, generated at random by the founding node.
         #[n(0)]
         cluster_id: Id,
@@ -74,7 +74,7 @@ pub enum Command {
         /// field can be empty, because the `node` field already names the founder.
         #[n(5)]
         #[cbor(default)]
-        founders: Vec<(NodeId, Nameplate)>,
+        initial_members: Vec<(NodeId, NodeIdentity)>,
         /// The highest feature level (version of the log format and rules) that every founding node
         /// supports. `None` means [`crate::limits::RELEASED_LEVEL`].
         #[n(6)]
@@ -96,7 +96,7 @@ pub enum Command {
         /// The node's key, name and address. A node's name and address can change from one boot to
         /// the next.
         #[n(3)]
-        plate: Option<Nameplate>,
+        identity: Option<NodeIdentity>,
     },
     /// Accept a data frame whose MIC is valid.
     #[n(2)]
@@ -354,7 +354,7 @@ pub enum Command {
     AdmitMember {
         /// Key, name and address of the joining node.
         #[n(0)]
-        plate: Nameplate,
+        identity: NodeIdentity,
         /// The highest feature level that the node's version of Tern supports.
         #[n(1)]
         feature_level: u32,
@@ -401,7 +401,7 @@ pub enum Command {
     /// wall-clock time at the moment of the copy. This command requires a cluster at feature level
     /// 5 or higher.
     #[n(43)]
-    SkipNumbers(#[n(0)] WallTime),
+    SkipFCnts(#[n(0)] WallTime),
     /// A member sends this command when all the uplinks that it buffered have been committed. This
     /// command requires a cluster at feature level 6 or higher.
     #[n(44)]
@@ -471,7 +471,7 @@ pub enum Command {
         merges: u64,
         /// The events, oldest first. They get new sequence numbers.
         #[n(1)]
-        rows: Vec<crate::EventRow>,
+        events: Vec<crate::EventRecord>,
     },
 }
 
@@ -494,7 +494,7 @@ impl Command {
         }
         let receptions = match self {
             Self::AcceptUplink(uplink) => {
-                uplink.starts_anew = false;
+                uplink.f_cnt_reset = false;
                 &mut uplink.receptions
             }
             Self::AcceptJoin(join) => &mut join.receptions,
@@ -503,13 +503,13 @@ impl Command {
                 return;
             }
             Self::PutDeviceProfile(put) => {
-                put.value.kept = None;
+                put.value.unused = None;
                 return;
             }
             _ => return,
         };
         for reception in receptions {
-            reception.untold = None;
+            reception.missing = None;
         }
     }
 }

@@ -54,7 +54,7 @@ pub struct DeviceInfo {
 
 /// One row of the event log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct EventRow {
+pub struct EventRecord {
     /// Position in the event log, counted from 1. The `after=` query parameter of
     /// `GET /api/v1/events` refers to this position.
     #[n(0)]
@@ -77,7 +77,7 @@ pub struct EventRow {
     pub event: Event,
 }
 
-impl EventRow {
+impl EventRecord {
     /// The MQTT topic on which the event is published to applications.
     pub fn topic(&self) -> String {
         let DeviceInfo { application_id, dev_eui, .. } = self.device.as_ref();

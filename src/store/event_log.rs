@@ -18,9 +18,9 @@ pub(crate) struct EventBounds {
     #[n(1)]
     pub(crate) age_micros: u64,
     #[n(2)]
-    pub(crate) piece_bytes: u64,
+    pub(crate) segment_bytes: u64,
     #[n(3)]
-    pub(crate) piece_age_micros: u64,
+    pub(crate) segment_age_micros: u64,
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -32,8 +32,8 @@ impl Default for EventBounds {
         Self {
             bytes: limits::EVENT_BYTES_MAX,
             age_micros: micros(limits::EVENT_AGE_MAX),
-            piece_bytes: limits::EVENT_PIECE_BYTES,
-            piece_age_micros: micros(limits::EVENT_PIECE_AGE),
+            segment_bytes: limits::EVENT_SEGMENT_BYTES,
+            segment_age_micros: micros(limits::EVENT_SEGMENT_AGE),
         }
     }
 }
@@ -68,7 +68,7 @@ impl Clocks {
 
 /// A segment of the event log, that is, a run of rows that are deleted together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-struct Piece {
+struct Segment {
     /// Sequence number of the first row in the segment.
     #[n(0)]
     first: u64,
@@ -91,7 +91,7 @@ struct Piece {
     last_ticks: Option<u64>,
 }
 
-impl Piece {
+impl Segment {
     const fn opened(&self) -> Clocks {
         Clocks { wall: self.opened_at, ticks: self.opened_ticks }
     }
@@ -118,7 +118,7 @@ pub(crate) struct EventLog {
     #[n(3)]
     pub(crate) bytes: u64,
     #[n(4)]
-    pieces: VecDeque<Piece>,
+    segments: VecDeque<Segment>,
     #[n(5)]
     pub(crate) bounds: EventBounds,
 }
@@ -130,7 +130,7 @@ impl Default for EventLog {
             next: 1,
             hash: [0; 32],
             bytes: 0,
-            pieces: VecDeque::new(),
+            segments: VecDeque::new(),
             bounds: EventBounds::default(),
         }
     }
@@ -138,19 +138,19 @@ impl Default for EventLog {
 
 impl EventLog {
     /// Updates the event log's size and hash to include a new row.
-    pub(crate) fn append(&mut self, row: &[u8], now: Clocks) {
-        let bytes = u64::try_from(row.len()).unwrap_or(u64::MAX);
-        self.hash = Sha256::new_with_prefix(self.hash).chain_update(row).finalize().into();
-        let full = |piece: &Piece| {
-            piece.bytes >= self.bounds.piece_bytes
-                || now.micros_since(piece.opened()) >= self.bounds.piece_age_micros
+    pub(crate) fn append(&mut self, record: &[u8], now: Clocks) {
+        let bytes = u64::try_from(record.len()).unwrap_or(u64::MAX);
+        self.hash = Sha256::new_with_prefix(self.hash).chain_update(record).finalize().into();
+        let full = |segment: &Segment| {
+            segment.bytes >= self.bounds.segment_bytes
+                || now.micros_since(segment.opened()) >= self.bounds.segment_age_micros
         };
-        match self.pieces.back_mut() {
-            Some(piece) if !full(piece) => {
-                piece.bytes = piece.bytes.saturating_add(bytes);
-                (piece.last_at, piece.last_ticks) = (now.wall, now.ticks);
+        match self.segments.back_mut() {
+            Some(segment) if !full(segment) => {
+                segment.bytes = segment.bytes.saturating_add(bytes);
+                (segment.last_at, segment.last_ticks) = (now.wall, now.ticks);
             }
-            Some(_) | None => self.pieces.push_back(Piece {
+            Some(_) | None => self.segments.push_back(Segment {
                 first: self.next,
                 bytes,
                 opened_at: now.wall,
@@ -170,14 +170,14 @@ impl EventLog {
     ///   Otherwise returns `None`.
     pub(crate) fn trim(&mut self, now: Clocks) -> Option<u64> {
         let before = self.first;
-        while let (Some(oldest), Some(following)) = (self.pieces.front(), self.pieces.get(1)) {
+        while let (Some(oldest), Some(following)) = (self.segments.front(), self.segments.get(1)) {
             let old = now.micros_since(oldest.last()) > self.bounds.age_micros;
             if !old && self.bytes <= self.bounds.bytes {
                 break;
             }
             self.bytes = self.bytes.saturating_sub(oldest.bytes);
             self.first = following.first;
-            self.pieces.pop_front();
+            self.segments.pop_front();
         }
         (self.first > before).then_some(self.first)
     }
@@ -191,9 +191,9 @@ impl EventLog {
     ///   an age of seven days. An event that is almost seven days old at the upgrade is kept for
     ///   another seven days, or fourteen days in total.
     pub(crate) fn count_ticks_from(&mut self, ticks: u64) {
-        for piece in &mut self.pieces {
-            piece.opened_ticks.get_or_insert(ticks);
-            piece.last_ticks.get_or_insert(ticks);
+        for segment in &mut self.segments {
+            segment.opened_ticks.get_or_insert(ticks);
+            segment.last_ticks.get_or_insert(ticks);
         }
     }
 
@@ -203,11 +203,11 @@ impl EventLog {
     /// been removed. The byte count can therefore be higher than the size of the remaining rows.
     pub(crate) fn forget_below(&mut self, first: u64) {
         self.first = first.clamp(self.first, self.next);
-        while self.pieces.get(1).is_some_and(|following| following.first <= self.first) {
-            let oldest = self.pieces.pop_front();
+        while self.segments.get(1).is_some_and(|following| following.first <= self.first) {
+            let oldest = self.segments.pop_front();
             self.bytes = self.bytes.saturating_sub(oldest.map_or(0, |oldest| oldest.bytes));
         }
-        if let Some(oldest) = self.pieces.front_mut() {
+        if let Some(oldest) = self.segments.front_mut() {
             oldest.first = oldest.first.max(self.first);
         }
     }
@@ -230,8 +230,8 @@ mod tests {
         let bounds = EventBounds {
             bytes: 100,
             age_micros: 1_000_000_000,
-            piece_bytes: 20,
-            piece_age_micros: 60_000_000,
+            segment_bytes: 20,
+            segment_age_micros: 60_000_000,
         };
         EventLog { bounds, ..EventLog::default() }
     }
@@ -268,7 +268,7 @@ mod tests {
         log.append(&[1; 4], apart(0, 10));
         log.append(&[2; 4], apart(90_000, 11));
         log.append(&[3; 4], apart(90_060, 71));
-        assert_eq!(log.pieces.len(), 2, "the third row is a minute younger than the first");
+        assert_eq!(log.segments.len(), 2, "the third row is a minute younger than the first");
         assert_eq!(log.trim(apart(900_000, 1_011)), None);
         assert_eq!(log.trim(apart(0, 1_012)), Some(3), "1,001 s after the last row of the piece");
     }
@@ -300,9 +300,9 @@ mod tests {
 
     #[test]
     fn the_hash_tells_order_and_content() {
-        let hash = |rows: &[&[u8]]| {
+        let hash = |events: &[&[u8]]| {
             let mut log = small();
-            rows.iter().for_each(|row| log.append(row, at(0)));
+            events.iter().for_each(|record| log.append(record, at(0)));
             log.hash
         };
         assert_ne!(hash(&[b"a", b"b"]), hash(&[b"b", b"a"]));

@@ -14,7 +14,7 @@ impl Command {
         matches!(
             self,
             Self::Boot { .. }
-                | Self::SkipNumbers(_)
+                | Self::SkipFCnts(_)
                 | Self::DeleteTenant(_)
                 | Self::DeleteUser(_)
                 | Self::DeleteApiKey(_)

@@ -9,20 +9,20 @@ use crate::state::Core;
 /// What would be lost if a cluster's data were set aside. Displays as a list for operators, such as
 /// `2 gateways, 1 MQTT account`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Holdings {
+pub struct Inventory {
     /// Kinds of objects with their numbers, none of them 0.
     counted: Vec<(usize, &'static str)>,
     uncounted: Vec<&'static str>,
 }
 
-impl Holdings {
+impl Inventory {
     /// Returns whether the cluster is as it was founded.
     pub fn is_empty(&self) -> bool {
         self.counted.is_empty() && self.uncounted.is_empty()
     }
 }
 
-impl fmt::Display for Holdings {
+impl fmt::Display for Inventory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let counted = self.counted.iter().map(|(count, noun)| match count {
             1 => format!("1 {noun}"),
@@ -35,7 +35,7 @@ impl fmt::Display for Holdings {
 
 impl State {
     /// Returns what this cluster holds. The time does not depend on the size of the state.
-    pub fn holdings(&self) -> Holdings {
+    pub fn inventory(&self) -> Inventory {
         // No `..` in these patterns: whoever adds a field must decide whether it counts.
         let Self {
             core,
@@ -58,7 +58,7 @@ impl State {
             events,
             index: _,
         } = self;
-        let (is_first_user, is_first_tenant) = self.is_as_founded();
+        let (is_first_user, is_first_tenant) = self.is_as_bootstrapped();
         let counted = [
             (devices.len(), "device"),
             (gateways.len(), "gateway"),
@@ -78,8 +78,8 @@ impl State {
             (events.first < events.next, "events"),
             (!retired.is_empty(), "frame counters of ended sessions"),
         ];
-        let uncounted = uncounted.into_iter().chain(core.holdings());
-        Holdings {
+        let uncounted = uncounted.into_iter().chain(core.inventory());
+        Inventory {
             counted: counted.into_iter().filter(|(count, _)| *count > 0).collect(),
             uncounted: uncounted.filter_map(|(is_held, text)| is_held.then_some(text)).collect(),
         }
@@ -87,20 +87,20 @@ impl State {
 
     /// Returns whether the only user, and whether the only tenant, is the one from the founding.
     /// Both were created by one log entry, so a replacement of either is the younger of the two.
-    fn is_as_founded(&self) -> (bool, bool) {
+    fn is_as_bootstrapped(&self) -> (bool, bool) {
         let user = self.users.values().next().filter(|_| self.users.len() == 1);
         let tenant = self.tenants.values().next().filter(|_| self.tenants.len() == 1);
         let created = [user.map(|one| one.created_at), tenant.map(|one| one.created_at)];
-        let founded_at = created.into_iter().flatten().min();
+        let bootstrapped_at = created.into_iter().flatten().min();
         (
-            user.is_some_and(|one| one.generation == 0 && Some(one.updated_at) == founded_at),
-            tenant.is_some_and(|one| Some(one.updated_at) == founded_at),
+            user.is_some_and(|one| one.generation == 0 && Some(one.updated_at) == bootstrapped_at),
+            tenant.is_some_and(|one| Some(one.updated_at) == bootstrapped_at),
         )
     }
 }
 
 impl Core {
-    fn holdings(&self) -> [(bool, &'static str); 2] {
+    fn inventory(&self) -> [(bool, &'static str); 2] {
         let Self {
             cluster,
             settings,

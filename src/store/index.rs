@@ -58,13 +58,13 @@ pub(crate) struct Index {
 /// The indexed fields of a device. `Index::device_changed` updates the lookup tables only if one of
 /// these fields has changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DeviceTraits {
+pub(crate) struct IndexedFields {
     application: Id,
     profile: Id,
     addresses: [Option<DevAddr>; 2],
 }
 
-impl DeviceTraits {
+impl IndexedFields {
     pub(crate) fn of(device: &Device) -> Self {
         let address = |session: &Option<mac::DeviceSession>| session.as_ref().map(|s| s.dev_addr);
         Self {
@@ -89,8 +89,8 @@ impl Index {
     pub(crate) fn device_changed(
         &mut self,
         dev_eui: DevEui,
-        before: Option<DeviceTraits>,
-        after: Option<DeviceTraits>,
+        before: Option<IndexedFields>,
+        after: Option<IndexedFields>,
     ) {
         if before == after {
             return;
@@ -129,7 +129,7 @@ impl Index {
         }
     }
 
-    fn slots(traits: DeviceTraits) -> impl Iterator<Item = (DevAddr, SessionSlot)> {
+    fn slots(traits: IndexedFields) -> impl Iterator<Item = (DevAddr, SessionSlot)> {
         let [current, pending] = traits.addresses;
         let current = current.map(|address| (address, SessionSlot::Current));
         current.into_iter().chain(pending.map(|address| (address, SessionSlot::Pending)))

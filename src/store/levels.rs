@@ -41,7 +41,7 @@ pub fn switched_off(level: u32) -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the error for a command that is rejected because it needs feature level `level`.
-pub(crate) fn lacking(level: u32) -> crate::Refusal {
+pub(crate) fn level_too_low(level: u32) -> crate::Refusal {
     crate::Refusal::Invalid(format!("this needs feature level {level}: {FINISH_FIRST}"))
 }
 

@@ -6,7 +6,7 @@
 //!
 //! * [`encode_entry`] and [`decode_entry`] are strict: a node shuts down if it reads a log entry
 //!   that it does not understand.
-//! * [`State::apply`] returns replies ([`Reply`]), event log rows ([`EventRow`]), and the changes
+//! * [`State::apply`] returns replies ([`Reply`]), event log rows ([`EventRecord`]), and the changes
 //!   that the node must act on ([`Change`]). The event rows must be stored together with the index
 //!   of the log entry. A retried request receives the same reply as the first attempt. If the
 //!   command handles a device's uplink, join-request or downlink, the reply is cached in that
@@ -61,27 +61,27 @@ pub use apply::{
 };
 pub use client::{MqttMessage, MqttSubscription, MqttWill, Stamp};
 pub use client_session::{
-    ClientSession, Marks, Pointer, Queued, Retained, StoredMessage, is_shared,
+    ClientSession, DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage, is_shared,
 };
 pub use codec::{
-    CodecError, decode_entry, decode_event_row, encode_entry, encode_event_row, proposal_size,
+    CodecError, decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
 };
 pub use command::{Command, Entry, Proposal, Put};
-pub use event::{DeviceInfo, Event, EventRow, LogCode, LogLevel, TxAckEvent, UpEvent};
-pub use holdings::Holdings;
+pub use event::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent};
+pub use holdings::Inventory;
 pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
 pub use mac::{NodeId, RequestId};
-pub use member::{ClusterSettings, Member, MemberStatus, Nameplate};
+pub use member::{ClusterSettings, Member, MemberStatus, NodeIdentity};
 pub use merge::MergedDevice;
 pub use mqtt_limits::MqttLimit;
 pub use qos2::{Qos2Ack, Qos2Publish, Qos2State};
-pub use read::{Owner, Page};
+pub use read::{OwnerFilter, Page};
 pub use reply::{Refusal, Reply};
 pub use retained::{RetainedDiff, RetainedScan, ScanStep};
 pub use rights::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
 pub use shares::{ShareGroup, ShareStrategy};
-pub use snapshot::{PIECE_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
+pub use snapshot::{CHUNK_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
 pub use state::{Cluster, Parent, State};
 
 #[cfg(test)]

@@ -54,9 +54,9 @@ pub const EVENT_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 pub const EVENT_BYTES_MAX: u64 = 1 << 30;
 /// Size in bytes at which a segment of the event log is full and the next one begins. Event rows
 /// are deleted in whole segments.
-pub const EVENT_PIECE_BYTES: u64 = 4 << 20;
+pub const EVENT_SEGMENT_BYTES: u64 = 4 << 20;
 /// Longest time that one segment of the event log covers.
-pub const EVENT_PIECE_AGE: Duration = Duration::from_secs(3_600);
+pub const EVENT_SEGMENT_AGE: Duration = Duration::from_secs(3_600);
 /// From this feature level on, each persistent MQTT session has its own resource limits. The
 /// cluster then also supports MQTT 5 subscription properties, and honours the session expiry
 /// interval in a DISCONNECT packet.
@@ -100,7 +100,7 @@ pub const ENTRY_STEPS: usize = 5_000;
 /// that leaves the queue without a `txack` or `ack` event gets a `log` event.
 pub const ITEM_OUTCOME_LEVEL: u32 = 10;
 /// From this feature level on, a node that gives up its cluster brings along frame counters,
-/// nonces, sessions and events, and [`crate::Holdings`] decides whether a cluster can dissolve.
+/// nonces, sessions and events, and [`crate::Inventory`] decides whether a cluster can dissolve.
 pub const MERGE_LEVEL: u32 = 10;
 /// Maximum number of devices or events that one command merges.
 pub const MERGE_ITEMS_MAX: usize = 256;
@@ -122,7 +122,7 @@ pub const MQTT_RULES_MAX: usize = 100;
 /// period, the node can come back and deliver the uplinks that it buffered. The value is in
 /// microseconds on the cluster's monotonic clock. After this period, the cluster might reject that
 /// member's buffered uplinks.
-pub const CLEANED_HOLD_MICROS: u64 = 7 * 24 * 3_600 * 1_000_000;
+pub const CLEANED_GRACE_MICROS: u64 = 7 * 24 * 3_600 * 1_000_000;
 /// Maximum number of persistent MQTT sessions.
 pub const CLIENT_SESSIONS_MAX: usize = 10_000;
 /// Maximum number of subscriptions in one persistent session.

@@ -58,7 +58,7 @@ impl MemberStatus {
 /// Key, name and address of a node. The public key identifies the node; its name and address are
 /// only labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Nameplate {
+pub struct NodeIdentity {
     /// X25519 public key.
     #[n(0)]
     #[cbor(with = "minicbor::bytes")]
@@ -86,7 +86,7 @@ pub struct Member {
     /// The node's key, name and address.
     #[n(3)]
     #[cbor(default)]
-    pub plate: Nameplate,
+    pub identity: NodeIdentity,
     /// Status of the member.
     #[n(4)]
     #[cbor(default)]

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use crate::State;
 use crate::model::DeviceKeys;
-use crate::state::RetiredNumbers;
+use crate::state::RetiredFCnts;
 
 /// What the cluster that is given up knows about one DevEUI.
 ///
@@ -35,7 +35,7 @@ pub struct MergedDevice {
     pub last_seen_at: Option<WallTime>,
     /// The downlink frame counters of each DevAddr, also of sessions that have ended.
     #[n(5)]
-    pub(crate) f_cnts: BTreeMap<DevAddr, RetiredNumbers>,
+    pub(crate) f_cnts: BTreeMap<DevAddr, RetiredFCnts>,
 }
 
 impl State {
@@ -59,9 +59,8 @@ impl State {
         let session = device.and_then(|device| device.session.clone());
         let pending_session = device.and_then(|device| device.pending_session.clone());
         let live = session.iter().chain(&pending_session);
-        let mut f_cnts: BTreeMap<DevAddr, RetiredNumbers> = BTreeMap::new();
-        for (dev_addr, one) in live.map(|one| (one.dev_addr, RetiredNumbers::of(one))).chain(ended)
-        {
+        let mut f_cnts: BTreeMap<DevAddr, RetiredFCnts> = BTreeMap::new();
+        for (dev_addr, one) in live.map(|one| (one.dev_addr, RetiredFCnts::of(one))).chain(ended) {
             // `--end-sessions` sets counters to their maximum so that nothing is sent. That is no
             // reason to silence the other cluster.
             if one.n_next < u32::MAX {

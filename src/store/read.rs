@@ -8,7 +8,7 @@ use mac::{DeviceSession, NodeId};
 use mqtt::TopicName;
 
 use crate::Member;
-use crate::client_session::{ClientSession, Pointer, Queued, Retained, StoredMessage};
+use crate::client_session::{ClientSession, MessageRef, QueueEntry, Retained, StoredMessage};
 use crate::index::SessionSlot;
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
@@ -27,7 +27,7 @@ pub struct Page<'a, T> {
 
 /// A filter that selects objects by the tenant or application they belong to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Owner {
+pub enum OwnerFilter {
     /// All objects, regardless of their owner.
     All,
     /// The objects that belong to this tenant.
@@ -364,10 +364,10 @@ impl State {
     /// frames. The home node is the node that most recently reserved NFCntDown values in the
     /// device's current session. If there is no current session, the pending session is used.
     /// Returns `None` if no downlink frame counters of the device are reserved for any node.
-    pub fn home_of(&self, dev_eui: DevEui) -> Option<NodeId> {
+    pub fn owner_of(&self, dev_eui: DevEui) -> Option<NodeId> {
         let device = self.device(dev_eui)?;
         let session = device.session.as_ref().or(device.pending_session.as_ref())?;
-        session.n_f_cnt_down.grant.map(|grant| grant.home)
+        session.n_f_cnt_down.range.map(|range| range.owner)
     }
 
     /// All devices in the order of their identifiers.
@@ -431,19 +431,19 @@ impl State {
     /// One page of the devices whose name or identifier contains `search`.
     pub fn devices_page(
         &self,
-        owner: Owner,
+        owner: OwnerFilter,
         search: &str,
         offset: usize,
         limit: usize,
     ) -> Page<'_, Device> {
         let alias = |device: &Device| Some(device.dev_eui.to_string());
         match owner {
-            Owner::All => page(self.devices(), search, |one| &one.name, alias, offset, limit),
-            Owner::Tenant(id) => {
+            OwnerFilter::All => page(self.devices(), search, |one| &one.name, alias, offset, limit),
+            OwnerFilter::Tenant(id) => {
                 let all = self.applications_of(id).flat_map(|one| self.devices_of(one.id));
                 page(all, search, |one| &one.name, alias, offset, limit)
             }
-            Owner::Application(id) => {
+            OwnerFilter::Application(id) => {
                 page(self.devices_of(id), search, |one| &one.name, alias, offset, limit)
             }
         }
@@ -492,7 +492,7 @@ impl State {
         &self,
         client_id: &str,
         from: u64,
-    ) -> impl Iterator<Item = (u64, Queued)> + '_ {
+    ) -> impl Iterator<Item = (u64, QueueEntry)> + '_ {
         let session = self.client_session(client_id);
         let places = session.into_iter().flat_map(move |session| session.queue.range(from..));
         places
@@ -500,10 +500,10 @@ impl State {
             .map(|(at, place)| (*at, place.clone()))
     }
 
-    pub(crate) fn is_there(&self, pointer: Pointer) -> bool {
+    pub(crate) fn is_there(&self, pointer: MessageRef) -> bool {
         match pointer {
-            Pointer::Event(sequence) => sequence >= self.events.first,
-            Pointer::Message(number) => self.messages.contains_key(&number),
+            MessageRef::Event(sequence) => sequence >= self.events.first,
+            MessageRef::Message(number) => self.messages.contains_key(&number),
         }
     }
 

@@ -22,17 +22,17 @@ use sha2::{Digest as _, Sha256};
 
 use crate::client_session::{ClientSession, Retained, SessionRecord, StoredMessage};
 use crate::event_log::EventLog;
-use crate::index::{DeviceTraits, Index};
+use crate::index::{Index, IndexedFields};
 use crate::limits::ENTRY_BYTES_MAX;
 use crate::member::Member;
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
-use crate::state::{Core, RetiredNumbers};
+use crate::state::{Core, RetiredFCnts};
 use crate::{Id, MqttWill, Reply, State, codec};
 
 /// Minimum size in bytes of every snapshot chunk except the last one.
-pub const PIECE_BYTES: usize = 256 << 10;
+pub const CHUNK_BYTES: usize = 256 << 10;
 
 /// Version of the snapshot format. The first record of every snapshot contains this version.
 const VERSION: u8 = 1;
@@ -40,7 +40,7 @@ const VERSION: u8 = 1;
 /// The current write position in the snapshot: the section, and the last key written in that
 /// section.
 #[derive(Clone, Debug)]
-enum Place {
+enum SnapshotPosition {
     Header,
     Members(Option<NodeId>),
     Tenants(Option<Id>),
@@ -81,7 +81,7 @@ mod section {
     pub(super) const MESSAGE: u8 = 12;
     pub(super) const RETAINED: u8 = 13;
     pub(super) const REPLY: u8 = 14;
-    pub(super) const RETIRED_NUMBERS: u8 = 15;
+    pub(super) const RETIRED_F_CNTS: u8 = 15;
     pub(super) const WILL: u8 = 16;
     pub(super) const SESSION_PART: u8 = 20;
     pub(super) const END: u8 = 255;
@@ -92,9 +92,9 @@ mod section {
 #[derive(Clone, Debug)]
 pub struct SnapshotReader {
     state: State,
-    place: Place,
+    place: SnapshotPosition,
     hasher: Sha256,
-    piece_bytes: usize,
+    chunk_bytes: usize,
 }
 
 fn record<T: Encode<()>>(section: u8, value: &T, out: &mut Vec<u8>) {
@@ -105,18 +105,18 @@ fn record<T: Encode<()>>(section: u8, value: &T, out: &mut Vec<u8>) {
 
 /// A buffer for one snapshot chunk. The chunk is considered full when it reaches a given size in
 /// bytes.
-struct Piece {
+struct Chunk {
     bytes: Vec<u8>,
     full: usize,
 }
 
-impl Piece {
+impl Chunk {
     fn is_full(&self) -> bool {
         self.bytes.len() >= self.full
     }
 }
 
-/// Writes the entries of `map` to the snapshot chunk `piece` in key order, until the chunk is full.
+/// Writes the entries of `map` to the snapshot chunk `chunk` in key order, until the chunk is full.
 /// Starts with the first key that is greater than `after`.
 ///
 /// * If the chunk fills up, returns the last key that was written. If the end of the map is reached
@@ -124,13 +124,13 @@ impl Piece {
 fn fill<K: Ord + Clone, V>(
     map: &OrdMap<K, V>,
     after: Option<K>,
-    piece: &mut Piece,
+    chunk: &mut Chunk,
     mut write: impl FnMut(&K, &V, &mut Vec<u8>),
 ) -> Option<K> {
     let from = after.map_or(Bound::Unbounded, Bound::Excluded);
     for (key, value) in map.range((from, Bound::Unbounded)) {
-        write(key, value, &mut piece.bytes);
-        if piece.is_full() {
+        write(key, value, &mut chunk.bytes);
+        if chunk.is_full() {
             return Some(key.clone());
         }
     }
@@ -143,138 +143,193 @@ fn fill_values<K: Ord + Clone, V: Encode<()>>(
     map: &OrdMap<K, Arc<V>>,
     after: Option<K>,
     section: u8,
-    piece: &mut Piece,
+    chunk: &mut Chunk,
 ) -> Option<K> {
-    fill(map, after, piece, |_, value, out| record(section, value.as_ref(), out))
+    fill(map, after, chunk, |_, value, out| record(section, value.as_ref(), out))
 }
 
-/// Writes the key-value pairs of `map` to the snapshot chunk `piece` in key order, until the chunk
+/// Writes the key-value pairs of `map` to the snapshot chunk `chunk` in key order, until the chunk
 /// is full.
 fn fill_pairs<K: Ord + Clone + Encode<()>, V: Encode<()>>(
     map: &OrdMap<K, V>,
     after: Option<K>,
     section: u8,
-    piece: &mut Piece,
+    chunk: &mut Chunk,
 ) -> Option<K> {
-    fill(map, after, piece, |key, value, out| record(section, &(key, value), out))
+    fill(map, after, chunk, |key, value, out| record(section, &(key, value), out))
 }
 
 impl SnapshotReader {
     /// Returns the next snapshot chunk, or `None` if all chunks have been returned.
-    pub fn next_piece(&mut self) -> Option<Vec<u8>> {
-        let mut piece = Piece { bytes: Vec::new(), full: self.piece_bytes };
-        while !piece.is_full() {
-            if matches!(self.place, Place::End) {
-                self.hasher.update(&piece.bytes);
+    pub fn next_chunk(&mut self) -> Option<Vec<u8>> {
+        let mut chunk = Chunk { bytes: Vec::new(), full: self.chunk_bytes };
+        while !chunk.is_full() {
+            if matches!(self.place, SnapshotPosition::End) {
+                self.hasher.update(&chunk.bytes);
                 let hash: [u8; 32] = self.hasher.clone().finalize().into();
-                record(section::END, &minicbor::bytes::ByteArray::from(hash), &mut piece.bytes);
-                self.place = Place::Done;
-                return Some(piece.bytes);
+                record(section::END, &minicbor::bytes::ByteArray::from(hash), &mut chunk.bytes);
+                self.place = SnapshotPosition::Done;
+                return Some(chunk.bytes);
             }
-            if matches!(self.place, Place::Done) {
+            if matches!(self.place, SnapshotPosition::Done) {
                 return None;
             }
-            self.place = self.write_some(&mut piece);
+            self.place = self.write_some(&mut chunk);
         }
-        self.hasher.update(&piece.bytes);
-        Some(piece.bytes)
+        self.hasher.update(&chunk.bytes);
+        Some(chunk.bytes)
     }
 
-    /// Sets the minimum size of a snapshot chunk. The default is [`PIECE_BYTES`].
+    /// Sets the minimum size of a snapshot chunk. The default is [`CHUNK_BYTES`].
     ///
-    /// * `bytes`: the chunk size, from 1 to [`PIECE_BYTES`]. Values outside this range are clamped.
+    /// * `bytes`: the chunk size, from 1 to [`CHUNK_BYTES`]. Values outside this range are clamped.
     #[must_use]
-    pub fn in_pieces_of(self, bytes: usize) -> Self {
-        Self { piece_bytes: bytes.clamp(1, PIECE_BYTES), ..self }
+    pub fn in_chunks_of(self, bytes: usize) -> Self {
+        Self { chunk_bytes: bytes.clamp(1, CHUNK_BYTES), ..self }
     }
 
-    /// Appends records to the snapshot chunk `piece`. Stops when the chunk is full, or at the end
+    /// Appends records to the snapshot chunk `chunk`. Stops when the chunk is full, or at the end
     /// of the current snapshot section (such as users or devices).
     #[expect(clippy::too_many_lines, reason = "one arm a section")]
-    fn write_some(&self, piece: &mut Piece) -> Place {
+    fn write_some(&self, chunk: &mut Chunk) -> SnapshotPosition {
         let state = &self.state;
         macro_rules! section {
             ($fill:ident, $map:ident, $number:ident, $after:ident, $here:ident, $next:expr) => {
-                match $fill(&state.$map, $after.clone(), section::$number, piece) {
-                    Some(key) => Place::$here(Some(key)),
+                match $fill(&state.$map, $after.clone(), section::$number, chunk) {
+                    Some(key) => SnapshotPosition::$here(Some(key)),
                     None => $next,
                 }
             };
         }
         match &self.place {
-            Place::Header => {
-                record(section::HEADER, &(VERSION, &state.core, &state.events), &mut piece.bytes);
-                Place::Members(None)
+            SnapshotPosition::Header => {
+                record(section::HEADER, &(VERSION, &state.core, &state.events), &mut chunk.bytes);
+                SnapshotPosition::Members(None)
             }
-            Place::Members(after) => {
-                section!(fill_pairs, members, MEMBER, after, Members, Place::Tenants(None))
+            SnapshotPosition::Members(after) => {
+                section!(
+                    fill_pairs,
+                    members,
+                    MEMBER,
+                    after,
+                    Members,
+                    SnapshotPosition::Tenants(None)
+                )
             }
-            Place::Tenants(after) => {
-                section!(fill_values, tenants, TENANT, after, Tenants, Place::TenantUsers(None))
+            SnapshotPosition::Tenants(after) => {
+                section!(
+                    fill_values,
+                    tenants,
+                    TENANT,
+                    after,
+                    Tenants,
+                    SnapshotPosition::TenantUsers(None)
+                )
             }
-            Place::TenantUsers(after) => {
-                let next = Place::Users(None);
+            SnapshotPosition::TenantUsers(after) => {
+                let next = SnapshotPosition::Users(None);
                 section!(fill_pairs, tenant_users, TENANT_USER, after, TenantUsers, next)
             }
-            Place::Users(after) => {
-                section!(fill_values, users, USER, after, Users, Place::ApiKeys(None))
+            SnapshotPosition::Users(after) => {
+                section!(fill_values, users, USER, after, Users, SnapshotPosition::ApiKeys(None))
             }
-            Place::ApiKeys(after) => {
-                section!(fill_values, api_keys, API_KEY, after, ApiKeys, Place::MqttAccounts(None))
+            SnapshotPosition::ApiKeys(after) => {
+                section!(
+                    fill_values,
+                    api_keys,
+                    API_KEY,
+                    after,
+                    ApiKeys,
+                    SnapshotPosition::MqttAccounts(None)
+                )
             }
-            Place::MqttAccounts(after) => {
-                let next = Place::Applications(None);
+            SnapshotPosition::MqttAccounts(after) => {
+                let next = SnapshotPosition::Applications(None);
                 section!(fill_values, mqtt_accounts, MQTT_ACCOUNT, after, MqttAccounts, next)
             }
-            Place::Applications(after) => {
-                let next = Place::DeviceProfiles(None);
+            SnapshotPosition::Applications(after) => {
+                let next = SnapshotPosition::DeviceProfiles(None);
                 section!(fill_values, applications, APPLICATION, after, Applications, next)
             }
-            Place::DeviceProfiles(after) => {
-                let next = Place::Devices(None);
+            SnapshotPosition::DeviceProfiles(after) => {
+                let next = SnapshotPosition::Devices(None);
                 section!(fill_values, device_profiles, DEVICE_PROFILE, after, DeviceProfiles, next)
             }
-            Place::Devices(after) => {
-                section!(fill_values, devices, DEVICE, after, Devices, Place::Gateways(None))
+            SnapshotPosition::Devices(after) => {
+                section!(
+                    fill_values,
+                    devices,
+                    DEVICE,
+                    after,
+                    Devices,
+                    SnapshotPosition::Gateways(None)
+                )
             }
-            Place::Gateways(after) => {
-                let next = Place::ClientSessions(None);
+            SnapshotPosition::Gateways(after) => {
+                let next = SnapshotPosition::ClientSessions(None);
                 section!(fill_values, gateways, GATEWAY, after, Gateways, next)
             }
-            Place::ClientSessions(after) => {
-                let key = fill(&state.client_sessions, after.clone(), piece, |_, session, out| {
+            SnapshotPosition::ClientSessions(after) => {
+                let key = fill(&state.client_sessions, after.clone(), chunk, |_, session, out| {
                     let session = session_parts::head(state, session);
                     record(section::CLIENT_SESSION, &session, out);
                 });
-                key.map_or(Place::Messages(None), |key| Place::ClientSessions(Some(key)))
+                key.map_or(SnapshotPosition::Messages(None), |key| {
+                    SnapshotPosition::ClientSessions(Some(key))
+                })
             }
-            Place::Messages(after) => {
-                let key = fill(&state.messages, *after, piece, |number, message, out| {
+            SnapshotPosition::Messages(after) => {
+                let key = fill(&state.messages, *after, chunk, |number, message, out| {
                     record(section::MESSAGE, &(number, message.as_ref()), out);
                 });
-                key.map_or(Place::Retained(None), |key| Place::Messages(Some(key)))
+                key.map_or(SnapshotPosition::Retained(None), |key| {
+                    SnapshotPosition::Messages(Some(key))
+                })
             }
-            Place::Retained(after) => {
-                section!(fill_values, retained, RETAINED, after, Retained, Place::Replies(None))
+            SnapshotPosition::Retained(after) => {
+                section!(
+                    fill_values,
+                    retained,
+                    RETAINED,
+                    after,
+                    Retained,
+                    SnapshotPosition::Replies(None)
+                )
             }
-            Place::Replies(after) => {
-                let key = fill(&state.replies, *after, piece, |number, (request, reply), out| {
+            SnapshotPosition::Replies(after) => {
+                let key = fill(&state.replies, *after, chunk, |number, (request, reply), out| {
                     record(section::REPLY, &(number, request, reply.as_ref()), out);
                 });
-                key.map_or(Place::Retired(None), |key| Place::Replies(Some(key)))
+                key.map_or(SnapshotPosition::Retired(None), |key| {
+                    SnapshotPosition::Replies(Some(key))
+                })
             }
-            Place::Retired(after) => {
-                section!(fill_pairs, retired, RETIRED_NUMBERS, after, Retired, Place::Wills(None))
+            SnapshotPosition::Retired(after) => {
+                section!(
+                    fill_pairs,
+                    retired,
+                    RETIRED_F_CNTS,
+                    after,
+                    Retired,
+                    SnapshotPosition::Wills(None)
+                )
             }
-            Place::Wills(after) => {
-                section!(fill_values, wills, WILL, after, Wills, Place::SessionParts(None))
+            SnapshotPosition::Wills(after) => {
+                section!(
+                    fill_values,
+                    wills,
+                    WILL,
+                    after,
+                    Wills,
+                    SnapshotPosition::SessionParts(None)
+                )
             }
-            Place::SessionParts(after) => {
-                let at = session_parts::fill(state, after.clone(), piece);
-                at.map_or(Place::End, |at| Place::SessionParts(Some(at)))
+            SnapshotPosition::SessionParts(after) => {
+                let at = session_parts::fill(state, after.clone(), chunk);
+                at.map_or(SnapshotPosition::End, |at| SnapshotPosition::SessionParts(Some(at)))
             }
-            Place::End => Place::End,
-            Place::Done => Place::Done,
+            SnapshotPosition::End => SnapshotPosition::End,
+            SnapshotPosition::Done => SnapshotPosition::Done,
         }
     }
 }
@@ -283,7 +338,7 @@ impl Iterator for SnapshotReader {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
-        self.next_piece()
+        self.next_chunk()
     }
 }
 
@@ -337,12 +392,12 @@ impl SnapshotBuilder {
     /// Reads the next chunk of the snapshot.
     ///
     /// * Errors: [`SnapshotError`]. The builder must not be used after an error.
-    pub fn feed(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
-        if piece.len() > PIECE_BYTES + 2 * ENTRY_BYTES_MAX {
-            return Err(SnapshotError::TooLong { bytes: piece.len() });
+    pub fn feed(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
+        if chunk.len() > CHUNK_BYTES + 2 * ENTRY_BYTES_MAX {
+            return Err(SnapshotError::TooLong { bytes: chunk.len() });
         }
-        let mut decoder = Decoder::new(piece);
-        while decoder.position() < piece.len() {
+        let mut decoder = Decoder::new(chunk);
+        while decoder.position() < chunk.len() {
             let start = decoder.position();
             let head = decoder.array().map_err(unknown)?;
             let section = decoder.u8().map_err(unknown)?;
@@ -356,13 +411,13 @@ impl SnapshotBuilder {
             if section == section::END {
                 let hash = decoder.bytes().map_err(unknown)?;
                 let whole = hash == self.hasher.clone().finalize().as_slice();
-                if !whole || decoder.position() != piece.len() {
+                if !whole || decoder.position() != chunk.len() {
                     return Err(SnapshotError::NotWhole);
                 }
                 return Ok(());
             }
             self.take(section, &mut decoder).map_err(unknown)?;
-            let read = piece.get(start..decoder.position()).unwrap_or_default();
+            let read = chunk.get(start..decoder.position()).unwrap_or_default();
             self.hasher.update(read);
         }
         Ok(())
@@ -445,9 +500,9 @@ impl SnapshotBuilder {
                 let (number, request, reply): (u64, RequestId, Reply) = decoder.decode()?;
                 state.replies.insert(number, (request, Arc::new(reply)));
             }
-            section::RETIRED_NUMBERS => {
-                let (key, numbers): ((DevEui, DevAddr), RetiredNumbers) = decoder.decode()?;
-                state.retired.insert(key, numbers);
+            section::RETIRED_F_CNTS => {
+                let (key, f_cnts): ((DevEui, DevAddr), RetiredFCnts) = decoder.decode()?;
+                state.retired.insert(key, f_cnts);
             }
             section::WILL => {
                 let will: Arc<MqttWill> = shared(decoder)?;
@@ -492,7 +547,7 @@ impl Index {
         state.device_profiles.values().for_each(|profile| index.profile_added(profile));
         state.gateways.values().for_each(|gateway| index.gateway_added(gateway));
         for device in state.devices.values() {
-            index.device_changed(device.dev_eui, None, Some(DeviceTraits::of(device)));
+            index.device_changed(device.dev_eui, None, Some(IndexedFields::of(device)));
             index.device_named(None, Some(device));
         }
         for (number, (request, _)) in &state.replies {
@@ -525,9 +580,9 @@ impl State {
         }
         SnapshotReader {
             state,
-            place: Place::Header,
+            place: SnapshotPosition::Header,
             hasher: Sha256::new(),
-            piece_bytes: PIECE_BYTES,
+            chunk_bytes: CHUNK_BYTES,
         }
     }
 
@@ -538,7 +593,7 @@ impl State {
     #[must_use]
     pub fn state_hash(&self) -> [u8; 32] {
         let mut reader = self.snapshot();
-        while reader.next_piece().is_some() {}
+        while reader.next_chunk().is_some() {}
         reader.hasher.finalize().into()
     }
 }

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use crate::client_session::{ClientSession, Retained, StoredMessage};
 use crate::event_log::EventLog;
 use crate::index::Index;
-use crate::member::{ClusterSettings, Member, Nameplate};
+use crate::member::{ClusterSettings, Member, NodeIdentity};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
@@ -42,7 +42,7 @@ pub struct Parent {
     pub id: Id,
     /// The public key, name and address of each node that belonged to the old cluster.
     #[n(1)]
-    pub nodes: Vec<Nameplate>,
+    pub nodes: Vec<NodeIdentity>,
 }
 
 /// The single-valued fields of the replicated state, such as clocks, counters and settings. The
@@ -97,7 +97,7 @@ pub(crate) struct Core {
     /// copied. Tern estimates when a data folder was copied from the last cluster timestamp saved
     /// in the folder. If nodes have booted from several copied data folders, this field records
     /// when the newest copy was made. The field is `None` if no node has ever booted from a copied
-    /// data folder. See [`crate::Command::SkipNumbers`].
+    /// data folder. See [`crate::Command::SkipFCnts`].
     #[n(10)]
     pub(crate) copied_at: Option<WallTime>,
     /// The cluster-wide settings; `None` if no operator has ever changed them.
@@ -114,7 +114,7 @@ pub(crate) struct Core {
 /// The downlink frame counters of a session that has ended. The counters are saved because a later
 /// session might use the same keys, and must then not reuse a counter value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct RetiredNumbers {
+pub(crate) struct RetiredFCnts {
     /// The lowest unreserved NFCntDown value. Any lower NFCntDown value might already have been
     /// used in a downlink.
     #[n(0)]
@@ -147,7 +147,7 @@ pub struct State {
     pub(crate) device_profiles: OrdMap<Id, Arc<DeviceProfile>>,
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
-    pub(crate) retired: OrdMap<(DevEui, DevAddr), RetiredNumbers>,
+    pub(crate) retired: OrdMap<(DevEui, DevAddr), RetiredFCnts>,
     pub(crate) client_sessions: OrdMap<String, Arc<ClientSession>>,
     pub(crate) messages: OrdMap<u64, Arc<StoredMessage>>,
     pub(crate) retained: OrdMap<String, Arc<Retained>>,

@@ -21,7 +21,7 @@ type Node = u64;
 
 /// One subscription, as the trie stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct SubscriptionOptions {
     /// QoS, 0..=2.
     pub(crate) qos: u8,
     /// If `true`, the client does not receive its own messages through this subscription.
@@ -50,7 +50,7 @@ pub(crate) struct Subscriptions {
     /// For each node of the trie, holds the parent, the topic filter segment and a reference count.
     /// The reference count is the trie node's number of children plus its number of subscribers.
     nodes: OrdMap<Node, (Node, String, u32)>,
-    subscribers: OrdMap<(Node, String), Wanted>,
+    subscribers: OrdMap<(Node, String), SubscriptionOptions>,
     last: Node,
 }
 
@@ -86,7 +86,7 @@ impl Subscriptions {
                 Some(child) => *child,
                 None => {
                     self.last += 1;
-                    self.hold(node);
+                    self.add_ref(node);
                     self.nodes.insert(self.last, (node, level.to_owned(), 0));
                     self.children.insert(key, self.last);
                     self.last
@@ -94,9 +94,9 @@ impl Subscriptions {
             };
         }
         let MqttSubscription { qos, no_local, retain_as_published, identifier, .. } = *wanted;
-        let wanted = Wanted { qos, no_local, retain_as_published, identifier };
+        let wanted = SubscriptionOptions { qos, no_local, retain_as_published, identifier };
         if self.subscribers.insert((node, client_id.to_owned()), wanted).is_none() {
-            self.hold(node);
+            self.add_ref(node);
         }
     }
 
@@ -112,7 +112,7 @@ impl Subscriptions {
         }
     }
 
-    fn hold(&mut self, node: Node) {
+    fn add_ref(&mut self, node: Node) {
         if let Some((_, _, holders)) = self.nodes.get_mut(&node) {
             *holders += 1;
         }

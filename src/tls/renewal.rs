@@ -13,7 +13,7 @@ use super::pem::pem_text;
 use super::server::{BadFile, Tls, TlsFiles};
 
 /// Interval at which the PEM files are polled for changes.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// A hash of each PEM file, or `None` for a file that cannot be read.
 type Contents = [Option<[u8; 32]>; 3];
@@ -47,8 +47,8 @@ impl Tls {
         let mut watcher = Watcher { tls: self.clone(), seen, tried, expiry: None };
         let watch = move || {
             loop {
-                watcher.look();
-                std::thread::sleep(LOOK_EVERY);
+                watcher.check();
+                std::thread::sleep(CHECK_EVERY);
             }
         };
         std::thread::Builder::new().name("certificates".into()).spawn(watch).map(drop)
@@ -56,7 +56,7 @@ impl Tls {
 }
 
 impl Watcher {
-    fn look(&mut self) {
+    fn check(&mut self) {
         let now = contents(self.tls.files());
         // A certificate renewal writes several files, so reload only after two consecutive polls
         // have found the same contents.

@@ -42,7 +42,7 @@ fn clock_set_after_the_start() {
     site.join(dev_eui);
     assert!(subscribe(&["-E"]).status.success(), "a session that waits");
     let send = |payload: &'static str| {
-        site.field.send(dev_eui, AppUplink::confirmed(2, payload)).unwrap();
+        site.fleet.send(dev_eui, AppUplink::confirmed(2, payload)).unwrap();
         assert!(site.done(), "{payload} is acknowledged");
     };
     send("before");

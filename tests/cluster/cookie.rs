@@ -6,10 +6,10 @@ use std::net::TcpStream;
 
 use serde_json::json;
 use tests::fleet::FleetConfig;
-use tests::insider::{Hello, Insider, cookie_key, handshake, portion};
+use tests::insider::{Hello, PeerClient, cookie_key, handshake, portion};
 use tests::{Tern, eventually};
 
-use super::kills::Stage;
+use super::kills::Fixture;
 use super::{COOKIE, SOON, cluster_of, joined, members_are, name, prepared, refused, reproduce};
 
 const NEW: &str = "Zk83hQw1Lr6Vb0Ty5Nc9Xm2Js7Df4Gp8Ua1Eo6Ri3Ky";
@@ -56,19 +56,19 @@ fn a_rotation_under_load_loses_nothing_and_shuts_out_the_old_cookie() {
         rate: 25,
         confirmed_each: 5,
     };
-    let stage = Stage::with_load(nodes, config);
-    let (n1, n2) = (&stage.nodes[0], &stage.nodes[1]);
-    stage.wait_delivered(10);
+    let fixture = Fixture::with_load(nodes, config);
+    let (n1, n2) = (&fixture.nodes[0], &fixture.nodes[1]);
+    fixture.wait_delivered(10);
     let said = refused(n2, &ROTATE);
     assert!(said.contains("--file") && said.contains(&name(3)), "a setting: {said}");
-    let mut caller = Insider::knock(n1.peers(), &cookie_key(COOKIE, "tern"));
+    let mut caller = PeerClient::connect(n1.peers(), &cookie_key(COOKIE, "tern"));
     assert!(caller.greet(&Hello::default()).unwrap().0);
     let done = n2.json(&[&ROTATE[..], &["--file", &file_with(NEW, n2)]].concat());
     assert_eq!(done["outdatedSettings"].as_array().unwrap().len(), 3, "{done}");
     // These bytes encode a request that asks whether the node is alive.
-    assert_eq!(caller.ask(1, &[0x82, 0x00, 0x80]), None, "an open connection ends");
-    stage.wait_delivered(25);
-    for node in &stage.nodes {
+    assert_eq!(caller.request(1, &[0x82, 0x00, 0x80]), None, "an open connection ends");
+    fixture.wait_delivered(25);
+    for node in &fixture.nodes {
         assert!(!answers(node, COOKIE) && answers(node, NEW));
         let storage = std::fs::read(node.data().join("tern.redb")).unwrap();
         assert!(!String::from_utf8_lossy(&storage).contains(NEW) && !node.log().contains(NEW));
@@ -78,7 +78,7 @@ fn a_rotation_under_load_loses_nothing_and_shuts_out_the_old_cookie() {
     std::fs::write(&phrase, "correct horse").unwrap();
     let arguments = [file.to_str().unwrap(), "--passphrase-file", phrase.to_str().unwrap()];
     n1.ok(&[&["backup"], &arguments[..]].concat());
-    stage.close("a rotation of the cookie");
+    fixture.close("a rotation of the cookie");
     let restored = prepared(4);
     restored.ok(&[&["restore"], &arguments[..]].concat());
     assert_eq!(stored(&restored), NEW, "a backup has the current cookie");
@@ -112,11 +112,11 @@ fn a_rotation_survives_kills_after_each_phase_and_is_finished_by_another_member(
     let new = stored(&nodes[0]);
     let status = nodes[0].json(&["cluster", "status"]);
     let cluster: store::Id = status["clusterId"].as_str().unwrap().parse().unwrap();
-    let mut caller = Insider::knock(nodes[0].peers(), &cookie_key(COOKIE, "tern"));
+    let mut caller = PeerClient::connect(nodes[0].peers(), &cookie_key(COOKIE, "tern"));
     assert!(caller.greet(&Hello { cluster: Some(cluster.0), ..Hello::default() }).unwrap().0);
     // Ask the node how far it has got with the cookie rotation. The request is encoded by hand. The
     // expected response is "not ready".
-    let answer = caller.ask(1, &[0x82, 0x18, 60, 0x81, 0x82, 0x00, 0x80]).unwrap();
+    let answer = caller.request(1, &[0x82, 0x18, 60, 0x81, 0x82, 0x00, 0x80]).unwrap();
     assert_eq!(answer, [0x82, 0x01, 0x81, 0x82, 0x03, 0x80], "only members learn the new cookie");
     let advice = status["advice"].to_string();
     assert!(advice.contains("rotation of the cookie is unfinished"), "{advice}");

@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use mqtt::{ClientConfig, Publish, Qos, Version};
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 use tests::traffic::{self, GATEWAY, TrafficConfig};
 use tests::{Tern, eventually};
 
@@ -48,7 +48,7 @@ fn member(node: &Tern, number: u8) -> serde_json::Value {
 }
 
 /// Checks that the node has logged this reason once, counts it, and shows it to the doctor.
-fn tells_of(node: &Tern, reason: &str, words: &str) {
+fn reports(node: &Tern, reason: &str, words: &str) {
     let sample = format!("tern_dropped_total{{reason=\"{reason}\"}} ");
     eventually(&sample, SOON, || node.get("/metrics")?.1.contains(&sample).then_some(()));
     assert_eq!(node.log().matches(reason).count(), 1, "{}", node.log());
@@ -109,7 +109,7 @@ fn a_lost_majority_and_the_buffered_frame_of_a_deleted_device_are_told() {
     assert_eq!(nodes[1].call("DELETE", &format!("/api/devices/{device}"), "").0, 200);
     nodes[0].signal("CONT");
     members_are(&nodes[0], &[1, 2, 3]);
-    tells_of(&nodes[0], "uplink_device_gone", &device);
+    reports(&nodes[0], "uplink_device_gone", &device);
     assert!(has_logged(&nodes[0], "the majority of the cluster is back").is_some());
 }
 
@@ -121,16 +121,16 @@ fn messages_beyond_the_bound_of_a_session_are_told() {
     let account = node.json(&["mqtt-user", "add", "app", "--rule", "allow all #"]);
     let password = account["password"].as_str().unwrap();
     let client = |id: &str| ClientConfig::new(Version::V5, id).account("app", password);
-    let mut away = Talker::connect(node.mqtt(), &client("away").persistent(600));
+    let mut away = MqttClient::connect(node.mqtt(), &client("away").persistent(600));
     away.subscribe("data", Qos::AtLeastOnce).unwrap();
     drop(away);
-    let mut source = Talker::connect(node.mqtt(), &client("source"));
+    let mut source = MqttClient::connect(node.mqtt(), &client("source"));
     for _ in 0..21 {
         let publish = Publish::new("data".parse().unwrap(), vec![0; 900_000]);
         source.send(publish, Qos::AtLeastOnce).unwrap();
     }
-    tells_of(&node, "session_queue_full", "app/away");
+    reports(&node, "session_queue_full", "app/away");
     let topic = format!("application/{}/device/0101010101010101/command/down", store::Id([1; 16]));
     source.publish(&topic, "no JSON", Qos::AtLeastOnce).unwrap();
-    tells_of(&node, "message_refused", "0101010101010101");
+    reports(&node, "message_refused", "0101010101010101");
 }

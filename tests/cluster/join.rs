@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tests::relay::{Relay, Trick, Way};
+use tests::relay::{Direction, Proxy, Tamper};
 use tests::{Tern, eventually};
 
 use super::{
@@ -302,12 +302,12 @@ fn a_join_succeeds_when_the_answer_to_the_invitation_is_lost() {
     reproduce("join::a_join_succeeds_when_the_answer_to_the_invitation_is_lost");
     let [n1, n2] = singles();
     add_device(&n1, DEVICE);
-    let relay = Relay::start(([127, 0, 0, 1], 0).into(), n2.peers());
+    let proxy = Proxy::start(([127, 0, 0, 1], 0).into(), n2.peers());
     // The first two messages of `n2` are its half of the handshake and its greeting.
-    relay.meddle(Way::Down, 2, Trick::Omit);
-    let said = n1.ok(&["cluster", "join", &relay.address().to_string()]);
+    proxy.tamper(Direction::Down, 2, Tamper::Omit);
+    let said = n1.ok(&["cluster", "join", &proxy.address().to_string()]);
     assert!(said.starts_with("Join the cluster successfully.\n"), "{said}");
-    assert_eq!(relay.meddled(), [0]);
+    assert_eq!(proxy.meddled(), [0]);
     members_are(&n1, &[1, 2]);
     devices_are(&n2, &[DEVICE]);
 }

@@ -48,7 +48,7 @@ const fn devices(rate: u32) -> u32 {
 }
 
 /// The test fixture: the running nodes, the simulated gateways and devices, and an MQTT subscriber.
-pub(super) struct Stage {
+pub(super) struct Fixture {
     pub(super) nodes: Vec<Tern>,
     pub(super) fleet: Fleet,
     subscriber: Subscriber,
@@ -94,7 +94,7 @@ fn nodes(count: u8) -> Vec<Tern> {
     nodes
 }
 
-impl Stage {
+impl Fixture {
     fn new(count: u8, rate: u32, copies: u32) -> Self {
         Self::with_devices(count, rate, copies, devices(rate))
     }
@@ -153,11 +153,11 @@ impl Stage {
         // A paused process keeps its connections open, so the client needs short timeouts to detect
         // that the node has stopped responding.
         client.connect.keep_alive_secs = 2;
-        client.answer_timeout = Duration::from_secs(2);
+        client.response_timeout = Duration::from_secs(2);
         let brokers = nodes.iter().map(Tern::mqtt).collect();
         let fleet = Fleet::start(config);
         let subscriber =
-            Subscriber::roaming(brokers, client, &account.topic, sink(fleet.witness(), read));
+            Subscriber::roaming(brokers, client, &account.topic, sink(fleet.event_sink(), read));
         Self { nodes, fleet, subscriber, devices, outages: Vec::new(), _balancer: None }
     }
 
@@ -258,14 +258,14 @@ impl Stage {
         unavailability(uplinks, &self.outages);
         let latencies = uplinks.iter().filter_map(|one| one.delivered?.checked_sub(one.due));
         println!("  event      {}", quantiles(latencies.collect()));
-        println!("  numbers    {} downlink numbers, none used twice", ledger.numbers.len());
+        println!("  numbers    {} downlink numbers, none used twice", ledger.f_cnts.len());
         println!("  gateways   {} moves to another node", ledger.moves);
         let show: Vec<_> = lost.iter().take(2).collect();
         assert!(lost.is_empty(), "{} uplinks are lost: {show:#?}\n{:#?}", lost.len(), self.outages);
     }
 }
 
-impl Stage {
+impl Fixture {
     /// Splits the undelivered uplinks into two lists by looking them up in the nodes' event logs.
     /// The first list holds the uplinks that are in every node's event log, and the second list
     /// holds the rest. An uplink that reached the event log is not considered lost, even if the
@@ -402,22 +402,22 @@ fn leaders_die_under_load() {
     reproduce("kills::leaders_die_under_load");
     let (kills, rate) = (number("TERN_KILLS", 2), number("TERN_RATE", RATE));
     let copies = number("TERN_COPIES", 2);
-    let mut stage = Stage::new(3, rate, copies);
-    stage.wait_delivered(rate);
+    let mut fixture = Fixture::new(3, rate, copies);
+    fixture.wait_delivered(rate);
     let mut alive = 0;
     for kill in 0..kills {
-        let leader = stage.leader(alive);
+        let leader = fixture.leader(alive);
         // Each outage has a different length. The step of 377 ms is deliberately not a round
         // number, so that each kill interrupts the nodes at a different point in their work.
-        stage.kill(leader, Duration::from_millis(500 + u64::from(kill) * 377 % 2_500));
-        let outage = stage.outages.last().unwrap();
+        fixture.kill(leader, Duration::from_millis(500 + u64::from(kill) * 377 % 2_500));
+        let outage = fixture.outages.last().unwrap();
         println!("kill {}: {outage:?}", kill + 1);
         alive = (leader + 1) % 3;
         // The pause between two kills also varies in length.
         std::thread::sleep(Duration::from_millis(1_500 + u64::from(kill) * 211 % 1_000));
     }
     let title = format!("{kills} leaders killed at {rate} uplinks/s, {copies} gateways a frame");
-    stage.close(&title);
+    fixture.close(&title);
 }
 
 /// One node is killed or paused for a few seconds. Each uplink is received by three gateways, and
@@ -431,19 +431,19 @@ fn any_one_node_is_gone_for_five_seconds() {
     let rate = number("TERN_RATE", if all { 100 } else { RATE });
     for node in 0..if all { 3 } else { 1 } {
         for paused in [true, false] {
-            let mut stage = Stage::new(3, rate, 3);
-            stage.wait_delivered(if all { 5 * rate } else { rate });
-            let leads = if stage.leader(node) == node { ", the leader," } else { "" };
+            let mut fixture = Fixture::new(3, rate, 3);
+            fixture.wait_delivered(if all { 5 * rate } else { rate });
+            let leads = if fixture.leader(node) == node { ", the leader," } else { "" };
             let (word, gone) =
                 if paused { ("stopped", 5) } else { ("killed", if all { 5 } else { 2 }) };
             let gone = Duration::from_secs(gone);
             match paused {
-                true => stage.pause(node, gone),
-                false => stage.kill(node, gone),
+                true => fixture.pause(node, gone),
+                false => fixture.kill(node, gone),
             }
             let until = if all { Duration::from_secs(20) } else { Duration::ZERO };
-            std::thread::sleep(until.saturating_sub(stage.fleet.now()));
-            stage.close(&format!("n{}{leads} {word} for {gone:?} at {rate} uplinks/s", node + 1));
+            std::thread::sleep(until.saturating_sub(fixture.fleet.now()));
+            fixture.close(&format!("n{}{leads} {word} for {gone:?} at {rate} uplinks/s", node + 1));
         }
     }
 }
@@ -457,16 +457,16 @@ fn rolling_restart_loses_nothing() {
     let count = usize::try_from(number("TERN_ORDERS", 1)).unwrap();
     let rate = number("TERN_RATE", RATE);
     for order in orders.into_iter().cycle().take(count) {
-        let mut stage = Stage::behind_a_balancer(rate);
-        stage.wait_delivered(rate);
+        let mut fixture = Fixture::behind_a_balancer(rate);
+        fixture.wait_delivered(rate);
         for node in order {
             let since = Instant::now();
-            stage.nodes[node].stop();
+            fixture.nodes[node].stop();
             println!("n{} has stopped after {:?}", node + 1, since.elapsed());
-            stage.nodes[node].start_again();
-            stage.wait_level(node);
+            fixture.nodes[node].start_again();
+            fixture.wait_level(node);
         }
-        stage.close(&format!("restarts in the order {order:?} at {rate} uplinks/s"));
+        fixture.close(&format!("restarts in the order {order:?} at {rate} uplinks/s"));
     }
 }
 
@@ -476,20 +476,20 @@ fn rolling_restart_loses_nothing() {
 fn a_node_joins_many_devices_under_load() {
     reproduce("kills::a_node_joins_many_devices_under_load");
     let (devices, rate) = (number("TERN_DEVICES", 2_000), number("TERN_RATE", RATE));
-    let mut stage = Stage::with_devices(1, rate, 1, devices);
+    let mut fixture = Fixture::with_devices(1, rate, 1, devices);
     let mut comer = prepare(2);
-    comer.set("cluster.join", &stage.nodes[0].peers().to_string());
+    comer.set("cluster.join", &fixture.nodes[0].peers().to_string());
     let since = Instant::now();
     comer.spawn();
     comer.wait_ready();
     let ready = since.elapsed();
-    stage.nodes.push(comer);
-    stage.wait_level(1);
+    fixture.nodes.push(comer);
+    fixture.wait_level(1);
     let level = since.elapsed();
-    let (_, list) = stage.nodes[1].call("GET", "/api/devices?limit=1", "");
+    let (_, list) = fixture.nodes[1].call("GET", "/api/devices?limit=1", "");
     assert_eq!(list["totalCount"], devices, "{list}");
-    stage.wait_delivered(rate);
-    stage.close(&format!(
+    fixture.wait_delivered(rate);
+    fixture.close(&format!(
         "a node joins {devices} devices at {rate} uplinks/s: ready after {ready:?}, level after \
          {level:?}"
     ));
@@ -503,9 +503,9 @@ fn steady_load() {
     let (count, rate) = (number("TERN_NODES", 3), number("TERN_RATE", 100));
     let seconds = number("TERN_SECONDS", 10);
     let copies = number("TERN_COPIES", 1);
-    let stage = Stage::new(u8::try_from(count).unwrap(), rate, copies);
+    let fixture = Fixture::new(u8::try_from(count).unwrap(), rate, copies);
     std::thread::sleep(Duration::from_secs(seconds.into()));
     let title =
         format!("{count} nodes at {rate} uplinks/s for {seconds} s, {copies} gateways a frame");
-    stage.close(&title);
+    fixture.close(&title);
 }

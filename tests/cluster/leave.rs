@@ -1,7 +1,7 @@
 //! Tests how nodes leave a cluster, and how running or dead nodes are removed from it.
 
 use serde_json::json;
-use tests::relay::Weather;
+use tests::relay::Conditions;
 use tests::{Tern, eventually};
 
 use super::wire::behind;
@@ -181,10 +181,10 @@ fn a_drained_node_passes_the_leadership_on() {
 fn a_node_that_lags_behind_reports_that_it_has_left() {
     reproduce("leave::a_node_that_lags_behind_reports_that_it_has_left");
     let mut nodes = [1, 2, 3].map(prepared);
-    let relay = behind(&mut nodes[2]);
+    let proxy = behind(&mut nodes[2]);
     let [n1, _n2, n3] = joined(nodes);
     // The leader sends log entries over its own connection to `n3`, which the proxy holds up.
-    relay.weather(Weather { blackhole: true, ..Weather::default() });
+    proxy.conditions(Conditions { blackhole: true, ..Conditions::default() });
     let said = n3.ok(&["cluster", "leave"]);
     assert!(said.starts_with("Leave the cluster successfully.\n"), "{said}");
     members_are(&n1, &[1, 2]);

@@ -29,8 +29,8 @@ fn readings_over_websocket(node: &Tern) -> Arc<Mutex<Vec<String>>> {
     std::thread::spawn(move || {
         while let Ok(message) = socket.read() {
             if let Message::Text(text) = message {
-                let told: Value = serde_json::from_str(text.as_str()).unwrap();
-                heard.lock().unwrap().extend(reading(&told["event"], &told["body"]));
+                let event: Value = serde_json::from_str(text.as_str()).unwrap();
+                heard.lock().unwrap().extend(reading(&event["event"], &event["body"]));
             }
         }
     });
@@ -70,7 +70,7 @@ fn ws_clients_on_other_nodes() {
     let dev_eui = DEVICE.parse().unwrap();
     site.join(dev_eui);
     for payload in ["one", "two", "three"] {
-        site.field.send(dev_eui, AppUplink::confirmed(2, payload)).unwrap();
+        site.fleet.send(dev_eui, AppUplink::confirmed(2, payload)).unwrap();
         site.done();
     }
     let said = ["b25l", "dHdv", "dGhyZWU="];

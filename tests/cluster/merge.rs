@@ -34,7 +34,7 @@ impl Sensor {
     fn report(&mut self) {
         for _ in 0..4 {
             self.sent += 1;
-            self.site.field.send(dev_eui(), AppUplink::confirmed(self.sent, vec![0])).unwrap();
+            self.site.fleet.send(dev_eui(), AppUplink::confirmed(self.sent, vec![0])).unwrap();
             if self.site.done() {
                 return self.acknowledged.push(self.sent);
             }

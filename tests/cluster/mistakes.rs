@@ -35,9 +35,9 @@ fn a_member_with_another_region_is_told_with_both_names() {
     n2.start_again();
     for node in [&n1, &n2] {
         members_are(node, &[1, 2]);
-        let is_told =
+        let is_reported =
             |line: &str| ["EU868", "US915", "`region`"].iter().all(|one| line.contains(one));
-        let both = |text: &str| text.lines().any(is_told);
+        let both = |text: &str| text.lines().any(is_reported);
         let status = || node.run(&["cluster", "status"]).stderr;
         eventually("the status names both", SOON, || {
             both(&String::from_utf8_lossy(&status())).then_some(())

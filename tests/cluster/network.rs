@@ -16,8 +16,8 @@ use lorawan::Frame;
 use serde_json::Value;
 use tests::balancer::{Balancer, Forwarded, Target};
 use tests::namespaces::Network;
-use tests::relay::{Relay, Weather};
-use tests::traffic::{self, Ledger, Sent, Traffic, TrafficConfig};
+use tests::relay::{Conditions, Proxy};
+use tests::traffic::{self, Sent, Traffic, TrafficConfig, TrafficLog};
 use tests::{Tern, eventually};
 
 use super::{COOKIE, SOON, reproduce};
@@ -67,7 +67,7 @@ const ONE_WAY: &str = "what the leader says to one follower disappears";
 
 /// A record of an injected fault: its name, the affected node and its timing.
 #[derive(Debug)]
-struct Struck {
+struct InjectedFault {
     name: &'static str,
     node: Option<usize>,
     from: Instant,
@@ -76,13 +76,13 @@ struct Struck {
     whole: Instant,
 }
 
-/// The nodes of the test, with their TCP proxies (`Relay`) and the load balancer.
+/// The nodes of the test, with their TCP proxies (`Proxy`) and the load balancer.
 struct Site<'a> {
     network: &'a Network,
     nodes: Vec<Tern>,
-    relays: Vec<Relay>,
+    proxies: Vec<Proxy>,
     balancer: Balancer,
-    struck: Vec<Struck>,
+    injected: Vec<InjectedFault>,
     /// The folder with the scripts that run each node in the network namespace of its host.
     _scripts: tempfile::TempDir,
 }
@@ -104,20 +104,21 @@ impl<'a> Site<'a> {
         let scripts = tempfile::tempdir().unwrap();
         let mut nodes: Vec<Tern> =
             (1..=3).map(|host| prepared(network, scripts.path(), host)).collect();
-        let relay = |(host, node): (u8, &mut Tern)| {
-            let relay = Relay::start((Network::front(host), 6_369).into(), node.peers());
-            node.set("cluster.address", &relay.address().to_string());
-            relay
+        let proxy = |(host, node): (u8, &mut Tern)| {
+            let proxy = Proxy::start((Network::front(host), 6_369).into(), node.peers());
+            node.set("cluster.address", &proxy.address().to_string());
+            proxy
         };
-        let relays: Vec<Relay> = (1..).zip(&mut nodes).map(relay).collect();
-        let first = relays[0].address().to_string();
+        let proxies: Vec<Proxy> = (1..).zip(&mut nodes).map(proxy).collect();
+        let first = proxies[0].address().to_string();
         nodes.iter_mut().skip(1).for_each(|node| node.set("cluster.join", &first));
         nodes.iter_mut().for_each(Tern::spawn);
         nodes.iter_mut().for_each(Tern::wait_ready);
         let target = |node: &Tern| Target { udp: node.udp(), http: node.http() };
         let targets = nodes.iter().map(target).collect();
         let balancer = Balancer::start((Network::hub(), 1_700).into(), targets);
-        let site = Self { network, nodes, relays, balancer, struck: Vec::new(), _scripts: scripts };
+        let site =
+            Self { network, nodes, proxies, balancer, injected: Vec::new(), _scripts: scripts };
         site.is_whole();
         site
     }
@@ -148,7 +149,7 @@ impl<'a> Site<'a> {
 
     /// Injects a fault, keeps it active for a fixed time ([`FAULT`]), and then waits until all
     /// nodes are ready again.
-    fn strike(
+    fn inject(
         &mut self,
         name: &'static str,
         node: Option<usize>,
@@ -162,12 +163,12 @@ impl<'a> Site<'a> {
         let until = Instant::now();
         self.is_whole();
         println!("{name}: whole again after {:?}", until.elapsed());
-        self.struck.push(Struck { name, node, from, until, whole: Instant::now() });
+        self.injected.push(InjectedFault { name, node, from, until, whole: Instant::now() });
         std::thread::sleep(QUIET);
     }
 
-    fn weather(&self, weather: Weather) {
-        self.relays.iter().for_each(|relay| relay.weather(weather));
+    fn conditions(&self, conditions: Conditions) {
+        self.proxies.iter().for_each(|proxy| proxy.conditions(conditions));
     }
 }
 
@@ -176,15 +177,15 @@ fn host(node: usize) -> u8 {
 }
 
 /// Injects each kind of fault in turn.
-fn strike_all(site: &mut Site<'_>) {
+fn inject_all(site: &mut Site<'_>) {
     let (leader, one, _) = site.roles();
-    site.strike(
+    site.inject(
         "a follower's cable is out",
         Some(one),
         |site| site.network.cable(host(one), false),
         |site| site.network.cable(host(one), true),
     );
-    site.strike(
+    site.inject(
         "the leader's cable is out",
         Some(leader),
         |site| site.network.cable(host(leader), false),
@@ -192,50 +193,50 @@ fn strike_all(site: &mut Site<'_>) {
     );
     let (leader, _, follower) = site.roles();
     let front = Network::front(host(follower));
-    site.strike(
+    site.inject(
         ONE_WAY,
         Some(follower),
         |site| site.network.blackhole(host(leader), front, true),
         |site| site.network.blackhole(host(leader), front, false),
     );
-    let slow = Weather {
+    let slow = Conditions {
         delay: Duration::from_millis(25),
         jitter: Duration::from_millis(30),
         blackhole: false,
     };
-    site.strike(
+    site.inject(
         "wires are slow",
         None,
-        |site| site.weather(slow),
+        |site| site.conditions(slow),
         |site| {
-            site.weather(Weather::default());
+            site.conditions(Conditions::default());
         },
     );
     // The TCP proxy in front of a node blocks only that node's incoming connections. The node's
     // outgoing connections keep working, so its heartbeats reach the other nodes.
-    let held = Weather { blackhole: true, ..Weather::default() };
+    let held = Conditions { blackhole: true, ..Conditions::default() };
     let (leader, follower, _) = site.roles();
-    site.strike(
+    site.inject(
         "links to a follower are held back",
         Some(follower),
-        |site| site.relays[follower].weather(held),
-        |site| site.relays[follower].weather(Weather::default()),
+        |site| site.proxies[follower].conditions(held),
+        |site| site.proxies[follower].conditions(Conditions::default()),
     );
-    site.strike(
+    site.inject(
         "links to the leader are held back",
         Some(leader),
-        |site| site.relays[leader].weather(held),
-        |site| site.relays[leader].weather(Weather::default()),
+        |site| site.proxies[leader].conditions(held),
+        |site| site.proxies[leader].conditions(Conditions::default()),
     );
     let (leader, ..) = site.roles();
-    site.strike(
+    site.inject(
         "the leader stands still",
         Some(leader),
         |site| site.nodes[leader].signal("STOP"),
         |site| site.nodes[leader].signal("CONT"),
     );
     let (leader, ..) = site.roles();
-    site.strike(
+    site.inject(
         "the leader is killed",
         Some(leader),
         |site| site.nodes[leader].kill(),
@@ -263,7 +264,7 @@ fn delivered(node: &Tern) -> BTreeMap<(String, u64), usize> {
 }
 
 /// Returns the `tmst` of each uplink that was acknowledged.
-fn answered(ledger: &Ledger) -> BTreeSet<u32> {
+fn answered(ledger: &TrafficLog) -> BTreeSet<u32> {
     let mut answered = BTreeSet::new();
     for down in &ledger.downs {
         let Ok(Frame::Data(frame)) = Frame::parse(&down.bytes) else { continue };
@@ -288,16 +289,16 @@ fn answered(ledger: &Ledger) -> BTreeSet<u32> {
 /// the node responsible for the device. A fault on any node can therefore prevent an
 /// acknowledgement. The test tolerates missing acknowledgements near the beginning and the end of
 /// each fault.
-fn excused(struck: &[Struck], Forwarded { at, node }: Forwarded) -> (bool, bool) {
+fn excused(injected: &[InjectedFault], Forwarded { at, node }: Forwarded) -> (bool, bool) {
     let within = |from: Instant, until: Instant| at + IN_FLIGHT > from && at < until;
-    let lost = |one: &Struck| one.node == Some(node) && within(one.from, one.whole);
-    let late = |one: &Struck| {
+    let lost = |one: &InjectedFault| one.node == Some(node) && within(one.from, one.whole);
+    let late = |one: &InjectedFault| {
         let settled = if one.name == ONE_WAY { one.until } else { one.from + SETTLE };
         within(one.from - WINDOWS, settled)
             || within(one.until - WINDOWS, one.whole.max(one.until + MENDED))
     };
-    let lost = struck.iter().any(lost);
-    (lost, lost || struck.iter().any(late))
+    let lost = injected.iter().any(lost);
+    (lost, lost || injected.iter().any(late))
 }
 
 /// Counts of confirmed uplinks: how many were sent, and how many were acknowledged. The map has one
@@ -305,7 +306,7 @@ fn excused(struck: &[Struck], Forwarded { at, node }: Forwarded) -> (bool, bool)
 type Table = BTreeMap<(usize, u128), (usize, usize)>;
 
 fn print(site: &Site<'_>, table: &Table) {
-    for (number, one) in site.struck.iter().enumerate() {
+    for (number, one) in site.injected.iter().enumerate() {
         let of = table.iter().filter(|((fault, _), _)| *fault == number);
         let cells: Vec<String> = of.map(|(_, (all, acked))| format!("{acked}/{all}")).collect();
         println!("{}: {}", one.name, cells.join(" "));
@@ -325,7 +326,7 @@ fn refusals(site: &Site<'_>) -> String {
 }
 
 /// * `ended`: the time at which the test stopped waiting for acknowledgements.
-fn check(site: &Site<'_>, ledger: &Ledger, ended: Instant) {
+fn check(site: &Site<'_>, ledger: &TrafficLog, ended: Instant) {
     let forwarded = site.balancer.uplinks();
     let logs: Vec<_> = site.nodes.iter().map(delivered).collect();
     assert!(logs.iter().all(|log| *log == logs[0]), "all nodes have the same rows");
@@ -339,12 +340,12 @@ fn check(site: &Site<'_>, ledger: &Ledger, ended: Instant) {
         else {
             continue;
         };
-        let (may_be_lost, may_be_silent) = excused(&site.struck, *forwarded);
+        let (may_be_lost, may_be_silent) = excused(&site.injected, *forwarded);
         let uplink = (traffic::dev_eui(*device).to_string(), u64::from(*fcnt));
-        let fault = site.struck.iter().rposition(|one| one.from <= forwarded.at);
-        let since = fault.map(|fault| forwarded.at - site.struck[fault].from);
+        let fault = site.injected.iter().rposition(|one| one.from <= forwarded.at);
+        let since = fault.map(|fault| forwarded.at - site.injected[fault].from);
         let what = || {
-            let name = fault.map(|fault| site.struck[fault].name);
+            let name = fault.map(|fault| site.injected[fault].name);
             format!("{uplink:?} by n{}, {since:?} after {name:?}", forwarded.node + 1)
         };
         let is_there = logs[0].contains_key(&uplink);
@@ -396,7 +397,7 @@ fn whatever_breaks_uplinks_are_delivered_once_and_answered() {
         traffic::provision(&site.nodes[0], &[traffic::GATEWAY.to_owned()], TRAFFIC);
         let traffic = Traffic::start(site.balancer.address(), TRAFFIC);
         eventually("the first answers", SOON, || (traffic.ledger().downs.len() > 2).then_some(()));
-        strike_all(&mut site);
+        inject_all(&mut site);
         let ended = Instant::now();
         let ledger = traffic.finish();
         super::wire::at_rest(&site.nodes);

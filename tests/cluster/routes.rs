@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use mqtt::Qos::{AtLeastOnce, AtMostOnce};
 use mqtt::{ClientConfig, Publish, ReasonCode, Version};
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 use tests::{Tern, eventually};
 
 use super::{SOON, joined, members_are, prepared, refused};
@@ -42,11 +42,11 @@ impl Brokers {
 
     /// Connects a client to one of the three nodes. The node index wraps around, so 3 means the
     /// first node.
-    pub(super) fn at(&self, node: usize, config: &ClientConfig) -> Talker {
-        Talker::connect(self.nodes[node % 3].mqtt(), config)
+    pub(super) fn at(&self, node: usize, config: &ClientConfig) -> MqttClient {
+        MqttClient::connect(self.nodes[node % 3].mqtt(), config)
     }
 
-    pub(super) fn client(&self, node: usize, name: &str) -> Talker {
+    pub(super) fn client(&self, node: usize, name: &str) -> MqttClient {
         self.at(node, &self.config(name))
     }
 
@@ -66,7 +66,7 @@ pub(super) fn rounds(default: usize) -> usize {
     std::env::var("TERN_ROUNDS").map_or(default, |text| text.parse().unwrap())
 }
 
-fn all_heard(clients: &mut [Talker; 3]) -> [String; 3] {
+fn all_heard(clients: &mut [MqttClient; 3]) -> [String; 3] {
     clients.each_mut().map(|client| {
         assert!(client.catch_up());
         client.take(0).join(" ")
@@ -163,7 +163,7 @@ fn concurrent_routing_updates() {
         (0..3).for_each(|step| assert!(client.unsubscribe(&filter(number, step)).is_some()));
         client
     };
-    let clients: Vec<Vec<Talker>> = std::thread::scope(|scope| {
+    let clients: Vec<Vec<MqttClient>> = std::thread::scope(|scope| {
         let part = |first| scope.spawn(move || (first..400).step_by(20).map(play).collect());
         let threads: Vec<_> = (0..20).map(part).collect();
         threads.into_iter().map(|thread| thread.join().unwrap()).collect()
@@ -221,7 +221,7 @@ fn nodes_die_under_changing_subscriptions() {
             }
             let wanted: Vec<_> =
                 (number..acknowledged).step_by(300).map(|n| n.to_string()).collect();
-            client.until(|client| client.heard.len() >= wanted.len());
+            client.until(|client| client.received.len() >= wanted.len());
             assert!(client.catch_up() && client.take(0).starts_with(&wanted), "c{number}");
         }
         brokers.agree_on(1_200);

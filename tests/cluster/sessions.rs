@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use mqtt::Qos::{AtLeastOnce, AtMostOnce, ExactlyOnce};
 use mqtt::{ClientConfig, MessageProperties, ReasonCode, Will};
 use tests::eventually;
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 
 use super::routes::{Brokers, rounds};
 use super::{SOON, name, refused};
@@ -17,9 +17,9 @@ fn numbers(count: usize) -> Vec<String> {
 }
 
 /// Waits until the client's connection closes, and returns the reason as text.
-fn end_of(talker: &mut Talker) -> String {
-    talker.until(|_| false);
-    format!("{:?}", talker.closed)
+fn end_of(client: &mut MqttClient) -> String {
+    client.until(|_| false);
+    format!("{:?}", client.closed)
 }
 
 #[test]
@@ -69,15 +69,16 @@ fn simultaneous_connect_same_clientid() {
         let mut config = brokers.config(&format!("twin{round}"));
         config = if round % 2 == 0 { config } else { config.persistent(1) };
         config.connect.will = (round % 4 > 1).then(|| will("twin", 0));
-        let knock =
-            |node: usize| Talker::knock(brokers.nodes[(round + node) % 3].mqtt(), config.clone());
+        let knock = |node: usize| {
+            MqttClient::begin_connect(brokers.nodes[(round + node) % 3].mqtt(), config.clone())
+        };
         let mut open = Vec::from([0, 1, 2].map(knock));
-        open.retain_mut(|one| one.answer().is_some());
+        open.retain_mut(|one| one.response().is_some());
         eventually("the older connections end", SOON, || {
-            open.retain_mut(Talker::catch_up);
+            open.retain_mut(MqttClient::catch_up);
             (open.len() <= 1).then_some(())
         });
-        open.retain_mut(Talker::catch_up);
+        open.retain_mut(MqttClient::catch_up);
         assert_eq!(open.len(), 1, "round {round}");
     }
 }

@@ -31,7 +31,7 @@ fn quick(more: &[(&str, &str)]) -> [Tern; 3] {
 }
 
 /// A simulated device and its gateway. The gateway is connected only to the first node.
-struct Meadow {
+struct Sensor {
     site: Site,
     device: DevEui,
     sent: u8,
@@ -39,7 +39,7 @@ struct Meadow {
     acknowledged: Vec<Vec<u8>>,
 }
 
-impl Meadow {
+impl Sensor {
     fn start(node: &Tern) -> Self {
         add_device(node, DEVICE);
         node.ok(&["gateway", "add", GATEWAY]);
@@ -53,7 +53,7 @@ impl Meadow {
     fn send(&mut self) -> bool {
         self.sent += 1;
         let payload = vec![self.sent];
-        self.site.field.send(self.device, AppUplink::confirmed(2, payload.clone())).unwrap();
+        self.site.fleet.send(self.device, AppUplink::confirmed(2, payload.clone())).unwrap();
         let is_acknowledged = self.site.done();
         self.acknowledged.extend(is_acknowledged.then_some(payload));
         is_acknowledged
@@ -107,7 +107,7 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
             (info["partitioned"] == false).then_some(())
         });
     }
-    let mut meadow = Meadow::start(&nodes[0]);
+    let mut meadow = Sensor::start(&nodes[0]);
     meadow.settle();
     signal(&nodes[1..], "STOP");
     assert!(meadow.send() && meadow.send(), "{}", nodes[0].log());
@@ -147,7 +147,7 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
 fn a_recovered_node_keeps_what_it_has_acknowledged() {
     reproduce("split::a_recovered_node_keeps_what_it_has_acknowledged");
     let mut nodes = joined(quick(&[]));
-    let mut meadow = Meadow::start(&nodes[0]);
+    let mut meadow = Sensor::start(&nodes[0]);
     assert!(meadow.send(), "{}", nodes[0].log());
     nodes[1..].iter_mut().for_each(Tern::kill);
     for _ in 0..3 {
@@ -246,7 +246,7 @@ fn autoheal_reboot_mode() {
 fn provisional_events_are_confirmed_once() {
     reproduce("split::provisional_events_are_confirmed_once");
     let nodes = joined(quick(&[("minority.events", "provisional")]));
-    let mut meadow = Meadow::start(&nodes[0]);
+    let mut meadow = Sensor::start(&nodes[0]);
     let account = nodes[0].json(&["mqtt-user", "add", "board", "--application", "office"]);
     let port = nodes[0].mqtt().port().to_string();
     let mut reader = Command::new("stdbuf")

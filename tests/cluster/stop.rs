@@ -3,7 +3,7 @@
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
-use gateway::semtech::{Downward, Head, Version, encode_pull_data, parse_downward};
+use gateway::semtech::{Downstream, Header, Version, encode_pull_data, parse_downstream};
 use lorawan::GatewayEui;
 use mqtt::{ClientConfig, Version as Mqtt};
 use tests::subscriber::Subscriber;
@@ -41,12 +41,12 @@ impl Gateway {
         self.socket.send_to(&datagram, node.udp()).unwrap();
         let mut buffer = [0; 2_048];
         let length = self.socket.recv(&mut buffer).unwrap();
-        let answer = parse_downward(&buffer[..length]).unwrap();
-        assert!(matches!(answer, Downward::PushAck { token: 7 }), "{answer:?}");
+        let answer = parse_downstream(&buffer[..length]).unwrap();
+        assert!(matches!(answer, Downstream::PushAck { token: 7 }), "{answer:?}");
     }
 
     fn pull(&self, node: &Tern) {
-        let head = Head { version: Version::V2, token: 9, gateway: self.eui };
+        let head = Header { version: Version::V2, token: 9, gateway: self.eui };
         self.socket.send_to(&encode_pull_data(head), node.udp()).unwrap();
     }
 }

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
-use tests::insider::{Hello, Insider, cookie_key, handshake, portion};
-use tests::relay::Way;
+use tests::insider::{Hello, PeerClient, cookie_key, handshake, portion};
+use tests::relay::Direction;
 use tests::traffic::{self, Traffic, TrafficConfig};
 use tests::{Tern, eventually};
 
@@ -28,7 +28,7 @@ const FLOOD_FOR: Duration = Duration::from_secs(3);
 /// (`src/host/peer/door.rs`).
 const HANDSHAKES_MAX: usize = 32;
 /// Number of threads that send invalid handshakes.
-const HANDS: u8 = 4;
+const THREADS: u8 = 4;
 /// Resource limits for a node that is flooded with 3,000 connections. The flood must not increase
 /// the node's memory usage or open file count by more than these limits.
 const FLOOD_KIB_MAX: u64 = 16 * 1_024;
@@ -39,7 +39,7 @@ const PRINTED_MAX: usize = 8 * 1_024;
 
 /// Returns invalid messages to send at the beginning of a connection. Each test case is a tuple
 /// `(name, data, waits)`. `waits` is `true` if the server should keep waiting for more data.
-fn first_words() -> Vec<(&'static str, Vec<u8>, bool)> {
+fn first_messages() -> Vec<(&'static str, Vec<u8>, bool)> {
     let noise = |length: usize| vec![0xA7; length];
     let wrong = {
         let mut buffer = [0; 256];
@@ -82,7 +82,7 @@ fn nobody_without_the_cookie_gets_a_byte() {
     let printed = node.log().len();
     let to = node.peers();
     std::thread::scope(|scope| {
-        for (name, said, waits) in first_words() {
+        for (name, said, waits) in first_messages() {
             scope.spawn(move || {
                 let since = Instant::now();
                 let answer = answer_to(to, &said);
@@ -121,15 +121,15 @@ fn stranger(from: u8, to: SocketAddr) -> Option<TcpStream> {
 fn flood(to: SocketAddr, recorded: &[u8], stop: &AtomicBool) -> u64 {
     let knocks = AtomicU64::new(0);
     std::thread::scope(|scope| {
-        for hand in 0..HANDS {
+        for hand in 0..THREADS {
             let knocks = &knocks;
             scope.spawn(move || {
-                let words = first_words();
+                let words = first_messages();
                 let begun = Instant::now();
                 let mut held = std::collections::VecDeque::new();
                 for number in 0_u32.. {
                     let due =
-                        begun + Duration::from_secs(1) * u32::from(HANDS) * number / FLOOD_RATE;
+                        begun + Duration::from_secs(1) * u32::from(THREADS) * number / FLOOD_RATE;
                     std::thread::sleep(due.saturating_duration_since(Instant::now()));
                     if stop.load(Ordering::Acquire) {
                         return;
@@ -162,7 +162,7 @@ const TRAFFIC: TrafficConfig = TrafficConfig {
 };
 
 /// Returns the number of rows in the event log.
-fn rows(node: &Tern) -> u64 {
+fn event_count(node: &Tern) -> u64 {
     node.call("GET", "/api/v1/node", "").1["events"][1].as_u64().unwrap()
 }
 
@@ -179,13 +179,13 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
     members_are(n1, &[1, 2]);
     traffic::provision(n1, &[traffic::GATEWAY.to_owned()], TRAFFIC);
     let links = r1.count();
-    let recorded = r1.recordings().last().unwrap().bytes(Way::Up);
+    let recorded = r1.recordings().last().unwrap().bytes(Direction::Up);
     let traffic = Traffic::start(n1.udp(), TRAFFIC);
-    eventually("traffic", SOON, || (rows(n2) > 10).then_some(()));
+    eventually("traffic", SOON, || (event_count(n2) > 10).then_some(()));
     let (files, kib, printed) = (open_files(n1), resident_kib(n1), n1.log().len());
 
     let stop = AtomicBool::new(false);
-    let (mut files_most, mut kib_most, before) = (0, 0, rows(n2));
+    let (mut files_most, mut kib_most, before) = (0, 0, event_count(n2));
     let (knocks, took) = std::thread::scope(|scope| {
         let begun = Instant::now();
         let flooding = scope.spawn(|| flood(n1.peers(), &recorded, &stop));
@@ -197,7 +197,7 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
         stop.store(true, Ordering::Release);
         (flooding.join().unwrap(), begun.elapsed())
     });
-    let decided = rows(n2) - before;
+    let decided = event_count(n2) - before;
     println!(
         "{knocks} knocks in {took:?}; {decided} rows meanwhile; {files} files, {files_most} at \
          most; {kib} KiB, {kib_most} at most"
@@ -219,9 +219,9 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
 fn all_is_decided(nodes: &[Tern], traffic: Traffic) {
     let sent = traffic.finish().sent.len() as u64;
     let pictures = at_rest(nodes);
-    let rows =
+    let event_count =
         pictures[0]["events"][1].as_u64().unwrap() - pictures[0]["events"][0].as_u64().unwrap();
-    assert!(rows >= sent, "{rows} rows of {sent} uplinks");
+    assert!(event_count >= sent, "{event_count} rows of {sent} uplinks");
 }
 
 /// Maintains 60 idle connections to a node, and immediately replaces any connection that is closed.
@@ -280,7 +280,7 @@ fn deep(depth: usize) -> Vec<u8> {
 }
 
 /// Returns malformed peer requests, each as a description and the bytes of the request body.
-fn strange_questions() -> Vec<(&'static str, Vec<u8>)> {
+fn malformed_requests() -> Vec<(&'static str, Vec<u8>)> {
     let claim = |head: u8, length: u32| [&[head], &length.to_be_bytes()[..]].concat();
     vec![
         ("nothing", vec![]),
@@ -310,48 +310,48 @@ fn what_makes_no_sense_inside_is_refused_and_survived() {
     let [node] = &nodes;
     let key = cookie_key(COOKIE, "tern");
     let welcomed = || {
-        let mut insider = Insider::knock(node.peers(), &key);
-        let (welcome, text) = insider.greet(&Hello::default()).unwrap();
+        let mut peer = PeerClient::connect(node.peers(), &key);
+        let (welcome, text) = peer.greet(&Hello::default()).unwrap();
         assert!(welcome, "{text}");
-        insider
+        peer
     };
     // If the first message is not a valid greeting (`Hello`), the node closes the connection
     // without responding.
     let long = Hello { name: "n".repeat(600), ..Hello::default() }.encode();
     for words in [vec![], vec![0x80], vec![0x8B], deep(60_000), long, b"hello".to_vec()] {
-        let mut insider = Insider::knock(node.peers(), &key);
-        insider.say(&words);
-        assert_eq!(insider.hear(), None, "{} bytes", words.len());
+        let mut peer = PeerClient::connect(node.peers(), &key);
+        peer.send(&words);
+        assert_eq!(peer.receive(), None, "{} bytes", words.len());
     }
     // The test sends several invalid requests over one connection. The node rejects each request
     // with a response that contains the request's ID.
-    let mut insider = welcomed();
-    for (number, (name, body)) in (1..).zip(strange_questions()) {
+    let mut peer = welcomed();
+    for (number, (name, body)) in (1..).zip(malformed_requests()) {
         let mut whole = vec![0];
         whole.extend_from_slice(&u64::to_be_bytes(number));
         whole.extend_from_slice(&body);
         for part in whole.chunks(60_000) {
             let last = part.as_ptr_range().end == whole.as_ptr_range().end;
-            let record = insider.record(u8::from(!last), part);
-            insider.say_raw(&record);
+            let record = peer.record(u8::from(!last), part);
+            peer.send_raw(&record);
         }
-        let answer = insider.hear().unwrap_or_else(|| panic!("{name}: hung up"));
+        let answer = peer.receive().unwrap_or_else(|| panic!("{name}: hung up"));
         assert_eq!(answer[..9], [&[1], &u64::to_be_bytes(number)[..]].concat(), "{name}");
         assert_eq!(answer[9..11], [0x82, 1], "{name} is denied: {answer:?}");
     }
     // After an invalid frame or a message that is too long, the node closes the connection.
     for words in [vec![], vec![0; 8], vec![9; 9], vec![1; 20]] {
-        let mut insider = welcomed();
-        insider.say(&words);
-        assert_eq!(insider.hear(), None, "{words:?}");
+        let mut peer = welcomed();
+        peer.send(&words);
+        assert_eq!(peer.receive(), None, "{words:?}");
     }
-    let mut insider = welcomed();
+    let mut peer = welcomed();
     let kib = resident_kib(node);
     for _ in 0..(13 << 20) / 60_000 {
-        let record = insider.record(1, &[0; 60_000]);
-        insider.say_raw(&record);
+        let record = peer.record(1, &[0; 60_000]);
+        peer.send_raw(&record);
     }
-    assert_eq!(insider.hear(), None, "a message without end");
+    assert_eq!(peer.receive(), None, "a message without end");
     let grown = resident_kib(node).saturating_sub(kib);
     assert!(grown < 64 * 1_024, "{grown} KiB for a message without end");
     assert!(!node.log().contains("panicked"), "{}", node.log());
@@ -368,7 +368,7 @@ fn versions_that_do_not_fit_are_told_apart() {
     let key = cookie_key(COOKIE, "tern");
     let greet = |versions| {
         let hello = Hello { versions, ..Hello::default() };
-        Insider::knock(node.peers(), &key).greet(&hello).expect("an answer")
+        PeerClient::connect(node.peers(), &key).greet(&hello).expect("an answer")
     };
     for versions in [(1, 1), (1, 7), (0, 1), (0, u32::MAX)] {
         let (welcome, text) = greet(versions);
@@ -382,9 +382,9 @@ fn versions_that_do_not_fit_are_told_apart() {
     // level is too low.
     let admit = [&[0x82, 10, 0x81, 0x50][..], &[5; 16]].concat();
     let hello = Hello { feature_level: 0, ..Hello::default() };
-    let mut insider = Insider::knock(node.peers(), &key);
-    assert!(insider.greet(&hello).unwrap().0);
-    let answer = insider.ask(1, &admit).unwrap();
+    let mut peer = PeerClient::connect(node.peers(), &key);
+    assert!(peer.greet(&hello).unwrap().0);
+    let answer = peer.request(1, &admit).unwrap();
     let text = String::from_utf8_lossy(&answer).into_owned();
     assert!(text.contains("feature level") && text.contains("upgrade it"), "{text}");
     members_are(&node, &[1]);
@@ -415,11 +415,11 @@ fn what_is_meant_for_another_member_is_not_answered() {
     let id: store::Id = info["clusterId"].as_str().unwrap().parse().unwrap();
     let key = cookie_key(COOKIE, "tern");
     let answer = |to| {
-        let mut insider = Insider::knock(node.peers(), &key);
+        let mut peer = PeerClient::connect(node.peers(), &key);
         let hello = Hello { cluster: Some(id.0), to, ..Hello::default() };
-        let (welcome, text) = insider.greet(&hello).unwrap();
+        let (welcome, text) = peer.greet(&hello).unwrap();
         assert!(welcome, "{text}");
-        insider.ask(1, &READ_INDEX).unwrap()
+        peer.request(1, &READ_INDEX).unwrap()
     };
     for meant in [None, Some(1)] {
         let index = answer(meant);

@@ -25,10 +25,10 @@ use serde_json::{Value, json};
 use store::limits::{BROKER_LEVEL, FEATURE_LEVEL, RELEASED_LEVEL};
 use tests::balancer::{Balancer, Target};
 use tests::fleet::{FleetConfig, Uplink};
-use tests::talker::Talker;
+use tests::talker::MqttClient;
 use tests::{Tern, eventually};
 
-use super::kills::{Stage, identity, number};
+use super::kills::{Fixture, identity, number};
 use super::{SOON, members_are, name, prepared, refused, reproduce};
 use crate::released::released_program;
 
@@ -41,7 +41,7 @@ enum Leader {
 /// How the uplinks reach the nodes. Version 0.1.0 loses its uncommitted uplinks when it is stopped
 /// with SIGTERM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Ingress {
     /// Each uplink reaches one node through a load balancer. Before stopping a node of version
     /// 0.1.0, the test takes the node out of the load balancer and runs `tern drain`.
     Balancer,
@@ -67,7 +67,7 @@ impl Build {
 }
 
 struct Rolling {
-    stage: Stage,
+    fixture: Fixture,
     builds: [Build; 3],
     /// The feature level of the old version.
     old_level: u32,
@@ -81,12 +81,12 @@ struct Rolling {
 
 impl Rolling {
     /// Starts a cluster that runs the old version, and starts generating load.
-    fn begin(leader: Leader, way: Way) -> Self {
+    fn begin(leader: Leader, ingress: Ingress) -> Self {
         let mut nodes = [1, 2, 3].map(prepared);
         nodes.iter_mut().for_each(|node| node.use_binary(&Build::Old.path()));
         let nodes = Vec::from(super::joined(nodes));
         let target = |node: &Tern| Target { udp: node.udp(), http: node.http() };
-        let balancer = (way == Way::Balancer).then(|| {
+        let balancer = (ingress == Ingress::Balancer).then(|| {
             Balancer::start(([127, 0, 0, 1], 0).into(), nodes.iter().map(target).collect())
         });
         let rate = number("TERN_RATE", 50);
@@ -102,51 +102,60 @@ impl Rolling {
             FleetConfig { nodes: places, gateways_each, copies, devices, rate, confirmed_each: 5 };
         let repeats = Arc::new(AtomicU32::new(0));
         let (counter, mut seen) = (Arc::clone(&repeats), BTreeSet::new());
-        let stage = Stage::with_reader(nodes, config, move |event| {
+        let fixture = Fixture::with_reader(nodes, config, move |event| {
             let is_new =
                 event["deduplicationId"].as_str().is_none_or(|id| seen.insert(id.to_owned()));
             counter.fetch_add(u32::from(!is_new), Ordering::Relaxed);
             without_defaults(event);
         });
-        stage.wait_delivered(rate);
+        fixture.wait_delivered(rate);
         let old_level = released_program().1;
-        Self { stage, builds: [Build::Old; 3], old_level, leader, rate, devices, repeats, balancer }
+        Self {
+            fixture,
+            builds: [Build::Old; 3],
+            old_level,
+            leader,
+            rate,
+            devices,
+            repeats,
+            balancer,
+        }
     }
 
     /// Picks a node that is not yet running `build`, stops that node, and returns its index.
     fn stop_next(&mut self, build: Build) -> Option<usize> {
-        let leader = self.stage.leader(0);
+        let leader = self.fixture.leader(0);
         let others = (0..3).filter(|node| self.builds[*node] != build);
         let node = others.min_by_key(|node| (*node == leader) == (self.leader == Leader::Last))?;
         let needs_drain = self.builds[node] == Build::Old && self.old_level == RELEASED_LEVEL;
         if let Some(balancer) = self.balancer.as_ref().filter(|_| needs_drain) {
             // After `tern drain`, a node of version 0.1.0 drops any further uplinks.
             balancer.take_out(Some(node));
-            self.stage.wait_delivered(self.rate);
-            self.stage.nodes[node].ok(&["drain"]);
-            self.stage.wait_delivered(3 * self.rate);
+            self.fixture.wait_delivered(self.rate);
+            self.fixture.nodes[node].ok(&["drain"]);
+            self.fixture.wait_delivered(3 * self.rate);
         }
-        self.stage.nodes[node].stop();
+        self.fixture.nodes[node].stop();
         println!("n{} goes to {build:?}; n{} was the leader", node + 1, leader + 1);
         Some(node)
     }
 
     fn start(&mut self, node: usize, build: Build) {
         self.builds[node] = build;
-        self.stage.nodes[node].use_binary(&build.path());
-        self.stage.nodes[node].spawn();
+        self.fixture.nodes[node].use_binary(&build.path());
+        self.fixture.nodes[node].spawn();
         // The node replays the whole Raft log since its last snapshot, which takes a long time on a
         // busy machine.
         eventually("the node is ready", 4 * SOON, || {
-            self.stage.nodes[node].get("/health/ready").filter(|(status, _)| *status == 200)
+            self.fixture.nodes[node].get("/health/ready").filter(|(status, _)| *status == 200)
         });
         match &self.balancer {
             Some(balancer) => balancer.take_out(None),
-            None => self.stage.fleet.back(node),
+            None => self.fixture.fleet.back(node),
         }
-        self.stage.wait_level(node);
-        self.stage.nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
-        self.stage.wait_delivered(3 * self.rate);
+        self.fixture.wait_level(node);
+        self.fixture.nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
+        self.fixture.wait_delivered(3 * self.rate);
     }
 
     fn roll(&mut self, build: Build) {
@@ -166,7 +175,7 @@ impl Rolling {
         let rotate = (self.old_level == RELEASED_LEVEL).then_some((["cookie", "rotate"], "cannot"));
         for (command, reason) in [(["upgrade", "finish"], "older")].into_iter().chain(rotate) {
             eventually("the refusal names the old member", SOON, || {
-                let said = refused(&self.stage.nodes[new], &["cluster", command[0], command[1]]);
+                let said = refused(&self.fixture.nodes[new], &["cluster", command[0], command[1]]);
                 (said.contains(&old) && said.contains(reason)).then_some(())
             });
         }
@@ -177,34 +186,34 @@ impl Rolling {
     /// snapshot from the new version: first from the network, and later from disk.
     fn go_back_to_a_snapshot(&mut self) {
         let away = self.stop_next(Build::Old).unwrap();
-        let node = &self.stage.nodes[(away + 1) % 3];
+        let node = &self.fixture.nodes[(away + 1) % 3];
         // When the leader takes a snapshot and compacts its log, it keeps the last 1,000 entries
         // that the snapshot covers. Write more than 1,000 entries, so that the stopped node cannot
         // catch up without the snapshot.
-        (0..30).for_each(|_| self.stage.wait_delivered(50));
+        (0..30).for_each(|_| self.fixture.wait_delivered(50));
         use_what_is_new(node, self.old_level);
-        self.stage.wait_delivered(5 * self.rate);
+        self.fixture.wait_delivered(5 * self.rate);
         self.start(away, Build::Old);
-        let log = self.stage.nodes[away].log();
+        let log = self.fixture.nodes[away].log();
         assert!(log.contains("a snapshot is coming from the leader"), "{log}");
     }
 
     /// Finalizes the upgrade, and checks that the old version then refuses to run.
     fn finish(&mut self) {
-        let node = &self.stage.nodes[0];
+        let node = &self.fixture.nodes[0];
         assert_eq!(node.json(&["cluster", "upgrade", "status"])["featureLevel"], self.old_level);
-        self.stage.nodes[2].stop();
+        self.fixture.nodes[2].stop();
         eventually("the member is missed", SOON, || {
-            let status = self.stage.nodes[0].json(&["cluster", "upgrade", "status"]);
+            let status = self.fixture.nodes[0].json(&["cluster", "upgrade", "status"]);
             status["members"].as_array()?.iter().any(|one| one["running"] == false).then_some(())
         });
-        let said = refused(&self.stage.nodes[0], &["cluster", "upgrade", "finish"]);
+        let said = refused(&self.fixture.nodes[0], &["cluster", "upgrade", "finish"]);
         assert!(said.contains(&format!("no answer from {}", name(3))), "{said}");
         self.start(2, Build::New);
-        let finished = self.stage.nodes[0].json(&["cluster", "upgrade", "finish"]);
+        let finished = self.fixture.nodes[0].json(&["cluster", "upgrade", "finish"]);
         assert_eq!(finished["featureLevel"], FEATURE_LEVEL);
-        self.stage.wait_delivered(3 * self.rate);
-        let node = &mut self.stage.nodes[2];
+        self.fixture.wait_delivered(3 * self.rate);
+        let node = &mut self.fixture.nodes[2];
         node.stop();
         let before = node.log().len();
         node.use_binary(&Build::Old.path());
@@ -233,10 +242,10 @@ impl Rolling {
     }
 
     fn close(self, title: &str) {
-        let uplinks = self.stage.fleet.ledger().uplinks.clone();
-        self.stage.wait_delivered(5 * self.rate);
-        self.stage.fleet.fall_silent();
-        let logs: Vec<_> = self.stage.nodes.iter().map(|node| self.logged(node)).collect();
+        let uplinks = self.fixture.fleet.ledger().uplinks.clone();
+        self.fixture.wait_delivered(5 * self.rate);
+        self.fixture.fleet.fall_silent();
+        let logs: Vec<_> = self.fixture.nodes.iter().map(|node| self.logged(node)).collect();
         let missing =
             uplinks.iter().filter(|one| logs.iter().any(|log| !log.contains_key(&one.number)));
         let (lost, untaken): (Vec<&_>, Vec<&_>) = missing.partition(|one| one.acked[0].is_some());
@@ -257,7 +266,7 @@ impl Rolling {
             self.repeats.load(Ordering::Relaxed)
         );
         assert!(lost.is_empty() && doubled == 0, "{:#?}", lost.first());
-        self.stage.close("the same run, as the subscriber and the gateways saw it");
+        self.fixture.close("the same run, as the subscriber and the gateways saw it");
     }
 }
 
@@ -297,22 +306,22 @@ fn use_what_is_new(node: &Tern, level: u32) {
     let config = ClientConfig::new(Version::V5, "writer")
         .account("writer", account["password"].as_str().unwrap())
         .persistent(3_600);
-    let mut writer = Talker::connect(node.mqtt(), &config);
+    let mut writer = MqttClient::connect(node.mqtt(), &config);
     writer.subscribe("notes/#", Qos::AtLeastOnce).unwrap();
     writer.cause_a_snapshot();
 }
 
-fn there_and_back(leader: Leader, way: Way) {
-    let mut rolling = Rolling::begin(leader, way);
+fn there_and_back(leader: Leader, ingress: Ingress) {
+    let mut rolling = Rolling::begin(leader, ingress);
     rolling.roll(Build::New);
-    if way == Way::Balancer {
+    if ingress == Ingress::Balancer {
         rolling.go_back_to_a_snapshot();
     }
     rolling.roll(Build::Old);
     rolling.roll(Build::New);
     rolling.finish();
     let title =
-        format!("old, new, old, new at {} uplinks/s: leader {leader:?}, {way:?}", rolling.rate);
+        format!("old, new, old, new at {} uplinks/s: leader {leader:?}, {ingress:?}", rolling.rate);
     rolling.close(&title);
 }
 
@@ -320,19 +329,19 @@ fn there_and_back(leader: Leader, way: Way) {
 #[ignore = "needs the released program: deploy/soak.sh builds it"]
 fn there_and_back_with_the_leader_first() {
     reproduce("upgrade::there_and_back_with_the_leader_first");
-    there_and_back(Leader::First, Way::Balancer);
+    there_and_back(Leader::First, Ingress::Balancer);
 }
 
 #[test]
 #[ignore = "needs the released program: deploy/soak.sh builds it"]
 fn there_and_back_with_the_leader_last() {
     reproduce("upgrade::there_and_back_with_the_leader_last");
-    there_and_back(Leader::Last, Way::Balancer);
+    there_and_back(Leader::Last, Ingress::Balancer);
 }
 
 #[test]
 #[ignore = "needs the released program: deploy/soak.sh builds it"]
 fn there_and_back_without_a_drain() {
     reproduce("upgrade::there_and_back_without_a_drain");
-    there_and_back(Leader::First, Way::TwoGateways);
+    there_and_back(Leader::First, Ingress::TwoGateways);
 }

@@ -11,8 +11,8 @@ use lorawan::EU868;
 use mqtt::{ClientConfig, Version};
 use radio::AppUplink;
 use serde_json::{Value, json};
-use tests::insider::{Insider, cookie_key, portion};
-use tests::relay::{Recording, Relay, Trick, Way};
+use tests::insider::{PeerClient, cookie_key, portion};
+use tests::relay::{Direction, Proxy, Recording, Tamper};
 use tests::site::{Site, otaa};
 use tests::subscriber::Subscriber;
 use tests::{Tern, eventually};
@@ -32,25 +32,25 @@ const WINDOW: usize = 16;
 /// Length of the server's handshake message in bytes, including the length field.
 const SECOND_MESSAGE: usize = 98;
 
-/// Puts a TCP proxy (`Relay`) in front of a node that has not started yet. The node advertises only
+/// Puts a TCP proxy (`Proxy`) in front of a node that has not started yet. The node advertises only
 /// the proxy's address to other nodes.
-pub(super) fn behind(node: &mut Tern) -> Relay {
-    let relay = Relay::start(([127, 0, 0, 1], 0).into(), node.peers());
-    node.set("cluster.address", &relay.address().to_string());
-    relay
+pub(super) fn behind(node: &mut Tern) -> Proxy {
+    let proxy = Proxy::start(([127, 0, 0, 1], 0).into(), node.peers());
+    node.set("cluster.address", &proxy.address().to_string());
+    proxy
 }
 
 /// Prepares several nodes that reach each other only through TCP proxies.
-fn wired<const N: usize>() -> ([Tern; N], [Relay; N]) {
+fn wired<const N: usize>() -> ([Tern; N], [Proxy; N]) {
     let mut number = 0;
     let mut nodes: [Tern; N] = std::array::from_fn(|_| {
         number += 1;
         prepared(number)
     });
-    let relays = nodes.each_mut().map(behind);
-    let first = relays[0].address().to_string();
+    let proxies = nodes.each_mut().map(behind);
+    let first = proxies[0].address().to_string();
     nodes.iter_mut().skip(1).for_each(|node| node.set("cluster.join", &first));
-    (nodes, relays)
+    (nodes, proxies)
 }
 
 fn unhex(text: &str) -> Vec<u8> {
@@ -120,8 +120,8 @@ fn secrets(nodes: &[Tern]) -> Vec<(String, Vec<u8>)> {
 fn repeated(connections: &[Recording]) -> Vec<[u8; WINDOW]> {
     let mut all: Vec<[u8; WINDOW]> = Vec::new();
     for connection in connections {
-        for way in [Way::Up, Way::Down] {
-            let bytes = connection.bytes(way);
+        for direction in [Direction::Up, Direction::Down] {
+            let bytes = connection.bytes(direction);
             all.extend(
                 bytes.windows(WINDOW).map(|window| <[u8; WINDOW]>::try_from(window).unwrap()),
             );
@@ -152,7 +152,7 @@ fn live_a_day(entrance: &Tern, listening: &Tern) {
     let dev_eui = DEVICE.parse().unwrap();
     site.join(dev_eui);
     entrance.ok(&["queue", "push", DEVICE, "--fport", "10", "--hex", &hex(DOWNLINK)]);
-    site.field.send(dev_eui, AppUplink::confirmed(2, UPLINK)).unwrap();
+    site.fleet.send(dev_eui, AppUplink::confirmed(2, UPLINK)).unwrap();
     assert_eq!(&site.delivered().payload[..], DOWNLINK);
     assert!(site.done(), "acknowledged");
     let data = base64::engine::general_purpose::STANDARD.encode(UPLINK);
@@ -210,13 +210,13 @@ pub(super) fn answer_to(node: SocketAddr, said: &[u8]) -> Vec<u8> {
 fn replay(node: &Tern, recording: &Recording, key: &[u8; 32]) {
     assert!(recording.up.len() > 6, "there is something to say again");
     let (first, rest) = recording.up.split_first().unwrap();
-    let whole = recording.bytes(Way::Up);
+    let whole = recording.bytes(Direction::Up);
     let cases: [(&str, Vec<u8>); 5] = [
         ("the whole connection", whole.clone()),
         ("up to its greeting", recording.up[..3].concat()),
         ("without its third message", [&first[..], &rest[1..].concat()].concat()),
         ("one record behind the first message", [&first[..], &recording.up[5]].concat()),
-        ("the node's own part", recording.bytes(Way::Down)),
+        ("the node's own part", recording.bytes(Direction::Down)),
     ];
     for (name, said) in &cases {
         let answer = answer_to(node.peers(), said);
@@ -229,16 +229,16 @@ fn replay(node: &Tern, recording: &Recording, key: &[u8; 32]) {
     }
     for (at, record) in recording.up.iter().enumerate().skip(1).take(8) {
         assert!(answer_to(node.peers(), record).is_empty(), "record {at} alone");
-        let mut fresh = Insider::knock(node.peers(), key);
-        fresh.say_raw(record);
-        assert_eq!(fresh.hear(), None, "record {at} in a connection of its own");
+        let mut fresh = PeerClient::connect(node.peers(), key);
+        fresh.send_raw(record);
+        assert_eq!(fresh.receive(), None, "record {at} in a connection of its own");
     }
 }
 
 #[test]
 fn what_goes_between_nodes_tells_nothing_and_moves_nothing() {
     reproduce("wire::what_goes_between_nodes_tells_nothing_and_moves_nothing");
-    let (mut nodes, relays) = wired::<3>();
+    let (mut nodes, proxies) = wired::<3>();
     nodes[..2].iter_mut().for_each(Tern::spawn);
     nodes[..2].iter_mut().for_each(Tern::wait_ready);
     members_are(&nodes[0], &[1, 2]);
@@ -247,17 +247,17 @@ fn what_goes_between_nodes_tells_nothing_and_moves_nothing() {
     nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
 
     let before = at_rest(&nodes);
-    relays.iter().for_each(Relay::cut);
-    let connections: Vec<_> = relays.iter().flat_map(Relay::recordings).collect();
+    proxies.iter().for_each(Proxy::cut);
+    let connections: Vec<_> = proxies.iter().flat_map(Proxy::recordings).collect();
     let sizes: Vec<_> = connections
         .iter()
-        .map(|one| one.bytes(Way::Up).len() + one.bytes(Way::Down).len())
+        .map(|one| one.bytes(Direction::Up).len() + one.bytes(Direction::Down).len())
         .collect();
     println!("{} connections, {} bytes: {sizes:?}", sizes.len(), sizes.iter().sum::<usize>());
     assert!(connections.len() >= 6 && sizes.iter().sum::<usize>() > 10_000, "{sizes:?}");
     let heard: Vec<u8> = connections
         .iter()
-        .flat_map(|one| [one.bytes(Way::Up), one.bytes(Way::Down)])
+        .flat_map(|one| [one.bytes(Direction::Up), one.bytes(Direction::Down)])
         .flatten()
         .collect();
     for (name, secret) in secrets(&nodes) {
@@ -270,7 +270,7 @@ fn what_goes_between_nodes_tells_nothing_and_moves_nothing() {
     assert!(!repeated(&twice).is_empty(), "the check itself must be able to find it");
 
     let key = cookie_key(COOKIE, "tern");
-    let longest = relays[0].recordings().into_iter().max_by_key(|one| one.up.len()).unwrap();
+    let longest = proxies[0].recordings().into_iter().max_by_key(|one| one.up.len()).unwrap();
     replay(&nodes[0], &longest, &key);
     nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
     assert_eq!(at_rest(&nodes), before, "a replay changes nothing");
@@ -281,15 +281,21 @@ fn what_goes_between_nodes_tells_nothing_and_moves_nothing() {
 ///
 /// * `anew`: whether to force the nodes to reconnect. Reconnecting is necessary to alter a
 ///   handshake message, because only a new connection performs a handshake.
-fn play(relay: &Relay, (way, at): (Way, usize), trick: Trick, anew: bool, case: &str) -> Recording {
-    let (since, count, before) = (Instant::now(), relay.count(), relay.meddled());
-    relay.meddle(way, at, trick);
+fn play(
+    proxy: &Proxy,
+    (direction, at): (Direction, usize),
+    tamper: Tamper,
+    anew: bool,
+    case: &str,
+) -> Recording {
+    let (since, count, before) = (Instant::now(), proxy.count(), proxy.meddled());
+    proxy.tamper(direction, at, tamper);
     if anew {
-        relay.cut();
+        proxy.cut();
     }
     let bent = eventually(&format!("{case}: another connection"), SOON, || {
-        let bent = relay.meddled().into_iter().find(|number| !before.contains(number))?;
-        let all = relay.recordings();
+        let bent = proxy.meddled().into_iter().find(|number| !before.contains(number))?;
+        let all = proxy.recordings();
         let again = all.iter().skip(count).any(|one| one.down.len() > 3 && !one.meddled);
         (again && all[bent].ended.is_some()).then(|| all[bent].clone())
     });
@@ -301,33 +307,35 @@ fn play(relay: &Relay, (way, at): (Way, usize), trick: Trick, anew: bool, case: 
 #[test]
 fn a_bent_record_ends_its_connection_and_nothing_else() {
     reproduce("wire::a_bent_record_ends_its_connection_and_nothing_else");
-    let (mut nodes, relays) = wired::<2>();
+    let (mut nodes, proxies) = wired::<2>();
     nodes.iter_mut().for_each(Tern::spawn);
     nodes.iter_mut().for_each(Tern::wait_ready);
     nodes.iter().for_each(|node| members_are(node, &[1, 2]));
     let before = at_rest(&nodes);
     let key = cookie_key(COOKIE, "tern");
     let foreign = {
-        let mut insider = Insider::knock(nodes[0].peers(), &key);
-        insider.record(0, b"\0\0\0\0\0\0\0\0\x01\x82\0\x80")
+        let mut peer = PeerClient::connect(nodes[0].peers(), &key);
+        peer.record(0, b"\0\0\0\0\0\0\0\0\x01\x82\0\x80")
     };
     let records = [
-        ("the first bit of a length", Trick::Flip(0)),
-        ("the last bit of a length", Trick::Flip(15)),
-        ("the first bit of a record", Trick::Flip(16)),
-        ("a bit in its middle", Trick::Flip(16 + 8 * 12 + 3)),
-        ("the last bit of its tag", Trick::Flip(-1)),
-        ("a record that comes twice", Trick::Twice),
-        ("a record that is missing", Trick::Omit),
-        ("a record of another connection", Trick::Before(foreign)),
-        ("an empty record", Trick::Before(portion(&[]))),
-        ("a record without a byte", Trick::Before(portion(&[7; 16]))),
-        ("a record that is cut", Trick::Cut(9)),
+        ("the first bit of a length", Tamper::Flip(0)),
+        ("the last bit of a length", Tamper::Flip(15)),
+        ("the first bit of a record", Tamper::Flip(16)),
+        ("a bit in its middle", Tamper::Flip(16 + 8 * 12 + 3)),
+        ("the last bit of its tag", Tamper::Flip(-1)),
+        ("a record that comes twice", Tamper::Twice),
+        ("a record that is missing", Tamper::Omit),
+        ("a record of another connection", Tamper::Before(foreign)),
+        ("an empty record", Tamper::Before(portion(&[]))),
+        ("a record without a byte", Tamper::Before(portion(&[7; 16]))),
+        ("a record that is cut", Tamper::Cut(9)),
     ];
-    for (name, trick) in &records {
-        for (way, other) in [(Way::Up, Way::Down), (Way::Down, Way::Up)] {
-            let case = format!("{name}, {way:?}");
-            let bent = play(&relays[0], (way, 4), trick.clone(), false, &case);
+    for (name, tamper) in &records {
+        for (direction, other) in
+            [(Direction::Up, Direction::Down), (Direction::Down, Direction::Up)]
+        {
+            let case = format!("{name}, {direction:?}");
+            let bent = play(&proxies[0], (direction, 4), tamper.clone(), false, &case);
             // A node closes the connection as soon as it receives a tampered message. However, if a
             // message is truncated or its length field is corrupted, the node might just keep
             // waiting for more bytes.
@@ -337,10 +345,10 @@ fn a_bent_record_ends_its_connection_and_nothing_else() {
         }
     }
     // The test also alters the handshake messages between two real nodes.
-    for (way, at) in [(Way::Up, 0), (Way::Down, 0), (Way::Up, 1)] {
+    for (direction, at) in [(Direction::Up, 0), (Direction::Down, 0), (Direction::Up, 1)] {
         for bit in [15, -1] {
-            let case = format!("bit {bit} of handshake message {at}, {way:?}");
-            play(&relays[0], (way, at), Trick::Flip(bit), true, &case);
+            let case = format!("bit {bit} of handshake message {at}, {direction:?}");
+            play(&proxies[0], (direction, at), Tamper::Flip(bit), true, &case);
         }
     }
     nodes.iter().for_each(|node| members_are(node, &[1, 2]));

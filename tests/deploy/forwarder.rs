@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use gateway::semtech::{
-    Downward, Head, TxReply, TxTiming, Version, encode_pull_data, parse_downward,
+    Downstream, Header, TxReply, TxTiming, Version, encode_pull_data, parse_downstream,
 };
 use lorawan::{GatewayEui, TxStatus};
 use tests::traffic::{self, GATEWAY, TrafficConfig};
@@ -56,7 +56,7 @@ impl Forwarder {
 
     /// Sends one uplink, and listens until the next one is due. Sending fails after an ICMP error.
     pub(super) fn step(&mut self) {
-        let head = |token| Head { version: Version::V2, token, gateway: self.eui };
+        let head = |token| Header { version: Version::V2, token, gateway: self.eui };
         if self.sent.is_multiple_of(self.pull_each) {
             let _ = self.down.send(&encode_pull_data(head(0)));
         }
@@ -67,11 +67,11 @@ impl Forwarder {
         self.sent += 1;
         std::thread::sleep(DEVICES.every);
         while let Some(answer) = receive(&self.up) {
-            let Downward::PushAck { token } = answer else { panic!("{answer:?}") };
+            let Downstream::PushAck { token } = answer else { panic!("{answer:?}") };
             self.acknowledged.insert(token);
         }
         while let Some(answer) = receive(&self.down) {
-            let Downward::PullResp { token, txpk } = answer else { continue };
+            let Downstream::PullResp { token, txpk } = answer else { continue };
             let reply = TxReply { status: TxStatus::Ok, power_used_dbm: None };
             let _ = self.down.send(&reply.encode(head(token)));
             let TxTiming::Counter(tmst) = txpk.timing else { panic!("{txpk:?}") };
@@ -126,13 +126,13 @@ fn is_confirmed(number: u16) -> bool {
     u32::from(number).is_multiple_of(DEVICES.confirmed_each)
 }
 
-fn receive(socket: &UdpSocket) -> Option<Downward> {
+fn receive(socket: &UdpSocket) -> Option<Downstream> {
     let mut buffer = [0; 2_048];
     loop {
         // nginx sends an empty datagram when a node's port is closed.
         let length = socket.recv(&mut buffer).ok()?;
         if length > 0 {
-            return Some(parse_downward(&buffer[..length]).unwrap());
+            return Some(parse_downstream(&buffer[..length]).unwrap());
         }
     }
 }

@@ -13,7 +13,7 @@ use tests::{Tern, eventually};
 
 use super::mqtt::Tenant;
 use super::wire::{Peer, connect};
-use super::{Counters, Picture, SOON, counted, local, open_files, seen, server_as};
+use super::{Counters, SOON, StateSnapshot, counted, local, open_files, seen, server_as};
 
 const HALF_OPEN: usize = 15_000;
 /// The default of the setting `mqtt.connections_max`.
@@ -22,7 +22,7 @@ const LIMIT: usize = 5_000;
 /// process and in the server.
 const SPARE: usize = 1_000;
 /// Number of threads that open connections.
-const HANDS: u8 = 4;
+const THREADS: u8 = 4;
 
 /// Returns the number of connections that the test opens. The operating system's limit on open
 /// files determines how many connections are possible.
@@ -49,15 +49,15 @@ fn open(to: SocketAddr, count: usize) -> Vec<TcpStream> {
             socket.connect_timeout(&to.into(), SOON).expect("the kernel takes it");
             TcpStream::from(socket)
         };
-        (0..count / usize::from(HANDS)).map(connect).collect::<Vec<_>>()
+        (0..count / usize::from(THREADS)).map(connect).collect::<Vec<_>>()
     };
-    let hands: Vec<_> = (0..HANDS).map(|hand| std::thread::spawn(move || opens(hand))).collect();
+    let hands: Vec<_> = (0..THREADS).map(|hand| std::thread::spawn(move || opens(hand))).collect();
     hands.into_iter().flat_map(|hand| hand.join().expect("it opened its share")).collect()
 }
 
 #[test]
 fn fifteen_thousand_half_open_connections_against_five_thousand() {
-    let many = affordable() / usize::from(HANDS) * usize::from(HANDS);
+    let many = affordable() / usize::from(THREADS) * usize::from(THREADS);
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("tern-in-a-shell");
     let binary = env!("CARGO_BIN_EXE_tern-under-test");
@@ -66,7 +66,7 @@ fn fifteen_thousand_half_open_connections_against_five_thousand() {
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).unwrap();
     let tern = server_as(&script);
     let red = Tenant::add(&tern, "red");
-    let before = Picture::of(&tern);
+    let before = StateSnapshot::of(&tern);
     let files = open_files(&tern);
     let mut friend = Peer::accepted(tern.mqtt(), 4, "friend", red.account());
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tests::{Tern, eventually};
 
-use super::{Counters, Picture, SOON, counted, local, resident_kib, seen, server};
+use super::{Counters, SOON, StateSnapshot, counted, local, resident_kib, seen, server};
 
 const REFUSED: &str = "tern_http_refused_total";
 /// Maximum size of a request body that the server accepts, in bytes.
@@ -48,7 +48,7 @@ fn requests_that_are_too_large_too_slow_or_not_allowed() {
     let tern = server();
     let key = tern.json(&["api-key", "add", "tests", "--admin"]);
     let token = key["token"].as_str().unwrap_or_else(|| panic!("{key}")).to_owned();
-    let before = Picture::of(&tern);
+    let before = StateSnapshot::of(&tern);
     // The slow requests run in parallel with the other requests.
     let (head, body) = (slow_head(tern.http()), slow_body(tern.http()));
     too_large(&tern);
@@ -82,8 +82,8 @@ fn requests_that_are_too_large_too_slow_or_not_allowed() {
 /// `tern watch`.
 fn is_refused(tern: &Tern, case: &str, request: &[u8], status: u16, reason: &str) -> String {
     let expected = Counters::read(tern).get(REFUSED, reason) + 1;
-    let (told, answer) = raw(tern.http(), request);
-    assert_eq!(told, status, "{case}: {answer}");
+    let (received_status, answer) = raw(tern.http(), request);
+    assert_eq!(received_status, status, "{case}: {answer}");
     assert!(!answer.contains("root:"), "{case}: {answer}");
     counted(tern, REFUSED, reason, expected, case);
     seen(tern, "http", &reason.replace('_', " "));
@@ -102,9 +102,9 @@ fn too_large(tern: &Tern) {
         is_refused(tern, case, &request, status, "head_too_large");
     }
     let login = "POST /api/internal/login";
-    let told = format!("{login} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", BODY_MAX + 1);
-    is_refused(tern, "a body told to be large", told.as_bytes(), 413, "body_too_large");
-    let huge = told.replace(&(BODY_MAX + 1).to_string(), "18446744073709551615");
+    let text = format!("{login} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", BODY_MAX + 1);
+    is_refused(tern, "a body told to be large", text.as_bytes(), 413, "body_too_large");
+    let huge = text.replace(&(BODY_MAX + 1).to_string(), "18446744073709551615");
     is_refused(tern, "a body of 2^64-1 bytes", huge.as_bytes(), 431, "head_too_large");
     let mut chunked =
         format!("{login} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n").into_bytes();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tests::Tern;
 
 use super::wire::{Peer, connect, packet, publish, subscribe, text};
-use super::{Counters, Picture, counted, resident_kib, seen, server};
+use super::{Counters, StateSnapshot, counted, resident_kib, seen, server};
 
 const CLOSED: &str = "tern_mqtt_closed_total";
 const REFUSED: &str = "tern_mqtt_refused_total";
@@ -51,7 +51,7 @@ impl Tenant {
 fn clients_that_break_the_protocol_or_do_not_read() {
     let tern = server();
     let (red, blue) = (Tenant::add(&tern, "red"), Tenant::add(&tern, "blue"));
-    let before = Picture::of(&tern);
+    let before = StateSnapshot::of(&tern);
     // Open two connections that never complete a CONNECT: one sends nothing, and the other sends
     // only the first 20 bytes. The other test cases run while the server's ten-second CONNECT
     // timeout elapses.
@@ -63,7 +63,7 @@ fn clients_that_break_the_protocol_or_do_not_read() {
     let mut bystander = Peer::accepted(tern.mqtt(), 4, "bystander", blue.account());
     broken_before_connect(&tern, &red);
     broken_after_connect(&tern, &red);
-    a_length_that_is_only_told(&tern, &red);
+    a_length_that_is_only_declared(&tern, &red);
     nobody_without_an_account(&tern, &red);
     bystander.is_served();
     // Wait, because `tern watch` shows at most 50 lines per second, and the next test needs every
@@ -168,9 +168,9 @@ fn broken_after_connect(tern: &Tern, red: &Tenant) {
 
 /// A client can declare a large packet length and then send almost no data. The server must not
 /// allocate memory for packet data that has not arrived yet.
-fn a_length_that_is_only_told(tern: &Tern, red: &Tenant) {
+fn a_length_that_is_only_declared(tern: &Tern, red: &Tenant) {
     let before = resident_kib(tern);
-    let told: Vec<_> = (0..200)
+    let peers: Vec<_> = (0..200)
         .map(|number| {
             let id = format!("told-{number}");
             let mut peer = Peer::accepted(tern.mqtt(), 4, &id, red.account());
@@ -183,7 +183,7 @@ fn a_length_that_is_only_told(tern: &Tern, red: &Tenant) {
         .collect();
     let grown = resident_kib(tern).saturating_sub(before);
     assert!(grown < 32 * 1_024, "200 MiB told, {grown} KiB taken");
-    drop(told);
+    drop(peers);
     counted(tern, CLOSED, "stream_ended", 200, "those who left");
 }
 
@@ -290,8 +290,8 @@ fn one_that_does_not_read(tern: &Tern, red: &Tenant, slow: &mut Peer) {
     // One client might increment the `slow_reader` counter several times. When the kernel enlarges
     // the socket's buffer, the server can write again. The socket's buffer then fills up again, and
     // the server counts the same client as a slow reader once more.
-    let told = Counters::read(tern).get(REFUSED, "slow_reader");
-    assert!((1..=20).contains(&told), "{told} times told of one client that does not read");
+    let refused = Counters::read(tern).get(REFUSED, "slow_reader");
+    assert!((1..=20).contains(&refused), "{refused} times told of one client that does not read");
     seen(tern, "mqtt", "red/slow does not read");
     for peer in [reads, speaks] {
         peer.leave();

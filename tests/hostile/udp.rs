@@ -8,7 +8,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tests::{Tern, eventually};
 
-use super::{Counters, Picture, SOON, counted, local_json, resident_kib, seen, server, watched};
+use super::{
+    Counters, SOON, StateSnapshot, counted, local_json, resident_kib, seen, server, watched,
+};
 
 const GATEWAY: [u8; 8] = [0xA8, 0x40, 0x41, 0xFF, 0xFE, 0x00, 0x00, 0x01];
 const REFUSED: &str = "tern_gateway_refused_total";
@@ -141,7 +143,7 @@ fn datagrams_that_no_forwarder_sends() {
     tern.ok(&["gateway", "add", "a84041fffe000001", "--name", "roof"]);
     let socket = gateway(&tern);
     is_served(&socket);
-    let before = Picture::of(&tern);
+    let before = StateSnapshot::of(&tern);
     each_is_counted_and_shown(&tern, &socket);
     every_mhdr(&tern, &socket);
     let first = flood(&tern, &socket);

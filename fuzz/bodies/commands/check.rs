@@ -9,7 +9,7 @@ use lorawan::JoinNonce;
 use mac::{DeviceSession, SessionEpoch};
 use store::limits::{CLIENT_SESSIONS_MAX, DEVICE_QUEUE_MAX, LONG_QUEUE_MAX};
 use store::model::{Device, DeviceKeys, DeviceProfile, EarlierReplies, Tags, TenantUser};
-use store::{Change, Event, EventRow, Id, Member, MqttLimit, Pointer, SessionSlot, State};
+use store::{Change, Event, EventRecord, Id, Member, MessageRef, MqttLimit, SessionSlot, State};
 
 use super::model::Model;
 use super::names::{address, application, profile, tenant};
@@ -115,7 +115,7 @@ fn devices(model: &Model, state: &State) {
         for session in [&device.session, &device.pending_session].into_iter().flatten() {
             assert!(session.epoch <= device.last_epoch);
             for counter in [session.n_f_cnt_down, session.a_f_cnt_down] {
-                assert!(counter.grant.is_none_or(|grant| grant.hi == counter.next));
+                assert!(counter.range.is_none_or(|range| range.hi == counter.next));
             }
         }
     }
@@ -194,8 +194,8 @@ fn sessions(model: &Model, state: &State) {
             session.subscriptions.len() <= state.mqtt_count_limit(MqttLimit::SessionSubscriptions)
         );
         let is_there = |pointer| match pointer {
-            Pointer::Event(row) => row >= state.first_event(),
-            Pointer::Message(_) => true,
+            MessageRef::Event(row) => row >= state.first_event(),
+            MessageRef::Message(_) => true,
         };
         let readable = wanted.queue.iter().filter(|(_, place)| is_there(place.pointer));
         let readable = readable.map(|(at, place)| (*at, place.clone()));
@@ -212,7 +212,7 @@ fn sessions(model: &Model, state: &State) {
 fn messages(model: &Model, state: &State) {
     let mut places: BTreeMap<u64, u32> = BTreeMap::new();
     for place in model.sessions.values().flat_map(|session| session.queue.values()) {
-        if let Pointer::Message(number) = place.pointer {
+        if let MessageRef::Message(number) = place.pointer {
             *places.entry(number).or_default() += 1;
         }
     }
@@ -227,7 +227,7 @@ fn messages(model: &Model, state: &State) {
 /// Returns a copy of an event log row without the parts that the reference model cannot predict.
 /// The row's ID is unpredictable, so it is replaced with `Id::default()`. If the row holds an
 /// `Event::Log`, the event's `description` and `context` fields are cleared.
-pub(super) fn plain(row: &EventRow) -> EventRow {
+pub(super) fn plain(row: &EventRecord) -> EventRecord {
     let event = match &row.event {
         Event::Log { level, code, description, .. } => {
             assert!(!description.is_empty());
@@ -236,7 +236,7 @@ pub(super) fn plain(row: &EventRow) -> EventRow {
         }
         other => other.clone(),
     };
-    EventRow { id: Id::default(), event, ..row.clone() }
+    EventRecord { id: Id::default(), event, ..row.clone() }
 }
 
 /// Checks that nothing in the state has changed, except that client sessions may have expired.
@@ -264,10 +264,10 @@ pub(super) fn changes_are_named(before: &State, after: &State, changes: &[Change
     };
     let stands = |state: &State, id| {
         let mut all = state.members().filter(|(member, _)| *member == id);
-        all.next().map(|(_, member)| (member.plate.clone(), member.status))
+        all.next().map(|(_, member)| (member.identity.clone(), member.status))
     };
     for (id, member) in after.members() {
-        let now = (member.plate.clone(), member.status);
+        let now = (member.identity.clone(), member.status);
         if stands(before, id).unwrap_or_default() != now {
             named(Change::Member(id));
         }
@@ -316,7 +316,7 @@ fn identity(device: &Device) -> impl PartialEq {
         status: None,
         last_seen_at: None,
         last_reply: None,
-        last_home: None,
+        last_owner: None,
         last_join_eui: None,
         ended_sessions: None,
         earlier_replies: None,

@@ -9,9 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, WallTime};
 use lorawan::{DevEui, DevNonce, JoinEui};
-use mac::{Grant, HandedOut, JoinReply, NodeId, PlanReply, RequestId, SessionEpoch, UplinkReply};
-use store::limits::{CLOCKS_LEVEL, EVENT_AGE_MAX, EVENT_PIECE_AGE};
-use store::{Command, Event, EventRow, Id, Proposal, Reply, State};
+use mac::{
+    AssignedItem, FCntRange, JoinReply, NodeId, PlanReply, RequestId, SessionEpoch, UplinkReply,
+};
+use store::limits::{CLOCKS_LEVEL, EVENT_AGE_MAX, EVENT_SEGMENT_AGE};
+use store::{Command, Event, EventRecord, Id, Proposal, Reply, State};
 
 use super::model::Model;
 
@@ -26,9 +28,9 @@ pub(super) struct Ledger {
     replies: BTreeMap<RequestId, Reply>,
     readings: BTreeSet<(DevEui, SessionEpoch, u32)>,
     /// Records which node reserved each downlink frame counter. The map stores the node's ID and
-    /// the `home_epoch` that the device had when the node reserved the counter. A device's
-    /// `home_epoch` increases whenever a different node becomes responsible for the device.
-    grants: BTreeMap<Numbered, (NodeId, u32)>,
+    /// the `owner_epoch` that the device had when the node reserved the counter. A device's
+    /// `owner_epoch` increases whenever a different node becomes responsible for the device.
+    ranges: BTreeMap<Numbered, (NodeId, u32)>,
     dev_nonces: BTreeSet<(DevEui, JoinEui, DevNonce)>,
     join_nonces: BTreeMap<DevEui, u32>,
     /// The items waiting in each device's downlink queue, numbered in order of arrival.
@@ -80,11 +82,11 @@ impl Ledger {
         match (&proposal.command, reply) {
             (
                 Command::AcceptUplink(up),
-                Reply::Uplink(UplinkReply::Accepted { session_epoch, grant }),
+                Reply::Uplink(UplinkReply::Accepted { session_epoch, range }),
             ) => {
                 let reading = (up.dev_eui, *session_epoch, up.f_cnt);
                 assert!(self.readings.insert(reading), "accepted twice: {reading:?}");
-                self.note_grant(up.dev_eui, false, *grant, model);
+                self.note_range(up.dev_eui, false, *range, model);
             }
             (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) => {
                 let nonce = (join.dev_eui, join.join_eui, join.dev_nonce);
@@ -95,10 +97,10 @@ impl Ledger {
             }
             (
                 Command::PlanDownlink(ask),
-                Reply::Plan(PlanReply::Planned { item, grant, a_grant, .. }),
+                Reply::Plan(PlanReply::Planned { item, range, a_range, .. }),
             ) => {
-                self.note_grant(ask.dev_eui, false, *grant, model);
-                self.note_grant(ask.dev_eui, true, *a_grant, model);
+                self.note_range(ask.dev_eui, false, *range, model);
+                self.note_range(ask.dev_eui, true, *a_range, model);
                 if let Some(item) = item {
                     self.note_handed_out(ask.dev_eui, item);
                 }
@@ -142,14 +144,14 @@ impl Ledger {
         self.dev_nonces.retain(|(of, _, _)| dev_eui.is_some_and(|dev_eui| dev_eui != *of));
     }
 
-    fn note_grant(&mut self, dev_eui: DevEui, is_a: bool, grant: Option<Grant>, model: &Model) {
+    fn note_range(&mut self, dev_eui: DevEui, is_a: bool, range: Option<FCntRange>, model: &Model) {
         let session = model.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
-        let (Some(grant), Some(session)) = (grant, session) else { return };
-        assert!(grant.lo < grant.hi, "an empty grant: {grant:?}");
-        for number in grant.lo..grant.hi {
-            let whose = (grant.home, grant.home_epoch);
+        let (Some(range), Some(session)) = (range, session) else { return };
+        assert!(range.lo < range.hi, "an empty grant: {range:?}");
+        for number in range.lo..range.hi {
+            let whose = (range.owner, range.owner_epoch);
             let numbered = (dev_eui, session.keys.bytes.clone(), is_a, number);
-            let owner = *self.grants.entry(numbered).or_insert(whose);
+            let owner = *self.ranges.entry(numbered).or_insert(whose);
             assert_eq!(owner, whose, "downlink number {number} of {dev_eui} was granted twice");
         }
     }
@@ -157,7 +159,7 @@ impl Ledger {
     /// Records that the state machine has picked an item from the device's downlink queue for
     /// transmission. Checks that queue items are picked in order of arrival, and that no item is
     /// picked twice.
-    fn note_handed_out(&mut self, dev_eui: DevEui, item: &HandedOut) {
+    fn note_handed_out(&mut self, dev_eui: DevEui, item: &AssignedItem) {
         let queued = self.waiting.remove(&(dev_eui, Id(item.item_id)));
         let queued = queued.expect("an item that waits");
         let before = self.handed_out.insert(dev_eui, queued);
@@ -166,7 +168,7 @@ impl Ledger {
 
     /// Records a new row of the event log. Each row must have a unique identifier. Join events are
     /// exempt from this check, because duplicate joins are detected by their DevNonce.
-    pub(super) fn note_row(&mut self, row: &EventRow, state: &State) {
+    pub(super) fn note_row(&mut self, row: &EventRecord, state: &State) {
         self.row_times.push(RowTime::now(state));
         let is_join = matches!(row.event, Event::Join { .. });
         assert!(is_join || self.rows.insert(row.id), "two rows with one id: {row:?}");
@@ -192,8 +194,8 @@ impl Ledger {
             assert!(age(at) > EVENT_AGE_MAX, "a row of {at:?} is gone at {now:?}");
         }
         if let (Some(oldest), Some(newest)) = (time(first), self.row_times.last()) {
-            let is_due = age(oldest) > EVENT_AGE_MAX + EVENT_PIECE_AGE;
-            let stays = newest.since(oldest) < EVENT_PIECE_AGE;
+            let is_due = age(oldest) > EVENT_AGE_MAX + EVENT_SEGMENT_AGE;
+            let stays = newest.since(oldest) < EVENT_SEGMENT_AGE;
             assert!(!is_due || stays, "a row of {oldest:?} is still there at {now:?}");
         }
     }

@@ -30,7 +30,7 @@ use clock::WallTime;
 use store::limits::FEATURE_LEVEL;
 use store::{
     Applied, ApplyError, Change, Command, Entry, Proposal, Reply, SnapshotBuilder, State,
-    decode_entry, decode_event_row, encode_entry, encode_event_row, proposal_size,
+    decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
 };
 
 use ledger::Ledger;
@@ -156,7 +156,7 @@ impl History {
             && changes_nothing(reply)
         {
             check::untouched(&before, &self.here);
-            assert!(applied.rows.is_empty(), "a row, but no change: {reply:?}");
+            assert!(applied.events.is_empty(), "a row, but no change: {reply:?}");
             let ended = |change: &Change| matches!(change, Change::ClientEnded { .. });
             assert!(applied.changes.iter().all(ended), "reported, not made: {reply:?}");
         }
@@ -180,11 +180,11 @@ impl History {
     }
 
     fn check_rows(&mut self, applied: &Applied) {
-        let seen: Vec<_> = applied.rows.iter().map(check::plain).collect();
+        let seen: Vec<_> = applied.events.iter().map(check::plain).collect();
         assert_eq!(seen, self.model.rows, "rows");
-        for row in &applied.rows {
-            let bytes = encode_event_row(row);
-            assert_eq!(decode_event_row(&bytes).as_ref(), Ok(row));
+        for row in &applied.events {
+            let bytes = encode_event_record(row);
+            assert_eq!(decode_event_record(&bytes).as_ref(), Ok(row));
             self.ledger.note_row(row, &self.here);
         }
         self.ledger.note_dropped(&self.here, applied.drop_below);

@@ -9,17 +9,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Call, How, Write};
+use super::{Access, Call, Write};
 use crate::history::{CallId, Item, QueueInput, QueueOutput};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Stage {
+enum ItemStage {
     Waiting,
     Pending,
     Gone,
 }
 
-impl Stage {
+impl ItemStage {
     const fn text(self) -> &'static str {
         match self {
             Self::Waiting => "waiting",
@@ -31,17 +31,17 @@ impl Stage {
 
 /// The state of one queued downlink, as last seen by one client.
 #[derive(Clone, Debug)]
-struct Known {
-    stage: Stage,
+struct SeenItem {
+    stage: ItemStage,
     /// The sequence number of the API response in which the client saw the downlink reach `stage`.
     /// All requests and responses are numbered in chronological order.
     turn: u64,
-    how: How,
+    how: Access,
 }
 
 /// All changes that clients have made to one downlink queue.
 #[derive(Clone, Debug, Default)]
-struct Written {
+struct QueueWrites {
     items: BTreeMap<String, Write>,
     /// Maps each queue item to the API calls that tried to cancel it. Requests that the server
     /// rejected are not included.
@@ -49,7 +49,7 @@ struct Written {
     flushes: BTreeMap<CallId, Write>,
 }
 
-impl Written {
+impl QueueWrites {
     /// Returns whether a cancellation or a queue flush could have removed the item.
     fn may_be_taken(&self, name: &str) -> bool {
         let cancelled = self.cancellations.get(name).is_some_and(|calls| !calls.is_empty());
@@ -62,16 +62,16 @@ impl Written {
 /// The checker's state for all downlink queues.
 #[derive(Clone, Debug)]
 pub(super) struct Queues {
-    hands_out: bool,
-    keys: BTreeMap<String, Written>,
+    transmits: bool,
+    keys: BTreeMap<String, QueueWrites>,
     /// Each client's view of each downlink queue, built from the API responses that the client
     /// received. The key is the client's name and the queue's name.
-    known: BTreeMap<(String, String), BTreeMap<String, Known>>,
+    known: BTreeMap<(String, String), BTreeMap<String, SeenItem>>,
 }
 
 impl Queues {
-    pub(super) fn new(hands_out: bool) -> Self {
-        Self { hands_out, keys: BTreeMap::new(), known: BTreeMap::new() }
+    pub(super) fn new(transmits: bool) -> Self {
+        Self { transmits, keys: BTreeMap::new(), known: BTreeMap::new() }
     }
 
     pub(super) fn called(&mut self, call: &Call, input: &QueueInput) -> Option<String> {
@@ -106,26 +106,40 @@ impl Queues {
         use {QueueInput as I, QueueOutput as O};
         if *output != O::Done {
             let refused = self.refused(call, input);
-            let told = match (input, output) {
-                (I::Cancel(name), O::AlreadyHandedOut) => self.saw(call, name, Stage::Pending, now),
+            let observed = match (input, output) {
+                (I::Cancel(name), O::AlreadyHandedOut) => {
+                    self.saw(call, name, ItemStage::Pending, now)
+                }
                 (I::Cancel(name), O::NotFound) => self.missed(call, name, now),
                 (I::List, O::Items(items)) => return self.listed(call, items, now),
                 (I::Enqueue(_) | I::Flush | I::Cancel(_) | I::List, _) => None,
             };
-            return refused.into_iter().chain(told).collect();
+            return refused.into_iter().chain(observed).collect();
         }
         match input {
             I::Enqueue(name) => {
                 if let Some(write) = self.item(call, name) {
                     write.took_effect_by(now.0);
                 }
-                self.learn(call, name, Stage::Waiting, now.1, How::Wrote("queued it".to_owned()));
+                self.learn(
+                    call,
+                    name,
+                    ItemStage::Waiting,
+                    now.1,
+                    Access::Wrote("queued it".to_owned()),
+                );
                 Vec::new()
             }
             I::Cancel(name) => {
                 // A successful cancellation implies that the item was still waiting to be sent.
-                let wrong = self.saw(call, name, Stage::Waiting, now);
-                self.learn(call, name, Stage::Gone, now.1, How::Wrote("cancelled it".to_owned()));
+                let wrong = self.saw(call, name, ItemStage::Waiting, now);
+                self.learn(
+                    call,
+                    name,
+                    ItemStage::Gone,
+                    now.1,
+                    Access::Wrote("cancelled it".to_owned()),
+                );
                 wrong.into_iter().collect()
             }
             I::Flush => {
@@ -167,9 +181,9 @@ impl Queues {
         }
         let there = written.items.iter().filter(|(_, item)| item.is_before(call.at));
         let there: Vec<String> = there.map(|(name, _)| name.clone()).collect();
-        let stage = if self.hands_out { Stage::Pending } else { Stage::Gone };
+        let stage = if self.transmits { ItemStage::Pending } else { ItemStage::Gone };
         for name in there {
-            self.learn(call, &name, stage, now.1, How::Wrote("flushed the queue".to_owned()));
+            self.learn(call, &name, stage, now.1, Access::Wrote("flushed the queue".to_owned()));
         }
     }
 
@@ -180,7 +194,7 @@ impl Queues {
             if !names.insert(name) {
                 wrong.push(format!("{} is shown {name} of {} twice", call.client, call.key));
             }
-            let stage = if *pending { Stage::Pending } else { Stage::Waiting };
+            let stage = if *pending { ItemStage::Pending } else { ItemStage::Waiting };
             wrong.extend(self.saw(call, name, stage, now));
         }
         let known = self.known.get(&(call.client.clone(), call.key.clone()));
@@ -196,7 +210,7 @@ impl Queues {
         &mut self,
         call: &Call,
         name: &str,
-        stage: Stage,
+        stage: ItemStage,
         now: (Duration, u64),
     ) -> Option<String> {
         let (client, key, text) = (&call.client, &call.key, stage.text());
@@ -210,31 +224,31 @@ impl Queues {
             return Some(format!("phantom: {client} is shown {name} of {key}, {why}"));
         }
         item.took_effect_by(now.0);
-        if let Some(Known { stage, how, .. }) = known.filter(|known| known.stage > stage) {
+        if let Some(SeenItem { stage, how, .. }) = known.filter(|known| known.stage > stage) {
             let known = stage.text();
             return Some(format!(
                 "{client} is shown {name} of {key} as {text}, which is {known}, {how}"
             ));
         }
-        self.learn(call, name, stage, now.1, How::Saw(format!("it {text}")));
+        self.learn(call, name, stage, now.1, Access::Saw(format!("it {text}")));
         None
     }
 
     /// Records that, according to an API response, the named downlink is not in the queue. Returns
     /// an error message if a downlink that the client saw earlier has disappeared from the queue
     /// for no valid reason. A client can remove a queued downlink by cancelling it or by flushing
-    /// the queue. The server also takes downlinks off the queue to transmit them, if `hands_out` is
+    /// the queue. The server also takes downlinks off the queue to transmit them, if `transmits` is
     /// true. In a run where the server transmits queued downlinks, a missing downlink is never an
     /// error, because it might have been sent.
     fn missed(&mut self, call: &Call, name: &str, now: (Duration, u64)) -> Option<String> {
-        let Known { stage, how, .. } = self.knew(call, name)?.clone();
-        if stage == Stage::Gone {
+        let SeenItem { stage, how, .. } = self.knew(call, name)?.clone();
+        if stage == ItemStage::Gone {
             return None;
         }
         let (client, key) = (&call.client, &call.key);
-        self.learn(call, name, Stage::Gone, now.1, How::Saw("that it was gone".to_owned()));
+        self.learn(call, name, ItemStage::Gone, now.1, Access::Saw("that it was gone".to_owned()));
         let taken = self.keys.get(key).is_some_and(|written| written.may_be_taken(name));
-        (!self.hands_out && !taken).then(|| {
+        (!self.transmits && !taken).then(|| {
             format!(
                 "{client} is shown no {name} of {key}, though nothing can have removed it, {how}"
             )
@@ -242,15 +256,15 @@ impl Queues {
     }
 
     /// Returns the state of the downlink as the client last saw it before sending this request.
-    fn knew(&self, call: &Call, name: &str) -> Option<&Known> {
+    fn knew(&self, call: &Call, name: &str) -> Option<&SeenItem> {
         let known = self.known.get(&(call.client.clone(), call.key.clone()))?.get(name)?;
         Some(known).filter(|known| known.turn < call.turn)
     }
 
-    fn learn(&mut self, call: &Call, name: &str, stage: Stage, turn: u64, how: How) {
+    fn learn(&mut self, call: &Call, name: &str, stage: ItemStage, turn: u64, how: Access) {
         let known = self.known.entry((call.client.clone(), call.key.clone())).or_default();
         if known.get(name).is_none_or(|known| known.stage < stage) {
-            known.insert(name.to_owned(), Known { stage, turn, how });
+            known.insert(name.to_owned(), SeenItem { stage, turn, how });
         }
     }
 }

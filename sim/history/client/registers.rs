@@ -8,33 +8,33 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Call, How, Write};
+use super::{Access, Call, Write};
 use crate::history::{CallId, RegisterInput, RegisterOutput};
 
 /// The history of create, update and delete requests for a single device, gateway or application.
 #[derive(Clone, Debug, Default)]
-struct Written {
+struct RegisterWrites {
     values: BTreeMap<String, Write>,
     deletions: BTreeMap<CallId, Write>,
 }
 
 #[derive(Clone, Debug)]
-struct Floor {
+struct LowerBound {
     at: Duration,
     /// The sequence number of the API response that confirmed this value to the client. All
     /// requests and responses are numbered in chronological order. The client either read the value
     /// or successfully wrote it.
     turn: u64,
-    how: How,
+    how: Access,
 }
 
 /// Checks that clients get consistent results when they read devices, gateways and applications
 /// through the API.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Registers {
-    keys: BTreeMap<String, Written>,
+    keys: BTreeMap<String, RegisterWrites>,
     /// The newest value that each client has read or written, keyed by client and object.
-    floors: BTreeMap<(String, String), Floor>,
+    floors: BTreeMap<(String, String), LowerBound>,
 }
 
 impl Registers {
@@ -105,7 +105,7 @@ impl Registers {
             RegisterInput::Delete => "deleted it".to_owned(),
             RegisterInput::Get => return,
         };
-        self.raise(call, call.at, now.1, How::Wrote(what));
+        self.raise(call, call.at, now.1, Access::Wrote(what));
     }
 
     fn refused(&mut self, call: &Call, input: &RegisterInput) -> Option<String> {
@@ -129,13 +129,13 @@ impl Registers {
         let stale = floor.filter(|floor| write.is_before(floor.at));
         write.took_effect_by(now.0);
         let written_at = write.call;
-        if let Some(Floor { at, how, .. }) = stale {
+        if let Some(LowerBound { at, how, .. }) = stale {
             let at = at.as_secs_f64();
             return Some(format!(
                 "{client} is shown {value} of {key}, older than what began at {at:.6}s, {how}"
             ));
         }
-        self.raise(call, written_at, now.1, How::Saw(value.to_owned()));
+        self.raise(call, written_at, now.1, Access::Saw(value.to_owned()));
         None
     }
 
@@ -144,7 +144,7 @@ impl Registers {
     /// request explains its absence. After a client has read or written an object, only a delete
     /// request can make that object disappear.
     fn saw_nothing(&mut self, call: &Call, now: (Duration, u64)) -> Option<String> {
-        let Floor { at, how, .. } = self.floor(call).cloned()?;
+        let LowerBound { at, how, .. } = self.floor(call).cloned()?;
         let Call { client, key, .. } = call;
         let deletions = self.keys.get(key).map(|written| &written.deletions)?;
         let perhaps = deletions.values().filter(|one| !one.refused && !one.is_before(at));
@@ -153,21 +153,21 @@ impl Registers {
                 "{client} is shown no {key}, though no client can have deleted it, {how}"
             ));
         };
-        self.raise(call, earliest, now.1, How::Saw("that it was deleted".to_owned()));
+        self.raise(call, earliest, now.1, Access::Saw("that it was deleted".to_owned()));
         None
     }
 
     /// Returns the newest version of the object that the client had seen before sending this
     /// request.
-    fn floor(&self, call: &Call) -> Option<&Floor> {
+    fn floor(&self, call: &Call) -> Option<&LowerBound> {
         let floor = self.floors.get(&(call.client.clone(), call.key.clone()))?;
         Some(floor).filter(|floor| floor.turn < call.turn)
     }
 
-    fn raise(&mut self, call: &Call, at: Duration, turn: u64, how: How) {
+    fn raise(&mut self, call: &Call, at: Duration, turn: u64, how: Access) {
         let place = (call.client.clone(), call.key.clone());
         if self.floors.get(&place).is_none_or(|floor| floor.at < at) {
-            self.floors.insert(place, Floor { at, turn, how });
+            self.floors.insert(place, LowerBound { at, turn, how });
         }
     }
 }

@@ -12,34 +12,34 @@ const QUEUE: &str = "queue of 1";
 /// A handwritten sequence of API calls for a test. Call times are in milliseconds. The requests and
 /// responses are passed to the checker in chronological order.
 #[derive(Default)]
-struct Tale(Vec<(u64, bool, HistoryEvent)>);
+struct Script(Vec<(u64, bool, HistoryEvent)>);
 
-impl Tale {
-    fn add(mut self, client: &str, key: &str, times: (u64, u64), asked: Question) -> Self {
+impl Script {
+    fn add(mut self, client: &str, key: &str, times: (u64, u64), asked: ApiRequest) -> Self {
         let (call, at) = (CallId(self.0.len() as u64), Duration::from_millis(times.0));
         let (client, key) = (client.to_owned(), key.to_owned());
-        let event = HistoryEvent::Called { call, client, key, at, question: asked };
+        let event = HistoryEvent::Called { call, client, key, at, request: asked };
         self.0.push((times.0, false, event));
         self
     }
 
-    fn end(mut self, times: (u64, u64), answer: Option<Answer>) -> Self {
+    fn end(mut self, times: (u64, u64), response: Option<ApiResponse>) -> Self {
         let (call, at) = (CallId(self.0.len() as u64 - 1), Duration::from_millis(times.1));
-        self.0.push((times.1, true, HistoryEvent::Returned { call, at, answer }));
+        self.0.push((times.1, true, HistoryEvent::Returned { call, at, response }));
         self
     }
 
     /// Adds an API call and its response to the history. The call always targets the same test
     /// gateway ([`KEY`]).
-    fn ask(
+    fn call(
         self,
         client: &str,
         times: (u64, u64),
         input: RegisterInput,
         output: impl Into<Option<RegisterOutput>>,
     ) -> Self {
-        let asked = self.add(client, KEY, times, Question::Register(input));
-        asked.end(times, output.into().map(Answer::Register))
+        let asked = self.add(client, KEY, times, ApiRequest::Register(input));
+        asked.end(times, output.into().map(ApiResponse::Register))
     }
 
     /// Adds an API call and its response to the history. The call reads or changes the downlink
@@ -51,22 +51,22 @@ impl Tale {
         input: QueueInput,
         output: impl Into<Option<QueueOutput>>,
     ) -> Self {
-        let asked = self.add(client, QUEUE, times, Question::Queue(input));
-        asked.end(times, output.into().map(Answer::Queue))
+        let asked = self.add(client, QUEUE, times, ApiRequest::Queue(input));
+        asked.end(times, output.into().map(ApiResponse::Queue))
     }
 
-    fn judge(self, hands_out: bool) -> Vec<String> {
+    fn judge(self, transmits: bool) -> Vec<String> {
         let mut events = self.0;
         // If one API call returns at the same instant that another begins, the two calls are
         // treated as overlapping.
         events.sort_by_key(|(at, ends, _)| (*at, *ends));
-        let mut oracle = ClientOracle::new(hands_out);
+        let mut oracle = ClientOracle::new(transmits);
         events.into_iter().flat_map(|(_, _, e)| oracle.observe(&ClientFact::Call(e))).collect()
     }
 }
 
-fn tale() -> Tale {
-    Tale::default()
+fn script() -> Script {
+    Script::default()
 }
 
 fn text(text: &str) -> String {
@@ -88,21 +88,21 @@ fn items(words: &str) -> QueueOutput {
     QueueOutput::Items(words.split_whitespace().map(item).collect())
 }
 
-fn fine(tale: Tale) {
-    assert_eq!(tale.judge(true), Vec::<String>::new());
+fn fine(script: Script) {
+    assert_eq!(script.judge(true), Vec::<String>::new());
 }
 
 /// Asserts that the checker reports exactly one error, and that the error message contains `says`.
-fn wrong(tale: Tale, says: &str) {
-    one(&tale.judge(true), says);
+fn wrong(script: Script, says: &str) {
+    one(&script.judge(true), says);
 }
 
 fn one(found: &[String], says: &str) {
     assert!(found.len() == 1 && found[0].contains(says), "{says}: {found:?}");
 }
 
-fn written(first: &str, second: &str) -> Tale {
-    tale().ask("w", (0, 9), Create(text(first)), Done).ask(
+fn written(first: &str, second: &str) -> Script {
+    script().call("w", (0, 9), Create(text(first)), Done).call(
         "w",
         (20, 29),
         Update(text(second)),
@@ -112,121 +112,121 @@ fn written(first: &str, second: &str) -> Tale {
 
 #[test]
 fn what_was_written_is_seen_while_it_is_being_written_and_later() {
-    let early = tale()
-        .ask("w", (0, 50), Create(text("a")), None)
-        .ask("r", (10, 20), Get, value("a"))
-        .ask("s", (60, 70), Get, value("a"));
+    let early = script()
+        .call("w", (0, 50), Create(text("a")), None)
+        .call("r", (10, 20), Get, value("a"))
+        .call("s", (60, 70), Get, value("a"));
     fine(early);
-    fine(written("a", "b").ask("r", (30, 31), Get, value("b")));
+    fine(written("a", "b").call("r", (30, 31), Get, value("b")));
 }
 
 #[test]
 fn phantoms_and_refused_writes_are_caught() {
-    wrong(written("a", "b").ask("r", (30, 31), Get, value("c")), "which no client wrote");
+    wrong(written("a", "b").call("r", (30, 31), Get, value("c")), "which no client wrote");
     wrong(
-        tale().ask("r", (0, 1), Get, value("a")).ask("w", (2, 3), Create(text("a")), Done),
+        script().call("r", (0, 1), Get, value("a")).call("w", (2, 3), Create(text("a")), Done),
         "which no client wrote",
     );
-    let refused = tale().ask("w", (0, 9), Create(text("a")), NotDone);
-    wrong(refused.ask("r", (20, 21), Get, value("a")), "which was refused");
-    let refused_later = tale().ask("w", (0, 90), Create(text("a")), AlreadyExists).ask(
+    let refused = script().call("w", (0, 9), Create(text("a")), NotDone);
+    wrong(refused.call("r", (20, 21), Get, value("a")), "which was refused");
+    let refused_later = script().call("w", (0, 90), Create(text("a")), AlreadyExists).call(
         "r",
         (20, 21),
         Get,
         value("a"),
     );
     wrong(refused_later, "which is refused now");
-    let twice = written("a", "b").ask("r", (30, 40), Create(text("a")), None);
+    let twice = written("a", "b").call("r", (30, 40), Create(text("a")), None);
     wrong(twice, "r writes to gateway 1 what w wrote");
 }
 
 #[test]
 fn a_reader_may_go_from_one_value_to_a_later_or_a_concurrent_one() {
-    let forth = written("a", "b").ask("r", (10, 11), Get, value("a"));
-    fine(forth.ask("r", (30, 31), Get, value("b")));
+    let forth = written("a", "b").call("r", (10, 11), Get, value("a"));
+    fine(forth.call("r", (30, 31), Get, value("b")));
     // The two writes overlap in time, so either write could be the newer one.
-    let apart = tale()
-        .ask("w", (0, 50), Create(text("a")), None)
-        .ask("x", (5, 60), Update(text("b")), Done)
-        .ask("r", (61, 62), Get, value("b"))
-        .ask("r", (63, 64), Get, value("a"));
+    let apart = script()
+        .call("w", (0, 50), Create(text("a")), None)
+        .call("x", (5, 60), Update(text("b")), Done)
+        .call("r", (61, 62), Get, value("b"))
+        .call("r", (63, 64), Get, value("a"));
     fine(apart);
     // The checker tracks each client separately, so what client `r` has seen does not constrain
     // client `s`. Only client `r` has seen the new value, so client `s` is still allowed to read
     // the old value.
-    let others = written("a", "b").ask("r", (30, 31), Get, value("b"));
-    fine(others.ask("s", (32, 33), Get, value("a")));
+    let others = written("a", "b").call("r", (30, 31), Get, value("b"));
+    fine(others.call("s", (32, 33), Get, value("a")));
 }
 
 #[test]
 fn an_older_value_after_a_newer_one_is_caught() {
-    let back = written("a", "b").ask("r", (30, 31), Get, value("b"));
-    wrong(back.ask("r", (32, 33), Get, value("a")), "after it saw b: monotonic reads");
+    let back = written("a", "b").call("r", (30, 31), Get, value("b"));
+    wrong(back.call("r", (32, 33), Get, value("a")), "after it saw b: monotonic reads");
     // Client `s` reads the first write's value before the second write begins. The first write is
     // never acknowledged, but it must have taken effect, because a client has read its value. Value
     // `a` was visible before the write of `b` began, so `b` must be the newer value.
-    let seen = tale()
-        .ask("w", (0, 99), Create(text("a")), None)
-        .ask("s", (5, 8), Get, value("a"))
-        .ask("x", (10, 19), Update(text("b")), Done)
-        .ask("r", (30, 31), Get, value("b"))
-        .ask("r", (32, 33), Get, value("a"));
+    let seen = script()
+        .call("w", (0, 99), Create(text("a")), None)
+        .call("s", (5, 8), Get, value("a"))
+        .call("x", (10, 19), Update(text("b")), Done)
+        .call("r", (30, 31), Get, value("b"))
+        .call("r", (32, 33), Get, value("a"));
     wrong(seen, "older than what began at 0.010000s");
 }
 
 #[test]
 fn absence_needs_a_deletion_that_may_have_come_later() {
-    let gone = written("a", "b").ask("r", (30, 31), Get, value("b"));
+    let gone = written("a", "b").call("r", (30, 31), Get, value("b"));
     let deleted = |times, output: Option<RegisterOutput>| {
-        let gone = written("a", "b").ask("r", (30, 31), Get, value("b"));
-        gone.ask("x", times, Delete, output).ask("r", (60, 61), Get, NotFound)
+        let gone = written("a", "b").call("r", (30, 31), Get, value("b"));
+        gone.call("x", times, Delete, output).call("r", (60, 61), Get, NotFound)
     };
-    wrong(gone.ask("r", (60, 61), Get, NotFound), "no client can have deleted it");
+    wrong(gone.call("r", (60, 61), Get, NotFound), "no client can have deleted it");
     fine(deleted((40, 50), Some(Done)));
     fine(deleted((40, 50), None));
     fine(deleted((1, 22), Some(Done)));
     wrong(deleted((40, 50), Some(NotDone)), "no client can have deleted it");
     wrong(deleted((1, 12), Some(Done)), "no client can have deleted it");
-    fine(tale().ask("r", (0, 1), Get, NotFound).ask("r", (2, 3), Delete, NotFound));
-    let update = written("a", "b").ask("w", (40, 41), Update(text("c")), NotFound);
+    fine(script().call("r", (0, 1), Get, NotFound).call("r", (2, 3), Delete, NotFound));
+    let update = written("a", "b").call("w", (40, 41), Update(text("c")), NotFound);
     wrong(update, "after it wrote b itself: its own writes");
 }
 
 #[test]
 fn what_was_deleted_does_not_come_back() {
-    let deleted = || written("a", "b").ask("x", (40, 50), Delete, Done);
-    wrong(deleted().ask("x", (60, 61), Get, value("b")), "after it deleted it itself");
-    let seen = written("a", "b").ask("r", (30, 31), Get, value("b"));
-    let seen = seen.ask("x", (40, 50), Delete, Done).ask("r", (60, 61), Get, NotFound);
-    wrong(seen.ask("r", (62, 63), Get, value("b")), "after it saw that it was deleted");
+    let deleted = || written("a", "b").call("x", (40, 50), Delete, Done);
+    wrong(deleted().call("x", (60, 61), Get, value("b")), "after it deleted it itself");
+    let seen = written("a", "b").call("r", (30, 31), Get, value("b"));
+    let seen = seen.call("x", (40, 50), Delete, Done).call("r", (60, 61), Get, NotFound);
+    wrong(seen.call("r", (62, 63), Get, value("b")), "after it saw that it was deleted");
     // Client `r` has not observed the deletion, so it is still allowed to read the deleted value.
-    fine(deleted().ask("r", (60, 61), Get, value("b")));
+    fine(deleted().call("r", (60, 61), Get, value("b")));
 }
 
 #[test]
 fn a_writer_reads_its_write_or_a_later_one() {
-    fine(written("a", "b").ask("w", (30, 31), Get, value("b")));
-    let later = written("a", "b").ask("x", (30, 90), Update(text("c")), None);
-    fine(later.ask("w", (40, 41), Get, value("c")));
-    wrong(written("a", "b").ask("w", (30, 31), Get, value("a")), "after it wrote b itself");
+    fine(written("a", "b").call("w", (30, 31), Get, value("b")));
+    let later = written("a", "b").call("x", (30, 90), Update(text("c")), None);
+    fine(later.call("w", (40, 41), Get, value("c")));
+    wrong(written("a", "b").call("w", (30, 31), Get, value("a")), "after it wrote b itself");
     // An unacknowledged update might not have taken effect, so the checker allows the writer to
     // read the old value afterwards.
-    let open = tale()
-        .ask("w", (0, 9), Create(text("a")), Done)
-        .ask("w", (20, 29), Update(text("b")), None)
-        .ask("w", (30, 31), Get, value("a"));
+    let open = script()
+        .call("w", (0, 9), Create(text("a")), Done)
+        .call("w", (20, 29), Update(text("b")), None)
+        .call("w", (30, 31), Get, value("a"));
     fine(open);
 }
 
 #[test]
 fn a_call_is_held_to_what_was_known_when_it_began() {
     let overlapping =
-        written("a", "b").ask("r", (30, 35), Get, value("b")).ask("r", (30, 40), Get, value("a"));
+        written("a", "b").call("r", (30, 35), Get, value("b")).call("r", (30, 40), Get, value("a"));
     fine(overlapping);
 }
 
-fn queued() -> Tale {
-    tale().queue("w", (0, 9), Enqueue(text("a")), QueueOutput::Done).queue(
+fn queued() -> Script {
+    script().queue("w", (0, 9), Enqueue(text("a")), QueueOutput::Done).queue(
         "w",
         (10, 19),
         Enqueue(text("b")),
@@ -237,10 +237,9 @@ fn queued() -> Tale {
 #[test]
 fn queue_items_go_one_way() {
     let shown = |words: &[&str]| {
-        words
-            .iter()
-            .zip((20..).step_by(5))
-            .fold(queued(), |tale, (words, at)| tale.queue("r", (at, at + 1), List, items(words)))
+        words.iter().zip((20..).step_by(5)).fold(queued(), |script, (words, at)| {
+            script.queue("r", (at, at + 1), List, items(words))
+        })
     };
     fine(shown(&["a b", "a* b", "a* b", "b", "b*", ""]));
     wrong(shown(&["a* b", "a b"]), "as waiting, which is handed out, after it saw it handed out");
@@ -257,7 +256,7 @@ fn queue_phantoms_and_doubles_are_caught() {
     wrong(queued().queue("r", (20, 21), List, items("a b c")), "which no client queued");
     wrong(queued().queue("r", (20, 21), List, items("a b a")), "a of queue of 1 twice");
     wrong(queued().queue("x", (20, 29), Cancel(text("c")), QueueOutput::Done), "no client queued");
-    let refused = tale().queue("w", (0, 9), Enqueue(text("a")), QueueOutput::NotDone);
+    let refused = script().queue("w", (0, 9), Enqueue(text("a")), QueueOutput::NotDone);
     wrong(refused.queue("r", (20, 21), List, items("a")), "which was refused");
 }
 
@@ -275,7 +274,7 @@ fn a_writer_knows_what_it_did_to_a_queue() {
 
 #[test]
 fn the_queue_of_a_silent_device_loses_nothing_by_itself() {
-    let listed = |tale: Tale| tale.queue("w", (30, 31), List, items("b")).judge(false);
+    let listed = |script: Script| script.queue("w", (30, 31), List, items("b")).judge(false);
     one(&listed(queued()), "nothing can have removed it, after it queued it itself");
     let asked =
         |output: Option<QueueOutput>| queued().queue("x", (20, 29), Cancel(text("a")), output);
@@ -284,7 +283,7 @@ fn the_queue_of_a_silent_device_loses_nothing_by_itself() {
     one(&listed(asked(Some(QueueOutput::NotDone))), "nothing can have removed it");
     let flushed = queued().queue("x", (1, 29), Flush, None);
     assert_eq!(listed(flushed), Vec::<String>::new());
-    let before = tale().queue("x", (0, 1), Flush, QueueOutput::Done);
+    let before = script().queue("x", (0, 1), Flush, QueueOutput::Done);
     let before = before.queue("w", (5, 9), Enqueue(text("a")), QueueOutput::Done);
     one(&before.queue("w", (30, 31), List, items("")).judge(false), "nothing can have removed it");
 }

@@ -13,7 +13,7 @@ use crate::oracle::Message;
 
 /// A message that a simulated MQTT client has published.
 #[derive(Clone, Debug)]
-pub(super) struct Said {
+pub(super) struct Publication {
     /// The message's sequence number. Messages are numbered in the order in which they were first
     /// sent.
     pub(super) number: u64,
@@ -38,8 +38,8 @@ pub(super) struct Said {
 /// The MQTT messages that clients have published. When the simulation wipes the nodes' disks, all
 /// messages published up to that point are marked as lost.
 #[derive(Debug, Default)]
-pub(super) struct Flood {
-    said: BTreeMap<Bytes, Said>,
+pub(super) struct Publications {
+    by_payload: BTreeMap<Bytes, Publication>,
     /// For each topic, the payloads of the messages that were published with the retain flag.
     retained: BTreeMap<TopicName, Vec<Bytes>>,
     /// The payloads of the messages that were published before the nodes' disks were wiped. A
@@ -48,7 +48,7 @@ pub(super) struct Flood {
     numbers: u64,
 }
 
-impl Flood {
+impl Publications {
     /// Records that a client publishes a message.
     ///
     /// Errors: the topic is invalid, or a different message has already used the same payload.
@@ -60,11 +60,13 @@ impl Flood {
         publisher: &str,
         message: &Message,
     ) -> Result<(), String> {
-        if let Some(said) = self.said.get_mut(&message.payload) {
-            if said.topic.as_str() != message.topic || said.publisher != publisher {
-                return Err(format!("{publisher} sends {message:?}, which stands for {said:?}"));
+        if let Some(published) = self.by_payload.get_mut(&message.payload) {
+            if published.topic.as_str() != message.topic || published.publisher != publisher {
+                return Err(format!(
+                    "{publisher} sends {message:?}, which stands for {published:?}"
+                ));
             }
-            (said.last, said.times) = (at, said.times + 1);
+            (published.last, published.times) = (at, published.times + 1);
             return Ok(());
         }
         let topic = TopicName::parse(&message.topic).map_err(|error| error.to_string())?;
@@ -72,7 +74,7 @@ impl Flood {
         if message.retain {
             self.retained.entry(topic.clone()).or_default().push(message.payload.clone());
         }
-        let said = Said {
+        let published = Publication {
             number: self.numbers,
             publisher: publisher.to_owned(),
             topic,
@@ -83,26 +85,26 @@ impl Flood {
             times: 1,
             acknowledged: None,
         };
-        self.said.insert(message.payload.clone(), said);
+        self.by_payload.insert(message.payload.clone(), published);
         Ok(())
     }
 
     /// Records that a node has acknowledged a published message.
     pub(super) fn acknowledge(&mut self, at: Duration, payload: &Bytes) {
-        if let Some(said) = self.said.get_mut(payload) {
-            said.acknowledged.get_or_insert(at);
+        if let Some(published) = self.by_payload.get_mut(payload) {
+            published.acknowledged.get_or_insert(at);
         }
     }
 
     /// Records that all nodes have lost their data.
     pub(super) fn lose_all(&mut self) {
-        self.lost.extend(std::mem::take(&mut self.said).into_keys());
+        self.lost.extend(std::mem::take(&mut self.by_payload).into_keys());
         self.retained.clear();
     }
 
     /// Finds a published message by its payload.
-    pub(super) fn said(&self, payload: &Bytes) -> Option<&Said> {
-        self.said.get(payload)
+    pub(super) fn find(&self, payload: &Bytes) -> Option<&Publication> {
+        self.by_payload.get(payload)
     }
 
     /// Returns whether a message was published before the nodes lost their data.
@@ -111,8 +113,8 @@ impl Flood {
     }
 
     /// Returns all published messages with their payloads.
-    pub(super) fn all(&self) -> impl Iterator<Item = (&Bytes, &Said)> {
-        self.said.iter()
+    pub(super) fn all(&self) -> impl Iterator<Item = (&Bytes, &Publication)> {
+        self.by_payload.iter()
     }
 
     /// Returns whether the broker has definitely replaced the given retained message with a newer
@@ -126,17 +128,17 @@ impl Flood {
     /// one for this comparison. If the broker acknowledged the message after its last
     /// retransmission, that retransmission is taken as the send time. Otherwise, the message's
     /// first transmission is taken as the send time.
-    pub(super) fn is_superseded(&self, said: &Said, by: Duration) -> bool {
-        let others = self.retained.get(&said.topic).into_iter().flatten();
-        others.filter_map(|payload| self.said.get(payload)).any(|other| {
+    pub(super) fn is_superseded(&self, published: &Publication, by: Duration) -> bool {
+        let others = self.retained.get(&published.topic).into_iter().flatten();
+        others.filter_map(|payload| self.by_payload.get(payload)).any(|other| {
             let kept = other.acknowledged.is_some_and(|at| at <= by);
-            let after = said.acknowledged.is_some_and(|at| at <= other.first);
+            let after = published.acknowledged.is_some_and(|at| at <= other.first);
             let answered = other.acknowledged.is_some_and(|at| at >= other.last);
             let sent = if answered { other.last } else { other.first };
-            let in_line = other.publisher == said.publisher
-                && other.number > said.number
-                && said.last <= sent;
-            kept && (after || in_line)
+            let in_order = other.publisher == published.publisher
+                && other.number > published.number
+                && published.last <= sent;
+            kept && (after || in_order)
         })
     }
 
@@ -153,14 +155,16 @@ impl Flood {
     ) -> Vec<(TopicName, BTreeSet<Bytes>)> {
         let mut owed = Vec::new();
         for (topic, payloads) in self.retained.iter().filter(|(topic, _)| filter.matches(topic)) {
-            let of = |payload: &&Bytes| self.said.get(*payload);
-            let surely = |said: &Said| said.acknowledged.is_some_and(|at| at <= asked);
+            let of = |payload: &&Bytes| self.by_payload.get(*payload);
+            let surely =
+                |published: &Publication| published.acknowledged.is_some_and(|at| at <= asked);
             if !payloads.iter().any(|payload| of(&payload).is_some_and(surely)) {
                 continue;
             }
             let may = |payload: &&Bytes| {
-                of(payload)
-                    .is_some_and(|said| said.first <= granted && !self.is_superseded(said, asked))
+                of(payload).is_some_and(|published| {
+                    published.first <= granted && !self.is_superseded(published, asked)
+                })
             };
             owed.push((topic.clone(), payloads.iter().filter(may).cloned().collect()));
         }

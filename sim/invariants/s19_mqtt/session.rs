@@ -18,7 +18,7 @@ pub(super) enum Item {
 
 /// Indicates whether the broker has stored a session for an MQTT client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Kept {
+pub(super) enum SessionStored {
     /// The broker has stored no session for the client.
     #[default]
     No,
@@ -31,7 +31,7 @@ pub(super) enum Kept {
 
 /// A subscription of an MQTT client.
 #[derive(Clone, Debug)]
-pub(super) struct Asked {
+pub(super) struct Subscription {
     pub(super) filter: TopicFilter,
     /// The time of the client's first SUBSCRIBE for this filter in the current session.
     pub(super) first: Duration,
@@ -44,7 +44,7 @@ pub(super) struct Asked {
 
 /// Counts how many times one event or message was delivered during one MQTT session.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Got {
+pub(super) struct DeliveryCount {
     /// Identifies the connection on which the event or message was last delivered. A client's
     /// connections are numbered consecutively.
     pub(super) connection: u64,
@@ -64,14 +64,14 @@ pub(super) struct Got {
 /// acceptable payloads, because the checker cannot always tell which message the broker has
 /// retained.
 #[derive(Clone, Debug)]
-pub(super) struct Owed {
+pub(super) struct OwedRetained {
     pub(super) topic: TopicName,
     pub(super) any_of: BTreeSet<Bytes>,
 }
 
 /// The current connection of an MQTT client.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Link {
+pub(super) struct Connection {
     /// The time at which the node accepted the connection.
     pub(super) since: Duration,
     /// True if the connection resumes an earlier session.
@@ -87,14 +87,14 @@ pub(super) struct Link {
 pub(super) struct Client {
     /// The topics that the client's account is allowed to read.
     pub(super) sees: Option<TopicFilter>,
-    pub(super) kept: Kept,
+    pub(super) stored: SessionStored,
     /// True if the client has asked for a persistent session.
     pub(super) persistent: bool,
     /// True if the client's latest connection attempt asked for a clean start.
     pub(super) clean_start: bool,
     /// The node that the client last tried to connect to. The second value is the node's boot count
     /// at the time of that attempt.
-    pub(super) asks: (String, u64),
+    pub(super) connects_to: (String, u64),
     /// True if the client has tried to connect to more than one node.
     pub(super) roams: bool,
     /// True if the client has not yet received a response to its latest connection attempt.
@@ -103,7 +103,7 @@ pub(super) struct Client {
     /// latest time at which a node might process such a CONNECT. The broker treats a delayed
     /// CONNECT as a new connection from the same client, so it might close the client's current
     /// connection.
-    pub(super) haunted_until: Duration,
+    pub(super) stale_connect_until: Duration,
     /// Counts how often the broker might have forgotten which messages it has delivered to this
     /// client. The counter is updated when the client tries to connect. As long as the counter does
     /// not change, the broker must set the DUP flag on every redelivery. The record of delivered
@@ -114,13 +114,13 @@ pub(super) struct Client {
     /// checker ignores the CONNACK for that CONNECT, because the CONNACK describes the broker's
     /// state before the disks were wiped.
     pub(super) of_the_past: bool,
-    pub(super) link: Option<Link>,
+    pub(super) link: Option<Connection>,
     /// The number of times the client has connected.
     pub(super) connections: u64,
     /// The subscriptions of the current session, keyed by topic filter.
-    pub(super) asked: BTreeMap<String, Asked>,
+    pub(super) subscriptions: BTreeMap<String, Subscription>,
     /// The deliveries to the client in the current session.
-    pub(super) got: BTreeMap<Item, Got>,
+    pub(super) got: BTreeMap<Item, DeliveryCount>,
     /// The number of times the client has received each event or message at QoS 0.
     pub(super) lightly: BTreeMap<Item, u32>,
     /// The newest message that the client has received for each combination of publisher, topic and
@@ -132,14 +132,14 @@ pub(super) struct Client {
     /// arrival.
     pub(super) events: Vec<String>,
     /// The retained messages that the broker has yet to deliver to the client.
-    pub(super) owed: Vec<Owed>,
+    pub(super) owed: Vec<OwedRetained>,
 }
 
 impl Client {
     /// Discards all records of the client's current session. Messages that the client receives
     /// afterwards are counted as part of a new session.
     pub(super) fn forget_session(&mut self) {
-        self.asked.clear();
+        self.subscriptions.clear();
         self.got.clear();
         self.newest.clear();
         self.events.clear();
@@ -147,8 +147,8 @@ impl Client {
     }
 
     /// Returns the client's subscriptions that match the given topic.
-    pub(super) fn matching(&self, topic: &TopicName) -> impl Iterator<Item = &Asked> {
-        self.asked.values().filter(|asked| asked.filter.matches(topic))
+    pub(super) fn matching(&self, topic: &TopicName) -> impl Iterator<Item = &Subscription> {
+        self.subscriptions.values().filter(|asked| asked.filter.matches(topic))
     }
 
     /// Returns whether the client definitely had a subscription to the topic, with a QoS above 0,
@@ -160,13 +160,13 @@ impl Client {
 
     /// Returns whether the client had sent a SUBSCRIBE for the topic by the given time. The
     /// function ignores subscriptions with a granted QoS of 0.
-    pub(super) fn asked_before(&self, topic: &TopicName, moment: Duration) -> bool {
-        let granted = |asked: &Asked| asked.granted.is_some_and(|(qos, _)| qos > 0);
+    pub(super) fn subscribed_before(&self, topic: &TopicName, moment: Duration) -> bool {
+        let granted = |asked: &Subscription| asked.granted.is_some_and(|(qos, _)| qos > 0);
         self.matching(topic).any(|asked| granted(asked) && asked.first <= moment)
     }
 
     /// Returns whether the client's session will survive a dropped connection or a node restart.
     pub(super) fn is_lasting(&self) -> bool {
-        self.persistent && self.kept == Kept::Yes
+        self.persistent && self.stored == SessionStored::Yes
     }
 }

@@ -54,7 +54,7 @@ fn listener(client: &str, filter: &str) -> Vec<Fact> {
 
 /// Simulates a client that connects with Clean Start and subscribes at QoS 0. Returns the resulting
 /// simulation events.
-fn onlooker(client: &str, filter: &str) -> Vec<Fact> {
+fn clean_subscriber(client: &str, filter: &str) -> Vec<Fact> {
     vec![
         account(client, SCOPE),
         connecting(client, true, false),
@@ -83,7 +83,7 @@ fn again(message: Message) -> Message {
     Message { dup: true, ..message }
 }
 
-fn said(message: Message) -> Fact {
+fn published(message: Message) -> Fact {
     Fact::Published { client: owned("pub"), message, acknowledged: false }
 }
 
@@ -137,7 +137,12 @@ const UP: &str = "application/7/device/+/event/+";
 fn a_day_of_a_listener_passes() {
     let (m1, m2) = (message(A, "m1", 1), message(A, "m2", 1));
     let mut history = listener("app1", "application/7/board/#");
-    history.extend([said(m1.clone()), got("app1", m1.clone()), done(m1.clone()), said(m2.clone())]);
+    history.extend([
+        published(m1.clone()),
+        got("app1", m1.clone()),
+        done(m1.clone()),
+        published(m2.clone()),
+    ]);
     history.extend(back("app1"));
     // The client disconnects without acknowledging message m1. After the client reconnects, the
     // node redelivers m1 with the DUP flag and then sends m2.
@@ -148,33 +153,34 @@ fn a_day_of_a_listener_passes() {
 #[test]
 fn at_qos_1_what_was_acknowledged_must_arrive() {
     let m1 = message(A, "m1", 1);
-    let lost = [said(m1.clone()), done(m1.clone()), rested("app1")];
+    let lost = [published(m1.clone()), done(m1.clone()), rested("app1")];
     let text = violated([listener("app1", "application/7/#"), lost.to_vec()].concat());
     assert!(text.contains("app1 has not got m1"), "{text}");
     // A message is allowed to be lost if the node never acknowledged it. Near the end of a
     // simulation, the simulator chooses some subscribers and repairs all faults that affect them.
     // Subscribers that were not chosen are allowed to miss messages.
-    let open = [said(m1.clone()), rested("app1")];
+    let open = [published(m1.clone()), rested("app1")];
     passes([listener("app1", "application/7/#"), open.to_vec()].concat());
-    let others = [said(m1.clone()), done(m1.clone()), rested("app2")];
+    let others = [published(m1.clone()), done(m1.clone()), rested("app2")];
     passes([listener("app1", "application/7/#"), others.to_vec()].concat());
     // A subscriber is also allowed to miss a message that was published before it subscribed. A
     // subscriber is allowed to miss a message if either the message or the subscription has QoS 0.
-    let early = vec![said(m1.clone()), done(m1)];
+    let early = vec![published(m1.clone()), done(m1)];
     let late = [early, listener("app1", "application/7/#"), vec![rested("app1")]].concat();
     passes(late);
-    let light = vec![said(message(A, "m0", 0)), rested("app1")];
+    let light = vec![published(message(A, "m0", 0)), rested("app1")];
     passes([listener("app1", "application/7/#"), light].concat());
     let m1 = message(A, "m1", 1);
-    let seen = vec![said(m1.clone()), done(m1), rested("app1")];
-    passes([onlooker("app1", "#"), seen].concat());
+    let seen = vec![published(m1.clone()), done(m1), rested("app1")];
+    passes([clean_subscriber("app1", "#"), seen].concat());
 }
 
 #[test]
 fn what_waits_is_told_while_there_is_time() {
     let mut mqtt = Mqtt::default();
     let m1 = message(A, "m1", 1);
-    let history = [listener("app1", "application/7/#"), vec![said(m1.clone()), done(m1.clone())]];
+    let history =
+        [listener("app1", "application/7/#"), vec![published(m1.clone()), done(m1.clone())]];
     assert!(judge(&mut mqtt, history.concat()).is_empty());
     let core = [owned("app1")];
     assert!(mqtt.waiting(&core).is_some_and(|text| text.contains("m1")));
@@ -186,14 +192,14 @@ fn what_waits_is_told_while_there_is_time() {
 #[test]
 fn dup_is_for_what_was_sent_before_on_an_earlier_connection() {
     let m1 = message(A, "m1", 1);
-    let first = vec![said(m1.clone()), got("app1", again(m1.clone()))];
+    let first = vec![published(m1.clone()), got("app1", again(m1.clone()))];
     let text = violated([listener("app1", "application/7/#"), first].concat());
     assert!(text.contains("DUP in a new session"), "{text}");
-    let fresh = vec![said(m1.clone()), got("app1", again(m1))];
+    let fresh = vec![published(m1.clone()), got("app1", again(m1))];
     let text = violated([listener("app1", "application/7/#"), back("app1"), fresh].concat());
     assert!(text.contains("on this connection's time"), "{text}");
     let m0 = message(A, "m0", 0);
-    let light = vec![said(m0.clone())];
+    let light = vec![published(m0.clone())];
     let lights = vec![got("app1", again(m0))];
     let text =
         violated([listener("app1", "application/7/#"), light, back("app1"), lights].concat());
@@ -204,7 +210,7 @@ fn dup_is_for_what_was_sent_before_on_an_earlier_connection() {
 fn a_repetition_says_so_unless_the_node_has_forgotten_or_the_publisher_said_it_again() {
     let m1 = message(A, "m1", 1);
     let before =
-        [listener("app1", "application/7/#"), vec![said(m1.clone()), got("app1", m1.clone())]];
+        [listener("app1", "application/7/#"), vec![published(m1.clone()), got("app1", m1.clone())]];
     let before = before.concat();
     let text = violated([before.clone(), back("app1"), vec![got("app1", m1.clone())]].concat());
     assert!(text.contains("2 times without DUP"), "{text}");
@@ -228,7 +234,7 @@ fn a_repetition_says_so_unless_the_node_has_forgotten_or_the_publisher_said_it_a
     // The node sends a CONNACK and a message before it is killed. The CONNACK and the message do
     // not reach the client until after the node has restarted.
     let said_before = vec![
-        said(m1.clone()),
+        published(m1.clone()),
         disconnected("app1"),
         connecting("app1", false, true),
         restarted(),
@@ -237,7 +243,7 @@ fn a_repetition_says_so_unless_the_node_has_forgotten_or_the_publisher_said_it_a
     ];
     let said_after = [back("app1"), vec![got("app1", m1.clone())]].concat();
     passes([listener("app1", "application/7/#"), said_before, said_after].concat());
-    let repeated = vec![said(again(m1.clone())), got("app1", m1.clone())];
+    let repeated = vec![published(again(m1.clone())), got("app1", m1.clone())];
     passes([before.clone(), repeated].concat());
     let twice = vec![got("app1", m1.clone())];
     let text = violated([before.clone(), twice].concat());
@@ -254,7 +260,9 @@ fn a_repetition_says_so_unless_the_node_has_forgotten_or_the_publisher_said_it_a
 #[test]
 fn at_qos_0_at_most_once() {
     let m0 = message(A, "m0", 0);
-    let once = [onlooker("app1", "#"), vec![said(m0.clone()), got("app1", m0.clone())]].concat();
+    let once =
+        [clean_subscriber("app1", "#"), vec![published(m0.clone()), got("app1", m0.clone())]]
+            .concat();
     passes(once.clone());
     let anew = vec![
         disconnected("app1"),
@@ -267,7 +275,7 @@ fn at_qos_0_at_most_once() {
     assert!(text.contains("2 times at QoS 0"), "{text}");
     let twice = [
         vec![sent(1)],
-        onlooker("app1", "#"),
+        clean_subscriber("app1", "#"),
         delivered("app1", "e1", 1, (0, false)),
         delivered("app1", "e1", 1, (0, false)),
     ];
@@ -277,7 +285,7 @@ fn at_qos_0_at_most_once() {
 #[test]
 fn one_publisher_on_one_topic_comes_in_order() {
     let [m1, m2] = ["m1", "m2"].map(|payload| message(A, payload, 1));
-    let both = vec![said(m1.clone()), said(m2.clone())];
+    let both = vec![published(m1.clone()), published(m2.clone())];
     let turned = vec![got("app1", m2.clone()), got("app1", m1.clone())];
     let text =
         violated([listener("app1", "application/7/#"), both.clone(), turned.clone()].concat());
@@ -289,10 +297,11 @@ fn one_publisher_on_one_topic_comes_in_order() {
     passes(
         [listener("app1", "application/7/#"), both.clone(), again, back("app1"), repeated].concat(),
     );
-    let both_again = vec![said(again_of("m1")), said(again_of("m2"))];
+    let both_again = vec![published(again_of("m1")), published(again_of("m2"))];
     passes([listener("app1", "application/7/#"), both.clone(), both_again, turned].concat());
     let other = message("application/7/board/b", "m3", 1);
-    let theirs = vec![said(other.clone()), said(m2.clone()), got("app1", m2), got("app1", other)];
+    let theirs =
+        vec![published(other.clone()), published(m2.clone()), got("app1", m2), got("app1", other)];
     passes([listener("app1", "application/7/#"), theirs].concat());
 }
 
@@ -323,14 +332,14 @@ fn phantoms_and_altered_messages_are_caught() {
     let text = violated([begin.clone(), vec![got("app1", message(A, "m1", 1))]].concat());
     assert!(text.contains("phantom"), "{text}");
     let m1 = message(A, "m1", 1);
-    let moved = vec![said(m1), got("app1", message("application/7/board/b", "m1", 1))];
+    let moved = vec![published(m1), got("app1", message("application/7/board/b", "m1", 1))];
     let text = violated([begin.clone(), moved].concat());
     assert!(text.contains("which was said on application/7/board/a"), "{text}");
     let m1 = message(A, "m1", 1);
-    let raised = vec![said(message(A, "m1", 0)), got("app1", m1.clone())];
+    let raised = vec![published(message(A, "m1", 0)), got("app1", m1.clone())];
     let text = violated([begin, raised].concat());
     assert!(text.contains("at QoS 1 instead of 0"), "{text}");
-    let old = vec![said(m1.clone()), done(m1.clone())];
+    let old = vec![published(m1.clone()), done(m1.clone())];
     let text = violated([old, listener("app1", "application/7/#"), vec![got("app1", m1)]].concat());
     assert!(text.contains("said before it had subscribed"), "{text}");
 }
@@ -338,11 +347,11 @@ fn phantoms_and_altered_messages_are_caught() {
 #[test]
 fn a_client_gets_only_what_it_may_see_and_has_subscribed_to() {
     let theirs = message("application/8/board/a", "m1", 0);
-    let crossed = vec![said(theirs.clone()), got("app1", theirs)];
-    let text = violated([onlooker("app1", "#"), crossed].concat());
+    let crossed = vec![published(theirs.clone()), got("app1", theirs)];
+    let text = violated([clean_subscriber("app1", "#"), crossed].concat());
     assert!(text.contains("may see application/7/# alone"), "{text}");
     let m1 = message(A, "m1", 1);
-    let unasked = vec![said(m1.clone()), got("app1", m1)];
+    let unasked = vec![published(m1.clone()), got("app1", m1)];
     let text = violated([listener("app1", UP), unasked].concat());
     assert!(text.contains("has not asked for that"), "{text}");
 }
@@ -360,8 +369,8 @@ fn a_kept_session_is_there_and_a_clean_start_finds_none() {
     // nodes' disks.
     let late = [disconnected("app1"), connecting("app1", false, true)];
     let answer = vec![connected("app1", true)];
-    let told = delivered("app1", "e1", 1, (1, false));
-    passes([begin.clone(), late.to_vec(), lost, answer, told].concat());
+    let facts = delivered("app1", "e1", 1, (1, false));
+    passes([begin.clone(), late.to_vec(), lost, answer, facts].concat());
     let clean = vec![disconnected("app1"), connecting("app1", true, true), connected("app1", true)];
     let text = violated([begin, clean].concat());
     assert!(text.contains("a clean start found a session"), "{text}");
@@ -380,7 +389,8 @@ fn a_kept_session_is_there_and_a_clean_start_finds_none() {
 #[test]
 fn a_new_subscriber_gets_the_last_retained() {
     let [m1, m2] = ["m1", "m2"].map(|payload| kept(A, payload, 1));
-    let both = vec![said(m1.clone()), done(m1.clone()), said(m2.clone()), done(m2.clone())];
+    let both =
+        vec![published(m1.clone()), done(m1.clone()), published(m2.clone()), done(m2.clone())];
     let begin = [both, listener("app1", "application/7/#")].concat();
     passes([begin.clone(), vec![got("app1", m2.clone()), rested("app1")]].concat());
     let text = violated([begin.clone(), vec![got("app1", m1.clone()), got("app1", m2)]].concat());
@@ -388,8 +398,8 @@ fn a_new_subscriber_gets_the_last_retained() {
     let text = violated([begin, vec![rested("app1")]].concat());
     assert!(text.contains("has not got what is retained on"), "{text}");
     let plain = message(A, "m3", 1);
-    let told = vec![said(plain.clone()), got("app1", Message { retain: true, ..plain })];
-    let text = violated([listener("app1", "application/7/#"), told].concat());
+    let facts = vec![published(plain.clone()), got("app1", Message { retain: true, ..plain })];
+    let text = violated([listener("app1", "application/7/#"), facts].concat());
     assert!(text.contains("was not to be retained"), "{text}");
 }
 
@@ -397,13 +407,13 @@ fn a_new_subscriber_gets_the_last_retained() {
 fn what_is_under_way_while_somebody_subscribes_comes_as_retained_or_as_said() {
     let [m1, m2] = ["m1", "m2"].map(|payload| kept(A, payload, 1));
     let begin = vec![
-        said(m1.clone()),
+        published(m1.clone()),
         done(m1.clone()),
         account("app1", SCOPE),
         connecting("app1", false, true),
         connected("app1", false),
         subscribes("app1", "application/7/#"),
-        said(m2.clone()),
+        published(m2.clone()),
         subscribed("app1", "application/7/#", 1),
         done(m2.clone()),
     ];
@@ -423,7 +433,7 @@ fn a_connection_that_was_replaced_is_silent() {
         vec![Fact::Stale { client: owned("app1"), since, message }]
     };
     let begin =
-        [listener("app1", "application/7/#"), back("app1"), vec![said(m1.clone())]].concat();
+        [listener("app1", "application/7/#"), back("app1"), vec![published(m1.clone())]].concat();
     // The publisher sent the message at 8 s. The client had opened a new connection at 7 s, so the
     // broker must not deliver this message on the old connection.
     let text = violated([begin.clone(), stale(7, Some(m1.clone()))].concat());
@@ -435,6 +445,7 @@ fn a_connection_that_was_replaced_is_silent() {
 
 #[test]
 fn a_payload_stands_for_one_message() {
-    let twice = [said(message(A, "m1", 1)), said(message("application/7/board/b", "m1", 1))];
+    let twice =
+        [published(message(A, "m1", 1)), published(message("application/7/board/b", "m1", 1))];
     assert!(violated(twice).contains("which stands for"));
 }

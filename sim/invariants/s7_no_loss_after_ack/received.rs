@@ -7,7 +7,7 @@ use lorawan::{DevAddr, DevEui};
 use scenario::FaultKind;
 use store::Command;
 
-use crate::oracle::{Fact, FrameStep, MemberStep, RaftStep, Reading, Seen};
+use crate::oracle::{Fact, FrameStep, MemberStep, Observation, RaftStep, Reading};
 
 /// How long an uplink may exist only in memory: the deduplication window of 200 ms, up to 1 s of
 /// waiting for the node that owns the device, and the write to disk.
@@ -42,8 +42,8 @@ pub(super) struct ReceivedUplinks {
 }
 
 impl ReceivedUplinks {
-    pub(super) fn observe(&mut self, Seen { at, fact }: &Seen) {
-        self.is_off |= fact.raises_doubt();
+    pub(super) fn observe(&mut self, Observation { at, fact }: &Observation) {
+        self.is_off |= fact.may_tamper();
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
             Fact::Begins(setting) => self.is_off |= setting.small_buffer,
@@ -61,7 +61,7 @@ impl ReceivedUplinks {
             } => {
                 self.applied.insert(node.clone(), *index);
             }
-            Fact::Taken { node, reading } => self.received(node, reading, *at),
+            Fact::PushAcked { node, reading } => self.received(node, reading, *at),
             Fact::Stopped { node } | Fact::Members(MemberStep::Reboots(node)) => {
                 self.orderly.insert(node.clone());
             }

@@ -18,14 +18,14 @@ fn found(setting: Setting, history: &[(u64, Fact)]) -> Vec<String> {
     let all = begin.iter().chain(history).chain(&end);
     all.flat_map(|(at, fact)| {
         let at = Duration::from_millis(*at);
-        windows.observe(&Seen { at, fact: fact.clone() })
+        windows.observe(&Observation { at, fact: fact.clone() })
     })
     .map(|violation| violation.to_string())
     .collect()
 }
 
 fn heard(live: bool) -> Fact {
-    Fact::Heard {
+    Fact::GatewayReceived {
         gateway: gateway(1),
         tmst: 0,
         device: device(1),
@@ -37,7 +37,7 @@ fn heard(live: bool) -> Fact {
 
 fn decided(status: TxStatus) -> Fact {
     let how = transmission();
-    Fact::Decided { order: how.order(), status }
+    Fact::TxAcked { pull_resp: how.id(), status }
 }
 
 fn fault(begins: bool) -> Fact {
@@ -77,7 +77,7 @@ fn where_every_gateway_is_sending_something_else_nothing_is_missed() {
         modulation: SF7,
     };
     // RX1 opens when the gateway's counter reaches 1 s, and RX2 opens at 2 s.
-    let other = |tmst, millis| Fact::DownlinkHanded {
+    let other = |tmst, millis| Fact::DownlinkSent {
         how: Transmission {
             token: 9,
             tmst: Some(tmst),
@@ -152,7 +152,7 @@ fn where_datagrams_get_lost_only_what_was_received_must_be_answered() {
 
 #[test]
 fn a_join_has_its_windows_later_and_a_used_nonce_none() {
-    let heard = Fact::Heard {
+    let heard = Fact::GatewayReceived {
         gateway: gateway(1),
         tmst: 0,
         device: device(1),
@@ -178,7 +178,7 @@ fn a_gateway_that_was_moved_is_not_relied_on_until_it_is_known_again() {
     // the uplink and is able to transmit a response. The server might still send its response
     // through gateway 1, where the response would be lost. The checker must therefore tolerate a
     // missing response.
-    let other = Fact::Heard {
+    let other = Fact::GatewayReceived {
         gateway: gateway(2),
         tmst: 0,
         device: device(1),

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::SECTOR_LEN;
-use super::surface::{Inode, Surface, index};
+use super::surface::{Files, Inode, index};
 
 /// Returns the range of sectors that covers `len` bytes of a file, starting at `offset`.
 pub(super) fn sectors(offset: u64, len: usize) -> Range<usize> {
@@ -33,7 +33,7 @@ impl Ages {
     }
 
     /// Records that all sectors of all files became durable at `now`.
-    pub(super) fn stamp_all(&mut self, surface: &Surface, now: Duration) {
+    pub(super) fn stamp_all(&mut self, surface: &Files, now: Duration) {
         self.0.clear();
         for (&file, content) in &surface.files {
             self.stamp(file, sectors(0, content.bytes().len()), now);
@@ -49,7 +49,7 @@ impl Ages {
     }
 
     /// Discards the write timestamps of deleted files.
-    pub(super) fn sweep(&mut self, surface: &Surface) {
+    pub(super) fn sweep(&mut self, surface: &Files) {
         self.0.retain(|file, _| surface.files.contains_key(file));
     }
 

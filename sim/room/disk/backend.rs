@@ -6,7 +6,7 @@ use redb::StorageBackend;
 
 use super::Disk;
 use super::surface::Inode;
-use crate::runtime::held;
+use crate::runtime::locked;
 
 /// An open file on the simulated disk. Every access fails after the machine has crashed or the
 /// process that opened the file has died.
@@ -19,7 +19,7 @@ pub struct DiskFile {
 
 impl DiskFile {
     fn with<T>(&self, f: impl FnOnce(&mut super::State) -> io::Result<T>) -> io::Result<T> {
-        let mut state = held(&self.disk.0);
+        let mut state = locked(&self.disk.0);
         if state.boot != self.boot {
             return Err(io::Error::other("simulated disk: the machine has died"));
         }
@@ -29,11 +29,11 @@ impl DiskFile {
     /// Writes `bytes` at `offset`. Errors: `StorageFull` if the disk has no space.
     pub(super) fn put(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.with(|state| {
-            state.room_for(self.file, offset + bytes.len() as u64)?;
+            state.check_space(self.file, offset + bytes.len() as u64)?;
             if let Some(tap) = &mut state.tap.0 {
                 tap(bytes);
             }
-            state.platter.write(self.file, offset, bytes);
+            state.storage.write(self.file, offset, bytes);
             state.written();
             Ok(())
         })
@@ -53,12 +53,12 @@ impl DiskFile {
 
 impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
-        self.with(|state| Ok(state.platter.len(self.file)))
+        self.with(|state| Ok(state.storage.len(self.file)))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.with(|state| {
-            let bytes = state.platter.read(self.file, offset, Some(out.len()));
+            let bytes = state.storage.read(self.file, offset, Some(out.len()));
             out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
             Ok(())
         })
@@ -66,10 +66,10 @@ impl StorageBackend for DiskFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.with(|state| {
-            if len > state.platter.len(self.file) {
-                state.room_for(self.file, len)?;
+            if len > state.storage.len(self.file) {
+                state.check_space(self.file, len)?;
             }
-            state.platter.set_len(self.file, len);
+            state.storage.set_len(self.file, len);
             state.written();
             Ok(())
         })

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::runtime::{machine_room, sleep_virtual};
+use crate::runtime::{new_runtime, sleep_virtual};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
 fn run<F: Future>(story: F) -> F::Output {
-    machine_room(1).block_on(story)
+    new_runtime(1).block_on(story)
 }
 
 fn disk(seed: u64) -> Disk {
@@ -270,12 +270,12 @@ fn a_tap_sees_each_write_and_no_refused_one() {
     let seen = Arc::new(Mutex::new(Vec::new()));
     let out = Arc::clone(&seen);
     disk.create("before").put(0, b"unseen").unwrap();
-    disk.set_tap(Box::new(move |bytes| held(&out).push(bytes.to_vec())));
+    disk.set_tap(Box::new(move |bytes| locked(&out).push(bytes.to_vec())));
     disk.write_file("f", b"one").unwrap();
     disk.fill_at_write(1, 1);
     disk.create("g").put(0, b"two").unwrap_err();
     disk.create("g").put(0, b"three").unwrap();
-    assert_eq!(*held(&seen), [b"one".to_vec(), b"three".to_vec()]);
+    assert_eq!(*locked(&seen), [b"one".to_vec(), b"three".to_vec()]);
 }
 
 #[test]

@@ -34,10 +34,10 @@ pub use platter::{Image, SECTOR_LEN, Tally};
 use openraft_rt::{Oneshot as _, OneshotSender as _};
 
 use crate::clocks::virtual_now;
-use crate::dice::{Dice, Seed};
-use crate::runtime::{Once, OnceReceiver, OnceSender, held, sleep_virtual_until};
-use platter::Platter;
-use room::Room;
+use crate::dice::{Rng, Seed};
+use crate::runtime::{Once, OnceReceiver, OnceSender, locked, sleep_virtual_until};
+use platter::Storage;
+use room::Capacity;
 use surface::Inode;
 
 /// A callback that receives the data of every write to a disk. The callback must not call any
@@ -87,16 +87,16 @@ impl Default for Speed {
 impl Speed {
     /// Chooses at random how long one fsync takes. Each call consumes the same number of random
     /// values.
-    fn draw(&self, dice: &mut Dice) -> Duration {
-        let (slow, stall) = (dice.chance(self.slow_share), dice.chance(self.stall_share));
-        let times = [&self.usual, &self.slow, &self.stall].map(|range| dice.between(range));
+    fn draw(&self, rng: &mut Rng) -> Duration {
+        let (slow, stall) = (rng.chance(self.slow_share), rng.chance(self.stall_share));
+        let times = [&self.usual, &self.slow, &self.stall].map(|range| rng.between(range));
         times[if stall { 2 } else { usize::from(slow) }]
     }
 }
 
 /// A power cut that is scheduled to occur at a chosen write.
 #[derive(Debug)]
-struct Trap {
+struct PlannedCut {
     /// Countdown of writes: the simulator cuts the power when a write brings this number to 0.
     writes: u64,
     sprung: OnceSender<()>,
@@ -104,7 +104,7 @@ struct Trap {
 
 #[derive(Debug)]
 struct State {
-    platter: Platter,
+    storage: Storage,
     /// A counter that is used to detect stale file handles. The counter is incremented whenever the
     /// process dies, the machine crashes or the disk is replaced. Each increment invalidates all
     /// open file handles.
@@ -117,46 +117,46 @@ struct State {
     busy_until: Duration,
     /// The fsyncs in progress. Each entry holds the simulated time at which an fsync completes, and
     /// a sequence number. The fsync makes all changes up to that sequence number durable.
-    under_way: VecDeque<(Duration, u64)>,
-    room: Room,
+    in_progress: VecDeque<(Duration, u64)>,
+    capacity: Capacity,
     fail_sync: bool,
-    trap: Option<Trap>,
+    trap: Option<PlannedCut>,
     tap: Tapped,
     /// Separate random number generators for fsync durations, power cuts, bit rot and misdirected
     /// writes.
-    times: Dice,
-    cuts: Dice,
-    rot: Dice,
-    strays: Dice,
+    times: Rng,
+    cuts: Rng,
+    rot: Rng,
+    strays: Rng,
 }
 
 impl State {
     /// Checks whether the disk has space for a write that makes a file `len` bytes long.
-    fn room_for(&mut self, file: Inode, len: u64) -> io::Result<()> {
-        let grown = len.saturating_sub(self.platter.len(file));
-        let answer = self.room.ask(grown, || self.platter.used());
-        self.platter.tally.refused += u64::from(answer.is_err());
+    fn check_space(&mut self, file: Inode, len: u64) -> io::Result<()> {
+        let grown = len.saturating_sub(self.storage.len(file));
+        let answer = self.capacity.check(grown, || self.storage.used());
+        self.storage.tally.refused += u64::from(answer.is_err());
         answer
     }
 
     fn sync(&mut self, file: Inode) -> io::Result<()> {
         if std::mem::take(&mut self.fail_sync) {
-            self.platter.orphan(file, virtual_now(), &mut self.cuts);
+            self.storage.orphan(file, virtual_now(), &mut self.cuts);
             return Err(io::Error::other("simulated disk: input/output error"));
         }
         self.unpaid += 1;
-        self.platter.sync(file);
+        self.storage.sync(file);
         Ok(())
     }
 
     /// Marks each queued fsync as complete if its completion time has been reached, even if no task
     /// is waiting for the result.
     fn settle(&mut self, now: Duration) {
-        while let Some(&(done_at, mark)) = self.under_way.front()
+        while let Some(&(done_at, mark)) = self.in_progress.front()
             && done_at <= now
         {
-            self.under_way.pop_front();
-            self.platter.settle(mark, done_at);
+            self.in_progress.pop_front();
+            self.storage.settle(mark, done_at);
         }
     }
 
@@ -177,12 +177,12 @@ impl State {
         let now = virtual_now();
         self.settle(now);
         self.forget_users();
-        self.platter.power_cut(now, &mut self.cuts);
+        self.storage.power_cut(now, &mut self.cuts);
     }
 
     fn forget_faults(&mut self) {
         self.fail_sync = false;
-        self.room.empty();
+        self.capacity.empty();
     }
 
     /// Invalidates all open files, because the machine has crashed or its disk was replaced.
@@ -190,7 +190,7 @@ impl State {
         self.boot += 1;
         self.unpaid = 0;
         self.busy_until = Duration::ZERO;
-        self.under_way.clear();
+        self.in_progress.clear();
     }
 }
 
@@ -211,14 +211,14 @@ impl Disk {
     /// machine's name, so each machine's disk behaves differently.
     pub fn new(seed: Seed, machine: &str, speed: Speed) -> Self {
         Self(Arc::new(Mutex::new(State {
-            platter: Platter::default(),
+            storage: Storage::default(),
             boot: 0,
             speed,
             slow: 1,
             unpaid: 0,
             busy_until: Duration::ZERO,
-            under_way: VecDeque::new(),
-            room: Room::default(),
+            in_progress: VecDeque::new(),
+            capacity: Capacity::default(),
             fail_sync: false,
             trap: None,
             tap: Tapped::default(),
@@ -231,43 +231,43 @@ impl Disk {
 
     /// Returns whether the disk has a file with this name.
     pub fn exists(&self, name: &str) -> bool {
-        held(&self.0).platter.find(name).is_some()
+        locked(&self.0).storage.find(name).is_some()
     }
 
     /// Opens a file. Errors: `NotFound` if no file has this name.
     pub fn open(&self, name: &str) -> io::Result<DiskFile> {
-        let state = held(&self.0);
-        let file = state.platter.find(name).ok_or(io::ErrorKind::NotFound)?;
+        let state = locked(&self.0);
+        let file = state.storage.find(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(DiskFile { disk: self.clone(), boot: state.boot, file })
     }
 
     /// Creates and opens an empty file. If a file with this name exists, the new file replaces it.
     pub fn create(&self, name: &str) -> DiskFile {
-        let mut state = held(&self.0);
-        let file = state.platter.create(name);
+        let mut state = locked(&self.0);
+        let file = state.storage.create(name);
         DiskFile { disk: self.clone(), boot: state.boot, file }
     }
 
     /// Renames a file and requests an fsync of the folder. The new name is durable after the next
     /// call of [`Self::flush`].
     pub fn rename(&self, from: &str, to: &str) {
-        let mut state = held(&self.0);
-        state.platter.rename(from, to);
-        state.platter.sync_folder();
+        let mut state = locked(&self.0);
+        state.storage.rename(from, to);
+        state.storage.sync_folder();
         state.unpaid += 1;
     }
 
     /// Unlinks a file. The file can reappear if the power is cut before the next fsync of the
     /// folder.
     pub fn remove(&self, name: &str) {
-        held(&self.0).platter.remove(name);
+        locked(&self.0).storage.remove(name);
     }
 
     /// Returns the whole content of a file; `None` if no file has this name.
     pub fn read_file(&self, name: &str) -> Option<Vec<u8>> {
-        let mut state = held(&self.0);
-        let file = state.platter.find(name)?;
-        state.platter.read(file, 0, None).map(<[u8]>::to_vec)
+        let mut state = locked(&self.0);
+        let file = state.storage.find(name)?;
+        state.storage.read(file, 0, None).map(<[u8]>::to_vec)
     }
 
     /// Writes a whole file under a temporary name, requests an fsync of the file, and then renames
@@ -288,7 +288,7 @@ impl Disk {
     /// a handle that the caller can use to wait for all scheduled fsyncs to complete.
     pub fn enqueue(&self) -> Flush {
         let now = virtual_now();
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         let state = &mut *state;
         state.settle(now);
         state.busy_until = state.busy_until.max(now);
@@ -296,9 +296,9 @@ impl Disk {
             let takes = state.speed.draw(&mut state.times).saturating_mul(state.slow);
             state.busy_until = state.busy_until.saturating_add(takes);
         }
-        let fsync = (state.busy_until, state.platter.mark());
-        if state.under_way.back() != Some(&fsync) {
-            state.under_way.push_back(fsync);
+        let fsync = (state.busy_until, state.storage.mark());
+        if state.in_progress.back() != Some(&fsync) {
+            state.in_progress.push_back(fsync);
         }
         Flush { boot: state.boot, done_at: state.busy_until }
     }
@@ -310,7 +310,7 @@ impl Disk {
         if virtual_now() < flush.done_at {
             sleep_virtual_until(flush.done_at).await;
         }
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         if state.boot != flush.boot {
             return Err(io::ErrorKind::NotConnected.into());
         }
@@ -334,7 +334,7 @@ impl Disk {
     /// then safe from a power cut. The data is safe even if the task that awaits the fsync has not
     /// woken up yet.
     pub fn power_cut(&self) {
-        held(&self.0).lose_power();
+        locked(&self.0).lose_power();
     }
 
     /// Schedules a power cut for the `n`-th write, where 1 is the next write. A change of a file's
@@ -343,25 +343,25 @@ impl Disk {
     /// tasks. Calling this function again replaces the scheduled power cut.
     pub fn cut_at_write(&self, n: u64) -> OnceReceiver<()> {
         let (sprung, receiver) = Once::channel();
-        held(&self.0).trap = Some(Trap { writes: n.max(1), sprung });
+        locked(&self.0).trap = Some(PlannedCut { writes: n.max(1), sprung });
         receiver
     }
 
     /// Cancels the power cut that was scheduled with [`Self::cut_at_write`].
     pub fn disarm(&self) {
-        held(&self.0).trap = None;
+        locked(&self.0).trap = None;
     }
 
     /// Returns how many times in total the process has died, the machine has crashed or the disk
     /// has been replaced.
     pub fn deaths(&self) -> u64 {
-        held(&self.0).boot
+        locked(&self.0).boot
     }
 
     /// Closes all open files, because the process was killed. No written data is lost, because the
     /// simulated kernel still runs.
     pub fn process_died(&self) {
-        held(&self.0).boot += 1;
+        locked(&self.0).boot += 1;
     }
 
     /// Returns a copy of the durable data. The copy does not include changes that have not been
@@ -369,19 +369,19 @@ impl Disk {
     /// image does not record which bits were corrupted. `scrub` needs that information, so it
     /// cannot repair bit rot on a disk that was restored from an image.
     pub fn image(&self) -> Image {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         state.settle(virtual_now());
-        state.platter.image()
+        state.storage.image()
     }
 
     /// Replaces the entire contents of the disk with an image taken from this disk or from another
     /// disk. Call this function only while the machine is off. This function cancels all scheduled
     /// faults, except a power cut scheduled by [`Self::cut_at_write`].
     pub fn restore(&self, image: &Image) {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         state.forget_users();
         state.forget_faults();
-        state.platter.restore(image, virtual_now());
+        state.storage.restore(image, virtual_now());
     }
 
     /// Replaces the entire contents of the disk with copies of the files in an image. Each copy
@@ -389,26 +389,26 @@ impl Disk {
     /// uses the disk. This function cancels all scheduled faults, except a power cut scheduled by
     /// [`Self::cut_at_write`].
     pub fn restore_copies(&self, image: &Image) {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         state.forget_users();
         state.forget_faults();
-        state.platter.restore_copies(image, virtual_now());
+        state.storage.restore_copies(image, virtual_now());
     }
 
     /// Replaces this disk with an empty disk that has the same speed, capacity and write callback
     /// ([`Self::set_tap`]). Call this function only while the machine is off. This function cancels
     /// all scheduled faults, except a power cut scheduled by [`Self::cut_at_write`].
     pub fn wipe(&self) {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         state.forget_users();
         state.forget_faults();
-        state.platter.wipe();
+        state.storage.wipe();
     }
 
     /// Makes the next fsync of a file fail. The writes that this fsync failed to make durable can
     /// be lost in a later power cut.
     pub fn fail_next_sync(&self) {
-        held(&self.0).fail_sync = true;
+        locked(&self.0).fail_sync = true;
     }
 
     /// Simulates bit rot: flips up to `bits` random bits in files that have not been unlinked, and
@@ -422,16 +422,16 @@ impl Disk {
     /// flipped bits that have not been overwritten.
     pub fn rot(&self, bits: u32, older_than: Duration) -> u32 {
         let now = virtual_now();
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         let state = &mut *state;
         state.settle(now);
-        state.platter.rot(bits, older_than, now, &mut state.rot)
+        state.storage.rot(bits, older_than, now, &mut state.rot)
     }
 
     /// Repairs all flipped bits that have not been overwritten, like a scrub of a mirrored disk.
     /// Returns the number of repaired bits.
     pub fn scrub(&self) -> u64 {
-        held(&self.0).platter.scrub()
+        locked(&self.0).storage.scrub()
     }
 
     /// Injects a misdirected write: the disk will store one write in a wrong, randomly chosen
@@ -444,14 +444,14 @@ impl Disk {
     /// stored. The [`Tally::misdirected`] counter increases only when the misplaced data moves from
     /// the page cache to the disk.
     pub fn misdirect_next_write(&self) {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         let state = &mut *state;
-        state.platter.misdirect(&mut state.strays);
+        state.storage.misdirect(&mut state.strays);
     }
 
     /// Sets the maximum total size of all files in bytes; `None` means unlimited.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        held(&self.0).room.capacity = bytes;
+        locked(&self.0).capacity.capacity = bytes;
     }
 
     /// Makes the disk run out of space at the `n`-th write from now on, where 1 is the next write.
@@ -462,46 +462,46 @@ impl Disk {
     /// While the disk is out of space, even overwriting existing data fails. This behaviour models
     /// a copy-on-write file system, where every write needs free space.
     pub fn fill_at_write(&self, n: u64, writes: u32) {
-        held(&self.0).room.fill_at(n, writes);
+        locked(&self.0).capacity.fill_at(n, writes);
     }
 
     /// Returns the number of writes attempted since the disk was created. Extending a file also
     /// counts as a write. Rejected writes are included in the count.
     pub fn writes_seen(&self) -> u64 {
-        held(&self.0).room.seen
+        locked(&self.0).capacity.seen
     }
 
     /// Returns the total size of all files in bytes.
     pub fn used(&self) -> u64 {
-        held(&self.0).platter.used()
+        locked(&self.0).storage.used()
     }
 
     /// Returns the free space in bytes; `None` if the disk is unlimited.
     pub fn free(&self) -> Option<u64> {
-        let state = held(&self.0);
-        state.room.capacity.map(|capacity| capacity.saturating_sub(state.platter.used()))
+        let state = locked(&self.0);
+        state.capacity.capacity.map(|capacity| capacity.saturating_sub(state.storage.used()))
     }
 
     /// Sets how long fsyncs take from now on.
     pub fn set_speed(&self, speed: Speed) {
-        held(&self.0).speed = speed;
+        locked(&self.0).speed = speed;
     }
 
     /// Multiplies the fsync durations that are configured in [`Speed`] by `factor`. Fsyncs that are
     /// already queued keep their original completion times.
     pub fn slow_by(&self, factor: u32) {
-        held(&self.0).slow = factor.max(1);
+        locked(&self.0).slow = factor.max(1);
     }
 
     /// Registers the callback `tap`, which receives the data of every write at the moment the write
     /// is issued.
     pub fn set_tap(&self, tap: Tap) {
-        held(&self.0).tap = Tapped(Some(tap));
+        locked(&self.0).tap = Tapped(Some(tap));
     }
 
     /// Returns the counts of the writes, fsyncs and faults of this disk.
     pub fn tally(&self) -> Tally {
-        held(&self.0).platter.tally
+        locked(&self.0).storage.tally
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Every write updates the cache immediately, and is appended to a list of pending operations
 //! called the journal. Fsync requests are appended to the same list, so that their order relative
-//! to the writes is known. When an fsync completes ([`Platter::settle`]), all changes that the
+//! to the writes is known. When an fsync completes ([`Storage::settle`]), all changes that the
 //! fsync covers become durable. To simulate a power cut, the disk picks a random point in the list
 //! of pending operations as the moment of the power failure. All operations after the power failure
 //! are lost. Every fsync that precedes the chosen point in the list completes successfully. A
@@ -19,8 +19,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::age::{Ages, sectors};
-use super::surface::{Inode, Surface, index};
-use crate::dice::Dice;
+use super::surface::{Files, Inode, index};
+use crate::dice::Rng;
 
 /// Length of a disk sector in bytes. A power cut leaves a sector either completely written or
 /// unchanged.
@@ -79,7 +79,7 @@ struct Entry {
 
 /// The durable content of a simulated disk at some moment.
 #[derive(Clone, Debug)]
-pub struct Image(Surface);
+pub struct Image(Files);
 
 /// Counts the writes, the fsyncs and the faults of a simulated disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -111,9 +111,9 @@ pub struct Tally {
 /// The cached and the durable contents of a disk, plus a journal of the changes that are not
 /// durable yet.
 #[derive(Debug, Default)]
-pub(super) struct Platter {
-    cache: Surface,
-    durable: Surface,
+pub(super) struct Storage {
+    cache: Files,
+    durable: Files,
     ages: Ages,
     journal: Vec<Entry>,
     numbers: u64,
@@ -124,7 +124,7 @@ pub(super) struct Platter {
     pub(super) tally: Tally,
 }
 
-impl Platter {
+impl Storage {
     fn record(&mut self, op: Op) {
         match &op {
             Op::Write(write) => {
@@ -211,16 +211,16 @@ impl Platter {
     /// Injects a misdirected write: the disk will store one write at the wrong offset in its file.
     /// The fault affects the next write that is at least one sector long. If the file is so small
     /// that the data fits nowhere else, the fault is postponed to a later write.
-    pub(super) fn misdirect(&mut self, dice: &mut Dice) {
-        self.stray = Some(dice.draw());
+    pub(super) fn misdirect(&mut self, rng: &mut Rng) {
+        self.stray = Some(rng.draw());
     }
 
     /// Decides whether an injected fault sends this write to the wrong offset, and returns that
     /// offset if so. Returns `None` if no fault affects the write.
     fn lead_astray(&mut self, file: Inode, offset: u64, len: u64) -> Option<u64> {
         let draw = self.stray.filter(|_| len >= SECTOR_LEN)?;
-        let room = self.len(file).checked_sub(len)?;
-        let places = room / SECTOR_LEN + 1;
+        let free = self.len(file).checked_sub(len)?;
+        let places = free / SECTOR_LEN + 1;
         let own = offset.is_multiple_of(SECTOR_LEN).then_some(offset / SECTOR_LEN);
         let own = own.filter(|&own| own < places);
         let others = places - u64::from(own.is_some());
@@ -236,15 +236,15 @@ impl Platter {
     /// outcomes: it is stored completely, stored partly, or lost. The written data remains readable
     /// from the page cache, but the simulated kernel never retries writing it to the disk. After a
     /// failed fsync, the caller must write the data again to make it durable.
-    pub(super) fn orphan(&mut self, file: Inode, now: Duration, dice: &mut Dice) {
+    pub(super) fn orphan(&mut self, file: Inode, now: Duration, rng: &mut Rng) {
         for entry in std::mem::take(&mut self.journal) {
             match &entry.op {
                 Op::Write(write) if write.file == file => {
-                    let fate = Fate::of(dice.below(3));
-                    self.suffer(now, write, fate, dice);
+                    let fate = Fate::of(rng.below(3));
+                    self.suffer(now, write, fate, rng);
                 }
                 Op::SetLen { file: of, .. } if *of == file => {
-                    if dice.chance(0.5) {
+                    if rng.chance(0.5) {
                         self.apply(now, &entry.op);
                     }
                 }
@@ -293,7 +293,7 @@ impl Platter {
 
     /// Deletes all files on the disk, and clears the journal of pending operations.
     pub(super) fn wipe(&mut self) {
-        self.restore(&Image(Surface::default()), Duration::ZERO);
+        self.restore(&Image(Files::default()), Duration::ZERO);
     }
 
     /// Flips up to `bits` bits in sectors that have been durable for longer than `older_than`.
@@ -304,12 +304,12 @@ impl Platter {
         bits: u32,
         older_than: Duration,
         now: Duration,
-        dice: &mut Dice,
+        rng: &mut Rng,
     ) -> u32 {
         let old = self.old_sectors(now, older_than);
         let mut turned = 0;
         for _ in 0..bits {
-            let (which, bit) = (dice.draw(), dice.draw());
+            let (which, bit) = (rng.draw(), rng.draw());
             let scaled = |draw: u64, end: usize| {
                 usize::try_from((u128::from(draw) * end as u128) >> 64).unwrap_or(0)
             };
@@ -415,15 +415,15 @@ impl Platter {
 
     /// Simulates a power cut. The power fails at a random point in the sequence of pending disk
     /// operations, and all operations after that point are lost.
-    pub(super) fn power_cut(&mut self, now: Duration, dice: &mut Dice) {
+    pub(super) fn power_cut(&mut self, now: Duration, rng: &mut Rng) {
         let all = self.journal.len();
-        let anywhere = dice.index(all + 1);
+        let anywhere = rng.index(all + 1);
         // Choose how many of the pending operations the disk processes before the power fails. In
         // 25% of power cuts, the disk processes none of the pending operations, and in another 25%
         // it processes them all. In the remaining 50%, the number of processed operations is
         // random. The simulator often chooses none or all of the operations, because these two
         // cases reveal the most bugs.
-        let cut = match dice.below(4) {
+        let cut = match rng.below(4) {
             0 => 0,
             1 => all,
             _ => anywhere,
@@ -432,16 +432,16 @@ impl Platter {
         self.tally.cuts += 1;
         self.journal.truncate(cut);
         let open = self.settle_all(now);
-        let policy = dice.below(3);
+        let policy = rng.below(3);
         let mut folder_intact = true;
         for entry in open {
             let fate = match policy {
                 0 => 0,
                 1 => 1,
-                _ => dice.below(4),
+                _ => rng.below(4),
             };
             match &entry.op {
-                Op::Write(write) => self.suffer(now, write, Fate::of(fate), dice),
+                Op::Write(write) => self.suffer(now, write, Fate::of(fate), rng),
                 Op::SetLen { .. } if fate % 2 == 1 => self.apply(now, &entry.op),
                 Op::Link { .. } | Op::Rename { .. } | Op::Unlink { .. } => {
                     // A journaling file system persists directory operations (create, rename,
@@ -462,22 +462,22 @@ impl Platter {
 
     /// Simulates the effect of a power cut or a failed fsync on a pending write. The `fate`
     /// argument specifies whether the write is stored completely, torn or lost.
-    fn suffer(&mut self, now: Duration, write: &Write, fate: Fate, dice: &mut Dice) {
+    fn suffer(&mut self, now: Duration, write: &Write, fate: Fate, rng: &mut Rng) {
         match fate {
             Fate::Lost => self.tally.lost += 1,
             Fate::Whole => self.land_all(now, write),
-            Fate::Torn => self.tear(now, write, dice),
+            Fate::Torn => self.tear(now, write, rng),
         }
     }
 
     /// Simulates a torn write: each sector of the write becomes durable or is lost, at random.
-    fn tear(&mut self, now: Duration, write: &Write, dice: &mut Dice) {
+    fn tear(&mut self, now: Duration, write: &Write, rng: &mut Rng) {
         let mut start = 0;
         let mut kept = 0;
         while start < write.bytes.len() {
             let into_sector = (write.lands_at() + start as u64) % SECTOR_LEN;
             let end = write.bytes.len().min(start + index(SECTOR_LEN - into_sector));
-            if dice.chance(0.5) {
+            if rng.chance(0.5) {
                 kept += end - start;
                 self.land(now, write, start..end);
             }
@@ -508,8 +508,8 @@ impl Platter {
             // bytes of a misdirected write that would land beyond the end of the file are
             // discarded.
             content.grow_to(index(write.offset) + write.bytes.len());
-            let room = content.bytes().len().saturating_sub(index(place));
-            bytes = &bytes[..bytes.len().min(room)];
+            let free = content.bytes().len().saturating_sub(index(place));
+            bytes = &bytes[..bytes.len().min(free)];
         }
         content.write(index(place), bytes);
         self.ages.stamp(write.file, sectors(place, bytes.len()), now);
@@ -518,7 +518,7 @@ impl Platter {
 
 /// Applies a directory operation (create, rename or unlink) to either the cached or the durable
 /// contents of the disk.
-fn name(surface: &mut Surface, op: &Op) {
+fn name(surface: &mut Files, op: &Op) {
     match op {
         Op::Link { name, file } => surface.link(name, *file),
         Op::Rename { from, to } => surface.rename(from, to),

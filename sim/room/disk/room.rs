@@ -6,7 +6,7 @@ use std::ops::Range;
 
 /// Holds a disk's capacity and any scheduled "disk full" fault.
 #[derive(Debug, Default)]
-pub(super) struct Room {
+pub(super) struct Capacity {
     /// Maximum total size of all files in bytes.
     pub(super) capacity: Option<u64>,
     /// The number of writes attempted so far, including attempts to extend a file. Rejected writes
@@ -17,7 +17,7 @@ pub(super) struct Room {
     full: Range<u64>,
 }
 
-impl Room {
+impl Capacity {
     /// Schedules a "disk full" fault that begins at the `n`-th write from now. The `writes`
     /// argument specifies how many consecutive writes fail. Extending a file also counts as a
     /// write.
@@ -36,7 +36,7 @@ impl Room {
     /// in bytes.
     ///
     /// Errors: `StorageFull` if the disk has no free space.
-    pub(super) fn ask(&mut self, grown: u64, used: impl FnOnce() -> u64) -> io::Result<()> {
+    pub(super) fn check(&mut self, grown: u64, used: impl FnOnce() -> u64) -> io::Result<()> {
         self.seen += 1;
         let over = |capacity| grown > 0 && used() + grown > capacity;
         if self.full.contains(&self.seen) || self.capacity.is_some_and(over) {

@@ -87,12 +87,12 @@ impl Content {
 /// The names and contents of all files on a simulated disk. Each disk keeps two instances of this
 /// struct: one for the page cache and one for the durable data.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Surface {
+pub(super) struct Files {
     pub(super) files: BTreeMap<Inode, Content>,
     pub(super) names: BTreeMap<String, Inode>,
 }
 
-impl Surface {
+impl Files {
     pub(super) fn file(&mut self, file: Inode) -> &mut Content {
         self.files.entry(file).or_default()
     }
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_copy_takes_turned_bits_for_good_and_leaves_nameless_files_behind() {
-        let mut surface = Surface::default();
+        let mut surface = Files::default();
         surface.link("f", 1);
         surface.file(1).write(0, b"a");
         surface.file(2).write(0, b"nobody's");

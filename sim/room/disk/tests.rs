@@ -8,7 +8,7 @@
 use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
 
 use super::*;
-use crate::runtime::{machine_room, sleep_virtual};
+use crate::runtime::{new_runtime, sleep_virtual};
 
 const TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("t");
 
@@ -42,7 +42,7 @@ fn stored(database: &redb::Database) -> Vec<u64> {
 /// The first element is the sequence number of the last commit that was reported as successful. The
 /// second element lists the keys found in the reopened database.
 fn power_cut_under_load(seed: u64, wait_for_fsync: bool) -> (u64, Vec<u64>) {
-    machine_room(seed).block_on(async move {
+    new_runtime(seed).block_on(async move {
         let disk = Disk::new(Seed(seed), "n1", Speed::default());
         let first = database(&disk);
         commit(&first, 0).unwrap();
@@ -57,9 +57,9 @@ fn power_cut_under_load(seed: u64, wait_for_fsync: bool) -> (u64, Vec<u64>) {
                 let flush = writer.enqueue();
                 if wait_for_fsync {
                     writer.finish(flush).await.unwrap();
-                    *held(&count) = number;
+                    *locked(&count) = number;
                 } else {
-                    *held(&count) = number;
+                    *locked(&count) = number;
                     writer.finish(flush).await.unwrap();
                 }
             }
@@ -68,7 +68,7 @@ fn power_cut_under_load(seed: u64, wait_for_fsync: bool) -> (u64, Vec<u64>) {
         disk.power_cut();
         madsim::runtime::Handle::current().kill(node.id());
         sleep_virtual(ms(1)).await;
-        let acknowledged = *held(&acknowledged);
+        let acknowledged = *locked(&acknowledged);
         (acknowledged, stored(&database(&disk)))
     })
 }
@@ -101,7 +101,7 @@ fn acknowledging_before_the_fsync_loses_batches() {
 
 #[test]
 fn fsyncs_queue_behind_each_other_and_some_are_very_slow() {
-    machine_room(1).block_on(async {
+    new_runtime(1).block_on(async {
         let disk = Disk::new(Seed(3), "n1", Speed::default());
         let file = disk.create("f");
         let mut last = virtual_now();
@@ -121,7 +121,7 @@ fn fsyncs_queue_behind_each_other_and_some_are_very_slow() {
 
 #[test]
 fn a_full_disk_refuses_and_recovers_and_a_failed_fsync_fails_once() {
-    machine_room(1).block_on(async {
+    new_runtime(1).block_on(async {
         let disk = Disk::new(Seed(1), "n1", Speed::default());
         let file = disk.create("f");
         file.put(0, &[1; 100]).unwrap();
@@ -149,7 +149,7 @@ fn a_dead_machine_writes_nothing_more_and_a_killed_process_loses_nothing() {
 
 #[test]
 fn a_backup_brings_back_what_was_durable_then_and_nothing_since() {
-    let runtime = machine_room(1);
+    let runtime = new_runtime(1);
     runtime.block_on(async {
         let disk = Disk::new(Seed(1), "n1", Speed::default());
         disk.write_file("f", b"old").unwrap();
@@ -167,7 +167,7 @@ fn a_backup_brings_back_what_was_durable_then_and_nothing_since() {
 
 #[test]
 fn power_goes_at_the_write_that_was_asked_for() {
-    machine_room(3).block_on(async {
+    new_runtime(3).block_on(async {
         let disk = Disk::new(Seed(3), "n1", Speed::default());
         disk.write_file("f", b"before").unwrap();
         disk.flush().await.unwrap();

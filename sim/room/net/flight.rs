@@ -28,7 +28,7 @@ pub(super) struct Datagram {
 
 /// A packet or a timer of the simulated network, which is due at a certain virtual time.
 #[derive(Debug)]
-pub(super) enum Flight {
+pub(super) enum Scheduled {
     Datagram(Datagram),
     Segment(Segment),
     Retry(Segment),
@@ -45,20 +45,20 @@ pub(super) enum Flight {
 /// All packets and timers that are not due yet. The priority queue stores indexes into the `places`
 /// vector, because reordering whole packets would be slow.
 #[derive(Debug, Default)]
-pub(super) struct Flights {
+pub(super) struct EventQueue {
     due: BinaryHeap<Reverse<(Duration, u64, usize)>>,
-    places: Vec<Option<Flight>>,
+    places: Vec<Option<Scheduled>>,
     free: Vec<usize>,
     numbers: u64,
 }
 
-impl Flights {
+impl EventQueue {
     /// Returns the virtual time at which the next packet or timer is due.
     pub(super) fn next_at(&self) -> Option<Duration> {
         self.due.peek().map(|Reverse((at, ..))| *at)
     }
 
-    pub(super) fn push(&mut self, at: Duration, flight: Flight) {
+    pub(super) fn push(&mut self, at: Duration, flight: Scheduled) {
         let place = self.free.pop().unwrap_or_else(|| {
             self.places.push(None);
             self.places.len() - 1
@@ -69,7 +69,7 @@ impl Flights {
     }
 
     /// Removes and returns the next packet or timer, if it is due at the virtual time `now`.
-    pub(super) fn pop(&mut self, now: Duration) -> Option<Flight> {
+    pub(super) fn pop(&mut self, now: Duration) -> Option<Scheduled> {
         if self.next_at().is_none_or(|at| at > now) {
             return None;
         }
@@ -85,21 +85,21 @@ mod tests {
 
     #[test]
     fn what_is_due_first_leaves_first_and_of_two_at_once_the_one_sent_first() {
-        let mut flights = Flights::default();
+        let mut flights = EventQueue::default();
         let ms = Duration::from_millis;
         for (connection, at) in [(0, 5), (1, 3), (2, 5), (3, 1)] {
-            flights.push(ms(at), Flight::GiveUp { connection, side: 0, opening: false });
+            flights.push(ms(at), Scheduled::GiveUp { connection, side: 0, opening: false });
         }
         let mut seen = Vec::new();
-        let mut take = |flights: &mut Flights, now| {
+        let mut take = |flights: &mut EventQueue, now| {
             while let Some(flight) = flights.pop(ms(now)) {
-                let Flight::GiveUp { connection, .. } = flight else { unreachable!() };
+                let Scheduled::GiveUp { connection, .. } = flight else { unreachable!() };
                 seen.push(connection);
             }
         };
         take(&mut flights, 0);
         take(&mut flights, 3);
-        flights.push(ms(4), Flight::GiveUp { connection: 4, side: 0, opening: false });
+        flights.push(ms(4), Scheduled::GiveUp { connection: 4, side: 0, opening: false });
         assert_eq!(flights.next_at(), Some(ms(4)));
         take(&mut flights, 9);
         assert_eq!(seen, [3, 1, 4, 0, 2]);

@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::dice::Dice;
+use crate::dice::Rng;
 
 /// The quality of a network link. The default values describe a fast local network without packet
 /// loss.
@@ -85,12 +85,12 @@ pub(super) struct Link {
     pub(super) cuts: u64,
     /// Number of datagrams currently in flight on the link.
     pub(super) in_flight: usize,
-    dice: Dice,
+    rng: Rng,
     busy_until: Duration,
 }
 
 impl Link {
-    pub(super) fn new(base: Quality, dice: Dice) -> Self {
+    pub(super) fn new(base: Quality, rng: Rng) -> Self {
         Self {
             quality: base.clone(),
             base,
@@ -98,7 +98,7 @@ impl Link {
             stalled: false,
             cuts: 0,
             in_flight: 0,
-            dice,
+            rng,
             busy_until: Duration::ZERO,
         }
     }
@@ -116,11 +116,11 @@ impl Link {
     /// Decides whether and when the link delivers a packet of `len` bytes, which is sent at `now`.
     pub(super) fn fate(&mut self, now: Duration, len: usize) -> Fate {
         let quality = &self.quality;
-        let lost = self.dice.chance(quality.loss);
-        let twice = self.dice.chance(quality.duplicate);
-        let corrupt = self.dice.chance(quality.corrupt);
-        let bit = self.dice.below((len as u64 * 8).max(1));
-        let latencies = [0, 1].map(|_| self.dice.between(&quality.latency));
+        let lost = self.rng.chance(quality.loss);
+        let twice = self.rng.chance(quality.duplicate);
+        let corrupt = self.rng.chance(quality.corrupt);
+        let bit = self.rng.below((len as u64 * 8).max(1));
+        let latencies = [0, 1].map(|_| self.rng.between(&quality.latency));
         if self.is_cut() || lost {
             return Fate { arrivals: [None, None], flipped: None };
         }

@@ -41,8 +41,8 @@ pub use tcp::{TcpListener, TcpReader, TcpStream, TcpWriter};
 pub use udp::UdpSocket;
 
 use crate::dice::Seed;
-use crate::runtime::{held, sleep_virtual_until};
-use flight::{Flight, Flights};
+use crate::runtime::{locked, sleep_virtual_until};
+use flight::{EventQueue, Scheduled};
 use link::Link;
 use noise::Noises;
 use tap::Taps;
@@ -116,7 +116,7 @@ struct Inner {
     groups: BTreeMap<(Ipv4Addr, u16), BTreeSet<NodeId>>,
     listeners: BTreeMap<(NodeId, u16), tcp_end::Backlog>,
     connections: BTreeMap<u64, tcp_end::Connection>,
-    flights: Flights,
+    queue: EventQueue,
     numbers: u64,
     driver: Option<Waker>,
     taps: Taps,
@@ -143,15 +143,15 @@ impl Inner {
 
     /// Recalculates the latency, loss rate and other properties of every link, taking the active
     /// network faults into account.
-    fn weather(&mut self) {
+    fn apply_noise(&mut self) {
         for (&ends, link) in &mut self.links {
             link.become_like(self.noises.over(ends, &link.base));
         }
     }
 
-    fn schedule(&mut self, at: Duration, flight: Flight) {
-        let earliest = self.flights.next_at().is_none_or(|first| at < first);
-        self.flights.push(at, flight);
+    fn schedule(&mut self, at: Duration, flight: Scheduled) {
+        let earliest = self.queue.next_at().is_none_or(|first| at < first);
+        self.queue.push(at, flight);
         if earliest && let Some(driver) = &self.driver {
             driver.wake_by_ref();
         }
@@ -201,12 +201,14 @@ impl Inner {
         Err(io::ErrorKind::AddrInUse.into())
     }
 
-    fn deliver(&mut self, now: Duration, flight: Flight) {
+    fn deliver(&mut self, now: Duration, flight: Scheduled) {
         match flight {
-            Flight::Datagram(datagram) => self.deliver_datagram(now, datagram),
-            Flight::Segment(segment) => self.arrive(now, segment),
-            Flight::Retry(segment) => self.transmit(now, segment),
-            Flight::GiveUp { connection, side, opening } => self.give_up(connection, side, opening),
+            Scheduled::Datagram(datagram) => self.deliver_datagram(now, datagram),
+            Scheduled::Segment(segment) => self.arrive(now, segment),
+            Scheduled::Retry(segment) => self.transmit(now, segment),
+            Scheduled::GiveUp { connection, side, opening } => {
+                self.give_up(connection, side, opening)
+            }
         }
     }
 }
@@ -230,9 +232,9 @@ impl Simulator for Net {
 
     fn reset_node(&self, id: NodeId) {
         let now = self.now();
-        let mut inner = held(&self.inner);
+        let mut inner = locked(&self.inner);
         inner.unbind_all(id);
-        inner.bury(now, id);
+        inner.close_host(now, id);
         if let Some(host) = inner.hosts.get_mut(&id) {
             host.up = false;
             host.death = Death::default();
@@ -260,7 +262,7 @@ impl Net {
 
     /// Assigns an IP address to a simulated host.
     pub fn attach(&self, node: NodeId, address: IpAddr) {
-        let mut inner = held(&self.inner);
+        let mut inner = locked(&self.inner);
         let host =
             Host { address, port_next: PORT_EPHEMERAL_MIN, up: false, death: Death::default() };
         inner.hosts.insert(node, host);
@@ -270,33 +272,33 @@ impl Net {
 
     /// Makes a host reachable at an additional address, until [`Self::give_back`] is called.
     pub fn lend(&self, node: NodeId, address: IpAddr) {
-        let before = held(&self.inner).addresses.insert(address, node);
+        let before = locked(&self.inner).addresses.insert(address, node);
         assert!(before.is_none_or(|other| other == node), "{address} belongs to two hosts");
     }
 
     /// Removes the additional IP address that [`Self::lend`] assigned to a host. Afterwards, no
     /// host is reachable at that address.
     pub fn give_back(&self, address: IpAddr) {
-        held(&self.inner).addresses.remove(&address);
+        locked(&self.inner).addresses.remove(&address);
     }
 
     /// Sets the quality of all links that were not changed by [`Self::change_link`]. Any active
     /// [`Noise`] is applied on top of the new quality.
     pub fn set_quality(&self, quality: Quality) {
-        let mut inner = held(&self.inner);
+        let mut inner = locked(&self.inner);
         let before = std::mem::replace(&mut inner.quality, quality.clone());
         for ((from, to), link) in &mut inner.links {
             if from != to && link.base == before {
                 link.base = quality.clone();
             }
         }
-        inner.weather();
+        inner.apply_noise();
     }
 
     /// Changes the quality of the link from one host to another. The link in the opposite direction
     /// does not change.
     pub fn change_link(&self, from: NodeId, to: NodeId, change: impl FnOnce(&mut Quality)) {
-        let mut inner = held(&self.inner);
+        let mut inner = locked(&self.inner);
         let inner = &mut *inner;
         change(&mut inner.link(from, to).base);
         let Inner { links, noises, .. } = inner;
@@ -310,9 +312,9 @@ impl Net {
     /// are affected too. This method can be called several times to apply several faults to the
     /// same link.
     pub fn lay(&self, noise: Noise) -> NoiseId {
-        let mut inner = held(&self.inner);
+        let mut inner = locked(&self.inner);
         let id = inner.noises.lay(noise);
-        inner.weather();
+        inner.apply_noise();
         id
     }
 
@@ -320,9 +322,9 @@ impl Net {
     /// [`Self::lay`]. All other network faults stay in effect. Packets that are already in flight
     /// are not affected.
     pub fn lift(&self, noise: NoiseId) {
-        let mut inner = held(&self.inner);
+        let mut inner = locked(&self.inner);
         if inner.noises.lift(noise).is_some() {
-            inner.weather();
+            inner.apply_noise();
         }
     }
 
@@ -330,25 +332,25 @@ impl Net {
     /// Calls can be nested, so several overlapping faults can disconnect the same link. The link
     /// stays down until every call to `cut` has been matched by a call to [`Self::mend`].
     pub fn cut(&self, from: NodeId, to: NodeId) {
-        held(&self.inner).link(from, to).cut();
+        locked(&self.inner).link(from, to).cut();
     }
 
     /// Reconnects a link that [`Self::cut`] disconnected, unless another fault is still keeping the
     /// link down.
     pub fn mend(&self, from: NodeId, to: NodeId) {
-        held(&self.inner).link(from, to).mend();
+        locked(&self.inner).link(from, to).mend();
     }
 
     /// Returns whether the link from one host to another is down.
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        held(&self.inner).links.get(&(from, to)).is_some_and(Link::is_cut)
+        locked(&self.inner).links.get(&(from, to)).is_some_and(Link::is_cut)
     }
 
     /// Chooses whether this host's next crash simulates a power failure or a killed process. A
     /// killed process has its TCP connections reset, whereas a power failure leaves them half-open.
     /// By default, a crash looks like a power failure ([`Death::Power`]).
     pub fn announce_death(&self, node: NodeId, death: Death) {
-        if let Some(host) = held(&self.inner).hosts.get_mut(&node) {
+        if let Some(host) = locked(&self.inner).hosts.get_mut(&node) {
             host.death = death;
         }
     }
@@ -358,7 +360,7 @@ impl Net {
     /// table. Both ends of a connection notice the reset immediately, even if the links between the
     /// two hosts are down.
     pub fn reset_streams(&self, node: NodeId) -> usize {
-        held(&self.inner).reset_streams(node)
+        locked(&self.inner).reset_streams(node)
     }
 
     /// Stalls the link from one host to another: the link drops all TCP segments, including those
@@ -367,50 +369,50 @@ impl Net {
     /// the affected connection eventually times out. Calling [`Self::unstall`] does not prevent the
     /// timeout, because the dropped segment never arrives.
     pub fn stall(&self, from: NodeId, to: NodeId) {
-        held(&self.inner).link(from, to).stalled = true;
+        locked(&self.inner).link(from, to).stalled = true;
     }
 
     /// Undoes [`Self::stall`], so that the link carries new TCP segments again. The simulator
     /// deliberately never retransmits the TCP segments that a stalled link has dropped. A
     /// connection that is missing such a segment therefore does not recover.
     pub fn unstall(&self, from: NodeId, to: NodeId) {
-        held(&self.inner).link(from, to).stalled = false;
+        locked(&self.inner).link(from, to).stalled = false;
     }
 
     /// Registers the callback `tap`, which is invoked for every datagram that a host sends, even to
     /// itself. A multicast datagram invokes the callback only once, however many hosts receive it.
     pub fn set_tap(&self, tap: Tap) {
-        held(&self.inner).taps.sent = Some(tap);
+        locked(&self.inner).taps.sent = Some(tap);
     }
 
     /// Registers the callback `tap`, which is invoked for every datagram that reaches a socket's
     /// receive queue.
     pub fn set_delivery_tap(&self, tap: DeliveryTap) {
-        held(&self.inner).taps.delivered = Some(tap);
+        locked(&self.inner).taps.delivered = Some(tap);
     }
 
     /// Registers the callback `tap`, which is invoked with all TCP data that any host sends. The
     /// callback receives each byte exactly once and in order, even if a segment is retransmitted.
     pub fn set_stream_tap(&self, tap: Tap) {
-        held(&self.inner).taps.streamed = Some(tap);
+        locked(&self.inner).taps.streamed = Some(tap);
     }
 
     /// Returns the network's packet statistics since the beginning of the run.
     pub fn counts(&self) -> Counts {
-        held(&self.inner).counts
+        locked(&self.inner).counts
     }
 
     /// Delivers all packets that are due at the virtual time `now`. Returns the time at which the
     /// next packet is due.
     fn deliver_due(&self, now: Duration, waker: &Waker) -> Option<Duration> {
-        let mut inner = held(&self.inner);
+        let mut inner = locked(&self.inner);
         if inner.driver.as_ref().is_none_or(|driver| !driver.will_wake(waker)) {
             inner.driver = Some(waker.clone());
         }
-        while let Some(flight) = inner.flights.pop(now) {
+        while let Some(flight) = inner.queue.pop(now) {
             inner.deliver(now, flight);
         }
-        inner.flights.next_at()
+        inner.queue.next_at()
     }
 }
 

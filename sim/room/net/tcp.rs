@@ -12,12 +12,12 @@ use bytes::Bytes;
 use madsim::plugin::node;
 use madsim::task::NodeId;
 
-use super::flight::Flight;
+use super::flight::Scheduled;
 use super::tcp_end::{
     Backlog, Body, Connection, End, EndState, PATIENCE, Pipe, Segment, Side, WINDOW, other,
 };
 use super::{Inner, Net, Sent};
-use crate::runtime::held;
+use crate::runtime::locked;
 
 /// Largest payload of one TCP segment, in bytes.
 const SEGMENT_LEN_MAX: usize = 16 * 1024;
@@ -40,7 +40,7 @@ impl TcpListener {
     ///   `NetworkDown`.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         let (net, node) = (Net::current(), node());
-        let mut inner = held(&net.inner);
+        let mut inner = locked(&net.inner);
         let local = inner
             .claim(node, address, |inner, port| inner.listeners.contains_key(&(node, port)))?;
         let id = inner.number();
@@ -61,7 +61,7 @@ impl TcpListener {
     /// Errors: returns `NotConnected` if this socket's simulated host has died.
     pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         poll_fn(|cx| {
-            let mut inner = held(&self.net.inner);
+            let mut inner = locked(&self.net.inner);
             let key = (self.node, self.local.port());
             let Some(backlog) = inner.listeners.get_mut(&key).filter(|b| b.owner == self.id) else {
                 return Poll::Ready(Err(io::ErrorKind::NotConnected.into()));
@@ -83,7 +83,7 @@ impl TcpListener {
 impl Drop for TcpListener {
     fn drop(&mut self) {
         let now = self.net.now();
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         let key = (self.node, self.local.port());
         if inner.listeners.get(&key).is_none_or(|backlog| backlog.owner != self.id) {
             return;
@@ -107,7 +107,7 @@ struct Owner {
 impl Drop for Owner {
     fn drop(&mut self) {
         let now = self.net.now();
-        held(&self.net.inner).close(now, self.connection, self.side);
+        locked(&self.net.inner).close(now, self.connection, self.side);
     }
 }
 
@@ -124,7 +124,7 @@ impl Owner {
     }
 
     fn poll_opened(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         let connection = self.usable(&mut inner)?;
         let end = &mut connection.ends[self.side];
         if end.state == EndState::Open {
@@ -135,7 +135,7 @@ impl Owner {
     }
 
     fn poll_read(&self, cx: &Context<'_>, limit: usize) -> Poll<io::Result<Bytes>> {
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         let connection = self.usable(&mut inner)?;
         let pipe = &mut connection.pipes[other(self.side)];
         if let Some(first) = pipe.ready.front_mut() {
@@ -158,7 +158,7 @@ impl Owner {
 
     fn poll_write(&self, cx: &Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let now = self.net.now();
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         let connection = self.usable(&mut inner)?;
         let End { node, address: from, .. } = connection.ends[self.side];
         let to = connection.ends[other(self.side)].address;
@@ -166,8 +166,8 @@ impl Owner {
         if pipe.ended {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let room = WINDOW.saturating_sub(pipe.outstanding);
-        let len = bytes.len().min(room).min(SEGMENT_LEN_MAX);
+        let free = WINDOW.saturating_sub(pipe.outstanding);
+        let len = bytes.len().min(free).min(SEGMENT_LEN_MAX);
         if len == 0 && !bytes.is_empty() {
             connection.ends[self.side].writer = Some(cx.waker().clone());
             return Poll::Pending;
@@ -197,7 +197,7 @@ impl TcpStream {
         let (net, node) = (Net::current(), node());
         let owner = {
             let now = net.now();
-            let mut inner = held(&net.inner);
+            let mut inner = locked(&net.inner);
             let callee = inner.resolve(node, address.ip()).ok_or(io::ErrorKind::HostUnreachable)?;
             let own = SocketAddr::new(inner.host(node)?.address, 0);
             // There is no need to check whether the local port is in use, because the simulator
@@ -211,7 +211,7 @@ impl TcpStream {
             let connection = Connection { ends, pipes: [Pipe::default(), Pipe::default()] };
             inner.connections.insert(id, connection);
             inner.transmit(now, Segment::new(id, 0, Body::Open(address.port())));
-            let patience = Flight::GiveUp { connection: id, side: 0, opening: true };
+            let patience = Scheduled::GiveUp { connection: id, side: 0, opening: true };
             inner.schedule(now + PATIENCE, patience);
             drop(inner);
             Owner { net, connection: id, side: 0 }
@@ -266,7 +266,7 @@ impl TcpWriter {
     /// Errors: those of [`Self::write_all`].
     pub fn shutdown(&mut self) -> io::Result<()> {
         let now = self.0.net.now();
-        let mut inner = held(&self.0.net.inner);
+        let mut inner = locked(&self.0.net.inner);
         self.0.usable(&mut inner)?;
         inner.finish(now, self.0.connection, self.0.side);
         Ok(())

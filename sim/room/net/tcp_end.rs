@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use madsim::task::NodeId;
 
-use super::flight::Flight;
+use super::flight::Scheduled;
 use super::{Death, Inner};
 
 /// The TCP window: the maximum number of unread bytes in one direction of a connection.
@@ -215,7 +215,7 @@ impl Inner {
             return self.vanish(now, &segment);
         }
         match fate.arrivals[0] {
-            Some(at) if fate.flipped.is_none() => self.schedule(at, Flight::Segment(segment)),
+            Some(at) if fate.flipped.is_none() => self.schedule(at, Scheduled::Segment(segment)),
             Some(_) | None => self.retry(now, segment),
         }
     }
@@ -230,7 +230,7 @@ impl Inner {
             self.fail(segment.connection, segment.side, io::ErrorKind::TimedOut);
             return;
         }
-        self.schedule(now + resend_after(segment.tries), Flight::Retry(segment));
+        self.schedule(now + resend_after(segment.tries), Scheduled::Retry(segment));
     }
 
     /// Silently drops a TCP segment on a stalled link. A stall is a simulated fault that discards
@@ -241,7 +241,10 @@ impl Inner {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let awaited = !matches!(segment.body, Body::Reset);
         if awaited && !std::mem::replace(&mut connection.pipes[side].doomed, true) {
-            self.schedule(now + PATIENCE, Flight::GiveUp { connection: id, side, opening: false });
+            self.schedule(
+                now + PATIENCE,
+                Scheduled::GiveUp { connection: id, side, opening: false },
+            );
         }
     }
 
@@ -423,7 +426,7 @@ impl Inner {
     }
 
     /// Closes all listening sockets and connections of a host that has died.
-    pub(super) fn bury(&mut self, now: Duration, node: NodeId) {
+    pub(super) fn close_host(&mut self, now: Duration, node: NodeId) {
         self.listeners.retain(|&(owner, _), _| owner != node);
         let death = self.hosts.get(&node).map_or(Death::default(), |host| host.death);
         let left = |end: &End| matches!(end.state, EndState::Closed | EndState::Dead);

@@ -12,7 +12,7 @@ use madsim::runtime::{Handle, NodeHandle};
 
 use super::*;
 use crate::clocks::virtual_now;
-use crate::runtime::{machine_room, sleep_virtual};
+use crate::runtime::{new_runtime, sleep_virtual};
 
 type Shared<T> = Arc<Mutex<T>>;
 
@@ -33,7 +33,7 @@ fn hosts() -> (Arc<Net>, [NodeHandle; 2]) {
 }
 
 fn run<F: Future>(seed: u64, story: F) -> F::Output {
-    machine_room(seed).block_on(story)
+    new_runtime(seed).block_on(story)
 }
 
 async fn ms(millis: u64) {
@@ -49,7 +49,7 @@ fn collector(host: &NodeHandle) -> Shared<Vec<(Duration, u8)>> {
         let socket = UdpSocket::bind(address(2, 1_700)).unwrap();
         while let Ok((payload, from)) = socket.recv_from().await {
             assert_eq!(from.ip(), address(1, 0).ip());
-            held(&out).push((virtual_now(), payload[0]));
+            locked(&out).push((virtual_now(), payload[0]));
         }
     });
     got
@@ -76,7 +76,7 @@ fn arrivals(seed: u64, change: impl FnOnce(&mut Quality)) -> (Vec<(Duration, u8)
         ms(10).await;
         volley(&hosts[0], 100).await;
         ms(500).await;
-        let got = held(&got).clone();
+        let got = locked(&got).clone();
         (got, net.counts())
     })
 }
@@ -117,11 +117,11 @@ fn a_cut_takes_what_is_under_way_in_one_direction_only() {
         net.cut(hosts[0].id(), hosts[1].id());
         net.mend(hosts[0].id(), hosts[1].id());
         ms(100).await;
-        assert_eq!(held(&got).len(), 0, "cut in flight, though mended before the arrival");
+        assert_eq!(locked(&got).len(), 0, "cut in flight, though mended before the arrival");
         net.cut(hosts[1].id(), hosts[0].id());
         volley(&hosts[0], 3).await;
         ms(100).await;
-        assert_eq!(held(&got).len(), 3, "the other direction is not touched");
+        assert_eq!(locked(&got).len(), 3, "the other direction is not touched");
     });
 }
 
@@ -173,10 +173,10 @@ fn a_tap_sees_what_the_link_then_loses() {
         let (net, [one, two]) = hosts();
         let seen: Shared<Vec<Vec<u8>>> = Shared::default();
         let out = Arc::clone(&seen);
-        net.set_tap(Box::new(move |sent| held(&out).push(sent.payload.to_vec())));
+        net.set_tap(Box::new(move |sent| locked(&out).push(sent.payload.to_vec())));
         net.cut(one.id(), two.id());
         volley(&one, 2).await;
-        assert_eq!(*held(&seen), [[0], [1]]);
+        assert_eq!(*locked(&seen), [[0], [1]]);
     });
 }
 
@@ -269,13 +269,13 @@ fn a_writer_waits_for_a_reader_that_does_not_read() {
                 TcpStream::connect(address(2, 1_883)).await.unwrap().split();
             loop {
                 writer.write_all(&[0; 1_024]).await.unwrap();
-                *held(&count) += 1_024;
+                *locked(&count) += 1_024;
             }
         });
         let (mut reader, _writer) = accepted.await.unwrap();
         ms(1_000).await;
-        assert_eq!(*held(&written), tcp_end::WINDOW);
-        while held(&written).lt(&100_000) {
+        assert_eq!(*locked(&written), tcp_end::WINDOW);
+        while locked(&written).lt(&100_000) {
             assert!(!reader.read(10_000).await.unwrap().is_empty());
         }
     });
@@ -331,6 +331,6 @@ fn a_call_is_refused_where_nobody_listens_and_forgotten_afterwards() {
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
         let nobody = one.spawn(async { TcpStream::connect(address(9, 1_883)).await });
         assert_eq!(nobody.await.unwrap().unwrap_err().kind(), io::ErrorKind::HostUnreachable);
-        assert!(held(&net.inner).connections.is_empty());
+        assert!(locked(&net.inner).connections.is_empty());
     });
 }

@@ -17,9 +17,9 @@ use bytes::Bytes;
 use madsim::plugin::node;
 use madsim::task::NodeId;
 
-use super::flight::{Datagram, Flight};
+use super::flight::{Datagram, Scheduled};
 use super::{DATAGRAM_LEN_MAX, Delivered, Inner, Net, Sent};
-use crate::runtime::held;
+use crate::runtime::locked;
 
 /// Maximum number of received datagrams in the queue of a socket. A Linux socket with a 208 KiB
 /// buffer holds about this many small datagrams.
@@ -95,7 +95,7 @@ impl Inner {
             }
             let payload = Bytes::from(bytes);
             let datagram = Datagram { from, to, cuts, source, group, port, payload };
-            self.schedule(at, Flight::Datagram(datagram));
+            self.schedule(at, Scheduled::Datagram(datagram));
         }
     }
 
@@ -155,7 +155,7 @@ impl Net {
     /// Returns how many datagrams a socket has received since it was bound to its port. Returns
     /// `None` if no socket is bound to the port.
     pub fn delivered_to(&self, node: NodeId, port: u16) -> Option<u64> {
-        held(&self.inner).ports.get(&(node, port)).map(|port| port.delivered)
+        locked(&self.inner).ports.get(&(node, port)).map(|port| port.delivered)
     }
 }
 
@@ -177,7 +177,7 @@ impl UdpSocket {
     ///   `NetworkDown`.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         let (net, node) = (Net::current(), node());
-        let mut inner = held(&net.inner);
+        let mut inner = locked(&net.inner);
         let local =
             inner.claim(node, address, |inner, port| inner.ports.contains_key(&(node, port)))?;
         let id = inner.number();
@@ -210,7 +210,7 @@ impl UdpSocket {
         if !group.is_multicast() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         let port = self.port(&mut inner)?;
         if port.groups.len() >= GROUPS_MAX {
             return Err(io::ErrorKind::QuotaExceeded.into());
@@ -228,7 +228,7 @@ impl UdpSocket {
     /// Errors: `AddrNotAvailable` if the socket is not in the group; `NotConnected` if the host has
     /// died.
     pub fn leave_multicast(&self, group: Ipv4Addr) -> io::Result<()> {
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         if !self.port(&mut inner)?.groups.remove(&group) {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
@@ -246,7 +246,7 @@ impl UdpSocket {
             return Err(io::ErrorKind::InvalidInput.into());
         }
         let now = self.net.now();
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         self.port(&mut inner)?;
         inner.send_datagram(now, self.node, (self.local, to), payload);
         Ok(())
@@ -258,7 +258,7 @@ impl UdpSocket {
     /// Errors: returns `NotConnected` if this socket's simulated host has died.
     pub async fn recv_from(&self) -> io::Result<(Bytes, SocketAddr)> {
         poll_fn(|cx| {
-            let mut inner = held(&self.net.inner);
+            let mut inner = locked(&self.net.inner);
             let port = match self.port(&mut inner) {
                 Ok(port) => port,
                 Err(error) => return Poll::Ready(Err(error)),
@@ -285,7 +285,7 @@ impl UdpSocket {
 
 impl Drop for UdpSocket {
     fn drop(&mut self) {
-        let mut inner = held(&self.net.inner);
+        let mut inner = locked(&self.net.inner);
         if self.port(&mut inner).is_ok() {
             inner.unbind((self.node, self.local.port()));
         }

@@ -1,5 +1,5 @@
 //! Gives a node access to its simulated hardware. The `host` crate accesses the network, the disk
-//! and the clocks through the `World` trait, which [`Outside`] implements.
+//! and the clocks through the `World` trait, which [`NodeWorld`] implements.
 //!
 //! This module only forwards calls to the simulated hardware. The module [`crate::net`] provides
 //! the sockets, and [`crate::clocks`] provides the time. The [`store`] module runs the node's
@@ -16,23 +16,23 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clock::{Instant, Now};
-use host::world::{Kept, World};
+use host::world::{StateFile, World};
 use madsim::task::NodeId;
 use zeroize::Zeroizing;
 
 use ::store::{Reply, RequestId, State};
 use host::raft::Entry;
 
-pub use store::{Onlooker, Store};
+pub use store::{Store, WriteObserver};
 
 use crate::clocks::Clocks;
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 use crate::net::{TcpListener, TcpStream, UdpSocket};
-use crate::runtime::{MadsimRuntime, Sleep, held};
+use crate::runtime::{MadsimRuntime, Sleep, locked};
 
 /// Observes the log entries that a node applies to its state. An observer must not call back into
 /// the node.
-pub trait Overseer: Send + Sync + std::fmt::Debug {
+pub trait ApplyObserver: Send + Sync + std::fmt::Debug {
     /// Called after the node has applied a log entry. This method receives the same arguments as
     /// [`World::applied`].
     fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State);
@@ -45,17 +45,17 @@ pub trait Overseer: Send + Sync + std::fmt::Debug {
 /// Implements the trait `World` for one simulated node. The same instance is reused when the node
 /// restarts.
 #[derive(Clone, Debug)]
-pub struct Outside {
+pub struct NodeWorld {
     node: NodeId,
     clocks: Arc<Clocks>,
-    seeds: Arc<Mutex<Dice>>,
+    seeds: Arc<Mutex<Rng>>,
     /// Small values that the node stores outside its database. Examples are the node's private key
     /// and the key that encrypts secrets in the database. This data survives a restart of the node.
-    kept: Arc<Mutex<BTreeMap<Kept, Vec<u8>>>>,
-    overseer: Option<Arc<dyn Overseer>>,
+    state_files: Arc<Mutex<BTreeMap<StateFile, Vec<u8>>>>,
+    apply_observer: Option<Arc<dyn ApplyObserver>>,
 }
 
-impl Outside {
+impl NodeWorld {
     /// Creates the interface through which a node accesses its simulated network, clocks and random
     /// numbers. `name` is the node's name in the scenario.
     pub fn new(seed: Seed, node: NodeId, name: &str) -> Self {
@@ -64,43 +64,43 @@ impl Outside {
             node,
             clocks: Clocks::current(),
             seeds: Arc::new(Mutex::new(seeds)),
-            kept: Arc::default(),
-            overseer: None,
+            state_files: Arc::default(),
+            apply_observer: None,
         }
     }
 
-    /// Adds an [`Overseer`], which observes the log entries that the node applies.
+    /// Adds an [`ApplyObserver`], which observes the log entries that the node applies.
     #[must_use]
-    pub fn overseen_by(self, overseer: Arc<dyn Overseer>) -> Self {
-        Self { overseer: Some(overseer), ..self }
+    pub fn overseen_by(self, apply_observer: Arc<dyn ApplyObserver>) -> Self {
+        Self { apply_observer: Some(apply_observer), ..self }
     }
 
     /// Deletes the cluster's data key after the node has left the cluster. The node's identity key
     /// and the uplinks that are buffered on its disk are always preserved. If the caller passes
-    /// `true`, the record of an unfinished membership change (`Kept::Intent`) is preserved too.
+    /// `true`, the record of an unfinished membership change (`StateFile::Intent`) is preserved too.
     pub fn set_aside(&self, intent: bool) {
-        let stays = |what: &Kept| match what {
-            Kept::NodeKey | Kept::Frames => true,
-            Kept::Intent => intent,
-            Kept::DataKey => false,
+        let stays = |what: &StateFile| match what {
+            StateFile::NodeKey | StateFile::Frames => true,
+            StateFile::Intent => intent,
+            StateFile::DataKey => false,
         };
-        held(&self.kept).retain(|what, _| stays(what));
+        locked(&self.state_files).retain(|what, _| stays(what));
     }
 
-    /// Returns a clone that does not report applied log entries to any observer ([`Overseer`]).
+    /// Returns a clone that does not report applied log entries to any observer ([`ApplyObserver`]).
     #[must_use]
     pub fn unseen(&self) -> Self {
-        Self { overseer: None, ..self.clone() }
+        Self { apply_observer: None, ..self.clone() }
     }
 
     /// Deletes all data that the node has stored outside its database, such as its cryptographic
     /// keys.
     pub fn forget(&self) {
-        held(&self.kept).clear();
+        locked(&self.state_files).clear();
     }
 }
 
-impl World for Outside {
+impl World for NodeWorld {
     type Runtime = MadsimRuntime;
     type Datagrams = UdpSocket;
     type Listener = TcpListener;
@@ -120,7 +120,7 @@ impl World for Outside {
 
     fn seed(&self) -> [u8; 32] {
         let mut seed = [0; 32];
-        held(&self.seeds).fill(&mut seed);
+        locked(&self.seeds).fill(&mut seed);
         seed
     }
 
@@ -142,26 +142,26 @@ impl World for Outside {
     }
 
     fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State) {
-        if let Some(overseer) = &self.overseer {
-            overseer.applied(entry, replies, state);
+        if let Some(apply_observer) = &self.apply_observer {
+            apply_observer.applied(entry, replies, state);
         }
     }
 
     fn restored(&self, state: &State) {
-        if let Some(overseer) = &self.overseer {
-            overseer.restored(state);
+        if let Some(apply_observer) = &self.apply_observer {
+            apply_observer.restored(state);
         }
     }
 
-    fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        Ok(held(&self.kept).get(&what).cloned().map(Zeroizing::new))
+    fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+        Ok(locked(&self.state_files).get(&what).cloned().map(Zeroizing::new))
     }
 
-    fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()> {
-        let mut kept = held(&self.kept);
+    fn write_state_file(&self, what: StateFile, bytes: Option<&[u8]>) -> io::Result<()> {
+        let mut files = locked(&self.state_files);
         match bytes {
-            Some(bytes) => drop(kept.insert(what, bytes.to_vec())),
-            None => drop(kept.remove(&what)),
+            Some(bytes) => drop(files.insert(what, bytes.to_vec())),
+            None => drop(files.remove(&what)),
         }
         Ok(())
     }

@@ -14,14 +14,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::disk::Disk as HostDisk;
-use host::storage::{Batch, Database, Medium, Meta, Op, Stamp, StorageError};
+use host::storage::{Batch, Database, FileStamp, Medium, Meta, Op, StorageError};
 use openraft_rt::{Oneshot as _, OneshotSender as _};
 use redb::StorageBackend;
 use sabotage::Bug;
 
 use crate::clocks::virtual_now;
 use crate::disk::Disk;
-use crate::runtime::{Once, OnceReceiver, OnceSender, held};
+use crate::runtime::{Once, OnceReceiver, OnceSender, locked};
 
 /// The name of the node's database file. While the file is being created, it is named `TEMPORARY`
 /// instead.
@@ -52,9 +52,9 @@ impl Medium for Disk {
 
     /// Returns the inode number of the database file. Simulated disks do not store when a file was
     /// created.
-    fn stamp(&self) -> io::Result<Option<Stamp>> {
+    fn stamp(&self) -> io::Result<Option<FileStamp>> {
         let inode = Self::open(self, FILE)?.inode();
-        Ok(Some(Stamp { inode, born_us: None }))
+        Ok(Some(FileStamp { inode, born_us: None }))
     }
 
     fn is_suspect(&self) -> io::Result<bool> {
@@ -75,19 +75,19 @@ impl Medium for Disk {
 /// machine, every access to the disk fails. This check is needed because killing a simulated
 /// process does not interrupt its current task, which runs on until its next `await`.
 #[derive(Debug)]
-struct Living {
+struct ProcessDisk {
     disk: Disk,
     deaths: u64,
 }
 
-impl Living {
+impl ProcessDisk {
     fn disk(&self) -> io::Result<&Disk> {
         let lives = self.disk.deaths() == self.deaths;
         lives.then_some(&self.disk).ok_or_else(|| io::Error::other("the machine has died"))
     }
 }
 
-impl Medium for Living {
+impl Medium for ProcessDisk {
     fn exists(&self) -> io::Result<bool> {
         Medium::exists(self.disk()?)
     }
@@ -104,7 +104,7 @@ impl Medium for Living {
         Medium::open(self.disk()?)
     }
 
-    fn stamp(&self) -> io::Result<Option<Stamp>> {
+    fn stamp(&self) -> io::Result<Option<FileStamp>> {
         self.disk()?.stamp()
     }
 
@@ -117,11 +117,11 @@ impl Medium for Living {
     }
 }
 
-type Answer = Result<(), StorageError>;
+type ResultSender = Result<(), StorageError>;
 
 /// Observes all writes that a node requests from its storage. An implementation of this trait must
 /// not call back into the storage.
-pub trait Onlooker: Send + Sync + std::fmt::Debug {
+pub trait WriteObserver: Send + Sync + std::fmt::Debug {
     /// Called when the node writes a log entry, before the entry is on the disk.
     fn logged(&self, index: u64, record: &Bytes);
 
@@ -141,7 +141,7 @@ pub trait Onlooker: Send + Sync + std::fmt::Debug {
 /// The queue of write batches for the next commit.
 #[derive(Debug, Default)]
 struct Waiting {
-    batches: Vec<(Batch, OnceSender<Answer>)>,
+    batches: Vec<(Batch, OnceSender<ResultSender>)>,
     committer: Option<Waker>,
 }
 
@@ -152,26 +152,26 @@ pub struct Store {
     database: Arc<Database>,
     disk: Disk,
     waiting: Arc<Mutex<Waiting>>,
-    onlooker: Option<Arc<dyn Onlooker>>,
+    observer: Option<Arc<dyn WriteObserver>>,
 }
 
 impl Store {
     /// Opens a node's database, or creates a new database if the disk is empty. Also spawns the
     /// background task that commits write batches to the disk.
     ///
-    /// * `onlooker`: an optional observer that is notified of every write to the storage.
+    /// * `observer`: an optional observer that is notified of every write to the storage.
     /// * Errors: the same as for [`Database::open`].
     pub async fn open(
         disk: Disk,
-        onlooker: Option<Arc<dyn Onlooker>>,
+        observer: Option<Arc<dyn WriteObserver>>,
     ) -> Result<Self, StorageError> {
-        let process = Living { disk: disk.clone(), deaths: disk.deaths() };
+        let process = ProcessDisk { disk: disk.clone(), deaths: disk.deaths() };
         let database = Arc::new(Database::open(process)?);
         disk.flush().await.map_err(|error| StorageError::Io {
             doing: "opening the simulated disk",
             text: error.to_string(),
         })?;
-        let store = Self { database, disk, waiting: Arc::default(), onlooker };
+        let store = Self { database, disk, waiting: Arc::default(), observer };
         madsim::task::spawn(store.clone().commit_all());
         Ok(store)
     }
@@ -181,34 +181,34 @@ impl Store {
             let (batches, answers): (Vec<_>, Vec<_>) =
                 Gather(&self.waiting).await.into_iter().unzip();
             let results = self.database.commit(&batches);
-            self.tell_refused(&batches, &results);
+            self.report_refused(&batches, &results);
             let flush = self.disk.enqueue();
-            if let Some(onlooker) = &self.onlooker {
-                onlooker.waits(flush.done_at.saturating_sub(virtual_now()));
+            if let Some(observer) = &self.observer {
+                observer.waits(flush.done_at.saturating_sub(virtual_now()));
             }
             let mut pending: Vec<_> = answers.into_iter().zip(results).collect();
             if sabotage::planted(Bug::AckBeforeFsync) {
-                answer(&mut pending);
+                respond(&mut pending);
             }
             if self.disk.finish(flush).await.is_err() {
                 // The machine crashed during the fsync, so the tasks that were waiting for the
                 // commit results no longer exist.
                 return;
             }
-            answer(&mut pending);
+            respond(&mut pending);
         }
     }
 
-    fn tell_refused(&self, batches: &[Batch], results: &[Answer]) {
-        let Some(onlooker) = &self.onlooker else { return };
+    fn report_refused(&self, batches: &[Batch], results: &[ResultSender]) {
+        let Some(observer) = &self.observer else { return };
         let refused = batches.iter().zip(results).filter(|(_, result)| result.is_err());
         for op in refused.flat_map(|(batch, _)| batch.ops()) {
-            onlooker.refused(op);
+            observer.refused(op);
         }
     }
 }
 
-fn answer(pending: &mut Vec<(OnceSender<Answer>, Answer)>) {
+fn respond(pending: &mut Vec<(OnceSender<ResultSender>, ResultSender)>) {
     for (to, result) in pending.drain(..) {
         // Ignore a send error, because the node might have stopped waiting for the commit result.
         // The batch is stored whether or not anyone receives the commit result.
@@ -220,10 +220,10 @@ fn answer(pending: &mut Vec<(OnceSender<Answer>, Answer)>) {
 struct Gather<'a>(&'a Mutex<Waiting>);
 
 impl Future for Gather<'_> {
-    type Output = Vec<(Batch, OnceSender<Answer>)>;
+    type Output = Vec<(Batch, OnceSender<ResultSender>)>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut waiting = held(self.0);
+        let mut waiting = locked(self.0);
         if waiting.batches.is_empty() {
             waiting.committer = Some(cx.waker().clone());
             return Poll::Pending;
@@ -235,14 +235,14 @@ impl Future for Gather<'_> {
 /// A future that resolves to the result of committing one write batch. The future resolves after
 /// the batch has been fsynced.
 #[derive(Debug)]
-pub struct Commit(OnceReceiver<Answer>);
+pub struct Commit(OnceReceiver<ResultSender>);
 
 impl Future for Commit {
-    type Output = Answer;
+    type Output = ResultSender;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer> {
-        Pin::new(&mut self.0).poll(cx).map(|answer| {
-            answer.unwrap_or_else(|_| {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<ResultSender> {
+        Pin::new(&mut self.0).poll(cx).map(|respond| {
+            respond.unwrap_or_else(|_| {
                 Err(StorageError::Stopped { text: "the machine has died".to_owned() })
             })
         })
@@ -253,19 +253,19 @@ impl HostDisk for Store {
     type Commit = Commit;
 
     fn commit(&self, batch: Batch) -> Commit {
-        if let Some(onlooker) = &self.onlooker {
+        if let Some(observer) = &self.observer {
             for op in batch.ops() {
-                onlooker.writes(op);
+                observer.writes(op);
                 #[expect(clippy::wildcard_enum_match_arm, reason = "the rest needs no other call")]
                 match op {
-                    Op::PutLog { index, record, .. } => onlooker.logged(*index, record),
-                    Op::PutMeta { key: Meta::Snapshot, .. } => onlooker.snapshot(),
+                    Op::PutLog { index, record, .. } => observer.logged(*index, record),
+                    Op::PutMeta { key: Meta::Snapshot, .. } => observer.snapshot(),
                     _ => {}
                 }
             }
         }
         let (sender, receiver) = Once::channel();
-        let mut waiting = held(&self.waiting);
+        let mut waiting = locked(&self.waiting);
         waiting.batches.push((batch, sender));
         if let Some(committer) = waiting.committer.take() {
             committer.wake();

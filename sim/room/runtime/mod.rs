@@ -29,20 +29,20 @@ pub use time::{Elapsed, LocalInstant, Sleep, Timeout, sleep_virtual, sleep_virtu
 pub use watch::{Watch, WatchReceiver, WatchRef, WatchSender};
 
 use crate::clocks::Clocks;
-use crate::dice::{RuntimeDice, RuntimeRng};
+use crate::dice::{RuntimeRng, RuntimeRngs};
 use crate::net::Net;
 
 /// Locks a mutex, ignoring poisoning. The guard is meant to be held only briefly, typically within
 /// a single statement. The call never has to wait for another thread, because the simulator is
 /// single-threaded.
-pub fn held<T>(mutex: &StdMutex<T>) -> MutexGuard<'_, T> {
+pub fn locked<T>(mutex: &StdMutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Creates a madsim runtime with the plugins that [`MadsimRuntime`] needs.
-pub fn machine_room(seed: u64) -> Runtime {
+pub fn new_runtime(seed: u64) -> Runtime {
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
-    runtime.add_simulator::<RuntimeDice>();
+    runtime.add_simulator::<RuntimeRngs>();
     runtime.add_simulator::<Clocks>();
     runtime.add_simulator::<Net>();
     runtime
@@ -125,10 +125,10 @@ impl AsyncRuntime for MadsimRuntime {
     }
 
     /// Creates a runtime with the fixed seed 0 for openraft's own test suite. Simulations do not
-    /// use this constructor; they create their runtime with the [`machine_room`] function, which
+    /// use this constructor; they create their runtime with the [`new_runtime`] function, which
     /// takes a seed.
     fn new(_threads: usize) -> Self {
-        Self { runtime: machine_room(0) }
+        Self { runtime: new_runtime(0) }
     }
 
     fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
@@ -160,7 +160,7 @@ mod tests {
     fn election_timeouts_come_from_the_nodes_own_stream() {
         use rand_chacha::rand_core::Rng as _;
         let draw = |seed: u64, nodes: usize| {
-            machine_room(seed).block_on(async move {
+            new_runtime(seed).block_on(async move {
                 let handle = Handle::current();
                 let nodes: Vec<_> = (0..nodes).map(|_| handle.create_node().build()).collect();
                 for other in &nodes[1..] {

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use openraft_rt::{OptionalSend, SendError, TryRecvError};
 
-use super::held;
+use super::locked;
 
 /// Implements openraft's trait `Mpsc`, a bounded queue, for simulated nodes.
 #[derive(Debug)]
@@ -30,14 +30,14 @@ type Shared<T> = Arc<Mutex<State<T>>>;
 
 impl<T> State<T> {
     /// Wakes one waiting sender for each free slot in the queue.
-    fn offer_room(&self) {
-        let room = self.bound.saturating_sub(self.items.len());
-        self.waiting.values().take(room).for_each(Waker::wake_by_ref);
+    fn wake_senders(&self) {
+        let free = self.bound.saturating_sub(self.items.len());
+        self.waiting.values().take(free).for_each(Waker::wake_by_ref);
     }
 
     fn take(&mut self) -> Option<T> {
         let item = self.items.pop_front()?;
-        self.offer_room();
+        self.wake_senders();
         Some(item)
     }
 }
@@ -48,14 +48,14 @@ pub struct QueueSender<T>(Shared<T>);
 
 impl<T> Clone for QueueSender<T> {
     fn clone(&self) -> Self {
-        held(&self.0).senders += 1;
+        locked(&self.0).senders += 1;
         Self(Arc::clone(&self.0))
     }
 }
 
 impl<T> Drop for QueueSender<T> {
     fn drop(&mut self) {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         state.senders -= 1;
         if state.senders == 0
             && let Some(receiver) = state.receiver.take()
@@ -82,7 +82,7 @@ pub struct QueueReceiver<T>(Shared<T>);
 
 impl<T> Drop for QueueReceiver<T> {
     fn drop(&mut self) {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         state.closed = true;
         let items = std::mem::take(&mut state.items);
         let waiting = std::mem::take(&mut state.waiting);
@@ -129,7 +129,7 @@ impl<T> Future for Sending<'_, T> {
 
     fn poll(mut self: std::pin::Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
-        let mut state = held(this.shared);
+        let mut state = locked(this.shared);
         if state.closed {
             drop(state);
             let item = this.item.take().expect("a send is polled until it is ready, then no more");
@@ -158,9 +158,9 @@ impl<T> Future for Sending<'_, T> {
 impl<T> Drop for Sending<'_, T> {
     fn drop(&mut self) {
         if let Some(place) = self.place {
-            let mut state = held(self.shared);
+            let mut state = locked(self.shared);
             state.waiting.remove(&place);
-            state.offer_room();
+            state.wake_senders();
         }
     }
 }
@@ -177,7 +177,7 @@ impl<T: OptionalSend> openraft_rt::MpscSender<Queue, T> for QueueSender<T> {
 
 impl<T: OptionalSend> openraft_rt::MpscWeakSender<Queue, T> for WeakQueueSender<T> {
     fn upgrade(&self) -> Option<QueueSender<T>> {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         if state.senders == 0 || state.closed {
             return None;
         }
@@ -189,7 +189,7 @@ impl<T: OptionalSend> openraft_rt::MpscWeakSender<Queue, T> for WeakQueueSender<
 impl<T: OptionalSend> openraft_rt::MpscReceiver<T> for QueueReceiver<T> {
     async fn recv(&mut self) -> Option<T> {
         poll_fn(|cx| {
-            let mut state = held(&self.0);
+            let mut state = locked(&self.0);
             if let Some(item) = state.take() {
                 return Poll::Ready(Some(item));
             }
@@ -203,7 +203,7 @@ impl<T: OptionalSend> openraft_rt::MpscReceiver<T> for QueueReceiver<T> {
     }
 
     fn try_recv(&mut self) -> Result<T, TryRecvError> {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         match state.take() {
             Some(item) => Ok(item),
             None if state.senders == 0 => Err(TryRecvError::Disconnected),
@@ -217,11 +217,11 @@ mod tests {
     use openraft_rt::{Mpsc as _, MpscReceiver as _, MpscSender as _};
 
     use super::*;
-    use crate::runtime::{machine_room, sleep_virtual};
+    use crate::runtime::{new_runtime, sleep_virtual};
 
     #[test]
     fn waiting_senders_are_served_in_order_and_a_dropped_one_gives_its_place() {
-        machine_room(3).block_on(async {
+        new_runtime(3).block_on(async {
             let (tx, mut rx) = Queue::channel::<u32>(1);
             tx.send(0).await.unwrap();
             let mut tasks = Vec::new();

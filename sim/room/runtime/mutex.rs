@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 
 use openraft_rt::OptionalSend;
 
-use super::held;
+use super::locked;
 
 /// An asynchronous lock around a value.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl<T> DerefMut for Guard<'_, T> {
 
 impl<T> Drop for Guard<'_, T> {
     fn drop(&mut self) {
-        let mut state = held(&self.lock.0);
+        let mut state = locked(&self.lock.0);
         state.value = self.value.take();
         state.offer();
     }
@@ -73,7 +73,7 @@ impl<'a, T> Future for Locking<'a, T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Guard<'a, T>> {
         let lock = self.lock;
-        let mut state = held(&lock.0);
+        let mut state = locked(&lock.0);
         let place = *self.place.get_or_insert_with(|| {
             state.arrivals += 1;
             state.arrivals
@@ -92,7 +92,7 @@ impl<'a, T> Future for Locking<'a, T> {
 impl<T> Drop for Locking<'_, T> {
     fn drop(&mut self) {
         if let Some(place) = self.place {
-            let mut state = held(&self.lock.0);
+            let mut state = locked(&self.lock.0);
             state.waiting.remove(&place);
             state.offer();
         }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use openraft_rt::OptionalSend;
 
-use super::held;
+use super::locked;
 
 /// Implements openraft's trait `Oneshot`, a channel for one value, for simulated nodes.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl openraft_rt::Oneshot for Once {
 
 impl<T: OptionalSend> openraft_rt::OneshotSender<T> for OnceSender<T> {
     fn send(self, value: T) -> Result<(), T> {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         if state.receiver_gone {
             return Err(value);
         }
@@ -61,7 +61,7 @@ impl<T: OptionalSend> openraft_rt::OneshotSender<T> for OnceSender<T> {
 
 impl<T> Drop for OnceSender<T> {
     fn drop(&mut self) {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         state.sender_gone = true;
         if let Some(waiting) = state.waiting.take() {
             waiting.wake();
@@ -73,7 +73,7 @@ impl<T> Future for OnceReceiver<T> {
     type Output = Result<T, Closed>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut state = held(&self.0);
+        let mut state = locked(&self.0);
         if let Some(value) = state.value.take() {
             return Poll::Ready(Ok(value));
         }
@@ -88,7 +88,7 @@ impl<T> Future for OnceReceiver<T> {
 impl<T> Drop for OnceReceiver<T> {
     fn drop(&mut self) {
         let value = {
-            let mut state = held(&self.0);
+            let mut state = locked(&self.0);
             state.receiver_gone = true;
             state.value.take()
         };

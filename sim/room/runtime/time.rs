@@ -202,11 +202,11 @@ mod tests {
     use openraft_rt::AsyncRuntime as _;
 
     use super::*;
-    use crate::runtime::{MadsimRuntime, machine_room};
+    use crate::runtime::{MadsimRuntime, new_runtime};
 
     #[test]
     fn a_sleep_is_exact_below_a_millisecond_and_never_zero() {
-        machine_room(1).block_on(async {
+        new_runtime(1).block_on(async {
             let start = virtual_now();
             sleep_virtual(Duration::from_micros(10)).await;
             let slept = virtual_now() - start;
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_node_whose_clock_is_fast_wakes_early() {
-        machine_room(1).block_on(async {
+        new_runtime(1).block_on(async {
             let node = madsim::runtime::Handle::current().create_node().build();
             Clocks::current().drift(node.id(), 100_000);
             let task = node.spawn(async {
@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_timer_waits_for_a_clock_that_has_stood_still_or_become_slower() {
-        machine_room(1).block_on(async {
+        new_runtime(1).block_on(async {
             let node = madsim::runtime::Handle::current().create_node().build();
             let (clocks, id) = (Clocks::current(), node.id());
             let sleeping = |secs: u64| {

@@ -10,7 +10,7 @@ use std::task::{Poll, Waker};
 use openraft_rt::watch::{RecvError, SendError};
 use openraft_rt::{OptionalSend, OptionalSync};
 
-use super::held;
+use super::locked;
 
 /// The simulator's implementation of openraft's `Watch` trait. A watch channel lets many tasks
 /// observe changes to one shared value.
@@ -39,17 +39,17 @@ impl<T> Shared<T> {
     }
 
     fn changed(&self) {
-        held(&self.watchers).version += 1;
+        locked(&self.watchers).version += 1;
         self.wake();
     }
 
     fn wake(&self) {
-        let waiting = std::mem::take(&mut held(&self.watchers).waiting);
+        let waiting = std::mem::take(&mut locked(&self.watchers).waiting);
         waiting.into_values().for_each(Waker::wake);
     }
 
     fn receiver(self: &Arc<Self>, seen: Option<u64>) -> WatchReceiver<T> {
-        let mut watchers = held(&self.watchers);
+        let mut watchers = locked(&self.watchers);
         watchers.receivers += 1;
         watchers.created += 1;
         let seen = seen.unwrap_or(watchers.version);
@@ -63,7 +63,7 @@ pub struct WatchSender<T>(Arc<Shared<T>>);
 
 impl<T> Clone for WatchSender<T> {
     fn clone(&self) -> Self {
-        held(&self.0.watchers).senders += 1;
+        locked(&self.0.watchers).senders += 1;
         Self(Arc::clone(&self.0))
     }
 }
@@ -71,7 +71,7 @@ impl<T> Clone for WatchSender<T> {
 impl<T> Drop for WatchSender<T> {
     fn drop(&mut self) {
         let left = {
-            let mut watchers = held(&self.0.watchers);
+            let mut watchers = locked(&self.0.watchers);
             watchers.senders -= 1;
             watchers.senders
         };
@@ -97,7 +97,7 @@ impl<T> Clone for WatchReceiver<T> {
 
 impl<T> Drop for WatchReceiver<T> {
     fn drop(&mut self) {
-        let mut watchers = held(&self.shared.watchers);
+        let mut watchers = locked(&self.shared.watchers);
         watchers.receivers -= 1;
         watchers.waiting.remove(&self.id);
     }
@@ -131,11 +131,11 @@ impl openraft_rt::Watch for Watch {
 
 impl<T: OptionalSend + OptionalSync> openraft_rt::WatchSender<Watch, T> for WatchSender<T> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
-        if held(&self.0.watchers).receivers == 0 {
+        if locked(&self.0.watchers).receivers == 0 {
             return Err(SendError(value));
         }
-        self.send_if_modified(|held| {
-            *held = value;
+        self.send_if_modified(|locked| {
+            *locked = value;
             true
         });
         Ok(())
@@ -164,7 +164,7 @@ impl<T: OptionalSend + OptionalSync> openraft_rt::WatchSender<Watch, T> for Watc
 impl<T: OptionalSend + OptionalSync> openraft_rt::WatchReceiver<Watch, T> for WatchReceiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         poll_fn(|cx| {
-            let mut watchers = held(&self.shared.watchers);
+            let mut watchers = locked(&self.shared.watchers);
             if watchers.version != self.seen {
                 self.seen = watchers.version;
                 Poll::Ready(Ok(()))
@@ -183,7 +183,7 @@ impl<T: OptionalSend + OptionalSync> openraft_rt::WatchReceiver<Watch, T> for Wa
     }
 
     fn borrow_and_update(&mut self) -> WatchRef<'_, T> {
-        self.seen = held(&self.shared.watchers).version;
+        self.seen = locked(&self.shared.watchers).version;
         self.shared.read()
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use gateway::semtech::{Rxpk, Upward, parse_upward};
+use gateway::semtech::{Rxpk, Upstream, parse_upstream};
 use lorawan::{DevAddr, Frame, GatewayEui, JoinRequest};
 
 use super::super::record::Record;
@@ -18,7 +18,7 @@ const NAMES_MAX: usize = 256;
 
 /// A LoRaWAN frame that the attacker intercepted on its way from a gateway to a node.
 #[derive(Clone, Debug)]
-pub(super) struct Heard {
+pub(super) struct CapturedFrame {
     /// The gateway that has forwarded the frame.
     pub(super) gateway: GatewayEui,
     /// The complete datagram that contained the frame.
@@ -29,34 +29,34 @@ pub(super) struct Heard {
 
 /// Everything that the attacker has learnt from intercepted datagrams.
 #[derive(Debug, Default)]
-pub(super) struct Loot {
+pub(super) struct Capture {
     /// The intercepted frames, oldest first.
-    pub(super) frames: VecDeque<Heard>,
+    pub(super) frames: VecDeque<CapturedFrame>,
     /// The intercepted join-requests, oldest first.
-    pub(super) joins: VecDeque<Heard>,
+    pub(super) joins: VecDeque<CapturedFrame>,
     /// The lower 16 bits of the latest frame counter of each DevAddr.
     pub(super) counters: BTreeMap<DevAddr, u16>,
     /// The first intercepted join-request of each device.
     pub(super) devices: Vec<JoinRequest>,
 }
 
-impl Loot {
+impl Capture {
     /// Extracts the LoRaWAN frames from an intercepted datagram and stores them. Datagrams other
     /// than PUSH_DATA contain no frames and are ignored.
     pub(super) fn take(&mut self, datagram: &[u8], record: &Record) {
-        let Ok(Upward::PushData(head, push)) = parse_upward(datagram) else { return };
+        let Ok(Upstream::PushData(head, push)) = parse_upstream(datagram) else { return };
         let datagram = Bytes::copy_from_slice(datagram);
         for rxpk in push.rxpks {
             if let Some(tmst) = rxpk.tmst {
                 record.overheard(head.gateway, tmst, &rxpk.phy_payload);
             }
-            let heard = Heard { gateway: head.gateway, datagram: datagram.clone(), rxpk };
+            let heard = CapturedFrame { gateway: head.gateway, datagram: datagram.clone(), rxpk };
             self.read(&heard);
             keep(&mut self.frames, heard, FRAMES_MAX);
         }
     }
 
-    fn read(&mut self, heard: &Heard) {
+    fn read(&mut self, heard: &CapturedFrame) {
         match Frame::parse(&heard.rxpk.phy_payload) {
             Ok(Frame::Data(data)) => {
                 if self.counters.len() >= NAMES_MAX && !self.counters.contains_key(&data.dev_addr) {
@@ -77,7 +77,7 @@ impl Loot {
     }
 }
 
-fn keep(ring: &mut VecDeque<Heard>, heard: Heard, limit: usize) {
+fn keep(ring: &mut VecDeque<CapturedFrame>, heard: CapturedFrame, limit: usize) {
     if ring.len() >= limit {
         ring.pop_front();
     }

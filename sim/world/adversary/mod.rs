@@ -24,21 +24,21 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use gateway::semtech::{Downward, Head, TxReply, Version, parse_downward};
+use gateway::semtech::{Downstream, Header, TxReply, Version, parse_downstream};
 use lorawan::GatewayEui;
 use scenario::{Fault, FaultKind, Scenario};
 
 use super::record::Record;
 use crate::clocks::virtual_now;
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 use crate::net::{Sent, UdpSocket};
-use crate::runtime::{held, sleep_virtual_until};
-use arms::Arms;
-use loot::Loot;
+use crate::runtime::{locked, sleep_virtual_until};
+use arms::Generator;
+use loot::Capture;
 
 /// Maximum number of registered gateways that the attacker impersonates. The attacker needs a
 /// separate host for each impersonated gateway.
-const FACES_MAX: usize = 4;
+const SPOOFED_EUIS_MAX: usize = 4;
 /// The EUI that the attacker uses to pose as an unregistered gateway.
 const STRANGER: GatewayEui = GatewayEui::from_be_bytes([0xBA, 0xD0, 0, 0, 0, 0, 0, 1]);
 /// Probability that the attacker sends a TX_ACK when it receives a downlink meant for a real
@@ -47,8 +47,8 @@ const ANSWERS: f64 = 0.8;
 
 /// One of the attacker's hosts. Each host impersonates one gateway.
 #[derive(Clone)]
-struct Den {
-    face: GatewayEui,
+struct AttackHost {
+    spoofed_eui: GatewayEui,
     /// The two sockets of a packet forwarder. The first socket sends PUSH_DATA, and the second
     /// socket sends PULL_DATA and receives downlinks.
     sockets: [Arc<UdpSocket>; 2],
@@ -56,15 +56,15 @@ struct Den {
 
 /// Selects the socket from which the attacker sends a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Channel {
     Up,
     Down,
 }
 
 /// A datagram that the attacker is about to send, together with the sending host.
-struct Shot {
-    den: usize,
-    way: Way,
+struct Datagram {
+    host: usize,
+    channel: Channel,
     bytes: Bytes,
     /// True if the datagram may contain a genuine frame of a device.
     genuine: bool,
@@ -77,8 +77,8 @@ struct Shared {
     servers: Vec<SocketAddr>,
     record: Record,
     listens: bool,
-    loot: Mutex<Loot>,
-    dens: Mutex<Vec<Den>>,
+    capture: Mutex<Capture>,
+    hosts: Mutex<Vec<AttackHost>>,
     own: Mutex<BTreeSet<IpAddr>>,
     /// The name and kind of each attack that is currently running. A scenario defines attacks in
     /// its `[[fault]]` tables.
@@ -101,8 +101,8 @@ impl Adversary {
             servers,
             record: record.clone(),
             listens: scenario.fault.iter().any(|fault| is_attack(fault.kind)),
-            loot: Mutex::default(),
-            dens: Mutex::default(),
+            capture: Mutex::default(),
+            hosts: Mutex::default(),
             own: Mutex::default(),
             running: Mutex::default(),
         }))
@@ -110,42 +110,47 @@ impl Adversary {
 
     /// Returns the EUIs of the gateways that the attacker impersonates. The list is empty if the
     /// scenario contains no attack.
-    pub(super) fn faces(&self, gateways: &[(String, GatewayEui)]) -> Vec<GatewayEui> {
+    pub(super) fn spoofed_euis(&self, gateways: &[(String, GatewayEui)]) -> Vec<GatewayEui> {
         if !self.0.listens {
             return Vec::new();
         }
-        let mut faces: Vec<GatewayEui> = Vec::new();
+        let mut spoofed_euis: Vec<GatewayEui> = Vec::new();
         for (_, eui) in gateways {
-            if faces.len() < FACES_MAX && !faces.contains(eui) {
-                faces.push(*eui);
+            if spoofed_euis.len() < SPOOFED_EUIS_MAX && !spoofed_euis.contains(eui) {
+                spoofed_euis.push(*eui);
             }
         }
-        faces.push(STRANGER);
-        faces
+        spoofed_euis.push(STRANGER);
+        spoofed_euis
     }
 
     /// Adds a host from which the attacker can send. The host also listens for downlinks that the
     /// attacker has redirected with a forged PULL_DATA.
     ///
-    /// * `face`: the gateway EUI that the attacker uses when it sends from this host.
-    pub(super) fn move_in(&self, face: GatewayEui, address: IpAddr, sockets: [Arc<UdpSocket>; 2]) {
-        held(&self.0.own).insert(address);
-        let den = Den { face, sockets };
-        held(&self.0.dens).push(den.clone());
+    /// * `spoofed_eui`: the gateway EUI that the attacker uses when it sends from this host.
+    pub(super) fn add_host(
+        &self,
+        spoofed_eui: GatewayEui,
+        address: IpAddr,
+        sockets: [Arc<UdpSocket>; 2],
+    ) {
+        locked(&self.0.own).insert(address);
+        let host = AttackHost { spoofed_eui, sockets };
+        locked(&self.0.hosts).push(host.clone());
         let (adversary, name) = (self.clone(), format!("adversary {address}"));
-        let dice = self.0.seed.stream(&name);
-        madsim::task::spawn(async move { adversary.answer(den, dice).await });
+        let rng = self.0.seed.stream(&name);
+        madsim::task::spawn(async move { adversary.answer(host, rng).await });
     }
 
     /// Lets the attacker read a datagram. The simulated network calls this function for every
     /// datagram whose sender is not a node.
-    pub(super) fn overhear(&self, sent: &Sent<'_>) {
+    pub(super) fn intercept(&self, sent: &Sent<'_>) {
         let shared = &self.0;
         if shared.listens
             && shared.servers.contains(&sent.to)
-            && !held(&shared.own).contains(&sent.from.ip())
+            && !locked(&shared.own).contains(&sent.from.ip())
         {
-            held(&shared.loot).take(sent.payload, &shared.record);
+            locked(&shared.capture).take(sent.payload, &shared.record);
         }
     }
 
@@ -155,8 +160,8 @@ impl Adversary {
     pub(super) fn attack(&self, fault: &Fault) {
         let name = fault.name.clone().unwrap_or_default();
         let per_s = u64::from(fault.per_s.unwrap_or(1).max(1));
-        let begun = held(&self.0.running).insert((name.clone(), fault.kind));
-        if begun && !held(&self.0.dens).is_empty() {
+        let begun = locked(&self.0.running).insert((name.clone(), fault.kind));
+        if begun && !locked(&self.0.hosts).is_empty() {
             self.0.record.note("world", &format!("{} at {per_s} a second", fault.kind));
             let (adversary, kind) = (self.clone(), fault.kind);
             madsim::task::spawn(async move { adversary.press(name, kind, per_s).await });
@@ -166,24 +171,25 @@ impl Adversary {
     /// Stops the attack that was started for the scenario entry `fault`.
     pub(super) fn cease(&self, fault: &Fault) {
         let name = fault.name.clone().unwrap_or_default();
-        held(&self.0.running).remove(&(name, fault.kind));
+        locked(&self.0.running).remove(&(name, fault.kind));
     }
 
     /// Sends `per_s` datagrams per second, until [`Self::cease`] stops the attack. Datagrams that
     /// are due in the same millisecond are sent together.
     async fn press(self, name: String, kind: FaultKind, per_s: u64) {
-        let dice = self.0.seed.stream(&format!("attack {name}"));
-        let faces: Vec<_> = held(&self.0.dens).iter().map(|den| den.face).collect();
-        let mut arms = Arms::new(kind, dice, faces);
+        let rng = self.0.seed.stream(&format!("attack {name}"));
+        let spoofed_euis: Vec<_> =
+            locked(&self.0.hosts).iter().map(|host| host.spoofed_eui).collect();
+        let mut generator = Generator::new(kind, rng, spoofed_euis);
         let begin = virtual_now();
         let attack = (name, kind);
         let (mut sent, mut millis) = (0, 0);
-        while held(&self.0.running).contains(&attack) {
+        while locked(&self.0.running).contains(&attack) {
             let due = (millis + 1) * per_s / 1_000;
             for _ in sent..due {
-                let shot = arms.shot(&held(&self.0.loot));
-                if let Some(shot) = shot {
-                    self.send(&shot);
+                let datagram = generator.datagram(&locked(&self.0.capture));
+                if let Some(datagram) = datagram {
+                    self.send(&datagram);
                 }
             }
             sent = due;
@@ -193,33 +199,33 @@ impl Adversary {
         }
     }
 
-    fn send(&self, shot: &Shot) {
-        if shot.genuine {
-            self.0.record.forged(&shot.bytes);
+    fn send(&self, datagram: &Datagram) {
+        if datagram.genuine {
+            self.0.record.forged(&datagram.bytes);
         }
-        let socket = held(&self.0.dens).get(shot.den).map(|den| match shot.way {
-            Way::Up => Arc::clone(&den.sockets[0]),
-            Way::Down => Arc::clone(&den.sockets[1]),
+        let socket = locked(&self.0.hosts).get(datagram.host).map(|host| match datagram.channel {
+            Channel::Up => Arc::clone(&host.sockets[0]),
+            Channel::Down => Arc::clone(&host.sockets[1]),
         });
         if let Some(socket) = socket {
             // A send error is ignored: the simulated network rejected the datagram, so the datagram
             // is simply lost.
-            let server = self.0.servers[shot.den % self.0.servers.len()];
-            let _ = socket.send_to(server, &shot.bytes);
+            let server = self.0.servers[datagram.host % self.0.servers.len()];
+            let _ = socket.send_to(server, &datagram.bytes);
         }
     }
 
     /// Receives the downlinks that nodes send to one of the attacker's hosts instead of the real
     /// gateway. During a `forged_gateways` attack, the attacker replies to most downlinks with a
     /// TX_ACK, as a real gateway would.
-    async fn answer(self, den: Den, mut dice: Dice) {
-        let [_, down] = &den.sockets;
+    async fn answer(self, host: AttackHost, mut rng: Rng) {
+        let [_, down] = &host.sockets;
         while let Ok((bytes, from)) = down.recv_from().await {
-            let Ok(Downward::PullResp { token, .. }) = parse_downward(&bytes) else { continue };
-            let (answers, status) = (dice.chance(ANSWERS), arms::status(&mut dice));
+            let Ok(Downstream::PullResp { token, .. }) = parse_downstream(&bytes) else { continue };
+            let (answers, status) = (rng.chance(ANSWERS), arms::status(&mut rng));
             let forging = |(_, kind): &(String, FaultKind)| *kind == FaultKind::ForgedGateways;
-            if answers && held(&self.0.running).iter().any(forging) {
-                let head = Head { version: Version::V2, token, gateway: den.face };
+            if answers && locked(&self.0.running).iter().any(forging) {
+                let head = Header { version: Version::V2, token, gateway: host.spoofed_eui };
                 let reply = TxReply { status, power_used_dbm: None };
                 let _ = down.send_to(from, &reply.encode(head));
             }

@@ -4,10 +4,10 @@
 use std::fmt::Write as _;
 
 use bytes::Bytes;
-use gateway::semtech::{DATAGRAM_LEN_MAX, Head, Version, encode_pull_data};
+use gateway::semtech::{DATAGRAM_LEN_MAX, Header, Version, encode_pull_data};
 use lorawan::GatewayEui;
 
-use crate::dice::Dice;
+use crate::dice::Rng;
 
 /// How many random datagrams to generate for each type of malformed input, such as pure noise or
 /// truncated JSON.
@@ -60,18 +60,19 @@ const NONSENSE: [&str; 28] = [
 ];
 
 /// A pool of malformed datagrams, from which the attacker selects at random.
-pub(super) struct Rubbish {
+pub(super) struct MalformedPool {
     small: Vec<Bytes>,
     large: Vec<Bytes>,
 }
 
-impl Rubbish {
+impl MalformedPool {
     /// Creates the pool of malformed datagrams.
     ///
-    /// * `face`: the spoofed gateway EUI to put in the datagram headers.
-    pub(super) fn new(dice: &mut Dice, face: GatewayEui) -> Self {
+    /// * `spoofed_eui`: the spoofed gateway EUI to put in the datagram headers.
+    pub(super) fn new(rng: &mut Rng, spoofed_eui: GatewayEui) -> Self {
         let head = |kind: u8| {
-            let mut head = encode_pull_data(Head { version: Version::V2, token: 7, gateway: face });
+            let mut head =
+                encode_pull_data(Header { version: Version::V2, token: 7, gateway: spoofed_eui });
             head[3] = kind;
             head
         };
@@ -82,14 +83,14 @@ impl Rubbish {
             small.extend([0, 2, 5].map(|kind| with(kind, body.as_bytes())));
         }
         for _ in 0..EACH {
-            small.push(noise(dice, 12).into());
-            small.push(noise(dice, 600).into());
-            small.push(with(0, &noise(dice, 300)));
-            small.push(with(5, &noise(dice, 100)));
-            small.push(with(0, &cut_short(dice)));
+            small.push(noise(rng, 12).into());
+            small.push(noise(rng, 600).into());
+            small.push(with(0, &noise(rng, 300)));
+            small.push(with(5, &noise(rng, 100)));
+            small.push(with(0, &cut_short(rng)));
             let mut odd = head(0);
-            odd[0] = u8::try_from(dice.below(256)).unwrap_or(0);
-            odd[3] = u8::try_from(dice.below(256)).unwrap_or(0);
+            odd[0] = u8::try_from(rng.below(256)).unwrap_or(0);
+            odd[3] = u8::try_from(rng.below(256)).unwrap_or(0);
             small.push(odd.into());
         }
         for eui in [0, 0xFF] {
@@ -106,32 +107,32 @@ impl Rubbish {
         let filled = |byte: u8| with(0, &vec![byte; room]);
         let mut large = vec![filled(b' '), filled(b'['), filled(b'"'), filled(0xFF)];
         let mut random = vec![0; DATAGRAM_LEN_MAX];
-        dice.fill(&mut random);
+        rng.fill(&mut random);
         large.push(random.into());
         Self { small, large }
     }
 
     /// Returns one of the malformed datagrams at random. Each call consumes exactly two numbers
-    /// from the random number generator `dice`, regardless of the result.
-    pub(super) fn pick(&self, dice: &mut Dice) -> Bytes {
-        let large = dice.below(LARGE_ONE_IN) == 0;
+    /// from the random number generator `rng`, regardless of the result.
+    pub(super) fn pick(&self, rng: &mut Rng) -> Bytes {
+        let large = rng.below(LARGE_ONE_IN) == 0;
         let pool = if large { &self.large } else { &self.small };
-        pool[dice.index(pool.len())].clone()
+        pool[rng.index(pool.len())].clone()
     }
 }
 
 /// Returns fewer than `len_max` random bytes.
-fn noise(dice: &mut Dice, len_max: u64) -> Vec<u8> {
-    let len = usize::try_from(dice.below(len_max)).unwrap_or(0);
+fn noise(rng: &mut Rng, len_max: u64) -> Vec<u8> {
+    let len = usize::try_from(rng.below(len_max)).unwrap_or(0);
     let mut bytes = vec![0; len];
-    dice.fill(&mut bytes);
+    rng.fill(&mut bytes);
     bytes
 }
 
 /// Returns a JSON text that is truncated at a random position.
-fn cut_short(dice: &mut Dice) -> Vec<u8> {
+fn cut_short(rng: &mut Rng) -> Vec<u8> {
     let whole = NONSENSE[15];
-    let len = dice.index(whole.len());
+    let len = rng.index(whole.len());
     whole.as_bytes()[..len].to_vec()
 }
 

@@ -20,10 +20,10 @@ use node::api::wire::{Application, Device, Gateway, QueueItem, Tags};
 use node::api::{ApiError, Operation, Outcome, Unavailable};
 use store::Id;
 
-use super::SHELF;
+use super::OBJECTS_NAME;
 use crate::dice::Seed;
 use crate::history::{
-    Answer, Item, Question, QueueInput, QueueOutput, RegisterInput, RegisterOutput,
+    ApiRequest, ApiResponse, Item, QueueInput, QueueOutput, RegisterInput, RegisterOutput,
 };
 use crate::world::operator::TENANT;
 
@@ -37,7 +37,7 @@ const TAG: &str = "value";
 
 /// A device, gateway, application or downlink queue that the simulated API clients read and change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Thing {
+pub(super) enum TestObject {
     Device(DevEui),
     Gateway(GatewayEui),
     /// An application. Clients refer to an application by name, because its ID is not known until
@@ -69,7 +69,7 @@ impl Refusal {
                 | Unavailable::DiskFull
                 | Unavailable::Starting
                 | Unavailable::Copied
-                | Unavailable::Forming
+                | Unavailable::Bootstrapping
                 | Unavailable::CatchingUp,
             )
             | ApiError::ResourceExhausted(_) => Self::NotDone,
@@ -84,7 +84,7 @@ impl Refusal {
     }
 }
 
-impl Thing {
+impl TestObject {
     pub(super) fn is_queue(&self) -> bool {
         matches!(self, Self::Queue(_))
     }
@@ -102,37 +102,37 @@ impl Thing {
 
     /// Returns the API call that creates this test object during setup, or `None` if the object
     /// needs no setup.
-    pub(super) fn foundation(&self) -> Option<Operation> {
+    pub(super) fn creation(&self) -> Option<Operation> {
         let Self::Queue(id) = self else { return None };
         Some(Operation::CreateDevice(device(*id, "a silent device")))
     }
 
-    /// Converts a test operation (`question`) into an API request for this object.
-    pub(super) fn operation(&self, question: &Question) -> Operation {
+    /// Converts a test operation (`request`) into an API request for this object.
+    pub(super) fn operation(&self, request: &ApiRequest) -> Operation {
         use RegisterInput as I;
-        match (self, question) {
-            (Self::Queue(id), Question::Queue(input)) => queue_operation(*id, input),
-            (Self::Device(id), Question::Register(input)) => match input {
+        match (self, request) {
+            (Self::Queue(id), ApiRequest::Queue(input)) => queue_operation(*id, input),
+            (Self::Device(id), ApiRequest::Register(input)) => match input {
                 I::Create(value) => Operation::CreateDevice(device(*id, value)),
                 I::Update(value) => Operation::UpdateDevice(device(*id, value)),
                 I::Delete => Operation::DeleteDevice(id.to_string()),
                 I::Get => Operation::GetDevice(id.to_string()),
             },
-            (Self::Gateway(id), Question::Register(input)) => match input {
+            (Self::Gateway(id), ApiRequest::Register(input)) => match input {
                 I::Create(value) => Operation::CreateGateway(gateway(*id, value)),
                 I::Update(value) => Operation::UpdateGateway(gateway(*id, value)),
                 I::Delete => Operation::DeleteGateway(id.to_string()),
                 I::Get => Operation::GetGateway(id.to_string()),
             },
-            (Self::Application(name), Question::Register(input)) => match input {
+            (Self::Application(name), ApiRequest::Register(input)) => match input {
                 I::Create(value) => Operation::CreateApplication(application(name, value)),
                 I::Update(value) => Operation::UpdateApplication(application(name, value)),
                 I::Delete => Operation::DeleteApplication(name.clone()),
                 I::Get => Operation::GetApplication(name.clone()),
             },
-            (Self::Device(_) | Self::Gateway(_) | Self::Application(_), Question::Queue(_))
-            | (Self::Queue(_), Question::Register(_)) => {
-                panic!("{self:?} cannot be asked this: {question:?}")
+            (Self::Device(_) | Self::Gateway(_) | Self::Application(_), ApiRequest::Queue(_))
+            | (Self::Queue(_), ApiRequest::Register(_)) => {
+                panic!("{self:?} cannot be asked this: {request:?}")
             }
         }
     }
@@ -140,19 +140,19 @@ impl Thing {
 
 /// Converts an API response into the history checker's format. Returns `None` if the client cannot
 /// tell from the response whether the call took effect.
-pub(super) fn answer(question: &Question, reply: CallReply) -> Option<Answer> {
-    match question {
-        Question::Register(input) => register_answer(input, reply).map(Answer::Register),
-        Question::Queue(input) => queue_answer(input, reply).map(Answer::Queue),
+pub(super) fn response(request: &ApiRequest, reply: CallReply) -> Option<ApiResponse> {
+    match request {
+        ApiRequest::Register(input) => register_response(input, reply).map(ApiResponse::Register),
+        ApiRequest::Queue(input) => queue_response(input, reply).map(ApiResponse::Queue),
     }
 }
 
 /// Returns the `NotDone` result, which tells the linearizability checker that an API call was not
 /// executed.
-pub(super) fn not_done(question: &Question) -> Answer {
-    match question {
-        Question::Register(_) => Answer::Register(RegisterOutput::NotDone),
-        Question::Queue(_) => Answer::Queue(QueueOutput::NotDone),
+pub(super) fn not_done(request: &ApiRequest) -> ApiResponse {
+    match request {
+        ApiRequest::Register(_) => ApiResponse::Register(RegisterOutput::NotDone),
+        ApiRequest::Queue(_) => ApiResponse::Queue(QueueOutput::NotDone),
     }
 }
 
@@ -165,8 +165,8 @@ fn device(id: DevEui, value: &str) -> Device {
         dev_eui: id.to_string(),
         name: value.to_owned(),
         description: value.to_owned(),
-        application_id: SHELF.to_owned(),
-        device_profile_id: SHELF.to_owned(),
+        application_id: OBJECTS_NAME.to_owned(),
+        device_profile_id: OBJECTS_NAME.to_owned(),
         tags: tags(value),
         ..Device::default()
     }
@@ -235,7 +235,7 @@ fn value_of(parts: &[&str], tags: &Tags) -> RegisterOutput {
     RegisterOutput::Value(format!("torn: {parts:?} {tags:?}"))
 }
 
-fn register_answer(input: &RegisterInput, reply: CallReply) -> Option<RegisterOutput> {
+fn register_response(input: &RegisterInput, reply: CallReply) -> Option<RegisterOutput> {
     use RegisterOutput as O;
     let outcome = match reply {
         Ok(outcome) => outcome,
@@ -265,7 +265,7 @@ fn register_answer(input: &RegisterInput, reply: CallReply) -> Option<RegisterOu
     Some(O::Odd(format!("{outcome:?}")))
 }
 
-fn queue_answer(input: &QueueInput, reply: CallReply) -> Option<QueueOutput> {
+fn queue_response(input: &QueueInput, reply: CallReply) -> Option<QueueOutput> {
     use QueueOutput as O;
     let outcome = match reply {
         Ok(outcome) => outcome,
@@ -310,8 +310,8 @@ mod tests {
 
     use super::*;
 
-    fn told(input: &RegisterInput, reply: CallReply) -> Option<RegisterOutput> {
-        register_answer(input, reply)
+    fn response_to(input: &RegisterInput, reply: CallReply) -> Option<RegisterOutput> {
+        register_response(input, reply)
     }
 
     #[test]
@@ -333,14 +333,14 @@ mod tests {
             (conflict.clone(), odd(&conflict)),
             (invalid.clone(), odd(&invalid)),
         ];
-        for (error, answer) in cases {
-            assert_eq!(told(&RegisterInput::Delete, Err(error)), answer);
+        for (error, response) in cases {
+            assert_eq!(response_to(&RegisterInput::Delete, Err(error)), response);
         }
         let cancel = QueueInput::Cancel(text());
-        assert_eq!(queue_answer(&cancel, Err(conflict)), Some(QueueOutput::AlreadyHandedOut));
+        assert_eq!(queue_response(&cancel, Err(conflict)), Some(QueueOutput::AlreadyHandedOut));
         let missing = ApiError::NotFound(text());
-        assert_eq!(queue_answer(&cancel, Err(missing)), Some(QueueOutput::NotFound));
-        let unknown = queue_answer(&cancel, Err(ApiError::UnknownOutcome));
+        assert_eq!(queue_response(&cancel, Err(missing)), Some(QueueOutput::NotFound));
+        let unknown = queue_response(&cancel, Err(ApiError::UnknownOutcome));
         assert_eq!(unknown, None);
     }
 
@@ -349,7 +349,7 @@ mod tests {
         let written = device(DevEui::default(), "a");
         let read = |device: Device| {
             let details = DeviceDetails { device, ..DeviceDetails::default() };
-            told(&RegisterInput::Get, Ok(Outcome::Device(Box::new(details))))
+            response_to(&RegisterInput::Get, Ok(Outcome::Device(Box::new(details))))
         };
         assert_eq!(read(written.clone()), Some(RegisterOutput::Value("a".to_owned())));
         let torn = Device { description: "b".to_owned(), ..written };
@@ -359,11 +359,11 @@ mod tests {
             application: application("shelf 1", "a"),
             ..ApplicationDetails::default()
         };
-        let read = told(&RegisterInput::Get, Ok(Outcome::Application(details)));
+        let read = response_to(&RegisterInput::Get, Ok(Outcome::Application(details)));
         assert_eq!(read, Some(RegisterOutput::Value("a".to_owned())));
-        let done = told(&RegisterInput::Delete, Ok(Outcome::Empty(Empty {})));
+        let done = response_to(&RegisterInput::Delete, Ok(Outcome::Empty(Empty {})));
         assert_eq!(done, Some(RegisterOutput::Done));
-        let other = told(&RegisterInput::Get, Ok(Outcome::Created(Created::default())));
+        let other = response_to(&RegisterInput::Get, Ok(Outcome::Created(Created::default())));
         assert!(matches!(other, Some(RegisterOutput::Odd(_))), "{other:?}");
     }
 
@@ -376,12 +376,12 @@ mod tests {
         let other = QueueItem { id: item_id("b"), is_pending: true, ..item.clone() };
         let result = vec![item, other];
         let listed = Outcome::Queue(QueueItems { total_count: 2, result });
-        let read = queue_answer(&QueueInput::List, Ok(listed));
+        let read = queue_response(&QueueInput::List, Ok(listed));
         let Some(QueueOutput::Items(items)) = read else { panic!("{read:?}") };
         assert_eq!(items[0], Item { name: "a".to_owned(), pending: false });
         assert!(items[1].name.starts_with("torn") && items[1].pending, "{items:?}");
         let short = Outcome::Queue(QueueItems { total_count: 2, result: Vec::new() });
-        let read = queue_answer(&QueueInput::List, Ok(short));
+        let read = queue_response(&QueueInput::List, Ok(short));
         assert!(matches!(read, Some(QueueOutput::Odd(_))), "{read:?}");
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use node::api::Outcome;
 
 use super::*;
-use crate::history::{Book, ClientFact, ClientOracle, Verdict};
+use crate::history::{ClientFact, ClientOracle, History, Verdict};
 use crate::trace::{Format, Trace};
 use crate::world::*;
 
@@ -18,33 +18,33 @@ const MINUTE: Duration = Duration::from_secs(60);
 ///
 /// * `crashes`: if true, the node crashes twice, first from a power cut and later because its
 ///   process is killed.
-/// * `door`: takes the callback that sends API calls to the node, and returns the callback that the
+/// * `api`: takes the callback that sends API calls to the node, and returns the callback that the
 ///   clients will use. A test can return a wrapper that alters responses, and so simulate a faulty
 ///   node.
-fn lived(seed: u64, crashes: bool, door: fn(Door) -> Door) -> Vec<HistoryEvent> {
+fn lived(seed: u64, crashes: bool, api: fn(ApiHandle) -> ApiHandle) -> Vec<HistoryEvent> {
     let events = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&events);
     let thread = std::thread::spawn(move || {
-        machine_room(seed).block_on(async move {
+        new_runtime(seed).block_on(async move {
             Net::start();
             let scenario = Scenario::parse("t.toml", STORY).unwrap();
             let record = Record::new(Trace::new(Format::Silent, Box::new(std::io::sink())));
-            let machine = Machine::new(&scenario, Seed(seed), (0, &Places::new(1)), &record);
+            let machine = Machine::new(&scenario, Seed(seed), (0, &Addresses::new(1)), &record);
             machine.start();
             assert!(
                 Operator::new(std::slice::from_ref(&machine), &record).ready_within(MINUTE).await
             );
             let running = machine.clone();
-            let honest = door_of(move || running.node());
-            let shelf = Shelf::new(SIZES);
-            shelf.prepare(&honest).await.unwrap();
+            let honest = api_of(move || running.node());
+            let objects = TestObjects::new(SIZES);
+            objects.prepare(&honest).await.unwrap();
             let begin = virtual_now();
             let callers = (0..4).map(|number| {
                 let heard = Arc::clone(&heard);
                 let pause = Duration::from_millis(20)..Duration::from_millis(400);
-                let hear = move |event| held(&heard).push(event);
-                let doors = vec![door(Arc::clone(&honest))];
-                let caller = Caller::new(Seed(seed), number, pause, &shelf, doors, hear);
+                let hear = move |event| locked(&heard).push(event);
+                let apis = vec![api(Arc::clone(&honest))];
+                let caller = Caller::new(Seed(seed), number, pause, &objects, apis, hear);
                 madsim::task::spawn(caller.run(begin + MINUTE))
             });
             let callers: Vec<_> = callers.collect();
@@ -63,13 +63,13 @@ fn lived(seed: u64, crashes: bool, door: fn(Door) -> Door) -> Vec<HistoryEvent> 
         });
     });
     thread.join().unwrap();
-    std::mem::take(&mut *held(&events))
+    std::mem::take(&mut *locked(&events))
 }
 
 /// Checks a recorded history of API calls for inconsistent responses. Returns a message for each
-/// inconsistency. Also returns the recorded API calls, as a [`Book`].
-fn judged(events: &[HistoryEvent]) -> (Vec<String>, Book) {
-    let (mut book, mut oracle) = (Book::new(false), ClientOracle::new(false));
+/// inconsistency. Also returns the recorded API calls, as a [`History`].
+fn judged(events: &[HistoryEvent]) -> (Vec<String>, History) {
+    let (mut book, mut oracle) = (History::new(false), ClientOracle::new(false));
     let mut wrong = Vec::new();
     for event in events {
         book.observe(event);
@@ -87,8 +87,8 @@ fn judged(events: &[HistoryEvent]) -> (Vec<String>, Book) {
 fn answers(events: &[HistoryEvent]) -> BTreeMap<String, u32> {
     let mut answers = BTreeMap::new();
     for event in events {
-        let HistoryEvent::Returned { answer, .. } = event else { continue };
-        let text = answer.as_ref().map_or_else(|| "unknown".to_owned(), |one| format!("{one:?}"));
+        let HistoryEvent::Returned { response, .. } = event else { continue };
+        let text = response.as_ref().map_or_else(|| "unknown".to_owned(), |one| format!("{one:?}"));
         let text = text.replace("Register(", "").replace("Queue(", "");
         let word = text.split(|sign: char| !sign.is_alphanumeric()).next().unwrap_or_default();
         *answers.entry(word.to_owned()).or_default() += 1;
@@ -98,7 +98,7 @@ fn answers(events: &[HistoryEvent]) -> BTreeMap<String, u32> {
 
 #[test]
 fn what_a_node_tells_its_callers_fits_together_over_crashes() {
-    let events = lived(1, true, |door| door);
+    let events = lived(1, true, |api| api);
     let (wrong, book) = judged(&events);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     let (all, answered) = book.counts();
@@ -112,32 +112,32 @@ fn what_a_node_tells_its_callers_fits_together_over_crashes() {
 
 #[test]
 fn callers_repeat_from_their_seed() {
-    let events = lived(2, true, |door| door);
-    assert_eq!(events, lived(2, true, |door| door));
-    assert_ne!(events, lived(3, true, |door| door));
+    let events = lived(2, true, |api| api);
+    assert_eq!(events, lived(2, true, |api| api));
+    assert_ne!(events, lived(3, true, |api| api));
 }
 
 /// Simulates a faulty node whose cache never expires. The node caches the result of the first
 /// `GetDevice` call for each device, and returns the cached result even after the device has
 /// changed.
-fn forgetful(door: Door) -> Door {
-    let told: Arc<Mutex<BTreeMap<String, Outcome>>> = Arc::default();
+fn forgetful(api: ApiHandle) -> ApiHandle {
+    let cache: Arc<Mutex<BTreeMap<String, Outcome>>> = Arc::default();
     Arc::new(move |operation| {
-        let Operation::GetDevice(id) = &operation else { return door(operation) };
-        let (id, told) = (id.clone(), Arc::clone(&told));
-        let calling = door(operation)?;
+        let Operation::GetDevice(id) = &operation else { return api(operation) };
+        let (id, cache) = (id.clone(), Arc::clone(&cache));
+        let calling = api(operation)?;
         Some(Box::pin(async move {
             let outcome = calling.await?;
-            Ok(held(&told).entry(id).or_insert(outcome).clone())
+            Ok(locked(&cache).entry(id).or_insert(outcome).clone())
         }))
     })
 }
 
 /// Simulates a faulty node that confirms the deletion of a gateway but keeps the gateway.
-fn lazy(door: Door) -> Door {
+fn lazy(api: ApiHandle) -> ApiHandle {
     Arc::new(move |operation| {
-        let Operation::DeleteGateway(id) = operation else { return door(operation) };
-        let calling = door(Operation::GetGateway(id))?;
+        let Operation::DeleteGateway(id) = operation else { return api(operation) };
+        let calling = api(Operation::GetGateway(id))?;
         Some(Box::pin(async move {
             calling.await?;
             Ok(Outcome::Empty(node::api::wire::Empty {}))

@@ -19,11 +19,11 @@ use super::super::field::world_now;
 use super::super::log;
 use super::super::operator::Account;
 use super::super::record::Record;
-use super::doors::Doors;
-use super::habits::{Habits, PATIENCE, Parting};
-use super::leftover::{LEFTOVERS_MAX, Leftover};
+use super::doors::NodePicker;
+use super::habits::{ClientBehaviour, Disconnect, PATIENCE};
+use super::leftover::{ABANDONED_MAX, Abandoned};
 use super::publisher::{self, Publisher};
-use super::{Mood, Part, Standing};
+use super::{ClientHandle, ClientMode, ClientRole};
 use crate::clocks::virtual_now;
 use crate::dice::Seed;
 use crate::net::{TcpReader, TcpStream, TcpWriter};
@@ -42,7 +42,7 @@ const PINGREQ: [u8; 2] = [0xC0, 0];
 /// The reason why a client's task woke up.
 enum Wake {
     /// The simulator has given the client a new instruction.
-    Told,
+    Instruction,
     /// The client has received bytes from the node.
     Bytes(bytes::Bytes),
     /// The connection between the client and the node has ended.
@@ -57,16 +57,16 @@ pub(in super::super) struct AppClient {
     record: Record,
     publisher: Option<Publisher>,
     client: Client,
-    doors: Doors,
-    part: Part,
+    picker: NodePicker,
+    part: ClientRole,
     /// True if at least one client in this run publishes messages. If this flag is set, subscribers
     /// also subscribe to the publishers' topics, in addition to the device events.
     has_publishers: bool,
     config: ClientConfig,
     account: Account,
-    habits: Habits,
-    standing: Standing,
-    ear: WatchReceiver<u64>,
+    behaviour: ClientBehaviour,
+    handle: ClientHandle,
+    wakeups: WatchReceiver<u64>,
     /// Sequence number of the client's current connection, starting at 1.
     number: u64,
     /// True if a node has confirmed the client's subscriptions in the current session.
@@ -93,32 +93,34 @@ impl AppClient {
         scenario: &Scenario,
         seed: Seed,
         place: u32,
-        (doors, account): (Doors, Account),
+        (picker, account): (NodePicker, Account),
         devices: &[DevEui],
         record: &Record,
     ) -> Self {
         let name = format!("app{}", place + 1);
-        let part = Part::of(&scenario.clients, place);
-        let habits = Habits::new(scenario, seed, place, part);
+        let part = ClientRole::of(&scenario.clients, place);
+        let behaviour = ClientBehaviour::new(scenario, seed, place, part);
         let publisher = match part {
-            Part::Publisher { wide } => Some(Publisher::new(scenario, seed, place, wide, devices)),
-            Part::Listener | Part::Onlooker { .. } => None,
+            ClientRole::Publisher { wide } => {
+                Some(Publisher::new(scenario, seed, place, wide, devices))
+            }
+            ClientRole::Listener | ClientRole::CleanListener { .. } => None,
         };
-        let config = habits.config(&name, &account.user, &account.password);
-        let standing = Standing::new(part);
+        let config = behaviour.config(&name, &account.user, &account.password);
+        let handle = ClientHandle::new(part);
         Self {
             client: Client::new(world_now(), config.clone()),
             name,
             record: record.clone(),
             publisher,
-            doors,
+            picker,
             part,
             has_publishers: scenario.clients.publishers > 0,
             config,
             account,
-            habits,
-            ear: standing.ear(),
-            standing,
+            behaviour,
+            wakeups: handle.wakeups(),
+            handle,
             number: 0,
             in_force: false,
             owed: VecDeque::new(),
@@ -131,8 +133,8 @@ impl AppClient {
     }
 
     /// Returns a handle with which the simulator observes and controls the client.
-    pub(in super::super) fn standing(&self) -> Standing {
-        self.standing.clone()
+    pub(in super::super) fn handle(&self) -> ClientHandle {
+        self.handle.clone()
     }
 
     /// Connects, receives messages and reconnects in a loop until the run ends.
@@ -140,13 +142,13 @@ impl AppClient {
         self.come_in_as(None);
         loop {
             self.stay_away().await;
-            if let Some(account) = self.standing.take_account() {
+            if let Some(account) = self.handle.take_account() {
                 self.come_in_as(Some(account));
             }
-            let server = self.doors.next(&self.standing.core());
+            let server = self.picker.next(&self.handle.core());
             let connecting = MadsimRuntime::timeout(PATIENCE, TcpStream::connect(server));
             if let Ok(Ok(stream)) = connecting.await {
-                self.converse(stream).await;
+                self.run_connection(stream).await;
             }
             self.again_at = virtual_now() + AGAIN;
         }
@@ -158,7 +160,7 @@ impl AppClient {
     /// * `account`: the MQTT account to switch to. Pass `None` to keep the current account.
     fn come_in_as(&mut self, account: Option<Account>) {
         if let Some(account) = account {
-            self.config = self.habits.config(&self.name, &account.user, &account.password);
+            self.config = self.behaviour.config(&self.name, &account.user, &account.password);
             self.account = account;
             self.client = Client::new(world_now(), self.config.clone());
             if let Some(publisher) = &mut self.publisher {
@@ -175,24 +177,24 @@ impl AppClient {
     async fn stay_away(&mut self) {
         loop {
             let now = virtual_now();
-            let own = self.away_until.filter(|_| !self.standing.is_resting());
+            let own = self.away_until.filter(|_| !self.handle.is_resting());
             let until = self.again_at.max(own.unwrap_or_default());
-            let away = self.standing.mood() == Mood::Away;
+            let away = self.handle.mode() == ClientMode::Away;
             if !away && until <= now {
                 return;
             }
             let alarm = async {
                 if away { std::future::pending().await } else { sleep_virtual_until(until).await }
             };
-            let _ = MadsimRuntime::select2(self.ear.changed(), alarm).await;
+            let _ = MadsimRuntime::select2(self.wakeups.changed(), alarm).await;
         }
     }
 
     /// Handles one connection until it closes.
-    async fn converse(&mut self, stream: TcpStream) {
+    async fn run_connection(&mut self, stream: TcpStream) {
         let (mut reader, mut writer) = stream.split();
         self.begin();
-        let parting = loop {
+        let disconnect = loop {
             if !self.take_events() {
                 break None;
             }
@@ -203,8 +205,8 @@ impl AppClient {
                 }
                 continue;
             }
-            let parting = match self.wake(&mut reader).await {
-                Wake::Told => self.told(),
+            let disconnect = match self.wake(&mut reader).await {
+                Wake::Instruction => self.follow_mode(),
                 Wake::Bytes(bytes) => {
                     self.client.handle_bytes(world_now(), &bytes);
                     None
@@ -215,12 +217,12 @@ impl AppClient {
                 }
                 Wake::Due => self.do_what_is_due(&mut writer).await,
             };
-            if parting.is_some() {
-                break parting;
+            if disconnect.is_some() {
+                break disconnect;
             }
         };
-        if let Some(parting) = parting {
-            self.leave(parting, reader, writer).await;
+        if let Some(disconnect) = disconnect {
+            self.leave(disconnect, reader, writer).await;
         }
         self.end();
     }
@@ -229,11 +231,11 @@ impl AppClient {
         self.number += 1;
         self.client.reconnect(world_now());
         (self.slow, self.slow_ping) = (false, None);
-        self.leaves_at = self.habits.stay().map(|stay| virtual_now() + stay);
-        let (clean_start, persistent) = (self.habits.clean_start, self.habits.persistent);
+        self.leaves_at = self.behaviour.stay().map(|stay| virtual_now() + stay);
+        let (clean_start, persistent) = (self.behaviour.clean_start, self.behaviour.persistent);
         self.in_force &= !clean_start;
-        let text = format!("connects{}, clean start: {clean_start}", self.doors.told());
-        let (client, node) = (self.name.clone(), self.doors.node());
+        let text = format!("connects{}, clean start: {clean_start}", self.picker.suffix());
+        let (client, node) = (self.name.clone(), self.picker.node());
         let fact = Fact::Connecting { client, node, clean_start, persistent };
         self.record.fact(&self.name, &text, fact);
     }
@@ -242,7 +244,7 @@ impl AppClient {
         self.owed.clear();
         self.settle();
         if let Some(publisher) = &mut self.publisher
-            && publisher.interrupted((&self.name, &self.doors.node()), &self.record)
+            && publisher.interrupted((&self.name, &self.picker.node()), &self.record)
         {
             // A command was unacknowledged when the connection closed, but the node might already
             // have executed it. Resuming the old MQTT session would resend the command and could
@@ -264,8 +266,8 @@ impl AppClient {
                 None => std::future::pending().await,
             }
         };
-        match MadsimRuntime::select3(self.ear.changed(), read, alarm).await {
-            Select3::First(_) => Wake::Told,
+        match MadsimRuntime::select3(self.wakeups.changed(), read, alarm).await {
+            Select3::First(_) => Wake::Instruction,
             Select3::Second(Ok(bytes)) if !bytes.is_empty() => Wake::Bytes(bytes),
             Select3::Second(_) => Wake::End,
             Select3::Third(()) => Wake::Due,
@@ -274,7 +276,7 @@ impl AppClient {
 
     /// Returns the time of the client's next planned action.
     fn due(&self) -> Option<Duration> {
-        let leaves = self.leaves_at.filter(|_| !self.standing.is_resting());
+        let leaves = self.leaves_at.filter(|_| !self.handle.is_resting());
         if self.slow {
             return leaves.into_iter().chain(self.slow_ping).min();
         }
@@ -287,29 +289,29 @@ impl AppClient {
     }
 
     fn may_speak(&self) -> bool {
-        self.client.is_connected() && self.in_force && !self.standing.is_resting()
+        self.client.is_connected() && self.in_force && !self.handle.is_resting()
     }
 
     /// Checks whether the simulator wants the client to work normally, stop reading or disconnect,
     /// and updates the client accordingly. If the client must disconnect, returns the way in which
     /// it should close the connection.
-    fn told(&mut self) -> Option<Parting> {
-        if self.standing.is_resting() {
+    fn follow_mode(&mut self) -> Option<Disconnect> {
+        if self.handle.is_resting() {
             for (at, _) in &mut self.owed {
                 *at = virtual_now().min(*at);
             }
         }
-        if self.standing.has_new_account() || self.doors.is_outside(&self.standing.core()) {
-            return Some(Parting::Abruptly);
+        if self.handle.has_new_account() || self.picker.is_outside(&self.handle.core()) {
+            return Some(Disconnect::Abruptly);
         }
-        let slow = match self.standing.mood() {
-            Mood::Away => return Some(self.habits.part().0),
-            Mood::Slow => true,
-            Mood::Here => false,
+        let slow = match self.handle.mode() {
+            ClientMode::Away => return Some(self.behaviour.part().0),
+            ClientMode::Slow => true,
+            ClientMode::Here => false,
         };
         if slow != self.slow {
             self.slow = slow;
-            let pings = slow && self.habits.pings_while_slow();
+            let pings = slow && self.behaviour.pings_while_slow();
             self.slow_ping = pings.then(virtual_now);
             let text = if slow { "reads nothing from now on" } else { "reads again" };
             self.record.note(&self.name, text);
@@ -319,11 +321,11 @@ impl AppClient {
 
     /// Executes the client's planned actions that are due. If the client must disconnect, returns
     /// the way in which it should close the connection.
-    async fn do_what_is_due(&mut self, writer: &mut TcpWriter) -> Option<Parting> {
+    async fn do_what_is_due(&mut self, writer: &mut TcpWriter) -> Option<Disconnect> {
         let now = virtual_now();
         if self.slow {
             if self.slow_ping.is_some_and(|at| at <= now) {
-                self.slow_ping = Some(now + self.habits.ping_every());
+                self.slow_ping = Some(now + self.behaviour.ping_every());
                 // Ignore write errors. The client will notice a broken connection when it resumes
                 // reading from its socket.
                 let _ = MadsimRuntime::timeout(PATIENCE, writer.write_all(&PINGREQ)).await;
@@ -337,12 +339,12 @@ impl AppClient {
             }
             self.speak(now);
         }
-        if self.standing.is_resting() || self.leaves_at.is_none_or(|at| at > now) {
+        if self.handle.is_resting() || self.leaves_at.is_none_or(|at| at > now) {
             return None;
         }
-        let (parting, pause) = self.habits.part();
+        let (disconnect, pause) = self.behaviour.part();
         self.away_until = Some(now + pause);
-        Some(parting)
+        Some(disconnect)
     }
 
     fn speak(&mut self, now: Duration) {
@@ -352,7 +354,7 @@ impl AppClient {
         let Some(publisher) = &mut self.publisher else { return };
         if publisher.next().is_some_and(|at| at <= now) {
             let scope = self.account.sees.trim_end_matches('#');
-            let who = (self.name.as_str(), &*self.doors.node());
+            let who = (self.name.as_str(), &*self.picker.node());
             let (publish, qos) = publisher.speak(scope, who, &self.record);
             // It is safe to ignore an error here. An error means that the client dropped an older
             // message because its send queue was full. The simulator has already recorded that
@@ -362,34 +364,34 @@ impl AppClient {
         }
     }
 
-    async fn leave(&mut self, parting: Parting, reader: TcpReader, mut writer: TcpWriter) {
+    async fn leave(&mut self, disconnect: Disconnect, reader: TcpReader, mut writer: TcpWriter) {
         let may_be_silent = self.publisher.is_none()
             && self.client.is_connected()
-            && self.standing.leftovers() < LEFTOVERS_MAX;
-        match parting {
-            Parting::Politely => {
+            && self.handle.abandoned() < ABANDONED_MAX;
+        match disconnect {
+            Disconnect::Politely => {
                 self.record.note(&self.name, "leaves");
                 self.client.disconnect(world_now());
                 if let Some(bytes) = self.client.poll_transmit() {
                     let _ = MadsimRuntime::timeout(PATIENCE, writer.write_all(&bytes)).await;
                 }
             }
-            Parting::Silently if may_be_silent => {
+            Disconnect::Silently if may_be_silent => {
                 self.record.note(&self.name, "walks away and leaves its connection open");
                 let fresh = Client::new(world_now(), self.config.clone());
-                let leftover = Leftover {
+                let abandoned = Abandoned {
                     name: self.name.clone(),
                     number: self.number,
                     client: std::mem::replace(&mut self.client, fresh),
                     reader,
                     writer,
-                    standing: self.standing.clone(),
+                    handle: self.handle.clone(),
                     record: self.record.clone(),
                 };
-                madsim::task::spawn(leftover.run());
+                madsim::task::spawn(abandoned.run());
                 return;
             }
-            Parting::Abruptly | Parting::Silently => {
+            Disconnect::Abruptly | Disconnect::Silently => {
                 self.record.note(&self.name, "walks away");
                 self.client.handle_end();
             }
@@ -407,7 +409,7 @@ impl AppClient {
                 ClientEvent::Message(publish) => self.message(&publish),
                 ClientEvent::Published(publish, reason) => {
                     if let Some(publisher) = &mut self.publisher {
-                        let who = (self.name.as_str(), self.doors.node());
+                        let who = (self.name.as_str(), self.picker.node());
                         publisher.answered(&publish, reason, (who.0, &who.1), &self.record);
                     }
                     self.settle();
@@ -423,9 +425,9 @@ impl AppClient {
     }
 
     fn connected(&mut self, session_present: bool) {
-        self.doors.let_in();
-        self.standing.connected(self.number);
-        let persistent = self.habits.persistent;
+        self.picker.let_in();
+        self.handle.connected(self.number);
+        let persistent = self.behaviour.persistent;
         let text = format!("connected, session present: {session_present}");
         let fact = Fact::Connected { client: self.name.clone(), session_present, persistent };
         self.record.fact(&self.name, &text, fact);
@@ -452,14 +454,14 @@ impl AppClient {
         let surely = |filter: String| (filter, Qos::AtLeastOnce);
         let scope = account.sees.trim_end_matches('#');
         match self.part {
-            Part::Listener => {
+            ClientRole::Listener => {
                 let others: &[&str] =
                     if self.has_publishers { &["board/#", "state/#"] } else { &[] };
                 let others = others.iter().map(|end| surely(format!("{scope}{end}")));
                 [surely(account.filter.clone())].into_iter().chain(others).collect()
             }
-            Part::Onlooker { .. } => vec![("#".to_owned(), Qos::AtMostOnce)],
-            Part::Publisher { wide } => publisher::filters(scope, wide),
+            ClientRole::CleanListener { .. } => vec![("#".to_owned(), Qos::AtMostOnce)],
+            ClientRole::Publisher { wide } => publisher::filters(scope, wide),
         }
     }
 
@@ -477,7 +479,7 @@ impl AppClient {
             self.record.fact(&self.name, &text, Fact::Subscribed { client, filter, qos });
         }
         self.in_force = true;
-        self.standing.change(|shown| shown.subscribed = true);
+        self.handle.change(|shown| shown.subscribed = true);
         if let Some(publisher) = &mut self.publisher {
             publisher.begin(virtual_now());
         }
@@ -489,13 +491,13 @@ impl AppClient {
         let settled = self.client.is_connected()
             && self.in_force
             && self.publisher.as_ref().is_none_or(Publisher::is_settled);
-        self.standing.change(|shown| shown.settled = settled);
+        self.handle.change(|shown| shown.settled = settled);
     }
 
     fn message(&mut self, publish: &Publish) {
         if let Some(packet_id) = publish.delivery.packet_id() {
-            let hold = self.habits.hold();
-            let hold = if self.standing.is_resting() { Duration::ZERO } else { hold };
+            let hold = self.behaviour.hold();
+            let hold = if self.handle.is_resting() { Duration::ZERO } else { hold };
             // The client must acknowledge messages in the order of their arrival.
             let earliest = self.owed.back().map_or(Duration::ZERO, |(at, _)| *at);
             self.owed.push_back(((virtual_now() + hold).max(earliest), packet_id));

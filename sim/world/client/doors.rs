@@ -4,21 +4,21 @@
 
 use std::net::SocketAddr;
 
-use crate::dice::{Dice, Seed};
+use crate::dice::{Rng, Seed};
 
 /// The nodes to which one MQTT client can connect.
 #[derive(Debug)]
-pub(in super::super) struct Doors {
+pub(in super::super) struct NodePicker {
     servers: Vec<SocketAddr>,
     /// Index of the node that the client most recently tried to connect to.
     place: usize,
     anywhere: bool,
     /// True if the client's latest connection attempt has not succeeded yet.
     refused: bool,
-    dice: Dice,
+    rng: Rng,
 }
 
-impl Doors {
+impl NodePicker {
     /// Creates the node selector for one MQTT client. `place` is this client's index in the list of
     /// all simulated MQTT clients. Client 0 tries the first node, client 1 the second, and so on,
     /// which spreads the clients across the nodes.
@@ -31,9 +31,9 @@ impl Doors {
         servers: Vec<SocketAddr>,
         anywhere: bool,
     ) -> Self {
-        let dice = seed.stream(&format!("doors app{}", place + 1));
+        let rng = seed.stream(&format!("doors app{}", place + 1));
         let place = place as usize % servers.len();
-        Self { servers, place, anywhere, refused: false, dice }
+        Self { servers, place, anywhere, refused: false, rng }
     }
 
     /// Returns the address for the client's next connection.
@@ -41,7 +41,7 @@ impl Doors {
     /// * `core`: the addresses of the nodes that the client is allowed to connect to. An empty list
     ///   means no restriction.
     pub(super) fn next(&mut self, core: &[SocketAddr]) -> SocketAddr {
-        let drawn = self.dice.index(self.servers.len());
+        let drawn = self.rng.index(self.servers.len());
         if self.refused {
             self.place = (self.place + 1) % self.servers.len();
         } else if self.anywhere {
@@ -56,7 +56,7 @@ impl Doors {
 
     /// Returns a suffix such as " to n2", which names the client's node in trace messages. Returns
     /// an empty string if the cluster has only one node.
-    pub(super) fn told(&self) -> String {
+    pub(super) fn suffix(&self) -> String {
         let several = self.servers.len() > 1;
         if several { format!(" to n{}", self.place + 1) } else { String::new() }
     }
@@ -92,28 +92,31 @@ mod tests {
     #[test]
     fn a_client_stays_with_its_node_until_that_does_not_let_it_in() {
         let all = servers(3);
-        let mut doors = Doors::new(Seed(1), 4, all.clone(), false);
-        assert_eq!(doors.next(&[]), all[1]);
-        doors.let_in();
-        assert_eq!(doors.next(&[]), all[1]);
-        assert_eq!([doors.next(&[]), doors.next(&[]), doors.next(&[])], [all[2], all[0], all[1]]);
-        doors.let_in();
-        assert!(doors.is_outside(&all[2..]) && !doors.is_outside(&[]));
-        assert_eq!(doors.next(&all[2..]), all[2]);
-        assert_eq!(doors.next(&all[2..]), all[2], "there is no other");
+        let mut picker = NodePicker::new(Seed(1), 4, all.clone(), false);
+        assert_eq!(picker.next(&[]), all[1]);
+        picker.let_in();
+        assert_eq!(picker.next(&[]), all[1]);
+        assert_eq!(
+            [picker.next(&[]), picker.next(&[]), picker.next(&[])],
+            [all[2], all[0], all[1]]
+        );
+        picker.let_in();
+        assert!(picker.is_outside(&all[2..]) && !picker.is_outside(&[]));
+        assert_eq!(picker.next(&all[2..]), all[2]);
+        assert_eq!(picker.next(&all[2..]), all[2], "there is no other");
     }
 
     #[test]
     fn a_client_goes_anywhere_if_it_may() {
         let all = servers(3);
-        let mut doors = Doors::new(Seed(1), 0, all.clone(), true);
+        let mut picker = NodePicker::new(Seed(1), 0, all.clone(), true);
         let mut seen = BTreeSet::new();
         for _ in 0..100 {
-            seen.insert(doors.next(&[]));
-            doors.let_in();
+            seen.insert(picker.next(&[]));
+            picker.let_in();
         }
         assert_eq!(seen.len(), 3);
-        let mut only = Doors::new(Seed(1), 7, servers(1), true);
+        let mut only = NodePicker::new(Seed(1), 7, servers(1), true);
         assert_eq!([only.next(&[]), only.next(&[])], [all[0]; 2]);
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use mqtt::{ClientConfig, Version};
 use scenario::Scenario;
 
-use super::Part;
-use crate::dice::{Dice, Seed};
+use super::ClientRole;
+use crate::dice::{Rng, Seed};
 
 /// How long a client waits for a CONNACK, for a PINGRESP, or for a socket write to complete.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ const PINGS: f64 = 0.5;
 
 /// The ways in which a client can disconnect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Parting {
+pub(super) enum Disconnect {
     /// The client sends a DISCONNECT and closes the connection.
     Politely,
     /// The client closes the connection without a DISCONNECT.
@@ -43,7 +43,7 @@ pub(super) enum Parting {
 
 /// The behaviour of one simulated MQTT client.
 #[derive(Debug)]
-pub(super) struct Habits {
+pub(super) struct ClientBehaviour {
     /// True if the client begins a new session with each connection.
     pub(super) clean_start: bool,
     /// True if the node keeps the client's session when a connection ends.
@@ -54,25 +54,25 @@ pub(super) struct Habits {
     holds: f64,
     away_every: Option<Range<Duration>>,
     away_for: Range<Duration>,
-    dice: Dice,
+    rng: Rng,
 }
 
-impl Habits {
+impl ClientBehaviour {
     /// Randomly chooses the behaviour of one client. `place` is the client's index among all
     /// clients. Clients with an even index use MQTT 5.0, and the others use MQTT 3.1.1.
-    pub(super) fn new(scenario: &Scenario, seed: Seed, place: u32, part: Part) -> Self {
-        let mut dice = seed.stream(&format!("client app{}", place + 1));
+    pub(super) fn new(scenario: &Scenario, seed: Seed, place: u32, part: ClientRole) -> Self {
+        let mut rng = seed.stream(&format!("client app{}", place + 1));
         let clients = &scenario.clients;
-        let keep_alive_s = KEEP_ALIVES_S[dice.index(KEEP_ALIVES_S.len())];
-        let says_maximum = dice.chance(0.5);
-        let maximum = RECEIVE_MAXIMA[dice.index(RECEIVE_MAXIMA.len())];
-        let begins_anew = dice.chance(0.5);
+        let keep_alive_s = KEEP_ALIVES_S[rng.index(KEEP_ALIVES_S.len())];
+        let says_maximum = rng.chance(0.5);
+        let maximum = RECEIVE_MAXIMA[rng.index(RECEIVE_MAXIMA.len())];
+        let begins_anew = rng.chance(0.5);
         let (clean_start, persistent) = match part {
-            Part::Listener => (false, true),
-            Part::Onlooker { .. } => (true, false),
+            ClientRole::Listener => (false, true),
+            ClientRole::CleanListener { .. } => (true, false),
             // In MQTT 3.1.1, the single Clean Session flag controls two things: discarding the old
             // session, and not persisting the new one.
-            Part::Publisher { .. } => (begins_anew, !begins_anew || place.is_multiple_of(2)),
+            ClientRole::Publisher { .. } => (begins_anew, !begins_anew || place.is_multiple_of(2)),
         };
         Self {
             clean_start,
@@ -80,10 +80,10 @@ impl Habits {
             version: if place.is_multiple_of(2) { Version::V5 } else { Version::V311 },
             keep_alive_s,
             receive_maximum: says_maximum.then_some(maximum),
-            holds: if part == Part::Listener || persistent { clients.holds.0 } else { 0.0 },
+            holds: if part == ClientRole::Listener || persistent { clients.holds.0 } else { 0.0 },
             away_every: clients.away_every.as_ref().map(|range| range.0.clone()),
             away_for: clients.away_for.0.clone(),
-            dice,
+            rng,
         }
     }
 
@@ -99,7 +99,7 @@ impl Habits {
         if self.version == Version::V5 {
             config.connect.properties.receive_maximum = self.receive_maximum;
         }
-        config.answer_timeout = PATIENCE;
+        config.response_timeout = PATIENCE;
         config.auto_acknowledge = false;
         config
     }
@@ -112,7 +112,7 @@ impl Habits {
     /// Returns how long the client delays its next acknowledgement, usually zero. Each call draws
     /// exactly two random numbers, even if the delay is zero.
     pub(super) fn hold(&mut self) -> Duration {
-        let (holds, time) = (self.dice.chance(self.holds), self.dice.between(&HELD_FOR));
+        let (holds, time) = (self.rng.chance(self.holds), self.rng.between(&HELD_FOR));
         if holds { time } else { Duration::ZERO }
     }
 
@@ -120,24 +120,24 @@ impl Habits {
     /// voluntarily.
     pub(super) fn stay(&mut self) -> Option<Duration> {
         let every = self.away_every.as_ref()?;
-        Some(self.dice.between(every))
+        Some(self.rng.between(every))
     }
 
     /// Randomly chooses how the client disconnects. Also returns how long the client waits before
     /// reconnecting. Each call draws exactly three random numbers, whatever the result.
-    pub(super) fn part(&mut self) -> (Parting, Duration) {
-        let (polite, silent) = (self.dice.chance(POLITE), self.dice.chance(SILENT));
-        let pause = self.dice.between(&self.away_for);
-        let parting = match (polite, silent) {
-            (true, _) => Parting::Politely,
-            (false, true) => Parting::Silently,
-            (false, false) => Parting::Abruptly,
+    pub(super) fn part(&mut self) -> (Disconnect, Duration) {
+        let (polite, silent) = (self.rng.chance(POLITE), self.rng.chance(SILENT));
+        let pause = self.rng.between(&self.away_for);
+        let disconnect = match (polite, silent) {
+            (true, _) => Disconnect::Politely,
+            (false, true) => Disconnect::Silently,
+            (false, false) => Disconnect::Abruptly,
         };
-        (parting, pause)
+        (disconnect, pause)
     }
 
     /// Randomly decides whether the client keeps sending pings while it is not reading its socket.
     pub(super) fn pings_while_slow(&mut self) -> bool {
-        self.dice.chance(PINGS)
+        self.rng.chance(PINGS)
     }
 }

@@ -12,7 +12,7 @@ use openraft_rt::{AsyncRuntime, Select3, WatchReceiver as _};
 
 use super::super::field::world_now;
 use super::super::record::Record;
-use super::Standing;
+use super::ClientHandle;
 use super::conversation::{READ_MAX, message_of};
 use super::habits::PATIENCE;
 use crate::clocks::virtual_now;
@@ -22,29 +22,29 @@ use crate::runtime::{MadsimRuntime, sleep_virtual_until};
 
 /// An MQTT client can stop using a connection without closing it. This constant limits how many
 /// abandoned connections a client can have at a time.
-pub(super) const LEFTOVERS_MAX: usize = 8;
+pub(super) const ABANDONED_MAX: usize = 8;
 
 /// A connection that an MQTT client no longer uses but has not closed. The simulator keeps reading
 /// any data that the node sends on the abandoned connection.
-pub(super) struct Leftover {
+pub(super) struct Abandoned {
     pub(super) name: String,
     /// Sequence number of this connection among the client's connections.
     pub(super) number: u64,
     pub(super) client: Client,
     pub(super) reader: TcpReader,
     pub(super) writer: TcpWriter,
-    pub(super) standing: Standing,
+    pub(super) handle: ClientHandle,
     pub(super) record: Record,
 }
 
-impl Leftover {
+impl Abandoned {
     /// Reads from the abandoned connection until it closes.
     pub(super) async fn run(mut self) {
-        self.standing.change(|shown| shown.leftovers += 1);
-        let mut ear = self.standing.ear();
+        self.handle.change(|shown| shown.abandoned += 1);
+        let mut ear = self.handle.wakeups();
         let mut asked = None;
         while self.client.is_connected() {
-            let due = self.ping_due().filter(|_| self.standing.is_resting() && asked.is_none());
+            let due = self.ping_due().filter(|_| self.handle.is_resting() && asked.is_none());
             let alarm = async {
                 match due {
                     Some(at) => sleep_virtual_until(at).await,
@@ -64,7 +64,7 @@ impl Leftover {
             }
         }
         self.record.note(&self.name, &format!("connection {} has ended too", self.number));
-        self.standing.change(|shown| shown.leftovers -= 1);
+        self.handle.change(|shown| shown.abandoned -= 1);
     }
 
     /// Handles bytes that arrive on the client's old connection, and reports any packet that the
@@ -76,11 +76,11 @@ impl Leftover {
         self.client.handle_bytes(world_now(), bytes);
         while let Some(event) = self.client.poll_event() {
             if let ClientEvent::Message(publish) = event {
-                self.tell(Some(message_of(&publish)), None);
+                self.report(Some(message_of(&publish)), None);
             }
         }
         if asked.is_some() && waited && self.client.is_connected() && !self.waits_for_ping() {
-            self.tell(None, asked);
+            self.report(None, asked);
         }
     }
 
@@ -107,8 +107,8 @@ impl Leftover {
     /// A node is allowed to keep using a client's old connection until the cluster has accepted the
     /// new one. A PINGRESP on the old connection is never an error if the client sent the PINGREQ
     /// before reconnecting.
-    fn tell(&self, message: Option<Message>, asked: Option<Duration>) {
-        let replaced = self.standing.replaced(self.number);
+    fn report(&self, message: Option<Message>, asked: Option<Duration>) {
+        let replaced = self.handle.replaced(self.number);
         let Some(since) = replaced.filter(|since| asked.is_none_or(|at| at > *since)) else {
             return;
         };

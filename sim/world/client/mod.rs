@@ -30,19 +30,19 @@ use openraft_rt::{Watch as _, WatchSender as _};
 use scenario::Clients;
 
 pub(super) use conversation::AppClient;
-pub(super) use doors::Doors;
+pub(super) use doors::NodePicker;
 
 use super::operator::Account;
 use crate::clocks::virtual_now;
-use crate::runtime::{Watch, WatchReceiver, WatchSender, held};
+use crate::runtime::{Watch, WatchReceiver, WatchSender, locked};
 
 /// The role of a simulated MQTT client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum ClientRole {
     /// The client has a persistent session and subscribes to all events at QoS 1.
     Listener,
     /// The client always connects with a clean session and subscribes to all topics at QoS 0.
-    Onlooker {
+    CleanListener {
         /// True if the client's account belongs to an application that has no devices, and
         /// therefore produces no events.
         foreign: bool,
@@ -55,7 +55,7 @@ pub(super) enum Part {
     },
 }
 
-impl Part {
+impl ClientRole {
     /// Returns the role of a client. `place` is the client's index among all clients. The first
     /// `clients.count` clients are subscribers with a persistent session. The next
     /// `clients.transient` clients are subscribers with a clean session. All remaining clients are
@@ -64,7 +64,7 @@ impl Part {
     pub(super) fn of(clients: &Clients, place: u32) -> Self {
         let Some(onlooker) = place.checked_sub(clients.count) else { return Self::Listener };
         match onlooker.checked_sub(clients.transient) {
-            None => Self::Onlooker { foreign: onlooker % 2 == 1 },
+            None => Self::CleanListener { foreign: onlooker % 2 == 1 },
             Some(publisher) => Self::Publisher { wide: publisher % 2 == 1 },
         }
     }
@@ -73,7 +73,7 @@ impl Part {
 /// How the simulator currently wants an MQTT client to behave: work normally, stay disconnected, or
 /// stop reading.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Mood {
+pub(super) enum ClientMode {
     /// The client connects and reads everything that the node sends.
     #[default]
     Here,
@@ -84,10 +84,10 @@ pub(super) enum Mood {
 }
 
 #[derive(Debug, Default)]
-struct Shown {
+struct ClientStatus {
     subscribed: bool,
     settled: bool,
-    mood: Mood,
+    mode: ClientMode,
     resting: bool,
     /// If this list is not empty, the client connects only to the nodes at these addresses.
     core: Vec<SocketAddr>,
@@ -98,50 +98,50 @@ struct Shown {
     /// number and the time at which a node accepted the connection.
     newest: Option<(u64, Duration)>,
     /// Number of still-open connections that the client has abandoned.
-    leftovers: usize,
+    abandoned: usize,
 }
 
 #[derive(Debug)]
 struct Shared {
-    part: Part,
-    shown: Mutex<Shown>,
+    part: ClientRole,
+    shown: Mutex<ClientStatus>,
     wake: Mutex<WatchSender<u64>>,
     woken: WatchReceiver<u64>,
 }
 
 /// A handle to observe and control a simulated MQTT client. Clones refer to the same client.
 #[derive(Clone, Debug)]
-pub(super) struct Standing(Arc<Shared>);
+pub(super) struct ClientHandle(Arc<Shared>);
 
-impl Standing {
-    fn new(part: Part) -> Self {
+impl ClientHandle {
+    fn new(part: ClientRole) -> Self {
         let (wake, woken) = Watch::channel(0);
         let (shown, wake) = (Mutex::default(), Mutex::new(wake));
         Self(Arc::new(Shared { part, shown, wake, woken }))
     }
 
-    pub(super) fn part(&self) -> Part {
+    pub(super) fn part(&self) -> ClientRole {
         self.0.part
     }
 
     /// Returns whether any node has confirmed the client's subscriptions so far.
     pub(super) fn is_subscribed(&self) -> bool {
-        held(&self.0.shown).subscribed
+        locked(&self.0.shown).subscribed
     }
 
     /// Returns whether the client is connected and subscribed, and has no requests in flight.
     pub(super) fn is_settled(&self) -> bool {
-        held(&self.0.shown).settled
+        locked(&self.0.shown).settled
     }
 
     /// Tells the client to reconnect with the credentials of `account`.
     pub(super) fn set_account(&self, account: Account) {
-        self.tell(|shown| shown.account = Some(account));
+        self.notify(|shown| shown.account = Some(account));
     }
 
     /// Gives the client a new instruction, for example to disconnect.
-    pub(super) fn set_mood(&self, mood: Mood) {
-        self.tell(|shown| shown.mood = mood);
+    pub(super) fn set_mode(&self, mode: ClientMode) {
+        self.notify(|shown| shown.mode = mode);
     }
 
     /// Prepares the client for the checks at the end of the run.
@@ -150,62 +150,62 @@ impl Standing {
     /// disconnects voluntarily. The client must connect to one of the given node addresses. A
     /// client that is already connected to one of the given addresses stays connected.
     pub(super) fn rest(&self, core: &[SocketAddr]) {
-        self.tell(|shown| (shown.resting, shown.core) = (true, core.to_vec()));
+        self.notify(|shown| (shown.resting, shown.core) = (true, core.to_vec()));
     }
 
-    fn tell(&self, change: impl FnOnce(&mut Shown)) {
-        change(&mut held(&self.0.shown));
-        held(&self.0.wake).send_if_modified(|count| {
+    fn notify(&self, change: impl FnOnce(&mut ClientStatus)) {
+        change(&mut locked(&self.0.shown));
+        locked(&self.0.wake).send_if_modified(|count| {
             *count += 1;
             true
         });
     }
 
-    fn mood(&self) -> Mood {
-        held(&self.0.shown).mood
+    fn mode(&self) -> ClientMode {
+        locked(&self.0.shown).mode
     }
 
     fn is_resting(&self) -> bool {
-        held(&self.0.shown).resting
+        locked(&self.0.shown).resting
     }
 
     fn core(&self) -> Vec<SocketAddr> {
-        held(&self.0.shown).core.clone()
+        locked(&self.0.shown).core.clone()
     }
 
     fn has_new_account(&self) -> bool {
-        held(&self.0.shown).account.is_some()
+        locked(&self.0.shown).account.is_some()
     }
 
     fn take_account(&self) -> Option<Account> {
-        held(&self.0.shown).account.take()
+        locked(&self.0.shown).account.take()
     }
 
     /// Records that a node has accepted a connection from the client. `number` is the connection's
     /// sequence number.
     fn connected(&self, number: u64) {
-        held(&self.0.shown).newest = Some((number, virtual_now()));
+        locked(&self.0.shown).newest = Some((number, virtual_now()));
     }
 
     /// Checks whether connection `number` has been replaced by a newer connection from the same
     /// client. If the client has reconnected, returns the time at which the client's newest
     /// connection was accepted. Returns `None` if the client has not reconnected.
     fn replaced(&self, number: u64) -> Option<Duration> {
-        let newest = held(&self.0.shown).newest;
+        let newest = locked(&self.0.shown).newest;
         newest.filter(|(newer, _)| *newer > number).map(|(_, since)| since)
     }
 
-    fn leftovers(&self) -> usize {
-        held(&self.0.shown).leftovers
+    fn abandoned(&self) -> usize {
+        locked(&self.0.shown).abandoned
     }
 
-    fn change(&self, change: impl FnOnce(&mut Shown)) {
-        change(&mut held(&self.0.shown));
+    fn change(&self, change: impl FnOnce(&mut ClientStatus)) {
+        change(&mut locked(&self.0.shown));
     }
 
     /// Returns a channel receiver that wakes the client whenever the simulator gives it a new
     /// instruction, for example to disconnect.
-    fn ear(&self) -> WatchReceiver<u64> {
+    fn wakeups(&self) -> WatchReceiver<u64> {
         self.0.woken.clone()
     }
 }
@@ -217,26 +217,27 @@ mod tests {
     #[test]
     fn parts_are_dealt_in_the_order_of_the_page() {
         let clients = Clients { count: 1, transient: 2, publishers: 2, ..Clients::default() };
-        let parts: Vec<_> = (0..clients.total()).map(|place| Part::of(&clients, place)).collect();
+        let parts: Vec<_> =
+            (0..clients.total()).map(|place| ClientRole::of(&clients, place)).collect();
         let expected = [
-            Part::Listener,
-            Part::Onlooker { foreign: false },
-            Part::Onlooker { foreign: true },
-            Part::Publisher { wide: false },
-            Part::Publisher { wide: true },
+            ClientRole::Listener,
+            ClientRole::CleanListener { foreign: false },
+            ClientRole::CleanListener { foreign: true },
+            ClientRole::Publisher { wide: false },
+            ClientRole::Publisher { wide: true },
         ];
         assert_eq!(parts, expected);
     }
 
     #[test]
     fn a_connection_is_replaced_by_newer_ones_alone() {
-        crate::runtime::machine_room(1).block_on(async {
-            let standing = Standing::new(Part::Listener);
-            assert_eq!(standing.replaced(1), None);
-            standing.connected(1);
-            assert_eq!(standing.replaced(1), None);
-            standing.connected(2);
-            assert!(standing.replaced(1).is_some());
+        crate::runtime::new_runtime(1).block_on(async {
+            let handle = ClientHandle::new(ClientRole::Listener);
+            assert_eq!(handle.replaced(1), None);
+            handle.connected(1);
+            assert_eq!(handle.replaced(1), None);
+            handle.connected(2);
+            assert!(handle.replaced(1).is_some());
         });
     }
 }

@@ -24,8 +24,8 @@ use store::Id;
 use super::super::mote;
 use super::super::record::Record;
 use crate::clocks::virtual_now;
-use crate::dice::{Dice, Seed};
-use crate::oracle::{Answer, Fact, Message};
+use crate::dice::{Rng, Seed};
+use crate::oracle::{CallOutcome, Fact, Message};
 
 /// Share of messages that are published at QoS 1 instead of QoS 0.
 const SURELY: f64 = 0.7;
@@ -65,7 +65,7 @@ pub(super) struct Publisher {
     place: u32,
     devices: Vec<DevEui>,
     every: Range<Duration>,
-    dice: Dice,
+    rng: Rng,
     next: Option<Duration>,
     numbers: u32,
     /// Messages that the node has not acknowledged yet, in the order of their first transmission.
@@ -102,7 +102,7 @@ impl Publisher {
             place,
             devices: devices.to_vec(),
             every: scenario.clients.publish_every.0.clone(),
-            dice: seed.stream(&format!("publisher app{}", place + 1)),
+            rng: seed.stream(&format!("publisher app{}", place + 1)),
             next: None,
             numbers: 0,
             unanswered: Vec::new(),
@@ -113,7 +113,7 @@ impl Publisher {
     /// Schedules the client's first message, unless a message is already scheduled.
     pub(super) fn begin(&mut self, now: Duration) {
         if self.next.is_none() {
-            self.next = Some(now + self.dice.between(&self.every));
+            self.next = Some(now + self.rng.between(&self.every));
         }
     }
 
@@ -135,7 +135,7 @@ impl Publisher {
         record: &Record,
     ) -> (Publish, Qos) {
         let now = virtual_now();
-        self.next = Some(now + self.dice.between(&self.every));
+        self.next = Some(now + self.rng.between(&self.every));
         self.numbers += 1;
         let draw = self.draw();
         let qos = if draw.surely { Qos::AtLeastOnce } else { Qos::AtMostOnce };
@@ -153,24 +153,24 @@ impl Publisher {
         };
         let (dup, topic_name) = (false, TopicName::parse(&topic));
         let message = Message { topic, payload, qos: qos.as_u8(), retain, dup };
-        tell_sent(name, &message, record);
+        report_sent(name, &message, record);
         if draw.surely {
             self.unanswered.push(message.clone());
         } else if let Some(command) = self.commands.remove(&message.payload) {
-            tell_answer((name, node), &command, Answer::Unknown, record);
+            report_outcome((name, node), &command, CallOutcome::Unknown, record);
         }
         let topic = topic_name.expect("made of names without wildcards");
         (Publish { retain, ..Publish::new(topic, message.payload) }, qos)
     }
 
     fn draw(&mut self) -> Draw {
-        let dice = &mut self.dice;
-        let (kind, surely) = (dice.below(100), dice.chance(SURELY));
-        let place = dice.index(self.devices.len().max(1));
+        let rng = &mut self.rng;
+        let (kind, surely) = (rng.below(100), rng.chance(SURELY));
+        let place = rng.index(self.devices.len().max(1));
         let device = self.devices.get(place).copied().filter(|_| !self.wide);
-        let confirmed = dice.chance(CONFIRMED);
+        let confirmed = rng.chance(CONFIRMED);
         let mut id = [0; 16];
-        dice.fill(&mut id);
+        rng.fill(&mut id);
         Draw { kind, surely, device, confirmed, id: Id::from_random(id) }
     }
 
@@ -214,8 +214,8 @@ impl Publisher {
             record.note(name, &format!("{} refused: {reason:?}", message.topic));
         }
         if let Some(command) = command {
-            let answer = if done { Answer::Done } else { Answer::Refused };
-            tell_answer((name, node), &command, answer, record);
+            let answer = if done { CallOutcome::Done } else { CallOutcome::Refused };
+            report_outcome((name, node), &command, answer, record);
         }
     }
 
@@ -223,7 +223,7 @@ impl Publisher {
     /// when it reconnects.
     pub(super) fn repeats(&self, name: &str, record: &Record) {
         for message in &self.unanswered {
-            tell_sent(name, &Message { dup: true, ..message.clone() }, record);
+            report_sent(name, &Message { dup: true, ..message.clone() }, record);
         }
     }
 
@@ -235,7 +235,7 @@ impl Publisher {
             return false;
         }
         for command in std::mem::take(&mut self.commands).into_values() {
-            tell_answer((name, node), &command, Answer::Unknown, record);
+            report_outcome((name, node), &command, CallOutcome::Unknown, record);
         }
         self.unanswered.clear();
         true
@@ -247,7 +247,7 @@ impl Publisher {
     }
 }
 
-fn tell_sent(name: &str, message: &Message, record: &Record) {
+fn report_sent(name: &str, message: &Message, record: &Record) {
     let again = if message.dup { " again" } else { "" };
     let retain = if message.retain { ", to be retained" } else { "" };
     let text = format!(
@@ -260,7 +260,12 @@ fn tell_sent(name: &str, message: &Message, record: &Record) {
     record.fact(name, &text, Fact::Published { client, message, acknowledged: false });
 }
 
-fn tell_answer((name, node): (&str, &str), command: &Command, answer: Answer, record: &Record) {
+fn report_outcome(
+    (name, node): (&str, &str),
+    command: &Command,
+    answer: CallOutcome,
+    record: &Record,
+) {
     let Command { device, data, confirmed, since } = command;
     let text = format!("command for {device}: {answer:?}");
     let fact = Fact::Queued {
@@ -269,7 +274,7 @@ fn tell_answer((name, node): (&str, &str), command: &Command, answer: Answer, re
         payload: data.clone(),
         confirmed: *confirmed,
         since: *since,
-        answer,
+        outcome: answer,
     };
     record.fact(name, &text, fact);
 }

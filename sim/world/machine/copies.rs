@@ -1,7 +1,7 @@
 //! The faults that start a node on a copy of its disk.
 
 use super::Machine;
-use crate::runtime::held;
+use crate::runtime::locked;
 
 impl Machine {
     /// Simulates replacing the machine: cuts the power, and copies the old disk's content to a new
@@ -12,7 +12,7 @@ impl Machine {
         let image = self.0.disk.image();
         self.0.disk.wipe();
         self.0.disk.restore_copies(&image);
-        let mut boot = held(&self.0.boot);
+        let mut boot = locked(&self.0.boot);
         (boot.rotten_read, boot.on_copy) = (None, true);
     }
 
@@ -20,7 +20,7 @@ impl Machine {
     pub(in crate::world) async fn back_up(&self) {
         self.stop().await;
         self.kill();
-        held(&self.0.boot).backup = Some(self.0.disk.image());
+        locked(&self.0.boot).backup = Some(self.0.disk.image());
         self.0.record.note(&self.0.name, "its data folder is copied");
         self.start();
     }
@@ -30,13 +30,13 @@ impl Machine {
     ///
     /// * `may_restore`: asked when the node has stopped. If it says no, the folder stays as it is.
     pub(in crate::world) async fn restore_backup(&self, may_restore: impl Fn() -> bool) {
-        let Some(backup) = held(&self.0.boot).backup.take() else { return };
+        let Some(backup) = locked(&self.0.boot).backup.take() else { return };
         self.stop().await;
         self.kill();
         if may_restore() {
             self.0.disk.restore_copies(&backup);
             self.disk_lost("the data folder is the copy", false);
-            held(&self.0.boot).on_copy = true;
+            locked(&self.0.boot).on_copy = true;
         }
         self.start();
     }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use host::service::{self, Ended, StartError};
+use host::service::{self, StartError, StopReason};
 use node::api::{Credentials, Operation};
 use openraft_rt::AsyncRuntime;
 
@@ -15,15 +15,15 @@ use super::{CLOSES_FILES, Machine, STOP_PATIENCE, settings};
 use crate::marks::Mark;
 use crate::net::{Death, Net};
 use crate::oracle::{Fact, MemberStep, RaftStep};
-use crate::outside::{Onlooker, Store};
+use crate::outside::{Store, WriteObserver};
 use crate::running::Running;
-use crate::runtime::{MadsimRuntime, held, sleep_virtual};
+use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 use crate::sometimes;
 use crate::world::recovered::RecoveryObserver;
 
 /// A node's cluster membership status, as the simulator sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum Membership {
     /// The node is a member of the cluster. A node remains a member even while it is down.
     #[default]
     Member,
@@ -43,7 +43,7 @@ pub(super) enum Standing {
 /// node uses different ports while it runs as a one-node cluster. The simulated gateways and MQTT
 /// clients do not know these ports.
 #[derive(Default)]
-pub(super) enum Lone {
+pub(super) enum Standalone {
     /// The node does not create a cluster of its own. At its next boot, the node joins the existing
     /// cluster.
     #[default]
@@ -58,7 +58,7 @@ pub(super) enum Lone {
     Joins,
 }
 
-impl Lone {
+impl Standalone {
     /// Drops the handle to the running node, if `self` contains one. Call this when the node's
     /// process has exited.
     pub(super) fn leave(&mut self) {
@@ -71,7 +71,7 @@ impl Lone {
 /// When a node forms a separate one-node cluster, the simulator adds this offset to the node's
 /// gateway and MQTT ports. The simulated gateways and clients keep sending to the original ports,
 /// where the node no longer listens.
-const OTHER_DOORS: u16 = 10_000;
+const PORT_OFFSET: u16 = 10_000;
 /// Timeout for the API call that tells a node to leave its one-node cluster and join the main
 /// cluster.
 const JOIN_MAX: Duration = Duration::from_secs(15);
@@ -84,22 +84,22 @@ impl Machine {
 
     /// Returns whether the node is a member of the cluster and is not about to leave.
     pub(in crate::world) fn is_settled(&self) -> bool {
-        held(&self.0.boot).standing == Standing::Member
+        locked(&self.0.boot).membership == Membership::Member
     }
 
     /// Returns `true` from the time the node starts to leave the cluster until its disk is wiped.
     pub(in crate::world) fn is_going(&self) -> bool {
-        held(&self.0.boot).standing == Standing::Going
+        locked(&self.0.boot).membership == Membership::Going
     }
 
     /// Returns whether the node has left the cluster and its disk has been wiped.
     pub(in crate::world) fn is_outside(&self) -> bool {
-        held(&self.0.boot).standing == Standing::Outside
+        locked(&self.0.boot).membership == Membership::Outside
     }
 
     /// Returns whether the node's process is running and not paused.
     pub(in crate::world) fn is_at_work(&self) -> bool {
-        let boot = held(&self.0.boot);
+        let boot = locked(&self.0.boot);
         boot.up && !boot.paused && boot.handle.is_some()
     }
 
@@ -107,16 +107,16 @@ impl Machine {
     ///
     /// * `alone`: true if the node should create its own one-node cluster after its removal.
     pub(in crate::world) fn dismiss(&self, alone: bool) {
-        let mut boot = held(&self.0.boot);
-        boot.standing = Standing::Going;
+        let mut boot = locked(&self.0.boot);
+        boot.membership = Membership::Going;
         boot.returns = false;
-        boot.lone = if alone { Lone::Next } else { Lone::Never };
+        boot.standalone = if alone { Standalone::Next } else { Standalone::Never };
     }
 
     /// Returns whether the node has formed its own one-node cluster and has not yet rejoined the
     /// main cluster. A node can form a one-node cluster when it restarts after being removed.
     pub(super) fn is_alone(&self) -> bool {
-        matches!(held(&self.0.boot).lone, Lone::Now(_) | Lone::Joins)
+        matches!(locked(&self.0.boot).standalone, Standalone::Now(_) | Standalone::Joins)
     }
 
     /// Tells this node to leave its one-node cluster and join the cluster under test. Does nothing
@@ -125,54 +125,58 @@ impl Machine {
     /// * `member`: the node to contact, which must belong to the cluster that is being joined.
     /// * Returns whether the node has agreed.
     pub(in crate::world) async fn have_join(&self, member: &Self) -> bool {
-        let handle = match &held(&self.0.boot).lone {
-            Lone::Now(Some(handle)) => handle.clone(),
-            Lone::Now(None) | Lone::Next | Lone::Never | Lone::Joins => return false,
+        let handle = match &locked(&self.0.boot).standalone {
+            Standalone::Now(Some(handle)) => handle.clone(),
+            Standalone::Now(None) | Standalone::Next | Standalone::Never | Standalone::Joins => {
+                return false;
+            }
         };
-        let discard_local = held(&self.0.boot).recovered;
+        let discard_local = locked(&self.0.boot).recovered;
         let target = format!("{}:{}", member.member_name(), settings::PORT_PEERS);
         let join = Operation::JoinCluster { target, discard_local, attach: false };
         let call = handle.call(Credentials::Local, join);
         let answer = MadsimRuntime::timeout(JOIN_MAX, call).await;
-        let told = match &answer {
+        let text = match &answer {
             Ok(Ok(_)) => "underway".to_owned(),
             Ok(Err(error)) => error.to_string(),
             Err(_) => "no answer".to_owned(),
         };
-        let text = format!("{} joins {}: {told}", self.name(), member.name());
+        let text = format!("{} joins {}: {text}", self.name(), member.name());
         self.0.record.note("oper", &text);
         matches!(answer, Ok(Ok(_)))
     }
 
     /// Records that the node restarts as a recovered cluster beside the cluster under test.
     pub(in crate::world) fn go_on_recovered(&self) {
-        let mut boot = held(&self.0.boot);
-        (boot.standing, boot.lone, boot.recovered) = (Standing::Outside, Lone::Now(None), true);
+        let mut boot = locked(&self.0.boot);
+        (boot.membership, boot.standalone, boot.recovered) =
+            (Membership::Outside, Standalone::Now(None), true);
     }
 
     /// Returns whether a node listens for gateways on this machine.
     pub(in crate::world) fn takes_frames(&self) -> bool {
-        let boot = held(&self.0.boot);
-        boot.handle.is_some() || boot.recovered && matches!(boot.lone, Lone::Now(Some(_)))
+        let boot = locked(&self.0.boot);
+        boot.handle.is_some()
+            || boot.recovered && matches!(boot.standalone, Standalone::Now(Some(_)))
     }
 
     /// Starts the node as a cluster of its own. The inner error says why it has ended at once.
-    async fn start_alone(&self) -> Result<Result<Running, Ended>, String> {
+    async fn start_alone(&self) -> Result<Result<Running, StopReason>, String> {
         let inner = &self.0;
         let mut settings = settings::of(inner);
-        let (world, onlooker) = if held(&inner.boot).recovered {
+        let (world, onlooker) = if locked(&inner.boot).recovered {
             let observer = Arc::new(RecoveryObserver::new(&inner.name, &inner.record));
-            let onlooker: Arc<dyn Onlooker> = observer.clone();
+            let onlooker: Arc<dyn WriteObserver> = observer.clone();
             (inner.outside.unseen().overseen_by(observer), Some(onlooker))
         } else {
-            let doors = settings.gateways.iter_mut().chain(&mut settings.mqtt);
-            doors.for_each(|door| door.set_port(door.port() + OTHER_DOORS));
+            let listeners = settings.gateways.iter_mut().chain(&mut settings.mqtt);
+            listeners.for_each(|listener| listener.set_port(listener.port() + PORT_OFFSET));
             (inner.outside.unseen(), None)
         };
         let disk = Store::open(inner.disk.clone(), onlooker).await;
         let disk = disk.map_err(|error| error.to_string())?;
         if service::must_be_set_aside(&world, &disk).map_err(|error| error.to_string())? {
-            return Ok(Err(Ended::Rejoin));
+            return Ok(Err(StopReason::Rejoin));
         }
         match Running::start(world, disk, settings).await {
             Err(StartError::Ended(ended)) => Ok(Err(ended)),
@@ -186,29 +190,30 @@ impl Machine {
         let inner = &self.0;
         let (refused_before, deaths_before) = (inner.disk.tally().refused, inner.disk.deaths());
         let begun = self.start_alone().await;
-        let no_room = begun.is_err() && inner.disk.tally().refused > refused_before;
+        let disk_full = begun.is_err() && inner.disk.tally().refused > refused_before;
         let ended = match begun {
             Ok(Err(ended)) => ended,
             Ok(Ok(handle)) => {
                 inner.record.note(&inner.name, "is a cluster of its own");
-                held(&inner.boot).lone = Lone::Now(Some(handle.clone()));
+                locked(&inner.boot).standalone = Standalone::Now(Some(handle.clone()));
                 let ended = handle.ended().await;
                 self.stop_in_order(&handle).await;
                 ended
             }
-            Err(text) => Ended::Failed(text),
+            Err(text) => StopReason::Failed(text),
         };
         let text = format!("{}, alone, has ended: {ended:?}", inner.name);
-        if !matches!(ended, Ended::Rejoin | Ended::Merge)
-            && !no_room
+        if !matches!(ended, StopReason::Rejoin | StopReason::Merge)
+            && !disk_full
             && !self.excuses(&text, deaths_before)
         {
             inner.record.violate("S22", text);
         }
-        let mut boot = held(&inner.boot);
-        boot.lone = if ended == Ended::Rejoin { Lone::Joins } else { Lone::Now(None) };
+        let mut boot = locked(&inner.boot);
+        boot.standalone =
+            if ended == StopReason::Rejoin { Standalone::Joins } else { Standalone::Now(None) };
         // A recovered node keeps its disk until it has merged its data.
-        boot.failed = boot.recovered && ended != Ended::Rejoin;
+        boot.failed = boot.recovered && ended != StopReason::Rejoin;
         boot.removed = !boot.failed;
     }
 
@@ -222,22 +227,22 @@ impl Machine {
 
     /// Returns whether the node has a copied disk, and must ask the others before it votes.
     pub(in crate::world) fn is_on_copy(&self) -> bool {
-        held(&self.0.boot).on_copy
+        locked(&self.0.boot).on_copy
     }
 
     /// Returns whether the cluster might still count a vote of this node's wiped disk.
     pub(in crate::world) fn is_wiped(&self) -> bool {
-        held(&self.0.boot).wiped
+        locked(&self.0.boot).wiped
     }
 
     /// Records that the node has rejoined the cluster as a full member after an earlier removal.
     pub(in crate::world) fn settle_again(&self) {
-        let mut boot = held(&self.0.boot);
+        let mut boot = locked(&self.0.boot);
         boot.wiped = false;
-        if boot.standing != Standing::Outside {
+        if boot.membership != Membership::Outside {
             return;
         }
-        boot.standing = Standing::Member;
+        boot.membership = Membership::Member;
         drop(boot);
         self.0.record.note(&self.0.name, "is a member again");
         self.0.record.count(|counts| counts.readmitted += 1);
@@ -247,11 +252,11 @@ impl Machine {
     /// it rejoins the cluster. Does nothing if there is only one node.
     pub(super) fn lose_place(&self) {
         if self.0.scenario.nodes.count > 1 {
-            let mut boot = held(&self.0.boot);
-            (boot.standing, boot.lone) = (Standing::Outside, Lone::Never);
+            let mut boot = locked(&self.0.boot);
+            (boot.membership, boot.standalone) = (Membership::Outside, Standalone::Never);
             // The first node has no `cluster.join`, so it founds a cluster of its own.
             if self.0.scenario.nodes.join_first && self.0.place == 0 {
-                (boot.lone, boot.returns) = (Lone::Now(None), true);
+                (boot.standalone, boot.returns) = (Standalone::Now(None), true);
             }
         }
     }
@@ -259,7 +264,7 @@ impl Machine {
     /// Starts the node. If the simulator later wipes the node's disk, it restarts the node
     /// automatically.
     pub(in crate::world) fn come_back(&self) {
-        held(&self.0.boot).returns = true;
+        locked(&self.0.boot).returns = true;
         self.start();
     }
 
@@ -273,7 +278,7 @@ impl Machine {
             let text = format!("{} cannot note that it was removed: {error}", inner.name);
             inner.record.violate("S22", text);
         }
-        let mut boot = held(&inner.boot);
+        let mut boot = locked(&inner.boot);
         boot.handle = None;
         boot.removed = true;
     }
@@ -286,15 +291,15 @@ impl Machine {
         sometimes!(inner.record, Mark::MemberRebooted, true);
         self.down("stops for the restart");
         self.stop_in_order(&handle).await;
-        let mut boot = held(&inner.boot);
+        let mut boot = locked(&inner.boot);
         (boot.handle, boot.failed) = (None, true);
     }
 
     /// Records that the node is giving up its old membership in order to rejoin the cluster as a
     /// new member. The supervisor then wipes the node's disk and restarts the node.
-    pub(super) fn return_anew(&self) {
+    pub(super) fn rejoin_empty(&self) {
         self.0.record.note(&self.0.name, "returns as a new member");
-        let mut boot = held(&self.0.boot);
+        let mut boot = locked(&self.0.boot);
         (boot.removed, boot.returns) = (true, true);
     }
 
@@ -304,7 +309,7 @@ impl Machine {
         let inner = &self.0;
         crate::runtime::kill(inner.id);
         sleep_virtual(CLOSES_FILES).await;
-        if !held(&inner.boot).removed {
+        if !locked(&inner.boot).removed {
             // An injected fault has killed the node in the meantime, so do not wipe its disk.
             return;
         }
@@ -312,26 +317,26 @@ impl Machine {
         Net::current().announce_death(inner.id, Death::Process);
         self.end("ends, its data is set aside");
         let carried = match Store::open(inner.disk.clone(), None).await {
-            Ok(disk) => service::carry_frames(&inner.outside, &disk).map_err(|e| e.to_string()),
+            Ok(disk) => service::export_uplinks(&inner.outside, &disk).map_err(|e| e.to_string()),
             Err(error) => Err(error.to_string()),
         };
         if let Err(text) = carried {
             inner.record.note(&inner.name, &format!("cannot carry its frames: {text}"));
-            self.tell_frames_lost();
+            self.report_frames_lost();
         }
         inner.disk.wipe();
         let (node, step) = (inner.name.clone(), RaftStep::Wiped);
-        inner.record.tell(Fact::Raft { node, step });
-        inner.record.ledgers(|all| all.lose(&inner.name));
+        inner.record.observe(Fact::Raft { node, step });
+        inner.record.logs(|all| all.lose(&inner.name));
         let (returns, departs, is_removed) = {
-            let mut boot = held(&inner.boot);
-            let departs = boot.standing == Standing::Going;
-            boot.standing = Standing::Outside;
-            let is_removed = matches!(boot.lone, Lone::Next);
-            match boot.lone {
-                Lone::Next => boot.lone = Lone::Now(None),
-                Lone::Joins => (boot.lone, boot.recovered) = (Lone::Never, false),
-                Lone::Now(_) | Lone::Never => {}
+            let mut boot = locked(&inner.boot);
+            let departs = boot.membership == Membership::Going;
+            boot.membership = Membership::Outside;
+            let is_removed = matches!(boot.standalone, Standalone::Next);
+            match boot.standalone {
+                Standalone::Next => boot.standalone = Standalone::Now(None),
+                Standalone::Joins => (boot.standalone, boot.recovered) = (Standalone::Never, false),
+                Standalone::Now(_) | Standalone::Never => {}
             }
             (boot.returns, departs, is_removed)
         };
@@ -339,7 +344,7 @@ impl Machine {
         if is_removed {
             // The node was down when the operator removed it from the cluster. Any uplinks buffered
             // on its disk might therefore never be committed.
-            self.tell_frames_lost();
+            self.report_frames_lost();
         }
         inner.outside.set_aside(keeps_intent);
         inner.record.count(|counts| counts.departed += u32::from(departs));

@@ -3,37 +3,37 @@
 use store::State;
 
 use super::Record;
-use crate::runtime::held;
+use crate::runtime::locked;
 
 impl Record {
     /// Returns the names of the Raft voters, according to the latest applied log entry.
     pub fn voters(&self) -> Vec<String> {
-        held(&self.0).roster.voting()
+        locked(&self.0).membership.voting()
     }
 
     /// Returns whether the nodes have formed a new cluster during the run. Subscriptions do not
     /// carry over to a new cluster, so MQTT clients can miss events until they subscribe again.
-    pub fn founded_anew(&self) -> bool {
-        held(&self.0).foundings > 1
+    pub fn was_bootstrapped_again(&self) -> bool {
+        locked(&self.0).bootstraps > 1
     }
 
     /// Records a cluster's ID, which the simulator needs in order to compute event IDs.
     pub fn introduce_cluster(&self, cluster: [u8; 16]) {
-        let mut inner = held(&self.0);
-        inner.foundings += 1;
+        let mut inner = locked(&self.0);
+        inner.bootstraps += 1;
         inner.clusters.push(cluster);
     }
 
     /// Records the replicated state with which a node boots. After a disaster recovery, the node
     /// boots into a new cluster that was created from the old cluster's data.
     pub(in crate::world) fn start_with(&self, node: &str, state: &State) {
-        held(&self.0).ledgers.start(node, state);
+        locked(&self.0).logs.start(node, state);
         self.note_cluster(state);
     }
 
     /// Records the ID of the cluster that `state` belongs to.
     pub(in crate::world) fn note_cluster(&self, state: &State) {
-        let mut inner = held(&self.0);
+        let mut inner = locked(&self.0);
         if let Some(cluster) = state.cluster()
             && !inner.clusters.contains(&cluster.id.0)
         {

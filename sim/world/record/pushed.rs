@@ -5,13 +5,13 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use gateway::semtech::{Downward, Upward, parse_downward, parse_upward};
+use gateway::semtech::{Downstream, Upstream, parse_downstream, parse_upstream};
 use lorawan::GatewayEui;
 
 use super::{Inner, Record};
 use crate::net::{Delivered, Sent};
 use crate::oracle::{Fact, Reading};
-use crate::runtime::held;
+use crate::runtime::locked;
 
 /// Maximum number of uplinks in the simulator's list of outstanding PUSH_ACKs.
 const AWAITED_MAX: usize = 1_024;
@@ -23,19 +23,19 @@ pub(super) type Awaited = VecDeque<((SocketAddr, u16), Reading)>;
 impl Record {
     /// Records that the simulated attacker has intercepted a frame from a device.
     pub fn overheard(&self, gateway: GatewayEui, tmst: u32, phy_payload: &Bytes) {
-        held(&self.0).witness.overheard(gateway, tmst, phy_payload);
+        locked(&self.0).decoder.overheard(gateway, tmst, phy_payload);
     }
 
     /// Records the frames in a datagram that is on its way to a node.
     pub fn pushed(&self, sent: &Sent<'_>) {
-        let Ok(Upward::PushData(head, push)) = parse_upward(sent.payload) else { return };
-        let mut inner = held(&self.0);
+        let Ok(Upstream::PushData(head, push)) = parse_upstream(sent.payload) else { return };
+        let mut inner = locked(&self.0);
         for rxpk in push.rxpks {
             // Skip frames that have no gateway timestamp (`tmst`), because a node cannot schedule a
             // downlink for them.
             let Some(tmst) = rxpk.tmst else { continue };
-            inner.witness.overheard(head.gateway, tmst, &rxpk.phy_payload);
-            if let Some(reading) = inner.witness.reading_of(&rxpk.phy_payload).cloned() {
+            inner.decoder.overheard(head.gateway, tmst, &rxpk.phy_payload);
+            if let Some(reading) = inner.decoder.reading_of(&rxpk.phy_payload).cloned() {
                 if inner.awaited.len() >= AWAITED_MAX {
                     inner.awaited.pop_front();
                 }
@@ -54,8 +54,8 @@ impl Record {
     /// Records the frames in a datagram that has arrived at a node. The network might have
     /// corrupted an uplink's gateway timestamp (`tmst`), in which case the node schedules the reply
     /// for the wrong time.
-    pub fn told_to_node(&self, delivered: &Delivered<'_>) {
-        held(&self.0).witness.forged(delivered.at, delivered.payload);
+    pub fn arrived_at_node(&self, delivered: &Delivered<'_>) {
+        locked(&self.0).decoder.forged(delivered.at, delivered.payload);
     }
 }
 
@@ -63,12 +63,12 @@ impl Inner {
     /// Checks whether a node's datagram is a PUSH_ACK. If so, the method records that the node has
     /// received the uplinks in the matching PUSH_DATA.
     pub(super) fn acknowledged(&mut self, node: &str, sent: &Sent<'_>) {
-        let Ok(Downward::PushAck { token }) = parse_downward(sent.payload) else { return };
+        let Ok(Downstream::PushAck { token }) = parse_downstream(sent.payload) else { return };
         let acknowledged =
             |((to, awaited), _): &((SocketAddr, u16), Reading)| (*to, *awaited) == (sent.to, token);
         while let Some(place) = self.awaited.iter().position(acknowledged) {
             if let Some((_, reading)) = self.awaited.remove(place) {
-                self.fact(sent.at, Fact::Taken { node: node.to_owned(), reading });
+                self.fact(sent.at, Fact::PushAcked { node: node.to_owned(), reading });
             }
         }
     }

@@ -15,36 +15,43 @@ use crate::runtime::MadsimRuntime;
 /// Timeout for a response from a node.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 
-/// An MQTT connection to a node. Dropping a `Guest` closes the connection without sending a
+/// An MQTT connection to a node. Dropping a `ScriptedClient` closes the connection without sending a
 /// DISCONNECT.
-pub(super) struct Guest {
+pub(super) struct ScriptedClient {
     client: Client,
     reader: TcpReader,
     writer: TcpWriter,
     /// The payloads of all received messages.
-    pub(super) heard: Vec<String>,
+    pub(super) received: Vec<String>,
     /// The payloads of the messages that the node has acknowledged.
     pub(super) acknowledged: Vec<String>,
     subacks: usize,
     pub(super) is_closed: bool,
 }
 
-impl Guest {
+impl ScriptedClient {
     /// Connects to a node. Returns `None` if the node does not accept the client in time.
     pub(super) async fn connect(node: SocketAddr, config: ClientConfig) -> Option<Self> {
         let stream = MadsimRuntime::timeout(PATIENCE, TcpStream::connect(node)).await;
         let (reader, writer) = stream.ok()?.ok()?.split();
         let (client, heard, acknowledged) = (Client::new(world_now(), config), vec![], vec![]);
-        let mut guest =
-            Self { client, reader, writer, heard, acknowledged, subacks: 0, is_closed: false };
-        guest.until(PATIENCE, |guest| guest.client.is_connected()).await.then_some(guest)
+        let mut this = Self {
+            client,
+            reader,
+            writer,
+            received: heard,
+            acknowledged,
+            subacks: 0,
+            is_closed: false,
+        };
+        this.until(PATIENCE, |this| this.client.is_connected()).await.then_some(this)
     }
 
     /// Subscribes to a topic filter at QoS 2. Returns `None` if no SUBACK arrives in time.
     pub(super) async fn subscribe(&mut self, filter: &str) -> Option<()> {
         let before = self.subacks;
         self.client.subscribe(world_now(), &[(filter, Qos::ExactlyOnce)]).ok()?;
-        self.until(PATIENCE, |guest| guest.subacks > before).await.then_some(())
+        self.until(PATIENCE, |this| this.subacks > before).await.then_some(())
     }
 
     /// Publishes a message. Returns `None` if the message needs an acknowledgement and none arrives
@@ -52,12 +59,12 @@ impl Guest {
     pub(super) async fn publish(&mut self, topic: &str, text: &str, qos: Qos) -> Option<()> {
         let publish = Publish::new(topic.parse().ok()?, text.to_owned());
         self.client.publish(world_now(), publish, qos).ok()?;
-        self.until(PATIENCE, |guest| guest.client.unacknowledged() == 0).await.then_some(())
+        self.until(PATIENCE, |this| this.client.unacknowledged() == 0).await.then_some(())
     }
 
     /// Returns how many received messages have this payload.
     pub(super) fn times(&self, text: &str) -> usize {
-        self.heard.iter().filter(|one| *one == text).count()
+        self.received.iter().filter(|one| *one == text).count()
     }
 
     /// Exchanges packets with the node until the predicate `is_done` holds, the connection closes,
@@ -87,7 +94,7 @@ impl Guest {
         let text = |publish: Publish| String::from_utf8_lossy(&publish.payload).into_owned();
         while let Some(event) = self.client.poll_event() {
             match event {
-                ClientEvent::Message(publish) => self.heard.push(text(publish)),
+                ClientEvent::Message(publish) => self.received.push(text(publish)),
                 ClientEvent::Published(publish, reason) if !reason.is_error() => {
                     self.acknowledged.push(text(publish));
                 }

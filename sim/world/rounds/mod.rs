@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use mqtt::{ClientConfig, MessageProperties, Qos, Version, Will};
 
-use self::guest::{Guest, PATIENCE};
+use self::guest::{PATIENCE, ScriptedClient};
 use super::World;
 use super::machine::PORT_MQTT;
 use super::operator::Account;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
-use crate::runtime::{held, sleep_virtual};
+use crate::runtime::{locked, sleep_virtual};
 use crate::sometimes;
 
 /// Time that each long-lived MQTT client spends receiving messages in each test round.
@@ -29,10 +29,10 @@ const LISTENS: Duration = Duration::from_millis(100);
 const CALM_AFTER: Duration = Duration::from_secs(8);
 
 /// A long-lived MQTT client that stays connected to one node.
-struct Resident {
+struct LongLivedClient {
     name: String,
     node: usize,
-    guest: Guest,
+    client: ScriptedClient,
     /// Sequence number of the test round in which this client connected.
     since: usize,
 }
@@ -40,7 +40,7 @@ struct Resident {
 struct Rounds {
     world: Arc<World>,
     account: Account,
-    residents: Vec<Resident>,
+    residents: Vec<LongLivedClient>,
     round: usize,
     calm_from: Duration,
 }
@@ -63,13 +63,13 @@ pub(super) async fn play(world: Arc<World>, account: Account) {
                 rounds.violate(format!("round {}: {what}", rounds.round));
             }
         }
-        for Resident { name, guest, .. } in &mut rounds.residents {
-            guest
+        for LongLivedClient { name, client, .. } in &mut rounds.residents {
+            client
                 .publish("rounds/all", &format!("{name} {}", rounds.round), Qos::ExactlyOnce)
                 .await;
         }
         for resident in &mut rounds.residents {
-            resident.guest.until(LISTENS, |_| false).await;
+            resident.client.until(LISTENS, |_| false).await;
         }
         sleep_virtual(LISTENS).await;
     }
@@ -89,7 +89,7 @@ impl Rounds {
     }
 
     fn is_calm(&mut self) -> bool {
-        if !held(&self.world.active).is_empty() {
+        if !locked(&self.world.active).is_empty() {
             self.calm_from = virtual_now() + CALM_AFTER;
         }
         virtual_now() >= self.calm_from
@@ -99,7 +99,7 @@ impl Rounds {
     /// around if it is too large.
     ///
     /// * `will`: the topic of the client's will message. The will's payload is the client's name.
-    async fn connect(&self, node: usize, name: &str, will: Option<&str>) -> Option<Guest> {
+    async fn connect(&self, node: usize, name: &str, will: Option<&str>) -> Option<ScriptedClient> {
         let version = if self.round.is_multiple_of(2) { Version::V5 } else { Version::V311 };
         let mut config =
             ClientConfig::new(version, name).account(&self.account.user, &self.account.password);
@@ -113,18 +113,18 @@ impl Rounds {
             properties: MessageProperties::default(),
         });
         let machines = &self.world.machines;
-        Guest::connect(machines[node % machines.len()].socket(PORT_MQTT), config).await
+        ScriptedClient::connect(machines[node % machines.len()].socket(PORT_MQTT), config).await
     }
 
     /// Connects a new long-lived client to each node that does not currently have one.
     async fn move_in(&mut self) {
         for node in 0..self.world.machines.len() {
             let name = format!("resident{}", self.residents.len());
-            if !self.residents.iter().any(|one| one.node == node && !one.guest.is_closed)
-                && let Some(mut guest) = self.connect(node, &name, Some("rounds/all")).await
+            if !self.residents.iter().any(|one| one.node == node && !one.client.is_closed)
+                && let Some(mut client) = self.connect(node, &name, Some("rounds/all")).await
             {
-                guest.subscribe("rounds/all").await;
-                self.residents.push(Resident { name, node, guest, since: self.round });
+                client.subscribe("rounds/all").await;
+                self.residents.push(LongLivedClient { name, node, client, since: self.round });
             }
         }
     }
@@ -152,7 +152,7 @@ impl Rounds {
             reader.subscribe(&topic).await?;
             writer.publish(&topic, &topic, Qos::AtMostOnce).await?;
         }
-        Some(reader.until(PATIENCE, |guest| guest.heard.len() == 5).await)
+        Some(reader.until(PATIENCE, |client| client.received.len() == 5).await)
     }
 
     /// Tests session takeover: a client with a will reconnects through a different node, and then
@@ -165,12 +165,12 @@ impl Rounds {
         let mut old = self.connect(node, "mover", Some(topic)).await?;
         let new = self.connect(node + 1, "mover", Some(topic)).await?;
         for ended in [&mut plain, &mut old] {
-            ended.until(PATIENCE, |guest| guest.is_closed).await.then_some(())?;
+            ended.until(PATIENCE, |client| client.is_closed).await.then_some(())?;
         }
         drop(new);
-        watcher.until(PATIENCE, |guest| guest.heard.len() >= 2).await;
+        watcher.until(PATIENCE, |client| client.received.len() >= 2).await;
         watcher.until(LISTENS, |_| false).await;
-        Some(watcher.heard.len() == 2)
+        Some(watcher.received.len() == 2)
     }
 
     /// Tests a shared subscription with two subscribers, one of which disconnects without reading
@@ -187,27 +187,30 @@ impl Rounds {
             writer.publish(topic, text, Qos::AtLeastOnce).await?;
         }
         drop(goes);
-        stays.until(PATIENCE, |guest| guest.heard.len() >= texts.len()).await;
+        stays.until(PATIENCE, |client| client.received.len() >= texts.len()).await;
         Some(texts.iter().all(|text| stays.times(text) == 1))
     }
 
     /// Checks the messages that a long-lived client has received, and describes the first error
     /// found, if any.
-    fn judge(&self, Resident { name, guest, since, .. }: &Resident) -> Option<String> {
+    fn judge(
+        &self,
+        LongLivedClient { name, client, since, .. }: &LongLivedClient,
+    ) -> Option<String> {
         let mut newest = BTreeMap::new();
-        for (sender, round) in guest.heard.iter().filter_map(|text| numbered(text)) {
+        for (sender, round) in client.received.iter().filter_map(|text| numbered(text)) {
             if newest.insert(sender, round) >= Some(round) {
                 return Some(format!("{name} got message {round} of {sender} twice or too late"));
             }
         }
-        for other in self.residents.iter().filter(|_| !guest.is_closed) {
+        for other in self.residents.iter().filter(|_| !client.is_closed) {
             let is_due = |text: &&String| numbered(text).is_some_and(|(_, round)| round >= *since);
-            let mut due = other.guest.acknowledged.iter().filter(is_due).peekable();
-            let (wills, has_met) = (guest.times(&other.name), due.peek().is_some());
-            if has_met && wills != usize::from(other.guest.is_closed) {
+            let mut due = other.client.acknowledged.iter().filter(is_due).peekable();
+            let (wills, has_met) = (client.times(&other.name), due.peek().is_some());
+            if has_met && wills != usize::from(other.client.is_closed) {
                 return Some(format!("{name} got the will of {} {wills} times", other.name));
             }
-            if let Some(text) = due.find(|text| guest.times(text) == 0) {
+            if let Some(text) = due.find(|text| client.times(text) == 0) {
                 return Some(format!("{name} has not got `{text}`, which was acknowledged"));
             }
         }

@@ -78,7 +78,7 @@ pub enum CheckError {
 }
 
 #[derive(Deserialize)]
-struct Line {
+struct Vector {
     #[serde(default)]
     id: Option<String>,
     kind: String,
@@ -134,7 +134,7 @@ pub fn check_line(text: &str, number: usize) -> Result<(), Vec<Difference>> {
     let fault = |id: String, seen: String| {
         vec![Difference { id, field: "line".into(), expected: "a frame to check".into(), seen }]
     };
-    let line: Line = serde_json::from_str(text)
+    let line: Vector = serde_json::from_str(text)
         .map_err(|error| fault(format!("line {number}"), error.to_string()))?;
     let id = line.id.clone().unwrap_or_else(|| format!("line {number}"));
     let seen = measure(&line).map_err(|seen| fault(id.clone(), seen))?;
@@ -143,7 +143,7 @@ pub fn check_line(text: &str, number: usize) -> Result<(), Vec<Difference>> {
     if differences.is_empty() { Ok(()) } else { Err(differences) }
 }
 
-fn measure(line: &Line) -> Result<Value, String> {
+fn measure(line: &Vector) -> Result<Value, String> {
     let hex = line.phy.as_ref().or(line.bytes.as_ref()).ok_or("neither `phy` nor `bytes`")?;
     let bytes = unhex(hex, FRAME_LEN_MAX)?;
     match line.kind.as_str() {

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::{DecodeContext, FrameKeys, check_file, decode, render};
 use crate::device::from_hex;
-use crate::print::Out;
+use crate::print::Printer;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FrameCommand {
@@ -38,7 +38,7 @@ pub(crate) enum FrameCommand {
     Check { file: PathBuf },
 }
 
-pub(crate) fn run(command: FrameCommand, out: &Out) -> Result<ExitCode, CliError> {
+pub(crate) fn run(command: FrameCommand, out: &Printer) -> Result<ExitCode, CliError> {
     match command {
         FrameCommand::Decode { payload, keys, fcnt, dev_eui } => {
             let dev_eui = dev_eui.map(|text| text.parse::<DevEui>());
@@ -55,8 +55,8 @@ pub(crate) fn run(command: FrameCommand, out: &Out) -> Result<ExitCode, CliError
             for difference in &report.differences {
                 out.line(&difference.to_string())?;
             }
-            let answer = json!({"passed": report.passed, "failed": report.failed});
-            out.done(&report.to_string(), &answer)?;
+            let response = json!({"passed": report.passed, "failed": report.failed});
+            out.done(&report.to_string(), &response)?;
             Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
     }
@@ -66,7 +66,7 @@ fn explain(
     payload: &str,
     keys: &[String],
     context: &DecodeContext,
-    out: &Out,
+    out: &Printer,
 ) -> Result<ExitCode, CliError> {
     use base64::Engine as _;
     let base64 = || base64::engine::general_purpose::STANDARD.decode(payload.trim()).ok();

@@ -44,9 +44,9 @@ pub(super) struct VectorContext {
 
 /// The reason why a line of a test vector file cannot be checked. This error indicates a problem
 /// with the test vector, not with the codec.
-pub(super) type LineFault = String;
+pub(super) type VectorError = String;
 
-fn key(name: &str, text: Option<&String>) -> Result<Key, LineFault> {
+fn key(name: &str, text: Option<&String>) -> Result<Key, VectorError> {
     let text = text.ok_or_else(|| format!("the key `{name}` is missing"))?;
     text.parse().map_err(|error| format!("the key `{name}`: {error}"))
 }
@@ -58,7 +58,7 @@ pub(super) fn frame(
     bytes: &[u8],
     keys: &VectorKeys,
     context: &VectorContext,
-) -> Result<Value, LineFault> {
+) -> Result<Value, VectorError> {
     let new = kind.ends_with("_1_1");
     match Frame::parse(bytes) {
         Err(error) => Ok(json!({"parse_error": true, "reason": error.to_string()})),
@@ -102,7 +102,7 @@ pub(super) fn frame(
     }
 }
 
-fn session_keys(new: bool, keys: &VectorKeys) -> Result<SessionKeys, LineFault> {
+fn session_keys(new: bool, keys: &VectorKeys) -> Result<SessionKeys, VectorError> {
     let app_s_key = key("app_s_key", keys.app_s_key.as_ref())?;
     Ok(if new {
         SessionKeys::V1_1 {
@@ -121,7 +121,7 @@ fn join_accept(
     sealed: &EncryptedJoinAccept<'_>,
     keys: &VectorKeys,
     context: &VectorContext,
-) -> Result<Value, LineFault> {
+) -> Result<Value, VectorError> {
     let text = |error: lorawan::ParseIdError| error.to_string();
     let nwk_key = key("nwk_key", keys.nwk_key.as_ref())?;
     let app_key = key("app_key", keys.app_key.as_ref())?;
@@ -205,7 +205,7 @@ fn data_frame(
     frame: &DataFrame<'_>,
     keys: &SessionKeys,
     context: &VectorContext,
-) -> Result<Value, LineFault> {
+) -> Result<Value, VectorError> {
     let ciphers = SessionCiphers::new(keys);
     let conf_fcnt = u16::try_from(context.conf_f_cnt & 0xFFFF).unwrap_or(0);
     let mic = MicContext { conf_fcnt, tx_dr: context.tx_dr, tx_ch: context.tx_ch };
@@ -271,7 +271,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 /// ignored.
 ///
 /// * `max`: the maximum length of the result, in bytes.
-pub(super) fn unhex(text: &str, max: usize) -> Result<Vec<u8>, LineFault> {
+pub(super) fn unhex(text: &str, max: usize) -> Result<Vec<u8>, VectorError> {
     let mut bytes = Vec::new();
     let mut high = None;
     for character in text.chars().filter(|c| !matches!(c, ' ' | '-' | ':')) {

@@ -4,7 +4,7 @@
 //! The import treats every value as text and evaluates no formulas.
 
 use super::file::FileError;
-use super::values::Kind;
+use super::values::CellType;
 
 /// Longest row of a table, in bytes.
 pub(super) const ROW_BYTES_MAX: usize = 64 << 10;
@@ -15,16 +15,16 @@ pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// One row of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Record {
+pub(super) struct CsvRecord {
     /// Number of the line in the file on which the row begins, counted from 1.
     pub(super) line: usize,
     /// The values of the row, without the quotes around them.
     pub(super) values: Vec<String>,
     /// How a workbook stores each value. Empty for CSV, which has only text.
-    pub(super) kinds: Vec<Kind>,
+    pub(super) kinds: Vec<CellType>,
 }
 
-impl Record {
+impl CsvRecord {
     /// Reports whether all values of the row are blank.
     pub(super) fn is_empty(&self) -> bool {
         self.values.iter().all(|value| value.trim().is_empty())
@@ -32,13 +32,13 @@ impl Record {
 }
 
 /// Reads the rows of a table one after the other.
-pub(super) struct Records<'a> {
+pub(super) struct CsvRecords<'a> {
     rest: &'a str,
     separator: char,
     line: usize,
 }
 
-impl<'a> Records<'a> {
+impl<'a> CsvRecords<'a> {
     pub(super) const fn new(text: &'a str, separator: char) -> Self {
         Self { rest: text, separator, line: 1 }
     }
@@ -47,7 +47,7 @@ impl<'a> Records<'a> {
     /// line break is inside a quoted value.
     ///
     /// * Errors: a quote is never closed, or the row is longer than `ROW_BYTES_MAX` bytes.
-    pub(super) fn next(&mut self) -> Result<Option<Record>, FileError> {
+    pub(super) fn next(&mut self) -> Result<Option<CsvRecord>, FileError> {
         if self.rest.is_empty() {
             return Ok(None);
         }
@@ -94,7 +94,7 @@ impl<'a> Records<'a> {
         }
         values.push(value);
         self.rest = &self.rest[end..];
-        Ok(Some(Record { line, values, kinds: Vec::new() }))
+        Ok(Some(CsvRecord { line, values, kinds: Vec::new() }))
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     fn rows(text: &str, separator: char) -> Vec<(usize, Vec<String>)> {
-        let mut records = Records::new(text, separator);
+        let mut records = CsvRecords::new(text, separator);
         let mut rows = Vec::new();
         while let Some(record) = records.next().unwrap() {
             rows.push((record.line, record.values));
@@ -126,9 +126,9 @@ mod tests {
     #[test]
     fn rows_without_end_are_refused() {
         let long = "x".repeat(ROW_BYTES_MAX + 2);
-        assert!(matches!(Records::new(&long, ',').next(), Err(FileError::LongRow { .. })));
+        assert!(matches!(CsvRecords::new(&long, ',').next(), Err(FileError::LongRow { .. })));
         let many = ",".repeat(VALUES_MAX + 1);
-        assert!(matches!(Records::new(&many, ',').next(), Err(FileError::ManyValues { .. })));
-        assert_eq!(Records::new("a,\"b\nc", ',').next(), Err(FileError::OpenQuote { line: 1 }));
+        assert!(matches!(CsvRecords::new(&many, ',').next(), Err(FileError::ManyValues { .. })));
+        assert_eq!(CsvRecords::new("a,\"b\nc", ',').next(), Err(FileError::OpenQuote { line: 1 }));
     }
 }

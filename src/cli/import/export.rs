@@ -15,7 +15,7 @@ use serde_json::json;
 use super::csv::{SEPARATORS, VALUES_MAX};
 use super::values::needs_text_mark;
 use crate::CliError;
-use crate::print::Out;
+use crate::print::Printer;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ExportArgs {
@@ -37,9 +37,9 @@ pub(crate) struct ExportArgs {
 }
 
 /// The name of a column, and the function that gives its text.
-type Column<T> = (&'static str, fn(&T) -> String);
+type ExportColumn<T> = (&'static str, fn(&T) -> String);
 
-const REGISTRATION: [Column<DeviceToImport>; 9] = [
+const REGISTRATION: [ExportColumn<DeviceToImport>; 9] = [
     ("dev_eui", |one| digits(&one.device.dev_eui)),
     ("join_eui", |one| digits(&text(one.device.join_eui.as_ref()))),
     ("name", |one| text(one.device.name.as_ref())),
@@ -51,7 +51,7 @@ const REGISTRATION: [Column<DeviceToImport>; 9] = [
     ("skip_fcnt_check", |one| text(one.device.skip_fcnt_check)),
 ];
 const KEYS: [&str; 3] = ["app_key", "nwk_key", "lorawan_version"];
-const SESSION: [Column<ImportedSession>; 18] = [
+const SESSION: [ExportColumn<ImportedSession>; 18] = [
     ("dev_addr", |one| digits(&one.dev_addr)),
     ("app_s_key", |one| digits(&one.app_s_key)),
     ("f_nwk_s_int_key", |one| digits(&one.f_nwk_s_int_key)),
@@ -72,7 +72,7 @@ const SESSION: [Column<ImportedSession>; 18] = [
     ("session_abp", |one| text(one.abp)),
 ];
 
-pub(crate) fn run(args: &ExportArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(crate) fn run(args: &ExportArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let file = args.file.as_deref().filter(|path| *path != Path::new("-"));
     let ending = file.and_then(Path::extension).map(|ending| ending.to_ascii_lowercase());
     let is_json = match ending.as_ref().and_then(|ending| ending.to_str()) {

@@ -11,9 +11,9 @@ use node::api::wire::{DeviceToImport, GivenDevice};
 use super::columns::{self, Column};
 pub use super::columns::{ColumnChoice, TwoColumns};
 use super::names::{Field, fold};
-use super::record::Record;
+use super::record::DeviceRecord;
 use super::text::text_of;
-use super::values::{Kind, looks_like_key, number_error, shown};
+use super::values::{CellType, looks_like_key, number_error, shown};
 use super::{json, table, workbook};
 
 /// Longest file that can be imported, in bytes.
@@ -87,7 +87,7 @@ pub struct Row {
 
 /// The content of an import file.
 #[derive(Clone, Debug, Default)]
-pub struct Reading {
+pub struct ParsedFile {
     /// The rows of the file, in the order of the file.
     pub rows: Vec<Row>,
     /// Names of the columns and fields that the import does not use.
@@ -114,7 +114,7 @@ pub struct ReadOptions {
     pub sheet: Option<String>,
 }
 
-impl Reading {
+impl ParsedFile {
     /// Reads the bytes of an import file.
     ///
     /// * Errors: [`FileError`]. An invalid row does not fail the whole file; the row's `device`
@@ -136,7 +136,7 @@ impl Reading {
         if let Some(choice) = reading.unmatched.first() {
             return Err(FileError::NoSuchColumn { name: shown(&choice.name) });
         }
-        reading.find_twins();
+        reading.find_duplicates();
         reading.find_rounded_euis();
         Ok(reading)
     }
@@ -195,14 +195,14 @@ impl Reading {
     /// Builds a device from the values of one row.
     pub(super) fn device<'a>(
         &mut self,
-        values: impl Iterator<Item = (&'a Column, &'a str, Kind)>,
+        values: impl Iterator<Item = (&'a Column, &'a str, CellType)>,
     ) -> Result<DeviceToImport, String> {
-        let mut record = Record::default();
+        let mut record = DeviceRecord::default();
         for (Column { name, field, .. }, text, kind) in values {
             match (field, kind) {
                 (None, _) => self.has_keys = self.has_keys || looks_like_key(text),
                 (Some(Field::Nothing), _) => {}
-                (Some(_), Kind::Error) => {
+                (Some(_), CellType::Error) => {
                     return Err(format!(
                         "{}: the cell shows the error {}",
                         shown(name),
@@ -211,7 +211,7 @@ impl Reading {
                 }
                 // Even a number of the right length is not the digits that were typed: `26011E03`
                 // becomes 26011000. Only a zero is sure.
-                (Some(field), Kind::Number) if field.is_hexadecimal() => {
+                (Some(field), CellType::Number) if field.is_hexadecimal() => {
                     if text != "0" {
                         return Err(number_error(&shown(name), text));
                     }
@@ -241,7 +241,7 @@ impl Reading {
     /// Finds devices that appear in several rows. If a device appears in several identical rows,
     /// only the first row is kept. If a later row describes the same device differently, that row
     /// is marked as an error.
-    fn find_twins(&mut self) {
+    fn find_duplicates(&mut self) {
         let mut seen: BTreeMap<String, usize> = BTreeMap::new();
         let mut dropped = BTreeSet::new();
         for at in 0..self.rows.len() {

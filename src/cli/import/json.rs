@@ -9,9 +9,9 @@ use rest::camel_object;
 use serde_json::{Map, Value};
 
 use super::columns::Column;
-use super::file::{FileError, ROWS_MAX, Reading};
+use super::file::{FileError, ParsedFile, ROWS_MAX};
 use super::names::{Field, fold};
-use super::values::{Kind, digits_of, eui, looks_like_key};
+use super::values::{CellType, digits_of, eui, looks_like_key};
 
 /// Maximum size of the JSON object for one device or one device list, in bytes.
 const OBJECT_BYTES_MAX: usize = 1 << 20;
@@ -20,7 +20,8 @@ const DEPTH_MAX: usize = 32;
 /// The JSON field names that can hold the array of devices in a network server's API response.
 const LISTS: [&str; 5] = ["devices", "result", "end_devices", "endDevices", "data"];
 /// The import ignores these fields, because they are read-only and the server sets them itself.
-const TOLD: [&str; 5] = ["createdAt", "updatedAt", "lastSeenAt", "deviceStatus", "classEnabled"];
+const READ_ONLY: [&str; 5] =
+    ["createdAt", "updatedAt", "lastSeenAt", "deviceStatus", "classEnabled"];
 /// Names of the fields inside the object `device`.
 const REGISTRATION: [&str; 11] = [
     "devEui",
@@ -37,7 +38,7 @@ const REGISTRATION: [&str; 11] = [
 ];
 
 /// Parses every JSON object in the text, and appends each device to the import's list of rows.
-pub(super) fn read(text: &str, reading: &mut Reading) -> Result<(), FileError> {
+pub(super) fn read(text: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
     // Counting takes no memory, unlike a million devices that are then refused.
     let mut count = 0;
     each_object(text, |_, _| {
@@ -79,7 +80,7 @@ fn list_in<'a>(object: &'a str, name: &str) -> Option<(usize, &'a str)> {
     rest.starts_with('[').then(|| (object[..begin].matches('\n').count(), &object[begin..]))
 }
 
-fn one(line: usize, object: &str, reading: &mut Reading) -> Result<(), FileError> {
+fn one(line: usize, object: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
     let parsed = strict_json::parse(object.as_bytes(), OBJECT_BYTES_MAX, DEPTH_MAX);
     let fields = match parsed {
         Ok(Value::Object(fields)) => fields,
@@ -101,9 +102,9 @@ fn one(line: usize, object: &str, reading: &mut Reading) -> Result<(), FileError
 /// Parses a device in the format of Tern's own API. Field names can be in camel case or snake case.
 /// An unknown field outside the `device` object is an error. If a misspelt field were ignored, the
 /// import could silently lose a value such as a frame counter.
-fn own(fields: Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImport, String> {
+fn own(fields: Map<String, Value>, reading: &mut ParsedFile) -> Result<DeviceToImport, String> {
     let mut fields = camel_object(fields).map_err(|error| error.to_string())?;
-    for name in TOLD {
+    for name in READ_ONLY {
         fields.remove(name);
     }
     let mut device = Map::new();
@@ -135,13 +136,16 @@ fn own(fields: Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImpo
 }
 
 /// Parses a device in a format that another network server or a script has exported.
-fn foreign(fields: &Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImport, String> {
+fn foreign(
+    fields: &Map<String, Value>,
+    reading: &mut ParsedFile,
+) -> Result<DeviceToImport, String> {
     let mut leaves = Vec::new();
     for (name, value) in fields {
         collect(&mut vec![name.as_str()], value, &mut leaves);
     }
     let mut columns: Vec<Column> = Vec::new();
-    let mut values: Vec<(String, Kind)> = Vec::new();
+    let mut values: Vec<(String, CellType)> = Vec::new();
     let mut seen = BTreeSet::new();
     for (path, text, kind) in leaves {
         let mut column = Column::of(&path, &reading.options.columns);
@@ -167,7 +171,7 @@ fn foreign(fields: &Map<String, Value>, reading: &mut Reading) -> Result<DeviceT
 fn collect<'a>(
     path: &mut Vec<&'a str>,
     value: &'a Value,
-    leaves: &mut Vec<(Vec<&'a str>, String, Kind)>,
+    leaves: &mut Vec<(Vec<&'a str>, String, CellType)>,
 ) {
     let text = match value {
         Value::Null => return,
@@ -182,7 +186,11 @@ fn collect<'a>(
         Value::String(text) => text.clone(),
         other @ (Value::Bool(_) | Value::Number(_) | Value::Array(_)) => other.to_string(),
     };
-    leaves.push((path.clone(), text, if value.is_number() { Kind::Number } else { Kind::Text }));
+    leaves.push((
+        path.clone(),
+        text,
+        if value.is_number() { CellType::Number } else { CellType::Text },
+    ));
 }
 
 /// Iterates over the top-level JSON objects in a text, yielding each object with its line number.

@@ -34,8 +34,8 @@ use node::api::wire::{DeviceToImport, DevicesImport, ImportAction, ImportReport}
 use serde_json::json;
 
 use super::CliError;
-use super::print::Out;
-use file::{ColumnChoice, FILE_BYTES_MAX, FileError, ReadOptions, Reading, Row};
+use super::print::Printer;
+use file::{ColumnChoice, FILE_BYTES_MAX, FileError, ParsedFile, ReadOptions, Row};
 use placement::Placement;
 use report::{Progress, Report};
 
@@ -43,10 +43,10 @@ use report::{Progress, Report};
 const TRIES_MAX: usize = 5;
 /// Maximum number of devices in one request. A request of this size keeps the server busy for a few
 /// milliseconds.
-const PIECE_DEVICES: usize = 128;
+const BATCH_DEVICES: usize = 128;
 /// Maximum size of one import request, in bytes. This value is lower than the server's request size
 /// limit.
-const PIECE_BYTES: usize = 768 << 10;
+const BATCH_BYTES: usize = 768 << 10;
 /// URL path of the request that imports many devices.
 const PATH: &str = "/api/v1/devices/import-many";
 
@@ -91,12 +91,12 @@ pub(super) struct ImportArgs {
     reverse_euis: bool,
 }
 
-pub(super) fn run(args: &ImportArgs, client: &Client, out: &Out) -> Result<(), CliError> {
+pub(super) fn run(args: &ImportArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let error = |why: String| CliError::File { path: args.file.clone(), why };
     let bytes = bytes_of(&args.file).map_err(error)?;
     let (reverse_euis, sheet) = (args.reverse_euis, args.sheet.clone());
     let options = ReadOptions { reverse_euis, columns: args.columns.clone(), sheet };
-    let mut reading = Reading::of(&bytes, options).map_err(|why| error(why.to_string()))?;
+    let mut reading = ParsedFile::of(&bytes, options).map_err(|why| error(why.to_string()))?;
     drop(bytes);
     let placement = Placement::find(client, args, &mut reading)?;
     let mut body = DevicesImport {
@@ -115,8 +115,8 @@ pub(super) fn run(args: &ImportArgs, client: &Client, out: &Out) -> Result<(), C
         check(client, &mut body, &rows, &mut report)?;
     } else {
         // The server cannot check devices before their application and profile exist.
-        for piece in pieces(&rows) {
-            report.add(&piece, placement.predict(&rows, &piece));
+        for batch in batches(&rows) {
+            report.add(&batch, placement.predict(&rows, &batch));
         }
         if goes_on(&report) && !report.wanted().is_empty() {
             placement.make(client)?;
@@ -149,9 +149,9 @@ fn check(
     report: &mut Report,
 ) -> Result<(), CliError> {
     let mut progress = Progress::new("checked", rows.len());
-    for piece in pieces(rows) {
-        report.add(&piece, ask(client, body, rows, &piece)?.devices);
-        progress.at(piece.last().copied().unwrap_or_default() + 1);
+    for batch in batches(rows) {
+        report.add(&batch, send_batch(client, body, rows, &batch)?.devices);
+        progress.at(batch.last().copied().unwrap_or_default() + 1);
     }
     Ok(())
 }
@@ -169,18 +169,18 @@ fn write(
     let mut progress = Progress::new("written", wanted.len());
     let mut written = 0;
     report.written(written);
-    for piece in pieces_of(rows, wanted.iter().copied()) {
-        let done = ask(client, body, rows, &piece).map_err(|why| {
+    for batch in batches_of(rows, wanted.iter().copied()) {
+        let done = send_batch(client, body, rows, &batch).map_err(|why| {
             format!(
                 "{written} of {} devices are written, those before line {}: {why}. Run the same \
                  command again: it goes on with the others",
                 wanted.len(),
-                rows[piece[0]].line
+                rows[batch[0]].line
             )
         })?;
         written += done.devices.iter().filter(|verdict| is_written(verdict.action)).count();
         // A device that has joined since the dry run keeps more than that had said.
-        report.add_written(&piece, done.devices);
+        report.add_written(&batch, done.devices);
         report.written(written);
         progress.at(written);
     }
@@ -189,51 +189,51 @@ fn write(
 
 /// Sends one batch of devices to the server. The batch is given as a list of indices into the
 /// import file's rows.
-fn ask(
+fn send_batch(
     client: &Client,
     body: &mut DevicesImport,
     rows: &[Row],
-    piece: &[usize],
+    batch: &[usize],
 ) -> Result<ImportReport, CliError> {
-    let devices = piece.iter().filter_map(|at| rows[*at].device.as_ref().ok());
+    let devices = batch.iter().filter_map(|at| rows[*at].device.as_ref().ok());
     body.devices = devices.cloned().collect();
     let body = json!(body);
-    let mut answer = client.post(PATH, &body);
+    let mut response = client.post(PATH, &body);
     for _ in 1..TRIES_MAX {
-        let Err(CliError::Refused { status: 409, .. }) = answer else { break };
-        answer = client.post(PATH, &body);
+        let Err(CliError::Refused { status: 409, .. }) = response else { break };
+        response = client.post(PATH, &body);
     }
     // A server that does not know `replaceSession` would replace sessions unasked.
-    if let Err(CliError::Refused { status, message }) = &answer
+    if let Err(CliError::Refused { status, message }) = &response
         && (matches!(status, 404 | 405) || message.contains("`replace"))
     {
         let text = "the server is older than this command: upgrade it first";
         return Err(CliError::Usage(text.into()));
     }
-    let answer = answer?;
-    serde_json::from_value(answer).map_err(|error| CliError::Usage(error.to_string()))
+    let response = response?;
+    serde_json::from_value(response).map_err(|error| CliError::Usage(error.to_string()))
 }
 
 /// Splits the valid rows into batches, each of which fits in one request.
-fn pieces(rows: &[Row]) -> Vec<Vec<usize>> {
-    pieces_of(rows, (0..rows.len()).filter(|at| rows[*at].device.is_ok()))
+fn batches(rows: &[Row]) -> Vec<Vec<usize>> {
+    batches_of(rows, (0..rows.len()).filter(|at| rows[*at].device.is_ok()))
 }
 
-fn pieces_of(rows: &[Row], wanted: impl Iterator<Item = usize>) -> Vec<Vec<usize>> {
-    let mut pieces: Vec<Vec<usize>> = Vec::new();
+fn batches_of(rows: &[Row], wanted: impl Iterator<Item = usize>) -> Vec<Vec<usize>> {
+    let mut batches: Vec<Vec<usize>> = Vec::new();
     let mut bytes = 0;
     for at in wanted {
         let size = rows[at].device.as_ref().map_or(0, size_of_device);
         bytes += size;
-        match pieces.last_mut() {
-            Some(piece) if piece.len() < PIECE_DEVICES && bytes <= PIECE_BYTES => piece.push(at),
+        match batches.last_mut() {
+            Some(batch) if batch.len() < BATCH_DEVICES && bytes <= BATCH_BYTES => batch.push(at),
             _ => {
-                pieces.push(vec![at]);
+                batches.push(vec![at]);
                 bytes = size;
             }
         }
     }
-    pieces
+    batches
 }
 
 /// Estimates the maximum number of bytes that one device's JSON adds to a request.

@@ -10,7 +10,7 @@ use node::api::frequency_plan;
 use node::api::wire::{DeviceToImport, DeviceVerdict, ImportAction};
 
 use super::ImportArgs;
-use super::file::{Reading, Row};
+use super::file::{ParsedFile, Row};
 use super::values::shown;
 use crate::CliError;
 use crate::network::id;
@@ -32,7 +32,7 @@ impl Placement {
     pub(super) fn find(
         client: &Client,
         args: &ImportArgs,
-        reading: &mut Reading,
+        reading: &mut ParsedFile,
     ) -> Result<Self, CliError> {
         let mut missing = Vec::new();
         let mut choose = |parent: Parent, given: Option<&String>| {
@@ -64,7 +64,7 @@ impl Placement {
     }
 
     /// Returns the results that a new server will give for some rows. It has no devices yet.
-    pub(super) fn predict(&self, rows: &[Row], piece: &[usize]) -> Vec<DeviceVerdict> {
+    pub(super) fn predict(&self, rows: &[Row], batch: &[usize]) -> Vec<DeviceVerdict> {
         let verdict = |one: &DeviceToImport| {
             let plan = one.region.as_ref().zip(self.region.as_ref());
             let error = plan.and_then(|(plan, ours)| frequency_plan::check(plan, ours, None).err());
@@ -76,7 +76,7 @@ impl Placement {
                 ..DeviceVerdict::default()
             }
         };
-        piece.iter().filter_map(|at| rows[*at].device.as_ref().ok()).map(verdict).collect()
+        batch.iter().filter_map(|at| rows[*at].device.as_ref().ok()).map(verdict).collect()
     }
 }
 
@@ -85,7 +85,7 @@ fn choose(
     client: &Client,
     parent: Parent,
     given: Option<&String>,
-    reading: &mut Reading,
+    reading: &mut ParsedFile,
 ) -> Result<(String, bool), CliError> {
     let here = parent.list(client)?;
     let mut named: BTreeSet<String> =
@@ -119,7 +119,7 @@ fn choose(
 }
 
 /// Returns each device's name of its application or its profile.
-fn names(reading: &mut Reading, parent: Parent) -> impl Iterator<Item = &mut Option<String>> {
+fn names(reading: &mut ParsedFile, parent: Parent) -> impl Iterator<Item = &mut Option<String>> {
     let devices = reading.rows.iter_mut().filter_map(|row| row.device.as_mut().ok());
     devices.map(move |one| match parent {
         Parent::Application => &mut one.device.application_id,

@@ -7,7 +7,7 @@ use super::values::{address, digits_of, eui, flag, key, number, shown};
 
 /// The values that an import file contains for one device.
 #[derive(Clone, Default)]
-pub(super) struct Record {
+pub(super) struct DeviceRecord {
     device: DeviceToImport,
     app_key: Option<String>,
     nwk_key: Option<String>,
@@ -16,7 +16,7 @@ pub(super) struct Record {
     has_address: bool,
 }
 
-impl Record {
+impl DeviceRecord {
     /// Parses one CSV cell or JSON value, and stores it in the given field of the device.
     ///
     /// * `name`: the column or field name as written in the file, for use in error messages.

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use node::api::wire::{DeviceVerdict, ImportAction};
 use serde_json::{Value, json};
 
-use super::file::Reading;
+use super::file::ParsedFile;
 use super::is_written;
 use crate::CliError;
-use crate::print::{Out, clean};
+use crate::print::{Printer, clean};
 
 /// Maximum number of rows that the text output lists for each kind of result. The output with
 /// `--json` contains all rows.
@@ -32,14 +32,14 @@ const KEYLESS: &str = "no key is given, so it could neither join nor send. If th
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
 /// One row of the import file, together with the server's result for that row.
-struct Line {
+struct RowResult {
     line: usize,
     verdict: DeviceVerdict,
 }
 
 /// The results for all rows of an import file.
 pub(super) struct Report {
-    lines: Vec<Line>,
+    lines: Vec<RowResult>,
     left_out: Vec<String>,
     notes: Vec<String>,
     /// Number of devices that the command has imported, or `None` if the import stopped after the
@@ -51,7 +51,7 @@ pub(super) struct Report {
 
 impl Report {
     /// Creates the initial report from the parsed file, before any rows are sent to the server.
-    pub(super) fn of(reading: &mut Reading, allow_keyless: bool) -> Self {
+    pub(super) fn of(reading: &mut ParsedFile, allow_keyless: bool) -> Self {
         let lines = reading.rows.iter().map(|row| {
             let verdict = match &row.device {
                 Ok(device) => {
@@ -64,7 +64,7 @@ impl Report {
                     ..DeviceVerdict::default()
                 },
             };
-            Line { line: row.line, verdict }
+            RowResult { line: row.line, verdict }
         });
         Self {
             lines: lines.collect(),
@@ -75,10 +75,10 @@ impl Report {
         }
     }
 
-    /// Records the server's results for one batch of devices. `piece` contains the row index of
+    /// Records the server's results for one batch of devices. `batch` contains the row index of
     /// each device in the batch.
-    pub(super) fn add(&mut self, piece: &[usize], verdicts: Vec<DeviceVerdict>) {
-        for (at, mut verdict) in piece.iter().zip(verdicts) {
+    pub(super) fn add(&mut self, batch: &[usize], verdicts: Vec<DeviceVerdict>) {
+        for (at, mut verdict) in batch.iter().zip(verdicts) {
             for (missing, option) in MISSING {
                 if verdict.error.contains(missing) {
                     verdict.error = format!("{missing} it belongs to: {option} NAME");
@@ -97,8 +97,8 @@ impl Report {
     }
 
     /// Replaces the results of the dry run for one batch with what the server has done.
-    pub(super) fn add_written(&mut self, piece: &[usize], verdicts: Vec<DeviceVerdict>) {
-        for (at, verdict) in piece.iter().zip(verdicts) {
+    pub(super) fn add_written(&mut self, batch: &[usize], verdicts: Vec<DeviceVerdict>) {
+        for (at, verdict) in batch.iter().zip(verdicts) {
             self.lines[*at].verdict = verdict;
         }
     }
@@ -129,7 +129,7 @@ impl Report {
     }
 
     /// Prints the report as text or as JSON.
-    pub(super) fn show(&self, out: &Out) -> Result<(), CliError> {
+    pub(super) fn show(&self, out: &Printer) -> Result<(), CliError> {
         if out.json {
             return out.line(&self.json().to_string());
         }
@@ -150,7 +150,7 @@ impl Report {
 
     /// Prints each distinct note from the server once, together with the number of devices it
     /// applies to.
-    fn show_notes(&self, out: &Out) -> Result<(), CliError> {
+    fn show_notes(&self, out: &Printer) -> Result<(), CliError> {
         let mut notes: BTreeMap<&str, usize> = BTreeMap::new();
         for note in self.lines.iter().flat_map(|line| &line.verdict.notes) {
             *notes.entry(note).or_default() += 1;
@@ -163,12 +163,12 @@ impl Report {
 
     fn show_lines(
         &self,
-        out: &Out,
+        out: &Printer,
         wanted: impl Fn(&DeviceVerdict) -> bool,
         text: impl Fn(&DeviceVerdict) -> String,
     ) -> Result<(), CliError> {
         let lines = self.lines.iter().filter(|line| wanted(&line.verdict));
-        for Line { line, verdict } in lines.clone().take(SHOWN_MAX) {
+        for RowResult { line, verdict } in lines.clone().take(SHOWN_MAX) {
             let eui = if verdict.dev_eui.is_empty() { "-" } else { &verdict.dev_eui };
             out.line(&format!("line {line}  {}  {}", clean(eui), text(verdict)))?;
         }
@@ -206,7 +206,7 @@ impl Report {
         let count = |action| self.count(action);
         let here = count(ImportAction::Unchanged) + count(ImportAction::Kept);
         let failed = self.written.map_or(self.refused(), |n| self.lines.len() - n - here);
-        let rows = self.lines.iter().map(|Line { line, verdict }| {
+        let rows = self.lines.iter().map(|RowResult { line, verdict }| {
             let mut row = json!(verdict);
             row["line"] = json!(line);
             row

@@ -1,8 +1,8 @@
 //! Turns the rows of a table, from a CSV file or a workbook, into devices.
 
 use super::columns::{Column, ColumnChoice, Match};
-use super::csv::{Record, Records, SEPARATORS};
-use super::file::{FileError, ROWS_MAX, Reading};
+use super::csv::{CsvRecord, CsvRecords, SEPARATORS};
+use super::file::{FileError, ParsedFile, ROWS_MAX};
 use super::names::Field;
 use super::values::{shown, without_text_mark};
 
@@ -18,7 +18,7 @@ pub(super) struct Header {
 
 impl Header {
     /// Returns the row that is most like a header: a title can mention the DevEUI, too.
-    pub(super) fn among(rows: &[Record], choices: &[ColumnChoice]) -> Option<Self> {
+    pub(super) fn among(rows: &[CsvRecord], choices: &[ColumnChoice]) -> Option<Self> {
         let headers = rows.iter().map(|row| {
             let columns = row.values.iter().map(|name| Column::of(&[name.trim()], choices));
             Self { line: row.line, columns: columns.collect() }
@@ -37,7 +37,7 @@ impl Header {
     }
 
     /// Prepares the reading of the rows below the header.
-    pub(super) fn begin(&mut self, reading: &mut Reading) -> Result<(), FileError> {
+    pub(super) fn begin(&mut self, reading: &mut ParsedFile) -> Result<(), FileError> {
         let line = self.line;
         reading.settle(&mut self.columns).map_err(|two| FileError::TwoColumns { line, two })?;
         for column in &self.columns {
@@ -49,7 +49,7 @@ impl Header {
     }
 
     /// Adds the device of one row. Skips empty rows, and the header where a long list repeats it.
-    pub(super) fn add(&self, row: &Record, reading: &mut Reading) -> Result<(), FileError> {
+    pub(super) fn add(&self, row: &CsvRecord, reading: &mut ParsedFile) -> Result<(), FileError> {
         let names = self.columns.iter().map(|column| column.name.as_str());
         if row.is_empty() || names.eq(row.values.iter().map(|value| value.trim())) {
             return Ok(());
@@ -70,10 +70,10 @@ impl Header {
 }
 
 /// Reads a CSV file, whichever separator it has.
-pub(super) fn read_csv(text: &str, reading: &mut Reading) -> Result<(), FileError> {
+pub(super) fn read_csv(text: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
     let (mut header, separator) = find_header(text, &reading.options.columns)?;
     let rows = || {
-        let mut records = Records::new(text, separator);
+        let mut records = CsvRecords::new(text, separator);
         core::iter::from_fn(move || records.next().transpose())
     };
     let line = header.line;
@@ -91,7 +91,7 @@ pub(super) fn read_csv(text: &str, reading: &mut Reading) -> Result<(), FileErro
 fn find_header(text: &str, choices: &[ColumnChoice]) -> Result<(Header, char), FileError> {
     let (mut found, mut failed) = (Vec::new(), None);
     for separator in SEPARATORS {
-        let mut records = Records::new(text, separator);
+        let mut records = CsvRecords::new(text, separator);
         let mut top = Vec::new();
         while top.len() < TITLE_ROWS_MAX {
             match records.next() {

@@ -5,18 +5,18 @@ use node::api::wire::{DeviceKeys, DeviceToImport, ImportedSession};
 use serde_json::json;
 
 use super::export;
-use super::file::{FileError, ROWS_MAX, ReadOptions, Reading};
+use super::file::{FileError, ParsedFile, ROWS_MAX, ReadOptions};
 
 const EUI: &str = "70b3d57ed0001234";
 const KEY: &str = "00112233445566778899aabbccddeeff";
 
-fn read(text: impl AsRef<[u8]>) -> Reading {
-    Reading::of(text.as_ref(), ReadOptions::default()).unwrap()
+fn read(text: impl AsRef<[u8]>) -> ParsedFile {
+    ParsedFile::of(text.as_ref(), ReadOptions::default()).unwrap()
 }
 
-fn read_with(text: impl AsRef<[u8]>, columns: &[&str]) -> Result<Reading, FileError> {
+fn read_with(text: impl AsRef<[u8]>, columns: &[&str]) -> Result<ParsedFile, FileError> {
     let columns = columns.iter().map(|choice| choice.parse().unwrap()).collect();
-    Reading::of(text.as_ref(), ReadOptions { columns, ..ReadOptions::default() })
+    ParsedFile::of(text.as_ref(), ReadOptions { columns, ..ReadOptions::default() })
 }
 
 /// Returns why a file, or else its first row, is refused.
@@ -27,7 +27,7 @@ fn refusal(text: impl AsRef<[u8]>, columns: &[&str]) -> String {
     }
 }
 
-fn first(reading: &Reading) -> &DeviceToImport {
+fn first(reading: &ParsedFile) -> &DeviceToImport {
     reading.rows[0].device.as_ref().unwrap()
 }
 
@@ -219,7 +219,7 @@ fn a_misspelt_counter_of_an_activation_is_not_lost() {
 fn hostile_files_are_refused_or_stay_text() {
     let formula = only(format!("dev_eui,name\n{EUI},=cmd|' /C calc'!A0\n"));
     assert_eq!(formula.1.as_deref(), Some("=cmd|' /C calc'!A0"));
-    let error = |bytes: &[u8]| Reading::of(bytes, ReadOptions::default()).unwrap_err();
+    let error = |bytes: &[u8]| ParsedFile::of(bytes, ReadOptions::default()).unwrap_err();
     let long = [b"dev_eui,name\n".to_vec(), vec![b'x'; 1 << 20]].concat();
     assert!(matches!(error(&long), FileError::LongRow { line: 2, .. }));
     let quote = [b"dev_eui,name\n1,\"".to_vec(), vec![b'\n'; 1 << 20]].concat();
@@ -296,7 +296,7 @@ fn an_eui_that_was_a_number_is_not_taken_on_trust() {
 #[test]
 fn too_many_devices_are_refused_by_their_count() {
     let file = format!("dev_eui\n{}", "1\n".repeat(ROWS_MAX + 1));
-    let mut reading = Reading::default();
+    let mut reading = ParsedFile::default();
     assert_eq!(super::table::read_csv(&file, &mut reading), Err(FileError::ManyRows));
     assert!(reading.rows.is_empty(), "no memory was spent on them");
 }
@@ -322,7 +322,7 @@ fn an_export_is_read_as_it_was_and_holds_no_formula() {
         let reading = read(&file);
         assert_eq!(first(&reading), &one, "{file}");
         assert!(reading.left_out.is_empty() && reading.notes.is_empty(), "{reading:?}");
-        let mut records = super::csv::Records::new(&file, ',');
+        let mut records = super::csv::CsvRecords::new(&file, ',');
         while let Some(row) = records.next().unwrap() {
             assert!(
                 !row.values.iter().any(|cell| cell.starts_with(['=', '+', '-', '@'])),

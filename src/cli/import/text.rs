@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use node::reading::{self, TextError};
 
-use super::file::{FileError, Reading};
+use super::file::{FileError, ParsedFile};
 use super::values::shown;
 
 /// A longer run of bytes beyond ASCII is a word of another script, not a few accented letters.
@@ -14,7 +14,7 @@ const ACCENTS_MAX: usize = 3;
 /// Europe and America. A file does not name its code page, so the user is shown a sample.
 pub(super) fn text_of<'a>(
     bytes: &'a [u8],
-    reading: &mut Reading,
+    reading: &mut ParsedFile,
 ) -> Result<Cow<'a, str>, FileError> {
     let text = match reading::text(bytes) {
         Err(error @ TextError::Encoding(_)) => {

@@ -42,7 +42,7 @@ const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
 
 /// How a workbook or a JSON file stores a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum CellType {
     #[default]
     Text,
     /// A number or a date.

@@ -8,10 +8,10 @@ use std::io::{self, Cursor, Read};
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 use zip::ZipArchive;
 
-use super::csv::{ROW_BYTES_MAX, Record, VALUES_MAX};
-use super::file::{FILE_BYTES_MAX, FileError, Reading};
+use super::csv::{CsvRecord, ROW_BYTES_MAX, VALUES_MAX};
+use super::file::{FILE_BYTES_MAX, FileError, ParsedFile};
 use super::table::{Header, TITLE_ROWS_MAX};
-use super::values::{Kind, shown};
+use super::values::{CellType, shown};
 
 /// Maximum number of files in the archive, and so of sheets.
 const PARTS_MAX: usize = 1_000;
@@ -27,7 +27,7 @@ const SHEETS_MAX: usize = 64;
 type Workbook<'a> = Xlsx<Cursor<&'a [u8]>>;
 
 /// Reads the one sheet that has a column of DevEUIs, or the sheet that the user has named.
-pub(super) fn read(bytes: &[u8], reading: &mut Reading) -> Result<(), FileError> {
+pub(super) fn read(bytes: &[u8], reading: &mut ParsedFile) -> Result<(), FileError> {
     measure(bytes, FILE_BYTES_MAX)?;
     let mut book = Workbook::new(Cursor::new(bytes)).map_err(damaged)?;
     let mut budget = FILE_BYTES_MAX;
@@ -75,8 +75,8 @@ fn measure_styles(part: impl Read) -> Result<u64, FileError> {
     part.read_to_end(&mut xml).map_err(damaged)?;
     let count = xml.windows(3).filter(|three| matches!(three, [b'<' | b':', b'x', b'f'])).count();
     let has_long_value = |quote: u8| {
-        let pieces = || xml.split(move |byte| *byte == quote);
-        let mut pairs = pieces().zip(pieces().skip(1));
+        let batches = || xml.split(move |byte| *byte == quote);
+        let mut pairs = batches().zip(batches().skip(1));
         pairs.any(|(name, value)| value.len() > STYLE_TEXT_MAX && name.trim_ascii().ends_with(b"="))
     };
     if part.limit() == 0 || count > STYLES_MAX || has_long_value(b'"') || has_long_value(b'\'') {
@@ -87,7 +87,7 @@ fn measure_styles(part: impl Read) -> Result<u64, FileError> {
 
 fn find_sheet(
     book: &mut Workbook<'_>,
-    reading: &mut Reading,
+    reading: &mut ParsedFile,
     budget: &mut usize,
 ) -> Result<(String, Header), FileError> {
     let mut sheets = book.sheets_metadata().to_vec();
@@ -137,10 +137,10 @@ fn each_row(
     book: &mut Workbook<'_>,
     sheet: &str,
     budget: &mut usize,
-    mut visit: impl FnMut(Record) -> Result<bool, FileError>,
+    mut visit: impl FnMut(CsvRecord) -> Result<bool, FileError>,
 ) -> Result<(), FileError> {
     let mut cells = book.worksheet_cells_reader(sheet).map_err(damaged)?;
-    let (mut row, mut row_bytes) = (Record::default(), 0);
+    let (mut row, mut row_bytes) = (CsvRecord::default(), 0);
     while let Some(cell) = cells.next_cell().map_err(damaged)? {
         let (above, column) = cell.get_position();
         let [above, column] = [above, column].map(|at| usize::try_from(at).unwrap_or(usize::MAX));
@@ -157,7 +157,7 @@ fn each_row(
             return Err(damaged("its cells are out of order"));
         }
         if line > row.line {
-            let full = core::mem::replace(&mut row, Record { line, ..Record::default() });
+            let full = core::mem::replace(&mut row, CsvRecord { line, ..CsvRecord::default() });
             row_bytes = 0;
             if !full.is_empty() && !visit(full)? {
                 return Ok(());
@@ -171,7 +171,7 @@ fn each_row(
             return Err(FileError::ManyValues { line, values_max: VALUES_MAX });
         }
         row.values.resize(column, String::new());
-        row.kinds.resize(column, Kind::Text);
+        row.kinds.resize(column, CellType::Text);
         row.values.push(text);
         row.kinds.push(kind);
     }
@@ -181,18 +181,18 @@ fn each_row(
     Ok(())
 }
 
-fn value_of(cell: &DataRef<'_>) -> (String, Kind) {
+fn value_of(cell: &DataRef<'_>) -> (String, CellType) {
     match cell {
-        DataRef::Empty => (String::new(), Kind::Text),
-        DataRef::SharedString(text) => ((*text).to_owned(), Kind::Text),
-        DataRef::String(text) => (text.clone(), Kind::Text),
-        DataRef::Bool(yes) => (yes.to_string(), Kind::Text),
-        DataRef::Int(number) => (number.to_string(), Kind::Number),
-        DataRef::Float(number) => (number.to_string(), Kind::Number),
-        DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (text.clone(), Kind::Number),
+        DataRef::Empty => (String::new(), CellType::Text),
+        DataRef::SharedString(text) => ((*text).to_owned(), CellType::Text),
+        DataRef::String(text) => (text.clone(), CellType::Text),
+        DataRef::Bool(yes) => (yes.to_string(), CellType::Text),
+        DataRef::Int(number) => (number.to_string(), CellType::Number),
+        DataRef::Float(number) => (number.to_string(), CellType::Number),
+        DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (text.clone(), CellType::Number),
         // Excel's calendar ends with the year 9999.
         DataRef::DateTime(time) if !(0.0..2_958_466.0).contains(&time.as_f64()) => {
-            (time.as_f64().to_string(), Kind::Number)
+            (time.as_f64().to_string(), CellType::Number)
         }
         DataRef::DateTime(time) => {
             let text = match time.to_ymd_hms_milli() {
@@ -202,8 +202,8 @@ fn value_of(cell: &DataRef<'_>) -> (String, Kind) {
                     format!("{year}-{month:02}-{day:02} {h:02}:{m:02}:{s:02}")
                 }
             };
-            (text, Kind::Number)
+            (text, CellType::Number)
         }
-        DataRef::Error(error) => (error.to_string(), Kind::Error),
+        DataRef::Error(error) => (error.to_string(), CellType::Error),
     }
 }

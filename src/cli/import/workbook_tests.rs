@@ -4,7 +4,7 @@ use std::io::{Cursor, Write};
 
 use zip::write::SimpleFileOptions;
 
-use super::file::{FileError, ReadOptions, Reading};
+use super::file::{FileError, ParsedFile, ReadOptions};
 use super::workbook::measure;
 
 const EUI: &str = "70b3d57ed0001234";
@@ -50,8 +50,8 @@ fn workbook(sheets: &[(&str, &[String])], more: &[(&str, &str)]) -> Vec<u8> {
     archive(&parts)
 }
 
-fn read(bytes: &[u8]) -> Result<Reading, FileError> {
-    Reading::of(bytes, ReadOptions::default())
+fn read(bytes: &[u8]) -> Result<ParsedFile, FileError> {
+    ParsedFile::of(bytes, ReadOptions::default())
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn of_two_sheets_with_devices_the_user_chooses() {
     let book = workbook(&[("May", &rows("70b3d57ed0000001")), ("June", &rows(EUI))], &[]);
     assert!(read(&book).unwrap_err().to_string().ends_with("--sheet NAME: `May`, `June`"));
     let june = ReadOptions { sheet: Some("june".into()), ..ReadOptions::default() };
-    let reading = Reading::of(&book, june).unwrap();
+    let reading = ParsedFile::of(&book, june).unwrap();
     assert_eq!(reading.rows[0].device.as_ref().unwrap().device.dev_eui, EUI);
 }
 

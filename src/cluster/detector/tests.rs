@@ -9,19 +9,19 @@ fn at(millis: u64) -> Instant {
     Instant::from_millis(millis)
 }
 
-fn detector(members: RaftId) -> Detector {
-    let mut detector = Detector::new(1, TICK, [7; 32]);
+fn detector(members: RaftId) -> FailureDetector {
+    let mut detector = FailureDetector::new(1, TICK, [7; 32]);
     detector.set_members(at(0), &(1..=members).collect());
     detector
 }
 
-fn drain(detector: &mut Detector) -> Vec<Effect> {
+fn drain(detector: &mut FailureDetector) -> Vec<Effect> {
     std::iter::from_fn(|| detector.poll_effect()).collect()
 }
 
 /// Runs the detector until the time `until`. Returns the detector's outputs, each paired with the
 /// time in milliseconds at which it was produced.
-fn run(detector: &mut Detector, until: Instant) -> Vec<(u64, Effect)> {
+fn run(detector: &mut FailureDetector, until: Instant) -> Vec<(u64, Effect)> {
     let mut seen = Vec::new();
     while let Some((due, _)) = detector.poll_timeout().filter(|(due, _)| *due <= until) {
         detector.handle_timeout(due);
@@ -49,8 +49,8 @@ fn a_silence_goes_from_ping_to_down_in_one_tick_time() {
             (10_000, ping),
         ]
     );
-    assert_eq!(detector.life(2), Some(Life::Down));
-    detector.handle_heard(at(10_500), 2);
+    assert_eq!(detector.state(2), Some(PeerState::Down));
+    detector.handle_received(at(10_500), 2);
     assert_eq!(drain(&mut detector), [Effect::Up { node }]);
     assert_eq!(detector.alive(), [2].into());
 }
@@ -61,7 +61,7 @@ fn two_others_are_asked_and_their_word_counts() {
     let mut asked = Vec::new();
     for now in (0..60_000).step_by(250).map(at) {
         for from in [2, 3, 4] {
-            detector.handle_heard(now, from);
+            detector.handle_received(now, from);
         }
         if detector.poll_timeout().is_some_and(|(due, _)| due <= now) {
             detector.handle_timeout(now);
@@ -71,14 +71,14 @@ fn two_others_are_asked_and_their_word_counts() {
                 Effect::ProbeVia { via, target } => {
                     assert_eq!(target, 5);
                     asked.push(via);
-                    detector.handle_probe_answer(now, target, via, true);
+                    detector.handle_probe_response(now, target, via, true);
                 }
                 Effect::Down { .. } => panic!("others hear it"),
                 Effect::Ping { .. } | Effect::Suspected { .. } | Effect::Up { .. } => {}
             }
         }
     }
-    assert_eq!(detector.life(5), Some(Life::Alive));
+    assert_eq!(detector.state(5), Some(PeerState::Alive));
     assert!(asked.len() > 60, "the questions go on while it does not speak to us");
     assert!([2, 3, 4].iter().all(|via| asked.contains(via)), "and turn to all in time");
     assert!(asked.chunks(2).all(|pair| pair[0] != pair[1]));
@@ -88,17 +88,20 @@ fn two_others_are_asked_and_their_word_counts() {
 fn a_no_of_another_is_no_sign() {
     let mut detector = detector(3);
     for millis in (0..11_000).step_by(500) {
-        detector.handle_probe_answer(at(millis), 3, 2, false);
+        detector.handle_probe_response(at(millis), 3, 2, false);
         detector.handle_timeout(at(millis));
     }
-    assert_eq!((detector.life(2), detector.life(3)), (Some(Life::Alive), Some(Life::Down)));
+    assert_eq!(
+        (detector.state(2), detector.state(3)),
+        (Some(PeerState::Alive), Some(PeerState::Down))
+    );
 }
 
 #[test]
 fn a_lost_connection_is_suspected_at_once_and_down_no_sooner() {
     let mut detector = detector(3);
-    detector.handle_heard(at(1_000), 2);
-    detector.handle_heard(at(1_000), 3);
+    detector.handle_received(at(1_000), 2);
+    detector.handle_received(at(1_000), 3);
     detector.handle_lost(at(1_200), 2);
     let probe = Effect::ProbeVia { via: 3, target: 2 };
     let (suspected, ping) = (Effect::Suspected { node: 2 }, Effect::Ping { to: 2 });
@@ -123,9 +126,9 @@ fn who_slept_itself_accuses_nobody() {
 fn only_members_are_watched() {
     let mut detector = detector(3);
     detector.set_members(at(100), &[1, 2].into());
-    detector.handle_heard(at(200), 3);
+    detector.handle_received(at(200), 3);
     detector.handle_lost(at(200), 9);
-    assert_eq!((detector.life(1), detector.life(3)), (None, None));
+    assert_eq!((detector.state(1), detector.state(3)), (None, None));
     let seen = run(&mut detector, at(20_000));
     assert!(!seen.is_empty() && drain(&mut detector).is_empty());
     let of_two = |(_, e): &(u64, Effect)| match *e {
@@ -153,7 +156,7 @@ enum Packet {
 /// simulated nodes exchange only failure detection messages: pings, requests for indirect pings,
 /// and the responses.
 struct Mesh {
-    nodes: BTreeMap<RaftId, Detector>,
+    nodes: BTreeMap<RaftId, FailureDetector>,
     flying: BTreeMap<(Instant, u64), (RaftId, RaftId, Packet)>,
     rng: ChaCha12Rng,
     sent: u64,
@@ -170,7 +173,7 @@ impl Mesh {
     fn new(count: RaftId, seed: u8) -> Self {
         let members: BTreeSet<_> = (1..=count).collect();
         let node = |id: &RaftId| {
-            let mut detector = Detector::new(*id, TICK, [seed ^ id.to_le_bytes()[0]; 32]);
+            let mut detector = FailureDetector::new(*id, TICK, [seed ^ id.to_le_bytes()[0]; 32]);
             detector.set_members(at(0), &members);
             (*id, detector)
         };
@@ -195,7 +198,7 @@ impl Mesh {
     }
 
     fn drain(&mut self, now: Instant, id: RaftId) {
-        while let Some(effect) = self.nodes.get_mut(&id).and_then(Detector::poll_effect) {
+        while let Some(effect) = self.nodes.get_mut(&id).and_then(FailureDetector::poll_effect) {
             match effect {
                 Effect::Ping { to } => self.send(now, id, to, Packet::Ping(None)),
                 Effect::ProbeVia { via, target } => self.send(now, id, via, Packet::Ask(target)),
@@ -210,13 +213,13 @@ impl Mesh {
         let Some(node) = self.nodes.get_mut(&to).filter(|_| !self.dead.contains(&to)) else {
             return;
         };
-        node.handle_heard(now, from);
+        node.handle_received(now, from);
         match packet {
             Packet::Ping(on_behalf) => self.send(now, to, from, Packet::Pong(on_behalf)),
             Packet::Pong(Some(asker)) => self.send(now, to, asker, Packet::Heard(from)),
             Packet::Pong(None) => {}
             Packet::Ask(target) => self.send(now, to, target, Packet::Ping(Some(from))),
-            Packet::Heard(target) => node.handle_probe_answer(now, target, from, true),
+            Packet::Heard(target) => node.handle_probe_response(now, target, from, true),
         }
         self.drain(now, to);
     }

@@ -6,7 +6,7 @@
 //!
 //! [`crate::founding`] forms one cluster out of the nodes that have discovered each other. If two
 //! groups of nodes do not discover each other in time, each group might create its own cluster.
-//! [`judge`] decides what happens when two separately created clusters discover each other.
+//! [`decide_merge`] decides what happens when two separately created clusters discover each other.
 //!
 //! * [`beacon`]: the datagram used for multicast discovery.
 
@@ -27,47 +27,47 @@ const FORGET_AFTER: Duration = Duration::from_secs(10);
 
 /// The result of one lookup of peer addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Finding {
+pub struct Lookup {
     /// The addresses at which nodes might be listening, in no particular order.
     pub addresses: Vec<PeerAddress>,
     /// An operator-facing explanation of why this node must not create a new cluster right now.
-    pub obstacle: Option<String>,
+    pub blocker: Option<String>,
 }
 
 /// The latest results of a node's discovery lookups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answers {
+pub struct LookupResults {
     /// The result of the last successful discovery lookup, or `None` if no lookup has succeeded
     /// yet.
-    last: Option<Finding>,
+    last: Option<Lookup>,
     error: Option<String>,
 }
 
-impl Answers {
+impl LookupResults {
     /// Records the result of a discovery lookup, or the reason why the lookup failed. When a lookup
     /// fails, the addresses from the last successful lookup are kept. A result with more than
     /// [`ADDRESSES_MAX`] addresses is treated as a failed lookup.
-    pub fn handle_answer(&mut self, answer: Result<Finding, String>) {
-        let answer = answer.and_then(|mut finding| {
-            finding.addresses.sort();
-            finding.addresses.dedup();
-            match finding.addresses.len() {
-                0..=ADDRESSES_MAX => Ok(finding),
+    pub fn handle_lookup(&mut self, response: Result<Lookup, String>) {
+        let response = response.and_then(|mut lookup| {
+            lookup.addresses.sort();
+            lookup.addresses.dedup();
+            match lookup.addresses.len() {
+                0..=ADDRESSES_MAX => Ok(lookup),
                 count => Err(format!(
                     "the answer has {count} addresses, and at most {ADDRESSES_MAX} are taken: ask \
                      for the nodes of Tern alone"
                 )),
             }
         });
-        match answer {
-            Ok(finding) => (self.last, self.error) = (Some(finding), None),
+        match response {
+            Ok(lookup) => (self.last, self.error) = (Some(lookup), None),
             Err(error) => self.error = Some(error),
         }
     }
 
     /// Returns the addresses from the last successful discovery lookup, sorted and deduplicated.
     pub fn addresses(&self) -> &[PeerAddress] {
-        self.last.as_ref().map_or(&[], |finding| &finding.addresses)
+        self.last.as_ref().map_or(&[], |lookup| &lookup.addresses)
     }
 
     /// Returns the error from the most recent discovery lookup, or `None` if that lookup succeeded.
@@ -78,20 +78,20 @@ impl Answers {
     /// Returns the reason why this node must not create a new cluster right now, or `None` if it is
     /// allowed to. Before the first discovery result, and while lookups are failing, the node
     /// cannot tell whether a cluster already exists.
-    pub fn obstacle(&self) -> Option<&str> {
+    pub fn blocker(&self) -> Option<&str> {
         match (&self.error, &self.last) {
             (Some(error), _) => Some(error),
             (None, None) => Some("discovery has not answered yet"),
-            (None, Some(finding)) => finding.obstacle.as_deref(),
+            (None, Some(lookup)) => lookup.blocker.as_deref(),
         }
     }
 }
 
 /// The addresses that nodes have announced recently, at most [`ADDRESSES_MAX`].
 #[derive(Clone, Debug, Default)]
-pub struct Heard(BTreeMap<PeerAddress, Instant>);
+pub struct AnnouncedAddresses(BTreeMap<PeerAddress, Instant>);
 
-impl Heard {
+impl AnnouncedAddresses {
     /// Records an address. If the list is full, the least recently announced address is evicted.
     pub fn note(&mut self, now: Instant, address: PeerAddress) {
         self.0.insert(address, now);
@@ -111,7 +111,7 @@ impl Heard {
 /// The status that a node reports to the peers that it has discovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Posture {
+pub enum DiscoveryState {
     /// The node does not belong to a cluster, or has not loaded its cluster's replicated state yet.
     #[n(0)]
     Seeking,
@@ -128,18 +128,18 @@ pub enum Posture {
 
 /// Summary of a cluster, as reported by one of its members during discovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Party {
+pub struct ClusterSummary {
     /// Identifier of the cluster.
     pub cluster_id: [u8; 16],
     /// Number of members.
     pub members: u32,
     /// Whether the cluster stores any data.
-    pub posture: Posture,
+    pub discovery_state: DiscoveryState,
 }
 
 /// The action that a member takes when it discovers a different cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meeting {
+pub enum MergeDecision {
     /// Do nothing. If a merge is needed, the other cluster will dissolve, and its nodes will join
     /// this node's cluster.
     Stay,
@@ -156,14 +156,16 @@ pub enum Meeting {
 /// another cluster. When two clusters without user data merge, the cluster with fewer members shuts
 /// down. If neither cluster stores user data and both have the same size, the cluster with the
 /// higher ID shuts down.
-pub fn judge(ours: &Party, theirs: &Party) -> Meeting {
-    let rank = |one: &Party| (one.members, core::cmp::Reverse(one.cluster_id));
-    match (ours.posture, theirs.posture) {
-        _ if ours.cluster_id == theirs.cluster_id => Meeting::Stay,
-        (Posture::InUse, Posture::InUse) => Meeting::Alert,
-        (Posture::Empty, Posture::InUse) => Meeting::Dissolve,
-        (Posture::Empty, Posture::Empty) if rank(ours) < rank(theirs) => Meeting::Dissolve,
-        _ => Meeting::Stay,
+pub fn decide_merge(ours: &ClusterSummary, theirs: &ClusterSummary) -> MergeDecision {
+    let rank = |one: &ClusterSummary| (one.members, core::cmp::Reverse(one.cluster_id));
+    match (ours.discovery_state, theirs.discovery_state) {
+        _ if ours.cluster_id == theirs.cluster_id => MergeDecision::Stay,
+        (DiscoveryState::InUse, DiscoveryState::InUse) => MergeDecision::Alert,
+        (DiscoveryState::Empty, DiscoveryState::InUse) => MergeDecision::Dissolve,
+        (DiscoveryState::Empty, DiscoveryState::Empty) if rank(ours) < rank(theirs) => {
+            MergeDecision::Dissolve
+        }
+        _ => MergeDecision::Stay,
     }
 }
 
@@ -171,52 +173,60 @@ pub fn judge(ours: &Party, theirs: &Party) -> Meeting {
 mod tests {
     use super::*;
 
-    fn finding(hosts: impl Iterator<Item = usize>) -> Result<Finding, String> {
+    fn lookup(hosts: impl Iterator<Item = usize>) -> Result<Lookup, String> {
         let addresses = hosts.map(|host| format!("n{host}").parse().unwrap()).collect();
-        Ok(Finding { addresses, obstacle: None })
+        Ok(Lookup { addresses, blocker: None })
     }
 
     #[test]
     fn an_error_or_a_huge_answer_keeps_the_addresses_and_stops_a_founding() {
-        let mut answers = Answers::default();
-        assert!(answers.obstacle().is_some());
-        answers.handle_answer(finding([2, 1, 2].into_iter()));
-        assert_eq!((answers.addresses().len(), answers.obstacle()), (2, None));
-        for bad in [Err("no answer".to_owned()), finding(0..=ADDRESSES_MAX)] {
-            answers.handle_answer(bad);
-            assert_eq!(answers.addresses().len(), 2);
-            assert!(answers.error().is_some() && answers.obstacle().is_some());
+        let mut responses = LookupResults::default();
+        assert!(responses.blocker().is_some());
+        responses.handle_lookup(lookup([2, 1, 2].into_iter()));
+        assert_eq!((responses.addresses().len(), responses.blocker()), (2, None));
+        for bad in [Err("no answer".to_owned()), lookup(0..=ADDRESSES_MAX)] {
+            responses.handle_lookup(bad);
+            assert_eq!(responses.addresses().len(), 2);
+            assert!(responses.error().is_some() && responses.blocker().is_some());
         }
-        answers.handle_answer(finding(0..0));
-        assert_eq!((answers.addresses().len(), answers.error()), (0, None));
+        responses.handle_lookup(lookup(0..0));
+        assert_eq!((responses.addresses().len(), responses.error()), (0, None));
     }
 
     #[test]
     fn of_two_clusters_only_an_empty_one_dissolves_and_never_both() {
         let mut parties = Vec::new();
-        for posture in [Posture::Seeking, Posture::Empty, Posture::InUse, Posture::Apart] {
+        for discovery_state in [
+            DiscoveryState::Seeking,
+            DiscoveryState::Empty,
+            DiscoveryState::InUse,
+            DiscoveryState::Apart,
+        ] {
             for (id, members) in [(1, 1), (1, 3), (2, 1), (2, 3)] {
-                parties.push(Party { cluster_id: [id; 16], members, posture });
+                parties.push(ClusterSummary { cluster_id: [id; 16], members, discovery_state });
             }
         }
         for (a, b) in parties.iter().flat_map(|a| parties.iter().map(move |b| (a, b))) {
-            let goes = [judge(a, b), judge(b, a)].map(|meeting| meeting == Meeting::Dissolve);
-            let are_members =
-                [a, b].iter().all(|one| matches!(one.posture, Posture::Empty | Posture::InUse));
-            let one_is_empty = a.posture == Posture::Empty || b.posture == Posture::Empty;
+            let goes = [decide_merge(a, b), decide_merge(b, a)]
+                .map(|meeting| meeting == MergeDecision::Dissolve);
+            let are_members = [a, b].iter().all(|one| {
+                matches!(one.discovery_state, DiscoveryState::Empty | DiscoveryState::InUse)
+            });
+            let one_is_empty = a.discovery_state == DiscoveryState::Empty
+                || b.discovery_state == DiscoveryState::Empty;
             let must_merge = a.cluster_id != b.cluster_id && are_members && one_is_empty;
             assert_eq!(goes.iter().filter(|goes| **goes).count(), usize::from(must_merge));
-            assert!(!goes[0] || a.posture == Posture::Empty, "{a:?} {b:?}");
+            assert!(!goes[0] || a.discovery_state == DiscoveryState::Empty, "{a:?} {b:?}");
         }
     }
 
     #[test]
     fn addresses_are_bounded_and_forgotten() {
-        let mut heard = Heard::default();
+        let mut announced = AnnouncedAddresses::default();
         for host in 0..100 {
-            heard.note(Instant::from_millis(host), format!("n{host}").parse().unwrap());
+            announced.note(Instant::from_millis(host), format!("n{host}").parse().unwrap());
         }
-        assert_eq!(heard.addresses(Instant::from_millis(100)).len(), ADDRESSES_MAX);
-        assert_eq!(heard.addresses(Instant::from_millis(10_098)), ["n99".parse().unwrap()]);
+        assert_eq!(announced.addresses(Instant::from_millis(100)).len(), ADDRESSES_MAX);
+        assert_eq!(announced.addresses(Instant::from_millis(10_098)), ["n99".parse().unwrap()]);
     }
 }

@@ -1,5 +1,5 @@
 //! Single-decree Paxos, which the seed nodes use to agree on the initial state of a new cluster.
-//! The agreed value is called the founding record (`Genesis`). This module implements one node's
+//! The agreed value is called the founding record (`BootstrapRecord`). This module implements one node's
 //! Paxos acceptor and proposer, and does not depend on time.
 //!
 //! The algorithm follows "Paxos Made Simple" (Lamport 2001), section 2.2. A Paxos promise or vote
@@ -13,17 +13,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use minicbor::{Decode, Encode};
 
-use super::message::{Ballot, Genesis, Message, ROUND_MAX, Vote, encode};
+use super::message::{Ballot, BootstrapRecord, Message, ROUND_MAX, Vote, encode};
 use crate::identity::NodeKey;
 
-/// Version of the on-disk format of the Paxos acceptor's state ([`Memory`]). The version number is
+/// Version of the on-disk format of the Paxos acceptor's state ([`AcceptorState`]). The version number is
 /// the first byte of the stored state.
 const VERSION: u8 = 1;
 
 /// The reasons why a node cannot load its Paxos state from disk. A node that cannot load its Paxos
 /// state must not start, because it would forget its promises.
 #[derive(Debug, thiserror::Error)]
-pub enum MemoryError {
+pub enum AcceptorStateError {
     /// The Paxos state on disk is corrupt.
     #[error(
         "the record of the founding is damaged: this node may have voted and must not vote again; \
@@ -37,7 +37,7 @@ pub enum MemoryError {
 
 /// The state that a Paxos acceptor must persist across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
-pub(super) struct Memory {
+pub(super) struct AcceptorState {
     /// The highest ballot that this acceptor has promised. The acceptor rejects any ballot lower
     /// than the promised ballot.
     #[n(0)]
@@ -45,15 +45,15 @@ pub(super) struct Memory {
     #[n(1)]
     pub(super) accepted: Option<Vote>,
     #[n(2)]
-    pub(super) decided: Option<Genesis>,
+    pub(super) decided: Option<BootstrapRecord>,
 }
 
-impl Memory {
-    fn from_bytes(bytes: &[u8]) -> Result<Self, MemoryError> {
+impl AcceptorState {
+    fn from_bytes(bytes: &[u8]) -> Result<Self, AcceptorStateError> {
         match bytes.split_first() {
             Some((&VERSION, rest)) => Ok(minicbor::decode(rest)?),
-            Some((version, _)) => Err(MemoryError::Version(*version)),
-            None => Err(MemoryError::Version(0)),
+            Some((version, _)) => Err(AcceptorStateError::Version(*version)),
+            None => Err(AcceptorStateError::Version(0)),
         }
     }
 
@@ -66,7 +66,7 @@ impl Memory {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Output {
-    Decided(Genesis),
+    Decided(BootstrapRecord),
     Persist { token: u64, bytes: Vec<u8> },
     Send { to: NodeKey, message: Message },
 }
@@ -75,14 +75,14 @@ pub(super) enum Output {
 /// that is set while the node acts as proposer. The caller reads this value before and after
 /// handling an input, to detect whether the input changed anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct PaxosStatus {
     pub(super) promised: Option<Ballot>,
     pub(super) is_attempting: bool,
 }
 
 /// An output that is held back until the node's latest disk write has completed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Held {
+enum Deferred {
     /// This node has learned which value Paxos chose.
     Learnt,
     /// The promise that this node's acceptor sends to the proposer on the same node. The promise
@@ -100,55 +100,56 @@ struct Attempt {
     promises: BTreeMap<NodeKey, Option<Vote>>,
     /// The value that this node proposes in Paxos phase 2. The field is `None` until phase 1 is
     /// complete.
-    genesis: Option<Genesis>,
+    record: Option<BootstrapRecord>,
     votes: BTreeSet<NodeKey>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Decree {
+pub(super) struct Paxos {
     me: NodeKey,
     majority: usize,
-    memory: Memory,
+    acceptor: AcceptorState,
     /// The highest Paxos round number reported in any rejection that this node has received.
     round_seen: u64,
     token_issued: u64,
     token_persisted: u64,
-    held: VecDeque<(u64, Held)>,
+    deferred: VecDeque<(u64, Deferred)>,
     attempt: Option<Attempt>,
     outputs: VecDeque<Output>,
 }
 
-impl Decree {
+impl Paxos {
     pub(super) fn new(
         me: NodeKey,
         majority: usize,
         durable: Option<&[u8]>,
-    ) -> Result<Self, MemoryError> {
-        let memory = durable.map_or_else(|| Ok(Memory::default()), Memory::from_bytes)?;
-        let outputs = memory.decided.clone().map(Output::Decided).into_iter().collect();
+    ) -> Result<Self, AcceptorStateError> {
+        let acceptor =
+            durable.map_or_else(|| Ok(AcceptorState::default()), AcceptorState::from_bytes)?;
+        let outputs = acceptor.decided.clone().map(Output::Decided).into_iter().collect();
         Ok(Self {
             me,
             majority,
-            memory,
+            acceptor,
             round_seen: 0,
             token_issued: 0,
             token_persisted: 0,
-            held: VecDeque::new(),
+            deferred: VecDeque::new(),
             attempt: None,
             outputs,
         })
     }
 
-    pub(super) fn memory(&self) -> &Memory {
-        &self.memory
+    pub(super) fn acceptor(&self) -> &AcceptorState {
+        &self.acceptor
     }
 
     pub(super) fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
 
-    pub(super) fn standing(&self) -> Standing {
-        Standing { promised: self.memory.promised, is_attempting: self.attempt.is_some() }
+    pub(super) fn status(&self) -> PaxosStatus {
+        PaxosStatus { promised: self.acceptor.promised, is_attempting: self.attempt.is_some() }
     }
 
     /// Returns whether this node is currently running a Paxos ballot as proposer.
@@ -160,7 +161,7 @@ impl Decree {
     /// `true` if all recipients of the `Prepare` message have sent a promise. Returns `None` unless
     /// the ballot is in Paxos phase 1 and a majority of the nodes have sent promises.
     pub(super) fn promisers(&self) -> Option<(BTreeSet<NodeKey>, bool)> {
-        let attempt = self.attempt.as_ref().filter(|attempt| attempt.genesis.is_none())?;
+        let attempt = self.attempt.as_ref().filter(|attempt| attempt.record.is_none())?;
         let promisers: BTreeSet<_> = attempt.promises.keys().copied().collect();
         let all = promisers.len() > attempt.peers.len();
         (promisers.len() >= self.majority).then_some((promisers, all))
@@ -170,21 +171,21 @@ impl Decree {
     /// first writes the new ballot number to disk, and only then sends the Paxos `Prepare` message
     /// to its peers.
     pub(super) fn begin(&mut self, peers: BTreeSet<NodeKey>) {
-        let promised = self.memory.promised.map_or(0, |ballot| ballot.round);
+        let promised = self.acceptor.promised.map_or(0, |ballot| ballot.round);
         let ballot = Ballot { round: promised.max(self.round_seen) + 1, by: self.me };
-        if self.memory.decided.is_some() || ballot.round > ROUND_MAX {
+        if self.acceptor.decided.is_some() || ballot.round > ROUND_MAX {
             return;
         }
-        self.memory.promised = Some(ballot);
+        self.acceptor.promised = Some(ballot);
         self.attempt = Some(Attempt {
             ballot,
             peers,
             promises: BTreeMap::new(),
-            genesis: None,
+            record: None,
             votes: BTreeSet::new(),
         });
         self.persist();
-        self.hold(Held::OwnPromise(ballot, self.memory.accepted.clone()));
+        self.defer(Deferred::OwnPromise(ballot, self.acceptor.accepted.clone()));
     }
 
     /// Sets the number of votes that the next Paxos ballot needs to succeed. The caller must ensure
@@ -201,13 +202,13 @@ impl Decree {
     /// record. If any acceptor has already accepted a proposal, the node proposes the accepted
     /// value with the highest ballot. If no acceptor has accepted a proposal yet, the node proposes
     /// the value passed in by the caller.
-    pub(super) fn propose(&mut self, fresh: Genesis) {
+    pub(super) fn propose(&mut self, fresh: BootstrapRecord) {
         if self.promisers().is_none() {
             return;
         }
         let Some(attempt) = &mut self.attempt else { return };
         let ballot = attempt.ballot;
-        if self.memory.promised != Some(ballot) {
+        if self.acceptor.promised != Some(ballot) {
             // This node's ballot has failed, because in the meantime this node has made a promise
             // to another proposer with a higher ballot.
             self.attempt = None;
@@ -215,30 +216,30 @@ impl Decree {
         }
         let promises = core::mem::take(&mut attempt.promises);
         let earlier = promises.into_values().flatten().max_by_key(|vote| vote.ballot);
-        let genesis = earlier.map_or(fresh, |vote| vote.genesis);
-        attempt.genesis = Some(genesis.clone());
-        let vote = Vote { ballot, genesis };
+        let record = earlier.map_or(fresh, |vote| vote.record);
+        attempt.record = Some(record.clone());
+        let vote = Vote { ballot, record };
         for to in &attempt.peers {
             let message = Message::Accept { vote: vote.clone() };
             self.outputs.push_back(Output::Send { to: *to, message });
         }
-        self.memory.accepted = Some(vote);
+        self.acceptor.accepted = Some(vote);
         self.persist();
-        self.hold(Held::OwnVote(ballot));
+        self.defer(Deferred::OwnVote(ballot));
     }
 
     pub(super) fn handle_message(&mut self, from: NodeKey, message: Message) {
         match message {
-            Message::Ask => self.answer_decided(from),
+            Message::Query => self.reply_decided(from),
             Message::Prepare { ballot } => self.handle_prepare(from, ballot),
             Message::Promise { ballot, accepted } => {
                 if let Some(attempt) = self.attempt_of(from, ballot)
-                    && attempt.genesis.is_none()
+                    && attempt.record.is_none()
                 {
                     attempt.promises.insert(from, accepted);
                 }
             }
-            Message::Refuse { ballot, promised } => {
+            Message::Reject { ballot, promised } => {
                 if promised > ballot && self.attempt_of(from, ballot).is_some() {
                     self.round_seen = self.round_seen.max(promised.round);
                     self.attempt = None;
@@ -250,8 +251,8 @@ impl Decree {
                     self.count_vote(from, ballot);
                 }
             }
-            Message::Decided { genesis } => self.decide(genesis),
-            Message::Elsewhere { .. } => {}
+            Message::Decided { record } => self.decide(record),
+            Message::ClusterExists { .. } => {}
         }
     }
 
@@ -259,45 +260,45 @@ impl Decree {
     /// the disk.
     pub(super) fn persisted(&mut self, token: u64) {
         self.token_persisted = self.token_persisted.max(token.min(self.token_issued));
-        while self.held.front().is_some_and(|(token, _)| *token <= self.token_persisted) {
-            if let Some((_, held)) = self.held.pop_front() {
-                self.release(held);
+        while self.deferred.front().is_some_and(|(token, _)| *token <= self.token_persisted) {
+            if let Some((_, deferred)) = self.deferred.pop_front() {
+                self.release(deferred);
             }
         }
     }
 
     fn handle_prepare(&mut self, from: NodeKey, ballot: Ballot) {
-        if self.memory.decided.is_some() {
-            self.answer_decided(from);
+        if self.acceptor.decided.is_some() {
+            self.reply_decided(from);
         } else if ballot.by != from {
             // Ignore a `Prepare` message whose sender is not the ballot's proposer.
-        } else if let Some(promised) = self.memory.promised.filter(|p| *p > ballot) {
-            self.send(from, Message::Refuse { ballot, promised });
+        } else if let Some(promised) = self.acceptor.promised.filter(|p| *p > ballot) {
+            self.send(from, Message::Reject { ballot, promised });
         } else {
-            if self.memory.promised != Some(ballot) {
-                self.memory.promised = Some(ballot);
+            if self.acceptor.promised != Some(ballot) {
+                self.acceptor.promised = Some(ballot);
                 self.persist();
             }
-            let accepted = self.memory.accepted.clone();
-            self.hold(Held::Reply(from, Message::Promise { ballot, accepted }));
+            let accepted = self.acceptor.accepted.clone();
+            self.defer(Deferred::Reply(from, Message::Promise { ballot, accepted }));
         }
     }
 
     fn handle_accept(&mut self, from: NodeKey, vote: Vote) {
         let ballot = vote.ballot;
-        if self.memory.decided.is_some() {
-            self.answer_decided(from);
+        if self.acceptor.decided.is_some() {
+            self.reply_decided(from);
         } else if ballot.by != from {
             // Ignore an `Accept` message whose sender is not the ballot's proposer.
-        } else if let Some(promised) = self.memory.promised.filter(|p| *p > ballot) {
-            self.send(from, Message::Refuse { ballot, promised });
+        } else if let Some(promised) = self.acceptor.promised.filter(|p| *p > ballot) {
+            self.send(from, Message::Reject { ballot, promised });
         } else {
-            if self.memory.accepted.as_ref() != Some(&vote) {
-                self.memory.promised = Some(ballot);
-                self.memory.accepted = Some(vote);
+            if self.acceptor.accepted.as_ref() != Some(&vote) {
+                self.acceptor.promised = Some(ballot);
+                self.acceptor.accepted = Some(vote);
                 self.persist();
             }
-            self.hold(Held::Reply(from, Message::Accepted { ballot }));
+            self.defer(Deferred::Reply(from, Message::Accepted { ballot }));
         }
     }
 
@@ -307,27 +308,27 @@ impl Decree {
 
     fn count_vote(&mut self, from: NodeKey, ballot: Ballot) {
         let Some(attempt) = self.attempt.as_mut().filter(|a| a.ballot == ballot) else { return };
-        let Some(genesis) = attempt.genesis.clone() else { return };
+        let Some(record) = attempt.record.clone() else { return };
         attempt.votes.insert(from);
         if attempt.votes.len() >= self.majority {
-            self.decide(genesis);
+            self.decide(record);
         }
     }
 
     /// Persists the value that Paxos chose, and then reports it. Paxos chooses only one value. If a
     /// peer later announces a second Paxos result, the peer must be describing another cluster, so
     /// this node ignores the announcement.
-    fn decide(&mut self, genesis: Genesis) {
-        if self.memory.decided.is_none() {
-            self.memory.decided = Some(genesis);
+    fn decide(&mut self, record: BootstrapRecord) {
+        if self.acceptor.decided.is_none() {
+            self.acceptor.decided = Some(record);
             self.persist();
-            self.hold(Held::Learnt);
+            self.defer(Deferred::Learnt);
         }
     }
 
-    fn answer_decided(&mut self, to: NodeKey) {
-        if let Some(genesis) = self.memory.decided.clone() {
-            self.hold(Held::Reply(to, Message::Decided { genesis }));
+    fn reply_decided(&mut self, to: NodeKey) {
+        if let Some(record) = self.acceptor.decided.clone() {
+            self.defer(Deferred::Reply(to, Message::Decided { record }));
         }
     }
 
@@ -337,28 +338,28 @@ impl Decree {
 
     fn persist(&mut self) {
         self.token_issued += 1;
-        let bytes = self.memory.to_bytes();
+        let bytes = self.acceptor.to_bytes();
         self.outputs.push_back(Output::Persist { token: self.token_issued, bytes });
     }
 
     /// Delays an action until the node's latest disk write has completed. For example, the node
     /// waits for the disk before it sends a Paxos response or counts its own vote.
-    fn hold(&mut self, held: Held) {
+    fn defer(&mut self, deferred: Deferred) {
         if self.token_persisted == self.token_issued {
-            self.release(held);
-        } else if !self.held.iter().any(|(_, other)| *other == held) {
+            self.release(deferred);
+        } else if !self.deferred.iter().any(|(_, other)| *other == deferred) {
             // If a peer repeats its request while the disk write is pending, queue only one
             // response. Otherwise, on a slow disk, every retry by the peer would add another copy
             // of the same response to the queue.
-            self.held.push_back((self.token_issued, held));
+            self.deferred.push_back((self.token_issued, deferred));
         }
     }
 
-    fn release(&mut self, held: Held) {
-        match held {
-            Held::Reply(to, message) => self.send(to, message),
-            Held::OwnVote(ballot) => self.count_vote(self.me, ballot),
-            Held::OwnPromise(ballot, accepted) => {
+    fn release(&mut self, deferred: Deferred) {
+        match deferred {
+            Deferred::Reply(to, message) => self.send(to, message),
+            Deferred::OwnVote(ballot) => self.count_vote(self.me, ballot),
+            Deferred::OwnPromise(ballot, accepted) => {
                 let me = self.me;
                 let Some(attempt) = self.attempt.as_mut().filter(|a| a.ballot == ballot) else {
                     return;
@@ -368,13 +369,13 @@ impl Decree {
                     self.send(to, Message::Prepare { ballot });
                 }
             }
-            Held::Learnt => {
+            Deferred::Learnt => {
                 let peers = self.attempt.take().map(|attempt| attempt.peers).unwrap_or_default();
-                let Some(genesis) = self.memory.decided.clone() else { return };
+                let Some(record) = self.acceptor.decided.clone() else { return };
                 for to in peers {
-                    self.send(to, Message::Decided { genesis: genesis.clone() });
+                    self.send(to, Message::Decided { record: record.clone() });
                 }
-                self.outputs.push_back(Output::Decided(genesis));
+                self.outputs.push_back(Output::Decided(record));
             }
         }
     }
@@ -384,11 +385,12 @@ impl Decree {
 /// number of pending disk writes, but not the total number of writes, so that equivalent states
 /// have the same hash.
 #[cfg(test)]
-impl core::hash::Hash for Decree {
+impl core::hash::Hash for Paxos {
     fn hash<H: core::hash::Hasher>(&self, hasher: &mut H) {
-        let awaited = |(token, held)| (self.token_issued - token, held);
-        let held: Vec<_> = self.held.iter().map(|(token, held)| awaited((token, held))).collect();
-        (self.token_issued - self.token_persisted, held).hash(hasher);
-        (&self.memory, self.round_seen, &self.attempt, &self.outputs).hash(hasher);
+        let awaited = |(token, deferred)| (self.token_issued - token, deferred);
+        let deferred: Vec<_> =
+            self.deferred.iter().map(|(token, deferred)| awaited((token, deferred))).collect();
+        (self.token_issued - self.token_persisted, deferred).hash(hasher);
+        (&self.acceptor, self.round_seen, &self.attempt, &self.outputs).hash(hasher);
     }
 }

@@ -7,13 +7,13 @@ use super::SeedList;
 use crate::identity::PeerAddress;
 
 /// How long a node waits for a `Hello` from the remaining seed nodes after a majority of the seeds
-/// have connected. With automatic discovery, a node waits for `SIGHT` after the expected number of
+/// have connected. With automatic discovery, a node waits for `HELLO_WAIT` after the expected number of
 /// nodes (`cluster.expect`) have connected. The wait gives any additional nodes time to connect.
-pub const SIGHT: Duration = Duration::from_secs(1);
+pub const HELLO_WAIT: Duration = Duration::from_secs(1);
 /// The time that a node waits for more peers if automatic discovery has found fewer nodes than
 /// expected. A node also waits this long before it creates a single-node cluster, because it might
 /// yet discover an existing cluster.
-pub const LONG_SIGHT: Duration = Duration::from_secs(5);
+pub const DISCOVERY_WAIT: Duration = Duration::from_secs(5);
 
 /// The set of nodes that are eligible to vote on creating a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,11 +61,11 @@ impl Electorate {
 
     /// Returns how long to wait for more nodes before starting a Paxos ballot, given the number of
     /// connected voters (`present`).
-    pub(super) fn sight(&self, present: usize) -> Duration {
+    pub(super) fn hello_wait(&self, present: usize) -> Duration {
         match self {
             Self::Seeds(list) if present == list.addresses().len() => Duration::ZERO,
-            Self::Expected(count) if present < *count || present == 1 => LONG_SIGHT,
-            Self::Seeds(_) | Self::Expected(_) => SIGHT,
+            Self::Expected(count) if present < *count || present == 1 => DISCOVERY_WAIT,
+            Self::Seeds(_) | Self::Expected(_) => HELLO_WAIT,
         }
     }
 }

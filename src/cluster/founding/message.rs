@@ -1,5 +1,5 @@
 //! Defines the messages that nodes exchange to create a cluster. This module also defines the
-//! founding record (`Genesis`), which describes the new cluster's initial state.
+//! founding record (`BootstrapRecord`), which describes the new cluster's initial state.
 //!
 //! [`MESSAGE_LEN_MAX`] limits the length of a message. [`MessageError`] documents the size limits
 //! for the lists and strings inside a message.
@@ -60,7 +60,7 @@ pub struct Voter {
 /// cluster's identifier, initial voters and data key. Every initial voter initialises Raft from an
 /// identical copy of this record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-pub struct Genesis {
+pub struct BootstrapRecord {
     /// The cluster's identifier, generated randomly by the Paxos proposer.
     #[n(0)]
     #[cbor(with = "minicbor::bytes")]
@@ -76,7 +76,7 @@ pub struct Genesis {
     pub sealed_key: Vec<u8>,
 }
 
-impl Genesis {
+impl BootstrapRecord {
     /// Returns the Raft id of the node with the given identity key, or `None` if that node is not
     /// an initial voter.
     pub fn raft_id(&self, key: NodeKey) -> Option<RaftId> {
@@ -126,7 +126,7 @@ pub struct Vote {
     /// The proposal that the acceptor voted for. The proposal is a founding record, which describes
     /// the initial state of the new cluster.
     #[n(1)]
-    pub genesis: Genesis,
+    pub record: BootstrapRecord,
 }
 
 /// A Paxos message. Before Raft is running, nodes use Paxos to agree on the initial state of a new
@@ -137,7 +137,7 @@ pub enum Message {
     /// Asks a peer for the outcome of the Paxos vote on creating the cluster. The peer responds
     /// only if it knows the result of the Paxos vote.
     #[n(0)]
-    Ask,
+    Query,
     /// Paxos phase 1a: asks the receiver to promise not to accept any ballot lower than the given
     /// ballot.
     #[n(1)]
@@ -159,7 +159,7 @@ pub enum Message {
     /// Rejects a Paxos `Prepare` or `Accept` request, because the acceptor has already promised a
     /// higher ballot.
     #[n(3)]
-    Refuse {
+    Reject {
         /// The ballot number of the rejected Paxos request.
         #[n(0)]
         ballot: Ballot,
@@ -189,13 +189,13 @@ pub enum Message {
         /// contains the cluster's identifier, its initial voters, and the key that encrypts its
         /// stored secrets.
         #[n(0)]
-        genesis: Genesis,
+        record: BootstrapRecord,
     },
     /// Tells the receiver that a cluster already exists. A member normally responds with `Decided`,
-    /// which contains the cluster's initial state (its founding record). A member sends `Elsewhere`
+    /// which contains the cluster's initial state (its founding record). A member sends `ClusterExists`
     /// instead of `Decided` if it has no copy of the cluster's founding record.
     #[n(7)]
-    Elsewhere {
+    ClusterExists {
         /// Identifier of the sender's cluster.
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
@@ -221,19 +221,19 @@ impl Message {
 
     fn check(&self) -> Result<(), MessageError> {
         match self {
-            Self::Ask => Ok(()),
+            Self::Query => Ok(()),
             Self::Prepare { ballot } | Self::Accepted { ballot } => check_ballot(*ballot),
             Self::Promise { ballot, accepted } => {
                 check_ballot(*ballot)?;
                 accepted.as_ref().map_or(Ok(()), check_vote)
             }
-            Self::Refuse { ballot, promised } => {
+            Self::Reject { ballot, promised } => {
                 check_ballot(*ballot)?;
                 check_ballot(*promised)
             }
             Self::Accept { vote } => check_vote(vote),
-            Self::Decided { genesis } => genesis.check(),
-            Self::Elsewhere { address, .. } => check_labels("", address),
+            Self::Decided { record } => record.check(),
+            Self::ClusterExists { address, .. } => check_labels("", address),
         }
     }
 }
@@ -244,7 +244,7 @@ fn check_ballot(ballot: Ballot) -> Result<(), MessageError> {
 
 fn check_vote(vote: &Vote) -> Result<(), MessageError> {
     check_ballot(vote.ballot)?;
-    vote.genesis.check()
+    vote.record.check()
 }
 
 /// The greeting in which a node introduces itself when a peer connection is established.

@@ -1,7 +1,7 @@
 //! Cluster bootstrap: makes a group of new nodes form exactly one cluster.
 //!
 //! All nodes are configured with the same list of seed nodes. The seed nodes use single-decree
-//! Paxos to agree on the cluster's founding record, the [`Genesis`]. The quorum is a majority of
+//! Paxos to agree on the cluster's founding record, the [`BootstrapRecord`]. The quorum is a majority of
 //! the configured seed nodes. The founding record contains the list of the cluster's initial Raft
 //! voters. Each of these voters starts Raft with that list. A node that is not an initial voter
 //! asks to join the cluster after the cluster has been created. Nodes that use automatic discovery
@@ -12,10 +12,10 @@
 //! returns [`Effect`]s. The network is allowed to lose, duplicate and reorder messages. The caller
 //! has the following responsibilities:
 //!
-//! * After calling any method, call [`Founding::poll_effect`] until it returns `None`.
-//! * Write and sync the bytes of [`Effect::Persist`] before calling [`Founding::handle_persisted`].
+//! * After calling any method, call [`Bootstrap::poll_effect`] until it returns `None`.
+//! * Write and sync the bytes of [`Effect::Persist`] before calling [`Bootstrap::handle_persisted`].
 //!   A node that loses this data forgets its Paxos vote, and could vote twice.
-//! * Send the greeting returned by [`Founding::hello`] on each new peer connection. When cluster
+//! * Send the greeting returned by [`Bootstrap::hello`] on each new peer connection. When cluster
 //!   bootstrap completes, send a new `Hello` message on all connections. A node that did not help
 //!   to create the cluster can learn that the cluster exists only from a `Hello`.
 //!
@@ -57,12 +57,12 @@ use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 use crate::identity::{NodeKey, PeerAddress};
-use decree::{Decree, Output, Standing};
+use decree::{Output, Paxos, PaxosStatus};
 
-pub use decree::MemoryError;
-pub use electorate::{Electorate, LONG_SIGHT, SIGHT};
+pub use decree::AcceptorStateError;
+pub use electorate::{DISCOVERY_WAIT, Electorate, HELLO_WAIT};
 pub use message::{
-    Ballot, Genesis, Hello, LABEL_MAX, MESSAGE_LEN_MAX, Message, MessageError, ROUND_MAX,
+    Ballot, BootstrapRecord, Hello, LABEL_MAX, MESSAGE_LEN_MAX, Message, MessageError, ROUND_MAX,
     SEALED_KEY_MAX, Vote, Voter,
 };
 pub use seeds::{SEEDS_MAX, SeedList, SeedListError};
@@ -70,14 +70,14 @@ pub use warning::Warning;
 
 /// How long a Paxos proposer waits for additional promises after receiving promises from a
 /// majority.
-pub const GATHER: Duration = Duration::from_secs(1);
+pub const PROMISE_WAIT: Duration = Duration::from_secs(1);
 /// Timeout for one Paxos ballot.
-pub const PATIENCE: Duration = Duration::from_secs(4);
+pub const BALLOT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Each seed node waits this much longer than the previous seed node before it tries to create the
 /// cluster. The seed nodes are ordered by their identity keys.
-pub const TURN: Duration = Duration::from_secs(2);
+pub const STAGGER: Duration = Duration::from_secs(2);
 /// Interval at which a node polls its peers for the result of the Paxos vote.
-pub const ASK_EVERY: Duration = Duration::from_secs(1);
+pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Backoff delay after the first failed Paxos ballot. The delay doubles with each further failed
 /// ballot, up to 16 times the initial delay.
 const BACKOFF: Duration = Duration::from_millis(500);
@@ -107,7 +107,7 @@ pub struct Config {
 pub enum Effect {
     /// A cluster already exists, and this node is not one of its initial voters. Send a join
     /// request to a member of the existing cluster.
-    AskAdmission {
+    RequestAdmission {
         /// Identifier of the cluster.
         cluster_id: [u8; 16],
         /// The member to send the join request to.
@@ -117,15 +117,15 @@ pub enum Effect {
     },
     /// The cluster has been created, and this node is one of its initial voters. This effect might
     /// be emitted again after the node restarts.
-    Decided(Genesis),
+    Decided(BootstrapRecord),
     /// Replace the stored Paxos record with these bytes, sync it to disk, and then call
-    /// [`Founding::handle_persisted`].
+    /// [`Bootstrap::handle_persisted`].
     Persist {
         /// An identifier for this write, which the caller must pass to
-        /// [`Founding::handle_persisted`].
+        /// [`Bootstrap::handle_persisted`].
         token: u64,
         /// The new contents of the stored Paxos record. After a restart, the caller must pass the
-        /// stored record to [`Founding::new`].
+        /// stored record to [`Bootstrap::new`].
         bytes: Vec<u8>,
     },
     /// Send this message to the peer `to`, if there is a link to it.
@@ -141,7 +141,7 @@ pub enum Effect {
 
 /// The name and address of a node that takes part in the vote on creating the cluster.
 #[derive(Clone, Debug)]
-struct Seat {
+struct Participant {
     name: String,
     address: PeerAddress,
 }
@@ -149,17 +149,17 @@ struct Seat {
 /// One node's state machine for cluster bootstrap. Keep this state machine running after the
 /// cluster has been created, because slower nodes might still request the Paxos result.
 #[derive(Debug)]
-pub struct Founding {
+pub struct Bootstrap {
     config: Config,
     rng: ChaCha12Rng,
     /// The Paxos acceptor and proposer of this node. A node that is not a seed node does not vote,
     /// and only learns the outcome.
-    decree: Decree,
+    paxos: Paxos,
     /// The Paxos participants, indexed by identity key. The map includes the local node, if the
     /// local node is eligible to vote.
-    seats: BTreeMap<NodeKey, Seat>,
+    participants: BTreeMap<NodeKey, Participant>,
     /// The peers that claim to be members of an existing cluster.
-    settled: BTreeSet<NodeKey>,
+    members: BTreeSet<NodeKey>,
     /// The next time at which this node will poll for the Paxos result or start a ballot.
     wake: Instant,
     /// Deadline after which this node stops waiting for more Paxos promises and sends its proposal.
@@ -172,7 +172,7 @@ pub struct Founding {
     effects: VecDeque<Effect>,
 }
 
-impl Founding {
+impl Bootstrap {
     /// Starts cluster bootstrap, or resumes it from the Paxos record stored on disk.
     ///
     /// * `seed`: the seed of the random number generator that chooses this node's delays. Each node
@@ -184,13 +184,13 @@ impl Founding {
         config: Config,
         seed: [u8; 32],
         durable: Option<&[u8]>,
-    ) -> Result<Self, MemoryError> {
-        let mut founding = Self {
+    ) -> Result<Self, AcceptorStateError> {
+        let mut bootstrap = Self {
             rng: ChaCha12Rng::from_seed(seed),
-            decree: Decree::new(config.key, config.electorate.majority(1), durable)?,
-            seats: BTreeMap::new(),
-            settled: BTreeSet::new(),
-            wake: now + ASK_EVERY,
+            paxos: Paxos::new(config.key, config.electorate.majority(1), durable)?,
+            participants: BTreeMap::new(),
+            members: BTreeSet::new(),
+            wake: now + POLL_INTERVAL,
             gather_until: None,
             attempts: 0,
             is_permitted: true,
@@ -199,27 +199,28 @@ impl Founding {
             effects: VecDeque::new(),
             config,
         };
-        let config = &founding.config;
+        let config = &bootstrap.config;
         if config.electorate.admits(&config.address) {
-            let seat = Seat { name: config.name.clone(), address: config.address.clone() };
-            founding.seats.insert(config.key, seat);
-            founding.settle_down(now);
+            let participant =
+                Participant { name: config.name.clone(), address: config.address.clone() };
+            bootstrap.participants.insert(config.key, participant);
+            bootstrap.schedule_first_ballot(now);
         } else {
-            founding.warn(Warning::NotASeed(founding.config.address.clone()));
+            bootstrap.warn(Warning::NotASeed(bootstrap.config.address.clone()));
         }
-        founding.drain_decree();
-        Ok(founding)
+        bootstrap.drain_paxos();
+        Ok(bootstrap)
     }
 
     /// Returns the `Hello` that the caller must send when a peer connection opens.
     pub fn hello(&self) -> Hello {
-        let decided = self.decree.memory().decided.as_ref();
-        let ours = decided.filter(|genesis| genesis.raft_id(self.config.key).is_some());
+        let decided = self.paxos.acceptor().decided.as_ref();
+        let ours = decided.filter(|record| record.raft_id(self.config.key).is_some());
         Hello {
             name: self.config.name.clone(),
             address: self.config.address.to_string(),
             seeds: self.config.electorate.hash(),
-            cluster: ours.map(|genesis| genesis.cluster_id),
+            cluster: ours.map(|record| record.cluster_id),
         }
     }
 
@@ -234,9 +235,9 @@ impl Founding {
             return;
         }
         if let Some(cluster_id) = hello.cluster {
-            self.meet_settled(from, cluster_id, &hello.address);
-        } else if self.take_seat(from, hello) {
-            self.settle_down(now);
+            self.handle_member_hello(from, cluster_id, &hello.address);
+        } else if self.add_participant(from, hello) {
+            self.schedule_first_ballot(now);
         }
     }
 
@@ -245,8 +246,8 @@ impl Founding {
     /// for the peer. This method has no effect if the seed nodes are listed in the configuration.
     pub fn handle_lost(&mut self, now: Instant, peer: NodeKey) {
         let is_expected = matches!(self.config.electorate, Electorate::Expected(_));
-        if is_expected && peer != self.config.key && self.seats.remove(&peer).is_some() {
-            self.settle_down(now);
+        if is_expected && peer != self.config.key && self.participants.remove(&peer).is_some() {
+            self.schedule_first_ballot(now);
         }
     }
 
@@ -255,25 +256,25 @@ impl Founding {
     pub fn permit(&mut self, now: Instant, is_permitted: bool) {
         if core::mem::replace(&mut self.is_permitted, is_permitted) != is_permitted && is_permitted
         {
-            self.settle_down(now);
+            self.schedule_first_ballot(now);
         }
     }
 
     /// Returns whether this node has registered the peer as a Paxos participant.
     pub fn votes_with(&self, peer: NodeKey) -> bool {
-        self.seats.contains_key(&peer)
+        self.participants.contains_key(&peer)
     }
 
     /// Returns the number of voters known to this node, and the number of votes needed to create
     /// the cluster.
-    pub fn attendance(&self) -> (usize, usize) {
-        (self.seats.len(), self.config.electorate.majority(self.seats.len()))
+    pub fn voter_count(&self) -> (usize, usize) {
+        (self.participants.len(), self.config.electorate.majority(self.participants.len()))
     }
 
     /// Returns whether automatic discovery is in use and has so far found fewer voters than
     /// expected.
     pub fn misses_some(&self) -> bool {
-        matches!(self.config.electorate, Electorate::Expected(count) if self.seats.len() < count)
+        matches!(self.config.electorate, Electorate::Expected(count) if self.participants.len() < count)
     }
 
     /// Call this when a peer has sent a message.
@@ -281,37 +282,37 @@ impl Founding {
         if self.is_done_elsewhere() || from == self.config.key {
             return;
         }
-        let before = self.decree.standing();
+        let before = self.paxos.status();
         match &message {
-            Message::Ask => self.decree.handle_message(from, message),
-            Message::Decided { genesis } => {
-                self.end_with(genesis, from);
-                self.decree.handle_message(from, message);
+            Message::Query => self.paxos.handle_message(from, message),
+            Message::Decided { record } => {
+                self.end_with(record, from);
+                self.paxos.handle_message(from, message);
             }
-            Message::Elsewhere { cluster_id, address } => {
-                if self.decree.memory().accepted.is_none() {
-                    self.ask_admission(*cluster_id, from, address.clone());
+            Message::ClusterExists { cluster_id, address } => {
+                if self.paxos.acceptor().accepted.is_none() {
+                    self.request_admission(*cluster_id, from, address.clone());
                 }
             }
             Message::Prepare { .. }
             | Message::Promise { .. }
-            | Message::Refuse { .. }
+            | Message::Reject { .. }
             | Message::Accept { .. }
             | Message::Accepted { .. } => {
-                let both_vote = self.is_seed() && self.seats.contains_key(&from);
-                if both_vote || self.decree.memory().decided.is_some() {
-                    self.decree.handle_message(from, message);
+                let both_vote = self.is_seed() && self.participants.contains_key(&from);
+                if both_vote || self.paxos.acceptor().decided.is_some() {
+                    self.paxos.handle_message(from, message);
                 }
             }
         }
-        self.after_decree(now, before);
+        self.after_paxos(now, before);
     }
 
     /// Call this when the bytes of [`Effect::Persist`] are on disk.
     pub fn handle_persisted(&mut self, now: Instant, token: u64) {
-        let before = self.decree.standing();
-        self.decree.persisted(token);
-        self.after_decree(now, before);
+        let before = self.paxos.status();
+        self.paxos.persisted(token);
+        self.after_paxos(now, before);
     }
 
     /// Performs any bootstrap work that is due at `now`. The node might send its Paxos proposal,
@@ -326,7 +327,7 @@ impl Founding {
         if self.wake <= now {
             self.try_again(now);
         }
-        self.drain_decree();
+        self.drain_paxos();
     }
 
     /// Returns the time at which [`Self::handle_timeout`] must be called next, and the reason.
@@ -347,11 +348,11 @@ impl Founding {
     /// kept voting, the other nodes could use its vote to create a second cluster that lists it as
     /// a member. The second cluster would then have a voter that never responds.
     fn is_done_elsewhere(&self) -> bool {
-        self.concluded && self.decree.memory().decided.is_none()
+        self.concluded && self.paxos.acceptor().decided.is_none()
     }
 
     fn is_seed(&self) -> bool {
-        self.seats.contains_key(&self.config.key)
+        self.participants.contains_key(&self.config.key)
     }
 
     fn warn(&mut self, warning: Warning) {
@@ -363,22 +364,22 @@ impl Founding {
     /// Handles a `Hello` from a member of an existing cluster. A cluster's initial voters are
     /// picked from the nodes that sent Paxos promises, so a node that never made a promise cannot
     /// be an initial voter. In that case, this node can immediately ask to join as a new member.
-    fn meet_settled(&mut self, from: NodeKey, cluster_id: [u8; 16], address: &str) {
-        if self.decree.memory().promised.is_none() {
-            self.ask_admission(cluster_id, from, address.to_owned());
+    fn handle_member_hello(&mut self, from: NodeKey, cluster_id: [u8; 16], address: &str) {
+        if self.paxos.acceptor().promised.is_none() {
+            self.request_admission(cluster_id, from, address.to_owned());
             return;
         }
-        if self.settled.len() < SEEDS_MAX {
-            self.settled.insert(from);
+        if self.members.len() < SEEDS_MAX {
+            self.members.insert(from);
         }
-        self.effects.push_back(Effect::Send { to: from, message: Message::Ask });
+        self.effects.push_back(Effect::Send { to: from, message: Message::Query });
     }
 
     /// Registers a peer as a voter for cluster bootstrap, if the peer has a valid address and the
     /// same seed list as this node.
     ///
     /// * Returns whether the peer was newly added as a voter.
-    fn take_seat(&mut self, from: NodeKey, hello: &Hello) -> bool {
+    fn add_participant(&mut self, from: NodeKey, hello: &Hello) -> bool {
         let (key, name) = (from, hello.name.clone());
         if hello.seeds != self.config.electorate.hash() {
             self.warn(match self.config.electorate {
@@ -388,53 +389,54 @@ impl Founding {
             return false;
         }
         let Ok(address) = hello.address.parse::<PeerAddress>() else { return false };
-        if !self.config.electorate.admits(&address) || self.seats.contains_key(&from) {
+        if !self.config.electorate.admits(&address) || self.participants.contains_key(&from) {
             return false;
         }
         if let Electorate::Expected(count) = self.config.electorate {
-            if self.seats.values().any(|seat| seat.name == name) {
+            if self.participants.values().any(|participant| participant.name == name) {
                 self.warn(Warning::SameName(name));
                 return false;
             }
-            if self.seats.len() >= count && count > 1 {
+            if self.participants.len() >= count && count > 1 {
                 self.warn(Warning::TooMany(count));
             }
-            if self.seats.len() >= SEEDS_MAX {
+            if self.participants.len() >= SEEDS_MAX {
                 return false;
             }
         }
-        let holder = self.seats.iter().find(|(_, seat)| seat.address == address);
+        let holder =
+            self.participants.iter().find(|(_, participant)| participant.address == address);
         if let Some((holder, _)) = holder {
             let holder = *holder;
             self.warn(Warning::SeedTaken { address, holder, claimant: from });
             return false;
         }
-        self.seats.insert(from, Seat { name, address });
+        self.participants.insert(from, Participant { name, address });
         true
     }
 
     /// Schedules this node's first attempt to act as Paxos proposer. If a `Hello` has arrived from
     /// every seed node, the node with the smallest identity key starts its Paxos ballot
     /// immediately.
-    fn settle_down(&mut self, now: Instant) {
-        if !self.is_seed() || !self.has_majority() || self.decree.is_attempting() {
+    fn schedule_first_ballot(&mut self, now: Instant) {
+        if !self.is_seed() || !self.has_majority() || self.paxos.is_attempting() {
             return;
         }
-        let sight = self.config.electorate.sight(self.seats.len());
+        let hello_wait = self.config.electorate.hello_wait(self.participants.len());
         let rank = self.rank();
-        let jitter = if rank == 0 { Duration::ZERO } else { self.jitter(TURN / 2) };
-        self.wake = now + sight + TURN * rank + jitter;
+        let jitter = if rank == 0 { Duration::ZERO } else { self.jitter(STAGGER / 2) };
+        self.wake = now + hello_wait + STAGGER * rank + jitter;
     }
 
     fn has_majority(&self) -> bool {
-        let (present, needed) = self.attendance();
+        let (present, needed) = self.voter_count();
         present >= needed
     }
 
     /// Returns this node's zero-based position among the voters, sorted by identity key. The result
     /// is at most [`SEEDS_MAX`].
     fn rank(&self) -> u32 {
-        let smaller = self.seats.keys().filter(|key| **key < self.config.key).count();
+        let smaller = self.participants.keys().filter(|key| **key < self.config.key).count();
         u32::try_from(smaller).unwrap_or(u32::MAX)
     }
 
@@ -447,21 +449,22 @@ impl Founding {
     /// Paxos ballot, it asks all known peers whether Paxos has already chosen a value. The node
     /// then also starts a new Paxos ballot, if it is eligible to propose.
     fn try_again(&mut self, now: Instant) {
-        if self.decree.is_attempting() {
-            self.decree.abandon();
+        if self.paxos.is_attempting() {
+            self.paxos.abandon();
             return self.back_off(now);
         }
-        self.wake = now + ASK_EVERY;
+        self.wake = now + POLL_INTERVAL;
         let me = self.config.key;
-        let peers: BTreeSet<_> = self.seats.keys().copied().filter(|key| *key != me).collect();
-        for to in self.settled.union(&peers) {
-            self.effects.push_back(Effect::Send { to: *to, message: Message::Ask });
+        let peers: BTreeSet<_> =
+            self.participants.keys().copied().filter(|key| *key != me).collect();
+        for to in self.members.union(&peers) {
+            self.effects.push_back(Effect::Send { to: *to, message: Message::Query });
         }
-        let may_found = self.settled.is_empty() || self.decree.memory().accepted.is_some();
+        let may_found = self.members.is_empty() || self.paxos.acceptor().accepted.is_some();
         if self.is_seed() && self.has_majority() && may_found && self.is_permitted {
-            self.decree.need(self.attendance().1);
-            self.decree.begin(peers);
-            self.wake = now + PATIENCE;
+            self.paxos.need(self.voter_count().1);
+            self.paxos.begin(peers);
+            self.wake = now + BALLOT_TIMEOUT;
         }
     }
 
@@ -469,56 +472,57 @@ impl Founding {
         self.gather_until = None;
         let doubled = BACKOFF * (1 << self.attempts.min(4));
         self.attempts = self.attempts.saturating_add(1);
-        self.wake = now + doubled / 2 + self.jitter(doubled) + TURN / 2 * self.rank();
+        self.wake = now + doubled / 2 + self.jitter(doubled) + STAGGER / 2 * self.rank();
     }
 
     /// Checks whether this node must now send its Paxos proposal or wait. Runs after each received
     /// message and each completed disk write.
-    fn after_decree(&mut self, now: Instant, before: Standing) {
+    fn after_paxos(&mut self, now: Instant, before: PaxosStatus) {
         if !self.concluded {
-            match self.decree.promisers() {
+            match self.paxos.promisers() {
                 Some((_, true)) => self.propose(),
                 Some((_, false)) if self.gather_until.is_none() => {
-                    self.gather_until = Some(now + GATHER);
+                    self.gather_until = Some(now + PROMISE_WAIT);
                 }
                 Some((_, false)) | None => {}
             }
-            let after = self.decree.standing();
+            let after = self.paxos.status();
             let of_another = after.promised.filter(|ballot| ballot.by != self.config.key);
             if before.is_attempting && !after.is_attempting {
                 self.back_off(now);
             } else if !after.is_attempting && of_another.is_some() && after != before {
                 // Another node is currently running a Paxos ballot as proposer. Wait a while before
                 // starting a competing ballot.
-                let patience = now + PATIENCE + self.jitter(PATIENCE);
-                self.wake = self.wake.max(patience);
+                let timeout = now + BALLOT_TIMEOUT + self.jitter(BALLOT_TIMEOUT);
+                self.wake = self.wake.max(timeout);
             }
         }
-        self.drain_decree();
+        self.drain_paxos();
     }
 
     /// Starts Paxos phase 2 by proposing the initial state of the new cluster. The proposed member
     /// list consists of the nodes that responded with a promise in Paxos phase 1.
     fn propose(&mut self) {
         self.gather_until = None;
-        let Some((promisers, _)) = self.decree.promisers() else { return };
-        let seats = promisers.iter().filter_map(|key| Some((*key, self.seats.get(key)?)));
-        let voters = (1..).zip(seats).map(|(raft_id, (key, seat))| Voter {
+        let Some((promisers, _)) = self.paxos.promisers() else { return };
+        let participants =
+            promisers.iter().filter_map(|key| Some((*key, self.participants.get(key)?)));
+        let voters = (1..).zip(participants).map(|(raft_id, (key, participant))| Voter {
             raft_id,
             key,
-            name: seat.name.clone(),
-            address: seat.address.to_string(),
+            name: participant.name.clone(),
+            address: participant.address.to_string(),
         });
         let voters = voters.collect();
-        self.decree.propose(Genesis {
+        self.paxos.propose(BootstrapRecord {
             cluster_id: self.config.cluster_id,
             voters,
             sealed_key: self.config.sealed_key.clone(),
         });
     }
 
-    fn drain_decree(&mut self) {
-        while let Some(output) = self.decree.poll_output() {
+    fn drain_paxos(&mut self) {
+        while let Some(output) = self.paxos.poll_output() {
             match output {
                 Output::Persist { token, bytes } => {
                     self.effects.push_back(Effect::Persist { token, bytes });
@@ -526,9 +530,9 @@ impl Founding {
                 Output::Send { to, message } => {
                     self.effects.push_back(Effect::Send { to, message });
                 }
-                Output::Decided(genesis) => {
-                    self.end_with(&genesis, self.config.key);
-                    self.tell_decided(genesis);
+                Output::Decided(record) => {
+                    self.end_with(&record, self.config.key);
+                    self.send_decided(record);
                 }
             }
         }
@@ -538,25 +542,25 @@ impl Founding {
     /// cluster's initial members. The join request normally goes to the peer that told this node
     /// about the new cluster. That peer is passed in `teller`. If `teller` is not one of the
     /// cluster's initial voters, the join request goes to the first initial voter instead.
-    fn end_with(&mut self, genesis: &Genesis, teller: NodeKey) {
-        if genesis.raft_id(self.config.key).is_none() {
-            let told = genesis.voters.iter().find(|voter| voter.key == teller);
-            let Some(of) = told.or(genesis.voters.first()) else { return };
-            self.ask_admission(genesis.cluster_id, of.key, of.address.clone());
+    fn end_with(&mut self, record: &BootstrapRecord, teller: NodeKey) {
+        if record.raft_id(self.config.key).is_none() {
+            let told = record.voters.iter().find(|voter| voter.key == teller);
+            let Some(of) = told.or(record.voters.first()) else { return };
+            self.request_admission(record.cluster_id, of.key, of.address.clone());
         }
     }
 
-    fn tell_decided(&mut self, genesis: Genesis) {
+    fn send_decided(&mut self, record: BootstrapRecord) {
         if !self.concluded {
             self.concluded = true;
-            self.effects.push_back(Effect::Decided(genesis));
+            self.effects.push_back(Effect::Decided(record));
         }
     }
 
-    fn ask_admission(&mut self, cluster_id: [u8; 16], of: NodeKey, address: String) {
+    fn request_admission(&mut self, cluster_id: [u8; 16], of: NodeKey, address: String) {
         if !self.concluded {
             self.concluded = true;
-            self.effects.push_back(Effect::AskAdmission { cluster_id, of, address });
+            self.effects.push_back(Effect::RequestAdmission { cluster_id, of, address });
         }
     }
 }
@@ -564,28 +568,28 @@ impl Founding {
 /// Returns a cluster member's response to a peer that is still trying to create a cluster. Returns
 /// `None` if the message needs no response.
 ///
-/// * `genesis`: the cluster's founding record, read from the Raft log. The record lists the initial
+/// * `record`: the cluster's founding record, read from the Raft log. The record lists the initial
 ///   voters and their Raft ids. If the requesting node is one of the cluster's initial members, it
 ///   looks up its own Raft id in the founding record. Without the founding record, an initial
 ///   member would not know that it is a member, so it would join again under a second Raft id. The
 ///   member's original Raft id would stay in the list of voters, but no node would ever respond
 ///   under that id.
-pub fn answer_as_member(
+pub fn reply_as_member(
     cluster_id: [u8; 16],
     address: &PeerAddress,
-    genesis: Option<&Genesis>,
+    record: Option<&BootstrapRecord>,
     message: &Message,
 ) -> Option<Message> {
     match message {
-        Message::Ask | Message::Prepare { .. } | Message::Accept { .. } => Some(match genesis {
-            Some(genesis) => Message::Decided { genesis: genesis.clone() },
-            None => Message::Elsewhere { cluster_id, address: address.to_string() },
+        Message::Query | Message::Prepare { .. } | Message::Accept { .. } => Some(match record {
+            Some(record) => Message::Decided { record: record.clone() },
+            None => Message::ClusterExists { cluster_id, address: address.to_string() },
         }),
         Message::Promise { .. }
-        | Message::Refuse { .. }
+        | Message::Reject { .. }
         | Message::Accepted { .. }
         | Message::Decided { .. }
-        | Message::Elsewhere { .. } => None,
+        | Message::ClusterExists { .. } => None,
     }
 }
 

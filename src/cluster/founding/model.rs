@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use stateright::{Checker, Model, Property};
 
-use super::decree::{Decree, Output};
-use super::{Ballot, Genesis, Message};
+use super::decree::{Output, Paxos};
+use super::{Ballot, BootstrapRecord, Message};
 use crate::identity::NodeKey;
 
 const NODES: u8 = 3;
@@ -24,7 +24,7 @@ fn key(node: u8) -> NodeKey {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Node {
-    decree: Decree,
+    paxos: Paxos,
     disk: Option<Vec<u8>>,
     /// The latest write, if the disk has not finished it yet.
     writing: Option<(u64, Vec<u8>)>,
@@ -36,7 +36,7 @@ struct World {
     /// All messages that were ever sent, each with sender and receiver.
     sent: BTreeSet<(NodeKey, NodeKey, Arc<Message>)>,
     /// Every value that any node has ever regarded as chosen by Paxos.
-    decided: BTreeSet<Genesis>,
+    decided: BTreeSet<BootstrapRecord>,
     ballots_left: u8,
     crashes_left: u8,
 }
@@ -65,13 +65,13 @@ impl Node {
     fn sync(&mut self) {
         if let Some((token, bytes)) = self.writing.take() {
             self.disk = Some(bytes);
-            self.decree.persisted(token);
+            self.paxos.persisted(token);
         }
     }
 }
 
 #[derive(Clone, Debug)]
-struct Founders {
+struct BootstrapModel {
     ballots: u8,
     crashes: u8,
     disk: Disk,
@@ -81,44 +81,44 @@ struct Founders {
     mortals: &'static [u8],
 }
 
-impl Founders {
+impl BootstrapModel {
     /// Performs the disk writes and sends the messages that the given node has queued.
     fn drain(&self, world: &mut World, at: NodeKey) {
         let World { nodes, sent, decided, .. } = world;
         let Some(node) = nodes.get_mut(&at).map(Arc::make_mut) else { return };
-        while let Some(output) = node.decree.poll_output() {
+        while let Some(output) = node.paxos.poll_output() {
             match output {
-                Output::Decided(genesis) => drop(decided.insert(genesis)),
+                Output::Decided(record) => drop(decided.insert(record)),
                 Output::Persist { token, bytes } => {
                     node.writing = Some((token, bytes));
                     match self.disk {
-                        Disk::Lies => node.decree.persisted(token),
+                        Disk::Lies => node.paxos.persisted(token),
                         Disk::Slow if self.mortals.contains(&at.0[0]) => {}
                         Disk::Quick | Disk::Slow => node.sync(),
                     }
                 }
-                // The model drops `Refuse` and `Decided` messages to keep the state space small.
-                // Ignoring `Refuse` messages does not affect safety, because they only let a
+                // The model drops `Reject` and `Decided` messages to keep the state space small.
+                // Ignoring `Reject` messages does not affect safety, because they only let a
                 // proposer give up a ballot sooner. `Decided` messages only spread the Paxos
                 // result, and the model checker reads that result directly from each node's state.
                 Output::Send {
-                    message: Message::Refuse { .. } | Message::Decided { .. }, ..
+                    message: Message::Reject { .. } | Message::Decided { .. }, ..
                 } => {}
                 Output::Send { to, message } => drop(sent.insert((at, to, message.into()))),
             }
         }
-        decided.extend(node.decree.memory().decided.clone());
+        decided.extend(node.paxos.acceptor().decided.clone());
     }
 }
 
-impl Model for Founders {
+impl Model for BootstrapModel {
     type State = World;
     type Action = Event;
 
     fn init_states(&self) -> Vec<World> {
         let fresh = |node| {
-            let decree = Decree::new(key(node), MAJORITY, None).unwrap();
-            (key(node), Arc::new(Node { decree, disk: None, writing: None }))
+            let paxos = Paxos::new(key(node), MAJORITY, None).unwrap();
+            (key(node), Arc::new(Node { paxos, disk: None, writing: None }))
         };
         vec![World {
             nodes: (1..=NODES).map(fresh).collect(),
@@ -137,7 +137,7 @@ impl Model for Founders {
             if world.crashes_left > 0 && self.mortals.contains(&key.0[0]) {
                 events.push(Event::Crash(*key));
             }
-            if node.decree.promisers().is_some() {
+            if node.paxos.promisers().is_some() {
                 events.push(Event::Propose(*key));
             }
             events.extend(node.writing.as_ref().map(|_| Event::Synced(*key)));
@@ -157,19 +157,19 @@ impl Model for Founders {
             Event::Begin(_) => {
                 world.ballots_left -= 1;
                 let peers = (1..=NODES).map(key).filter(|peer| *peer != at).collect();
-                node.decree.begin(peers);
+                node.paxos.begin(peers);
             }
             Event::Crash(_) => {
                 world.crashes_left -= 1;
                 node.writing = None;
-                node.decree = Decree::new(at, MAJORITY, node.disk.as_deref()).unwrap();
+                node.paxos = Paxos::new(at, MAJORITY, node.disk.as_deref()).unwrap();
             }
             Event::Deliver(from, _, message) => {
-                node.decree.handle_message(from, Message::clone(&message));
+                node.paxos.handle_message(from, Message::clone(&message));
             }
             Event::Propose(_) => {
-                let ballot = node.decree.memory().promised?;
-                node.decree.propose(genesis(ballot));
+                let ballot = node.paxos.acceptor().promised?;
+                node.paxos.propose(record(ballot));
             }
             Event::Synced(_) => node.sync(),
         }
@@ -187,19 +187,23 @@ impl Model for Founders {
 
 /// Returns a distinct proposal value for each Paxos ballot, so that the model checker notices if
 /// two ballots choose conflicting values.
-fn genesis(ballot: Ballot) -> Genesis {
+fn record(ballot: Ballot) -> BootstrapRecord {
     let cluster_id = [ballot.by.0[0]; 16];
-    Genesis { cluster_id, voters: Vec::new(), sealed_key: ballot.round.to_le_bytes().to_vec() }
+    BootstrapRecord {
+        cluster_id,
+        voters: Vec::new(),
+        sealed_key: ballot.round.to_le_bytes().to_vec(),
+    }
 }
 
 /// Creates a model in which at most two Paxos ballots are started and at most one node crash
 /// occurs. `mortals` lists the nodes that are allowed to crash.
-fn founders(disk: Disk, mortals: &'static [u8]) -> Founders {
-    Founders { ballots: 2, crashes: 1, disk, proposers: &[1, 3], mortals }
+fn model(disk: Disk, mortals: &'static [u8]) -> BootstrapModel {
+    BootstrapModel { ballots: 2, crashes: 1, disk, proposers: &[1, 3], mortals }
 }
 
 fn explore(disk: Disk, mortals: &'static [u8]) {
-    let checker = founders(disk, mortals).checker().threads(2).spawn_bfs().join();
+    let checker = model(disk, mortals).checker().threads(2).spawn_bfs().join();
     assert!(checker.is_done() && checker.unique_state_count() > 10_000);
     checker.assert_properties();
 }
@@ -217,7 +221,7 @@ fn no_order_of_events_founds_two_clusters() {
 
 #[test]
 fn a_promise_that_leaves_before_it_is_written_founds_two() {
-    let checker = founders(Disk::Lies, &[2]).checker().spawn_dfs().join();
+    let checker = model(Disk::Lies, &[2]).checker().spawn_dfs().join();
     let path = checker.discovery("one genesis").expect("the checker finds the planted bug");
     assert!(path.into_actions().contains(&Event::Crash(key(2))));
 }

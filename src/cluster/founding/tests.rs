@@ -28,12 +28,12 @@ fn config(node: u8, seeds: &SeedList) -> Config {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum End {
     Admission([u8; 16]),
-    Voter(Genesis),
+    Voter(BootstrapRecord),
 }
 
 struct Node {
     config: Config,
-    founding: Option<Founding>,
+    bootstrap: Option<Bootstrap>,
     disk: Option<Vec<u8>>,
     /// Pending disk writes, each with the time at which it will complete.
     writes: VecDeque<(Instant, u64, Vec<u8>)>,
@@ -60,14 +60,14 @@ struct World {
     loss: u32,
     repeats: u32,
     warnings: Vec<Warning>,
-    founded: BTreeSet<Genesis>,
+    founded: BTreeSet<BootstrapRecord>,
 }
 
 impl World {
     fn new(configs: Vec<(Config, Instant)>, seed: u64) -> Self {
         let node = |(config, starts): (Config, Instant)| {
             let node = Node {
-                founding: None,
+                bootstrap: None,
                 disk: None,
                 writes: VecDeque::new(),
                 restarts: Some(starts),
@@ -120,14 +120,14 @@ impl World {
     /// send their `Hello` greeting. The simulated network never loses `Hello` messages, because a
     /// real node sends them reliably when a connection opens.
     fn greet(&mut self, from: NodeKey) {
-        let Some(founding) = &self.nodes[&from].founding else { return };
-        let hello = Hello::from_bytes(&founding.hello().to_bytes()).unwrap();
+        let Some(bootstrap) = &self.nodes[&from].bootstrap else { return };
+        let hello = Hello::from_bytes(&bootstrap.hello().to_bytes()).unwrap();
         let peers: Vec<_> = self.nodes.keys().copied().filter(|key| *key != from).collect();
         for peer in peers {
             let at = self.now + self.millis(500);
             self.sent += 1;
             self.flying.insert((at, self.sent), (from, peer, Packet::Hello(hello.clone())));
-            if let Some(other) = &self.nodes[&peer].founding {
+            if let Some(other) = &self.nodes[&peer].bootstrap {
                 let hello = other.hello();
                 self.sent += 1;
                 self.flying.insert((at, self.sent), (peer, from, Packet::Hello(hello)));
@@ -137,7 +137,7 @@ impl World {
 
     fn crash(&mut self, key: NodeKey, away: Duration) {
         let node = self.nodes.get_mut(&key).unwrap();
-        node.founding = None;
+        node.bootstrap = None;
         node.writes.clear();
         node.restarts = Some(self.now + away);
     }
@@ -148,7 +148,7 @@ impl World {
         node.boots += 1;
         let seed = [key.0[0] ^ node.boots.wrapping_mul(31); 32];
         let (config, disk) = (node.config.clone(), node.disk.as_deref());
-        node.founding = Some(Founding::new(self.now, config, seed, disk).unwrap());
+        node.bootstrap = Some(Bootstrap::new(self.now, config, seed, disk).unwrap());
         self.drain(key);
         self.greet(key);
     }
@@ -159,7 +159,7 @@ impl World {
             let now = self.now;
             let delay = self.millis(20);
             let node = self.nodes.get_mut(&key).unwrap();
-            let Some(effect) = node.founding.as_mut().and_then(Founding::poll_effect) else {
+            let Some(effect) = node.bootstrap.as_mut().and_then(Bootstrap::poll_effect) else {
                 break;
             };
             let end = match effect {
@@ -176,10 +176,10 @@ impl World {
                     self.warnings.push(warning);
                     continue;
                 }
-                Effect::AskAdmission { cluster_id, .. } => End::Admission(cluster_id),
-                Effect::Decided(genesis) => {
-                    self.founded.insert(genesis.clone());
-                    End::Voter(genesis)
+                Effect::RequestAdmission { cluster_id, .. } => End::Admission(cluster_id),
+                Effect::Decided(record) => {
+                    self.founded.insert(record.clone());
+                    End::Voter(record)
                 }
             };
             ended = true;
@@ -196,7 +196,7 @@ impl World {
     /// Returns the time of the next timer, disk write, node restart or packet delivery.
     fn next(&self) -> Option<Instant> {
         let of_node = |node: &Node| {
-            let timer = node.founding.as_ref().and_then(|f| Some(f.poll_timeout()?.0));
+            let timer = node.bootstrap.as_ref().and_then(|f| Some(f.poll_timeout()?.0));
             let write = node.writes.front().map(|(at, ..)| *at);
             [timer, write, node.restarts].into_iter().flatten().min()
         };
@@ -209,12 +209,12 @@ impl World {
         while self.flying.first_key_value().is_some_and(|((at, _), _)| *at <= self.now) {
             let (_, (from, to, packet)) = self.flying.pop_first().unwrap();
             let now = self.now;
-            if let Some(founding) = &mut self.nodes.get_mut(&to).unwrap().founding {
+            if let Some(bootstrap) = &mut self.nodes.get_mut(&to).unwrap().bootstrap {
                 match packet {
-                    Packet::Hello(hello) => founding.handle_hello(now, from, &hello),
+                    Packet::Hello(hello) => bootstrap.handle_hello(now, from, &hello),
                     Packet::Message(bytes) => {
                         let message = Message::from_bytes(&bytes).unwrap();
-                        founding.handle_message(now, from, message);
+                        bootstrap.handle_message(now, from, message);
                     }
                 }
                 self.drain(to);
@@ -228,13 +228,13 @@ impl World {
                 self.start(key);
                 continue;
             }
-            let Some(founding) = &mut node.founding else { continue };
+            let Some(bootstrap) = &mut node.bootstrap else { continue };
             while let Some((_, token, bytes)) = node.writes.pop_front_if(|w| w.0 <= now) {
                 node.disk = Some(bytes);
-                founding.handle_persisted(now, token);
+                bootstrap.handle_persisted(now, token);
             }
-            if founding.poll_timeout().is_some_and(|(at, _)| at <= now) {
-                founding.handle_timeout(now);
+            if bootstrap.poll_timeout().is_some_and(|(at, _)| at <= now) {
+                bootstrap.handle_timeout(now);
             }
             self.drain(key);
         }
@@ -255,12 +255,12 @@ impl World {
     /// or has asked to join.
     fn check(&self, seeds: usize) {
         assert_eq!(self.founded.len(), 1, "{:?}", self.founded);
-        let genesis = self.founded.first().unwrap();
-        assert!(genesis.voters.len() > seeds / 2, "a majority of the seeds votes");
+        let record = self.founded.first().unwrap();
+        assert!(record.voters.len() > seeds / 2, "a majority of the seeds votes");
         for (key, node) in &self.nodes {
-            let expected = match genesis.raft_id(*key) {
-                Some(_) => End::Voter(genesis.clone()),
-                None => End::Admission(genesis.cluster_id),
+            let expected = match record.raft_id(*key) {
+                Some(_) => End::Voter(record.clone()),
+                None => End::Admission(record.cluster_id),
             };
             assert_eq!(node.end, Some(expected), "{key:?}");
         }
@@ -273,10 +273,10 @@ fn all_seeds_started_at_once_are_one_cluster() {
         let mut world = World::seeds(count, u64::from(count));
         world.run(Instant::from_secs(10));
         world.check(usize::from(count));
-        let genesis = world.founded.first().unwrap();
-        assert_eq!(genesis.voters.len(), usize::from(count), "every seed in sight votes");
-        assert_eq!((genesis.cluster_id, &genesis.sealed_key), ([1; 16], &vec![1; 40]));
-        assert_eq!(genesis.voters[0].address, "n1:6369");
+        let record = world.founded.first().unwrap();
+        assert_eq!(record.voters.len(), usize::from(count), "every seed in sight votes");
+        assert_eq!((record.cluster_id, &record.sealed_key), ([1; 16], &vec![1; 40]));
+        assert_eq!(record.voters[0].address, "n1:6369");
         assert_eq!(world.warnings, []);
     }
 }
@@ -307,23 +307,23 @@ fn nodes_without_a_list_found_one_cluster_even_if_they_are_more_than_expected() 
 
 #[test]
 fn a_node_without_a_list_proposes_only_with_a_majority_and_a_permit() {
-    let new = |node| Founding::new(Instant::ZERO, expecting(node, 3), [node; 32], None).unwrap();
-    let proposes = |founding: &mut Founding, second| {
-        founding.handle_timeout(Instant::from_secs(second));
-        core::iter::from_fn(|| founding.poll_effect())
+    let new = |node| Bootstrap::new(Instant::ZERO, expecting(node, 3), [node; 32], None).unwrap();
+    let proposes = |bootstrap: &mut Bootstrap, second| {
+        bootstrap.handle_timeout(Instant::from_secs(second));
+        core::iter::from_fn(|| bootstrap.poll_effect())
             .any(|one| matches!(one, Effect::Persist { .. }))
     };
-    let (mut founding, other, hello) = (new(1), NodeKey([2; 32]), new(2).hello());
-    assert!(!proposes(&mut founding, 100), "alone");
-    founding.handle_hello(Instant::from_secs(100), other, &hello);
-    founding.handle_lost(Instant::from_secs(101), other);
-    assert!(!proposes(&mut founding, 200), "the other node has gone");
-    founding.handle_hello(Instant::from_secs(200), other, &hello);
-    founding.permit(Instant::from_secs(200), false);
-    assert!(!proposes(&mut founding, 300), "no permit");
-    founding.permit(Instant::from_secs(300), true);
-    assert!(!proposes(&mut founding, 304), "the third node may still come");
-    assert!(proposes(&mut founding, 305));
+    let (mut bootstrap, other, hello) = (new(1), NodeKey([2; 32]), new(2).hello());
+    assert!(!proposes(&mut bootstrap, 100), "alone");
+    bootstrap.handle_hello(Instant::from_secs(100), other, &hello);
+    bootstrap.handle_lost(Instant::from_secs(101), other);
+    assert!(!proposes(&mut bootstrap, 200), "the other node has gone");
+    bootstrap.handle_hello(Instant::from_secs(200), other, &hello);
+    bootstrap.permit(Instant::from_secs(200), false);
+    assert!(!proposes(&mut bootstrap, 300), "no permit");
+    bootstrap.permit(Instant::from_secs(300), true);
+    assert!(!proposes(&mut bootstrap, 304), "the third node may still come");
+    assert!(proposes(&mut bootstrap, 305));
 }
 
 #[test]
@@ -378,9 +378,9 @@ fn two_nodes_do_not_sit_on_one_seat() {
         3,
     );
     world.run(Instant::from_secs(60));
-    let genesis = world.founded.first().unwrap();
-    assert_eq!((world.founded.len(), genesis.voters.len()), (1, 2));
-    assert_eq!(world.end(7), Some(End::Admission(genesis.cluster_id)));
+    let record = world.founded.first().unwrap();
+    assert_eq!((world.founded.len(), record.voters.len()), (1, 2));
+    assert_eq!(world.end(7), Some(End::Admission(record.cluster_id)));
     assert!(world.warnings.iter().any(|w| matches!(w, Warning::SeedTaken { .. })));
 }
 
@@ -388,45 +388,45 @@ fn two_nodes_do_not_sit_on_one_seat() {
 fn a_member_sends_a_stranger_on_and_tells_a_voter_who_it_is() {
     let seeds = seed_list(1..=3);
     let now = Instant::ZERO;
-    let mut founding = Founding::new(now, config(2, &seeds), [2; 32], None).unwrap();
+    let mut bootstrap = Bootstrap::new(now, config(2, &seeds), [2; 32], None).unwrap();
     let peer = NodeKey([1; 32]);
-    let forming = Hello { cluster: None, ..Founding::hello(&founding) };
-    founding.handle_hello(now, peer, &Hello { address: "n1:6369".into(), ..forming.clone() });
+    let forming = Hello { cluster: None, ..Bootstrap::hello(&bootstrap) };
+    bootstrap.handle_hello(now, peer, &Hello { address: "n1:6369".into(), ..forming.clone() });
     let ballot = Ballot { round: 1, by: peer };
-    founding.handle_message(now, peer, Message::Prepare { ballot });
-    let Some(Effect::Persist { token, bytes }) = founding.poll_effect() else { panic!("writes") };
-    assert_eq!(founding.poll_effect(), None, "nothing leaves before it is written");
-    founding.handle_persisted(now, token);
+    bootstrap.handle_message(now, peer, Message::Prepare { ballot });
+    let Some(Effect::Persist { token, bytes }) = bootstrap.poll_effect() else { panic!("writes") };
+    assert_eq!(bootstrap.poll_effect(), None, "nothing leaves before it is written");
+    bootstrap.handle_persisted(now, token);
     let promise = Message::Promise { ballot, accepted: None };
-    assert_eq!(founding.poll_effect(), Some(Effect::Send { to: peer, message: promise }));
+    assert_eq!(bootstrap.poll_effect(), Some(Effect::Send { to: peer, message: promise }));
 
     // A proposer picks the initial voters from the nodes that sent it a Paxos promise. Before
     // restarting, this node sent a Paxos promise, so the node might have been picked as a member of
     // the new cluster. The node must therefore check whether it is already a member, or it might
     // join the cluster twice.
-    let mut founding = Founding::new(now, config(2, &seeds), [2; 32], Some(&bytes)).unwrap();
-    founding.handle_hello(now, peer, &Hello { cluster: Some([9; 16]), ..forming });
-    let ask = founding.poll_effect();
-    assert_eq!(ask, Some(Effect::Send { to: peer, message: Message::Ask }));
-    let answer = answer_as_member([9; 16], &address(1), None, &Message::Ask).unwrap();
-    founding.handle_message(now, peer, answer);
+    let mut bootstrap = Bootstrap::new(now, config(2, &seeds), [2; 32], Some(&bytes)).unwrap();
+    bootstrap.handle_hello(now, peer, &Hello { cluster: Some([9; 16]), ..forming });
+    let ask = bootstrap.poll_effect();
+    assert_eq!(ask, Some(Effect::Send { to: peer, message: Message::Query }));
+    let response = reply_as_member([9; 16], &address(1), None, &Message::Query).unwrap();
+    bootstrap.handle_message(now, peer, response);
     let (cluster_id, address) = ([9; 16], "n1:6369".to_owned());
-    let admission = Effect::AskAdmission { cluster_id, of: peer, address };
-    assert_eq!(founding.poll_effect(), Some(admission));
-    assert_eq!(founding.poll_timeout(), None);
-    founding.handle_message(now, peer, Message::Prepare { ballot });
-    assert_eq!(founding.poll_effect(), None, "it promises nothing any more");
+    let admission = Effect::RequestAdmission { cluster_id, of: peer, address };
+    assert_eq!(bootstrap.poll_effect(), Some(admission));
+    assert_eq!(bootstrap.poll_timeout(), None);
+    bootstrap.handle_message(now, peer, Message::Prepare { ballot });
+    assert_eq!(bootstrap.poll_effect(), None, "it promises nothing any more");
 }
 
 #[test]
 fn a_damaged_record_stops_the_node() {
     let seeds = seed_list(1..=3);
     let start = |bytes: &[u8]| {
-        Founding::new(Instant::ZERO, config(1, &seeds), [0; 32], Some(bytes)).map(|_| ())
+        Bootstrap::new(Instant::ZERO, config(1, &seeds), [0; 32], Some(bytes)).map(|_| ())
     };
-    assert!(matches!(start(&[]), Err(MemoryError::Version(0))));
-    assert!(matches!(start(&[2, 0x80]), Err(MemoryError::Version(2))));
-    assert!(matches!(start(&[1, 0xFF, 0xFF]), Err(MemoryError::Damaged(_))));
+    assert!(matches!(start(&[]), Err(AcceptorStateError::Version(0))));
+    assert!(matches!(start(&[2, 0x80]), Err(AcceptorStateError::Version(2))));
+    assert!(matches!(start(&[1, 0xFF, 0xFF]), Err(AcceptorStateError::Damaged(_))));
 }
 
 #[test]
@@ -437,16 +437,16 @@ fn hostile_bytes_are_refused() {
         name: "n".repeat(LABEL_MAX),
         address: "a".into(),
     };
-    let sound = Genesis {
+    let sound = BootstrapRecord {
         cluster_id: [1; 16],
         voters: (1..=9_u8).map(|id| voter(id.into(), id)).collect(),
         sealed_key: vec![0; SEALED_KEY_MAX],
     };
-    let decided = |genesis: &Genesis| Message::Decided { genesis: genesis.clone() };
+    let decided = |record: &BootstrapRecord| Message::Decided { record: record.clone() };
     let bytes = decided(&sound).to_bytes();
     assert!(bytes.len() <= MESSAGE_LEN_MAX, "the largest genesis fits");
     assert_eq!(Message::from_bytes(&bytes).unwrap(), decided(&sound));
-    let broken: [&dyn Fn(&mut Genesis); 6] = [
+    let broken: [&dyn Fn(&mut BootstrapRecord); 6] = [
         &|g| g.voters.clear(),
         &|g| g.voters.swap(0, 1),
         &|g| g.voters[3].raft_id = 7,
@@ -455,9 +455,9 @@ fn hostile_bytes_are_refused() {
         &|g| g.sealed_key.push(0),
     ];
     for (number, edit) in broken.iter().enumerate() {
-        let mut genesis = sound.clone();
-        edit(&mut genesis);
-        assert!(Message::from_bytes(&decided(&genesis).to_bytes()).is_err(), "{number}");
+        let mut record = sound.clone();
+        edit(&mut record);
+        assert!(Message::from_bytes(&decided(&record).to_bytes()).is_err(), "{number}");
     }
     let ballot = Ballot { round: ROUND_MAX + 1, by: NodeKey([1; 32]) };
     assert!(Message::from_bytes(&Message::Prepare { ballot }.to_bytes()).is_err());

@@ -5,33 +5,33 @@ use proptest::prelude::*;
 
 use super::*;
 
-const ALL: Order = Order { cookie: None, until: None, force: false };
+const ALL: RotationRequest = RotationRequest { cookie: None, until: None, force: false };
 
 fn cookie(text: &str) -> Cookie {
     Cookie::new(text)
 }
 
-fn rings() -> Vec<Ring> {
-    vec![Ring::new(cookie("old")); 3]
+fn rings() -> Vec<KeyRing> {
+    vec![KeyRing::new(cookie("old")); 3]
 }
 
-fn parties(rings: &[Ring]) -> Vec<Party> {
-    let party = |(number, ring): (u8, &Ring)| Party {
+fn participants(rings: &[KeyRing]) -> Vec<Participant> {
+    let participant = |(number, ring): (u8, &KeyRing)| Participant {
         name: format!("n{number}"),
         votes: true,
-        seen: Seen::Reports(ring.report(None)),
+        seen: StatusResponse::Reports(ring.report(None)),
     };
-    (1..).zip(rings).map(party).collect()
+    (1..).zip(rings).map(participant).collect()
 }
 
-fn carry_out(rings: &mut [Ring], order: &Order, drawn: &str) {
-    for (index, step) in plan(order, &parties(rings), cookie(drawn)).unwrap().steps {
-        rings[index].take(&step).unwrap();
+fn carry_out(rings: &mut [KeyRing], order: &RotationRequest, drawn: &str) {
+    for (index, step) in plan(order, &participants(rings), cookie(drawn)).unwrap().steps {
+        rings[index].apply(&step).unwrap();
     }
 }
 
-fn all_can_talk(rings: &[Ring]) -> bool {
-    let accepts = |ring: &Ring, cookie| ring.current() == cookie || ring.other() == Some(cookie);
+fn all_can_talk(rings: &[KeyRing]) -> bool {
+    let accepts = |ring: &KeyRing, cookie| ring.current() == cookie || ring.other() == Some(cookie);
     rings.iter().all(|caller| rings.iter().all(|ring| accepts(ring, caller.current())))
 }
 
@@ -47,12 +47,12 @@ proptest! {
         for (number, (operator, choice)) in turns.into_iter().enumerate() {
             let steps = &mut plans[operator];
             match steps.pop().filter(|_| choice > 0) {
-                Some((index, step)) if rings[index].take(&step).is_ok() => {}
+                Some((index, step)) if rings[index].apply(&step).is_ok() => {}
                 Some(_) => steps.clear(),
                 None => {
                     let new = cookie(&number.to_string());
-                    let order = Order { cookie: (operator == 0).then(|| new.clone()), ..ALL };
-                    let planned = plan(&order, &parties(&rings), new);
+                    let order = RotationRequest { cookie: (operator == 0).then(|| new.clone()), ..ALL };
+                    let planned = plan(&order, &participants(&rings), new);
                     *steps = planned.map_or(Vec::new(), |plan| plan.steps);
                     steps.reverse();
                 }
@@ -67,19 +67,23 @@ proptest! {
 
 #[test]
 fn a_rotation_names_the_members_that_stop_it() {
-    let refusal = |seen: [Option<Seen>; 3], force| {
-        let mut parties = parties(&rings());
-        for (party, seen) in parties.iter_mut().zip(seen) {
-            party.seen = seen.unwrap_or(party.seen.clone());
+    let refusal = |seen: [Option<StatusResponse>; 3], force| {
+        let mut participants = participants(&rings());
+        for (participant, seen) in participants.iter_mut().zip(seen) {
+            participant.seen = seen.unwrap_or(participant.seen.clone());
         }
-        plan(&Order { force, ..ALL }, &parties, cookie("new")).map(|plan| plan.left_behind)
+        plan(&RotationRequest { force, ..ALL }, &participants, cookie("new"))
+            .map(|plan| plan.left_behind)
     };
-    let (away, n3) = (|| Some(Seen::Away), || vec!["n3".to_owned()]);
+    let (away, n3) = (|| Some(StatusResponse::Away), || vec!["n3".to_owned()]);
     assert_eq!(refusal([None, None, away()], false), Err(RotationRefusal::Away(n3())));
     assert_eq!(refusal([None, None, away()], true), Ok(n3()));
     assert!(matches!(refusal([None, away(), away()], true), Err(RotationRefusal::Minority(_))));
-    assert_eq!(refusal([None, None, Some(Seen::TooOld)], true), Err(RotationRefusal::TooOld(n3())));
-    let set = Seen::Reports(rings()[2].report(Some(&cookie("old"))));
+    assert_eq!(
+        refusal([None, None, Some(StatusResponse::TooOld)], true),
+        Err(RotationRefusal::TooOld(n3()))
+    );
+    let set = StatusResponse::Reports(rings()[2].report(Some(&cookie("old"))));
     assert_eq!(refusal([None, None, Some(set)], false), Err(RotationRefusal::Setting(n3())));
 }
 
@@ -87,7 +91,7 @@ fn a_rotation_names_the_members_that_stop_it() {
 fn a_repeated_last_phase_begins_no_new_rotation() {
     let mut rings = rings();
     carry_out(&mut rings, &ALL, "new");
-    carry_out(&mut rings, &Order { until: Some(Phase::Drop), ..ALL }, "newer");
+    carry_out(&mut rings, &RotationRequest { until: Some(Phase::Drop), ..ALL }, "newer");
     assert_eq!(*rings[0].current(), cookie("new"));
 }
 
@@ -95,7 +99,7 @@ fn a_repeated_last_phase_begins_no_new_rotation() {
 fn a_start_ignores_a_replaced_cookie_and_takes_an_unknown_one() {
     let mut rings = rings();
     carry_out(&mut rings, &ALL, "new");
-    carry_out(&mut rings, &Order { until: Some(Phase::Accept), ..ALL }, "newer");
+    carry_out(&mut rings, &RotationRequest { until: Some(Phase::Accept), ..ALL }, "newer");
     let ring = &mut rings[0];
     assert!(ring.starts_with(&cookie("old")) && *ring.current() == cookie("new"));
     assert!(!ring.starts_with(&cookie("by hand")));

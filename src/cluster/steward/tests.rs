@@ -48,7 +48,7 @@ fn obey(view: &mut View, step: Step) {
         Step::Forget(id) | Step::RemoveLearner(id) => {
             view.learners.remove(&id).expect("a learner goes");
         }
-        Step::HandOver { to } => {
+        Step::TransferLeadership { to } => {
             assert!(view.voters.contains(&to) && to != view.me);
             view.reachable.insert(view.me);
             view.me = to;
@@ -136,14 +136,18 @@ fn a_leader_that_leaves_hands_over_to_one_that_is_up() {
     let mut view = three();
     view.members.insert(1, member(Status::Leaving));
     view.members.insert(2, member(Status::Healing));
-    assert_eq!(next_step(&view), Some(Step::HandOver { to: 3 }));
+    assert_eq!(next_step(&view), Some(Step::TransferLeadership { to: 3 }));
     view.reachable.remove(&3);
-    assert_eq!(next_step(&view), Some(Step::HandOver { to: 2 }));
+    assert_eq!(next_step(&view), Some(Step::TransferLeadership { to: 2 }));
     let mut view = three();
     view.members.insert(1, member(Status::Leaving));
-    assert_eq!(next_step(&view), Some(Step::HandOver { to: 2 }));
+    assert_eq!(next_step(&view), Some(Step::TransferLeadership { to: 2 }));
     view.ranking = vec![3, 2, 1];
-    assert_eq!(next_step(&view), Some(Step::HandOver { to: 3 }), "the fittest comes first");
+    assert_eq!(
+        next_step(&view),
+        Some(Step::TransferLeadership { to: 3 }),
+        "the fittest comes first"
+    );
     view.reachable.clear();
     assert_eq!(next_step(&view), None);
 }
@@ -238,19 +242,19 @@ fn check(view: &View, step: Step) -> Result<(), TestCaseError> {
     let mut voters = view.voters.clone();
     match step {
         Step::Promote { add, remove } => {
-            prop_assert!(view.can_reach(add) && view.is_level(add));
+            prop_assert!(view.can_reach(add) && view.is_caught_up(add));
             voters.insert(add);
             remove.map(|old| voters.remove(&old));
         }
         Step::RemoveVoter(id) => drop(voters.remove(&id)),
-        Step::HandOver { to } => prop_assert!(view.can_reach(to)),
+        Step::TransferLeadership { to } => prop_assert!(view.can_reach(to)),
         Step::MarkUp(id) => {
             prop_assert!(view.can_reach(id) || view.voters.contains(&id));
         }
         Step::AddLearner(_) | Step::Forget(_) | Step::RemoveLearner(_) | Step::Revoke(_) => {}
     }
     if voters != view.voters {
-        prop_assert!(voters.contains(&view.me) && view.can_decide(&voters), "{step:?}");
+        prop_assert!(voters.contains(&view.me) && view.can_commit(&voters), "{step:?}");
     }
     let mut in_flight = view.clone();
     in_flight.is_changing = true;

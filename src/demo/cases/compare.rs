@@ -8,7 +8,7 @@ use gateway::semtech::{TxTiming, Txpk};
 use serde_json::Value;
 
 use super::super::mqtt_client::Message;
-use super::file::{Alternative, Downlink, Expect, ExpectedEvent, Of, unhex};
+use super::file::{Alternative, DeviceValue, Downlink, Expect, ExpectedEvent, unhex};
 use super::runner::{Observed, UPLINK_TMST, modulation};
 
 /// Returns all differences between the expected and the observed behaviour. The list is empty if
@@ -41,11 +41,11 @@ pub(super) fn differences(expect: &Expect, observed: &Observed) -> Vec<String> {
 
 fn values<T: PartialEq + std::fmt::Debug>(
     name: &str,
-    wanted: &[Of<T>],
+    wanted: &[DeviceValue<T>],
     seen: &BTreeMap<String, T>,
     found: &mut Vec<String>,
 ) {
-    for Of { dev_eui, value } in wanted {
+    for DeviceValue { dev_eui, value } in wanted {
         let seen = seen.get(dev_eui);
         if seen != Some(value) {
             found.push(format!("{name} of {dev_eui}: wanted {value:?}, seen {seen:?}"));

@@ -297,15 +297,15 @@ impl fmt::Display for ExpectedEvent {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct ExpectedState {
-    pub(super) f_cnt_up: Vec<Of<u32>>,
-    pub(super) n_f_cnt_down: Vec<Of<u32>>,
-    pub(super) a_f_cnt_down: Vec<Of<u32>>,
-    pub(super) enabled_class: Vec<Of<String>>,
+    pub(super) f_cnt_up: Vec<DeviceValue<u32>>,
+    pub(super) n_f_cnt_down: Vec<DeviceValue<u32>>,
+    pub(super) a_f_cnt_down: Vec<DeviceValue<u32>>,
+    pub(super) enabled_class: Vec<DeviceValue<String>>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Of<T> {
+pub(super) struct DeviceValue<T> {
     pub(super) dev_eui: String,
     pub(super) value: T,
 }

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
 use gateway::semtech::{
-    Downward, Head, PushData, Rxpk, TxReply, Txpk, Version, encode_pull_data, parse_downward,
+    Downstream, Header, PushData, Rxpk, TxReply, Txpk, Version, encode_pull_data, parse_downstream,
 };
 use lorawan::{CodeRate, CrcStatus, GatewayEui, Modulation, NetId, TxStatus};
 use mqtt::ClientConfig;
@@ -22,7 +22,7 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout};
 
 use super::super::embedded::DemoNode;
-use super::super::mqtt_client::{Link, Message};
+use super::super::mqtt_client::{Message, MqttClient};
 use super::file::{Case, Device, Item, Profile, RxInfo, Session, Step, Trigger, TxInfo};
 use super::file::{mac_version, revision, unhex};
 
@@ -31,7 +31,7 @@ pub(super) const UPLINK_TMST: u32 = 3_000_000;
 /// How long the test runner collects events and downlinks after sending the uplink.
 const SILENCE: Duration = Duration::from_secs(3);
 /// How long to wait for the server to acknowledge a datagram.
-const ANSWER: Duration = Duration::from_secs(5);
+const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Records how the node responded to a test case's uplink.
 #[derive(Debug, Default)]
@@ -54,25 +54,26 @@ pub(super) struct Observed {
 pub(super) async fn run(case: &Case, net_id: &str) -> Result<Observed, String> {
     let net_id: NetId = net_id.parse().map_err(|error| format!("net_id: {error}"))?;
     let node = DemoNode::start(&case.region, net_id).await.map_err(text)?;
-    let observed = on_stage(case, &node).await;
+    let observed = run_on_node(case, &node).await;
     node.stop().await;
     observed
 }
 
-async fn on_stage(case: &Case, node: &DemoNode) -> Result<Observed, String> {
+async fn run_on_node(case: &Case, node: &DemoNode) -> Result<Observed, String> {
     provision(case, node).await?;
     let account = node.account("cases").await.map_err(text)?;
     let client = ClientConfig::new(mqtt::Version::V5, "cases");
     let client = client.account(&account.name, &account.password);
-    let mut link =
-        Link::open(node.mqtt(), client, &["application/+/device/+/event/+"]).await.map_err(text)?;
+    let mut link = MqttClient::open(node.mqtt(), client, &["application/+/device/+/event/+"])
+        .await
+        .map_err(text)?;
     let mut observed = Observed::default();
     let Trigger::Uplink { phy_payload, tx_info, rx_info, .. } = &case.trigger;
-    let radio = Radio::open(node, case).await?;
+    let radio = Gateways::open(node, case).await?;
     radio.push(&unhex(phy_payload)?, tx_info, rx_info).await?;
     let second = case.expect.downlink.iter().flatten().any(|wanted| wanted.alternatives.len() > 1);
     listen(&radio, &mut link, second, &mut observed).await?;
-    look(case, node, &mut observed).await?;
+    read_sessions(case, node, &mut observed).await?;
     Ok(observed)
 }
 
@@ -226,11 +227,11 @@ fn item_of(item: &Item) -> Result<QueueItem, String> {
 
 /// The simulated gateways of a test case. Each gateway has one socket for uplinks and one for
 /// downlinks.
-struct Radio {
+struct Gateways {
     gateways: Vec<(String, GatewayEui, UdpSocket, UdpSocket)>,
 }
 
-impl Radio {
+impl Gateways {
     async fn open(node: &DemoNode, case: &Case) -> Result<Self, String> {
         let mut gateways = Vec::new();
         for gateway in &case.provision.gateways {
@@ -245,7 +246,7 @@ impl Radio {
                 return Err("no sockets".into());
             };
             down.send(&encode_pull_data(head(1, id))).await.map_err(text)?;
-            acknowledged(&down, &Downward::PullAck { token: 1 }).await?;
+            acknowledged(&down, &Downstream::PullAck { token: 1 }).await?;
             gateways.push((gateway.gateway_id.clone(), id, up, down));
         }
         Ok(Self { gateways })
@@ -273,7 +274,7 @@ impl Radio {
             };
             let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
             up.send(&push.encode(head(2, *id))).await.map_err(text)?;
-            acknowledged(up, &Downward::PushAck { token: 2 }).await?;
+            acknowledged(up, &Downstream::PushAck { token: 2 }).await?;
         }
         Ok(())
     }
@@ -286,8 +287,8 @@ impl Radio {
         let waits = self.gateways.iter().zip(&mut buffers).map(|((name, id, _, down), buffer)| {
             Box::pin(async move {
                 let length = down.recv(buffer).await.map_err(text)?;
-                let downward = parse_downward(&buffer[..length]).map_err(text)?;
-                let Downward::PullResp { token, txpk } = downward else {
+                let downward = parse_downstream(&buffer[..length]).map_err(text)?;
+                let Downstream::PullResp { token, txpk } = downward else {
                     return Err(format!("unexpected {downward:?}"));
                 };
                 // Reject the RX1 downlink, so that the server also sends the RX2 downlink.
@@ -302,15 +303,15 @@ impl Radio {
     }
 }
 
-const fn head(token: u16, gateway: GatewayEui) -> Head {
-    Head { version: Version::V2, token, gateway }
+const fn head(token: u16, gateway: GatewayEui) -> Header {
+    Header { version: Version::V2, token, gateway }
 }
 
-async fn acknowledged(socket: &UdpSocket, wanted: &Downward) -> Result<(), String> {
+async fn acknowledged(socket: &UdpSocket, wanted: &Downstream) -> Result<(), String> {
     let mut buffer = [0; 4096];
-    let length = timeout(ANSWER, socket.recv(&mut buffer)).await;
+    let length = timeout(ACK_TIMEOUT, socket.recv(&mut buffer)).await;
     let length = length.map_err(|_| "no answer over UDP".to_owned())?.map_err(text)?;
-    let seen = parse_downward(&buffer[..length]).map_err(text)?;
+    let seen = parse_downstream(&buffer[..length]).map_err(text)?;
     if seen == *wanted { Ok(()) } else { Err(format!("{seen:?} instead of {wanted:?}")) }
 }
 
@@ -328,8 +329,8 @@ pub(super) fn modulation(tx: &TxInfo) -> Result<Modulation, String> {
 
 /// Collects the node's events and downlinks until the [`SILENCE`] period has elapsed.
 async fn listen(
-    radio: &Radio,
-    link: &mut Link,
+    radio: &Gateways,
+    link: &mut MqttClient,
     second: bool,
     observed: &mut Observed,
 ) -> Result<(), String> {
@@ -348,7 +349,11 @@ async fn listen(
 }
 
 /// Reads each device's session state and LoRaWAN class through the API.
-async fn look(case: &Case, node: &DemoNode, observed: &mut Observed) -> Result<(), String> {
+async fn read_sessions(
+    case: &Case,
+    node: &DemoNode,
+    observed: &mut Observed,
+) -> Result<(), String> {
     for device in &case.provision.devices {
         let dev_eui = device.dev_eui.clone();
         let activation = Operation::GetActivation(dev_eui.clone());

@@ -18,13 +18,13 @@ use serde_json::json;
 use tokio::sync::mpsc;
 
 use self::nodes::{Cluster, NODES};
-use self::stats::Ledger;
+use self::stats::SplitStats;
 use super::main_loop::STEP;
-use super::mqtt_client::Link;
-use super::output::{Event, Side, Voice, time_of_day};
-use super::provision::{Actor, Cast, provision};
+use super::mqtt_client::MqttClient;
+use super::output::{Event, Output, Side, time_of_day};
+use super::provision::{Provisioned, Sensor, provision};
 use super::{DemoArgs, DemoError};
-use crate::fleet::{Field, FieldConfig, FieldEvent};
+use crate::fleet::{Fleet, FleetConfig, FleetEvent};
 
 /// Index of the node that the partition isolates.
 const ALONE: usize = 2;
@@ -40,7 +40,7 @@ const WARM_MAX: Duration = Duration::from_secs(40);
 /// How long the devices keep sending uplinks after the network partition has healed.
 const AFTER: Duration = Duration::from_secs(5);
 /// Maximum time that the demo waits for outstanding uplink events before it exits.
-const LAST_WORDS: Duration = Duration::from_secs(20);
+const DRAIN_MAX: Duration = Duration::from_secs(20);
 /// How often the demo prints the uplink count during the warm-up phase.
 const COUNT_EVERY: Duration = Duration::from_secs(3);
 /// Interval between a device's uplinks before the network partition begins. The interval leaves
@@ -65,17 +65,17 @@ enum Stage {
     Closing { until: Instant },
 }
 
-struct Play {
+struct SplitDemo {
     clock: SystemClock,
     cluster: Cluster,
-    field: Field,
+    fleet: Fleet,
     gateways: Vec<GatewayEui>,
-    actors: Vec<Actor>,
+    sensors: Vec<Sensor>,
     /// Maps each DevAddr to the DevEUI of the device that uses it.
     addresses: Vec<(DevAddr, DevEui)>,
-    link: Link,
-    voice: Voice,
-    ledger: Ledger,
+    link: MqttClient,
+    output: Output,
+    stats: SplitStats,
     stage: Stage,
     /// The time at which the next progress line is printed during the warm-up phase.
     count_at: Instant,
@@ -85,36 +85,37 @@ struct Play {
 /// immediately, and the final statistics are reported as usual.
 ///
 /// * Errors: an uplink was lost or delivered twice, or a downlink frame counter was reused.
-pub(super) async fn run(args: &DemoArgs, voice: Voice) -> Result<(), DemoError> {
+pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError> {
     let region = Region::from_name(&args.region)?;
-    explain(voice)?;
+    explain(output)?;
     let mut interrupted = Box::pin(super::main_loop::interrupted());
     let cluster = tokio::select! {
         cluster = Cluster::start(region.name) => cluster?,
         () = &mut interrupted => return Ok(()),
     };
-    let mut cast = provision(&cluster.all[0].admin, cluster.all.len(), region, args.devices)?;
-    for (number, device) in cast.devices.iter_mut().enumerate() {
+    let mut provisioned =
+        provision(&cluster.all[0].admin, cluster.all.len(), region, args.devices)?;
+    for (number, device) in provisioned.devices.iter_mut().enumerate() {
         device.signals = signals(number);
     }
     let (report, events) = mpsc::channel(QUEUE_MAX);
-    let (tell, lines) = mpsc::channel(QUEUE_MAX);
+    let (sender, lines) = mpsc::channel(QUEUE_MAX);
     for (number, node) in cluster.all.iter().enumerate() {
-        node.watch(number, tell.clone());
+        node.watch(number, sender.clone());
     }
-    let mut play = Play::open(cluster, cast, region, voice, report).await?;
+    let mut play = SplitDemo::open(cluster, provisioned, region, output, report).await?;
     play.run(events, lines, interrupted).await?;
     play.close().await
 }
 
-fn explain(voice: Voice) -> Result<(), DemoError> {
+fn explain(output: Output) -> Result<(), DemoError> {
     let seconds = CUT.as_secs();
     let text = format!(
         "Three nodes are one server. In half a minute, node n3 loses its links to n1 and n2 for\n\
          {seconds} seconds. Its gateway stays, so both sides go on taking readings.\n\
          Then devices, gateways and an MQTT client count what was lost: it must be nothing.\n"
     );
-    voice.note(&text, &json!({"note": "starting", "nodes": NODES, "seconds": seconds}))
+    output.note(&text, &json!({"note": "starting", "nodes": NODES, "seconds": seconds}))
 }
 
 /// Determines which gateways are in range of the device with the given index. Odd-numbered devices
@@ -136,44 +137,45 @@ fn is_alone(number: usize) -> bool {
     signals.iter().enumerate().all(|(gateway, signal)| signal.is_some() == (gateway == ALONE))
 }
 
-impl Play {
+impl SplitDemo {
     async fn open(
         cluster: Cluster,
-        cast: Cast,
+        provisioned: Provisioned,
         region: &'static Region,
-        voice: Voice,
-        report: mpsc::Sender<FieldEvent>,
+        output: Output,
+        report: mpsc::Sender<FleetEvent>,
     ) -> Result<Self, DemoError> {
         let forwarder = |(gateway, seed): (&GatewayEui, u8)| {
             let conf = GlobalConf::mixed(region, usize::from(seed));
             ForwarderConfig::new(*gateway, conf, [seed; 32])
         };
-        let config = FieldConfig {
+        let config = FleetConfig {
             servers: cluster.all.iter().map(nodes::Member::udp).collect(),
-            gateways: cast.gateways.iter().zip(1..).map(forwarder).collect(),
-            devices: cast.devices,
+            gateways: provisioned.gateways.iter().zip(1..).map(forwarder).collect(),
+            devices: provisioned.devices,
         };
-        let field = Field::start(config, move |event| drop(report.try_send(event)));
-        let field = field.map_err(|source| DemoError::Io { what: "gateways", source })?;
-        let client = ClientConfig::new(Version::V5, "tern-demo").account("demo", &cast.password);
-        let link = Link::open(cluster.all[0].ports.mqtt, client, &["application/#"]).await;
+        let fleet = Fleet::start(config, move |event| drop(report.try_send(event)));
+        let fleet = fleet.map_err(|source| DemoError::Io { what: "gateways", source })?;
+        let client =
+            ClientConfig::new(Version::V5, "tern-demo").account("demo", &provisioned.password);
+        let link = MqttClient::open(cluster.all[0].ports.mqtt, client, &["application/#"]).await;
         let link = link.map_err(|source| DemoError::Io { what: "MQTT", source })?;
         let clock = SystemClock::start();
         let begun = clock.now().instant;
-        let mut actors = cast.actors;
-        for (number, actor) in (0..).zip(&mut actors) {
-            actor.next = begun + PACE_BEFORE / 3 * number;
+        let mut sensors = provisioned.sensors;
+        for (number, sensor) in (0..).zip(&mut sensors) {
+            sensor.next = begun + PACE_BEFORE / 3 * number;
         }
         Ok(Self {
             clock,
             cluster,
-            field,
-            gateways: cast.gateways,
-            actors,
+            fleet,
+            gateways: provisioned.gateways,
+            sensors,
             addresses: Vec::new(),
             link,
-            voice,
-            ledger: Ledger::default(),
+            output,
+            stats: SplitStats::default(),
             stage: Stage::Warm { until: begun + WARM_MAX },
             count_at: begun,
         })
@@ -181,11 +183,11 @@ impl Play {
 
     async fn run(
         &mut self,
-        mut events: mpsc::Receiver<FieldEvent>,
+        mut events: mpsc::Receiver<FleetEvent>,
         mut lines: mpsc::Receiver<(usize, WatchLine)>,
         mut interrupted: impl Future<Output = ()> + Unpin,
     ) -> Result<(), DemoError> {
-        let (mut steps, mut is_told) = (tokio::time::interval(STEP), false);
+        let (mut steps, mut is_announced) = (tokio::time::interval(STEP), false);
         loop {
             tokio::select! {
                 message = self.link.message() => match message {
@@ -199,7 +201,7 @@ impl Play {
                     let now = self.clock.now().instant;
                     self.step(now)?;
                     match self.stage {
-                        Stage::Closing { until } if until <= now || self.ledger.is_complete() => {
+                        Stage::Closing { until } if until <= now || self.stats.is_complete() => {
                             return Ok(());
                         }
                         Stage::Closing { .. } => {}
@@ -208,13 +210,13 @@ impl Play {
                         }
                     }
                 }
-                () = &mut interrupted, if !is_told => {
-                    is_told = true;
+                () = &mut interrupted, if !is_announced => {
+                    is_announced = true;
                     let now = self.clock.now().instant;
                     if matches!(self.stage, Stage::Cut { .. }) {
                         self.join(now)?;
                     }
-                    self.stage = Stage::Closing { until: now + LAST_WORDS };
+                    self.stage = Stage::Closing { until: now + DRAIN_MAX };
                 }
             }
         }
@@ -224,25 +226,25 @@ impl Play {
     fn step(&mut self, now: Instant) -> Result<(), DemoError> {
         match self.stage {
             Stage::Warm { until }
-                if until <= now || self.ledger.is_warm(self.actors.len(), ACKNOWLEDGEMENTS) =>
+                if until <= now || self.stats.is_warm(self.sensors.len(), ACKNOWLEDGEMENTS) =>
             {
                 self.cluster.cut(Some(ALONE));
                 self.stage = Stage::Cut { until: now + CUT };
                 let seconds = CUT.as_secs();
                 let text = format!("n3 IS CUT OFF from n1 and n2 for {seconds} seconds");
                 self.note(&text, "cut off")?;
-                self.voice.heads("n1 and n2 decide:", "n3 decides:")
+                self.output.heads("n1 and n2 decide:", "n3 decides:")
             }
             Stage::Warm { .. } if self.count_at <= now => {
                 self.count_at = now + COUNT_EVERY;
-                let (sent, time) = (self.ledger.counts().sent, time_of_day(self.clock.now().wall));
-                let devices = self.actors.iter().filter(|actor| actor.joined).count();
+                let (sent, time) = (self.stats.counts().sent, time_of_day(self.clock.now().wall));
+                let devices = self.sensors.iter().filter(|sensor| sensor.joined).count();
                 let text = format!("{time}  all together: {devices} devices, {sent} readings");
-                self.voice.text(&text)
+                self.output.text(&text)
             }
             Stage::Cut { until } if until <= now => self.join(now),
             Stage::Joined { until } if until <= now => {
-                self.stage = Stage::Closing { until: now + LAST_WORDS };
+                self.stage = Stage::Closing { until: now + DRAIN_MAX };
                 Ok(())
             }
             Stage::Warm { .. }
@@ -255,21 +257,21 @@ impl Play {
     /// Heals the network partition.
     fn join(&mut self, now: Instant) -> Result<(), DemoError> {
         self.cluster.cut(None);
-        self.ledger.joined(now);
+        self.stats.joined(now);
         self.stage = Stage::Joined { until: now + AFTER };
         self.note("n3 HAS ITS LINKS AGAIN, and hands over what it has kept", "joined")
     }
 
     fn note(&self, text: &str, name: &str) -> Result<(), DemoError> {
         let time = time_of_day(self.clock.now().wall);
-        self.voice
+        self.output
             .note(&format!("{time}  ====  {text}  ===="), &json!({"note": name, "node": "n3"}))
     }
 
     /// Staggers the devices' first uplinks.
     fn take_turns(&mut self, now: Instant) {
-        for (number, actor) in (1..).zip(&mut self.actors) {
-            actor.next = now + PACE_BEFORE / 6 * number;
+        for (number, sensor) in (1..).zip(&mut self.sensors) {
+            sensor.next = now + PACE_BEFORE / 6 * number;
         }
     }
 
@@ -279,72 +281,72 @@ impl Play {
     fn act(&mut self, now: Instant) {
         let is_warm = !matches!(self.stage, Stage::Warm { .. });
         let pace = if is_warm { PACE } else { PACE_BEFORE };
-        let all_joined = self.actors.iter().all(|actor| actor.joined);
-        for actor in self.actors.iter_mut().filter(|actor| actor.next <= now) {
-            if !all_joined && actor.joined {
+        let all_joined = self.sensors.iter().all(|sensor| sensor.joined);
+        for sensor in self.sensors.iter_mut().filter(|sensor| sensor.next <= now) {
+            if !all_joined && sensor.joined {
                 continue;
             }
-            if !actor.joined {
+            if !sensor.joined {
                 // A device waits 6 s for the join-accept.
-                actor.next = now + Duration::from_secs(8);
-                let _ = self.field.join(actor.dev_eui);
+                sensor.next = now + Duration::from_secs(8);
+                let _ = self.fleet.join(sensor.dev_eui);
                 continue;
             }
-            actor.uplinks += 1;
+            sensor.uplinks += 1;
             // Schedule the next uplink relative to the previous due time, so that the devices stay
             // staggered. A gateway cannot transmit to two devices at once.
-            actor.next = actor.next + pace;
-            let reading = actor.quantity.reading(actor.uplinks);
-            let uplink = match is_warm && actor.uplinks.is_multiple_of(2) {
+            sensor.next = sensor.next + pace;
+            let reading = sensor.quantity.reading(sensor.uplinks);
+            let uplink = match is_warm && sensor.uplinks.is_multiple_of(2) {
                 true => AppUplink::unconfirmed(2, reading),
                 false => AppUplink::confirmed(2, reading),
             };
-            let _ = self.field.send(actor.dev_eui, uplink);
+            let _ = self.fleet.send(sensor.dev_eui, uplink);
         }
     }
 
     /// Records an event from a simulated device or gateway. Prints a line if a gateway has
     /// transmitted a downlink with the ACK bit set.
-    fn watch(&mut self, event: FieldEvent) -> Result<(), DemoError> {
+    fn watch(&mut self, event: FleetEvent) -> Result<(), DemoError> {
         let place = |gateway| self.gateways.iter().position(|one| *one == gateway);
         match event {
-            FieldEvent::Accepted { gateway, frame } => {
+            FleetEvent::Accepted { gateway, frame } => {
                 if let Some(node) = place(gateway) {
-                    self.ledger.taken(node, &frame);
+                    self.stats.taken(node, &frame);
                 }
             }
-            FieldEvent::Radiated { gateway, frame } => {
-                self.ledger.radiated(&frame.phy_payload);
+            FleetEvent::Transmitted { gateway, frame } => {
+                self.stats.downlink_sent(&frame.phy_payload);
                 if let Some(node) = place(gateway) {
-                    return self.show_answer(node, &frame.phy_payload);
+                    return self.show_ack(node, &frame.phy_payload);
                 }
             }
-            FieldEvent::Device { dev_eui, effect } => self.follow(dev_eui, &effect),
-            FieldEvent::Refused { .. }
-            | FieldEvent::Decided { .. }
-            | FieldEvent::Dropped { .. } => {}
+            FleetEvent::Device { dev_eui, effect } => self.follow(dev_eui, &effect),
+            FleetEvent::Refused { .. }
+            | FleetEvent::Decided { .. }
+            | FleetEvent::Dropped { .. } => {}
         }
         Ok(())
     }
 
     fn follow(&mut self, dev_eui: DevEui, effect: &DeviceEffect) {
-        let find = |actor: &Actor| actor.dev_eui == dev_eui;
-        let Some(number) = self.actors.iter().position(find) else { return };
+        let find = |sensor: &Sensor| sensor.dev_eui == dev_eui;
+        let Some(number) = self.sensors.iter().position(find) else { return };
         let now = self.clock.now().instant;
         match effect {
             DeviceEffect::Joined { dev_addr, .. } => {
                 self.addresses.push((*dev_addr, dev_eui));
-                self.actors[number].joined = true;
-                if self.actors.iter().all(|actor| actor.joined) {
+                self.sensors[number].joined = true;
+                if self.sensors.iter().all(|sensor| sensor.joined) {
                     self.take_turns(now);
                 }
             }
             DeviceEffect::Transmit { sent: Sent::Data { fcnt, .. }, frame } => {
                 let cut_off = is_alone(number) && matches!(self.stage, Stage::Cut { .. });
-                self.ledger.sent(now, (dev_eui, *fcnt), &frame.phy_payload, cut_off);
+                self.stats.sent(now, (dev_eui, *fcnt), &frame.phy_payload, cut_off);
             }
             DeviceEffect::Done { fcnt, acked: true, .. } => {
-                self.ledger.acknowledged(now, dev_eui, *fcnt);
+                self.stats.acknowledged(now, dev_eui, *fcnt);
             }
             DeviceEffect::Transmit { .. }
             | DeviceEffect::Judged(_)
@@ -357,20 +359,20 @@ impl Play {
     }
 
     /// Prints a line when the given node's gateway transmits an acknowledgement to a device.
-    fn show_answer(&self, node: usize, frame: &[u8]) -> Result<(), DemoError> {
+    fn show_ack(&self, node: usize, frame: &[u8]) -> Result<(), DemoError> {
         let Ok(Frame::Data(data)) = Frame::parse(frame) else { return Ok(()) };
         let known = self.addresses.iter().rfind(|(dev_addr, _)| *dev_addr == data.dev_addr);
-        let is_it = |actor: &&Actor| known.is_some_and(|(_, dev_eui)| *dev_eui == actor.dev_eui);
-        let Some(actor) = self.actors.iter().find(is_it).filter(|_| data.fctrl.ack) else {
+        let is_it = |sensor: &&Sensor| known.is_some_and(|(_, dev_eui)| *dev_eui == sensor.dev_eui);
+        let Some(sensor) = self.sensors.iter().find(is_it).filter(|_| data.fctrl.ack) else {
             return Ok(());
         };
-        self.say(node, &format!("{}: acknowledged", actor.name))
+        self.say(node, &format!("{}: acknowledged", sensor.name))
     }
 
     /// Prints a node's `tern watch` message, which says how the node handled a frame.
     fn show(&self, node: usize, line: &WatchLine) -> Result<(), DemoError> {
         // Do not print the node's report that a downlink was sent successfully. The report would be
-        // redundant, because `show_answer` already prints each acknowledgement sent to a device.
+        // redundant, because `show_ack` already prints each acknowledgement sent to a device.
         let is_sent = line.kind == "downlink" && line.level == WatchLevel::Good;
         if is_sent || !["uplink", "downlink", "join"].contains(&line.kind.as_str()) {
             return Ok(());
@@ -386,7 +388,7 @@ impl Play {
         }
         let side = if node == ALONE { Side::Right } else { Side::Left };
         let time = time_of_day(self.clock.now().wall);
-        self.voice.side(&time, side, &self.cluster.all[node].short, text)
+        self.output.side(&time, side, &self.cluster.all[node].short, text)
     }
 
     /// Records an MQTT uplink event in the demo's statistics.
@@ -394,20 +396,20 @@ impl Play {
         let Some(event) = event.filter(|event| event.kind == "up") else { return };
         if let Ok(dev_eui) = event.text("/deviceInfo/devEui").parse() {
             let now = self.clock.now().instant;
-            self.ledger.arrived(now, dev_eui, event.fcnt(), event.text("/deduplicationId"));
+            self.stats.arrived(now, dev_eui, event.fcnt(), event.text("/deduplicationId"));
         }
     }
 
     /// Prints the final statistics, and stops the nodes.
     async fn close(self) -> Result<(), DemoError> {
-        let counts = self.ledger.counts();
-        self.voice
+        let counts = self.stats.counts();
+        self.output
             .note("\nCounted by the devices, the gateways and an MQTT client:", &counts.json())?;
         for line in counts.table() {
-            self.voice.text(&line)?;
+            self.output.text(&line)?;
         }
-        let Self { cluster, field, .. } = self;
-        drop(field);
+        let Self { cluster, fleet, .. } = self;
+        drop(fleet);
         cluster.stop().await;
         if counts.sent == 0 {
             return Err(DemoError::Failed("no device has sent a reading".into()));
@@ -438,8 +440,8 @@ mod tests {
 
     #[test]
     fn lines_are_shown_without_the_payload() {
-        let kept = "soil-1: uplink 12 on port 2: 3137, kept until the log decides";
-        assert_eq!(without_payload(kept), "soil-1: uplink 12, kept until the log decides");
+        let buffered = "soil-1: uplink 12 on port 2: 3137, kept until the log decides";
+        assert_eq!(without_payload(buffered), "soil-1: uplink 12, kept until the log decides");
         assert_eq!(without_payload("soil-1: joined as 00000001"), "soil-1: joined as 00000001");
     }
 }

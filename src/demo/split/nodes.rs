@@ -10,8 +10,8 @@ use node::api::wire::WatchLine;
 use node::api::{Credentials, Operation, Outcome, WatchFilter};
 use rest::NodeHandle;
 use rest::{HttpServer, HttpSettings};
-use runtime::config::Source;
-use runtime::world::draw;
+use runtime::config::RawSettings;
+use runtime::world::random_bytes;
 use runtime::{LocalNode, Partition, Running, ServeSettings};
 use tokio::sync::mpsc;
 
@@ -56,7 +56,7 @@ impl Cluster {
     /// * Errors: there are no free ports, or a node does not start in time.
     pub(super) async fn start(region: &str) -> Result<Self, DemoError> {
         let (folder, partition) = (Folder::new(), Partition::default());
-        let cookie = cluster::cookie::cookie_from_random(draw());
+        let cookie = cluster::cookie::cookie_from_random(random_bytes());
         let (ports, reserved) = io_at("ports", Ports::free(NODES))?;
         let seeds: Vec<String> = ports.iter().map(|ports| ports.peers.to_string()).collect();
         let starting = (1..).zip(&ports).map(|(number, ports)| {
@@ -123,8 +123,8 @@ impl Member {
             let mut after = None;
             loop {
                 let filter = WatchFilter { after, wait: true, ..WatchFilter::default() };
-                let told = handle.call(Credentials::Local, Operation::Watch(filter)).await;
-                let Ok(Outcome::Watch(page)) = told else {
+                let result = handle.call(Credentials::Local, Operation::Watch(filter)).await;
+                let Ok(Outcome::Watch(page)) = result else {
                     tokio::time::sleep(WATCH_PAUSE).await;
                     continue;
                 };
@@ -146,7 +146,7 @@ impl Member {
 
 /// Parses a node's settings from the contents of its configuration file.
 fn settings(config: &str) -> Result<ServeSettings, DemoError> {
-    let mut source = Source::defaults();
+    let mut source = RawSettings::defaults();
     let read = source.add_toml("the demonstration", config).and_then(|()| source.finish());
     read.map(|config| config.serve).map_err(|error| DemoError::Node(error.to_string()))
 }

@@ -20,7 +20,7 @@ type Key = (DevEui, u32);
 
 /// The history of one uplink that carries a sensor reading.
 #[derive(Debug, Default)]
-struct Reading {
+struct UplinkHistory {
     confirmed: bool,
     sent_at: Instant,
     /// Whether the device was on the minority side of the network partition when it sent this
@@ -38,13 +38,13 @@ struct Reading {
 
 /// A record of all uplinks and downlinks in the network partition demo.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
-    readings: BTreeMap<Key, Reading>,
+pub(super) struct SplitStats {
+    readings: BTreeMap<Key, UplinkHistory>,
     frames: BTreeMap<Bytes, Key>,
     /// Remembers the first downlink seen with each DevAddr and frame counter, in order to detect
     /// counter reuse.
     downlinks: BTreeMap<(DevAddr, u16), Bytes>,
-    numbers_twice: usize,
+    f_cnts_reused: usize,
     /// The time at which the network partition healed.
     joined_at: Option<Instant>,
 }
@@ -75,10 +75,10 @@ pub(super) struct Counts {
     pub(super) lost: usize,
     /// Number of downlinks that reused the frame counter of a different downlink to the same
     /// device.
-    pub(super) numbers_twice: usize,
+    pub(super) f_cnts_reused: usize,
 }
 
-impl Ledger {
+impl SplitStats {
     /// Records that a device has sent an uplink.
     ///
     /// * `cut_off`: whether the sending device is on the isolated side of the network partition.
@@ -90,7 +90,7 @@ impl Ledger {
         cut_off: bool,
     ) {
         let confirmed = matches!(Frame::parse(frame), Ok(Frame::Data(data)) if data.confirmed);
-        let new = || Reading { confirmed, sent_at: now, cut_off, ..Reading::default() };
+        let new = || UplinkHistory { confirmed, sent_at: now, cut_off, ..UplinkHistory::default() };
         self.readings.entry((dev_eui, fcnt)).or_insert_with(new);
         self.frames.insert(frame.clone(), (dev_eui, fcnt));
     }
@@ -119,10 +119,10 @@ impl Ledger {
 
     /// Records that a gateway has transmitted a downlink. Sending the same frame to a device twice
     /// is allowed, but two different frames must never have the same frame counter.
-    pub(super) fn radiated(&mut self, frame: &Bytes) {
+    pub(super) fn downlink_sent(&mut self, frame: &Bytes) {
         let Ok(Frame::Data(data)) = Frame::parse(frame) else { return };
         let first = self.downlinks.entry((data.dev_addr, data.fcnt)).or_insert(frame.clone());
-        self.numbers_twice += usize::from(first != frame);
+        self.f_cnts_reused += usize::from(first != frame);
     }
 
     /// Records that the network partition has healed.
@@ -147,7 +147,7 @@ impl Ledger {
 
     /// Computes the statistics for the demo so far.
     pub(super) fn counts(&self) -> Counts {
-        let mut counts = Counts { numbers_twice: self.numbers_twice, ..Counts::default() };
+        let mut counts = Counts { f_cnts_reused: self.f_cnts_reused, ..Counts::default() };
         for reading in self.readings.values() {
             counts.sent += 1;
             counts.accepted += usize::from(!reading.takers.is_empty());
@@ -185,7 +185,7 @@ impl Counts {
             "heardByBothSides": self.both,
             "duplicate": self.duplicate,
             "lost": self.lost,
-            "numbersUsedTwice": self.numbers_twice,
+            "numbersUsedTwice": self.f_cnts_reused,
         }})
     }
 
@@ -205,17 +205,17 @@ impl Counts {
             row("late", self.late, &late),
             row("duplicate", self.duplicate, &both),
             row("lost", self.lost, "readings that no MQTT event has delivered"),
-            row("numbers used twice", self.numbers_twice, "by downlinks to the same device"),
+            row("numbers used twice", self.f_cnts_reused, "by downlinks to the same device"),
         ]
     }
 
     /// Returns an error message if an uplink was lost or duplicated, or a downlink frame counter
     /// was reused. Otherwise returns `None`.
     pub(super) fn failure(&self) -> Option<String> {
-        let Self { lost, duplicate, numbers_twice, .. } = self;
-        (lost + duplicate + numbers_twice > 0).then(|| {
+        let Self { lost, duplicate, f_cnts_reused, .. } = self;
+        (lost + duplicate + f_cnts_reused > 0).then(|| {
             format!(
-                "{lost} readings were lost, {duplicate} delivered twice, and {numbers_twice} \
+                "{lost} readings were lost, {duplicate} delivered twice, and {f_cnts_reused} \
                  downlink numbers used twice"
             )
         })
@@ -236,51 +236,51 @@ mod tests {
 
     #[test]
     fn a_reading_is_lost_until_its_event_arrives() {
-        let (mut ledger, up) = (Ledger::default(), frame(0x80, 1));
+        let (mut stats, up) = (SplitStats::default(), frame(0x80, 1));
         let (joined, later) = (Instant::from_millis(5_000), Instant::from_millis(6_500));
-        ledger.sent(Instant::ZERO, (DEVICE, 7), &up, true);
-        ledger.sent(later, (DEVICE, 7), &up, false);
-        ledger.taken(2, &up);
-        let seen = ledger.counts();
+        stats.sent(Instant::ZERO, (DEVICE, 7), &up, true);
+        stats.sent(later, (DEVICE, 7), &up, false);
+        stats.taken(2, &up);
+        let seen = stats.counts();
         assert_eq!((seen.sent, seen.accepted, seen.asked, seen.acknowledged), (1, 1, 1, 0));
         assert_eq!((seen.lost, seen.late), (1, 0));
-        assert!(seen.failure().is_some() && !ledger.is_complete() && !ledger.is_warm(1, 1));
-        ledger.acknowledged(Instant::from_millis(1_000), DEVICE, 7);
-        ledger.joined(joined);
-        ledger.arrived(later, DEVICE, 7, "a");
-        ledger.arrived(later, DEVICE, 7, "a");
-        ledger.taken(0, &up);
-        let seen = ledger.counts();
+        assert!(seen.failure().is_some() && !stats.is_complete() && !stats.is_warm(1, 1));
+        stats.acknowledged(Instant::from_millis(1_000), DEVICE, 7);
+        stats.joined(joined);
+        stats.arrived(later, DEVICE, 7, "a");
+        stats.arrived(later, DEVICE, 7, "a");
+        stats.taken(0, &up);
+        let seen = stats.counts();
         assert_eq!((seen.acknowledged, seen.late, seen.both, seen.duplicate), (1, 1, 1, 0));
         assert_eq!(seen.caught_up, Duration::from_millis(1_500));
-        assert!(seen.failure().is_none() && ledger.is_complete() && ledger.is_warm(1, 1));
-        assert!(!ledger.is_warm(2, 1) && !ledger.is_warm(1, 2));
-        ledger.arrived(later, DEVICE, 7, "b");
-        assert_eq!(ledger.counts().duplicate, 1);
-        assert!(ledger.counts().failure().is_some());
+        assert!(seen.failure().is_none() && stats.is_complete() && stats.is_warm(1, 1));
+        assert!(!stats.is_warm(2, 1) && !stats.is_warm(1, 2));
+        stats.arrived(later, DEVICE, 7, "b");
+        assert_eq!(stats.counts().duplicate, 1);
+        assert!(stats.counts().failure().is_some());
     }
 
     #[test]
     fn only_acknowledgements_before_the_links_return_show_what_a_node_can_do_alone() {
-        let mut ledger = Ledger::default();
+        let mut stats = SplitStats::default();
         for (fcnt, sent, acknowledged) in [(1, 0, 1_000), (2, 1_000, 6_000), (3, 3_000, 4_000)] {
             let at = Instant::from_millis;
-            ledger.sent(at(sent), (DEVICE, fcnt), &frame(0x80, 1), true);
-            ledger.acknowledged(at(acknowledged), DEVICE, fcnt);
+            stats.sent(at(sent), (DEVICE, fcnt), &frame(0x80, 1), true);
+            stats.acknowledged(at(acknowledged), DEVICE, fcnt);
         }
-        ledger.joined(Instant::from_millis(5_000));
-        let seen = ledger.counts();
+        stats.joined(Instant::from_millis(5_000));
+        let seen = stats.counts();
         assert_eq!((seen.asked, seen.acknowledged), (2, 1));
     }
 
     #[test]
     fn only_different_frames_use_a_number_twice() {
-        let mut ledger = Ledger::default();
-        ledger.radiated(&frame(0x60, 1));
-        ledger.radiated(&frame(0x60, 1));
-        assert_eq!(ledger.counts().failure(), None);
-        ledger.radiated(&frame(0x60, 2));
-        assert_eq!(ledger.counts().numbers_twice, 1);
-        assert!(ledger.counts().failure().is_some());
+        let mut stats = SplitStats::default();
+        stats.downlink_sent(&frame(0x60, 1));
+        stats.downlink_sent(&frame(0x60, 1));
+        assert_eq!(stats.counts().failure(), None);
+        stats.downlink_sent(&frame(0x60, 2));
+        assert_eq!(stats.counts().f_cnts_reused, 1);
+        assert!(stats.counts().failure().is_some());
     }
 }

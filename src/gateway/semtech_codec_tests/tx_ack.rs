@@ -2,13 +2,13 @@
 
 use lorawan::TxStatus;
 
-use super::{datagram, head};
-use crate::semtech::{TxReply, Upward, parse_upward};
+use super::{datagram, header};
+use crate::semtech::{TxReply, Upstream, parse_upstream};
 
 #[test]
 fn every_form_of_tx_ack_reads() {
-    let reply = |body: &[u8]| match parse_upward(&datagram(0x05, body)) {
-        Ok(Upward::TxAck(seen, reply)) => {
+    let reply = |body: &[u8]| match parse_upstream(&datagram(0x05, body)) {
+        Ok(Upstream::TxAck(seen, reply)) => {
             assert_eq!(seen.token, 0x1234);
             Ok(reply)
         }
@@ -36,7 +36,7 @@ fn every_form_of_tx_ack_reads() {
         let body = format!(r#"{{"txpk_ack":{{"error":"{name}"}}}}"#);
         assert_eq!(reply(body.as_bytes()), failed(status), "{name}");
         if name != "WHATEVER" {
-            let encoded = TxReply { status, power_used_dbm: None }.encode(head());
+            let encoded = TxReply { status, power_used_dbm: None }.encode(header());
             assert_eq!(encoded, datagram(0x05, body.as_bytes()));
         }
     }
@@ -56,8 +56,8 @@ fn every_form_of_tx_ack_reads() {
     assert_eq!(reply(br#"{"txpk_ack":{"warn":"TX_POWER","value":"20"}}"#), Ok(warned));
     assert_eq!(reply(br#"{"txpk_ack":{"warn":"TX_POWER","value":20}}"#), Ok(warned));
     assert_eq!(reply(br#"{"txpk_ack":{"error":"NONE","warn":"TX_POWER","value":20}}"#), Ok(warned));
-    assert_eq!(parse_upward(&warned.encode(head())), Ok(Upward::TxAck(head(), warned)));
-    assert_eq!(TxReply::OK.encode(head()), datagram(0x05, b""));
+    assert_eq!(parse_upstream(&warned.encode(header())), Ok(Upstream::TxAck(header(), warned)));
+    assert_eq!(TxReply::OK.encode(header()), datagram(0x05, b""));
     for (body, reason) in [(&b"{"[..], "json"), (b"[]", "shape"), (br#"{"txpk_ack":[]}"#, "shape")]
     {
         assert_eq!(reply(body), Err(reason), "{}", String::from_utf8_lossy(body));

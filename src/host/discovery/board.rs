@@ -8,13 +8,13 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::discovery::beacon::BeaconKey;
-use cluster::discovery::{Answers, Finding, Posture};
+use cluster::discovery::{DiscoveryState, Lookup, LookupResults};
 use cluster::identity::NodeKey;
 use node::api::wire::{DiscoveryAttempt, DiscoveryInfo};
 
 /// The details about this node that the discovery task needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Notice {
+pub struct Announcement {
     /// The key that identifies the node.
     pub key: NodeKey,
     /// The node's name, in the form `tern@host`.
@@ -22,7 +22,7 @@ pub struct Notice {
     /// Address at which other nodes reach the node.
     pub address: String,
     /// Whether the node is looking for a cluster, belongs to a cluster, or has left its cluster.
-    pub posture: Posture,
+    pub discovery_state: DiscoveryState,
     /// True if this node's cluster stores data or has more than one member. New nodes must not
     /// create a second cluster just because they cannot reach the members of a cluster that is in
     /// use.
@@ -34,7 +34,7 @@ pub struct Notice {
 /// The kinds of discovery problem that are reported to the operator. At most one message is stored
 /// for each kind of problem.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Subject {
+pub(crate) enum Problem {
     Waiting,
     Balanced,
     TwoClusters,
@@ -43,12 +43,12 @@ pub(crate) enum Subject {
 }
 
 #[derive(Debug, Default)]
-struct Notes {
+struct Shared {
     kind: Option<&'static str>,
     source: String,
-    answers: Answers,
+    lookups: LookupResults,
     ignored: u64,
-    notice: Option<Notice>,
+    announcement: Option<Announcement>,
     attempts: Vec<DiscoveryAttempt>,
     advice: [Option<String>; 4],
 }
@@ -56,29 +56,29 @@ struct Notes {
 /// A handle to the node discovery state of this process. All clones of the handle share the same
 /// state. The default value represents a node that has discovery turned off.
 #[derive(Clone, Debug, Default)]
-pub struct Board(Arc<Mutex<Notes>>);
+pub struct DiscoveryHandle(Arc<Mutex<Shared>>);
 
-impl Board {
+impl DiscoveryHandle {
     /// Creates an empty discovery state.
     ///
     /// * `kind`: the value of the setting `cluster.discovery`.
     /// * `source`: a human-readable description of where the node looks up the addresses of other
     ///   nodes.
     pub fn new(kind: &'static str, source: String) -> Self {
-        Self(Arc::new(Mutex::new(Notes { kind: Some(kind), source, ..Notes::default() })))
+        Self(Arc::new(Mutex::new(Shared { kind: Some(kind), source, ..Shared::default() })))
     }
 
-    fn notes(&self) -> MutexGuard<'_, Notes> {
+    fn shared(&self) -> MutexGuard<'_, Shared> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records the result of an address lookup, or the reason why the lookup failed. Logs a message
     /// when lookups start to fail, and another when they succeed again.
-    pub fn post(&self, answer: Result<Finding, String>) {
-        let mut notes = self.notes();
-        let had_failed = notes.answers.error().is_some();
-        notes.answers.handle_answer(answer);
-        match (notes.answers.error(), had_failed) {
+    pub fn record_lookup(&self, response: Result<Lookup, String>) {
+        let mut shared = self.shared();
+        let had_failed = shared.lookups.error().is_some();
+        shared.lookups.handle_lookup(response);
+        match (shared.lookups.error(), had_failed) {
             (Some(reason), false) => tracing::warn!(reason, "discovery fails"),
             (None, true) => tracing::info!("discovery works again"),
             (Some(_), true) | (None, false) => {}
@@ -87,71 +87,71 @@ impl Board {
 
     /// Returns the note about frames that this process refused while it was an empty server.
     pub(crate) fn refused(&self) -> Option<String> {
-        self.notes().advice[Subject::Refused as usize].clone()
+        self.shared().advice[Problem::Refused as usize].clone()
     }
 
     /// Counts a multicast datagram that did not come from a node of this cluster.
     pub fn count_ignored(&self) {
-        self.notes().ignored += 1;
+        self.shared().ignored += 1;
     }
 
     /// Returns the node details that the discovery task must announce, or `None` if the node is not
     /// listening for peers yet.
-    pub fn notice(&self) -> Option<Notice> {
-        self.notes().notice.clone()
+    pub fn announcement(&self) -> Option<Announcement> {
+        self.shared().announcement.clone()
     }
 
     /// Returns a report on the state of node discovery, including the latest connection attempts.
     pub fn info(&self) -> DiscoveryInfo {
-        let notes = self.notes();
+        let shared = self.shared();
         DiscoveryInfo {
-            kind: notes.kind.unwrap_or("off").to_owned(),
-            source: notes.source.clone(),
-            enabled: notes.kind.is_some(),
-            error: notes.answers.error().map(str::to_owned),
-            attempts: notes.attempts.clone(),
+            kind: shared.kind.unwrap_or("off").to_owned(),
+            source: shared.source.clone(),
+            enabled: shared.kind.is_some(),
+            error: shared.lookups.error().map(str::to_owned),
+            attempts: shared.attempts.clone(),
             live_nodes: Vec::new(),
-            ignored: notes.ignored,
-            advice: notes.advice.iter().flatten().cloned().collect(),
+            ignored: shared.ignored,
+            advice: shared.advice.iter().flatten().cloned().collect(),
         }
     }
 
     /// Returns the reason why discovery has not yet found a cluster for this node, if the reason is
     /// known.
     pub fn why_waiting(&self) -> Option<String> {
-        self.notes().advice[Subject::Waiting as usize].clone()
+        self.shared().advice[Problem::Waiting as usize].clone()
     }
 
     /// Returns a warning message if discovery has found a second cluster that contains data.
-    pub(crate) fn rival(&self) -> Option<String> {
-        self.notes().advice[Subject::TwoClusters as usize].clone()
+    pub(crate) fn second_cluster(&self) -> Option<String> {
+        self.shared().advice[Problem::TwoClusters as usize].clone()
     }
 
     pub(crate) fn kind(&self) -> Option<&'static str> {
-        self.notes().kind
+        self.shared().kind
     }
 
-    pub(crate) fn answers(&self) -> Answers {
-        self.notes().answers.clone()
+    pub(crate) fn lookups(&self) -> LookupResults {
+        self.shared().lookups.clone()
     }
 
     /// Returns the addresses from the last usable discovery lookup, in the form `host:port`.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        self.notes().answers.addresses().iter().map(ToString::to_string).collect()
+        self.shared().lookups.addresses().iter().map(ToString::to_string).collect()
     }
 
-    pub(crate) fn announce(&self, notice: Notice) {
-        self.notes().notice = Some(notice);
+    pub(crate) fn announce(&self, announcement: Announcement) {
+        self.shared().announcement = Some(announcement);
     }
 
     pub(crate) fn report(&self, attempts: Vec<DiscoveryAttempt>) {
-        self.notes().attempts = attempts;
+        self.shared().attempts = attempts;
     }
 
     /// Sets or clears the advice shown to the operator for one kind of problem. Returns `true` if
     /// `text` differs from the previously stored message.
-    pub(crate) fn advise(&self, subject: Subject, text: Option<String>) -> bool {
-        let advice = &mut self.notes().advice[subject as usize];
+    pub(crate) fn advise(&self, problem: Problem, text: Option<String>) -> bool {
+        let advice = &mut self.shared().advice[problem as usize];
         core::mem::replace(advice, text) != *advice
     }
 }

@@ -6,5 +6,5 @@
 mod board;
 pub(crate) mod calls;
 
-pub(crate) use board::Subject;
-pub use board::{Board, Notice};
+pub(crate) use board::Problem;
+pub use board::{Announcement, DiscoveryHandle};

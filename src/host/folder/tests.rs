@@ -35,18 +35,18 @@ fn open(path: &std::path::Path) -> Inline {
     Inline(Arc::new(Database::open(Folder::open(path).unwrap()).unwrap()))
 }
 
-fn formed(data_key: u8) -> Formed {
+fn bootstrapped(data_key: u8) -> Bootstrapped {
     let identity = Identity {
         cluster: Id([7; 16]),
         raft_id: 3,
-        founders: BTreeSet::from([1, 2, 3]),
+        initial_voters: BTreeSet::from([1, 2, 3]),
         contacts: Vec::new(),
-        genesis: None,
+        bootstrap_record: None,
     };
-    Formed { identity, data_key: Zeroizing::new([data_key; 32]) }
+    Bootstrapped { identity, data_key: Zeroizing::new([data_key; 32]) }
 }
 
-fn found(disk: &Inline) -> Found {
+fn found(disk: &Inline) -> FolderState {
     examine(disk).now_or_never().unwrap().unwrap()
 }
 
@@ -56,26 +56,26 @@ fn a_copied_file_is_recognised_at_each_start_until_the_node_claims_it() {
     let _ = std::fs::remove_dir_all(&path);
     let (first, copy) = (path.join("first"), path.join("copy"));
     let disk = open(&first);
-    assert!(!found(&disk).is_doubtful, "a new storage");
-    formed(1).identity.write(&disk).now_or_never().unwrap().unwrap();
+    assert!(!found(&disk).is_maybe_stale, "a new storage");
+    bootstrapped(1).identity.write(&disk).now_or_never().unwrap().unwrap();
     drop(disk);
     let disk = open(&first);
     let again = found(&disk);
-    assert!(!again.is_doubtful && again.boot == 2, "the same file");
+    assert!(!again.is_maybe_stale && again.boot == 2, "the same file");
     drop(disk);
     std::fs::create_dir(&copy).unwrap();
     std::fs::copy(first.join("tern.redb"), copy.join("tern.redb")).unwrap();
     for boot in [3, 4] {
         let disk = open(&copy);
         let copied = found(&disk);
-        assert!(copied.is_doubtful && copied.boot == boot);
+        assert!(copied.is_maybe_stale && copied.boot == boot);
     }
     let disk = open(&copy);
-    let claimed = claim(disk.database()).unwrap().unwrap();
+    let claimed = record_stamp(disk.database()).unwrap().unwrap();
     disk.0.commit_one(Batch::new().with(claimed)).unwrap();
-    assert!(!found(&disk).is_doubtful, "it is the node's file now");
-    disk.0.commit_one(Batch::new().with(disown())).unwrap();
-    assert!(found(&disk).is_doubtful, "another member has objected");
+    assert!(!found(&disk).is_maybe_stale, "it is the node's file now");
+    disk.0.commit_one(Batch::new().with(mark_as_copy())).unwrap();
+    assert!(found(&disk).is_maybe_stale, "another member has objected");
     std::fs::remove_dir_all(path).unwrap();
 }
 
@@ -83,7 +83,7 @@ fn a_copied_file_is_recognised_at_each_start_until_the_node_claims_it() {
 fn foreign_keys_are_refused_with_the_name_of_their_file() {
     let disk = Inline(Arc::new(Database::open(crate::storage::torn::TornDisk::default()).unwrap()));
     let check = |node, data_key| {
-        check_keys(&disk, NodeKey([node; 32]), &formed(data_key)).now_or_never().unwrap()
+        check_keys(&disk, NodeKey([node; 32]), &bootstrapped(data_key)).now_or_never().unwrap()
     };
     check(1, 1).unwrap();
     check(1, 1).unwrap();

@@ -6,22 +6,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use cluster::founding::{Config, Effect, Electorate, Founding, Genesis, Hello, Message};
+use cluster::founding::{Bootstrap, BootstrapRecord, Config, Effect, Electorate, Hello, Message};
 use cluster::identity::NodeKey;
 use zeroize::Zeroizing;
 
-use super::{ASK_AGAIN, FormError, Formed, Forming, Heard, draw_id};
-use crate::discovery::calls::{Calls, is_open_cluster, is_tried};
-use crate::discovery::{Board, Subject};
+use super::{BootstrapError, BootstrapMessage, Bootstrapped, Bootstrapper, RETRY_DELAY, random_id};
+use crate::discovery::calls::{CandidateLinks, is_open_cluster, is_tried};
+use crate::discovery::{DiscoveryHandle, Problem};
 use crate::disk::Disk as _;
-use crate::message::peer::{Hello as LinkHello, Tell};
-use crate::peer::link::{Line, Whom};
+use crate::message::peer::{Hello as LinkHello, Notification};
+use crate::peer::link::{Expected, LinkState};
 use crate::runtime::{AsyncRuntime, Select3, detach};
 use crate::storage::{Batch, Meta, Op};
 use crate::world::World;
 
 /// How often a node checks its peer connections while it is waiting to create or join a cluster.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval between log messages that explain why discovery has not found a cluster yet. At the
 /// same interval, the node reconnects to any peers outside its Paxos group, to refresh its
 /// information about them. Reconnecting triggers a new handshake, which reveals whether the peer
@@ -32,7 +32,7 @@ const REVIEW_EVERY: Duration = Duration::from_secs(5);
 const OTHER_COOKIE: &str = "has another cookie or another cluster.name: all nodes need the same";
 
 enum Outcome {
-    Decided(Genesis),
+    Decided(BootstrapRecord),
     Elsewhere(String),
 }
 
@@ -47,13 +47,13 @@ struct Search {
     warning: Option<String>,
 }
 
-impl<W: World> Forming<W> {
+impl<W: World> Bootstrapper<W> {
     /// Creates a cluster together with other nodes, or joins their cluster if they already have
     /// one.
     pub(super) async fn with_others(
         &mut self,
         electorate: Electorate,
-    ) -> Result<Formed, FormError> {
+    ) -> Result<Bootstrapped, BootstrapError> {
         let seeds: Vec<String> = match &electorate {
             Electorate::Seeds(list) => {
                 let others = list.addresses().iter().filter(|one| **one != self.address);
@@ -64,9 +64,9 @@ impl<W: World> Forming<W> {
         if self.discovers() {
             tracing::info!(name = self.name, address = %self.address, "looks for other nodes");
         }
-        let mut calls = Calls::open(&self.peers, &seeds, Whom::Anybody);
+        let mut calls = CandidateLinks::open(&self.peers, &seeds, Expected::Any);
         let data_key = Zeroizing::new(self.world.seed());
-        let cluster_id = draw_id(&self.world.seed());
+        let cluster_id = random_id(&self.world.seed());
         let config = Config {
             key: self.peers.key(),
             name: self.name.clone(),
@@ -75,21 +75,21 @@ impl<W: World> Forming<W> {
             cluster_id: cluster_id.0,
             sealed_key: self.seal(cluster_id, &data_key),
         };
-        let durable = self.disk.database().meta(Meta::Founding)?;
-        let founding = Founding::new(self.now(), config, self.world.seed(), durable.as_deref());
-        let founding = founding.map_err(|error| FormError::Founding(error.to_string()))?;
-        let outcome = self.agree(founding, &mut calls).await?;
+        let durable = self.disk.database().meta(Meta::Bootstrap)?;
+        let bootstrap = Bootstrap::new(self.now(), config, self.world.seed(), durable.as_deref());
+        let bootstrap = bootstrap.map_err(|error| BootstrapError::PaxosState(error.to_string()))?;
+        let outcome = self.agree(bootstrap, &mut calls).await?;
         detach::<W::Runtime>(async move {
             // Keep the peer connections open a little longer, so that the last Paxos messages are
             // sent.
-            W::Runtime::sleep(ASK_AGAIN).await;
+            W::Runtime::sleep(RETRY_DELAY).await;
             drop(calls);
         });
         match outcome {
-            Outcome::Decided(genesis) => self.as_founder(genesis).await,
+            Outcome::Decided(bootstrap_record) => self.as_initial_voter(bootstrap_record).await,
             Outcome::Elsewhere(address) => {
                 let text = format!("this node asks the cluster at {address} for admission");
-                self.board.advise(Subject::Waiting, self.discovers().then_some(text));
+                self.discovery.advise(Problem::Waiting, self.discovers().then_some(text));
                 let others = seeds.into_iter().filter(|other| *other != address);
                 self.admitted([address.clone()].into_iter().chain(others).collect()).await
             }
@@ -104,37 +104,37 @@ impl<W: World> Forming<W> {
     /// discovers that a cluster already exists.
     async fn agree(
         &mut self,
-        mut founding: Founding,
-        calls: &mut Calls<W>,
-    ) -> Result<Outcome, FormError> {
+        mut bootstrap: Bootstrap,
+        calls: &mut CandidateLinks<W>,
+    ) -> Result<Outcome, BootstrapError> {
         let mut greeted = BTreeMap::new();
         let (present, tried, warning) = Default::default();
         let search = Search { present, tried, warning, review_at: self.now() + REVIEW_EVERY };
         let mut search = self.discovers().then_some(search);
         loop {
-            if let Some(outcome) = self.do_effects(&mut founding, calls, &mut search).await? {
+            if let Some(outcome) = self.do_effects(&mut bootstrap, calls, &mut search).await? {
                 return Ok(outcome);
             }
-            let lines = calls.lines();
+            let states = calls.states();
             if let Some(search) = &mut search {
-                self.search(&mut founding, calls, &lines, search);
+                self.search(&mut bootstrap, calls, &states, search);
             }
-            self.greet(&mut founding, lines, &mut greeted);
+            self.greet(&mut bootstrap, states, &mut greeted);
             self.report(calls);
-            let look = self.now() + LOOK_EVERY;
-            let wake = founding.poll_timeout().map_or(look, |(at, _)| at.min(look));
+            let look = self.now() + CHECK_INTERVAL;
+            let wake = bootstrap.poll_timeout().map_or(look, |(at, _)| at.min(look));
             let ended = core::future::pending::<()>();
-            let next = W::Runtime::select3(self.heard.take(), self.world.sleep_until(wake), ended);
+            let next = W::Runtime::select3(self.inbox.take(), self.world.sleep_until(wake), ended);
             match next.await {
                 Select3::First(Some(all)) => {
-                    for Heard { from, message } in all {
-                        founding.handle_message(self.now(), from, message);
+                    for BootstrapMessage { from, message } in all {
+                        bootstrap.handle_message(self.now(), from, message);
                     }
                 }
                 Select3::First(None) => core::future::pending().await,
                 Select3::Second(()) | Select3::Third(()) => {}
             }
-            founding.handle_timeout(self.now());
+            bootstrap.handle_timeout(self.now());
         }
     }
 
@@ -145,35 +145,36 @@ impl<W: World> Forming<W> {
     /// cluster might already exist at any of the addresses.
     fn search(
         &self,
-        founding: &mut Founding,
-        calls: &mut Calls<W>,
-        lines: &[(String, Line)],
+        bootstrap: &mut Bootstrap,
+        calls: &mut CandidateLinks<W>,
+        states: &[(String, LinkState)],
         search: &mut Search,
     ) {
         let (now, candidates, own) = (self.now(), self.candidates(), self.address.to_string());
-        let present = lines.iter().filter_map(|(_, line)| key_of(line)).collect();
+        let present = states.iter().filter_map(|(_, state)| key_of(state)).collect();
         for lost in core::mem::replace(&mut search.present, present).difference(&search.present) {
-            founding.handle_lost(now, *lost);
+            bootstrap.handle_lost(now, *lost);
         }
-        search.tried.extend(lines.iter().filter(|one| is_tried(&one.1)).map(|one| one.0.clone()));
+        search.tried.extend(states.iter().filter(|one| is_tried(&one.1)).map(|one| one.0.clone()));
         search.tried.retain(|address| candidates.contains(address));
         let has_tried = candidates.iter().all(|one| *one == own || search.tried.contains(one));
-        let answers = self.board.answers();
+        let responses = self.discovery.lookups();
         // A peer with a different cluster cookie might belong to the cluster that this node is
         // looking for. That cluster could have changed its cookie.
-        let stranger = lines.iter().find(|(_, line)| is_mismatch(line));
-        let stranger = stranger.filter(|_| founding.misses_some());
-        let stranger = stranger.map(|(address, _)| format!("the node at {address} {OTHER_COOKIE}"));
-        let obstacle = answers.obstacle().map(str::to_owned).or(stranger);
-        founding.permit(now, has_tried && obstacle.is_none());
-        let usual = || waiting_text(&self.board, search.warning.as_deref(), founding.attendance());
+        let mismatch = states.iter().find(|(_, state)| is_mismatch(state));
+        let mismatch = mismatch.filter(|_| bootstrap.misses_some());
+        let mismatch = mismatch.map(|(address, _)| format!("the node at {address} {OTHER_COOKIE}"));
+        let obstacle = responses.blocker().map(str::to_owned).or(mismatch);
+        bootstrap.permit(now, has_tried && obstacle.is_none());
+        let usual =
+            || waiting_text(&self.discovery, search.warning.as_deref(), bootstrap.voter_count());
         let why = obstacle.unwrap_or_else(usual);
         if now >= search.review_at {
             search.review_at = now + REVIEW_EVERY;
             self.log_waiting(&why);
-            calls.retain(|_, line| key_of(line).is_none_or(|key| founding.votes_with(key)));
+            calls.retain(|_, state| key_of(state).is_none_or(|key| bootstrap.votes_with(key)));
         }
-        self.board.advise(Subject::Waiting, Some(why));
+        self.discovery.advise(Problem::Waiting, Some(why));
         calls.follow(&candidates);
     }
 
@@ -181,7 +182,7 @@ impl<W: World> Forming<W> {
     fn log_waiting(&self, why: &str) {
         self.peers.note("no cluster yet".to_owned(), |_| {
             tracing::warn!(reason = why, "no cluster yet");
-            for one in self.board.info().attempts.iter().filter(|one| !one.live) {
+            for one in self.discovery.info().attempts.iter().filter(|one| !one.live) {
                 tracing::warn!(address = one.address, reason = one.result, "no peer link");
             }
         });
@@ -190,9 +191,9 @@ impl<W: World> Forming<W> {
     /// Notifies the Paxos state machine whenever a new peer connection has been established.
     fn greet(
         &self,
-        founding: &mut Founding,
-        lines: Vec<(String, Line)>,
-        greeted: &mut BTreeMap<String, Line>,
+        bootstrap: &mut Bootstrap,
+        states: Vec<(String, LinkState)>,
+        greeted: &mut BTreeMap<String, LinkState>,
     ) {
         // With a configured seed list, a peer must advertise exactly the address under which it is
         // listed. Otherwise this node ignores the peer. A discovered peer is allowed to advertise a
@@ -202,9 +203,9 @@ impl<W: World> Forming<W> {
             true => is_open_cluster(hello) || hello.cluster.is_none() && !hello.joining,
             false => hello.address == *address,
         };
-        for (address, line) in &lines {
-            if let Line::Up { key, hello } = line
-                && greeted.get(address) != Some(line)
+        for (address, state) in &states {
+            if let LinkState::Up { key, hello } = state
+                && greeted.get(address) != Some(state)
                 && counts(address, hello)
             {
                 let hello = Hello {
@@ -213,30 +214,30 @@ impl<W: World> Forming<W> {
                     seeds: hello.seeds.unwrap_or_default(),
                     cluster: hello.cluster.map(|id| id.0),
                 };
-                founding.handle_hello(self.now(), *key, &hello);
+                bootstrap.handle_hello(self.now(), *key, &hello);
             }
         }
-        *greeted = lines.into_iter().collect();
+        *greeted = states.into_iter().collect();
     }
 
     async fn do_effects(
         &self,
-        founding: &mut Founding,
-        calls: &Calls<W>,
+        bootstrap: &mut Bootstrap,
+        calls: &CandidateLinks<W>,
         search: &mut Option<Search>,
-    ) -> Result<Option<Outcome>, FormError> {
-        while let Some(effect) = founding.poll_effect() {
+    ) -> Result<Option<Outcome>, BootstrapError> {
+        while let Some(effect) = bootstrap.poll_effect() {
             match effect {
                 Effect::Send { to, message } => {
                     if let Some(link) = calls.to(to) {
-                        link.tell(&Tell::Founding(message.to_bytes()));
+                        link.notify(&Notification::Bootstrap(message.to_bytes()));
                     }
                 }
                 Effect::Persist { token, bytes } => {
                     let value = Bytes::from(bytes);
-                    let put = Op::PutMeta { key: Meta::Founding, value };
+                    let put = Op::PutMeta { key: Meta::Bootstrap, value };
                     self.disk.commit(Batch::new().with(put)).await?;
-                    founding.handle_persisted(self.now(), token);
+                    bootstrap.handle_persisted(self.now(), token);
                 }
                 Effect::Warn(warning) => {
                     tracing::warn!(reason = %warning, "founding");
@@ -244,14 +245,14 @@ impl<W: World> Forming<W> {
                         .iter_mut()
                         .for_each(|one| one.warning = Some(format!("Also, {warning}")));
                 }
-                Effect::Decided(genesis) => {
-                    let decided = Message::Decided { genesis: genesis.clone() }.to_bytes();
+                Effect::Decided(bootstrap_record) => {
+                    let decided = Message::Decided { record: bootstrap_record.clone() }.to_bytes();
                     for link in calls.links() {
-                        link.tell(&Tell::Founding(decided.clone()));
+                        link.notify(&Notification::Bootstrap(decided.clone()));
                     }
-                    return Ok(Some(Outcome::Decided(genesis)));
+                    return Ok(Some(Outcome::Decided(bootstrap_record)));
                 }
-                Effect::AskAdmission { address, .. } => {
+                Effect::RequestAdmission { address, .. } => {
                     return Ok(Some(Outcome::Elsewhere(address)));
                 }
             }
@@ -260,14 +261,14 @@ impl<W: World> Forming<W> {
     }
 }
 
-fn is_mismatch(line: &Line) -> bool {
-    matches!(line, Line::Down(why) if why.contains("secret mismatch"))
+fn is_mismatch(state: &LinkState) -> bool {
+    matches!(state, LinkState::Down(why) if why.contains("secret mismatch"))
 }
 
-fn key_of(line: &Line) -> Option<NodeKey> {
-    match line {
-        Line::Up { key, .. } => Some(*key),
-        Line::Down(_) | Line::Removed => None,
+fn key_of(state: &LinkState) -> Option<NodeKey> {
+    match state {
+        LinkState::Up { key, .. } => Some(*key),
+        LinkState::Down(_) | LinkState::Removed => None,
     }
 }
 
@@ -276,15 +277,19 @@ fn key_of(line: &Line) -> Option<NodeKey> {
 ///
 /// * `warning`: the latest configuration problem that was detected while trying to create the
 ///   cluster, if any.
-fn waiting_text(board: &Board, warning: Option<&str>, (present, needed): (usize, usize)) -> String {
+fn waiting_text(
+    discovery: &DiscoveryHandle,
+    warning: Option<&str>,
+    (present, needed): (usize, usize),
+) -> String {
     if present >= needed {
         return "the nodes that were found are founding a cluster".to_owned();
     }
-    let info = board.info();
+    let info = discovery.info();
     let cause = match warning {
         Some(warning) => warning.to_owned(),
         None if info.ignored > 0 => format!("Some sender in the group {OTHER_COOKIE}"),
-        None if info.attempts.is_empty() && board.addresses().is_empty() => {
+        None if info.attempts.is_empty() && discovery.addresses().is_empty() => {
             format!("{} has no address: check that name", info.source)
         }
         None => "Start the other nodes, and open their ports. Only if this node shall be alone, \

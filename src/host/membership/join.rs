@@ -14,37 +14,37 @@ use std::sync::{Arc, PoisonError};
 
 use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
-use cluster::join::{IGNORED, JOINED, JoinRefusal, Side, Verdict, decide_join};
+use cluster::join::{IGNORED, JOINED, JoinDecision, JoinRefusal, JoinStatus, decide_join};
 use node::api::ApiError;
 use store::levels::FINISH_FIRST;
 use store::limits::MERGE_LEVEL;
 
-use super::{Handled, Registrar, Target, failed_to, starting};
-use crate::desk::{JOINING, NOT_REACHED, Office};
-use crate::message::local::{Local, said};
+use super::{Handled, MembershipApi, Target, failed_to, starting};
+use crate::desk::{JOINING, MemberContext, NOT_REACHED};
+use crate::message::local::{Local, membership_reply};
 use crate::message::merge::MergeRequest;
-use crate::message::peer::{Answer, Ask, Denial, Hello};
-use crate::peer::link::AskError;
+use crate::message::peer::{Hello, Rejection, Request, Response};
+use crate::peer::link::RequestError;
 use crate::peer::{Dialled, SAME_NODE};
 use crate::runtime::AsyncRuntime;
 use crate::world::World;
 
 /// How long this node waits for a single response from another node.
-const ASK_MAX: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long an API call waits for a node that is busy with another `cluster join`.
 const SETTLE_MAX: Duration = Duration::from_secs(12);
 /// Delay before retrying a node that is busy with another `cluster join`.
-const SETTLE_LOOK: Duration = Duration::from_millis(200);
+const SETTLE_POLL: Duration = Duration::from_millis(200);
 
 /// The result of one attempt to execute the `cluster join` command.
-enum Tried<W: World> {
+enum JoinAttempt<W: World> {
     /// The attempt has ended, with this response for the API caller.
-    Answer(Box<Handled<W>>),
+    Done(Box<Handled<W>>),
     /// The named node already belongs to this node's cluster.
     Member(NodeName),
     /// The named node did not respond to an invitation, but it might have accepted. A node that
     /// accepts restarts at once, which can close the connection before the response has been sent.
-    Unanswered(NodeName),
+    NoResponse(NodeName),
     /// This node or the target is busy with another `cluster join`, so this node retries later.
     Later(JoinRefusal),
     /// One of the two nodes cannot connect to the other. The unreachable node might only be
@@ -52,12 +52,12 @@ enum Tried<W: World> {
     Down(ApiError),
 }
 
-impl<W: World> Registrar<W> {
+impl<W: World> MembershipApi<W> {
     /// Forms one cluster with the node that the operator has named in `text`. Retries for up to
     /// [`SETTLE_MAX`] while either node is busy with another join.
     pub(super) async fn join(
         &self,
-        office: &Arc<Office<W>>,
+        context: &Arc<MemberContext<W>>,
         text: &str,
         discard_local: bool,
         attach: bool,
@@ -67,14 +67,14 @@ impl<W: World> Registrar<W> {
             ApiError::invalid("node", format!("{why} (name@host, name@host:port or host:port)"))
         })?;
         // If the operator gave no port, try the default port first and then this node's own port.
-        let moved = target.address.at(office.address.port());
-        let is_moved = !target.has_port && ![&target.address, &office.address].contains(&&moved);
+        let moved = target.address.at(context.address.port());
+        let is_moved = !target.has_port && ![&target.address, &context.address].contains(&&moved);
         if is_moved && !self.is_there(&target, &target.address).await {
             let is_there = self.is_there(&target, &moved).await;
             target.address = if is_there { moved } else { target.address };
         }
-        let elsewhere = target.has_port && target.address != office.address;
-        if target.address == office.address || (target.name.as_ref() == Some(&own) && !elsewhere) {
+        let elsewhere = target.has_port && target.address != context.address;
+        if target.address == context.address || (target.name.as_ref() == Some(&own) && !elsewhere) {
             return Ok(ignored(&own));
         }
         let known = self.peers().contacts().into_iter().map(|one| one.name);
@@ -88,58 +88,60 @@ impl<W: World> Registrar<W> {
         let until = self.peers().now() + SETTLE_MAX;
         let (mut was_busy, mut was_invited) = (false, false);
         loop {
-            let error = match self.try_join(office, &target, discard_local, attach).await? {
-                Tried::Answer(handled) => return Ok(*handled),
-                Tried::Member(name) if was_invited => return Ok(underway(&name)),
-                Tried::Member(name) => return Err(refused(&JoinRefusal::AlreadyInCluster(name))),
-                Tried::Unanswered(name) => {
+            let error = match self.try_join(context, &target, discard_local, attach).await? {
+                JoinAttempt::Done(handled) => return Ok(*handled),
+                JoinAttempt::Member(name) if was_invited => return Ok(underway(&name)),
+                JoinAttempt::Member(name) => {
+                    return Err(refused(&JoinRefusal::AlreadyInCluster(name)));
+                }
+                JoinAttempt::NoResponse(name) => {
                     was_invited = true;
                     refused(&JoinRefusal::Busy(name))
                 }
-                Tried::Later(refusal) => refused(&refusal),
-                Tried::Down(error) if was_busy || self.is_amid_join(office) => error,
-                Tried::Down(error) => return Err(error),
+                JoinAttempt::Later(refusal) => refused(&refusal),
+                JoinAttempt::Down(error) if was_busy || self.is_amid_join(context) => error,
+                JoinAttempt::Down(error) => return Err(error),
             };
             if self.peers().now() >= until {
                 return Err(error);
             }
             was_busy = true;
-            W::Runtime::sleep(SETTLE_LOOK).await;
+            W::Runtime::sleep(SETTLE_POLL).await;
         }
     }
 
     /// Returns whether this node is restarting to join another cluster, or another node is
     /// restarting to join this cluster. A restarting node can drop a connection during the
     /// handshake, which looks the same as a wrong cluster cookie.
-    fn is_amid_join(&self, office: &Office<W>) -> bool {
-        let announced = *office.announced.lock().unwrap_or_else(PoisonError::into_inner);
+    fn is_amid_join(&self, context: &MemberContext<W>) -> bool {
+        let announced = *context.announced.lock().unwrap_or_else(PoisonError::into_inner);
         let is_recent = |at| self.peers().now().since(at) < SETTLE_MAX;
         self.peers().hello().joining || announced.is_some_and(is_recent)
     }
 
     async fn try_join(
         &self,
-        office: &Arc<Office<W>>,
+        context: &Arc<MemberContext<W>>,
         target: &Target,
         discard_local: bool,
         attach: bool,
-    ) -> Result<Tried<W>, ApiError> {
+    ) -> Result<JoinAttempt<W>, ApiError> {
         let own = self.own_name()?;
         let asked = target.name.clone();
         let (dialled, them) = match self.dial(&target.address).await {
             Ok(reached) => reached,
             Err(why) if why.contains(SAME_NODE) => {
-                return Ok(Tried::Answer(Box::new(ignored(&own))));
+                return Ok(JoinAttempt::Done(Box::new(ignored(&own))));
             }
             Err(why) if why.contains("secret mismatch") || asked.is_none() => {
-                return Ok(Tried::Down(failed(&why)));
+                return Ok(JoinAttempt::Down(failed(&why)));
             }
             Err(why) => {
                 let down = JoinRefusal::NodeDown(asked.unwrap_or(own));
-                return Ok(Tried::Down(ApiError::Conflict(format!("{down} ({why})"))));
+                return Ok(JoinAttempt::Down(ApiError::Conflict(format!("{down} ({why})"))));
             }
         };
-        let Theirs { name, side, hello } = them;
+        let RemoteNode { name, side, hello } = them;
         if asked.as_ref().is_some_and(|asked| *asked != name) {
             let down = JoinRefusal::NodeDown(asked.unwrap_or(own));
             let why = format!("{down} ({} is '{name}')", target.address);
@@ -151,31 +153,33 @@ impl<W: World> Registrar<W> {
         let Some(side) = side else {
             // The other node is in the middle of joining this cluster or a different one.
             if hello.joining {
-                return Ok(Tried::Later(JoinRefusal::Busy(name)));
+                return Ok(JoinAttempt::Later(JoinRefusal::Busy(name)));
             }
             return Err(refused(&JoinRefusal::Starting(name)));
         };
-        let us = self.side(office, own, discard_local).await?;
+        let us = self.side(context, own, discard_local).await?;
         let is_loading = hello.holds.is_none() && hello.feature_level >= MERGE_LEVEL;
         if is_loading && us.cluster_id != side.cluster_id {
-            return Ok(Tried::Later(JoinRefusal::Starting(name)));
+            return Ok(JoinAttempt::Later(JoinRefusal::Starting(name)));
         }
         let mut verdict = decide_join(&name, &us, Some(&side));
         if attach {
             verdict = attached(verdict, &side)?;
         }
         if us.is_related_to(&side) {
-            check_merge(office, &dialled, &verdict).await?;
+            check_merge(context, &dialled, &verdict).await?;
         }
         match verdict {
-            Verdict::Ignore => Ok(Tried::Answer(Box::new(ignored(&us.name)))),
-            Verdict::Refuse(JoinRefusal::AlreadyInCluster(name)) => Ok(Tried::Member(name)),
-            Verdict::Refuse(busy @ JoinRefusal::Busy(_)) => Ok(Tried::Later(busy)),
-            Verdict::Refuse(refusal) => Err(refused(&refusal)),
-            Verdict::TheyJoinUs => self.invite(office, &dialled, &name, attach).await,
-            Verdict::WeJoinThem => {
-                let place = target.address.to_string();
-                self.move_to(office, &dialled, (&us, &name), place).await
+            JoinDecision::Ignore => Ok(JoinAttempt::Done(Box::new(ignored(&us.name)))),
+            JoinDecision::Refuse(JoinRefusal::AlreadyInCluster(name)) => {
+                Ok(JoinAttempt::Member(name))
+            }
+            JoinDecision::Refuse(busy @ JoinRefusal::Busy(_)) => Ok(JoinAttempt::Later(busy)),
+            JoinDecision::Refuse(refusal) => Err(refused(&refusal)),
+            JoinDecision::TheyJoinUs => self.invite(context, &dialled, &name, attach).await,
+            JoinDecision::WeJoinThem => {
+                let location = target.address.to_string();
+                self.move_to(context, &dialled, (&us, &name), location).await
             }
         }
     }
@@ -183,19 +187,19 @@ impl<W: World> Registrar<W> {
     /// Describes this node and its cluster, as input for the decision in [`cluster::join`].
     async fn side(
         &self,
-        office: &Arc<Office<W>>,
+        context: &Arc<MemberContext<W>>,
         name: NodeName,
         discard_local: bool,
-    ) -> Result<Side, ApiError> {
-        let looked = office.look(|state| {
+    ) -> Result<JoinStatus, ApiError> {
+        let looked = context.with_state(|state| {
             let parent = state.cluster().and_then(|cluster| cluster.parent.as_ref());
-            (state.live_members().count(), state.holdings(), parent.map(|parent| parent.id.0))
+            (state.live_members().count(), state.inventory(), parent.map(|parent| parent.id.0))
         });
         let (members, holdings, parent) = looked.await.ok_or_else(starting)?;
-        Ok(Side {
+        Ok(JoinStatus {
             key: self.peers().key(),
             name,
-            cluster_id: office.identity.cluster.0,
+            cluster_id: context.identity.cluster.0,
             members: u32::try_from(members).unwrap_or(u32::MAX),
             holds: holdings.to_string(),
             parent,
@@ -212,14 +216,14 @@ impl<W: World> Registrar<W> {
     }
 
     /// Connects to the node at `address`, and reads that node's description of itself.
-    async fn dial(&self, address: &PeerAddress) -> Result<(Dialled<W>, Theirs), String> {
+    async fn dial(&self, address: &PeerAddress) -> Result<(Dialled<W>, RemoteNode), String> {
         let dialled = self.peers().dial(&address.to_string(), None).await?;
         let (key, hello) = (dialled.key, Arc::clone(&dialled.hello));
         let name: NodeName = hello
             .name
             .parse()
             .map_err(|error| format!("{address} calls itself {}: {error}", hello.name))?;
-        let side = hello.cluster.map(|cluster| Side {
+        let side = hello.cluster.map(|cluster| JoinStatus {
             key,
             name: name.clone(),
             cluster_id: cluster.0,
@@ -234,33 +238,33 @@ impl<W: World> Registrar<W> {
             is_joining: hello.joining,
             discard_local: false,
         });
-        Ok((dialled, Theirs { name, side, hello }))
+        Ok((dialled, RemoteNode { name, side, hello }))
     }
 
     /// Invites the other node to join this cluster. With `discard`, it gives up what it holds.
     async fn invite(
         &self,
-        office: &Arc<Office<W>>,
+        context: &Arc<MemberContext<W>>,
         other: &Dialled<W>,
         name: &NodeName,
         discard: bool,
-    ) -> Result<Tried<W>, ApiError> {
-        if let Err(why) = office.may_admit(self.peers(), other.key, &other.hello).await {
+    ) -> Result<JoinAttempt<W>, ApiError> {
+        if let Err(why) = context.may_admit(self.peers(), other.key, &other.hello).await {
             return not_admitted(&self.own_name()?, &why);
         }
-        let busy = || Ok(Tried::Later(JoinRefusal::Busy(name.clone())));
-        if office.inviting.swap(true, Ordering::SeqCst) {
+        let busy = || Ok(JoinAttempt::Later(JoinRefusal::Busy(name.clone())));
+        if context.inviting.swap(true, Ordering::SeqCst) {
             return busy();
         }
-        let address = office.address.to_string();
-        let invite = Ask::Invite { address, discard: discard.then_some(true) };
-        let answer = other.link.ask(&invite, ASK_MAX).await;
-        office.inviting.store(false, Ordering::SeqCst);
-        match answer {
-            Ok(Answer::Yes) => Ok(Tried::Answer(Box::new(underway(name)))),
-            Ok(Answer::No(Denial::NotReady)) | Err(AskError::Unreachable(_)) => busy(),
-            Err(AskError::Unknown) => Ok(Tried::Unanswered(name.clone())),
-            Ok(Answer::No(Denial::Because(why))) => Err(failed(&why)),
+        let address = context.address.to_string();
+        let invite = Request::Invite { address, discard: discard.then_some(true) };
+        let response = other.link.request(&invite, REQUEST_TIMEOUT).await;
+        context.inviting.store(false, Ordering::SeqCst);
+        match response {
+            Ok(Response::Yes) => Ok(JoinAttempt::Done(Box::new(underway(name)))),
+            Ok(Response::No(Rejection::NotReady)) | Err(RequestError::Unreachable(_)) => busy(),
+            Err(RequestError::Unknown) => Ok(JoinAttempt::NoResponse(name.clone())),
+            Ok(Response::No(Rejection::Because(why))) => Err(failed(&why)),
             Ok(_) => Err(failed("the other node does not answer as it should")),
         }
     }
@@ -268,33 +272,33 @@ impl<W: World> Registrar<W> {
     /// Makes this node archive its current data and restart as a member of the other cluster.
     async fn move_to(
         &self,
-        office: &Arc<Office<W>>,
+        context: &Arc<MemberContext<W>>,
         other: &Dialled<W>,
-        (us, them): (&Side, &NodeName),
-        place: String,
-    ) -> Result<Tried<W>, ApiError> {
+        (us, them): (&JoinStatus, &NodeName),
+        location: String,
+    ) -> Result<JoinAttempt<W>, ApiError> {
         // A peer that accepts an invitation from this node will soon send a request to join this
         // node's cluster. This node must not switch clusters while it is inviting a peer to join.
-        let begin = || !office.inviting.load(Ordering::SeqCst) && self.peers().begin_joining();
-        let busy = || Ok(Tried::Later(JoinRefusal::Busy(us.name.clone())));
+        let begin = || !context.inviting.load(Ordering::SeqCst) && self.peers().begin_joining();
+        let busy = || Ok(JoinAttempt::Later(JoinRefusal::Busy(us.name.clone())));
         // Two nodes can each be told to give up their data for the other. Each says that it is
         // joining before it asks, so that at most one of them is admitted.
         if us.discard_local && !begin() {
             return busy();
         }
-        let refusal = match other.link.ask(&Ask::MayJoin, ASK_MAX).await {
-            Ok(Answer::Yes) => None,
-            Ok(Answer::No(Denial::Because(why))) => Some(not_admitted(them, &why)),
-            Ok(Answer::No(Denial::NoQuorum)) => Some(Err(failed("it has no quorum"))),
-            Err(_) => Some(Ok(Tried::Later(JoinRefusal::Busy(them.clone())))),
+        let refusal = match other.link.request(&Request::MayJoin, REQUEST_TIMEOUT).await {
+            Ok(Response::Yes) => None,
+            Ok(Response::No(Rejection::Because(why))) => Some(not_admitted(them, &why)),
+            Ok(Response::No(Rejection::NoQuorum)) => Some(Err(failed("it has no quorum"))),
+            Err(_) => Some(Ok(JoinAttempt::Later(JoinRefusal::Busy(them.clone())))),
             Ok(_) => Some(Err(failed("the other node does not answer as it should"))),
         };
         if let Some(refusal) = refusal {
             if us.discard_local {
-                self.peers().introduce(|hello| hello.joining = false);
+                self.peers().update_hello(|hello| hello.joining = false);
                 // If both were refused, the node with the higher cluster id tries again first.
                 if other.hello.cluster.is_some_and(|theirs| us.cluster_id < theirs.0) {
-                    W::Runtime::sleep(SETTLE_LOOK).await;
+                    W::Runtime::sleep(SETTLE_POLL).await;
                 }
             }
             return refusal;
@@ -303,27 +307,27 @@ impl<W: World> Registrar<W> {
             return busy();
         }
         let (cluster, discard_local) = (other.hello.cluster, us.discard_local);
-        let restart = Some(Local::Join { target: place, cluster, discard_local });
-        Ok(Tried::Answer(Box::new(Handled { restart, ..underway(&us.name) })))
+        let restart = Some(Local::Join { target: location, cluster, discard_local });
+        Ok(JoinAttempt::Done(Box::new(Handled { restart, ..underway(&us.name) })))
     }
 }
 
 /// The details that the remote node reports about itself during `cluster join`.
-struct Theirs {
+struct RemoteNode {
     name: NodeName,
     /// A summary of the remote node's cluster. [`cluster::join`] uses the summary to decide which
     /// of the two nodes switches clusters. `None` if the remote node is not in a cluster.
-    side: Option<Side>,
+    side: Option<JoinStatus>,
     hello: Arc<Hello>,
 }
 
 /// Corrects a verdict for `POST /api/servers`, whose caller has confirmed that the remote node
 /// gives up its data, whatever it holds. Returns an error if that node has fellow members.
-fn attached(verdict: Verdict, them: &Side) -> Result<Verdict, ApiError> {
+fn attached(verdict: JoinDecision, them: &JoinStatus) -> Result<JoinDecision, ApiError> {
     use JoinRefusal::{BothHaveData, JoinerHasData};
     let is_about_data = matches!(
         verdict,
-        Verdict::WeJoinThem | Verdict::Refuse(BothHaveData { .. } | JoinerHasData { .. })
+        JoinDecision::WeJoinThem | JoinDecision::Refuse(BothHaveData { .. } | JoinerHasData { .. })
     );
     if is_about_data && them.members > 1 {
         let why = format!(
@@ -332,28 +336,30 @@ fn attached(verdict: Verdict, them: &Side) -> Result<Verdict, ApiError> {
         );
         return Err(failed(&why));
     }
-    Ok(if is_about_data { Verdict::TheyJoinUs } else { verdict })
+    Ok(if is_about_data { JoinDecision::TheyJoinUs } else { verdict })
 }
 
 /// Checks that the cluster that stays can take the counters of the related one that is given up.
 async fn check_merge<W: World>(
-    office: &Office<W>,
+    context: &MemberContext<W>,
     other: &Dialled<W>,
-    verdict: &Verdict,
+    verdict: &JoinDecision,
 ) -> Result<(), ApiError> {
     let is_able = match verdict {
-        Verdict::WeJoinThem => {
+        JoinDecision::WeJoinThem => {
             let cluster = other.hello.cluster.unwrap_or_default();
-            let probe = Ask::Merge { cluster, step: MergeRequest::Fingerprints { from: u64::MAX } };
-            let answer = other.link.ask(&probe, ASK_MAX).await;
+            let probe =
+                Request::Merge { cluster, step: MergeRequest::Fingerprints { from: u64::MAX } };
+            let response = other.link.request(&probe, REQUEST_TIMEOUT).await;
             other.hello.feature_level >= MERGE_LEVEL
-                && !matches!(answer, Ok(Answer::No(Denial::Refused(_))))
+                && !matches!(response, Ok(Response::No(Rejection::Refused(_))))
         }
-        Verdict::TheyJoinUs => {
-            let level = office.look(store::State::feature_level).await.ok_or_else(starting)?;
+        JoinDecision::TheyJoinUs => {
+            let level =
+                context.with_state(store::State::feature_level).await.ok_or_else(starting)?;
             level.min(other.hello.feature_level) >= MERGE_LEVEL
         }
-        Verdict::Ignore | Verdict::Refuse(_) => true,
+        JoinDecision::Ignore | JoinDecision::Refuse(_) => true,
     };
     let why = format!(
         "both clusters have served the same devices, and their frame counters and events cannot \
@@ -364,11 +370,11 @@ async fn check_merge<W: World>(
 
 /// Decides whether to retry after the node `host` has declined to admit the other node. If each
 /// node is told to join the other, one command can restart a node while the second is checking it.
-fn not_admitted<W: World>(host: &NodeName, why: &str) -> Result<Tried<W>, ApiError> {
+fn not_admitted<W: World>(host: &NodeName, why: &str) -> Result<JoinAttempt<W>, ApiError> {
     if why == JOINING {
-        Ok(Tried::Later(JoinRefusal::Busy(host.clone())))
+        Ok(JoinAttempt::Later(JoinRefusal::Busy(host.clone())))
     } else if why.contains(NOT_REACHED) {
-        Ok(Tried::Down(failed(why)))
+        Ok(JoinAttempt::Down(failed(why)))
     } else {
         Err(failed(why))
     }
@@ -383,9 +389,9 @@ fn failed(why: &str) -> ApiError {
 }
 
 fn ignored<W: World>(own: &NodeName) -> Handled<W> {
-    said("ignored", IGNORED, own.as_str()).into()
+    membership_reply("ignored", IGNORED, own.as_str()).into()
 }
 
 fn underway<W: World>(joiner: &NodeName) -> Handled<W> {
-    said("underway", JOINED, joiner.as_str()).into()
+    membership_reply("underway", JOINED, joiner.as_str()).into()
 }

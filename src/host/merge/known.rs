@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use clock::WallTime;
-use store::{EventRow, State};
+use store::{EventRecord, State};
 
 use crate::message::merge::{Fingerprint, FingerprintPage};
 
@@ -40,13 +40,13 @@ impl KnownEvents {
     }
 
     /// Returns whether the other cluster has never had this event of `state`.
-    pub(super) fn lacks(&self, row: &EventRow, state: &State) -> bool {
+    pub(super) fn lacks(&self, record: &EventRecord, state: &State) -> bool {
         let is_expired = self.oldest.is_some_and(|(first, time)| {
-            row.sequence < first && time.is_none_or(|time| row.time <= time)
+            record.sequence < first && time.is_none_or(|time| record.time <= time)
         });
-        let may_reset = state.device(row.device.dev_eui).is_some_and(|one| one.skip_f_cnt_check);
+        let may_reset = state.device(record.device.dev_eui).is_some_and(|one| one.skip_f_cnt_check);
         let within = if may_reset { RECEPTIONS_MICROS } else { REPEATS_MICROS };
-        let own = Fingerprint::of(row);
+        let own = Fingerprint::of(record);
         let shifted = |by: i64| Fingerprint {
             time: WallTime::from_unix_micros(own.time.unix_micros().saturating_add(by)),
             ..own
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     /// An uplink as the cluster with this number has accepted it.
-    fn uplink(cluster: u8, sequence: u64, f_cnt: u32, at_s: i64) -> EventRow {
+    fn uplink(cluster: u8, sequence: u64, f_cnt: u32, at_s: i64) -> EventRecord {
         let device = DeviceInfo {
             tenant_id: Id::default(),
             tenant_name: String::new(),
@@ -96,7 +96,7 @@ mod tests {
             locations: None,
         };
         let (id, time) = (Id([cluster; 16]), WallTime::from_unix_secs(at_s));
-        EventRow { sequence, id, time, device: Arc::new(device), event: Event::Up(Box::new(up)) }
+        EventRecord { sequence, id, time, device: Arc::new(device), event: Event::Up(Box::new(up)) }
     }
 
     #[test]
@@ -104,14 +104,14 @@ mod tests {
         let fingerprints = vec![Fingerprint::of(&uplink(1, 50, 7, 1_000))];
         let mut known = KnownEvents::default();
         known.add(&FingerprintPage { merges: 0, bounds: (50, 51), fingerprints, until: 51 });
-        for (row, lacks, what) in [
+        for (record, lacks, what) in [
             (uplink(2, 60, 7, 1_030), false, "a repetition that reached the other side"),
             (uplink(2, 60, 8, 1_030), true, "the next frame"),
             (uplink(2, 60, 7, 9_000), true, "the same bytes after a new activation"),
             (uplink(1, 49, 6, 990), false, "expired there"),
             (uplink(2, 49, 9, 1_060), true, "newer than what has expired there"),
         ] {
-            assert_eq!(known.lacks(&row, &State::new()), lacks, "{what}");
+            assert_eq!(known.lacks(&record, &State::new()), lacks, "{what}");
         }
     }
 }

@@ -6,80 +6,85 @@ use store::levels::FINISH_FIRST;
 use store::limits::{MERGE_ITEMS_MAX, MERGE_LEVEL};
 use store::{Command, MergedDevice, Reply, RequestId, State};
 
-use crate::desk::Office;
+use crate::desk::MemberContext;
 use crate::disk::Disk;
 use crate::message::merge::{Fingerprint, FingerprintPage, MergeRequest};
-use crate::message::peer::{Answer, Denial};
-use crate::node_loop::read_rows;
+use crate::message::peer::{Rejection, Response};
+use crate::node_loop::read_records;
 use crate::peer::Peers;
 use crate::rows;
 use crate::storage::StorageError;
 use crate::world::World;
 
 /// Maximum number of fingerprints in one response.
-const PAGE_ROWS: usize = 1_000;
+const PAGE_EVENTS: usize = 1_000;
 
-impl<W: World> Office<W> {
+impl<W: World> MemberContext<W> {
     /// Handles one step of a merge.
     ///
-    /// * Errors: [`Denial::Refused`] only if this cluster's feature level is too low.
+    /// * Errors: [`Rejection::Refused`] only if this cluster's feature level is too low.
     pub(crate) async fn merge(
         &self,
         peers: &Peers<W>,
         step: MergeRequest,
-    ) -> Result<Answer, Denial> {
+    ) -> Result<Response, Rejection> {
         if !self.read_barrier(peers).await {
-            return Err(Denial::NoQuorum);
+            return Err(Rejection::NoQuorum);
         }
-        let state = self.look(State::clone).await.ok_or(Denial::NotReady)?;
+        let state = self.with_state(State::clone).await.ok_or(Rejection::NotReady)?;
         if state.feature_level() < MERGE_LEVEL {
-            return Err(Denial::Refused(FINISH_FIRST.to_owned()));
+            return Err(Rejection::Refused(FINISH_FIRST.to_owned()));
         }
-        let (command, answer) = match step {
+        let (command, response) = match step {
             MergeRequest::Fingerprints { from } => return self.fingerprints(&state, from),
             MergeRequest::Devices { devices, .. } if devices.len() > MERGE_ITEMS_MAX => {
-                return Err(Denial::Because("too many devices in one step".to_owned()));
+                return Err(Rejection::Because("too many devices in one step".to_owned()));
             }
             MergeRequest::Devices { data_key, mut devices } => {
                 let keys =
                     Resealer { world: peers.world(), theirs: &data_key.0, ours: &self.data_key };
                 if devices.iter_mut().any(|device| keys.reseal_device(device, &state).is_none()) {
-                    return Err(Denial::Because("the data key does not open the keys".to_owned()));
+                    return Err(Rejection::Because(
+                        "the data key does not open the keys".to_owned(),
+                    ));
                 }
-                (Command::MergeDevices(devices), Answer::Yes)
+                (Command::MergeDevices(devices), Response::Yes)
             }
-            MergeRequest::Events { merges, is_related, mut rows } => {
-                rows.retain(|row| is_related || state.device(row.device.dev_eui).is_some());
-                let answer = Answer::Merged(rows.len() as u64);
-                if rows.is_empty() {
-                    return Ok(answer);
+            MergeRequest::Events { merges, is_related, mut records } => {
+                records
+                    .retain(|record| is_related || state.device(record.device.dev_eui).is_some());
+                let response = Response::Merged(records.len() as u64);
+                if records.is_empty() {
+                    return Ok(response);
                 }
-                (Command::MergeEvents { merges, rows }, answer)
+                (Command::MergeEvents { merges, events: records }, response)
             }
         };
         let mut request = [0; 16];
         request.copy_from_slice(&peers.world().seed()[..16]);
-        match self.decide(RequestId(request), command).await {
-            Some(Reply::Refused(refusal)) => Err(Denial::Because(refusal.to_string())),
-            Some(_) => Ok(answer),
-            None => Err(Denial::NoQuorum),
+        match self.commit(RequestId(request), command).await {
+            Some(Reply::Refused(refusal)) => Err(Rejection::Because(refusal.to_string())),
+            Some(_) => Ok(response),
+            None => Err(Rejection::NoQuorum),
         }
     }
 
-    fn fingerprints(&self, state: &State, from: u64) -> Result<Answer, Denial> {
-        let unreadable = |error: StorageError| Denial::Because(error.to_string());
+    fn fingerprints(&self, state: &State, from: u64) -> Result<Response, Rejection> {
+        let unreadable = |error: StorageError| Rejection::Because(error.to_string());
         let database = self.disk.database();
         if rows::is_fetching(database).map_err(unreadable)? {
-            return Err(Denial::Because("it still fetches events from other members".to_owned()));
+            return Err(Rejection::Because(
+                "it still fetches events from other members".to_owned(),
+            ));
         }
         let bounds = (state.first_event(), state.next_event());
         let from = from.max(bounds.0);
-        let rows = read_rows(database.event_rows(from, PAGE_ROWS)).map_err(unreadable)?;
-        Ok(Answer::Fingerprints(Box::new(FingerprintPage {
+        let records = read_records(database.events(from, PAGE_EVENTS)).map_err(unreadable)?;
+        Ok(Response::Fingerprints(Box::new(FingerprintPage {
             merges: state.event_merges(),
             bounds,
-            fingerprints: rows.iter().map(Fingerprint::of).collect(),
-            until: rows.last().map_or(from, |row| row.sequence + 1),
+            fingerprints: records.iter().map(Fingerprint::of).collect(),
+            until: records.last().map_or(from, |record| record.sequence + 1),
         })))
     }
 }

@@ -13,7 +13,7 @@ use node::api::{ApiError, Outcome, Scan};
 use node::{CallId, Input, ProposalError, StreamId, Token};
 use store::{Id, Proposal, Reply, RequestId, State};
 
-use super::peer::Answer;
+use super::peer::Response;
 use crate::mailbox::Mailbox;
 use crate::runtime::{AsyncRuntime, OnceTx, WatchSender, WatchTx};
 
@@ -61,9 +61,9 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// temporarily closed after a disk-full error.
     ScanAgain(Token, Box<Scan>),
     /// Propose a membership command, and send the state machine's reply to the given channel.
-    Decide(Proposal, OnceTx<R, Reply>),
+    Commit(Proposal, OnceTx<R, Reply>),
     /// A message from another node.
-    Heard {
+    PeerMessage {
         /// Raft id of the node that sent the message.
         from: u64,
         /// The message, in an encoding that only [`node::Node`] reads.
@@ -72,7 +72,7 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// A snapshot has been decoded. An error says why it is unreadable.
     Restored(Result<Box<State>, String>),
     /// Call this function with the current replicated state.
-    Look(Box<dyn FnOnce(&State) + Send>),
+    WithState(Box<dyn FnOnce(&State) + Send>),
     /// Archive this node's current data, and then join another cluster.
     Join {
         /// Address of the node to ask for admission.
@@ -85,10 +85,10 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// Report how many frames the node has refused because their gateway is not registered.
     CountRefused(OnceTx<R, u64>),
     /// Stop the node for the given reason.
-    End(Ended),
+    End(StopReason),
     /// The response to an API call. This variant is for calls that this crate handles itself,
     /// without involving [`node::Node`].
-    Answer(CallId, CallReply),
+    Response(CallId, CallReply),
     /// Drain the node before shutdown: stop accepting new work, and finish processing the uplinks
     /// and messages that the node has already acknowledged. The channel is notified when the node
     /// has finished draining.
@@ -100,25 +100,25 @@ pub(crate) enum Local<R: AsyncRuntime> {
 }
 
 /// A message to the proposer, the task that submits this node's proposals to the Raft leader.
-pub(crate) enum Told<R: AsyncRuntime> {
+pub(crate) enum ProposerMessage<R: AsyncRuntime> {
     /// The main loop asks the proposer task to submit this proposal to the Raft leader. The number
     /// is the work of applying it: see [`State::steps_of`].
     Propose(Box<Proposal>, usize),
     /// The cluster has committed the proposals with these request ids.
-    Decided(Vec<RequestId>),
+    Committed(Vec<RequestId>),
     /// The node has withdrawn the proposal with this request id.
     Withdrawn(RequestId),
     /// Another node has forwarded these proposals, because it believes that this node is the
     /// leader.
-    Forwarded(Vec<Proposal>, OnceTx<R, Answer>),
+    Forwarded(Vec<Proposal>, OnceTx<R, Response>),
     /// The result of sending a batch of proposals to the leader. The batch covers the sequence
     /// numbers from `first` to `last`.
-    Ended { first: u64, last: u64, result: Result<(), Refused> },
+    StopReason { first: u64, last: u64, result: Result<(), ForwardError> },
 }
 
 /// The reason why proposals could not be sent to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refused {
+pub(crate) enum ForwardError {
     /// The leader appended none of the proposals to the Raft log, so the proposer must resend all
     /// of them.
     Again,
@@ -143,7 +143,7 @@ pub(crate) enum Event<R: AsyncRuntime> {
         /// Where the connection comes from.
         origin: node::Origin,
         /// The channels through which the node's main loop controls the connection.
-        way: Way<R>,
+        control: StreamControl<R>,
     },
     /// The node has closed a new MQTT connection, because too many connections were open.
     ConnectionRefused {
@@ -153,7 +153,7 @@ pub(crate) enum Event<R: AsyncRuntime> {
 }
 
 /// The channels through which the node's main loop controls one MQTT connection.
-pub(crate) struct Way<R: AsyncRuntime> {
+pub(crate) struct StreamControl<R: AsyncRuntime> {
     /// The queue for the task that writes to the connection.
     pub(crate) outbox: Mailbox<R, Outgoing>,
     /// True while the task that reads from the connection must pause.
@@ -172,7 +172,7 @@ pub(crate) enum Outgoing {
 pub type CallReply = Result<Outcome, ApiError>;
 
 /// Builds the response to an API call that changes the cluster's membership.
-pub(crate) fn said(state: &str, message: &str, node: &str) -> CallReply {
+pub(crate) fn membership_reply(state: &str, message: &str, node: &str) -> CallReply {
     Ok(Outcome::Membership(MembershipAnswer {
         state: state.to_owned(),
         message: message.to_owned(),
@@ -182,7 +182,7 @@ pub(crate) fn said(state: &str, message: &str, node: &str) -> CallReply {
 
 /// The reason why a running node has stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum StopReason {
     /// The node has failed; the text describes the error.
     Failed(String),
     /// The node was removed from its cluster.
@@ -202,7 +202,7 @@ pub enum Ended {
 
 /// A handle through which any task can stop the node and report the reason. If several tasks report
 /// a reason, only the first reason is kept.
-pub(crate) struct Fatal<R: AsyncRuntime>(Arc<Mutex<WatchTx<R, Option<Ended>>>>);
+pub(crate) struct Fatal<R: AsyncRuntime>(Arc<Mutex<WatchTx<R, Option<StopReason>>>>);
 
 impl<R: AsyncRuntime> Clone for Fatal<R> {
     fn clone(&self) -> Self {
@@ -211,12 +211,12 @@ impl<R: AsyncRuntime> Clone for Fatal<R> {
 }
 
 impl<R: AsyncRuntime> Fatal<R> {
-    pub(crate) fn new(first: Mutex<WatchTx<R, Option<Ended>>>) -> Self {
+    pub(crate) fn new(first: Mutex<WatchTx<R, Option<StopReason>>>) -> Self {
         Self(Arc::new(first))
     }
 
     /// Stops the node, and records the given reason. Only the first call has any effect.
-    pub(crate) fn raise(&self, ended: Ended) {
+    pub(crate) fn raise(&self, ended: StopReason) {
         let first = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         first.send_if_modified(|first| {
             let is_first = first.is_none();

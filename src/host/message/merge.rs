@@ -3,7 +3,7 @@
 use clock::WallTime;
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
-use store::{Event, EventRow, MergedDevice};
+use store::{Event, EventRecord, MergedDevice};
 
 /// One step of a merge.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
@@ -33,7 +33,7 @@ pub(crate) enum MergeRequest {
         #[n(1)]
         is_related: bool,
         #[n(2)]
-        rows: Vec<EventRow>,
+        records: Vec<EventRecord>,
     },
 }
 
@@ -63,19 +63,19 @@ pub(crate) struct Fingerprint {
 }
 
 impl Fingerprint {
-    pub(crate) fn of(row: &EventRow) -> Self {
-        let mut hasher = Sha256::new_with_prefix(row.device.dev_eui.to_be_bytes());
-        if let Event::Up(up) = &row.event {
+    pub(crate) fn of(record: &EventRecord) -> Self {
+        let mut hasher = Sha256::new_with_prefix(record.device.dev_eui.to_be_bytes());
+        if let Event::Up(up) = &record.event {
             hasher.update(up.dev_addr.to_u32().to_be_bytes());
             hasher.update(up.f_cnt.to_be_bytes());
             hasher.update([up.f_port.unwrap_or(0)]);
             hasher.update(&up.data);
         } else {
-            hasher.update(row.id.0);
+            hasher.update(record.id.0);
         }
         let mut hash = [0; 8];
         hash.copy_from_slice(&hasher.finalize()[..8]);
-        Self { hash: u64::from_be_bytes(hash), time: row.time }
+        Self { hash: u64::from_be_bytes(hash), time: record.time }
     }
 }
 

@@ -1,23 +1,24 @@
 //! The messages that nodes exchange, and their encoding.
 //!
-//! Each message between nodes has a kind, a request number and a body. A request (`Ask`) and its
-//! response (`Answer`) carry the same request number. A one-way message (`Tell`) has no response.
+//! Each message between nodes has a kind, a request number and a body. A request (`Request`) and its
+//! response (`Response`) carry the same request number. A one-way message (`Notification`) has no response.
 //! The body of a message is encoded in CBOR with numbered fields. The first message on an encrypted
 //! channel is a [`Hello`], in which each node lists the protocol versions that it supports.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clock::WallTime;
-use cluster::book::Place;
-use cluster::discovery::Posture;
+use cluster::book::AddressEntry;
+use cluster::discovery::DiscoveryState;
 use cluster::identity::NodeKey;
 use minicbor::{Decode, Encode};
 use store::Id;
 
 use super::merge::{FingerprintPage, MergeRequest};
 use super::raft::{
-    AppendAnswer, AppendForm, Ballot, SnapshotOpening, TransferForm, VoteAnswer, VoteForm,
+    SnapshotHeader, WireAppend, WireAppendResponse, WireTransfer, WireVote, WireVoteRequest,
+    WireVoteResponse,
 };
-use super::recall::{Reach, Recollection};
+use super::recall::{LogState, LogSummary};
 
 /// The oldest and the newest peer protocol version that this binary supports.
 pub(crate) const VERSIONS: (u32, u32) = (1, 1);
@@ -94,12 +95,12 @@ pub(crate) struct Hello {
     /// The sender's Raft state at boot: its term and the position of its last log entry. The value
     /// is `None` if the sender runs an older version that omits this field.
     #[n(15)]
-    pub(crate) reach: Option<Reach>,
+    pub(crate) log_state: Option<LogState>,
     /// Whether the sending node might have forgotten votes that it cast or log entries that it
     /// acknowledged. A node that sets this flag does not take part in Raft.
     #[n(16)]
     #[cbor(default)]
-    pub(crate) doubtful: bool,
+    pub(crate) maybe_stale: bool,
     /// If the sender's cluster was created from an older cluster's data, this is the older
     /// cluster's id. `tern restore` and `tern cluster recover` create a cluster in this way. The
     /// value is `None` if the cluster has no parent. Older Tern versions omit this field, which
@@ -109,8 +110,8 @@ pub(crate) struct Hello {
     /// Whether the sender's cluster contains data. The value is `None` if the sender does not use
     /// discovery (DNS, multicast, etcd or Kubernetes).
     #[n(18)]
-    pub(crate) posture: Option<Posture>,
-    /// What the sender's cluster holds, as [`store::Holdings`] lists it. The value is `None` if the
+    pub(crate) discovery_state: Option<DiscoveryState>,
+    /// What the sender's cluster holds, as [`store::Inventory`] lists it. The value is `None` if the
     /// sender has not loaded its state, or runs an older version.
     #[n(19)]
     pub(crate) holds: Option<String>,
@@ -125,7 +126,7 @@ pub(crate) struct Hello {
 
 /// The response to a [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Greeting {
+pub(crate) enum HelloResponse {
     /// The responding node accepts the connection, and describes itself in a [`Hello`] of its own.
     #[n(0)]
     Welcome(#[n(0)] Box<Hello>),
@@ -143,9 +144,9 @@ pub(crate) enum Greeting {
     /// now reports a lower boot counter, Raft term or last log position than it reported earlier.
     /// The string describes the evidence for the data loss. Older Tern versions cannot decode this
     /// variant, so they receive `Refused` instead. An older version is recognised by the missing
-    /// [`Hello::reach`] field.
+    /// [`Hello::log_state`] field.
     #[n(3)]
-    Forgotten(#[n(0)] String),
+    RolledBack(#[n(0)] String),
 }
 
 /// The raft id, key, name and address of a member.
@@ -172,34 +173,34 @@ pub struct Contact {
 
 /// A request that one node sends to another node.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub(crate) enum Ask {
+pub(crate) enum Request {
     /// Asks whether the other node is alive.
     #[n(0)]
-    Alive,
+    Ping,
     /// Raft: asks the other node to append these log entries.
     #[n(1)]
-    Append(#[n(0)] AppendForm),
+    Append(#[n(0)] WireAppend),
     /// Raft: asks for a vote.
     #[n(2)]
-    Vote(#[n(0)] VoteForm),
+    Vote(#[n(0)] WireVoteRequest),
     /// Raft: asks whether the other node would vote for the sender.
     #[n(3)]
-    PreVote(#[n(0)] VoteForm),
+    PreVote(#[n(0)] WireVoteRequest),
     /// Raft: asks the other node to become the leader.
     #[n(4)]
-    Transfer(#[n(0)] TransferForm),
+    Transfer(#[n(0)] WireTransfer),
     /// Raft: announces a snapshot, whose data is then sent in chunks.
     #[n(5)]
-    SnapshotBegin(#[n(0)] SnapshotOpening),
+    SnapshotBegin(#[n(0)] SnapshotHeader),
     /// Raft: sends one chunk of the announced snapshot.
     #[n(6)]
-    SnapshotPiece {
-        /// The id of the snapshot transfer, from the response to [`Ask::SnapshotBegin`].
+    SnapshotChunk {
+        /// The id of the snapshot transfer, from the response to [`Request::SnapshotBegin`].
         #[n(0)]
         transfer: u64,
         /// The zero-based index of this snapshot chunk.
         #[n(1)]
-        piece: u32,
+        chunk: u32,
         /// The bytes of this snapshot chunk.
         #[n(2)]
         #[cbor(with = "minicbor::bytes")]
@@ -209,7 +210,7 @@ pub(crate) enum Ask {
     /// last snapshot chunk.
     #[n(7)]
     SnapshotEnd {
-        /// The id of the snapshot transfer, from the response to [`Ask::SnapshotBegin`].
+        /// The id of the snapshot transfer, from the response to [`Request::SnapshotBegin`].
         #[n(0)]
         transfer: u64,
     },
@@ -236,7 +237,7 @@ pub(crate) enum Ask {
     },
     /// Asks for as many rows of the event log as fit into one response.
     #[n(11)]
-    Rows {
+    Events {
         /// Sequence number of the first requested row.
         #[n(0)]
         from: u64,
@@ -266,7 +267,7 @@ pub(crate) enum Ask {
     /// also says how many times the requesting node is known to have booted. A node sends this
     /// request when it suspects that it has lost part of its own Raft log.
     #[n(15)]
-    Recall,
+    LogSummary,
     /// One step of merging the sender's data into another cluster.
     #[n(16)]
     Merge {
@@ -284,7 +285,7 @@ pub(crate) enum Ask {
 
 /// The reason why a node rejects a request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Denial {
+pub(crate) enum Rejection {
     /// The responding node is not the leader. The response includes the leader's raft id, if known.
     #[n(0)]
     NotLeader(#[n(0)] Option<u64>),
@@ -306,75 +307,75 @@ pub(crate) enum Denial {
     Refused(#[n(0)] String),
 }
 
-/// The response to an [`Ask`].
+/// The response to an [`Request`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     /// The request was accepted or carried out.
     #[n(0)]
     Yes,
     /// The request was rejected for the given reason.
     #[n(1)]
-    No(#[n(0)] Denial),
-    /// The response to [`Ask::Append`].
+    No(#[n(0)] Rejection),
+    /// The response to [`Request::Append`].
     #[n(2)]
-    Append(#[n(0)] AppendAnswer),
-    /// The response to [`Ask::Vote`] or [`Ask::PreVote`].
+    Append(#[n(0)] WireAppendResponse),
+    /// The response to [`Request::Vote`] or [`Request::PreVote`].
     #[n(3)]
-    Vote(#[n(0)] VoteAnswer),
-    /// The response to [`Ask::SnapshotBegin`]. The value is the id assigned to the snapshot
+    Vote(#[n(0)] WireVoteResponse),
+    /// The response to [`Request::SnapshotBegin`]. The value is the id assigned to the snapshot
     /// transfer.
     #[n(4)]
     Transfer(#[n(0)] u64),
-    /// The response to [`Ask::SnapshotEnd`]. The response carries the node's current Raft vote, so
+    /// The response to [`Request::SnapshotEnd`]. The response carries the node's current Raft vote, so
     /// that the leader can detect a newer leader. If an outdated leader sends
-    /// [`Ask::SnapshotBegin`], the node rejects the snapshot by responding with this variant.
+    /// [`Request::SnapshotBegin`], the node rejects the snapshot by responding with this variant.
     #[n(5)]
-    Standing(#[n(0)] Ballot),
-    /// The log index that was requested with [`Ask::ReadIndex`].
+    Installed(#[n(0)] WireVote),
+    /// The log index that was requested with [`Request::ReadIndex`].
     #[n(6)]
     Index(#[n(0)] u64),
-    /// The response to [`Ask::Admit`] when the cluster has admitted the requesting node.
+    /// The response to [`Request::Admit`] when the cluster has admitted the requesting node.
     #[n(7)]
     Admitted(#[n(0)] Box<Admission>),
-    /// The event log rows that were requested with [`Ask::Rows`]. The rows are consecutive and
+    /// The event log rows that were requested with [`Request::Events`]. The rows are consecutive and
     /// start at the first requested row.
     #[n(8)]
-    Rows(#[n(0)] Vec<Row>),
-    /// The responding node does not have the first row that [`Ask::Rows`] requested.
+    Events(#[n(0)] Vec<EventRecord>),
+    /// The responding node does not have the first row that [`Request::Events`] requested.
     #[n(9)]
-    RowsLacking {
+    EventsMissing {
         /// The sequence number of the first available row after the missing rows. `None` if no
         /// later row is available.
         #[n(0)]
         next: Option<u64>,
     },
-    /// The response to [`Ask::Lags`]: each member's replication lag in log entries, keyed by raft
+    /// The response to [`Request::Lags`]: each member's replication lag in log entries, keyed by raft
     /// id.
     #[n(10)]
     Lags(#[n(0)] std::collections::BTreeMap<u64, u64>),
-    /// The responding node's status, sent in response to the liveness check [`Ask::Alive`]. Older
-    /// Tern versions respond to a liveness check with [`Answer::Yes`] instead. Sending this variant
+    /// The responding node's status, sent in response to the liveness check [`Request::Ping`]. Older
+    /// Tern versions respond to a liveness check with [`Response::Yes`] instead. Sending this variant
     /// to an older version is safe, because older versions accept any response to a liveness check.
     #[n(11)]
-    Alive(#[n(0)] Vitals),
-    /// A summary of the responding node's Raft log, sent in response to [`Ask::Recall`].
+    Pong(#[n(0)] NodeStatus),
+    /// A summary of the responding node's Raft log, sent in response to [`Request::LogSummary`].
     #[n(12)]
-    Recalled(#[n(0)] Box<Recollection>),
+    LogSummary(#[n(0)] Box<LogSummary>),
     /// The response to [`MergeRequest::Fingerprints`].
     #[n(13)]
     Fingerprints(#[n(0)] Box<FingerprintPage>),
     /// The number of events that the cluster has taken from [`MergeRequest::Events`].
     #[n(14)]
     Merged(#[n(0)] u64),
-    /// The response to [`Ask::Cookie`]. The node performs the requested step of the cookie
+    /// The response to [`Request::Cookie`]. The node performs the requested step of the cookie
     /// rotation, and saves the result to disk before responding.
     #[n(60)]
     Cookie(#[n(0)] cluster::rotation::Report),
 }
 
-/// The node status that is included in every response to [`Ask::Alive`].
+/// The node status that is included in every response to [`Request::Ping`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Vitals {
+pub(crate) struct NodeStatus {
     #[n(0)]
     #[cbor(default)]
     pub(crate) disk_full: bool,
@@ -392,12 +393,12 @@ pub(crate) struct Vitals {
     pub(crate) witness: bool,
     /// Number of voters that have not responded to the node recently.
     #[n(4)]
-    pub(crate) unheard: Option<u64>,
+    pub(crate) unreachable: Option<u64>,
 }
 
 /// One row of the event log, as it is sent to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Row {
+pub(crate) struct EventRecord {
     #[n(0)]
     pub(crate) sequence: u64,
     #[n(1)]
@@ -431,7 +432,7 @@ impl core::fmt::Debug for Admission {
 
 /// A one-way message, which has no response.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub(crate) enum Tell {
+pub(crate) enum Notification {
     /// A message from the `node` crate, in an encoding that only that crate can read.
     #[n(0)]
     Node(
@@ -441,7 +442,7 @@ pub(crate) enum Tell {
     ),
     /// A message about the founding of a cluster.
     #[n(1)]
-    Founding(
+    Bootstrap(
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         Vec<u8>,
@@ -449,15 +450,15 @@ pub(crate) enum Tell {
     /// The known addresses of the members, including the sender. The receiver ignores this message
     /// if the sender belongs to another cluster.
     #[n(2)]
-    Places(#[n(0)] Vec<Place>),
+    Addresses(#[n(0)] Vec<AddressEntry>),
 }
 
 /// A message on the encrypted channel between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
-    Ask { number: u64, body: Bytes },
-    Answer { number: u64, body: Bytes },
-    Tell { body: Bytes },
+    Request { number: u64, body: Bytes },
+    Response { number: u64, body: Bytes },
+    Notification { body: Bytes },
 }
 
 /// Length of a message header in bytes: one byte for the kind and eight bytes for the request
@@ -468,9 +469,9 @@ impl Frame {
     /// Encodes a message for the encrypted channel.
     pub(crate) fn encode(&self) -> Bytes {
         let (kind, number, body) = match self {
-            Self::Ask { number, body } => (0, *number, body),
-            Self::Answer { number, body } => (1, *number, body),
-            Self::Tell { body } => (2, 0, body),
+            Self::Request { number, body } => (0, *number, body),
+            Self::Response { number, body } => (1, *number, body),
+            Self::Notification { body } => (2, 0, body),
         };
         let mut bytes = BytesMut::with_capacity(HEAD + body.len());
         bytes.put_u8(kind);
@@ -485,9 +486,9 @@ impl Frame {
         let number = u64::from_be_bytes(bytes.get(1..HEAD)?.try_into().ok()?);
         let body = bytes.slice(HEAD..);
         match bytes.first()? {
-            0 => Some(Self::Ask { number, body }),
-            1 => Some(Self::Answer { number, body }),
-            2 => Some(Self::Tell { body }),
+            0 => Some(Self::Request { number, body }),
+            1 => Some(Self::Response { number, body }),
+            2 => Some(Self::Notification { body }),
             _ => None,
         }
     }
@@ -505,7 +506,7 @@ pub(crate) fn decode<'b, T: Decode<'b, ()>>(body: &'b [u8]) -> Option<T> {
 
 impl Hello {
     /// Returns whether every string in this `Hello` is at most [`TEXT_MAX`] bytes long.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let region = self.region.as_deref().unwrap_or_default();
         let [holds, seeks] = [&self.holds, &self.seeks].map(|text| text.as_deref().unwrap_or(""));
         [&self.name, &self.address, region, holds, seeks].iter().all(|text| text.len() <= TEXT_MAX)
@@ -517,7 +518,7 @@ impl Hello {
     }
 
     /// Returns an error message if the two nodes have no protocol version in common.
-    pub(crate) fn misfit(&self, other: &Self) -> Option<String> {
+    pub(crate) fn version_mismatch(&self, other: &Self) -> Option<String> {
         let ((from, to), (other_from, other_to)) = (self.versions, other.versions);
         (to < other_from || other_to < from).then(|| {
             let older = if to < other_from { &self.name } else { &other.name };

@@ -15,20 +15,20 @@ use openraft::raft::{
 };
 use openraft_rt::AsyncRuntime;
 
-pub(crate) use codec::Ballot;
-use codec::{CodecError, MembersForm, Position, decode_entry, encode_entry};
+pub(crate) use codec::WireVote;
+use codec::{CodecError, WireLogId, WireMembership, decode_entry, encode_entry};
 use types::{Members, SnapshotMeta, TypeConfig};
 
 /// A request that asks a follower to append log entries. A request without log entries is a
 /// heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct AppendForm {
+pub(crate) struct WireAppend {
     #[n(0)]
-    ballot: Ballot,
+    ballot: WireVote,
     #[n(1)]
-    previous: Option<Position>,
+    previous: Option<WireLogId>,
     #[n(2)]
-    committed: Option<Position>,
+    committed: Option<WireLogId>,
     #[n(3)]
     records: Vec<Record>,
 }
@@ -42,12 +42,12 @@ struct Record(
     Vec<u8>,
 );
 
-impl AppendForm {
+impl WireAppend {
     pub(crate) fn of<R: AsyncRuntime>(request: &AppendEntriesRequest<TypeConfig<R>>) -> Self {
         Self {
-            ballot: Ballot::of(&request.vote),
-            previous: request.prev_log_id.as_ref().map(Position::of),
-            committed: request.leader_commit.as_ref().map(Position::of),
+            ballot: WireVote::of(&request.vote),
+            previous: request.prev_log_id.as_ref().map(WireLogId::of),
+            committed: request.leader_commit.as_ref().map(WireLogId::of),
             records: request.entries.iter().map(|one| Record(encode_entry(one).into())).collect(),
         }
     }
@@ -61,42 +61,44 @@ impl AppendForm {
         let entries = records.map(|(index, record)| decode_entry(index, &Bytes::from(record.0)));
         Ok(AppendEntriesRequest {
             vote: self.ballot.build(),
-            prev_log_id: self.previous.map(Position::build),
+            prev_log_id: self.previous.map(WireLogId::build),
             entries: entries.collect::<Result<_, _>>()?,
-            leader_commit: self.committed.map(Position::build),
+            leader_commit: self.committed.map(WireLogId::build),
         })
     }
 }
 
-/// The response to an [`AppendForm`].
+/// The response to an [`WireAppend`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum AppendAnswer {
+pub(crate) enum WireAppendResponse {
     #[n(0)]
     Success,
     #[n(1)]
-    Partial(#[n(0)] Option<Position>),
+    Partial(#[n(0)] Option<WireLogId>),
     #[n(2)]
     Conflict,
     #[n(3)]
-    HigherVote(#[n(0)] Ballot),
+    HigherVote(#[n(0)] WireVote),
 }
 
-impl AppendAnswer {
-    pub(crate) fn of<R: AsyncRuntime>(answer: &AppendEntriesResponse<TypeConfig<R>>) -> Self {
-        match answer {
+impl WireAppendResponse {
+    pub(crate) fn of<R: AsyncRuntime>(response: &AppendEntriesResponse<TypeConfig<R>>) -> Self {
+        match response {
             AppendEntriesResponse::Success => Self::Success,
             AppendEntriesResponse::PartialSuccess(upto) => {
-                Self::Partial(upto.as_ref().map(Position::of))
+                Self::Partial(upto.as_ref().map(WireLogId::of))
             }
             AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(Ballot::of(vote)),
+            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(WireVote::of(vote)),
         }
     }
 
     pub(crate) fn build<R: AsyncRuntime>(self) -> AppendEntriesResponse<TypeConfig<R>> {
         match self {
             Self::Success => AppendEntriesResponse::Success,
-            Self::Partial(upto) => AppendEntriesResponse::PartialSuccess(upto.map(Position::build)),
+            Self::Partial(upto) => {
+                AppendEntriesResponse::PartialSuccess(upto.map(WireLogId::build))
+            }
             Self::Conflict => AppendEntriesResponse::Conflict,
             Self::HigherVote(ballot) => AppendEntriesResponse::HigherVote(ballot.build()),
         }
@@ -105,28 +107,28 @@ impl AppendAnswer {
 
 /// A request for a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct VoteForm {
+pub(crate) struct WireVoteRequest {
     #[n(0)]
-    ballot: Ballot,
+    ballot: WireVote,
     #[n(1)]
-    last: Option<Position>,
+    last: Option<WireLogId>,
     #[n(2)]
     transfer: bool,
 }
 
-impl VoteForm {
+impl WireVoteRequest {
     /// Creates a dummy vote request. A node sends a dummy vote request to learn a peer's last log
     /// position, which is part of every vote response.
     ///
     /// * `term`, `node`: the term and the raft id of the requesting node.
     pub(crate) fn about_log(term: u64, node: u64) -> Self {
-        Self { ballot: Ballot::in_term(term, node), last: None, transfer: false }
+        Self { ballot: WireVote::in_term(term, node), last: None, transfer: false }
     }
 
     pub(crate) fn of<R: AsyncRuntime>(request: &VoteRequest<TypeConfig<R>>) -> Self {
         Self {
-            ballot: Ballot::of(&request.vote),
-            last: request.last_log_id.as_ref().map(Position::of),
+            ballot: WireVote::of(&request.vote),
+            last: request.last_log_id.as_ref().map(WireLogId::of),
             transfer: request.leadership_transfer,
         }
     }
@@ -134,7 +136,7 @@ impl VoteForm {
     pub(crate) fn build<R: AsyncRuntime>(self) -> VoteRequest<TypeConfig<R>> {
         VoteRequest {
             vote: self.ballot.build(),
-            last_log_id: self.last.map(Position::build),
+            last_log_id: self.last.map(WireLogId::build),
             leadership_transfer: self.transfer,
         }
     }
@@ -146,29 +148,29 @@ impl VoteForm {
     }
 }
 
-/// The response to a [`VoteForm`].
+/// The response to a [`WireVoteRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct VoteAnswer {
+pub(crate) struct WireVoteResponse {
     #[n(0)]
-    ballot: Ballot,
+    ballot: WireVote,
     #[n(1)]
-    last: Option<Position>,
+    last: Option<WireLogId>,
     #[n(2)]
     granted: bool,
 }
 
-impl VoteAnswer {
+impl WireVoteResponse {
     /// Returns the term and index of the responding node's last log entry, or `None` if that node's
     /// log is empty.
     pub(crate) fn last_entry(&self) -> Option<(u64, u64)> {
         self.last.map(|last| (last.term, last.index))
     }
 
-    pub(crate) fn of<R: AsyncRuntime>(answer: &VoteResponse<TypeConfig<R>>) -> Self {
+    pub(crate) fn of<R: AsyncRuntime>(response: &VoteResponse<TypeConfig<R>>) -> Self {
         Self {
-            ballot: Ballot::of(&answer.vote),
-            last: answer.last_log_id.as_ref().map(Position::of),
-            granted: answer.vote_granted,
+            ballot: WireVote::of(&response.vote),
+            last: response.last_log_id.as_ref().map(WireLogId::of),
+            granted: response.vote_granted,
         }
     }
 
@@ -176,69 +178,69 @@ impl VoteAnswer {
         VoteResponse {
             vote: self.ballot.build(),
             vote_granted: self.granted,
-            last_log_id: self.last.map(Position::build),
+            last_log_id: self.last.map(WireLogId::build),
         }
     }
 }
 
 /// A request in which the current leader asks another voter to take over as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct TransferForm {
+pub(crate) struct WireTransfer {
     #[n(0)]
-    from: Ballot,
+    from: WireVote,
     #[n(1)]
     to: u64,
     #[n(2)]
-    last: Option<Position>,
+    last: Option<WireLogId>,
 }
 
-impl TransferForm {
+impl WireTransfer {
     pub(crate) fn of<R: AsyncRuntime>(request: &TransferLeaderRequest<TypeConfig<R>>) -> Self {
         Self {
-            from: Ballot::of(request.from_leader()),
+            from: WireVote::of(request.from_leader()),
             to: *request.to_node_id(),
-            last: request.last_log_id().map(Position::of),
+            last: request.last_log_id().map(WireLogId::of),
         }
     }
 
     pub(crate) fn build<R: AsyncRuntime>(self) -> TransferLeaderRequest<TypeConfig<R>> {
-        let last = self.last.map(Position::build);
+        let last = self.last.map(WireLogId::build);
         TransferLeaderRequest::new(self.from.build(), self.to, last)
     }
 }
 
 /// Announces a snapshot, whose data is then sent in chunks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct SnapshotOpening {
+pub(crate) struct SnapshotHeader {
     #[n(0)]
-    pub(crate) ballot: Ballot,
+    pub(crate) ballot: WireVote,
     #[n(1)]
-    last: Option<Position>,
+    last: Option<WireLogId>,
     #[n(2)]
-    members_at: Option<Position>,
+    members_at: Option<WireLogId>,
     #[n(3)]
-    members: MembersForm,
+    members: WireMembership,
     /// The number of chunks in the snapshot.
     #[n(4)]
-    pub(crate) pieces: u32,
+    pub(crate) chunks: u32,
 }
 
-impl SnapshotOpening {
-    pub(crate) fn of(ballot: Ballot, meta: &SnapshotMeta, pieces: u32) -> Self {
+impl SnapshotHeader {
+    pub(crate) fn of(ballot: WireVote, meta: &SnapshotMeta, chunks: u32) -> Self {
         Self {
             ballot,
-            last: meta.last_log_id.as_ref().map(Position::of),
-            members_at: meta.last_membership.log_id().as_ref().map(Position::of),
-            members: MembersForm::of(meta.last_membership.membership()),
-            pieces,
+            last: meta.last_log_id.as_ref().map(WireLogId::of),
+            members_at: meta.last_membership.log_id().as_ref().map(WireLogId::of),
+            members: WireMembership::of(meta.last_membership.membership()),
+            chunks,
         }
     }
 
     /// * Errors: if the list of members in the announcement is invalid.
     pub(crate) fn meta(&self) -> Result<SnapshotMeta, CodecError> {
-        let members_at = self.members_at.map(Position::build);
+        let members_at = self.members_at.map(WireLogId::build);
         Ok(SnapshotMeta {
-            last_log_id: self.last.map(Position::build),
+            last_log_id: self.last.map(WireLogId::build),
             last_membership: Members::new(members_at, self.members.clone().build()?),
         })
     }

@@ -16,12 +16,13 @@ use clock::Duration;
 use cluster::identity::NodeKey;
 
 use super::Peers;
-use super::latest::Latest;
-use super::noise::{self, Channel, NoiseError, Opener, Sealer};
+use super::latest::LatestConnections;
+use super::noise::{self, Channel, Decryptor, Encryptor, NoiseError};
 use crate::cookie_key::{CookieKey, CookieKeys};
 use crate::mailbox::{Inbox, Mailbox, mailbox};
 use crate::message::peer::{
-    Answer, Ask, Denial, Frame, Greeting, Hello, Tell, Vitals, decode, encode,
+    Frame, Hello, HelloResponse, NodeStatus, Notification, Rejection, Request, Response, decode,
+    encode,
 };
 use crate::net::{Listener, Stream, Writer};
 use crate::runtime::{
@@ -31,7 +32,7 @@ use crate::runtime::{
 use crate::world::{ReaderOf, StreamOf, World, WriterOf};
 
 /// Combined timeout for the handshake and the exchange of `Hello` messages on a new connection.
-const GREETING_MAX: Duration = Duration::from_secs(3);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of handshakes that can be in progress at the same time.
 const HANDSHAKES_MAX: usize = 32;
 /// Maximum number of concurrent connections from other nodes.
@@ -40,10 +41,10 @@ const CONNECTIONS_MAX: usize = 64;
 /// because each socket uses a file descriptor. A socket counts towards the limit until it is
 /// actually closed, even if the connection is no longer in use. When the limit is reached, this
 /// node closes every new connection immediately.
-const VISITS_MAX: usize = HANDSHAKES_MAX + CONNECTIONS_MAX;
+const SOCKETS_MAX: usize = HANDSHAKES_MAX + CONNECTIONS_MAX;
 /// Maximum number of requests from one peer that this node handles concurrently. While a peer has
 /// this many pending requests, this node stops reading from the peer's connection.
-const ASKS_MAX: usize = 256;
+const REQUESTS_MAX: usize = 256;
 /// Delay before accepting connections again after `accept` has failed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Timeout for writing responses to a peer.
@@ -55,7 +56,7 @@ const SILENT_MAX: Duration = Duration::from_secs(10);
 /// The error text that this node returns when it cannot decode a request from a newer Tern version.
 /// Do not change the wording: newer nodes compare errors against this string to detect that a
 /// request is not supported.
-pub(crate) const UNKNOWN_ASK: &str = "this node does not know that question";
+pub(crate) const UNKNOWN_REQUEST: &str = "this node does not know that question";
 
 /// The node at the other end of an accepted connection.
 #[derive(Clone, Debug)]
@@ -65,34 +66,42 @@ pub(crate) struct Caller {
 }
 
 /// Handles requests and one-way messages from other nodes.
-pub(crate) trait Desk: Send + Sync + 'static {
+pub(crate) trait RpcHandler: Send + Sync + 'static {
     /// Handles one request from another node, and returns the response.
-    fn answer(&self, caller: &Caller, ask: Ask) -> impl Future<Output = Answer> + Send;
+    fn handle_request(
+        &self,
+        caller: &Caller,
+        request: Request,
+    ) -> impl Future<Output = Response> + Send;
 
     /// Handles a one-way message from another node. This node does not read the sender's next
     /// message until this function has completed.
-    fn hear(&self, caller: &Caller, tell: Tell) -> impl Future<Output = ()> + Send;
+    fn handle_notification(
+        &self,
+        caller: &Caller,
+        tell: Notification,
+    ) -> impl Future<Output = ()> + Send;
 
-    /// Returns the node status to include in the next response to [`Ask::Alive`].
-    fn vitals(&self) -> Vitals;
+    /// Returns the node status to include in the next response to [`Request::Ping`].
+    fn status(&self) -> NodeStatus;
 }
 
 /// Accepts connections from other nodes.
-pub(crate) struct Door<W: World, D> {
+pub(crate) struct Acceptor<W: World, D> {
     peers: Peers<W>,
-    desk: Arc<D>,
-    knocks: Mutex<Knocks<W::Runtime>>,
+    rpc: Arc<D>,
+    handshakes: Mutex<Handshakes<W::Runtime>>,
     connections: AtomicUsize,
-    latest: Latest<W::Runtime>,
+    latest: LatestConnections<W::Runtime>,
 }
 
 /// The handshakes in progress, oldest first, each with a channel for aborting it.
-struct Knocks<R: AsyncRuntime> {
+struct Handshakes<R: AsyncRuntime> {
     next: u64,
     open: BTreeMap<u64, OnceTx<R, ()>>,
 }
 
-impl<R: AsyncRuntime> Knocks<R> {
+impl<R: AsyncRuntime> Handshakes<R> {
     /// Registers a new handshake. If [`HANDSHAKES_MAX`] handshakes are already in progress, this
     /// function aborts the oldest.
     ///
@@ -112,9 +121,9 @@ impl<R: AsyncRuntime> Knocks<R> {
 }
 
 /// A guard that decrements the count of open connections when it is dropped.
-struct Counted<'a>(&'a AtomicUsize);
+struct ConnectionGuard<'a>(&'a AtomicUsize);
 
-impl<'a> Counted<'a> {
+impl<'a> ConnectionGuard<'a> {
     /// Increments the count of open connections, and returns a guard that decrements it when
     /// dropped. Returns `None` if `limit` connections are already open.
     fn enter(counter: &'a AtomicUsize, limit: usize) -> Option<Self> {
@@ -124,21 +133,21 @@ impl<'a> Counted<'a> {
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for ConnectionGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl<W: World, D: Desk> Door<W, D> {
-    pub(crate) fn new(peers: Peers<W>, desk: Arc<D>) -> Arc<Self> {
-        let knocks = Mutex::new(Knocks { next: 0, open: BTreeMap::new() });
-        let (connections, latest) = (AtomicUsize::new(0), Latest::new());
-        Arc::new(Self { peers, desk, knocks, connections, latest })
+impl<W: World, D: RpcHandler> Acceptor<W, D> {
+    pub(crate) fn new(peers: Peers<W>, rpc: Arc<D>) -> Arc<Self> {
+        let handshakes = Mutex::new(Handshakes { next: 0, open: BTreeMap::new() });
+        let (connections, latest) = (AtomicUsize::new(0), LatestConnections::new());
+        Arc::new(Self { peers, rpc, handshakes, connections, latest })
     }
 
-    fn knocks(&self) -> MutexGuard<'_, Knocks<W::Runtime>> {
-        self.knocks.lock().unwrap_or_else(PoisonError::into_inner)
+    fn handshakes(&self) -> MutexGuard<'_, Handshakes<W::Runtime>> {
+        self.handshakes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Accepts connections until the node stops.
@@ -150,17 +159,17 @@ impl<W: World, D: Desk> Door<W, D> {
                 continue;
             };
             let counted = Arc::clone(&inside);
-            if Arc::strong_count(&inside) > VISITS_MAX + 1 {
-                self.peers.note_stranger(from, "too many connections");
+            if Arc::strong_count(&inside) > SOCKETS_MAX + 1 {
+                self.peers.note_rejected(from, "too many connections");
                 continue;
             }
             let (door, peers) = (Arc::clone(&self), self.peers.clone());
-            let knock = self.knocks().enter();
-            let visit = async move {
-                door.receive(stream, from, knock).await;
+            let ticket = self.handshakes().enter();
+            let inbound = async move {
+                door.receive(stream, from, ticket).await;
                 drop(counted);
             };
-            detach::<W::Runtime>(peers.while_open(visit));
+            detach::<W::Runtime>(peers.while_open(inbound));
         }
     }
 
@@ -170,29 +179,29 @@ impl<W: World, D: Desk> Door<W, D> {
         from: std::net::SocketAddr,
         (number, ending): (u64, OnceRx<W::Runtime, ()>),
     ) {
-        let greeting = W::Runtime::timeout(GREETING_MAX, self.greet(stream));
+        let greeting = W::Runtime::timeout(HANDSHAKE_TIMEOUT, self.handshake(stream));
         let greeted = W::Runtime::select2(greeting, ending).await;
-        self.knocks().open.remove(&number);
+        self.handshakes().open.remove(&number);
         match greeted {
-            Select2::First(Ok(Ok(Some(visit)))) => {
-                let counted = Counted::enter(&self.connections, CONNECTIONS_MAX);
+            Select2::First(Ok(Ok(Some(inbound)))) => {
+                let counted = ConnectionGuard::enter(&self.connections, CONNECTIONS_MAX);
                 if counted.is_some()
-                    && let Some((ending, _open)) = self.latest.enter(&visit.caller)
+                    && let Some((ending, _open)) = self.latest.enter(&inbound.caller)
                 {
-                    let caller = visit.caller.clone();
-                    self.peers.note_visit(&caller, true);
-                    W::Runtime::select2(self.attend(visit), ending).await;
-                    self.peers.note_visit(&caller, false);
+                    let caller = inbound.caller.clone();
+                    self.peers.note_connection(&caller, true);
+                    W::Runtime::select2(self.serve_connection(inbound), ending).await;
+                    self.peers.note_connection(&caller, false);
                 }
             }
             Select2::First(Ok(Ok(None))) => {}
-            Select2::First(Ok(Err(error))) => self.peers.note_stranger(from, &error.to_string()),
-            Select2::First(Err(_)) => self.peers.note_stranger(from, "no handshake in time"),
-            Select2::Second(_) => self.peers.note_stranger(from, "too many connections"),
+            Select2::First(Ok(Err(error))) => self.peers.note_rejected(from, &error.to_string()),
+            Select2::First(Err(_)) => self.peers.note_rejected(from, "no handshake in time"),
+            Select2::Second(_) => self.peers.note_rejected(from, "too many connections"),
         }
     }
 
-    async fn greet(&self, stream: StreamOf<W>) -> Result<Option<Visit<W>>, NoiseError> {
+    async fn handshake(&self, stream: StreamOf<W>) -> Result<Option<Inbound<W>>, NoiseError> {
         let (reader, mut writer) = stream.split();
         let channel = {
             let credentials = self.peers.credentials();
@@ -200,54 +209,54 @@ impl<W: World, D: Desk> Door<W, D> {
         };
         let Channel { mut sealer, mut opener, peer, cookie } = channel;
         let bytes = opener.next().await?;
-        let Some(hello) = decode::<Hello>(&bytes).filter(Hello::is_sound) else {
+        let Some(hello) = decode::<Hello>(&bytes).filter(Hello::is_valid) else {
             return Err(NoiseError::Malformed("it does not greet as a node does"));
         };
-        let greeting = self.peers.judge(peer, &hello);
-        let welcome = matches!(greeting, Greeting::Welcome(_));
+        let greeting = self.peers.check_hello(peer, &hello);
+        let welcome = matches!(greeting, HelloResponse::Welcome(_));
         let mut out = BytesMut::new();
         sealer.seal(&encode(&greeting), &mut out);
         writer.write_all(&out).await?;
         let caller = Caller { key: peer, hello: Arc::new(hello) };
-        Ok(welcome.then_some(Visit { sealer, opener, writer, caller, cookie }))
+        Ok(welcome.then_some(Inbound { sealer, opener, writer, caller, cookie }))
     }
 
-    async fn attend(&self, visit: Visit<W>) {
-        let Visit { sealer, opener, writer, caller, cookie } = visit;
+    async fn serve_connection(&self, inbound: Inbound<W>) {
+        let Inbound { sealer, opener, writer, caller, cookie } = inbound;
         let (outbox, inbox) = mailbox();
         let open = Arc::new(AtomicUsize::new(0));
         let (done, mut room) = watched::<W::Runtime, u64>(0);
-        let desk = Arc::clone(&self.desk);
+        let rpc = Arc::clone(&self.rpc);
         let reading = async {
-            let mut reception = Reception::<W, D> {
+            let mut requests = RequestReader::<W, D> {
                 peers: self.peers.clone(),
-                desk,
+                rpc,
                 caller,
                 cookie,
                 outbox,
                 open,
                 done: Arc::new(Mutex::new(done)),
             };
-            reception.read(opener, &mut room).await;
+            requests.read(opener, &mut room).await;
         };
         let writing = write::<W>(sealer, writer, inbox);
         W::Runtime::select2(reading, writing).await;
     }
 }
 
-struct Visit<W: World> {
-    sealer: Sealer,
-    opener: Opener<ReaderOf<W>>,
+struct Inbound<W: World> {
+    sealer: Encryptor,
+    opener: Decryptor<ReaderOf<W>>,
     writer: WriterOf<W>,
     caller: Caller,
     cookie: CookieKey,
 }
 
 /// Reads the requests and messages from one peer, and passes them to the request handler
-/// ([`Desk`]).
-struct Reception<W: World, D> {
+/// ([`RpcHandler`]).
+struct RequestReader<W: World, D> {
     peers: Peers<W>,
-    desk: Arc<D>,
+    rpc: Arc<D>,
     caller: Caller,
     /// The pre-shared key that the peer used in this connection's handshake. The key is derived
     /// from a cluster cookie.
@@ -258,20 +267,24 @@ struct Reception<W: World, D> {
     done: Arc<Mutex<WatchTx<W::Runtime, u64>>>,
 }
 
-impl<W: World, D: Desk> Reception<W, D> {
-    async fn read(&mut self, mut opener: Opener<ReaderOf<W>>, room: &mut WatchRx<W::Runtime, u64>) {
+impl<W: World, D: RpcHandler> RequestReader<W, D> {
+    async fn read(
+        &mut self,
+        mut opener: Decryptor<ReaderOf<W>>,
+        room: &mut WatchRx<W::Runtime, u64>,
+    ) {
         loop {
-            while self.open.load(Ordering::Relaxed) >= ASKS_MAX {
+            while self.open.load(Ordering::Relaxed) >= REQUESTS_MAX {
                 if room.changed().await.is_err() {
                     return;
                 }
             }
             let next = W::Runtime::timeout(SILENT_MAX, opener.next()).await;
             let Ok(Ok(bytes)) = next else { return };
-            if self.is_shut_out() {
+            if self.is_cookie_retired() {
                 return;
             }
-            self.peers.note_spoke(&self.caller);
+            self.peers.note_received(&self.caller);
             // Close the connection if the peer has been removed from the cluster. The peer does not
             // know about its removal yet. When the peer reconnects, this node will send a removal
             // notice in the handshake.
@@ -279,14 +292,14 @@ impl<W: World, D: Desk> Reception<W, D> {
                 return;
             }
             match Frame::decode(&bytes) {
-                Some(Frame::Ask { number, body }) => self.ask(number, &body),
-                Some(Frame::Tell { body }) => {
+                Some(Frame::Request { number, body }) => self.dispatch(number, &body),
+                Some(Frame::Notification { body }) => {
                     // Ignore message kinds that were introduced by a newer Tern version.
-                    if let Some(tell) = decode::<Tell>(&body) {
-                        self.desk.hear(&self.caller, tell).await;
+                    if let Some(tell) = decode::<Notification>(&body) {
+                        self.rpc.handle_notification(&self.caller, tell).await;
                     }
                 }
-                Some(Frame::Answer { .. }) | None => return,
+                Some(Frame::Response { .. }) | None => return,
             }
         }
     }
@@ -295,29 +308,29 @@ impl<W: World, D: Desk> Reception<W, D> {
     /// valid. A member stays connected even if its cluster cookie is outdated, because the
     /// handshake also verified the member's identity key. A cookie rotation therefore never
     /// interrupts connections between members.
-    fn is_shut_out(&self) -> bool {
+    fn is_cookie_retired(&self) -> bool {
         let CookieKeys { current, other } = self.peers.cookies();
         let is_accepted = self.cookie == current || other.as_ref() == Some(&self.cookie);
         !is_accepted && self.peers.member(self.caller.key).is_none()
     }
 
-    fn ask(&self, number: u64, body: &Bytes) {
-        let Some(ask) = decode::<Ask>(body) else {
-            let why = Denial::Because(UNKNOWN_ASK.into());
-            return self.outbox.push(reply(number, &Answer::No(why)));
+    fn dispatch(&self, number: u64, body: &Bytes) {
+        let Some(request) = decode::<Request>(body) else {
+            let why = Rejection::Because(UNKNOWN_REQUEST.into());
+            return self.outbox.push(reply(number, &Response::No(why)));
         };
-        if ask == Ask::Alive {
+        if request == Request::Ping {
             let wall = Some(self.peers.world().now().wall);
-            let vitals = Vitals { wall, ..self.desk.vitals() };
-            return self.outbox.push(reply(number, &Answer::Alive(vitals)));
+            let status = NodeStatus { wall, ..self.rpc.status() };
+            return self.outbox.push(reply(number, &Response::Pong(status)));
         }
         self.open.fetch_add(1, Ordering::Relaxed);
-        let (desk, caller, outbox) =
-            (Arc::clone(&self.desk), self.caller.clone(), self.outbox.clone());
+        let (rpc, caller, outbox) =
+            (Arc::clone(&self.rpc), self.caller.clone(), self.outbox.clone());
         let (open, done) = (Arc::clone(&self.open), Arc::clone(&self.done));
         detach::<W::Runtime>(async move {
-            let answer = desk.answer(&caller, ask).await;
-            outbox.push(reply(number, &answer));
+            let response = rpc.handle_request(&caller, request).await;
+            outbox.push(reply(number, &response));
             open.fetch_sub(1, Ordering::Relaxed);
             let done = done.lock().unwrap_or_else(PoisonError::into_inner);
             done.send_if_modified(|count| {
@@ -328,12 +341,12 @@ impl<W: World, D: Desk> Reception<W, D> {
     }
 }
 
-fn reply(number: u64, answer: &Answer) -> Bytes {
-    Frame::Answer { number, body: encode(answer) }.encode()
+fn reply(number: u64, response: &Response) -> Bytes {
+    Frame::Response { number, body: encode(response) }.encode()
 }
 
 async fn write<W: World>(
-    mut sealer: Sealer,
+    mut sealer: Encryptor,
     mut writer: WriterOf<W>,
     mut inbox: Inbox<W::Runtime, Bytes>,
 ) {

@@ -15,18 +15,18 @@ use crate::runtime::{AsyncRuntime, OnceRx, OnceTx, OneshotSender, once};
 
 /// Identifies a peer link by the peer's identity key, the start time of the peer's process, and the
 /// link's id within that process.
-type Name = (NodeKey, i64, u64);
+type LinkId = (NodeKey, i64, u64);
 
 /// For each peer link, the sequence number of its latest TCP connection and a channel for closing
 /// that connection.
-type Connections<R> = BTreeMap<Name, (u64, OnceTx<R, ()>)>;
+type Connections<R> = BTreeMap<LinkId, (u64, OnceTx<R, ()>)>;
 
 /// Tracks the newest incoming TCP connection for each peer link. A peer link is a peer's long-lived
 /// channel to this node, and outlives any single TCP connection. Whenever the TCP connection fails,
 /// the peer opens a new one.
-pub(super) struct Latest<R: AsyncRuntime>(Arc<Mutex<Connections<R>>>);
+pub(super) struct LatestConnections<R: AsyncRuntime>(Arc<Mutex<Connections<R>>>);
 
-impl<R: AsyncRuntime> Latest<R> {
+impl<R: AsyncRuntime> LatestConnections<R> {
     pub(super) fn new() -> Self {
         Self(Arc::default())
     }
@@ -41,10 +41,10 @@ impl<R: AsyncRuntime> Latest<R> {
     ///   the connection registered. The caller must hold the guard for as long as the connection is
     ///   open. Returns `None` if the peer has already replaced this connection with a newer
     ///   connection.
-    pub(super) fn enter(&self, caller: &Caller) -> Option<(OnceRx<R, ()>, Open<R>)> {
+    pub(super) fn enter(&self, caller: &Caller) -> Option<(OnceRx<R, ()>, Registration<R>)> {
         let (end, ending) = once::<R, ()>();
         let Some((link, number)) = caller.hello.connection else {
-            return Some((ending, Open::Unnumbered { _end: end }));
+            return Some((ending, Registration::Untracked { _end: end }));
         };
         let name = (caller.key, caller.hello.started, link);
         let mut all = self.all();
@@ -56,28 +56,28 @@ impl<R: AsyncRuntime> Latest<R> {
         }
         drop(all);
         let latest = Self(Arc::clone(&self.0));
-        Some((ending, Open::Numbered { latest, name, number }))
+        Some((ending, Registration::Tracked { latest, name, number }))
     }
 }
 
 /// A guard for an entry in the table of open connections. Dropping the guard removes the entry.
-pub(super) enum Open<R: AsyncRuntime> {
+pub(super) enum Registration<R: AsyncRuntime> {
     /// The peer runs an older Tern version, which does not number its connections. Without sequence
     /// numbers, this node cannot tell which of a peer's connections is the newest, so it leaves
     /// them all open.
-    Unnumbered {
+    Untracked {
         _end: OnceTx<R, ()>,
     },
-    Numbered {
-        latest: Latest<R>,
-        name: Name,
+    Tracked {
+        latest: LatestConnections<R>,
+        name: LinkId,
         number: u64,
     },
 }
 
-impl<R: AsyncRuntime> Drop for Open<R> {
+impl<R: AsyncRuntime> Drop for Registration<R> {
     fn drop(&mut self) {
-        if let Self::Numbered { latest, name, number } = self {
+        if let Self::Tracked { latest, name, number } = self {
             let mut all = latest.all();
             if all.get(name).is_some_and(|(newest, _)| newest == number) {
                 all.remove(name);
@@ -110,10 +110,10 @@ mod tests {
             connection,
             to: None,
             region: None,
-            reach: None,
-            doubtful: false,
+            log_state: None,
+            maybe_stale: false,
             parent: None,
-            posture: None,
+            discovery_state: None,
             holds: None,
             origin: None,
             seeks: None,
@@ -123,7 +123,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_newer_connection_of_a_link_ends_the_one_before_and_no_other() {
-        let latest = Latest::<TokioRuntime>::new();
+        let latest = LatestConnections::<TokioRuntime>::new();
         let (ended, first) = latest.enter(&caller(5, Some((0, 0)))).unwrap();
         let (mut other_link, _other) = latest.enter(&caller(5, Some((1, 0)))).unwrap();
         let (mut other_process, _process) = latest.enter(&caller(6, Some((0, 0)))).unwrap();

@@ -17,14 +17,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Bytes, BytesMut};
 use clock::{Duration, Instant};
-use cluster::clocks::Reading;
+use cluster::clocks::ClockReading;
 use cluster::identity::NodeKey;
 use sabotage::Bug;
 
 use super::Peers;
-use super::noise::{Opener, Sealer};
+use super::noise::{Decryptor, Encryptor};
 use crate::mailbox::{Inbox, Mailbox, mailbox};
-use crate::message::peer::{Answer, Ask, Frame, Hello, Tell, Vitals, decode, encode};
+use crate::message::peer::{
+    Frame, Hello, NodeStatus, Notification, Request, Response, decode, encode,
+};
 use crate::net::Writer;
 use crate::runtime::{
     AsyncRuntime, OnceTx, OneshotSender, Select2, WatchReceiver, WatchRx, WatchSender, WatchTx,
@@ -34,7 +36,7 @@ use crate::world::{ReaderOf, World, WriterOf};
 use call::Failure;
 
 /// Maximum number of IP addresses that are tried for one host name.
-pub(crate) const HOST_PLACES_MAX: usize = 16;
+pub(crate) const HOST_IPS_MAX: usize = 16;
 /// Timeout for establishing a connection, including the handshake.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 /// Timeout for writing data to the peer.
@@ -42,7 +44,7 @@ const WRITE_MAX: Duration = Duration::from_secs(5);
 /// Minimum and maximum delay between connection attempts.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 /// How often a link sends a liveness check to the peer.
-const ALIVE_EVERY: Duration = Duration::from_millis(250);
+const PING_INTERVAL: Duration = Duration::from_millis(250);
 /// A peer that has sent nothing for this long is considered unreachable.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_millis(1_000);
 /// A link that has received nothing for this long closes its connection.
@@ -60,7 +62,7 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The reason why a request received no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum AskError {
+pub(crate) enum RequestError {
     /// The request was not sent.
     #[error("{0}")]
     Unreachable(String),
@@ -71,12 +73,12 @@ pub(crate) enum AskError {
 
 /// Specifies which node an outgoing connection is meant to reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Whom {
+pub(crate) enum Expected {
     /// Any node is acceptable, whatever its identity key.
-    Anybody,
+    Any,
     /// The remote node can be any one of this cluster's members. The member reports its current
     /// address in its `Hello` message.
-    Fellow,
+    AnyMember,
     /// The remote node must have this identity key.
     Node(NodeKey),
     /// The address is only a guess: any node might be listening there, or none. Addresses from
@@ -89,17 +91,17 @@ pub(crate) enum Whom {
     Member(NodeKey, u64),
 }
 
-impl Whom {
+impl Expected {
     fn key(self) -> Option<NodeKey> {
         match self {
-            Self::Anybody | Self::Fellow | Self::Guessed => None,
+            Self::Any | Self::AnyMember | Self::Guessed => None,
             Self::Node(key) | Self::Member(key, _) => Some(key),
         }
     }
 
     fn raft_id(self) -> Option<u64> {
         match self {
-            Self::Anybody | Self::Fellow | Self::Node(_) | Self::Guessed => None,
+            Self::Any | Self::AnyMember | Self::Node(_) | Self::Guessed => None,
             Self::Member(..) if sabotage::planted(Bug::FormerSelf) => None,
             Self::Member(_, raft_id) => Some(raft_id),
         }
@@ -108,7 +110,7 @@ impl Whom {
 
 /// The state of a link to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Line {
+pub(crate) enum LinkState {
     /// The link is disconnected, and the string gives the reason.
     Down(Arc<str>),
     /// The link is connected to the node with this identity key.
@@ -119,18 +121,18 @@ pub(crate) enum Line {
 
 /// A message that is queued for sending over a link.
 enum Outgoing<R: AsyncRuntime> {
-    Ask { body: Bytes, answer: OnceTx<R, Result<Bytes, AskError>> },
-    Tell { body: Bytes },
+    Request { body: Bytes, response: OnceTx<R, Result<Bytes, RequestError>> },
+    Notification { body: Bytes },
 }
 
 /// A link's health data: when data was last received, the round-trip time, and the status that the
 /// peer last reported.
 #[derive(Clone, Copy, Debug, Default)]
-struct Pulse {
-    heard: Option<Instant>,
+struct LinkHealth {
+    received_at: Option<Instant>,
     round_trip: Duration,
-    clock: Option<Reading>,
-    vitals: Vitals,
+    clock: Option<ClockReading>,
+    status: NodeStatus,
 }
 
 struct Shared<W: World> {
@@ -141,9 +143,9 @@ struct Shared<W: World> {
     greetings: AtomicU64,
     /// The candidate addresses of the peer. The address that is most likely to work comes first.
     addresses: Mutex<Vec<String>>,
-    whom: Whom,
-    line: Mutex<WatchTx<W::Runtime, Line>>,
-    pulse: Mutex<Pulse>,
+    expected: Expected,
+    state: Mutex<WatchTx<W::Runtime, LinkState>>,
+    health: Mutex<LinkHealth>,
     /// Number of connections that this link has had so far.
     connections: AtomicU64,
     waiting: AtomicUsize,
@@ -154,7 +156,7 @@ struct Shared<W: World> {
 pub(crate) struct Link<W: World> {
     shared: Arc<Shared<W>>,
     outbox: Mailbox<W::Runtime, Outgoing<W::Runtime>>,
-    line: WatchRx<W::Runtime, Line>,
+    watch: WatchRx<W::Runtime, LinkState>,
     end: Arc<Mutex<WatchTx<W::Runtime, bool>>>,
 }
 
@@ -163,7 +165,7 @@ impl<W: World> Clone for Link<W> {
         Self {
             shared: Arc::clone(&self.shared),
             outbox: self.outbox.clone(),
-            line: self.line.clone(),
+            watch: self.watch.clone(),
             end: Arc::clone(&self.end),
         }
     }
@@ -171,8 +173,8 @@ impl<W: World> Clone for Link<W> {
 
 impl<W: World> Link<W> {
     /// Creates a link to `address`. The TCP connection is established in a background task.
-    pub(crate) fn open(peers: Peers<W>, address: String, whom: Whom) -> Self {
-        let (line, watch) = watched::<W::Runtime, _>(Line::Down(NOT_TRIED.into()));
+    pub(crate) fn open(peers: Peers<W>, address: String, expected: Expected) -> Self {
+        let (state, watch) = watched::<W::Runtime, _>(LinkState::Down(NOT_TRIED.into()));
         let (end, ending) = watched::<W::Runtime, _>(false);
         let (outbox, inbox) = mailbox();
         let shared = Arc::new(Shared {
@@ -180,14 +182,14 @@ impl<W: World> Link<W> {
             greetings: AtomicU64::new(0),
             peers,
             addresses: Mutex::new(vec![address]),
-            whom,
-            line: Mutex::new(line),
-            pulse: Mutex::default(),
+            expected,
+            state: Mutex::new(state),
+            health: Mutex::default(),
             connections: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
         });
-        detach::<W::Runtime>(Arc::clone(&shared).keep(inbox, ending));
-        Self { shared, outbox, line: watch, end: Arc::new(Mutex::new(end)) }
+        detach::<W::Runtime>(Arc::clone(&shared).maintain(inbox, ending));
+        Self { shared, outbox, watch, end: Arc::new(Mutex::new(end)) }
     }
 
     /// Sets the peer addresses to try for the next connection. The address that is most likely to
@@ -207,40 +209,40 @@ impl<W: World> Link<W> {
     }
 
     /// Returns a watch channel that tracks the state of the link.
-    pub(crate) fn line(&self) -> WatchRx<W::Runtime, Line> {
-        self.line.clone()
+    pub(crate) fn watch(&self) -> WatchRx<W::Runtime, LinkState> {
+        self.watch.clone()
     }
 
     /// Returns the current state of the link.
-    pub(crate) fn now(&self) -> Line {
-        self.line.borrow_watched().clone()
+    pub(crate) fn state(&self) -> LinkState {
+        self.watch.borrow_watched().clone()
     }
 
     /// Returns whether the link is connected.
     pub(crate) fn is_up(&self) -> bool {
-        matches!(&*self.line.borrow_watched(), Line::Up { .. })
+        matches!(&*self.watch.borrow_watched(), LinkState::Up { .. })
     }
 
     /// Returns whether the link is connected and has received data from the peer within the last
     /// [`SILENT_AFTER`].
-    pub(crate) fn is_lively(&self) -> bool {
-        let heard = self.shared.pulse().heard;
+    pub(crate) fn is_responsive(&self) -> bool {
+        let received_at = self.shared.health().received_at;
         let now = self.shared.peers.now();
-        self.is_up() && heard.is_some_and(|heard| now.since(heard) < SILENT_AFTER)
+        self.is_up() && received_at.is_some_and(|received_at| now.since(received_at) < SILENT_AFTER)
     }
 
     /// Returns the reason why the link is disconnected. Returns `None` if the link is connected, or
     /// if this node has been removed from the cluster.
     pub(crate) fn why_down(&self) -> Option<String> {
-        match &*self.line.borrow_watched() {
-            Line::Down(why) => Some(why.to_string()),
-            Line::Up { .. } | Line::Removed => None,
+        match &*self.watch.borrow_watched() {
+            LinkState::Down(why) => Some(why.to_string()),
+            LinkState::Up { .. } | LinkState::Removed => None,
         }
     }
 
     /// Returns whether the peer reports that this node has been removed from the cluster.
     pub(crate) fn is_removed(&self) -> bool {
-        matches!(&*self.line.borrow_watched(), Line::Removed)
+        matches!(&*self.watch.borrow_watched(), LinkState::Removed)
     }
 
     /// Returns a counter that increases each time the link establishes a connection. If two calls
@@ -252,56 +254,60 @@ impl<W: World> Link<W> {
 
     /// Estimates the one-way latency to the peer as half of the last round-trip time.
     pub(crate) fn transit(&self) -> Duration {
-        self.shared.pulse().round_trip / 2
+        self.shared.health().round_trip / 2
     }
 
     /// Returns a recent reading of the peer's wall clock, or `None` if there is none. If the peer's
     /// clock has been read several times recently, the function returns the most precise reading.
-    pub(crate) fn clock(&self) -> Option<Reading> {
-        self.shared.pulse().clock
+    pub(crate) fn clock(&self) -> Option<ClockReading> {
+        self.shared.health().clock
     }
 
     /// Returns the status that the peer last reported.
-    pub(crate) fn vitals(&self) -> Vitals {
-        self.shared.pulse().vitals
+    pub(crate) fn status(&self) -> NodeStatus {
+        self.shared.health().status
     }
 
-    /// Sends a request and waits for the response, with `patience` as the timeout.
-    pub(crate) async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Answer, AskError> {
-        if let Line::Down(why) = &*self.line.borrow_watched() {
-            return Err(AskError::Unreachable(why.to_string()));
+    /// Sends a request and waits for the response, with `timeout` as the timeout.
+    pub(crate) async fn request(
+        &self,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Response, RequestError> {
+        if let LinkState::Down(why) = &*self.watch.borrow_watched() {
+            return Err(RequestError::Unreachable(why.to_string()));
         }
-        let body = encode(ask);
-        if !self.shared.has_room(body.len()) {
-            return Err(AskError::Unreachable("it does not keep up".into()));
+        let body = encode(request);
+        if !self.shared.has_space(body.len()) {
+            return Err(RequestError::Unreachable("it does not keep up".into()));
         }
-        let (answer, answered) = once::<W::Runtime, _>();
-        self.outbox.push(Outgoing::Ask { body, answer });
-        let bytes = match W::Runtime::timeout(patience, answered).await {
-            Ok(Ok(answer)) => answer?,
-            Ok(Err(_)) | Err(_) => return Err(AskError::Unknown),
+        let (response, responded) = once::<W::Runtime, _>();
+        self.outbox.push(Outgoing::Request { body, response });
+        let bytes = match W::Runtime::timeout(timeout, responded).await {
+            Ok(Ok(response)) => response?,
+            Ok(Err(_)) | Err(_) => return Err(RequestError::Unknown),
         };
-        decode(&bytes).ok_or(AskError::Unknown)
+        decode(&bytes).ok_or(RequestError::Unknown)
     }
 
     /// Sends a one-way message. Returns false if the message was not sent. A result of true does
     /// not guarantee delivery.
-    pub(crate) fn tell(&self, tell: &Tell) -> bool {
+    pub(crate) fn notify(&self, tell: &Notification) -> bool {
         let body = encode(tell);
-        let goes = self.is_up() && self.shared.has_room(body.len());
+        let goes = self.is_up() && self.shared.has_space(body.len());
         if goes {
-            self.outbox.push(Outgoing::Tell { body });
+            self.outbox.push(Outgoing::Notification { body });
         }
         goes
     }
 }
 
 impl<W: World> Shared<W> {
-    fn pulse(&self) -> Pulse {
-        *self.pulse.lock().unwrap_or_else(PoisonError::into_inner)
+    fn health(&self) -> LinkHealth {
+        *self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn has_room(&self, bytes: usize) -> bool {
+    fn has_space(&self, bytes: usize) -> bool {
         let room = self.waiting.load(Ordering::Relaxed) + bytes <= WAITING_BYTES_MAX;
         if room {
             self.waiting.fetch_add(bytes, Ordering::Relaxed);
@@ -309,23 +315,23 @@ impl<W: World> Shared<W> {
         room
     }
 
-    fn stand(&self, line: Line) {
-        let current = self.line.lock().unwrap_or_else(PoisonError::into_inner);
+    fn set_state(&self, state: LinkState) {
+        let current = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         current.send_if_modified(|now| {
-            let changed = *now != line;
-            *now = line;
+            let changed = *now != state;
+            *now = state;
             changed
         });
     }
 
-    async fn keep(
+    async fn maintain(
         self: Arc<Self>,
         mut inbox: Inbox<W::Runtime, Outgoing<W::Runtime>>,
         mut ending: WatchRx<W::Runtime, bool>,
     ) {
         let mut pause = PAUSE.0;
         loop {
-            let work = self.once(&mut inbox, &mut pause);
+            let work = self.connect_once(&mut inbox, &mut pause);
             if let Select2::First(_) = W::Runtime::select2(ending.changed(), work).await {
                 self.refuse(&mut inbox, "this link is closed");
                 return;
@@ -335,7 +341,7 @@ impl<W: World> Shared<W> {
 
     /// Makes one connection attempt, uses the connection until it breaks, and then waits before the
     /// next attempt.
-    async fn once(
+    async fn connect_once(
         &self,
         inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>,
         pause: &mut Duration,
@@ -347,19 +353,19 @@ impl<W: World> Shared<W> {
                 // Drop the messages that were queued while the link was disconnected, because they
                 // are stale.
                 self.refuse(inbox, "not connected");
-                self.heard(None);
+                self.note_received(None);
                 self.connections.fetch_add(1, Ordering::Relaxed);
-                self.stand(Line::Up { key, hello: Arc::new(hello) });
-                self.converse(connection, inbox).await;
+                self.set_state(LinkState::Up { key, hello: Arc::new(hello) });
+                self.exchange(connection, inbox).await;
                 self.refuse(inbox, BROKEN);
-                self.stand(Line::Down(BROKEN.into()));
+                self.set_state(LinkState::Down(BROKEN.into()));
             }
-            Err(Failure::Removed) => self.stand(Line::Removed),
+            Err(Failure::Removed) => self.set_state(LinkState::Removed),
             Err(Failure::Missed(miss)) => {
-                if self.whom.is_noted(&miss) {
+                if self.expected.is_noted(&miss) {
                     self.peers.note_failure(&miss.address, &miss.why);
                 }
-                self.stand(Line::Down(format!("{}: {}", miss.address, miss.why).into()));
+                self.set_state(LinkState::Down(format!("{}: {}", miss.address, miss.why).into()));
             }
         }
         self.refuse(inbox, "not connected");
@@ -367,37 +373,37 @@ impl<W: World> Shared<W> {
         *pause = (*pause * 2).min(PAUSE.1);
     }
 
-    fn heard(&self, round_trip: Option<Duration>) {
-        let mut pulse = self.pulse.lock().unwrap_or_else(PoisonError::into_inner);
-        pulse.heard = Some(self.peers.now());
+    fn note_received(&self, round_trip: Option<Duration>) {
+        let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
+        health.received_at = Some(self.peers.now());
         // Discard a round-trip time of `SILENT_AFTER` or more as an outlier. Such a long delay
         // probably means that a process was paused, not that the network is slow.
         if let Some(round_trip) = round_trip.filter(|round_trip| *round_trip < SILENT_AFTER) {
-            pulse.round_trip = round_trip;
+            health.round_trip = round_trip;
         }
     }
 
-    /// Extracts the peer's status from the response to a liveness check. The argument `asked` is
+    /// Extracts the peer's status from the response to a liveness check. The argument `in_flight` is
     /// the time at which this node sent the liveness check. If the response was slow to arrive, the
     /// peer's wall-clock time in the response is too imprecise and is ignored.
-    fn read_vitals(&self, body: &[u8], asked: Instant, now: Instant) {
-        let Some(Answer::Alive(vitals)) = decode(body) else { return };
-        let mut pulse = self.pulse.lock().unwrap_or_else(PoisonError::into_inner);
-        pulse.vitals = vitals;
-        if let Some(wall) = vitals.wall.filter(|_| now.since(asked) < SILENT_AFTER) {
-            let reading = Reading::new(wall, asked, now);
-            pulse.clock = Some(pulse.clock.map_or(reading, |known| known.or_better(reading)));
+    fn read_status(&self, body: &[u8], in_flight: Instant, now: Instant) {
+        let Some(Response::Pong(status)) = decode(body) else { return };
+        let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
+        health.status = status;
+        if let Some(wall) = status.wall.filter(|_| now.since(in_flight) < SILENT_AFTER) {
+            let reading = ClockReading::new(wall, in_flight, now);
+            health.clock = Some(health.clock.map_or(reading, |known| known.or_better(reading)));
         }
     }
 
     fn refuse(&self, inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>, why: &str) {
         for item in inbox.try_take().into_iter().flatten() {
             match item {
-                Outgoing::Ask { body, answer } => {
+                Outgoing::Request { body, response } => {
                     self.waiting.fetch_sub(body.len(), Ordering::Relaxed);
-                    answer.send(Err(AskError::Unreachable(why.to_owned()))).ok();
+                    response.send(Err(RequestError::Unreachable(why.to_owned()))).ok();
                 }
-                Outgoing::Tell { body } => {
+                Outgoing::Notification { body } => {
                     self.waiting.fetch_sub(body.len(), Ordering::Relaxed);
                 }
             }
@@ -405,7 +411,7 @@ impl<W: World> Shared<W> {
     }
 
     /// Sends and receives messages over a connection until the connection closes.
-    async fn converse(
+    async fn exchange(
         &self,
         connection: Connection<W>,
         inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>,
@@ -418,20 +424,20 @@ impl<W: World> Shared<W> {
         pending.fail();
     }
 
-    async fn read(&self, mut opener: Opener<ReaderOf<W>>, pending: &Pending<W::Runtime>) {
+    async fn read(&self, mut opener: Decryptor<ReaderOf<W>>, pending: &Pending<W::Runtime>) {
         while let Ok(bytes) = opener.next().await {
             // The peer must send nothing but responses over this connection. The peer sends its own
             // requests over a separate connection, which the peer opens.
-            let Some(Frame::Answer { number, body }) = Frame::decode(&bytes) else { return };
+            let Some(Frame::Response { number, body }) = Frame::decode(&bytes) else { return };
             match pending.take(number) {
-                Some(Waiting::Ask(answer)) => {
-                    self.heard(None);
-                    answer.send(Ok(body)).ok();
+                Some(Waiting::Request(response)) => {
+                    self.note_received(None);
+                    response.send(Ok(body)).ok();
                 }
-                Some(Waiting::Alive(since)) => {
+                Some(Waiting::Ping(since)) => {
                     let now = self.peers.now();
-                    self.heard(Some(now.since(since)));
-                    self.read_vitals(&body, since, now);
+                    self.note_received(Some(now.since(since)));
+                    self.read_status(&body, since, now);
                 }
                 None => return,
             }
@@ -440,33 +446,33 @@ impl<W: World> Shared<W> {
 
     async fn write(
         &self,
-        mut sealer: Sealer,
+        mut sealer: Encryptor,
         mut writer: WriterOf<W>,
         pending: &Pending<W::Runtime>,
         inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>,
     ) {
         let mut next_number = 0;
         let mut out = BytesMut::new();
-        let frame = |sealer: &mut Sealer, out: &mut BytesMut, frame: &Frame| {
+        let frame = |sealer: &mut Encryptor, out: &mut BytesMut, frame: &Frame| {
             sealer.seal(&frame.encode(), out);
         };
         loop {
-            let alive = W::Runtime::sleep(ALIVE_EVERY);
+            let alive = W::Runtime::sleep(PING_INTERVAL);
             match W::Runtime::select2(inbox.take(), alive).await {
                 Select2::First(None) => return,
                 Select2::First(Some(items)) => {
                     for item in items {
                         match item {
-                            Outgoing::Ask { body, answer } => {
+                            Outgoing::Request { body, response } => {
                                 self.waiting.fetch_sub(body.len(), Ordering::Relaxed);
                                 next_number += 1;
-                                pending.put(next_number, Waiting::Ask(answer));
-                                let ask = Frame::Ask { number: next_number, body };
-                                frame(&mut sealer, &mut out, &ask);
+                                pending.put(next_number, Waiting::Request(response));
+                                let request = Frame::Request { number: next_number, body };
+                                frame(&mut sealer, &mut out, &request);
                             }
-                            Outgoing::Tell { body } => {
+                            Outgoing::Notification { body } => {
                                 self.waiting.fetch_sub(body.len(), Ordering::Relaxed);
-                                frame(&mut sealer, &mut out, &Frame::Tell { body });
+                                frame(&mut sealer, &mut out, &Frame::Notification { body });
                             }
                         }
                     }
@@ -474,13 +480,17 @@ impl<W: World> Shared<W> {
                 Select2::Second(()) => {}
             }
             let now = self.peers.now();
-            if pending.wants_alive(now) {
+            if pending.is_ping_due(now) {
                 next_number += 1;
-                pending.put(next_number, Waiting::Alive(now));
-                let ask = Frame::Ask { number: next_number, body: encode(&Ask::Alive) };
-                frame(&mut sealer, &mut out, &ask);
+                pending.put(next_number, Waiting::Ping(now));
+                let request = Frame::Request { number: next_number, body: encode(&Request::Ping) };
+                frame(&mut sealer, &mut out, &request);
             }
-            if self.pulse().heard.is_none_or(|heard| now.since(heard) > DEAD_AFTER) {
+            if self
+                .health()
+                .received_at
+                .is_none_or(|received_at| now.since(received_at) > DEAD_AFTER)
+            {
                 return;
             }
             let written = W::Runtime::timeout(WRITE_MAX, writer.write_all(&out)).await;
@@ -493,38 +503,38 @@ impl<W: World> Shared<W> {
 }
 
 struct Connection<W: World> {
-    sealer: Sealer,
-    opener: Opener<ReaderOf<W>>,
+    sealer: Encryptor,
+    opener: Decryptor<ReaderOf<W>>,
     writer: WriterOf<W>,
     peer: NodeKey,
 }
 
 enum Waiting<R: AsyncRuntime> {
-    Ask(OnceTx<R, Result<Bytes, AskError>>),
-    Alive(Instant),
+    Request(OnceTx<R, Result<Bytes, RequestError>>),
+    Ping(Instant),
 }
 
 /// The requests that are in flight on one connection.
-struct Pending<R: AsyncRuntime>(Mutex<Asked<R>>);
+struct Pending<R: AsyncRuntime>(Mutex<InFlight<R>>);
 
-struct Asked<R: AsyncRuntime> {
+struct InFlight<R: AsyncRuntime> {
     waiting: BTreeMap<u64, Waiting<R>>,
-    alive_asked: Option<Instant>,
+    pinged_at: Option<Instant>,
 }
 
 impl<R: AsyncRuntime> Default for Pending<R> {
     fn default() -> Self {
-        Self(Mutex::new(Asked { waiting: BTreeMap::new(), alive_asked: None }))
+        Self(Mutex::new(InFlight { waiting: BTreeMap::new(), pinged_at: None }))
     }
 }
 
 impl<R: AsyncRuntime> Pending<R> {
     fn put(&self, number: u64, waiting: Waiting<R>) {
-        let mut asked = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Waiting::Alive(at) = &waiting {
-            asked.alive_asked = Some(*at);
+        let mut in_flight = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Waiting::Ping(at) = &waiting {
+            in_flight.pinged_at = Some(*at);
         }
-        asked.waiting.insert(number, waiting);
+        in_flight.waiting.insert(number, waiting);
     }
 
     fn take(&self, number: u64) -> Option<Waiting<R>> {
@@ -532,19 +542,19 @@ impl<R: AsyncRuntime> Pending<R> {
     }
 
     /// Returns whether the next liveness check is due.
-    fn wants_alive(&self, now: Instant) -> bool {
-        let asked = self.0.lock().unwrap_or_else(PoisonError::into_inner).alive_asked;
-        asked.is_none_or(|asked| now.since(asked) >= ALIVE_EVERY)
+    fn is_ping_due(&self, now: Instant) -> bool {
+        let in_flight = self.0.lock().unwrap_or_else(PoisonError::into_inner).pinged_at;
+        in_flight.is_none_or(|in_flight| now.since(in_flight) >= PING_INTERVAL)
     }
 
     fn fail(&self) {
         let all = {
-            let mut asked = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            core::mem::take(&mut asked.waiting)
+            let mut in_flight = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            core::mem::take(&mut in_flight.waiting)
         };
         for waiting in all.into_values() {
-            if let Waiting::Ask(answer) = waiting {
-                answer.send(Err(AskError::Unknown)).ok();
+            if let Waiting::Request(response) = waiting {
+                response.send(Err(RequestError::Unknown)).ok();
             }
         }
     }

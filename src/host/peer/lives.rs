@@ -20,7 +20,7 @@ use store::Id;
 
 use super::link::SILENT_AFTER;
 use crate::message::peer::Hello;
-use crate::message::recall::Reach;
+use crate::message::recall::LogState;
 
 /// The error message used when a data folder has been copied and both copies are running. The full
 /// message starts with the network addresses of the two nodes.
@@ -38,28 +38,28 @@ struct Process {
 
 /// A peer process that has connected to this node.
 #[derive(Clone, Debug)]
-struct Living {
+struct LiveProcess {
     process: Process,
     /// Number of open connections from the process to this node.
     connections: usize,
     /// Time at which the process last sent data.
-    heard: Instant,
+    received_at: Instant,
     /// The latest conflicting connection attempt, in which a second process used the same identity
     /// key. `None` if no other process has tried. The tuple holds the time at which the second
     /// process started, and the time at which it first tried to connect.
-    rival: Option<(i64, Instant)>,
+    duplicate: Option<(i64, Instant)>,
 }
 
 /// The highest boot counter and Raft position that this node has seen from a member. If the member
 /// later reports a lower boot counter or an earlier Raft position, it has lost data.
 #[derive(Clone, Debug, Default)]
-struct Past {
+struct HighWater {
     boot: u64,
     /// The process start time that the member reported together with the boot counter `boot`.
     /// `None` if this node has not received a `Hello` with this boot counter.
     started: Option<i64>,
     /// The highest Raft term and log position that the member has acknowledged to this node.
-    reach: Reach,
+    log_state: LogState,
     /// Identifies which process sent the member's latest acknowledgement. A process is identified
     /// by the time at which it started. A `Hello` always reports the term and log position that the
     /// sender had at boot. When a running peer reconnects, its `Hello` still reports those
@@ -70,9 +70,9 @@ struct Past {
 
 /// The reason why this node rejects a connection from a peer process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Objection {
+pub(super) enum ProcessRejection {
     /// Another running process already uses the same node identity key.
-    Twin {
+    Duplicate {
         why: String,
         /// True if this node is certain that two processes are running with the same identity key.
         /// The flag is set when the first process sends data after the second has tried to connect,
@@ -81,16 +81,16 @@ pub(super) enum Objection {
         is_sure: bool,
     },
     /// The member has lost data that it is known to have stored earlier.
-    Forgotten(String),
+    RolledBack(String),
 }
 
 /// Tracks the peer processes from which this node has received a `Hello`. A peer's boot counter is
 /// tracked separately for each cluster and raft id. Boot counters are therefore not compared across
 /// a change of raft id or cluster.
 #[derive(Debug, Default)]
-pub(super) struct Lives {
-    living: BTreeMap<NodeKey, Living>,
-    members: BTreeMap<(NodeKey, Id, u64), Past>,
+pub(super) struct ProcessRegistry {
+    living: BTreeMap<NodeKey, LiveProcess>,
+    members: BTreeMap<(NodeKey, Id, u64), HighWater>,
 }
 
 impl Process {
@@ -103,7 +103,7 @@ impl Process {
     }
 }
 
-impl Past {
+impl HighWater {
     /// Checks whether a restarted peer has lost data. A peer has lost data if its `Hello` reports
     /// fewer boots, an older term or a shorter log than the peer had before. Returns a message that
     /// describes the data loss, or `None` if no loss is detected.
@@ -114,26 +114,27 @@ impl Past {
             return Some(format!("start {known} of {name} is known, and this is start {boot}"));
         }
         let is_itself = self.confirmed_by == Some(hello.started);
-        let reach = hello.reach.filter(|reach| !is_itself && *reach < self.reach)?;
-        let index = |reach: Reach| reach.last.map_or(0, |(_, index)| index);
+        let log_state =
+            hello.log_state.filter(|log_state| !is_itself && *log_state < self.log_state)?;
+        let index = |log_state: LogState| log_state.last.map_or(0, |(_, index)| index);
         Some(format!(
             "{name} had confirmed term {} and the log up to entry {}, and now has term {} and \
              entry {}",
-            self.reach.term,
-            index(self.reach),
-            reach.term,
-            index(reach)
+            self.log_state.term,
+            index(self.log_state),
+            log_state.term,
+            index(log_state)
         ))
     }
 }
 
-impl Lives {
+impl ProcessRegistry {
     /// Checks whether two processes are using the same identity key. Returns the connected process
     /// that uses `key`. Returns `None` if that process is unresponsive, or is itself the sender of
     /// `hello`.
-    fn other(&mut self, now: Instant, key: NodeKey, hello: &Hello) -> Option<&mut Living> {
+    fn other(&mut self, now: Instant, key: NodeKey, hello: &Hello) -> Option<&mut LiveProcess> {
         let living = self.living.get_mut(&key).filter(|living| !living.process.is(hello))?;
-        (now.since(living.heard) < SILENT_AFTER).then_some(living)
+        (now.since(living.received_at) < SILENT_AFTER).then_some(living)
     }
 
     /// Returns whether the sender of `hello` is a duplicate, meaning that another live process is
@@ -143,26 +144,26 @@ impl Lives {
     }
 
     /// Decides whether to accept a connection, based on the peer's `Hello` message.
-    pub(super) fn judge(
+    pub(super) fn check_hello(
         &mut self,
         now: Instant,
         key: NodeKey,
         hello: &Hello,
-    ) -> Result<(), Objection> {
+    ) -> Result<(), ProcessRejection> {
         if let Some(living) = self.other(now, key, hello) {
-            let rival = living.rival.filter(|(started, _)| *started == hello.started);
-            let (_, since) = *living.rival.insert(rival.unwrap_or((hello.started, now)));
-            let (is_sure, known) = (living.heard > since, &living.process.address);
+            let rival = living.duplicate.filter(|(started, _)| *started == hello.started);
+            let (_, since) = *living.duplicate.insert(rival.unwrap_or((hello.started, now)));
+            let (is_sure, known) = (living.received_at > since, &living.process.address);
             let (name, address) = (&hello.name, &hello.address);
             let why = if is_sure {
                 format!("{name} runs at {known}, and a process at {address}: {TWO_PROCESSES}")
             } else {
                 format!("an earlier process of {name} at {known} has not ended yet")
             };
-            return Err(Objection::Twin { why, is_sure });
+            return Err(ProcessRejection::Duplicate { why, is_sure });
         }
         let (Some(cluster), Some(raft_id)) = (hello.cluster, hello.raft_id) else { return Ok(()) };
-        if hello.doubtful {
+        if hello.maybe_stale {
             return Ok(());
         }
         let past = self.members.entry((key, cluster, raft_id)).or_default();
@@ -170,7 +171,7 @@ impl Lives {
             return Ok(());
         }
         if let Some(why) = past.lacks(hello) {
-            return Err(Objection::Forgotten(why));
+            return Err(ProcessRejection::RolledBack(why));
         }
         (past.boot, past.started) = (hello.boot, Some(hello.started));
         Ok(())
@@ -181,13 +182,14 @@ impl Lives {
     /// original node. If the clone were registered as the key's owner, this node would reject the
     /// original node when the original boots.
     pub(super) fn connected(&mut self, now: Instant, key: NodeKey, hello: &Hello) {
-        if hello.doubtful {
+        if hello.maybe_stale {
             return;
         }
         let known = self.living.remove(&key).filter(|living| living.process.is(hello));
         let connections = known.map_or(0, |living| living.connections) + 1;
         let process = Process::of(hello);
-        self.living.insert(key, Living { process, connections, heard: now, rival: None });
+        self.living
+            .insert(key, LiveProcess { process, connections, received_at: now, duplicate: None });
     }
 
     /// Records that a connection from a peer process has closed. When the last connection from a
@@ -203,9 +205,9 @@ impl Lives {
     }
 
     /// Records that a peer process has sent data.
-    pub(super) fn heard(&mut self, now: Instant, key: NodeKey, hello: &Hello) {
+    pub(super) fn note_received(&mut self, now: Instant, key: NodeKey, hello: &Hello) {
         if let Some(living) = self.living.get_mut(&key).filter(|one| one.process.is(hello)) {
-            living.heard = now;
+            living.received_at = now;
         }
     }
 
@@ -224,10 +226,10 @@ impl Lives {
         &mut self,
         (key, cluster, raft_id): (NodeKey, Id, u64),
         started: i64,
-        reach: Reach,
+        log_state: LogState,
     ) {
         let past = self.members.entry((key, cluster, raft_id)).or_default();
-        (past.reach, past.confirmed_by) = (past.reach.max(reach), Some(started));
+        (past.log_state, past.confirmed_by) = (past.log_state.max(log_state), Some(started));
     }
 }
 
@@ -241,7 +243,7 @@ mod tests {
     const KEY: NodeKey = NodeKey([3; 32]);
     const CLUSTER: Id = Id([9; 16]);
 
-    fn hello(boot: u64, started: i64, reach: (u64, u64)) -> Hello {
+    fn hello(boot: u64, started: i64, log_state: (u64, u64)) -> Hello {
         Hello {
             versions: VERSIONS,
             cluster: Some(CLUSTER),
@@ -258,10 +260,10 @@ mod tests {
             connection: None,
             to: None,
             region: None,
-            reach: Some(Reach { term: reach.0, last: Some(reach) }),
-            doubtful: false,
+            log_state: Some(LogState { term: log_state.0, last: Some(log_state) }),
+            maybe_stale: false,
             parent: None,
-            posture: None,
+            discovery_state: None,
             holds: None,
             origin: None,
             seeks: None,
@@ -274,55 +276,76 @@ mod tests {
 
     #[test]
     fn a_living_process_stays_and_the_second_one_is_refused_however_often_it_has_started() {
-        let mut lives = Lives::default();
+        let mut processes = ProcessRegistry::default();
         let (first, second) = (hello(4, 100, (2, 9)), hello(7, 200, (2, 9)));
-        assert_eq!(lives.judge(at(0), KEY, &first), Ok(()));
-        lives.connected(at(0), KEY, &first);
+        assert_eq!(processes.check_hello(at(0), KEY, &first), Ok(()));
+        processes.connected(at(0), KEY, &first);
         // The `first` process has been silent since the `second` process appeared. It might have
         // exited, and `second` might be the restarted node. The `second` process must be rejected,
         // but only as a suspected clone (`is_sure` is false).
-        let Err(Objection::Twin { is_sure, .. }) = lives.judge(at(100), KEY, &second) else {
+        let Err(ProcessRejection::Duplicate { is_sure, .. }) =
+            processes.check_hello(at(100), KEY, &second)
+        else {
             panic!("the second process is accepted");
         };
         assert!(!is_sure);
-        lives.heard(at(250), KEY, &first);
-        let Err(Objection::Twin { is_sure, why }) = lives.judge(at(300), KEY, &second) else {
+        processes.note_received(at(250), KEY, &first);
+        let Err(ProcessRejection::Duplicate { is_sure, why }) =
+            processes.check_hello(at(300), KEY, &second)
+        else {
             panic!("the second process is accepted");
         };
         assert!(is_sure && why.contains("h:100") && why.contains(TWO_PROCESSES), "{why}");
-        assert!(lives.has_other(at(300), KEY, &second) && !lives.has_other(at(300), KEY, &first));
-        assert_eq!(lives.judge(at(300), KEY, &first), Ok(()), "another link of the first one");
-        lives.closed(KEY, &first);
-        assert_eq!(lives.judge(at(301), KEY, &second), Ok(()), "the first process has ended");
+        assert!(
+            processes.has_other(at(300), KEY, &second)
+                && !processes.has_other(at(300), KEY, &first)
+        );
+        assert_eq!(
+            processes.check_hello(at(300), KEY, &first),
+            Ok(()),
+            "another link of the first one"
+        );
+        processes.closed(KEY, &first);
+        assert_eq!(
+            processes.check_hello(at(301), KEY, &second),
+            Ok(()),
+            "the first process has ended"
+        );
     }
 
     #[test]
     fn a_machine_that_has_lost_its_power_is_missed_after_a_second() {
-        let mut lives = Lives::default();
-        lives.connected(at(0), KEY, &hello(4, 100, (2, 9)));
+        let mut processes = ProcessRegistry::default();
+        processes.connected(at(0), KEY, &hello(4, 100, (2, 9)));
         let next = hello(5, 200, (2, 9));
-        assert!(lives.judge(at(999), KEY, &next).is_err());
-        assert_eq!(lives.judge(at(1_000), KEY, &next), Ok(()));
+        assert!(processes.check_hello(at(999), KEY, &next).is_err());
+        assert_eq!(processes.check_hello(at(1_000), KEY, &next), Ok(()));
     }
 
     #[test]
     fn a_storage_that_holds_less_than_before_is_noticed() {
-        let forgets = |known: &dyn Fn(&mut Lives), hello: Hello| {
-            let mut lives = Lives::default();
-            known(&mut lives);
-            matches!(lives.judge(at(0), KEY, &hello), Err(Objection::Forgotten(_)))
+        let forgets = |known: &dyn Fn(&mut ProcessRegistry), hello: Hello| {
+            let mut processes = ProcessRegistry::default();
+            known(&mut processes);
+            matches!(
+                processes.check_hello(at(0), KEY, &hello),
+                Err(ProcessRejection::RolledBack(_))
+            )
         };
-        let in_log = |lives: &mut Lives| lives.started(KEY, CLUSTER, 3, 4);
+        let in_log = |processes: &mut ProcessRegistry| processes.started(KEY, CLUSTER, 3, 4);
         assert!(forgets(&in_log, hello(3, 1, (2, 9))));
         assert!(!forgets(&in_log, hello(4, 1, (2, 9))), "the start that the log contains");
-        let met = |lives: &mut Lives| lives.judge(at(0), KEY, &hello(4, 7, (2, 9))).unwrap();
+        let met = |processes: &mut ProcessRegistry| {
+            processes.check_hello(at(0), KEY, &hello(4, 7, (2, 9))).unwrap()
+        };
         assert!(forgets(&met, hello(4, 1, (2, 9))), "another fourth start");
         assert!(!forgets(&met, hello(5, 1, (2, 9))));
 
-        let reach = Reach { term: 5, last: Some((4, 90)) };
-        let confirmed = |lives: &mut Lives| lives.confirmed((KEY, CLUSTER, 3), 7, reach);
+        let log_state = LogState { term: 5, last: Some((4, 90)) };
+        let confirmed =
+            |processes: &mut ProcessRegistry| processes.confirmed((KEY, CLUSTER, 3), 7, log_state);
         let holds = |term, last| Hello {
-            reach: Some(Reach { term, last: Some(last) }),
+            log_state: Some(LogState { term, last: Some(last) }),
             ..hello(9, 1, (0, 0))
         };
         assert!(forgets(&confirmed, holds(4, (4, 90))), "it has forgotten its vote");
@@ -331,7 +354,7 @@ mod tests {
         assert!(!forgets(&confirmed, holds(6, (4, 80))), "a newer leader may cut the log");
         let itself = Hello { started: 7, ..holds(0, (0, 0)) };
         assert!(!forgets(&confirmed, itself), "it says what it had at its start");
-        let unsure = Hello { doubtful: true, ..holds(4, (4, 1)) };
+        let unsure = Hello { maybe_stale: true, ..holds(4, (4, 1)) };
         assert!(!forgets(&confirmed, unsure), "it says so itself");
     }
 }

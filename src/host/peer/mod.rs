@@ -4,7 +4,7 @@
 //!   `message::peer`.
 //! * The `link` module opens outgoing connections to other nodes.
 //! * The `door` module accepts incoming connections from other nodes.
-//! * The module `lives` detects and rejects nodes whose storage was cloned or rolled back.
+//! * The module `processes` detects and rejects nodes whose storage was cloned or rolled back.
 //! * The `places` module updates the peer links when a member's address changes.
 //! * The `probe` module is a test helper that decodes bytes exactly as a node does.
 //!
@@ -27,25 +27,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use clock::{Duration, Instant};
-use cluster::book::{Book, Place};
-use cluster::clocks::Reading;
-use cluster::discovery::Heard;
+use cluster::book::{AddressBook, AddressEntry};
+use cluster::clocks::ClockReading;
+use cluster::discovery::AnnouncedAddresses;
 use cluster::identity::NodeKey;
 use cluster::rotation::Step;
 use store::State;
 
 use door::Caller;
-use link::{Line, Link, Whom};
+use link::{Expected, Link, LinkState};
 pub(crate) use lives::TWO_PROCESSES;
-use lives::{Lives, Objection};
-use noise::{Credentials, Identity};
+use lives::{ProcessRegistry, ProcessRejection};
+use noise::{Credentials, KeyPair};
 
 pub use crate::cookie_key::{CookieKey, CookieKeys};
 pub use crate::message::peer::Contact;
-use crate::message::peer::{Answer, Denial, Greeting, Hello, Vitals};
-use crate::message::recall::Reach;
+use crate::message::peer::{Hello, HelloResponse, NodeStatus, Rejection, Response};
+use crate::message::recall::LogState;
 use crate::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
-use crate::seldom::Seldom;
+use crate::seldom::LogLimiter;
 use crate::world::World;
 
 /// The node remembers recent failures to avoid logging them repeatedly. If the table of recent
@@ -66,58 +66,58 @@ const CALLERS_MAX: usize = 64;
 /// messages.
 const NOTES_MAX: usize = 64;
 
-struct Known<W: World> {
+struct MemberLink<W: World> {
     contact: Contact,
     link: Link<W>,
     /// The time at which the member last sent a message over its connection to this node.
-    spoke: Option<Instant>,
+    received_at: Option<Instant>,
 }
 
-struct Standing<W: World> {
+struct PeerTable<W: World> {
     hello: Hello,
-    members: BTreeMap<u64, Known<W>>,
+    members: BTreeMap<u64, MemberLink<W>>,
     /// Raft ids of members that were removed.
     revoked: std::collections::BTreeSet<u64>,
     /// Tracks the running peer processes, and the data that each member is known to have stored.
-    lives: Lives,
+    processes: ProcessRegistry,
     /// The addresses of the members.
-    book: Book,
+    book: AddressBook,
     /// The address of each member that has tried to connect to this node. This map is filled only
     /// while the node suspects that it has booted from an outdated data folder. During that time,
     /// the node does not take part in Raft.
     callers: BTreeMap<NodeKey, String>,
     /// The addresses of non-member nodes that found this node through discovery.
-    visitors: Heard,
+    visitors: AnnouncedAddresses,
     /// When a member of another cluster last called here for a member with this node's name.
     seeker: Option<(Instant, Contact)>,
     /// A peer's report that this node has lost Raft data, or `None` if there has been no such
     /// report. Losing Raft data means forgetting a vote or an acknowledged log entry.
-    forgotten: Option<String>,
+    rolled_back: Option<String>,
     /// Rate limits for repeated log messages. Each entry records when a failure was last logged,
     /// and how often it has occurred since then.
-    notes: BTreeMap<String, Seldom>,
+    log_limits: BTreeMap<String, LogLimiter>,
 }
 
 struct Inner<W: World> {
     closing: WatchRx<W::Runtime, bool>,
     close: Mutex<WatchTx<W::Runtime, bool>>,
     world: W,
-    identity: Identity,
+    identity: KeyPair,
     /// The pre-shared key for the handshake. This key was derived from the cluster cookie when the
     /// node booted.
     cookie: CookieKey,
-    standing: Mutex<Standing<W>>,
+    table: Mutex<PeerTable<W>>,
     /// Number of links that this node has opened so far.
     links: AtomicU64,
 }
 
 /// A snapshot of the state of the link to one member.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LineNow {
+pub(crate) struct LinkStatus {
     /// Identifies the link's current connection, using a counter that increases with each
     /// reconnect. The value is `None` if the link is disconnected, or if the peer has sent nothing
     /// recently.
-    pub(crate) lively: Option<u64>,
+    pub(crate) responsive: Option<u64>,
     /// Whether the link is connected but the peer has sent nothing recently.
     pub(crate) silent: bool,
     /// Whether the peer reports that this node has been removed from the cluster.
@@ -126,9 +126,9 @@ pub(crate) struct LineNow {
     pub(crate) transit: Duration,
     /// A reading of the peer's wall clock. Of the recent readings, the one with the shortest round
     /// trip is used, because it is the most accurate.
-    pub(crate) clock: Option<Reading>,
+    pub(crate) clock: Option<ClockReading>,
     /// The status that the peer last reported.
-    pub(crate) vitals: Vitals,
+    pub(crate) status: NodeStatus,
 }
 
 /// A short-lived connection to the node at a given address. Dropping this value closes the
@@ -157,27 +157,27 @@ impl<W: World> Clone for Peers<W> {
 
 impl<W: World> Peers<W> {
     /// Creates the peer connection manager for a node that does not know any members yet.
-    pub(crate) fn new(world: W, identity: Identity, cookie: CookieKey, hello: Hello) -> Self {
-        let standing = Standing {
+    pub(crate) fn new(world: W, identity: KeyPair, cookie: CookieKey, hello: Hello) -> Self {
+        let table = PeerTable {
             hello,
             members: BTreeMap::new(),
             revoked: std::collections::BTreeSet::new(),
-            lives: Lives::default(),
-            book: Book::default(),
+            processes: ProcessRegistry::default(),
+            book: AddressBook::default(),
             callers: BTreeMap::new(),
-            visitors: Heard::default(),
+            visitors: AnnouncedAddresses::default(),
             seeker: None,
-            forgotten: None,
-            notes: BTreeMap::new(),
+            rolled_back: None,
+            log_limits: BTreeMap::new(),
         };
         let (close, closing) = watched::<W::Runtime, bool>(false);
-        let (close, standing) = (Mutex::new(close), Mutex::new(standing));
+        let (close, table) = (Mutex::new(close), Mutex::new(table));
         let links = AtomicU64::new(0);
-        Self(Arc::new(Inner { closing, close, world, identity, cookie, standing, links }))
+        Self(Arc::new(Inner { closing, close, world, identity, cookie, table, links }))
     }
 
-    fn standing(&self) -> MutexGuard<'_, Standing<W>> {
-        self.0.standing.lock().unwrap_or_else(PoisonError::into_inner)
+    fn table(&self) -> MutexGuard<'_, PeerTable<W>> {
+        self.0.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn world(&self) -> &W {
@@ -200,15 +200,15 @@ impl<W: World> Peers<W> {
     }
 
     /// Performs one step of a cluster cookie rotation that another member is coordinating.
-    pub(crate) async fn take_cookie_step(&self, caller: &Caller, step: Step) -> Answer {
+    pub(crate) async fn take_cookie_step(&self, caller: &Caller, step: Step) -> Response {
         // Only members are allowed to request a change of the cluster cookie (the shared secret).
         // Otherwise, anyone who knows the old cluster cookie could send this request and learn the
         // new cookie.
         if self.member(caller.key).is_none() {
-            return Answer::No(Denial::NotReady);
+            return Response::No(Rejection::NotReady);
         }
-        let turned = self.0.world.turn_cookie(step).await;
-        turned.map_or_else(|why| Answer::No(Denial::Refused(why)), Answer::Cookie)
+        let turned = self.0.world.rotate_cookie(step).await;
+        turned.map_or_else(|why| Response::No(Rejection::Refused(why)), Response::Cookie)
     }
 
     pub(crate) fn credentials(&self) -> Credentials<'_> {
@@ -218,7 +218,7 @@ impl<W: World> Peers<W> {
 
     /// Returns the `Hello` message that currently describes this node to its peers.
     pub(crate) fn hello(&self) -> Hello {
-        self.standing().hello.clone()
+        self.table().hello.clone()
     }
 
     /// Allocates the id for a new link.
@@ -229,13 +229,13 @@ impl<W: World> Peers<W> {
     /// Sets the `joining` flag in this node's `Hello` message, which tells peers that this node is
     /// about to join another cluster. Returns false if the `joining` flag was already set.
     pub(crate) fn begin_joining(&self) -> bool {
-        !std::mem::replace(&mut self.standing().hello.joining, true)
+        !std::mem::replace(&mut self.table().hello.joining, true)
     }
 
     /// Modifies the `Hello` message that describes this node to its peers. Peers only see the
     /// change on new connections, because `Hello` is sent once per connection.
-    pub(crate) fn introduce(&self, change: impl FnOnce(&mut Hello)) {
-        change(&mut self.standing().hello);
+    pub(crate) fn update_hello(&self, change: impl FnOnce(&mut Hello)) {
+        change(&mut self.table().hello);
     }
 
     /// Opens a link to each member in `contacts` except this node, and closes all other links. A
@@ -247,11 +247,11 @@ impl<W: World> Peers<W> {
     ) -> Vec<(u64, Link<W>)> {
         let own = self.key();
         let mut opened = Vec::new();
-        let mut standing = self.standing();
+        let mut table = self.table();
         let revoked: std::collections::BTreeSet<u64> = revoked.into_iter().collect();
-        standing.book.forget(|raft_id| revoked.contains(&raft_id));
-        standing.revoked = revoked;
-        let gone: Vec<u64> = standing
+        table.book.forget(|raft_id| revoked.contains(&raft_id));
+        table.revoked = revoked;
+        let gone: Vec<u64> = table
             .members
             .iter()
             .filter(|(id, known)| {
@@ -260,38 +260,38 @@ impl<W: World> Peers<W> {
             .map(|(id, _)| *id)
             .collect();
         for id in gone {
-            if let Some(known) = standing.members.remove(&id) {
+            if let Some(known) = table.members.remove(&id) {
                 known.link.close();
             }
         }
         for contact in contacts.iter().filter(|contact| contact.key != own) {
             let Contact { raft_id, key, boot, .. } = *contact;
             let address = contact.address.clone();
-            standing.book.enter(Place { raft_id, key, boot, address, found: None });
-            match standing.members.get_mut(&raft_id) {
+            table.book.insert(AddressEntry { raft_id, key, boot, address, reached_at: None });
+            match table.members.get_mut(&raft_id) {
                 Some(known) => known.contact = contact.clone(),
                 None => {
                     let address = contact.address.clone();
-                    let whom = Whom::Member(contact.key, contact.raft_id);
-                    let link = Link::open(self.clone(), address, whom);
+                    let expected = Expected::Member(contact.key, contact.raft_id);
+                    let link = Link::open(self.clone(), address, expected);
                     opened.push((contact.raft_id, link.clone()));
-                    let known = Known { contact: contact.clone(), link, spoke: None };
-                    standing.members.insert(contact.raft_id, known);
+                    let known = MemberLink { contact: contact.clone(), link, received_at: None };
+                    table.members.insert(contact.raft_id, known);
                 }
             }
         }
-        standing.redirect();
+        table.redirect();
         opened
     }
 
     /// Returns the other members that this node knows.
     pub(crate) fn contacts(&self) -> Vec<Contact> {
-        self.standing().members.values().map(|known| known.contact.clone()).collect()
+        self.table().members.values().map(|known| known.contact.clone()).collect()
     }
 
     /// Returns the link to the member with this raft id.
     pub(crate) fn link(&self, raft_id: u64) -> Option<Link<W>> {
-        self.standing().members.get(&raft_id).map(|known| known.link.clone())
+        self.table().members.get(&raft_id).map(|known| known.link.clone())
     }
 
     /// Returns the sequence number of the current connection to a member, or `None` if the member
@@ -302,47 +302,47 @@ impl<W: World> Peers<W> {
     }
 
     /// Returns the members from which this node has received data recently.
-    pub(crate) fn lively(&self) -> Vec<u64> {
-        self.lines()
+    pub(crate) fn responsive(&self) -> Vec<u64> {
+        self.statuses()
             .into_iter()
-            .filter(|(_, line)| line.lively.is_some())
+            .filter(|(_, state)| state.responsive.is_some())
             .map(|(id, _)| id)
             .collect()
     }
 
     /// Records that data has arrived on an incoming connection from the peer with the identity key
     /// `key`.
-    pub(crate) fn note_spoke(&self, Caller { key, hello }: &Caller) {
+    pub(crate) fn note_received(&self, Caller { key, hello }: &Caller) {
         let (now, key) = (self.now(), *key);
-        let mut standing = self.standing();
-        standing.lives.heard(now, key, hello);
-        let known = standing.members.values_mut().find(|known| known.contact.key == key);
+        let mut table = self.table();
+        table.processes.note_received(now, key, hello);
+        let known = table.members.values_mut().find(|known| known.contact.key == key);
         if let Some(known) = known {
-            known.spoke = Some(now);
+            known.received_at = Some(now);
         }
     }
 
     /// Returns the time at which each member last sent data to this node over an incoming
     /// connection.
-    pub(crate) fn spoke(&self) -> BTreeMap<u64, Instant> {
-        let standing = self.standing();
-        let all = standing.members.iter();
-        all.filter_map(|(id, known)| Some((*id, known.spoke?))).collect()
+    pub(crate) fn received_at(&self) -> BTreeMap<u64, Instant> {
+        let table = self.table();
+        let all = table.members.iter();
+        all.filter_map(|(id, known)| Some((*id, known.received_at?))).collect()
     }
 
     /// Returns the state of the links to all members.
-    pub(crate) fn lines(&self) -> BTreeMap<u64, LineNow> {
+    pub(crate) fn statuses(&self) -> BTreeMap<u64, LinkStatus> {
         let links: Vec<_> = {
-            let standing = self.standing();
-            standing.members.iter().map(|(id, one)| (*id, one.link.clone())).collect()
+            let table = self.table();
+            table.members.iter().map(|(id, one)| (*id, one.link.clone())).collect()
         };
-        let now = |link: &Link<W>| LineNow {
-            lively: link.is_lively().then(|| link.connection()),
-            silent: link.is_up() && !link.is_lively(),
+        let now = |link: &Link<W>| LinkStatus {
+            responsive: link.is_responsive().then(|| link.connection()),
+            silent: link.is_up() && !link.is_responsive(),
             removed: link.is_removed(),
             transit: link.transit(),
             clock: link.clock(),
-            vitals: link.vitals(),
+            status: link.status(),
         };
         links.iter().map(|(id, link)| (*id, now(link))).collect()
     }
@@ -352,14 +352,15 @@ impl<W: World> Peers<W> {
     /// that does not report its time.
     pub(crate) fn clocks(&self) -> BTreeMap<u64, Option<i64>> {
         let now = self.0.world.now();
-        let ahead = |line: LineNow| line.lively.and(line.clock).map(|clock| clock.ahead(now));
-        self.lines().into_iter().map(|(id, line)| (id, ahead(line))).collect()
+        let ahead =
+            |state: LinkStatus| state.responsive.and(state.clock).map(|clock| clock.ahead(now));
+        self.statuses().into_iter().map(|(id, state)| (id, ahead(state))).collect()
     }
 
     /// Closes all links, and cancels all work that was started with [`Self::while_open`].
     pub(crate) fn close(&self) {
         self.0.close.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
-        for known in core::mem::take(&mut self.standing().members).into_values() {
+        for known in core::mem::take(&mut self.table().members).into_values() {
             known.link.close();
         }
     }
@@ -380,21 +381,25 @@ impl<W: World> Peers<W> {
         address: &str,
         expected: Option<NodeKey>,
     ) -> Result<Dialled<W>, String> {
-        self.dial_to(address, expected.map_or(Whom::Anybody, Whom::Node)).await
+        self.dial_to(address, expected.map_or(Expected::Any, Expected::Node)).await
     }
 
     /// Connects to an address, like [`Self::dial`].
     ///
-    /// * `whom`: specifies which node is expected at the address.
-    pub(crate) async fn dial_to(&self, address: &str, whom: Whom) -> Result<Dialled<W>, String> {
-        let link = Link::open(self.clone(), address.to_owned(), whom);
-        let mut line = link.line();
-        let tried = line.wait_until(|line| *line != Line::Down(link::NOT_TRIED.into()));
+    /// * `expected`: specifies which node is expected at the address.
+    pub(crate) async fn dial_to(
+        &self,
+        address: &str,
+        expected: Expected,
+    ) -> Result<Dialled<W>, String> {
+        let link = Link::open(self.clone(), address.to_owned(), expected);
+        let mut state = link.watch();
+        let tried = state.wait_until(|state| *state != LinkState::Down(link::NOT_TRIED.into()));
         let tried = W::Runtime::timeout(DIAL_MAX, tried).await;
         let why = match tried {
-            Ok(Ok(Line::Up { key, hello })) => return Ok(Dialled { link, key, hello }),
-            Ok(Ok(Line::Down(why))) => why.to_string(),
-            Ok(Ok(Line::Removed)) => "it says that this node was removed".to_owned(),
+            Ok(Ok(LinkState::Up { key, hello })) => return Ok(Dialled { link, key, hello }),
+            Ok(Ok(LinkState::Down(why))) => why.to_string(),
+            Ok(Ok(LinkState::Removed)) => "it says that this node was removed".to_owned(),
             Ok(Err(_)) | Err(_) => format!("{address}: no answer in time"),
         };
         link.close();
@@ -406,141 +411,143 @@ impl<W: World> Peers<W> {
     /// revoked. If the cluster has since readmitted that node under a new raft id, the node is not
     /// reported as removed.
     pub(crate) fn is_revoked(&self, key: NodeKey, hello: &Hello) -> bool {
-        let standing = self.standing();
-        let is_member = || standing.members.values().any(|known| known.contact.key == key);
+        let table = self.table();
+        let is_member = || table.members.values().any(|known| known.contact.key == key);
         hello.cluster.is_some()
-            && hello.cluster == standing.hello.cluster
-            && hello.raft_id.is_some_and(|raft_id| standing.revoked.contains(&raft_id))
-            && !(hello.doubtful && is_member())
+            && hello.cluster == table.hello.cluster
+            && hello.raft_id.is_some_and(|raft_id| table.revoked.contains(&raft_id))
+            && !(hello.maybe_stale && is_member())
     }
 
     /// Returns the link to the member with this identity key.
     pub(crate) fn link_to(&self, key: NodeKey) -> Option<Link<W>> {
-        let standing = self.standing();
-        let known = standing.members.values().find(|known| known.contact.key == key);
+        let table = self.table();
+        let known = table.members.values().find(|known| known.contact.key == key);
         known.map(|known| known.link.clone())
     }
 
     /// Returns the raft id of the member with this identity key.
     pub(crate) fn member(&self, key: NodeKey) -> Option<u64> {
-        let standing = self.standing();
-        let known = standing.members.iter().find(|(_, known)| known.contact.key == key);
+        let table = self.table();
+        let known = table.members.iter().find(|(_, known)| known.contact.key == key);
         known.map(|(id, _)| *id)
     }
 
     /// Decides whether to accept a connecting node, and returns the response to that node's
     /// `Hello`.
-    pub(crate) fn judge(&self, key: NodeKey, hello: &Hello) -> Greeting {
-        let standing = self.standing();
-        let ours = standing.hello.clone();
-        if let Some(why) = ours.misfit(hello) {
-            return Greeting::Refused(why);
+    pub(crate) fn check_hello(&self, key: NodeKey, hello: &Hello) -> HelloResponse {
+        let table = self.table();
+        let ours = table.hello.clone();
+        if let Some(why) = ours.version_mismatch(hello) {
+            return HelloResponse::Refused(why);
         }
-        drop(standing);
+        drop(table);
         if let Some(raft_id) = hello.raft_id.filter(|_| self.is_revoked(key, hello)) {
-            return Greeting::Removed { raft_id };
+            return HelloResponse::Removed { raft_id };
         }
         if key == self.key() {
-            return Greeting::Refused(SAME_NODE.into());
+            return HelloResponse::Refused(SAME_NODE.into());
         }
         if hello.parent.is_some() && hello.parent == ours.cluster {
             self.note_child(&hello.name, &hello.address);
         }
-        if let Err(refusal) = self.note_start(key, hello) {
+        if let Err(refusal) = self.check_process(key, hello) {
             return refusal;
         }
-        self.meet(key, hello, None);
+        self.record_address(key, hello, None);
         self.note_visitor(hello);
         self.note_seeker(key, hello);
-        if ours.doubtful && hello.cluster == ours.cluster {
-            let mut standing = self.standing();
-            if standing.callers.len() < CALLERS_MAX {
-                standing.callers.insert(key, hello.address.clone());
+        if ours.maybe_stale && hello.cluster == ours.cluster {
+            let mut table = self.table();
+            if table.callers.len() < CALLERS_MAX {
+                table.callers.insert(key, hello.address.clone());
             }
         }
-        Greeting::Welcome(Box::new(ours))
+        HelloResponse::Welcome(Box::new(ours))
     }
 
-    /// Decides whether this node accepts the peer process that sent `hello`. The [`lives`] module
+    /// Decides whether this node accepts the peer process that sent `hello`. The [`processes`] module
     /// explains why a peer can be rejected.
     ///
     /// * Errors: the peer is rejected. The `Err` value contains the rejection message, which the
     ///   caller must send to the peer. This node also writes the rejection to its own log output,
     ///   because operators look there first.
-    pub(crate) fn note_start(&self, key: NodeKey, hello: &Hello) -> Result<(), Greeting> {
-        let judged = self.standing().lives.judge(self.now(), key, hello);
+    pub(crate) fn check_process(&self, key: NodeKey, hello: &Hello) -> Result<(), HelloResponse> {
+        let judged = self.table().processes.check_hello(self.now(), key, hello);
         let (why, is_older) = match judged {
             Ok(()) => return Ok(()),
             // Do not log the rejection yet. The peer might simply have restarted, and this node
             // might not have noticed yet that the old process has exited.
-            Err(Objection::Twin { why, is_sure: false }) => return Err(Greeting::Refused(why)),
-            Err(Objection::Twin { why, .. }) => (why, false),
-            Err(Objection::Forgotten(why)) => (format!("{why}: {OLDER_FOLDER}"), true),
+            Err(ProcessRejection::Duplicate { why, is_sure: false }) => {
+                return Err(HelloResponse::Refused(why));
+            }
+            Err(ProcessRejection::Duplicate { why, .. }) => (why, false),
+            Err(ProcessRejection::RolledBack(why)) => (format!("{why}: {OLDER_FOLDER}"), true),
         };
         let name = &hello.name;
         self.note(format!("{name} refused"), |count| {
             tracing::warn!(node = %name, reason = why, count, "peer turned away");
         });
-        // Older versions of Tern cannot decode `Greeting::Forgotten`. A peer that runs an older
-        // Tern version can be recognized by the missing `reach` field in its `Hello`.
-        let is_told = is_older && hello.reach.is_some();
-        Err(if is_told { Greeting::Forgotten(why) } else { Greeting::Refused(why) })
+        // Older versions of Tern cannot decode `HelloResponse::RolledBack`. A peer that runs an older
+        // Tern version can be recognized by the missing `log_state` field in its `Hello`.
+        let is_told = is_older && hello.log_state.is_some();
+        Err(if is_told { HelloResponse::RolledBack(why) } else { HelloResponse::Refused(why) })
     }
 
     /// Records that an incoming connection from another node has opened or closed.
-    pub(crate) fn note_visit(&self, Caller { key, hello }: &Caller, is_open: bool) {
-        let (now, mut standing) = (self.now(), self.standing());
+    pub(crate) fn note_connection(&self, Caller { key, hello }: &Caller, is_open: bool) {
+        let (now, mut table) = (self.now(), self.table());
         if is_open {
-            standing.lives.connected(now, *key, hello);
+            table.processes.connected(now, *key, hello);
         } else {
-            standing.lives.closed(*key, hello);
+            table.processes.closed(*key, hello);
         }
     }
 
     /// Returns whether a second process is running with the same identity key as the connecting
     /// peer.
-    pub(crate) fn is_living_elsewhere(&self, Caller { key, hello }: &Caller) -> bool {
+    pub(crate) fn has_duplicate(&self, Caller { key, hello }: &Caller) -> bool {
         let now = self.now();
-        self.standing().lives.has_other(now, *key, hello)
+        self.table().processes.has_other(now, *key, hello)
     }
 
     /// Records each member's boot counter from the replicated state.
-    pub(crate) fn know_starts(&self, state: &State) {
+    pub(crate) fn record_boots(&self, state: &State) {
         let Some(cluster) = state.cluster().map(|cluster| cluster.id) else { return };
-        let mut standing = self.standing();
+        let mut table = self.table();
         for (id, member) in state.live_members() {
-            standing.lives.started(NodeKey(member.plate.key), cluster, id.0, member.boot);
+            table.processes.started(NodeKey(member.identity.key), cluster, id.0, member.boot);
         }
     }
 
     /// Records the Raft term and log position that a member has acknowledged.
-    pub(crate) fn note_confirmed(&self, raft_id: u64, reach: Reach) {
-        let mut standing = self.standing();
-        let Some(known) = standing.members.get(&raft_id) else { return };
-        let (key, line) = (known.contact.key, known.link.line());
-        let Line::Up { hello, .. } = &*line.borrow_watched() else { return };
-        if let Some(cluster) = standing.hello.cluster {
-            standing.lives.confirmed((key, cluster, raft_id), hello.started, reach);
+    pub(crate) fn note_confirmed(&self, raft_id: u64, log_state: LogState) {
+        let mut table = self.table();
+        let Some(known) = table.members.get(&raft_id) else { return };
+        let (key, state) = (known.contact.key, known.link.watch());
+        let LinkState::Up { hello, .. } = &*state.borrow_watched() else { return };
+        if let Some(cluster) = table.hello.cluster {
+            table.processes.confirmed((key, cluster, raft_id), hello.started, log_state);
         }
     }
 
     /// Records a peer's report that this node has lost Raft data, such as a vote or acknowledged
     /// log entries.
-    pub(crate) fn note_forgotten(&self, why: &str) {
-        self.standing().forgotten.get_or_insert_with(|| why.to_owned());
+    pub(crate) fn note_rolled_back(&self, why: &str) {
+        self.table().rolled_back.get_or_insert_with(|| why.to_owned());
     }
 
     /// Returns a peer's report that this node has lost Raft data, or `None` if no peer has reported
     /// a loss.
-    pub(crate) fn forgotten(&self) -> Option<String> {
-        self.standing().forgotten.clone()
+    pub(crate) fn rolled_back(&self) -> Option<String> {
+        self.table().rolled_back.clone()
     }
 
     /// Returns the addresses of the members that have tried to reach this node. Addresses are
     /// collected only while the node suspects that it has booted from an outdated data folder.
     /// During that time, the node does not take part in Raft.
     pub(crate) fn callers(&self) -> BTreeMap<NodeKey, String> {
-        self.standing().callers.clone()
+        self.table().callers.clone()
     }
 
     /// Logs an error when another cluster turns out to be serving the same devices as this cluster.
@@ -565,7 +572,7 @@ impl<W: World> Peers<W> {
     }
 
     /// Logs that this node has rejected an incoming connection.
-    pub(crate) fn note_stranger(&self, from: SocketAddr, why: &str) {
+    pub(crate) fn note_rejected(&self, from: SocketAddr, why: &str) {
         self.note(format!("{} {why}", from.ip()), |count| {
             tracing::warn!(from = %from.ip(), reason = why, count, "peer turned away");
         });
@@ -574,15 +581,15 @@ impl<W: World> Peers<W> {
     /// Logs an event. An event that keeps happening is logged only once every [`NOTE_EVERY`].
     pub(crate) fn note(&self, what: String, log: impl FnOnce(u64)) {
         let now = self.now();
-        let mut standing = self.standing();
-        if standing.notes.len() >= NOTES_MAX {
-            standing.notes.retain(|_, note| note.is_fresh(now, NOTE_LASTS));
+        let mut table = self.table();
+        if table.log_limits.len() >= NOTES_MAX {
+            table.log_limits.retain(|_, note| note.is_fresh(now, NOTE_LASTS));
         }
-        if standing.notes.len() >= NOTES_MAX {
+        if table.log_limits.len() >= NOTES_MAX {
             return;
         }
-        let due = standing.notes.entry(what).or_default().happened(now);
-        drop(standing);
+        let due = table.log_limits.entry(what).or_default().happened(now);
+        drop(table);
         if let Some(count) = due {
             log(count);
         }

@@ -68,12 +68,12 @@ pub(crate) enum NoiseError {
 
 /// This node's identity, an X25519 key pair that is generated when the node first boots.
 #[derive(Clone)]
-pub(crate) struct Identity {
+pub(crate) struct KeyPair {
     secret: Zeroizing<[u8; 32]>,
     public: NodeKey,
 }
 
-impl Identity {
+impl KeyPair {
     /// Creates the identity from its secret key.
     pub(crate) fn new(secret: Zeroizing<[u8; 32]>) -> Self {
         let mut dh = DefaultResolver
@@ -91,7 +91,7 @@ impl Identity {
     }
 }
 
-impl core::fmt::Debug for Identity {
+impl core::fmt::Debug for KeyPair {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "Identity({:?})", self.public)
     }
@@ -101,12 +101,12 @@ impl core::fmt::Debug for Identity {
 /// cryptographic primitives use the default implementations in `snow`.
 struct Resolver([u8; 32]);
 
-struct Drawn {
+struct SeededRng {
     seed: [u8; 32],
     used: bool,
 }
 
-impl Random for Drawn {
+impl Random for SeededRng {
     /// A handshake needs random bytes only once, for its ephemeral key.
     fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), snow::Error> {
         if self.used || dest.len() != self.seed.len() {
@@ -120,7 +120,7 @@ impl Random for Drawn {
 
 impl CryptoResolver for Resolver {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
-        Some(Box::new(Drawn { seed: self.0, used: false }))
+        Some(Box::new(SeededRng { seed: self.0, used: false }))
     }
 
     fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
@@ -138,7 +138,7 @@ impl CryptoResolver for Resolver {
 
 /// The keys and the random bytes that a node needs for a handshake.
 pub(crate) struct Credentials<'a> {
-    pub(crate) identity: &'a Identity,
+    pub(crate) identity: &'a KeyPair,
     pub(crate) cookie: CookieKey,
     /// See [`crate::cookie_key::CookieKeys::other`].
     pub(crate) other: Option<CookieKey>,
@@ -161,12 +161,12 @@ impl Credentials<'_> {
 }
 
 /// A buffered reader that returns exactly the requested number of bytes from a connection.
-pub(crate) struct Intake<R> {
+pub(crate) struct ExactReader<R> {
     reader: R,
     buffer: BytesMut,
 }
 
-impl<R: Reader> Intake<R> {
+impl<R: Reader> ExactReader<R> {
     pub(crate) fn new(reader: R) -> Self {
         Self { reader, buffer: BytesMut::new() }
     }
@@ -183,7 +183,7 @@ impl<R: Reader> Intake<R> {
     }
 
     /// Reads the next record, which begins with its length.
-    async fn portion(&mut self) -> io::Result<BytesMut> {
+    async fn record(&mut self) -> io::Result<BytesMut> {
         // Remove the length prefix and the payload from the buffer in one step, so that no bytes
         // are lost if the future is dropped.
         while self.buffer.len() < 2 {
@@ -209,8 +209,8 @@ impl<R: Reader> Intake<R> {
 
 /// An open channel, which encrypts outgoing messages and decrypts incoming messages.
 pub(crate) struct Channel<R> {
-    pub(crate) sealer: Sealer,
-    pub(crate) opener: Opener<R>,
+    pub(crate) sealer: Encryptor,
+    pub(crate) opener: Decryptor<R>,
     /// Identity key of the node at the other end.
     pub(crate) peer: NodeKey,
     /// The pre-shared key that was used in this channel's handshake. The key is derived from a
@@ -225,15 +225,15 @@ pub(crate) async fn initiate<R: Reader, W: Writer>(
     credentials: &Credentials<'_>,
 ) -> Result<Channel<R>, NoiseError> {
     let mut state = credentials.state(&credentials.cookie, true);
-    let mut intake = Intake::new(reader);
-    say(&mut state, writer).await?;
-    let second = match intake.handshake(1).await {
+    let mut input = ExactReader::new(reader);
+    write_handshake(&mut state, writer).await?;
+    let second = match input.handshake(1).await {
         Err(NoiseError::Io(error)) if is_hang_up(&error) => return Err(NoiseError::HungUp),
         other => other?,
     };
-    hear(&mut state, &second).map_err(|_| NoiseError::Malformed("second message"))?;
-    say(&mut state, writer).await?;
-    open(state, intake, &credentials.cookie)
+    read_handshake(&mut state, &second).map_err(|_| NoiseError::Malformed("second message"))?;
+    write_handshake(&mut state, writer).await?;
+    open(state, input, &credentials.cookie)
 }
 
 /// Performs the responder's side of the handshake, on an incoming connection from another node. A
@@ -243,11 +243,11 @@ pub(crate) async fn respond<R: Reader, W: Writer>(
     writer: &mut W,
     credentials: &Credentials<'_>,
 ) -> Result<Channel<R>, NoiseError> {
-    let mut intake = Intake::new(reader);
-    let first = intake.handshake(0).await?;
+    let mut input = ExactReader::new(reader);
+    let first = input.handshake(0).await?;
     let fitting = [&credentials.cookie].into_iter().chain(&credentials.other).find_map(|cookie| {
         let mut state = credentials.state(cookie, false);
-        hear(&mut state, &first).is_ok().then_some((state, cookie))
+        read_handshake(&mut state, &first).is_ok().then_some((state, cookie))
     });
     let Some((mut state, cookie)) = fitting else {
         if sabotage::planted(Bug::StrangerAnswered) {
@@ -255,10 +255,10 @@ pub(crate) async fn respond<R: Reader, W: Writer>(
         }
         return Err(NoiseError::WrongCookie);
     };
-    say(&mut state, writer).await?;
-    let third = intake.handshake(2).await?;
-    hear(&mut state, &third).map_err(|_| NoiseError::Malformed("third message"))?;
-    open(state, intake, cookie)
+    write_handshake(&mut state, writer).await?;
+    let third = input.handshake(2).await?;
+    read_handshake(&mut state, &third).map_err(|_| NoiseError::Malformed("third message"))?;
+    open(state, input, cookie)
 }
 
 fn is_hang_up(error: &io::Error) -> bool {
@@ -271,7 +271,10 @@ fn is_hang_up(error: &io::Error) -> bool {
     kinds.contains(&error.kind())
 }
 
-async fn say<W: Writer>(state: &mut HandshakeState, writer: &mut W) -> Result<(), NoiseError> {
+async fn write_handshake<W: Writer>(
+    state: &mut HandshakeState,
+    writer: &mut W,
+) -> Result<(), NoiseError> {
     let mut message = [0; 2 + 128];
     let length = state
         .write_message(&[], &mut message[2..])
@@ -280,13 +283,13 @@ async fn say<W: Writer>(state: &mut HandshakeState, writer: &mut W) -> Result<()
     Ok(writer.write_all(&message[..2 + length]).await?)
 }
 
-fn hear(state: &mut HandshakeState, message: &[u8]) -> Result<(), snow::Error> {
+fn read_handshake(state: &mut HandshakeState, message: &[u8]) -> Result<(), snow::Error> {
     state.read_message(message, &mut [0; 128]).map(drop)
 }
 
 fn open<R>(
     state: HandshakeState,
-    intake: Intake<R>,
+    input: ExactReader<R>,
     cookie: &CookieKey,
 ) -> Result<Channel<R>, NoiseError> {
     let unfinished = || NoiseError::Malformed("unfinished");
@@ -294,20 +297,20 @@ fn open<R>(
     let peer = NodeKey(peer.ok_or_else(unfinished)?);
     let transport = Arc::new(state.into_stateless_transport_mode().map_err(|_| unfinished())?);
     Ok(Channel {
-        sealer: Sealer { transport: Arc::clone(&transport), next: 0 },
-        opener: Opener { transport, next: 0, intake, message: BytesMut::new() },
+        sealer: Encryptor { transport: Arc::clone(&transport), next: 0 },
+        opener: Decryptor { transport, next: 0, input, message: BytesMut::new() },
         peer,
         cookie: cookie.clone(),
     })
 }
 
 /// Encrypts messages to the other node.
-pub(crate) struct Sealer {
+pub(crate) struct Encryptor {
     transport: Arc<StatelessTransportState>,
     next: u64,
 }
 
-impl Sealer {
+impl Encryptor {
     /// Splits a message into records, encrypts the records, and appends them to `out`.
     pub(crate) fn seal(&mut self, message: &[u8], out: &mut BytesMut) {
         let room = RECORD_MAX - RECORD_OVERHEAD;
@@ -336,21 +339,21 @@ impl Sealer {
 }
 
 /// Decrypts messages from the other node.
-pub(crate) struct Opener<R> {
+pub(crate) struct Decryptor<R> {
     transport: Arc<StatelessTransportState>,
     next: u64,
-    intake: Intake<R>,
+    input: ExactReader<R>,
     message: BytesMut,
 }
 
-impl<R: Reader> Opener<R> {
+impl<R: Reader> Decryptor<R> {
     /// Reads and decrypts the next complete message. This function is cancel-safe.
     ///
     /// * Errors: the connection was closed, or a record was modified in transit. After an error,
     ///   the channel cannot be used any more.
     pub(crate) async fn next(&mut self) -> Result<Bytes, NoiseError> {
         loop {
-            let record = self.intake.portion().await?;
+            let record = self.input.record().await?;
             let at = self.message.len();
             if record.len() < RECORD_OVERHEAD {
                 return Err(NoiseError::Malformed("a record that is too short"));

@@ -5,18 +5,18 @@
 //! to a member, the node looks up the member's address in the address book. Nodes of other clusters
 //! are never added to the address book.
 
-use cluster::book::{PLACES_MAX, Place};
+use cluster::book::{AddressEntry, ENTRIES_MAX};
 use cluster::identity::NodeKey;
 use sabotage::Bug;
 
-use super::{Peers, Standing};
+use super::{PeerTable, Peers};
 use crate::message::peer::{Contact, Hello};
 use crate::world::World;
 
 /// A member calls for a missing one every second, so a longer silence means that it has stopped.
 const SEEKER_LASTS: clock::Duration = clock::Duration::from_secs(5);
 
-impl<W: World> Standing<W> {
+impl<W: World> PeerTable<W> {
     /// Updates every peer link to use the latest known addresses of its member.
     pub(super) fn redirect(&self) {
         for (raft_id, known) in &self.members {
@@ -33,7 +33,7 @@ impl<W: World> Standing<W> {
     }
 
     /// Returns whether the sender of `hello` belongs to this node's cluster.
-    fn is_fellow(&self, hello: &Hello) -> bool {
+    fn is_same_cluster(&self, hello: &Hello) -> bool {
         hello.cluster.is_some() && hello.cluster == self.hello.cluster
     }
 }
@@ -46,20 +46,21 @@ impl<W: World> Peers<W> {
     ///
     /// * `at`: the address that this node used to connect to the member. The argument is `None` for
     ///   an incoming connection.
-    pub(super) fn meet(&self, key: NodeKey, hello: &Hello, at: Option<&str>) {
-        let mut standing = self.standing();
-        let is_sure = standing.is_fellow(hello) && !hello.doubtful;
+    pub(super) fn record_address(&self, key: NodeKey, hello: &Hello, at: Option<&str>) {
+        let mut table = self.table();
+        let is_sure = table.is_same_cluster(hello) && !hello.maybe_stale;
         let Some(raft_id) = hello.raft_id.filter(|_| is_sure) else { return };
         let (boot, address) = (hello.boot, hello.address.clone());
-        let mut changed = standing.book.enter(Place { raft_id, key, boot, address, found: None });
+        let mut changed =
+            table.book.insert(AddressEntry { raft_id, key, boot, address, reached_at: None });
         // If the link to this member is already connected, there is no need to record an
         // alternative address for the member.
-        let is_up = standing.members.get(&raft_id).is_some_and(|known| known.link.is_up());
+        let is_up = table.members.get(&raft_id).is_some_and(|known| known.link.is_up());
         if let Some(at) = at.filter(|_| !is_up) {
-            changed |= standing.book.find(raft_id, key, at);
+            changed |= table.book.record_reached(raft_id, key, at);
         }
         if changed {
-            standing.redirect();
+            table.redirect();
         }
     }
 
@@ -67,38 +68,37 @@ impl<W: World> Peers<W> {
     /// one-sided: a peer might find this node even though this node cannot find the peer. Recording
     /// the peer's address lets this node contact the peer too.
     pub(super) fn note_visitor(&self, hello: &Hello) {
-        let (now, mut standing) = (self.now(), self.standing());
-        if hello.posture.is_some()
-            && !standing.is_fellow(hello)
+        let (now, mut table) = (self.now(), self.table());
+        if hello.discovery_state.is_some()
+            && !table.is_same_cluster(hello)
             && let Ok(address) = hello.address.parse()
         {
-            standing.visitors.note(now, address);
+            table.visitors.note(now, address);
         }
     }
 
     /// Returns the name of another member.
     pub(super) fn name_of(&self, raft_id: u64) -> Option<String> {
-        self.standing().members.get(&raft_id).map(|known| known.contact.name.clone())
+        self.table().members.get(&raft_id).map(|known| known.contact.name.clone())
     }
 
     /// Records a member of another cluster that looks for a member with this node's name.
     pub(super) fn note_seeker(&self, key: NodeKey, hello: &Hello) {
-        let (now, mut standing) = (self.now(), self.standing());
-        if hello.seeks.as_ref() == Some(&standing.hello.name)
-            && standing.hello.cluster.is_some()
-            && !standing.is_fellow(hello)
+        let (now, mut table) = (self.now(), self.table());
+        if hello.seeks.as_ref() == Some(&table.hello.name)
+            && table.hello.cluster.is_some()
+            && !table.is_same_cluster(hello)
             && let Some(raft_id) = hello.raft_id
         {
             let (name, address) = (hello.name.clone(), hello.address.clone());
-            standing.seeker =
-                Some((now, Contact { raft_id, key, name, address, boot: hello.boot }));
+            table.seeker = Some((now, Contact { raft_id, key, name, address, boot: hello.boot }));
         }
     }
 
     /// Returns a member of another cluster that keeps calling here for a member with this node's
     /// name.
     pub(crate) fn seeker(&self) -> Option<Contact> {
-        let (now, seeker) = (self.now(), self.standing().seeker.clone());
+        let (now, seeker) = (self.now(), self.table().seeker.clone());
         seeker.filter(|(at, _)| now.since(*at) < SEEKER_LASTS).map(|(_, contact)| contact)
     }
 
@@ -106,39 +106,39 @@ impl<W: World> Peers<W> {
     /// node and connected to it.
     pub(crate) fn visitors(&self) -> Vec<String> {
         let now = self.now();
-        self.standing().visitors.addresses(now).iter().map(ToString::to_string).collect()
+        self.table().visitors.addresses(now).iter().map(ToString::to_string).collect()
     }
 
     /// Updates the address book with a list of addresses received from another member.
-    pub(crate) fn hear_places(&self, hello: &Hello, places: Vec<Place>) {
+    pub(crate) fn handle_addresses(&self, hello: &Hello, entries: Vec<AddressEntry>) {
         let own = self.key();
-        let mut standing = self.standing();
-        if !standing.is_fellow(hello) {
+        let mut table = self.table();
+        if !table.is_same_cluster(hello) {
             return;
         }
         let mut changed = false;
-        for place in places.into_iter().take(PLACES_MAX).filter(|place| place.key != own) {
-            changed |= standing.book.enter(place);
+        for entry in entries.into_iter().take(ENTRIES_MAX).filter(|entry| entry.key != own) {
+            changed |= table.book.insert(entry);
         }
         if changed {
-            standing.redirect();
+            table.redirect();
         }
     }
 
     /// Returns the addresses of all known members, including this node. The first tuple field is a
     /// counter that increases whenever the address book changes.
-    pub(crate) fn places(&self) -> (u64, Vec<Place>) {
+    pub(crate) fn addresses(&self) -> (u64, Vec<AddressEntry>) {
         let key = self.key();
-        let standing = self.standing();
-        let hello = &standing.hello;
-        let own = hello.raft_id.map(|raft_id| Place {
+        let table = self.table();
+        let hello = &table.hello;
+        let own = hello.raft_id.map(|raft_id| AddressEntry {
             raft_id,
             key,
             boot: hello.boot,
             address: hello.address.clone(),
-            found: None,
+            reached_at: None,
         });
-        let all = own.into_iter().chain(standing.book.places().cloned());
-        (standing.book.edition(), all.take(PLACES_MAX).collect())
+        let all = own.into_iter().chain(table.book.entries().cloned());
+        (table.book.version(), all.take(ENTRIES_MAX).collect())
     }
 }

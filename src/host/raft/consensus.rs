@@ -20,11 +20,11 @@ use openraft::raft::{ClientWriteResult, FlushPoint};
 use openraft::{Raft, RaftMetrics};
 use openraft_rt::{AsyncRuntime, Select2, Select3, WatchReceiver, WatchSender};
 
-use super::health::{ConsensusError, Health, ProposeError, Standing};
+use super::health::{ConsensusError, Health, ProposeError, RaftStatus};
 use super::log::{Fault, LogStore};
 use super::machine::Machine;
-use super::marks::Marks;
-use super::network::{Members, Nobody, PeerNetwork};
+use super::marks::Watermarks;
+use super::network::{NoPeers, PeerNetwork, Transport};
 use super::serve::Incoming;
 use super::settings::{COMMAND_MAX_BYTES, LOW_SPACE_BYTES, Settings};
 use super::state_machine::{Shared, StateMachine};
@@ -37,7 +37,7 @@ use crate::storage::{Batch, Op, StorageError};
 /// How often the task that supervises openraft checks for a fatal storage error. The supervising
 /// task handles a storage error only after seeing it in two consecutive checks. The delay gives
 /// openraft time to report the error first.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 type RaftOf<R, D, M> = Raft<TypeConfig<R>, StateMachine<R, D, M>>;
 type Metrics<R> = RaftMetrics<TypeConfig<R>>;
@@ -48,23 +48,23 @@ type Metrics<R> = RaftMetrics<TypeConfig<R>>;
 /// work. Call [`Consensus::shutdown`] to wait for unfinished work.
 pub struct Consensus<R: AsyncRuntime, D: Disk, M: Machine> {
     pub(super) inner: Arc<Inner<R, D, M>>,
-    end: Arc<End<R>>,
+    end: Arc<ShutdownSignal<R>>,
 }
 
 /// Signals the task that supervises openraft to exit. The signal is sent on shutdown, or when the
 /// last `Consensus` handle is dropped. Several threads need access to the channel's sender, which
 /// might not be `Sync` on every runtime. The sender is therefore wrapped in a mutex.
-struct End<R: AsyncRuntime>(Mutex<WatchTx<R, bool>>);
+struct ShutdownSignal<R: AsyncRuntime>(Mutex<WatchTx<R, bool>>);
 
-impl<R: AsyncRuntime> End<R> {
-    fn tell(&self) {
+impl<R: AsyncRuntime> ShutdownSignal<R> {
+    fn send(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
     }
 }
 
-impl<R: AsyncRuntime> Drop for End<R> {
+impl<R: AsyncRuntime> Drop for ShutdownSignal<R> {
     fn drop(&mut self) {
-        self.tell();
+        self.send();
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) struct Inner<R: AsyncRuntime, D: Disk, M: Machine> {
     pub(super) disk: D,
     machine: M,
     pub(super) settings: Settings,
-    pub(super) members: Arc<dyn Members>,
+    pub(super) members: Arc<dyn Transport>,
     pub(super) shared: Arc<Shared<R>>,
     /// The snapshot that this node is receiving from the leader.
     incoming: Mutex<Option<Incoming>>,
@@ -95,14 +95,14 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Clone for Consensus<R, D, M> {
 ///
 /// Dropping the future does not withdraw the proposal.
 pub struct Pending<R: AsyncRuntime> {
-    answer: OnceRx<R, ClientWriteResult<TypeConfig<R>>>,
+    response: OnceRx<R, ClientWriteResult<TypeConfig<R>>>,
 }
 
 impl<R: AsyncRuntime> Future for Pending<R> {
     type Output = Result<Bytes, ProposeError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.answer).poll(context).map(|answer| match answer {
+        Pin::new(&mut self.response).poll(context).map(|response| match response {
             Ok(Ok(response)) => Ok(response.data.0),
             Ok(Err(error)) => Err(refusal::<R>(&error)),
             Err(_) => Err(ProposeError::Unknown),
@@ -129,25 +129,25 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     ///
     /// The function returns when the state machine is restored. To find out when a leader has been
     /// elected, watch [`Consensus::health`]. If the disk is full, the function returns immediately,
-    /// and the status is set to [`Standing::Full`]. A background task then starts openraft as soon
+    /// and the status is set to [`RaftStatus::Full`]. A background task then starts openraft as soon
     /// as disk space becomes available.
     ///
     /// Errors: if the disk cannot be read, or if the state machine rejects the snapshot.
     pub async fn start(disk: D, machine: M, settings: Settings) -> Result<Self, ConsensusError> {
-        Self::start_among(Arc::new(Nobody), disk, machine, settings).await
+        Self::start_among(Arc::new(NoPeers), disk, machine, settings).await
     }
 
     /// Starts Raft on a member of a multi-node cluster. In all other respects, this function
     /// behaves like [`Consensus::start`].
     pub(crate) async fn start_among(
-        members: Arc<dyn Members>,
+        members: Arc<dyn Transport>,
         disk: D,
         machine: M,
         settings: Settings,
     ) -> Result<Self, ConsensusError> {
         let shared = Arc::new(Shared::load(&disk)?);
         let idle = Health {
-            standing: Standing::Running,
+            status: RaftStatus::Running,
             id: settings.raft_id,
             leader: None,
             term: 0,
@@ -158,7 +158,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         };
         let (health, watch) = watched::<R, _>(idle);
         let (end, ending) = watched::<R, _>(false);
-        let (health, end) = (Mutex::new(health), Arc::new(End(Mutex::new(end))));
+        let (health, end) = (Mutex::new(health), Arc::new(ShutdownSignal(Mutex::new(end))));
         let raft = RwLock::new(None);
         let inner = Inner {
             disk,
@@ -176,7 +176,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         let run = match consensus.inner.launch().await {
             Ok(run) => Some(run),
             Err(ConsensusError::Storage(StorageError::Full)) => {
-                consensus.inner.stand(Standing::Full);
+                consensus.inner.set_status(RaftStatus::Full);
                 None
             }
             Err(error) => return Err(error),
@@ -193,7 +193,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Errors: see [`ProposeError`]. If this function returns an error, nothing was written to the
     /// log.
     pub async fn submit(&self, command: Bytes) -> Result<Pending<R>, ProposeError> {
-        if self.lacks_room() {
+        if self.lacks_disk_space() {
             return Err(ProposeError::Full);
         }
         self.submit_despite_full_disks(command).await
@@ -212,11 +212,11 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             return Err(ProposeError::TooLarge { bytes, limit });
         }
         let raft = self.inner.raft().ok_or_else(|| self.refusal())?;
-        let (respond, answer) = once::<R, _>();
+        let (respond, response) = once::<R, _>();
         raft.client_write_ff(Payload(command), Some(Responder::new(respond)))
             .await
             .map_err(|_| self.refusal())?;
-        Ok(Pending { answer })
+        Ok(Pending { response })
     }
 
     /// Submits a command to the replicated log like [`Consensus::submit`], and waits for the reply.
@@ -248,23 +248,23 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// the outcome.
     pub async fn shutdown(&self) {
         let raft = self.inner.take_raft();
-        self.end.tell();
+        self.end.send();
         if let Some(raft) = raft {
             raft.shutdown().await.ok();
         }
         // Committing an empty batch forces an fsync, which also flushes earlier batches that were
         // written without an fsync.
         self.inner.disk.commit(Batch::new()).await.ok();
-        self.inner.stand(Standing::Stopped { text: "shut down".to_string() });
+        self.inner.set_status(RaftStatus::Stopped { text: "shut down".to_string() });
     }
 
     /// Returns the error for a proposal that the log cannot accept now.
     fn refusal(&self) -> ProposeError {
-        match &self.inner.watch.borrow_watched().standing {
-            Standing::Stopped { text } => ProposeError::Stopped { text: text.clone() },
-            Standing::Full => ProposeError::Full,
+        match &self.inner.watch.borrow_watched().status {
+            RaftStatus::Stopped { text } => ProposeError::Stopped { text: text.clone() },
+            RaftStatus::Full => ProposeError::Full,
             // openraft has just failed, and the supervisor has not reported the reason yet.
-            Standing::Running => ProposeError::NoQuorum,
+            RaftStatus::Running => ProposeError::NoQuorum,
         }
     }
 }
@@ -277,7 +277,7 @@ struct Run<R: AsyncRuntime> {
     metrics: <R::Watch as openraft_rt::Watch>::Receiver<Metrics<R>>,
     /// Returns how much of the log is on the disk, according to openraft.
     flushed: Flushed<R>,
-    marks: Marks<R>,
+    marks: Watermarks<R>,
 }
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
@@ -303,13 +303,13 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         health.send_if_modified(change);
     }
 
-    fn stand(&self, standing: Standing) {
+    fn set_status(&self, status: RaftStatus) {
         self.publish(|health| {
-            let changed = health.standing != standing;
-            if standing != Standing::Running {
+            let changed = health.status != status;
+            if status != RaftStatus::Running {
                 health.leader = None;
             }
-            health.standing = standing;
+            health.status = status;
             changed
         });
     }
@@ -353,10 +353,11 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
             // A node that joins an existing cluster receives the member list from the leader. Only
             // the founding members of a new cluster initialise Raft with a member list. All
             // founding nodes use the same member list.
-            let founders = &self.settings.founders;
-            let founders: BTreeMap<u64, ()> = founders.iter().map(|id| (*id, ())).collect();
-            if founders.contains_key(&id) {
-                raft.initialize(founders).await.map_err(|e| refused(&e))?;
+            let initial_voters = &self.settings.initial_voters;
+            let initial_voters: BTreeMap<u64, ()> =
+                initial_voters.iter().map(|id| (*id, ())).collect();
+            if initial_voters.contains_key(&id) {
+                raft.initialize(initial_voters).await.map_err(|e| refused(&e))?;
             }
         } else if raft.voter_ids().eq([id]) && self.may_lead() {
             // This node is the only voter, so it need not wait for an election timeout.
@@ -365,8 +366,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         let (metrics, progress) = (raft.metrics(), raft.watch_log_progress());
         let flushed: Flushed<R> = Box::new(move || progress.get());
         *self.raft.write().unwrap_or_else(PoisonError::into_inner) = Some(raft);
-        self.stand(Standing::Running);
-        let marks = Marks::new();
+        self.set_status(RaftStatus::Running);
+        let marks = Watermarks::new();
         Ok(Run { fault: Arc::clone(&fault), metrics, flushed, marks })
     }
 
@@ -387,7 +388,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         let metrics = run.metrics.borrow_and_update();
         self.publish(|health| {
             let now = Health {
-                standing: health.standing.clone(),
+                status: health.status.clone(),
                 id: health.id,
                 leader: metrics.current_leader,
                 term: metrics.current_term,
@@ -420,7 +421,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
     /// space has been freed.
     ///
     /// * Errors: any failure other than a full disk.
-    async fn revive(&self) -> Result<Run<R>, ConsensusError> {
+    async fn restart(&self) -> Result<Run<R>, ConsensusError> {
         loop {
             R::sleep(self.settings.full_retry).await;
             if self.disk.free_bytes().is_some_and(|free| free < LOW_SPACE_BYTES) {
@@ -439,9 +440,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
 }
 
 /// The reason why an openraft instance has stopped.
-enum Ended {
+enum RaftExit {
     /// The log was shut down.
-    Told,
+    Shutdown,
     /// The disk is full.
     Full,
     /// openraft has failed permanently, with this error message.
@@ -457,29 +458,29 @@ async fn supervise<R: AsyncRuntime, D: Disk, M: Machine>(
 ) {
     loop {
         let ended = match run.take() {
-            Some(run) => watch_over(&*inner, run, &mut ending).await,
-            None => match R::select2(ending.changed(), inner.revive()).await {
-                Select2::First(_) => Ended::Told,
+            Some(run) => monitor(&*inner, run, &mut ending).await,
+            None => match R::select2(ending.changed(), inner.restart()).await {
+                Select2::First(_) => RaftExit::Shutdown,
                 Select2::Second(Ok(revived)) => {
                     tracing::info!("there is room again: writes are accepted");
                     run = Some(revived);
                     continue;
                 }
-                Select2::Second(Err(error)) => Ended::Failed(error.to_string()),
+                Select2::Second(Err(error)) => RaftExit::Failed(error.to_string()),
             },
         };
         if let Some(raft) = inner.take_raft() {
             raft.shutdown().await.ok();
         }
         match ended {
-            Ended::Told => return,
-            Ended::Full => {
+            RaftExit::Shutdown => return,
+            RaftExit::Full => {
                 tracing::warn!("disk full: writes are refused until there is room");
-                inner.stand(Standing::Full);
+                inner.set_status(RaftStatus::Full);
             }
-            Ended::Failed(text) => {
+            RaftExit::Failed(text) => {
                 tracing::error!(reason = %text, "consensus stopped");
-                inner.stand(Standing::Stopped { text });
+                inner.set_status(RaftStatus::Stopped { text });
                 return;
             }
         }
@@ -488,41 +489,43 @@ async fn supervise<R: AsyncRuntime, D: Disk, M: Machine>(
 
 /// Monitors an openraft instance until it stops. Meanwhile, this function keeps `Health` up to date
 /// and limits the size of the Raft log.
-async fn watch_over<R: AsyncRuntime, D: Disk, M: Machine>(
+async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
     inner: &Inner<R, D, M>,
     mut run: Run<R>,
     ending: &mut WatchRx<R, bool>,
-) -> Ended {
-    let mut look = Box::pin(R::sleep(LOOK_EVERY));
-    let (mut is_doubtful, mut elects) = (false, false);
+) -> RaftExit {
+    let mut look = Box::pin(R::sleep(CHECK_INTERVAL));
+    let (mut is_maybe_stale, mut elects) = (false, false);
     loop {
         inner.allow_election(&mut elects);
         let failed = inner.observe(&mut run);
         if *ending.borrow_watched() {
-            return Ended::Told;
+            return RaftExit::Shutdown;
         }
         if let Some(text) = failed {
             return match run.fault.get() {
-                Some(StorageError::Full) => Ended::Full,
-                Some(fault) => Ended::Failed(fault.to_string()),
-                None => Ended::Failed(text),
+                Some(StorageError::Full) => RaftExit::Full,
+                Some(fault) => RaftExit::Failed(fault.to_string()),
+                None => RaftExit::Failed(text),
             };
         }
         inner.bound_the_log().await;
         match R::select3(ending.changed(), run.metrics.changed(), look.as_mut()).await {
-            Select3::First(_) => return Ended::Told,
+            Select3::First(_) => return RaftExit::Shutdown,
             Select3::Second(Ok(())) => {}
-            Select3::Second(Err(_)) => return Ended::Failed("ended without a reason".to_string()),
+            Select3::Second(Err(_)) => {
+                return RaftExit::Failed("ended without a reason".to_string());
+            }
             Select3::Third(()) => {
                 // openraft notices a failed log write immediately, but can miss other disk
                 // failures. For example, openraft might not notice that writing a snapshot chunk
                 // has failed.
                 let failure = inner.disk.database().stopped();
-                if let (true, Some(failure)) = (is_doubtful, failure) {
-                    return Ended::Failed(failure.to_string());
+                if let (true, Some(failure)) = (is_maybe_stale, failure) {
+                    return RaftExit::Failed(failure.to_string());
                 }
-                is_doubtful = failure.is_some();
-                look = Box::pin(R::sleep(LOOK_EVERY));
+                is_maybe_stale = failure.is_some();
+                look = Box::pin(R::sleep(CHECK_INTERVAL));
             }
         }
     }

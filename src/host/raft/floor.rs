@@ -11,13 +11,14 @@ use openraft_rt::AsyncRuntime;
 use super::consensus::Inner;
 use super::machine::Machine;
 use crate::disk::Disk;
-use crate::reach::reach_of;
+use crate::reach::log_state_of;
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
     /// Returns whether this node's Raft log is complete enough for the node to become leader.
     pub(super) fn may_lead(&self) -> bool {
         let floor = self.settings.floor;
-        floor.is_none() || reach_of(self.disk.database()).is_ok_and(|reach| reach.last >= floor)
+        floor.is_none()
+            || log_state_of(self.disk.database()).is_ok_and(|log_state| log_state.last >= floor)
     }
 
     /// Enables elections in openraft as soon as this node is allowed to become leader.

@@ -57,7 +57,7 @@ pub enum ProposeError {
 
 /// Whether Raft is running on this node, is paused because the disk is full, or has stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standing {
+pub enum RaftStatus {
     /// Raft is running on this node. Proposals can be committed only while [`Health::leader`] names
     /// a leader.
     Running,
@@ -76,7 +76,7 @@ pub enum Standing {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Health {
     /// Whether Raft is running on this node, is paused because the disk is full, or has stopped.
-    pub standing: Standing,
+    pub status: RaftStatus,
     /// Raft id of this node.
     pub id: u64,
     /// Raft id of the current leader, if this node knows one.

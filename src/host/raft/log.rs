@@ -21,7 +21,7 @@ use crate::disk::Disk;
 use crate::message::raft::codec::{
     decode_entry, decode_log_id, decode_vote, encode_entry, encode_log_id, encode_vote,
 };
-use crate::message::raft::types::{LogId, RaftEntry, TypeConfig, VoteGiven};
+use crate::message::raft::types::{LogId, RaftEntry, RaftVote, TypeConfig};
 use crate::runtime::{Rx, Tx, queue};
 use crate::storage::{Batch, Meta, Op, StorageError};
 
@@ -79,7 +79,7 @@ struct Shared<D> {
 }
 
 struct State {
-    vote: Option<VoteGiven>,
+    vote: Option<RaftVote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     last: Option<LogId>,
@@ -259,7 +259,7 @@ impl<R: AsyncRuntime, D: Disk> RaftLogStorage<TypeConfig<R>> for LogStore<R, D> 
         self.reader.clone()
     }
 
-    async fn save_vote(&mut self, vote: &VoteGiven) -> Result<(), io::Error> {
+    async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
         let shared = &*self.reader.shared;
         shared.check()?;
         let commit = {
@@ -408,7 +408,7 @@ impl<R: AsyncRuntime, D: Disk> RaftLogReader<TypeConfig<R>> for LogReader<D> {
         self.read(start..end, READ_BYTES)
     }
 
-    async fn read_vote(&mut self) -> Result<Option<VoteGiven>, io::Error> {
+    async fn read_vote(&mut self) -> Result<Option<RaftVote>, io::Error> {
         Ok(self.shared.state().vote)
     }
 }

@@ -92,19 +92,19 @@ pub enum Call<R: AsyncRuntime> {
         /// The log entries to apply.
         entries: Vec<Entry>,
         /// Channel for the result.
-        answer: OnceTx<R, Result<Outcome, MachineError>>,
+        response: OnceTx<R, Result<Outcome, MachineError>>,
     },
     /// A request for an immutable view of the replicated state: see [`Machine::snapshot`].
     Snapshot {
         /// Channel for the result.
-        answer: OnceTx<R, Result<Box<dyn Chunks>, MachineError>>,
+        response: OnceTx<R, Result<Box<dyn Chunks>, MachineError>>,
     },
     /// A request to restore the replicated state from a snapshot: see [`Machine::restore`].
     Restore {
         /// The chunks of the snapshot, in order.
         chunks: StoredChunks,
         /// Channel for the result.
-        answer: OnceTx<R, Result<(), MachineError>>,
+        response: OnceTx<R, Result<(), MachineError>>,
     },
 }
 
@@ -120,7 +120,7 @@ impl<R: AsyncRuntime> core::fmt::Debug for Call<R> {
 
 /// Sends a response on a one-shot channel. If the receiver has stopped waiting, the response is
 /// silently discarded.
-pub fn answer<R: AsyncRuntime, T: Send>(to: OnceTx<R, T>, value: T) {
+pub fn response<R: AsyncRuntime, T: Send>(to: OnceTx<R, T>, value: T) {
     to.send(value).ok();
 }
 
@@ -154,8 +154,8 @@ impl<R: AsyncRuntime> Link<R> {
         request: impl FnOnce(OnceTx<R, Result<T, MachineError>>) -> Call<R> + Send,
     ) -> Result<T, MachineError> {
         let ended = || MachineError { text: "its loop has ended".to_string() };
-        let (answer, outcome) = once::<R, _>();
-        self.calls.send(request(answer)).await.map_err(|_| ended())?;
+        let (response, outcome) = once::<R, _>();
+        self.calls.send(request(response)).await.map_err(|_| ended())?;
         outcome.await.map_err(|_| ended())?
     }
 }
@@ -164,14 +164,14 @@ impl<R: AsyncRuntime> Machine for Link<R> {
     type Snapshot = Box<dyn Chunks>;
 
     async fn apply(&self, entries: Vec<Entry>) -> Result<Outcome, MachineError> {
-        self.call(|answer| Call::Apply { entries, answer }).await
+        self.call(|response| Call::Apply { entries, response }).await
     }
 
     async fn snapshot(&self) -> Result<Box<dyn Chunks>, MachineError> {
-        self.call(|answer| Call::Snapshot { answer }).await
+        self.call(|response| Call::Snapshot { response }).await
     }
 
     async fn restore(&self, chunks: StoredChunks) -> Result<(), MachineError> {
-        self.call(|answer| Call::Restore { chunks, answer }).await
+        self.call(|response| Call::Restore { chunks, response }).await
     }
 }

@@ -9,14 +9,14 @@ use crate::message::raft::types::{LogId, TypeConfig};
 
 /// Tracks four openraft metrics that must never decrease. The four metrics are the term, the last
 /// entry flushed to disk, the last entry applied, and the last entry included in a snapshot.
-pub(super) struct Marks<R: AsyncRuntime> {
+pub(super) struct Watermarks<R: AsyncRuntime> {
     flushed: Watermark<FlushPoint<TypeConfig<R>>>,
     applied: Watermark<LogId>,
     snapshot: Watermark<LogId>,
     term: Watermark<u64>,
 }
 
-impl<R: AsyncRuntime> Marks<R> {
+impl<R: AsyncRuntime> Watermarks<R> {
     pub(super) const fn new() -> Self {
         Self {
             flushed: Watermark::new("what the log has on the disk"),

@@ -25,14 +25,14 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use super::snapshot::StoredSnapshot;
 use super::transfer::Pins;
 use crate::disk::Disk;
-use crate::message::peer::{Answer, Ask, Denial, Vitals};
-use crate::message::raft::types::{TypeConfig, VoteGiven};
+use crate::message::peer::{NodeStatus, Rejection, Request, Response};
+use crate::message::raft::types::{RaftVote, TypeConfig};
 use crate::message::raft::{
-    AppendAnswer, AppendForm, Ballot, SnapshotOpening, TransferForm, VoteForm,
+    SnapshotHeader, WireAppend, WireAppendResponse, WireTransfer, WireVote, WireVoteRequest,
 };
-use crate::message::recall::{Reach, place};
+use crate::message::recall::{LogState, log_position};
 use crate::peer::Peers;
-use crate::peer::link::AskError;
+use crate::peer::link::RequestError;
 use crate::runtime::{AsyncRuntime, Select2};
 use crate::world::World;
 
@@ -42,24 +42,25 @@ const APPEND_MAX: Duration = Duration::from_secs(3);
 /// Timeout for a vote request to another member.
 const VOTE_MAX: Duration = Duration::from_secs(2);
 /// How long the sender of a snapshot waits for the receiver to store one chunk.
-const PIECE_MAX: Duration = Duration::from_secs(10);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many times a snapshot chunk is resent if the member does not respond. The sender waits for
-/// `PIECE_PAUSE` before each resend.
-const PIECE_TRIES: u32 = 10;
-const PIECE_PAUSE: Duration = Duration::from_millis(300);
+/// `CHUNK_PAUSE` before each resend.
+const CHUNK_TRIES: u32 = 10;
+const CHUNK_PAUSE: Duration = Duration::from_millis(300);
 /// Timeout for a follower to install a snapshot after it has received all chunks.
 const INSTALL_MAX: Duration = Duration::from_secs(120);
 
 /// A future that resolves to the response to a request.
-pub(crate) type Asking<'a> = Pin<Box<dyn Future<Output = Result<Answer, AskError>> + Send + 'a>>;
+pub(crate) type ResponseFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<Response, RequestError>> + Send + 'a>>;
 
 /// Sends requests to the members of a cluster.
-pub(crate) trait Members: Send + Sync + 'static {
-    /// Sends a request to a member and waits for the response, with `patience` as the timeout.
-    fn ask(&self, target: u64, ask: Ask, patience: Duration) -> Asking<'_>;
+pub(crate) trait Transport: Send + Sync + 'static {
+    /// Sends a request to a member and waits for the response, with `timeout` as the timeout.
+    fn request(&self, target: u64, request: Request, timeout: Duration) -> ResponseFuture<'_>;
 
     /// Returns the other members that have responded recently, each with its last reported state.
-    fn alive(&self) -> BTreeMap<u64, Vitals> {
+    fn alive(&self) -> BTreeMap<u64, NodeStatus> {
         BTreeMap::new()
     }
 
@@ -70,60 +71,60 @@ pub(crate) trait Members: Send + Sync + 'static {
     }
 
     /// Records that a member has granted a vote or acknowledged log entries.
-    fn confirmed(&self, target: u64, reach: Reach) {
-        let _ = (target, reach);
+    fn confirmed(&self, target: u64, log_state: LogState) {
+        let _ = (target, log_state);
     }
 }
 
-impl<W: World> Members for Peers<W> {
-    fn ask(&self, target: u64, ask: Ask, patience: Duration) -> Asking<'_> {
+impl<W: World> Transport for Peers<W> {
+    fn request(&self, target: u64, request: Request, timeout: Duration) -> ResponseFuture<'_> {
         Box::pin(async move {
-            let missing = || AskError::Unreachable("not a known member".into());
-            self.link(target).ok_or_else(missing)?.ask(&ask, patience).await
+            let missing = || RequestError::Unreachable("not a known member".into());
+            self.link(target).ok_or_else(missing)?.request(&request, timeout).await
         })
     }
 
-    fn alive(&self) -> BTreeMap<u64, Vitals> {
-        let lines = self.lines().into_iter().filter(|(_, line)| line.lively.is_some());
-        lines.map(|(id, line)| (id, line.vitals)).collect()
+    fn alive(&self) -> BTreeMap<u64, NodeStatus> {
+        let states = self.statuses().into_iter().filter(|(_, state)| state.responsive.is_some());
+        states.map(|(id, state)| (id, state.status)).collect()
     }
 
     fn clocks(&self) -> BTreeMap<u64, Option<i64>> {
         Self::clocks(self)
     }
 
-    fn confirmed(&self, target: u64, reach: Reach) {
-        self.note_confirmed(target, reach);
+    fn confirmed(&self, target: u64, log_state: LogState) {
+        self.note_confirmed(target, log_state);
     }
 }
 
-/// The `Members` implementation for a single-node cluster. Every request fails, because there are
+/// The `Transport` implementation for a single-node cluster. Every request fails, because there are
 /// no other members.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Nobody;
+pub(crate) struct NoPeers;
 
-impl Members for Nobody {
-    fn ask(&self, _: u64, _: Ask, _: Duration) -> Asking<'_> {
-        Box::pin(std::future::ready(Err(AskError::Unreachable("not a known member".into()))))
+impl Transport for NoPeers {
+    fn request(&self, _: u64, _: Request, _: Duration) -> ResponseFuture<'_> {
+        Box::pin(std::future::ready(Err(RequestError::Unreachable("not a known member".into()))))
     }
 }
 
 /// Creates a client for each member that openraft needs to reach.
 pub(crate) struct PeerNetwork<R, D> {
-    members: Arc<dyn Members>,
+    members: Arc<dyn Transport>,
     pins: Pins,
     types: PhantomData<fn() -> (R, D)>,
 }
 
 impl<R, D> PeerNetwork<R, D> {
-    pub(crate) fn new(members: Arc<dyn Members>, pins: Pins) -> Self {
+    pub(crate) fn new(members: Arc<dyn Transport>, pins: Pins) -> Self {
         Self { members, pins, types: PhantomData }
     }
 }
 
 /// Sends openraft's requests to one member.
 pub(crate) struct PeerClient<R, D> {
-    members: Arc<dyn Members>,
+    members: Arc<dyn Transport>,
     pins: Pins,
     target: u64,
     types: PhantomData<fn() -> (R, D)>,
@@ -139,51 +140,54 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkFactory<TypeConfig<R>> for PeerNetwork
 }
 
 impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
-    async fn ask(&self, ask: Ask, patience: Duration) -> Result<Answer, AskError> {
-        self.members.ask(self.target, ask, patience).await
+    async fn request(&self, request: Request, timeout: Duration) -> Result<Response, RequestError> {
+        self.members.request(self.target, request, timeout).await
     }
 
     fn failure(
         &self,
-        error: &AskError,
+        error: &RequestError,
         action: RPCTypes,
-        patience: Duration,
+        timeout: Duration,
     ) -> RPCError<TypeConfig<R>> {
         match error {
-            AskError::Unreachable(why) => RPCError::Unreachable(Unreachable::from_string(why)),
-            AskError::Unknown => {
-                RPCError::Timeout(Timeout { action, id: 0, target: self.target, timeout: patience })
+            RequestError::Unreachable(why) => RPCError::Unreachable(Unreachable::from_string(why)),
+            RequestError::Unknown => {
+                RPCError::Timeout(Timeout { action, id: 0, target: self.target, timeout })
             }
         }
     }
 }
 
 /// Converts a rejection, or a response of an unexpected type, into an RPC error for openraft.
-fn strange<R: AsyncRuntime>(answer: &Answer) -> RPCError<TypeConfig<R>> {
-    let text = format!("the peer answers {answer:?}");
-    match answer {
+fn unexpected<R: AsyncRuntime>(response: &Response) -> RPCError<TypeConfig<R>> {
+    let text = format!("the peer answers {response:?}");
+    match response {
         // Report the member as unreachable, so that openraft backs off before it retries.
-        Answer::No(Denial::DiskFull | Denial::NotReady) => {
+        Response::No(Rejection::DiskFull | Rejection::NotReady) => {
             RPCError::Unreachable(Unreachable::from_string(text))
         }
-        Answer::No(
-            Denial::NotLeader(_) | Denial::NoQuorum | Denial::Because(_) | Denial::Refused(_),
+        Response::No(
+            Rejection::NotLeader(_)
+            | Rejection::NoQuorum
+            | Rejection::Because(_)
+            | Rejection::Refused(_),
         )
-        | Answer::Yes
-        | Answer::Append(_)
-        | Answer::Vote(_)
-        | Answer::Transfer(_)
-        | Answer::Standing(_)
-        | Answer::Index(_)
-        | Answer::Admitted(_)
-        | Answer::Rows(_)
-        | Answer::Lags(_)
-        | Answer::Alive(_)
-        | Answer::Recalled(_)
-        | Answer::Cookie(_)
-        | Answer::Fingerprints(_)
-        | Answer::Merged(_)
-        | Answer::RowsLacking { .. } => RPCError::Network(NetworkError::from_string(text)),
+        | Response::Yes
+        | Response::Append(_)
+        | Response::Vote(_)
+        | Response::Transfer(_)
+        | Response::Installed(_)
+        | Response::Index(_)
+        | Response::Admitted(_)
+        | Response::Events(_)
+        | Response::Lags(_)
+        | Response::Pong(_)
+        | Response::LogSummary(_)
+        | Response::Cookie(_)
+        | Response::Fingerprints(_)
+        | Response::Merged(_)
+        | Response::EventsMissing { .. } => RPCError::Network(NetworkError::from_string(text)),
     }
 }
 
@@ -196,18 +200,18 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
         let heartbeat = request.entries.is_empty();
-        let patience = if heartbeat { option.hard_ttl() } else { APPEND_MAX };
-        let last = request.entries.last().map(|entry| place(&entry.log_id));
-        match self.ask(Ask::Append(AppendForm::of(&request)), patience).await {
-            Ok(Answer::Append(answer)) => {
-                if last.is_some() && answer == AppendAnswer::Success {
+        let timeout = if heartbeat { option.hard_ttl() } else { APPEND_MAX };
+        let last = request.entries.last().map(|entry| log_position(&entry.log_id));
+        match self.request(Request::Append(WireAppend::of(&request)), timeout).await {
+            Ok(Response::Append(response)) => {
+                if last.is_some() && response == WireAppendResponse::Success {
                     let term = request.vote.leader_id.term;
-                    self.members.confirmed(self.target, Reach { term, last });
+                    self.members.confirmed(self.target, LogState { term, last });
                 }
-                Ok(answer.build())
+                Ok(response.build())
             }
-            Ok(other) => Err(strange::<R>(&other)),
-            Err(error) => Err(self.failure(&error, RPCTypes::AppendEntries, patience)),
+            Ok(other) => Err(unexpected::<R>(&other)),
+            Err(error) => Err(self.failure(&error, RPCTypes::AppendEntries, timeout)),
         }
     }
 
@@ -216,16 +220,16 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
         request: VoteRequest<TypeConfig<R>>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
-        match self.ask(Ask::Vote(VoteForm::of(&request)), VOTE_MAX).await {
-            Ok(Answer::Vote(answer)) => {
-                let answer = answer.build::<R>();
-                if answer.vote_granted {
+        match self.request(Request::Vote(WireVoteRequest::of(&request)), VOTE_MAX).await {
+            Ok(Response::Vote(response)) => {
+                let response = response.build::<R>();
+                if response.vote_granted {
                     let term = request.vote.leader_id.term;
-                    self.members.confirmed(self.target, Reach { term, last: None });
+                    self.members.confirmed(self.target, LogState { term, last: None });
                 }
-                Ok(answer)
+                Ok(response)
             }
-            Ok(other) => Err(strange::<R>(&other)),
+            Ok(other) => Err(unexpected::<R>(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::Vote, VOTE_MAX)),
         }
     }
@@ -237,16 +241,16 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
         request: VoteRequest<TypeConfig<R>>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
-        match self.ask(Ask::PreVote(VoteForm::of(&request)), VOTE_MAX).await {
-            Ok(Answer::Vote(answer)) => Ok(answer.build()),
-            Ok(other) => Err(strange::<R>(&other)),
+        match self.request(Request::PreVote(WireVoteRequest::of(&request)), VOTE_MAX).await {
+            Ok(Response::Vote(response)) => Ok(response.build()),
+            Ok(other) => Err(unexpected::<R>(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::Vote, VOTE_MAX)),
         }
     }
 
     async fn full_snapshot(
         &mut self,
-        vote: VoteGiven,
+        vote: RaftVote,
         snapshot: SnapshotOf<TypeConfig<R>, StoredSnapshot<D>>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
@@ -263,9 +267,9 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
         request: TransferLeaderRequest<TypeConfig<R>>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
-        match self.ask(Ask::Transfer(TransferForm::of(&request)), VOTE_MAX).await {
-            Ok(Answer::Yes) => Ok(Ok(())),
-            Ok(other) => Err(strange::<R>(&other)),
+        match self.request(Request::Transfer(WireTransfer::of(&request)), VOTE_MAX).await {
+            Ok(Response::Yes) => Ok(Ok(())),
+            Ok(other) => Err(unexpected::<R>(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::TransferLeader, VOTE_MAX)),
         }
     }
@@ -277,55 +281,61 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
     /// resent, so that the transfer does not have to start over.
     async fn send_snapshot(
         &self,
-        vote: VoteGiven,
+        vote: RaftVote,
         snapshot: SnapshotOf<TypeConfig<R>, StoredSnapshot<D>>,
     ) -> Result<SnapshotResponse<TypeConfig<R>>, StreamingError<TypeConfig<R>>> {
-        let (term, last) = (vote.leader_id.term, snapshot.meta.last_log_id.as_ref().map(place));
+        let (term, last) =
+            (vote.leader_id.term, snapshot.meta.last_log_id.as_ref().map(log_position));
         let stored = snapshot.snapshot;
-        let opening = SnapshotOpening::of(Ballot::of(&vote), &snapshot.meta, stored.chunks);
-        let begun = self.step(Ask::SnapshotBegin(opening), PIECE_MAX).await?;
+        let opening = SnapshotHeader::of(WireVote::of(&vote), &snapshot.meta, stored.chunks);
+        let begun = self.step(Request::SnapshotBegin(opening), CHUNK_TIMEOUT).await?;
         // The member has rejected the snapshot, because it knows of a newer leader.
-        if let Answer::Standing(ballot) = &begun {
+        if let Response::Installed(ballot) = &begun {
             return Ok(SnapshotResponse::new(ballot.build()));
         }
-        let Answer::Transfer(transfer) = begun else { return Err(strange::<R>(&begun).into()) };
+        let Response::Transfer(transfer) = begun else {
+            return Err(unexpected::<R>(&begun).into());
+        };
         let mut progress = self.pins.send::<R>(self.target, stored.chunks);
-        for (piece, bytes) in (0..).zip(stored.read()) {
+        for (chunk, bytes) in (0..).zip(stored.read()) {
             let bytes = bytes.map_err(|error| {
                 let why = format!("the snapshot cannot be read here: {error}");
                 StreamingError::Unreachable(Unreachable::from_string(why))
             })?;
-            let ask = Ask::SnapshotPiece { transfer, piece, bytes: bytes.into() };
-            let taken = self.send_piece(ask).await?;
-            if taken != Answer::Yes {
-                return Err(strange::<R>(&taken).into());
+            let request = Request::SnapshotChunk { transfer, chunk, bytes: bytes.into() };
+            let taken = self.send_chunk(request).await?;
+            if taken != Response::Yes {
+                return Err(unexpected::<R>(&taken).into());
             }
-            progress.arrived(piece + 1);
+            progress.arrived(chunk + 1);
         }
-        let ended = self.step(Ask::SnapshotEnd { transfer }, INSTALL_MAX).await?;
-        let Answer::Standing(ballot) = ended else { return Err(strange::<R>(&ended).into()) };
-        if ballot == Ballot::of(&vote) {
-            self.members.confirmed(self.target, Reach { term, last });
+        let ended = self.step(Request::SnapshotEnd { transfer }, INSTALL_MAX).await?;
+        let Response::Installed(ballot) = ended else { return Err(unexpected::<R>(&ended).into()) };
+        if ballot == WireVote::of(&vote) {
+            self.members.confirmed(self.target, LogState { term, last });
         }
         Ok(SnapshotResponse::new(ballot.build()))
     }
 
-    async fn send_piece(&self, ask: Ask) -> Result<Answer, StreamingError<TypeConfig<R>>> {
-        for _ in 0..PIECE_TRIES {
-            if let Ok(answer) = self.ask(ask.clone(), PIECE_MAX).await {
-                return Ok(answer);
+    async fn send_chunk(
+        &self,
+        request: Request,
+    ) -> Result<Response, StreamingError<TypeConfig<R>>> {
+        for _ in 0..CHUNK_TRIES {
+            if let Ok(response) = self.request(request.clone(), CHUNK_TIMEOUT).await {
+                return Ok(response);
             }
-            R::sleep(PIECE_PAUSE).await;
+            R::sleep(CHUNK_PAUSE).await;
         }
-        self.step(ask, PIECE_MAX).await
+        self.step(request, CHUNK_TIMEOUT).await
     }
 
     async fn step(
         &self,
-        ask: Ask,
-        patience: Duration,
-    ) -> Result<Answer, StreamingError<TypeConfig<R>>> {
-        let answer = self.ask(ask, patience).await;
-        answer.map_err(|error| self.failure(&error, RPCTypes::InstallSnapshot, patience).into())
+        request: Request,
+        timeout: Duration,
+    ) -> Result<Response, StreamingError<TypeConfig<R>>> {
+        let response = self.request(request, timeout).await;
+        response.map_err(|error| self.failure(&error, RPCTypes::InstallSnapshot, timeout).into())
     }
 }

@@ -18,8 +18,8 @@ use super::machine::Machine;
 use super::snapshot::StoredSnapshot;
 use super::transfer::{Pin, Transfer};
 use crate::disk::Disk;
-use crate::message::peer::{Answer, Ask, Denial};
-use crate::message::raft::{AppendAnswer, Ballot, SnapshotOpening, VoteAnswer};
+use crate::message::peer::{Rejection, Request, Response};
+use crate::message::raft::{SnapshotHeader, WireAppendResponse, WireVote, WireVoteResponse};
 use crate::storage::{Batch, Op, StorageError};
 
 /// Maximum time that a read waits for this node to apply all committed log entries.
@@ -29,11 +29,11 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 const SHORTER_LOG: &str = "the candidate's log lacks entries that this node may have \
                            confirmed before its data folder was copied";
 /// Maximum size of one snapshot chunk, in bytes.
-const PIECE_BYTES_MAX: usize = 4 << 20;
+const CHUNK_BYTES_MAX: usize = 4 << 20;
 
 /// A snapshot that this node is receiving from the leader.
 pub(super) struct Incoming {
-    opening: SnapshotOpening,
+    opening: SnapshotHeader,
     generation: u64,
     pin: Arc<Pin>,
     next: u32,
@@ -42,7 +42,7 @@ pub(super) struct Incoming {
 
 /// The membership of the Raft group: the voters, the learners, and each member's replication lag.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Composition {
+pub(crate) struct MembershipView {
     /// Raft ids of the voters. While the voters are being changed, this set contains both the old
     /// and the new voters.
     pub(crate) voters: BTreeSet<u64>,
@@ -62,102 +62,104 @@ pub(crate) struct Composition {
 impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Handles a Raft request from another member. Returns `None` if the request is not a Raft
     /// request.
-    pub(crate) async fn answer(&self, ask: Ask) -> Option<Answer> {
-        let not_ready = Answer::No(Denial::NotReady);
+    pub(crate) async fn handle_request(&self, request: Request) -> Option<Response> {
+        let not_ready = Response::No(Rejection::NotReady);
         let Some(raft) = self.inner.raft() else { return Some(not_ready) };
         let failed =
-            |error: &dyn core::fmt::Display| Answer::No(Denial::Because(error.to_string()));
-        Some(match ask {
-            Ask::Vote(form) | Ask::PreVote(form) if !form.reaches(self.inner.settings.floor) => {
-                Answer::No(Denial::Because(SHORTER_LOG.to_owned()))
+            |error: &dyn core::fmt::Display| Response::No(Rejection::Because(error.to_string()));
+        Some(match request {
+            Request::Vote(form) | Request::PreVote(form)
+                if !form.reaches(self.inner.settings.floor) =>
+            {
+                Response::No(Rejection::Because(SHORTER_LOG.to_owned()))
             }
-            Ask::Append(form) => match form.build::<R>() {
+            Request::Append(form) => match form.build::<R>() {
                 Ok(request) => match raft.append_entries(request).await {
-                    Ok(answer) => Answer::Append(AppendAnswer::of(&answer)),
+                    Ok(response) => Response::Append(WireAppendResponse::of(&response)),
                     Err(error) => failed(&error),
                 },
                 Err(error) => failed(&error),
             },
-            Ask::Vote(form) => match raft.vote(form.build()).await {
-                Ok(answer) => Answer::Vote(VoteAnswer::of(&answer)),
+            Request::Vote(form) => match raft.vote(form.build()).await {
+                Ok(response) => Response::Vote(WireVoteResponse::of(&response)),
                 Err(error) => failed(&error),
             },
-            Ask::PreVote(form) => match raft.pre_vote(form.build()).await {
-                Ok(answer) => Answer::Vote(VoteAnswer::of(&answer)),
+            Request::PreVote(form) => match raft.pre_vote(form.build()).await {
+                Ok(response) => Response::Vote(WireVoteResponse::of(&response)),
                 Err(error) => failed(&error),
             },
-            Ask::Transfer(form) => match raft.handle_transfer_leader(form.build()).await {
-                Ok(_) => Answer::Yes,
+            Request::Transfer(form) => match raft.handle_transfer_leader(form.build()).await {
+                Ok(_) => Response::Yes,
                 Err(error) => failed(&error),
             },
-            Ask::SnapshotBegin(opening) => self.begin_snapshot(opening),
-            Ask::SnapshotPiece { transfer, piece, bytes } => {
-                self.take_piece(transfer, piece, bytes.into()).await
+            Request::SnapshotBegin(opening) => self.begin_snapshot(opening),
+            Request::SnapshotChunk { transfer, chunk, bytes } => {
+                self.take_chunk(transfer, chunk, bytes.into()).await
             }
-            Ask::SnapshotEnd { transfer } => self.install(transfer).await,
-            Ask::ReadIndex => match self.read_index().await {
-                Ok(index) => Answer::Index(index),
-                Err(denial) => Answer::No(denial),
+            Request::SnapshotEnd { transfer } => self.install(transfer).await,
+            Request::ReadIndex => match self.read_index().await {
+                Ok(index) => Response::Index(index),
+                Err(denial) => Response::No(denial),
             },
-            Ask::Alive
-            | Ask::Forward(_)
-            | Ask::Admit { .. }
-            | Ask::Rows { .. }
-            | Ask::Invite { .. }
-            | Ask::MayJoin
-            | Ask::Merge { .. }
-            | Ask::Lags
-            | Ask::Cookie(_)
-            | Ask::Recall => return None,
+            Request::Ping
+            | Request::Forward(_)
+            | Request::Admit { .. }
+            | Request::Events { .. }
+            | Request::Invite { .. }
+            | Request::MayJoin
+            | Request::Merge { .. }
+            | Request::Lags
+            | Request::Cookie(_)
+            | Request::LogSummary => return None,
         })
     }
 
     /// Starts receiving a snapshot. A node receives only one snapshot at a time, and prefers the
     /// snapshot from the newest leader. If this node has stored a newer Raft vote than the
     /// sender's, it rejects the snapshot and responds with the newer vote.
-    fn begin_snapshot(&self, opening: SnapshotOpening) -> Answer {
-        let Some(raft) = self.inner.raft() else { return Answer::No(Denial::NotReady) };
+    fn begin_snapshot(&self, opening: SnapshotHeader) -> Response {
+        let Some(raft) = self.inner.raft() else { return Response::No(Rejection::NotReady) };
         let known = raft.metrics().borrow_watched().vote;
         let offered = opening.ballot.build();
         if !matches!(offered.partial_cmp(&known), Some(Order::Equal | Order::Greater)) {
-            return Answer::Standing(Ballot::of(&known));
+            return Response::Installed(WireVote::of(&known));
         }
-        if !self.has_room() {
-            return Answer::No(Denial::DiskFull);
+        if !self.has_space() {
+            return Response::No(Rejection::DiskFull);
         }
         let mut slot = self.inner.incoming();
         if let Some(newer) = slot.as_ref().map(|one| one.opening.ballot.build())
             && newer > offered
         {
-            return Answer::Standing(Ballot::of(&newer));
+            return Response::Installed(WireVote::of(&newer));
         }
         let (generation, pin) = self.inner.shared.begin();
-        let pieces = opening.pieces;
-        tracing::info!(pieces, "a snapshot is coming from the leader");
+        let chunks = opening.chunks;
+        tracing::info!(chunks, "a snapshot is coming from the leader");
         // The chunks of an abandoned snapshot are removed when a later snapshot becomes the current
         // snapshot.
         *slot = Some(Incoming { opening, generation, pin: Arc::new(pin), next: 0, bytes: 0 });
         drop(slot);
-        self.inner.show_incoming(Some(Transfer { done: 0, pieces }));
-        Answer::Transfer(generation)
+        self.inner.show_incoming(Some(Transfer { done: 0, chunks }));
+        Response::Transfer(generation)
     }
 
     /// Stores the next chunk of an incoming snapshot. The sender resends a chunk if it gets no
     /// response, so the same chunk can arrive twice.
-    async fn take_piece(&self, transfer: u64, piece: u32, bytes: Bytes) -> Answer {
+    async fn take_chunk(&self, transfer: u64, chunk: u32, bytes: Bytes) -> Response {
         let size = bytes.len() as u64;
-        let (commit, pieces) = {
+        let (commit, chunks) = {
             let slot = self.inner.incoming();
             let Some(incoming) = slot.as_ref().filter(|one| one.generation == transfer) else {
-                return Answer::No(Denial::Because("another snapshot is on its way".into()));
+                return Response::No(Rejection::Because("another snapshot is on its way".into()));
             };
-            let again = piece.checked_add(1) == Some(incoming.next);
-            let follows = piece == incoming.next && piece < incoming.opening.pieces;
-            if !(follows || again) || bytes.len() > PIECE_BYTES_MAX {
-                return Answer::No(Denial::Because("not the next piece".into()));
+            let again = chunk.checked_add(1) == Some(incoming.next);
+            let follows = chunk == incoming.next && chunk < incoming.opening.chunks;
+            if !(follows || again) || bytes.len() > CHUNK_BYTES_MAX {
+                return Response::No(Rejection::Because("not the next piece".into()));
             }
-            let put = Op::PutSnapshotChunk { generation: transfer, chunk: piece, bytes };
-            (self.inner.disk.commit(Batch::new().with(put)), incoming.opening.pieces)
+            let put = Op::PutSnapshotChunk { generation: transfer, chunk, bytes };
+            (self.inner.disk.commit(Batch::new().with(put)), incoming.opening.chunks)
         };
         match commit.await {
             Ok(()) => {
@@ -165,66 +167,66 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
                 // Count a snapshot chunk as received only after it is durable, and do not count a
                 // resent chunk twice.
                 if let Some(incoming) = slot.as_mut().filter(|one| one.generation == transfer)
-                    && incoming.next == piece
+                    && incoming.next == chunk
                 {
                     incoming.next += 1;
                     incoming.bytes += size;
                     drop(slot);
-                    self.inner.show_incoming(Some(Transfer { done: piece + 1, pieces }));
+                    self.inner.show_incoming(Some(Transfer { done: chunk + 1, chunks }));
                 }
-                Answer::Yes
+                Response::Yes
             }
-            Err(StorageError::Full) => Answer::No(Denial::DiskFull),
-            Err(error) => Answer::No(Denial::Because(error.to_string())),
+            Err(StorageError::Full) => Response::No(Rejection::DiskFull),
+            Err(error) => Response::No(Rejection::Because(error.to_string())),
         }
     }
 
-    async fn install(&self, transfer: u64) -> Answer {
+    async fn install(&self, transfer: u64) -> Response {
         let incoming = {
             let mut slot = self.inner.incoming();
             let whole =
-                |one: &mut Incoming| one.generation == transfer && one.next == one.opening.pieces;
+                |one: &mut Incoming| one.generation == transfer && one.next == one.opening.chunks;
             slot.take_if(whole)
         };
         let Some(incoming) = incoming else {
-            return Answer::No(Denial::Because("the snapshot is not whole".into()));
+            return Response::No(Rejection::Because("the snapshot is not whole".into()));
         };
         self.inner.show_incoming(None);
-        let Some(raft) = self.inner.raft() else { return Answer::No(Denial::NotReady) };
+        let Some(raft) = self.inner.raft() else { return Response::No(Rejection::NotReady) };
         let meta = match incoming.opening.meta() {
             Ok(meta) => meta,
-            Err(error) => return Answer::No(Denial::Because(error.to_string())),
+            Err(error) => return Response::No(Rejection::Because(error.to_string())),
         };
         let stored = StoredSnapshot {
             disk: self.inner.disk.clone(),
             generation: transfer,
-            chunks: incoming.opening.pieces,
+            chunks: incoming.opening.chunks,
             bytes: incoming.bytes,
             pin: Some(incoming.pin),
         };
         // A snapshot with a missing or corrupt chunk must not become the current snapshot, because
         // the node's next boot would fail.
         if let Some(error) = stored.read().find_map(Result::err) {
-            return Answer::No(Denial::Because(error.to_string()));
+            return Response::No(Rejection::Because(error.to_string()));
         }
         let vote = incoming.opening.ballot.build();
         let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot: stored }).await;
         match installed {
-            Ok(answer) => Answer::Standing(Ballot::of(&answer.vote)),
-            Err(error) => Answer::No(Denial::Because(error.to_string())),
+            Ok(response) => Response::Installed(WireVote::of(&response.vote)),
+            Err(error) => Response::No(Rejection::Because(error.to_string())),
         }
     }
 
     /// Returns the log index for a consistent read (Raft's ReadIndex). Every entry that was
     /// committed before this call has an index at or below the returned index. This function
     /// confirms with a quorum that this node is still the leader.
-    pub(crate) async fn read_index(&self) -> Result<u64, Denial> {
-        let raft = self.inner.raft().ok_or(Denial::NotReady)?;
+    pub(crate) async fn read_index(&self) -> Result<u64, Rejection> {
+        let raft = self.inner.raft().ok_or(Rejection::NotReady)?;
         match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Ok(read.index()),
             Err(_) => {
                 let leader = self.status().leader.filter(|leader| *leader != self.status().id);
-                Err(leader.map_or(Denial::NoQuorum, |leader| Denial::NotLeader(Some(leader))))
+                Err(leader.map_or(Rejection::NoQuorum, |leader| Rejection::NotLeader(Some(leader))))
             }
         }
     }
@@ -238,8 +240,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     }
 
     /// Returns this node's view of the Raft group's membership.
-    pub(crate) fn composition(&self) -> Composition {
-        let Some(raft) = self.inner.raft() else { return Composition::default() };
+    pub(crate) fn membership(&self) -> MembershipView {
+        let Some(raft) = self.inner.raft() else { return MembershipView::default() };
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
@@ -254,7 +256,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         let undecided = metrics.membership_config.log_id() != decided;
         let joint = members.get_joint_config();
         let half_way_to = joint.last().filter(|_| joint.len() > 1 && !undecided).cloned();
-        Composition {
+        MembershipView {
             voters: members.voter_ids().collect(),
             learners: members.learner_ids().collect(),
             changing: undecided || joint.len() > 1,
@@ -287,7 +289,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         remove: Option<u64>,
     ) -> Result<(), String> {
         let raft = self.inner.raft().ok_or("consensus does not run")?;
-        let mut voters = self.composition().voters;
+        let mut voters = self.membership().voters;
         voters.extend(add);
         voters.retain(|id| Some(*id) != remove);
         let change = ChangeMembers::ReplaceAllVoters(voters);
@@ -309,7 +311,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     }
 
     /// If this node is the leader, asks another voter to become the leader.
-    pub(crate) async fn hand_over(&self, to: u64) {
+    pub(crate) async fn transfer_leadership(&self, to: u64) {
         if let Some(raft) = self.inner.raft() {
             raft.trigger().transfer_leader(to).await.ok();
         }
@@ -317,7 +319,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
 
     /// Holds a pre-vote among the other voters, and starts an election if a majority would vote for
     /// this node.
-    pub(crate) async fn ask_for_votes(&self) {
+    pub(crate) async fn campaign(&self) {
         if let Some(raft) = self.inner.raft().filter(|_| self.inner.may_lead()) {
             raft.trigger().elect(true).await.ok();
         }

@@ -17,15 +17,15 @@ pub struct Settings {
     /// Raft id of this node. A Raft id is never reused for another node.
     pub raft_id: u64,
     /// Raft ids of the initial voters of a new cluster. All founding nodes must be configured with
-    /// the same initial voters. A node that joins an existing cluster leaves `founders` empty.
-    pub founders: BTreeSet<u64>,
+    /// the same initial voters. A node that joins an existing cluster leaves `initial_voters` empty.
+    pub initial_voters: BTreeSet<u64>,
     /// Number of new log entries that triggers a snapshot.
     pub snapshot_entries: u64,
     /// Total size of new log entries, in bytes, that triggers a snapshot regardless of the number
     /// of entries.
     pub snapshot_bytes: u64,
-    /// Size of one snapshot chunk in bytes, at most [`store::PIECE_BYTES`].
-    pub piece_bytes: usize,
+    /// Size of one snapshot chunk in bytes, at most [`store::CHUNK_BYTES`].
+    pub chunk_bytes: usize,
     /// Number of log entries to retain even though a snapshot already covers them. A follower that
     /// lags only slightly can then be sent the missing entries instead of a whole snapshot.
     pub keep_entries: u64,
@@ -52,10 +52,10 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             raft_id: 1,
-            founders: BTreeSet::from([1]),
+            initial_voters: BTreeSet::from([1]),
             snapshot_entries: 50_000,
             snapshot_bytes: 32 * 1024 * 1024,
-            piece_bytes: store::PIECE_BYTES,
+            chunk_bytes: store::CHUNK_BYTES,
             keep_entries: 1_000,
             cache_bytes: 8 * 1024 * 1024,
             full_retry: Duration::from_millis(500),

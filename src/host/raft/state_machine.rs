@@ -127,10 +127,10 @@ impl<R: AsyncRuntime> Shared<R> {
     /// until the returned [`Pin`] is dropped.
     pub(crate) fn begin(&self) -> (u64, Pin) {
         let generation = self.generation.fetch_add(1, Ordering::Relaxed) + 1;
-        (generation, self.pins.hold(generation))
+        (generation, self.pins.pin(generation))
     }
 
-    fn kept(&self, current: u64) -> Vec<u64> {
+    fn retained(&self, current: u64) -> Vec<u64> {
         core::iter::once(current).chain(self.pins.generations()).collect()
     }
 
@@ -238,7 +238,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
     /// in use.
     async fn publish(&self, record: SnapshotRecord) -> Result<(), io::Error> {
         let value = encode_snapshot(&record);
-        let keep = self.shared.kept(record.generation);
+        let keep = self.shared.retained(record.generation);
         let batch = Batch::new()
             .with(Op::PutMeta { key: Meta::Snapshot, value })
             .with(Op::DropSnapshotsExcept { keep });
@@ -277,8 +277,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
     ) -> Result<StoredSnapshot<D>, io::Error> {
         let (generation, pin) = self.shared.begin();
         let (mut chunks, mut size) = (0, 0);
-        while let Some(piece) = next() {
-            let bytes = self.settle_read(piece)?;
+        while let Some(chunk) = next() {
+            let bytes = self.settle_read(chunk)?;
             size += bytes.len() as u64;
             // Write one snapshot chunk at a time, so that appends to the Raft log can reach the
             // disk between chunks.
@@ -386,8 +386,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
             && current.as_ref().is_some_and(|own| own.generation == snapshot.generation);
         let mut stored = snapshot;
         if !stored.is_on(&self.disk) {
-            let mut pieces = stored.read();
-            stored = self.store(|| pieces.next()).await?;
+            let mut chunks = stored.read();
+            stored = self.store(|| chunks.next()).await?;
         }
         if !own {
             let (generation, chunks, bytes) = (stored.generation, stored.chunks, stored.bytes);
@@ -411,7 +411,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
                 generation: record.generation,
                 chunks: record.chunks,
                 bytes: record.bytes,
-                pin: Some(Arc::new(self.shared.pins.hold_for_sending(record.generation))),
+                pin: Some(Arc::new(self.shared.pins.pin_for_sending(record.generation))),
             },
         }))
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::storage::RaftLogStorage;
 use openraft::testing::log::{StoreBuilder, Suite};
-use openraft::vote::RaftVote;
+use openraft::vote::RaftVote as _;
 use openraft_rt::{AsyncRuntime, WatchReceiver};
 use openraft_rt_tokio::TokioRuntime;
 
@@ -20,8 +20,8 @@ use super::machine::StoredChunks;
 use super::state_machine::Shared;
 use super::*;
 use crate::disk::Disk;
-use crate::message::raft::types::{CommittedLeaderId, LogId, RaftEntry, VoteGiven};
-use crate::storage::torn::{Dice, Fault as DiskFault, TornDisk};
+use crate::message::raft::types::{CommittedLeaderId, LogId, RaftEntry, RaftVote};
+use crate::storage::torn::{Fault as DiskFault, Rng, TornDisk};
 use crate::storage::{Batch, Database, Op, StorageError};
 
 type C = TypeConfig<TokioRuntime>;
@@ -92,7 +92,7 @@ impl Machine for Tape {
                 Content::Command(command) => {
                     tape.push(command.clone());
                     let sequence = tape.len() as u64;
-                    outcome.batch.push(Op::PutEventRow { sequence, row: command });
+                    outcome.batch.push(Op::PutEvent { sequence, record: command });
                     Bytes::copy_from_slice(&sequence.to_le_bytes())
                 }
                 Content::Blank | Content::Members { .. } => Bytes::new(),
@@ -187,7 +187,7 @@ fn passes_openraft_s_storage_suite() {
 fn ten_thousand_commands_outlive_power_cuts() {
     run(async {
         let torn = TornDisk::default();
-        let mut dice = Dice(1);
+        let mut rng = Rng(1);
         for round in 0..5 {
             let (consensus, tape, _) = start(&torn, settings()).await;
             until(&consensus, |health| {
@@ -202,7 +202,7 @@ fn ten_thousand_commands_outlive_power_cuts() {
             // simulates a restart, which must recover the state from the disk.
             drop(consensus);
             tokio::time::sleep(Duration::from_millis(50)).await;
-            torn.reboot(&mut dice);
+            torn.reboot(&mut rng);
         }
         let (consensus, tape, disk) = start(&torn, settings()).await;
         until(&consensus, |h| h.applied.is_some() && h.applied == h.last_log).await;
@@ -215,16 +215,16 @@ fn ten_thousand_commands_outlive_power_cuts() {
 fn what_was_answered_before_a_power_cut_in_mid_flight_is_there_after_it() {
     run(async {
         let torn = TornDisk::default();
-        let mut dice = Dice(5);
-        let mut answered: Vec<Bytes> = Vec::new();
+        let mut rng = Rng(5);
+        let mut responded: Vec<Bytes> = Vec::new();
         let mut unknown = 0;
         for round in 0..40 {
             let (consensus, tape, _) = start(&torn, settings()).await;
             until(&consensus, |h| h.applied.is_some() && h.applied == h.last_log).await;
             let kept = tape.commands();
-            let missing = answered.iter().find(|command| !kept.contains(command));
+            let missing = responded.iter().find(|command| !kept.contains(command));
             assert_eq!(missing, None, "round {round}");
-            torn.arm(DiskFault::PowerCut(dice.below(100)));
+            torn.arm(DiskFault::PowerCut(rng.below(100)));
             let mut pending = Vec::new();
             for number in 0..200 {
                 let command = Bytes::from(format!("{round} {number}"));
@@ -234,22 +234,22 @@ fn what_was_answered_before_a_power_cut_in_mid_flight_is_there_after_it() {
                 }
                 // Yield at random points, so that some commands are written individually and others
                 // are written in batches.
-                if dice.below(3) == 0 {
+                if rng.below(3) == 0 {
                     tokio::task::yield_now().await;
                 }
             }
             for (command, reply) in pending {
                 match reply.await {
-                    Ok(_) => answered.push(command),
+                    Ok(_) => responded.push(command),
                     Err(_) => unknown += 1,
                 }
             }
             torn.cut();
             drop(consensus);
             tokio::time::sleep(Duration::from_millis(20)).await;
-            torn.reboot(&mut dice);
+            torn.reboot(&mut rng);
         }
-        assert!(!answered.is_empty() && unknown > 0, "{} and {unknown}", answered.len());
+        assert!(!responded.is_empty() && unknown > 0, "{} and {unknown}", responded.len());
     });
 }
 
@@ -290,15 +290,15 @@ fn snapshots_shorten_the_log_and_a_start_reads_them() {
         drop((consensus, disk));
         tokio::time::sleep(Duration::from_millis(50)).await;
         torn.cut();
-        torn.reboot(&mut Dice(3));
+        torn.reboot(&mut Rng(3));
         let (consensus, tape, disk) = start(&torn, small).await;
         propose(&consensus, 1_050..1_051).await;
         assert_eq!(tape.commands(), (0..1_051).map(command).collect::<Vec<_>>());
         // Events must survive the power cut. This includes events that can no longer be recreated,
         // because their Raft log entries have been purged.
-        let rows = disk.database().event_rows(0, usize::MAX).unwrap();
-        assert!(rows.iter().map(|(sequence, _)| *sequence).eq(1..=rows.len() as u64));
-        assert!(rows.len() >= 1_050, "{} rows", rows.len());
+        let records = disk.database().events(0, usize::MAX).unwrap();
+        assert!(records.iter().map(|(sequence, _)| *sequence).eq(1..=records.len() as u64));
+        assert!(records.len() >= 1_050, "{} rows", records.len());
     });
 }
 
@@ -345,17 +345,21 @@ fn a_full_disk_refuses_and_recovers_inside_the_process() {
         // Now let the disk fill up without warning, in the middle of a redb write.
         torn.arm(DiskFault::Full(0));
         assert_eq!(consensus.propose(command(11)).await, Err(ProposeError::Unknown));
-        until(&consensus, |health| health.standing == Standing::Full).await;
+        until(&consensus, |health| health.status == RaftStatus::Full).await;
         assert!(consensus.is_alone(), "what it knows may be read");
         assert_eq!(consensus.propose(command(11)).await, Err(ProposeError::Full));
         tokio::time::sleep(Duration::from_millis(100)).await;
-        assert_eq!(consensus.status().standing, Standing::Full);
-        torn.make_room();
-        until(&consensus, |h| h.standing == Standing::Running && h.leader == Some(1)).await;
+        assert_eq!(consensus.status().status, RaftStatus::Full);
+        torn.free_space();
+        until(&consensus, |h| h.status == RaftStatus::Running && h.leader == Some(1)).await;
         propose(&consensus, 11..20).await;
         assert_eq!(tape.commands(), (0..20).map(command).collect::<Vec<_>>(), "applied once each");
-        let rows = disk.database().event_rows(0, usize::MAX).unwrap();
-        assert_eq!(rows.len(), 20, "rows not yet synced when the disk filled up are there again");
+        let records = disk.database().events(0, usize::MAX).unwrap();
+        assert_eq!(
+            records.len(),
+            20,
+            "rows not yet synced when the disk filled up are there again"
+        );
     });
 }
 
@@ -370,7 +374,7 @@ fn it_starts_on_a_full_disk_and_waits_for_room() {
         let tape = Tape::default();
         let consensus = Tapes::start(disk, tape.clone(), settings()).await.unwrap();
         assert_eq!(consensus.propose(command(3)).await, Err(ProposeError::Full));
-        torn.make_room();
+        torn.free_space();
         until(&consensus, |health| health.leader == Some(1)).await;
         propose(&consensus, 3..4).await;
         assert_eq!(tape.commands(), (0..4).map(command).collect::<Vec<_>>());
@@ -403,8 +407,8 @@ fn a_failed_fsync_stops_it_with_a_clear_text() {
         torn.arm(DiskFault::Sync(0));
         assert_eq!(consensus.propose(command(10)).await, Err(ProposeError::Unknown));
         let health =
-            until(&consensus, |health| matches!(health.standing, Standing::Stopped { .. })).await;
-        let Standing::Stopped { text } = health.standing else { unreachable!() };
+            until(&consensus, |health| matches!(health.status, RaftStatus::Stopped { .. })).await;
+        let RaftStatus::Stopped { text } = health.status else { unreachable!() };
         assert!(text.contains("fsync failed") && text.contains("did not answer"), "{text}");
         let refused = consensus.propose(command(10)).await.unwrap_err();
         assert_eq!(refused, ProposeError::Stopped { text });
@@ -420,8 +424,8 @@ fn a_command_the_machine_does_not_know_stops_it() {
             Err(ProposeError::Unknown)
         );
         let health =
-            until(&consensus, |health| matches!(health.standing, Standing::Stopped { .. })).await;
-        let Standing::Stopped { text } = health.standing else { unreachable!() };
+            until(&consensus, |health| matches!(health.status, RaftStatus::Stopped { .. })).await;
+        let RaftStatus::Stopped { text } = health.status else { unreachable!() };
         assert!(text.contains("upgrade this node"), "{text}");
     });
 }
@@ -452,15 +456,15 @@ fn the_loop_behind_a_channel_applies_in_order() {
             while let Some(call) = calls.recv().await {
                 served += 1;
                 match call {
-                    machine::Call::Apply { entries, answer } => {
-                        machine::answer::<TokioRuntime, _>(answer, owner.apply(entries).await);
+                    machine::Call::Apply { entries, response } => {
+                        machine::response::<TokioRuntime, _>(response, owner.apply(entries).await);
                     }
-                    machine::Call::Snapshot { answer } => {
+                    machine::Call::Snapshot { response } => {
                         let view = owner.snapshot().await.map(|v| Box::new(v) as Box<dyn Chunks>);
-                        machine::answer::<TokioRuntime, _>(answer, view);
+                        machine::response::<TokioRuntime, _>(response, view);
                     }
-                    machine::Call::Restore { chunks, answer } => {
-                        machine::answer::<TokioRuntime, _>(answer, owner.restore(chunks).await);
+                    machine::Call::Restore { chunks, response } => {
+                        machine::response::<TokioRuntime, _>(response, owner.restore(chunks).await);
                     }
                 }
             }
@@ -519,7 +523,7 @@ fn writes_out_of_order_are_refused_in_release_too() {
         let mut log = open_log(&disk);
         let noop = openraft::storage::IOFlushed::<C>::noop;
         let vote = |term, node| {
-            VoteGiven::from_leader_id(openraft::vote::RaftLeaderId::new(term, node), false)
+            RaftVote::from_leader_id(openraft::vote::RaftLeaderId::new(term, node), false)
         };
         log.save_vote(&vote(3, 1)).await.unwrap();
         log.save_vote(&vote(3, 1)).await.unwrap();

@@ -13,7 +13,7 @@ use openraft_rt::{AsyncRuntime, Instant as _};
 use clock::Duration;
 
 /// How often the progress of a snapshot transfer is logged.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Progress of a snapshot transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,11 +21,11 @@ pub struct Transfer {
     /// Number of snapshot chunks that have arrived.
     pub done: u32,
     /// Total number of chunks in the snapshot.
-    pub pieces: u32,
+    pub chunks: u32,
 }
 
 #[derive(Debug, Default)]
-struct Held {
+struct PinTable {
     pins: BTreeMap<u64, usize>,
     sending: usize,
     sends: BTreeMap<u64, Transfer>,
@@ -34,47 +34,47 @@ struct Held {
 /// Tracks which snapshots on a disk are in use and must not be deleted. All clones of this handle
 /// share the same state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pins(Arc<Mutex<Held>>);
+pub(crate) struct Pins(Arc<Mutex<PinTable>>);
 
 impl Pins {
-    fn held(&self) -> MutexGuard<'_, Held> {
+    fn table(&self) -> MutexGuard<'_, PinTable> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Prevents the deletion of a snapshot until the returned guard is dropped. The argument
     /// `generation` is the snapshot's id.
-    pub(crate) fn hold(&self, generation: u64) -> Pin {
-        *self.held().pins.entry(generation).or_insert(0) += 1;
+    pub(crate) fn pin(&self, generation: u64) -> Pin {
+        *self.table().pins.entry(generation).or_insert(0) += 1;
         Pin { pins: self.clone(), generation, sends: false }
     }
 
-    /// Like [`Self::hold`], but also records that the snapshot is being sent to another node.
-    pub(crate) fn hold_for_sending(&self, generation: u64) -> Pin {
-        let mut pin = self.hold(generation);
-        self.held().sending += 1;
+    /// Like [`Self::pin`], but also records that the snapshot is being sent to another node.
+    pub(crate) fn pin_for_sending(&self, generation: u64) -> Pin {
+        let mut pin = self.pin(generation);
+        self.table().sending += 1;
         pin.sends = true;
         pin
     }
 
     /// Returns the ids (generation numbers) of all snapshots that must not be deleted.
     pub(crate) fn generations(&self) -> Vec<u64> {
-        self.held().pins.keys().copied().collect()
+        self.table().pins.keys().copied().collect()
     }
 
     /// Whether a snapshot is being sent.
     pub(crate) fn is_sending(&self) -> bool {
-        self.held().sending > 0
+        self.table().sending > 0
     }
 
     /// Returns the progress of each outgoing snapshot transfer, keyed by the receiver's Raft id.
     pub(crate) fn sends(&self) -> BTreeMap<u64, Transfer> {
-        self.held().sends.clone()
+        self.table().sends.clone()
     }
 
     /// Begins to track a snapshot that is being sent to a member.
-    pub(crate) fn send<R: AsyncRuntime>(&self, to: u64, pieces: u32) -> Send<R> {
-        self.held().sends.insert(to, Transfer { done: 0, pieces });
-        Send { pins: self.clone(), to, teller: Teller::new() }
+    pub(crate) fn send<R: AsyncRuntime>(&self, to: u64, chunks: u32) -> OutgoingTransfer<R> {
+        self.table().sends.insert(to, Transfer { done: 0, chunks });
+        OutgoingTransfer { pins: self.clone(), to, progress: ProgressTimer::new() }
     }
 }
 
@@ -88,56 +88,56 @@ pub(crate) struct Pin {
 
 impl Drop for Pin {
     fn drop(&mut self) {
-        let mut held = self.pins.held();
+        let mut table = self.pins.table();
         if self.sends {
-            held.sending -= 1;
+            table.sending -= 1;
         }
-        if let Some(count) = held.pins.get_mut(&self.generation) {
+        if let Some(count) = table.pins.get_mut(&self.generation) {
             *count -= 1;
             if *count == 0 {
-                held.pins.remove(&self.generation);
+                table.pins.remove(&self.generation);
             }
         }
     }
 }
 
 /// Tracks one snapshot that is being sent to a member.
-pub(crate) struct Send<R: AsyncRuntime> {
+pub(crate) struct OutgoingTransfer<R: AsyncRuntime> {
     pins: Pins,
     to: u64,
-    teller: Teller<R>,
+    progress: ProgressTimer<R>,
 }
 
-impl<R: AsyncRuntime> Send<R> {
+impl<R: AsyncRuntime> OutgoingTransfer<R> {
     /// Records how many snapshot chunks have reached the receiver.
     pub(crate) fn arrived(&mut self, done: u32) {
-        let mut held = self.pins.held();
-        let Some(transfer) = held.sends.get_mut(&self.to) else { return };
+        let mut table = self.pins.table();
+        let Some(transfer) = table.sends.get_mut(&self.to) else { return };
         transfer.done = done;
-        let Transfer { pieces, .. } = *transfer;
-        drop(held);
-        if self.teller.is_due() {
-            tracing::info!(to = self.to, done, pieces, "snapshot is being sent");
+        let Transfer { chunks, .. } = *transfer;
+        drop(table);
+        if self.progress.is_due() {
+            tracing::info!(to = self.to, done, chunks, "snapshot is being sent");
         }
     }
 }
 
-impl<R: AsyncRuntime> Drop for Send<R> {
+impl<R: AsyncRuntime> Drop for OutgoingTransfer<R> {
     fn drop(&mut self) {
-        self.pins.held().sends.remove(&self.to);
+        self.pins.table().sends.remove(&self.to);
     }
 }
 
 /// Limits log messages about the progress of a transfer to one every few seconds.
-pub(crate) struct Teller<R: AsyncRuntime>(R::Instant);
+pub(crate) struct ProgressTimer<R: AsyncRuntime>(R::Instant);
 
-impl<R: AsyncRuntime> Teller<R> {
+impl<R: AsyncRuntime> ProgressTimer<R> {
     pub(crate) fn new() -> Self {
         Self(R::Instant::now())
     }
 
     pub(crate) fn is_due(&mut self) -> bool {
-        let due = self.0.elapsed() >= TELL_EVERY;
+        let due = self.0.elapsed() >= LOG_INTERVAL;
         if due {
             self.0 = R::Instant::now();
         }
@@ -152,8 +152,8 @@ mod tests {
     #[test]
     fn pieces_stay_while_anybody_needs_them() {
         let pins = Pins::default();
-        let (one, other) = (pins.hold(3), pins.hold_for_sending(3));
-        let built = pins.hold(4);
+        let (one, other) = (pins.pin(3), pins.pin_for_sending(3));
+        let built = pins.pin(4);
         assert_eq!(pins.generations(), [3, 4]);
         assert!(pins.is_sending());
         drop(one);

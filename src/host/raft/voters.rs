@@ -8,39 +8,39 @@ use openraft_rt::AsyncRuntime;
 use sabotage::Bug;
 
 use super::consensus::Consensus;
-use super::health::Standing;
+use super::health::RaftStatus;
 use super::machine::Machine;
-use super::serve::Composition;
+use super::serve::MembershipView;
 use super::settings::LOW_SPACE_BYTES;
 use crate::disk::Disk;
-use crate::message::peer::Vitals;
+use crate::message::peer::NodeStatus;
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Returns whether this node's disk has enough free space for new commands. Reserved disk space
     /// is not counted as free.
-    pub fn has_room(&self) -> bool {
+    pub fn has_space(&self) -> bool {
         self.inner.disk.free_bytes().is_none_or(|free| free >= LOW_SPACE_BYTES)
     }
 
     /// Returns whether this node's disk is full. The disk is also considered full if Raft is paused
     /// for lack of space.
     pub(crate) fn is_full(&self) -> bool {
-        !self.has_room() || self.status().standing == Standing::Full
+        !self.has_space() || self.status().status == RaftStatus::Full
     }
 
     /// Returns the health information that this node reports to the other members.
-    pub(crate) fn vitals(&self) -> Vitals {
+    pub(crate) fn node_status(&self) -> NodeStatus {
         let status = self.status();
-        let refuses = status.leader == Some(status.id) && self.lacks_room();
+        let refuses = status.leader == Some(status.id) && self.lacks_disk_space();
         let witness = self.inner.settings.witness;
-        let unheard = Some(self.unheard());
-        Vitals { disk_full: self.is_full(), refuses, wall: None, witness, unheard }
+        let unreachable = Some(self.unreachable());
+        NodeStatus { disk_full: self.is_full(), refuses, wall: None, witness, unreachable }
     }
 
     /// Returns the number of voters that have not responded to this node recently.
-    fn unheard(&self) -> u64 {
+    fn unreachable(&self) -> u64 {
         let (own, alive) = (self.status().id, self.inner.members.alive());
-        let voters = self.composition().voters;
+        let voters = self.membership().voters;
         let silent = voters.iter().filter(|id| **id != own && !alive.contains_key(*id));
         u64::try_from(silent.count()).unwrap_or(u64::MAX)
     }
@@ -48,10 +48,11 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Returns this node's view of the cluster's voters. The list is empty while openraft is
     /// stopped.
     pub(crate) fn voters(&self) -> Vec<Voter> {
-        let Composition { voters, lag, .. } = self.composition();
+        let MembershipView { voters, lag, .. } = self.membership();
         let witness = self.inner.settings.witness;
-        let unheard = Some(self.unheard());
-        let ours = Vitals { disk_full: self.is_full(), witness, unheard, ..Vitals::default() };
+        let unreachable = Some(self.unreachable());
+        let ours =
+            NodeStatus { disk_full: self.is_full(), witness, unreachable, ..NodeStatus::default() };
         let mut alive = self.inner.members.alive();
         alive.insert(self.status().id, ours);
         let mut ahead = self.inner.members.clocks();
@@ -63,17 +64,21 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         };
         let ignored = sabotage::planted(Bug::BrokenLinkIgnored);
         let voter = |id| {
-            let vitals = alive.get(&id);
+            let status = alive.get(&id);
             let planted = sabotage::planted(Bug::FullLeaderStays);
-            let vitals = if planted { vitals.and(Some(&ours)) } else { vitals };
+            let status = if planted { status.and(Some(&ours)) } else { status };
             Voter {
                 id,
-                is_alive: vitals.is_some(),
+                is_alive: status.is_some(),
                 lag: lag.get(&id).copied(),
-                disk_full: vitals.is_some_and(|vitals| vitals.disk_full),
+                disk_full: status.is_some_and(|status| status.disk_full),
                 clock_right: is_clock_right(id),
-                is_witness: vitals.is_some_and(|vitals| vitals.witness),
-                unheard: if ignored { Some(0) } else { vitals.and_then(|vitals| vitals.unheard) },
+                is_witness: status.is_some_and(|status| status.witness),
+                unreachable: if ignored {
+                    Some(0)
+                } else {
+                    status.and_then(|status| status.unreachable)
+                },
             }
         };
         voters.into_iter().map(voter).collect()
@@ -88,24 +93,24 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
 
     /// Returns the voter that should take over when this node has to step down as leader. Returns
     /// `None` if no other voter has responded recently.
-    pub(crate) fn heir(&self) -> Option<u64> {
-        fitness::heir(self.status().id, self.voters())
+    pub(crate) fn transfer_target(&self) -> Option<u64> {
+        fitness::transfer_target(self.status().id, self.voters())
     }
 
     /// Returns the voter to which this node should hand over the leadership. For example, a leader
     /// gives up the leadership if its disk is full, or if another voter can reach more members.
     /// Returns `None` if this node should continue to lead.
-    pub(crate) fn successor(&self) -> Option<u64> {
-        fitness::successor(self.status().id, &self.voters())
+    pub(crate) fn better_leader(&self) -> Option<u64> {
+        fitness::better_leader(self.status().id, &self.voters())
     }
 
     /// Returns whether the cluster rejects new commands because too few live voters have free disk
     /// space. Only the leader evaluates the voters' free disk space. A follower returns the value
     /// that the leader last reported.
-    pub(crate) fn lacks_room(&self) -> bool {
+    pub(crate) fn lacks_disk_space(&self) -> bool {
         let status = self.status();
         if status.leader == Some(status.id) {
-            return fitness::lacks_room(&self.voters());
+            return fitness::lacks_disk_space(&self.voters());
         }
         let alive = self.inner.members.alive();
         status.leader.and_then(|leader| alive.get(&leader)).is_some_and(|leader| leader.refuses)

@@ -9,9 +9,9 @@ use openraft_rt_tokio::TokioRuntime;
 
 use super::*;
 use crate::storage::Database;
-use crate::storage::torn::{Dice, Fault as DiskFault, TornDisk};
+use crate::storage::torn::{Fault as DiskFault, Rng, TornDisk};
 
-type OnDisk = Ledger<TokioRuntime, Inline>;
+type OnDisk = Backfill<TokioRuntime, Inline>;
 
 #[derive(Clone)]
 struct Inline(Arc<Database>);
@@ -21,9 +21,9 @@ impl Inline {
         Self(Arc::new(Database::open(torn.clone()).unwrap()))
     }
 
-    fn put(&self, rows: std::ops::Range<u64>) {
-        let put = |sequence| Op::PutEventRow { sequence, row: Bytes::from_static(b"row") };
-        self.0.commit_one(rows.map(put).collect::<Batch>().lazily()).unwrap();
+    fn put(&self, records: std::ops::Range<u64>) {
+        let put = |sequence| Op::PutEvent { sequence, record: Bytes::from_static(b"row") };
+        self.0.commit_one(records.map(put).collect::<Batch>().lazily()).unwrap();
     }
 }
 
@@ -43,48 +43,48 @@ impl Disk for Inline {
     }
 }
 
-fn ledger(disk: &Inline) -> OnDisk {
+fn backfill(disk: &Inline) -> OnDisk {
     OnDisk::load(disk.clone()).unwrap().0
 }
 
-fn rows(range: std::ops::Range<u64>) -> Vec<Row> {
-    range.map(|sequence| Row { sequence, record: b"row".to_vec() }).collect()
+fn records(range: std::ops::Range<u64>) -> Vec<EventRecord> {
+    range.map(|sequence| EventRecord { sequence, record: b"row".to_vec() }).collect()
 }
 
-/// Calls [`Ledger::jump_to`] with the given event sequence numbers.
-fn jump(ledger: &OnDisk, before: u64, first: u64, next: u64) {
-    ledger.jump_to(before, first, next).unwrap();
+/// Calls [`Backfill::jump_to`] with the given event sequence numbers.
+fn jump(backfill: &OnDisk, before: u64, first: u64, next: u64) {
+    backfill.jump_to(before, first, next).unwrap();
 }
 
 #[test]
 fn ranges_are_added_merged_and_taken_away() {
-    let mut missing = Missing::default();
+    let mut missing = MissingEvents::default();
     missing.add(5, 10);
     missing.add(10, 12);
     assert_eq!(missing.0, [(5, 12)], "one jump after the other");
     missing.add(20, 30);
     assert_eq!(missing.0, [(20, 30), (5, 12)], "connected clients wait for the later");
     assert_eq!(missing.cover(), Some((5, 30)));
-    assert_eq!(Missing::decode(&missing.encode()).unwrap().0, [(5, 30)]);
+    assert_eq!(MissingEvents::decode(&missing.encode()).unwrap().0, [(5, 30)]);
     missing.remove(22, 24);
     missing.remove(0, 6);
     assert_eq!(missing.0, [(20, 22), (24, 30), (6, 12)]);
     missing.remove(6, 12);
     missing.remove(1, 100);
     assert_eq!(missing.cover(), None);
-    assert_eq!(Missing::decode(&missing.encode()).unwrap(), missing);
-    assert!(Missing::decode(&[2; 17]).is_err() && Missing::decode(&[1; 3]).is_err());
+    assert_eq!(MissingEvents::decode(&missing.encode()).unwrap(), missing);
+    assert!(MissingEvents::decode(&[2; 17]).is_err() && MissingEvents::decode(&[1; 3]).is_err());
 }
 
 #[test]
 fn a_node_that_has_all_its_rows_misses_none() {
     let disk = Inline::open(&TornDisk::default());
     disk.put(1..100);
-    let ledger = ledger(&disk);
-    jump(&ledger, 1, 1, 100);
-    jump(&ledger, 1, 1, 60);
-    assert_eq!(ledger.ranges(), []);
-    assert_eq!(disk.0.meta(Meta::Rows).unwrap(), None, "nothing is written for it");
+    let backfill = backfill(&disk);
+    jump(&backfill, 1, 1, 100);
+    jump(&backfill, 1, 1, 60);
+    assert_eq!(backfill.ranges(), []);
+    assert_eq!(disk.0.meta(Meta::MissingEvents).unwrap(), None, "nothing is written for it");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
         let disk = Inline::open(&torn);
         disk.put(1..10);
         disk.0.commit_one(Batch::new()).unwrap();
-        let before = ledger(&disk);
+        let before = backfill(&disk);
         jump(&before, 10, 1, 50);
         if cut_after > 0 {
             disk.put(50..60);
@@ -103,18 +103,18 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
             disk.0.commit_one(Batch::new()).unwrap();
         }
         if cut_after > 2 {
-            assert!(TokioRuntime::run(before.store(rows(10..20))).unwrap());
+            assert!(TokioRuntime::run(before.store(records(10..20))).unwrap());
         }
         torn.cut();
         drop((before, disk));
-        torn.reboot(&mut Dice(cut_after));
+        torn.reboot(&mut Rng(cut_after));
         let disk = Inline::open(&torn);
-        let after = ledger(&disk);
+        let after = backfill(&disk);
         // The snapshot covers the events with sequence numbers below 50. Replaying the Raft log
         // recreates the events with sequence numbers 50 and above.
         jump(&after, 1, 1, 50);
         disk.put(50..60);
-        let known = disk.0.event_rows(1, 100).unwrap();
+        let known = disk.0.events(1, 100).unwrap();
         let known: Vec<u64> = known.into_iter().map(|(sequence, _)| sequence).collect();
         let missing = after.ranges();
         for sequence in 1..60 {
@@ -123,10 +123,10 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
         }
         while let Some((from, to)) = after.next() {
             if !after.skip_present(from, to).unwrap() {
-                assert!(TokioRuntime::run(after.store(rows(from..to.min(from + 7)))).unwrap());
+                assert!(TokioRuntime::run(after.store(records(from..to.min(from + 7)))).unwrap());
             }
         }
-        assert!(disk.0.event_rows(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..60));
+        assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..60));
     }
 }
 
@@ -134,39 +134,39 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
 fn rows_that_a_full_disk_keeps_for_later_are_still_missing() {
     let torn = TornDisk::default();
     let disk = Inline::open(&torn);
-    let ledger = ledger(&disk);
-    jump(&ledger, 1, 1, 20);
+    let backfill = backfill(&disk);
+    jump(&backfill, 1, 1, 20);
     torn.arm(DiskFault::Full(0));
-    let large = Op::PutCursor { key: "x".into(), value: vec![7; 1 << 20].into() };
+    let large = Op::PutLocalRecord { key: "x".into(), value: vec![7; 1 << 20].into() };
     assert_eq!(disk.0.commit_one(Batch::new().with(large)), Err(StorageError::Full));
-    let stored = TokioRuntime::run(ledger.store(rows(1..10)));
+    let stored = TokioRuntime::run(backfill.store(records(1..10)));
     assert!(!matches!(stored, Ok(true)), "{stored:?}");
-    assert_eq!(ledger.ranges(), [(1, 20)]);
-    torn.make_room();
+    assert_eq!(backfill.ranges(), [(1, 20)]);
+    torn.free_space();
     disk.0.commit_one(Batch::new()).unwrap();
-    while let Some((from, to)) = ledger.next() {
-        if !ledger.skip_present(from, to).unwrap() {
-            assert!(TokioRuntime::run(ledger.store(rows(from..to.min(from + 5)))).unwrap());
+    while let Some((from, to)) = backfill.next() {
+        if !backfill.skip_present(from, to).unwrap() {
+            assert!(TokioRuntime::run(backfill.store(records(from..to.min(from + 5)))).unwrap());
         }
     }
-    assert!(disk.0.event_rows(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..20));
+    assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..20));
 }
 
 #[test]
 fn what_the_log_keeps_no_more_is_not_wanted() {
     let disk = Inline::open(&TornDisk::default());
-    let ledger = ledger(&disk);
-    jump(&ledger, 1, 30, 50);
-    assert_eq!(ledger.ranges(), [(30, 50)]);
-    ledger.trim(40);
-    assert_eq!(ledger.ranges(), [(40, 50)]);
-    ledger.give_up(40, 45);
-    assert_eq!(ledger.ranges(), [(45, 50)]);
+    let backfill = backfill(&disk);
+    jump(&backfill, 1, 30, 50);
+    assert_eq!(backfill.ranges(), [(30, 50)]);
+    backfill.trim(40);
+    assert_eq!(backfill.ranges(), [(40, 50)]);
+    backfill.give_up(40, 45);
+    assert_eq!(backfill.ranges(), [(45, 50)]);
 }
 
 #[test]
 fn an_answer_counts_up_to_its_first_gap_or_lie() {
     // These test rows do not contain validly encoded events, so all of them must be rejected.
-    assert!(sound(rows(5..9), 5, 9).is_empty());
-    assert!(sound(rows(6..9), 5, 9).is_empty());
+    assert!(validate(records(5..9), 5, 9).is_empty());
+    assert!(validate(records(6..9), 5, 9).is_empty());
 }

@@ -141,23 +141,23 @@ impl World for Lonely {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        Ok((what == Kept::NodeKey).then(|| Zeroizing::new(self.node_key.clone())))
+    fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+        Ok((what == StateFile::NodeKey).then(|| Zeroizing::new(self.node_key.clone())))
     }
 
-    fn keep(&self, what: Kept, _: Option<&[u8]>) -> io::Result<()> {
-        if what == Kept::Intent { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    fn write_state_file(&self, what: StateFile, _: Option<&[u8]>) -> io::Result<()> {
+        if what == StateFile::Intent { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 }
 
-fn place(beginning: Beginning) -> PeerSettings {
+fn place(bootstrap_mode: BootstrapMode) -> PeerSettings {
     PeerSettings {
         listen: vec![HERE],
         name: "tern@here".to_owned(),
         address: "here:6369".to_owned(),
         cookie: CookieKey::new([0; 32]),
-        beginning,
-        board: Board::default(),
+        bootstrap_mode,
+        discovery: DiscoveryHandle::default(),
         region: String::new(),
     }
 }
@@ -171,7 +171,7 @@ async fn fail(key_bytes: usize) -> (Lonely, StartError) {
         gateways: Vec::new(),
         mqtt: Vec::new(),
         connections_max: 1,
-        peers: place(Beginning::Alone),
+        peers: place(BootstrapMode::Alone),
         node: Box::new(|_| unreachable!("the start fails earlier")),
         raft: crate::raft::Settings::default(),
     };
@@ -184,7 +184,7 @@ async fn fail(key_bytes: usize) -> (Lonely, StartError) {
 #[test]
 fn a_node_key_of_the_wrong_length_is_not_called_a_missing_data_key() {
     let (_, error) = TokioRuntime::run(fail(31));
-    assert!(matches!(error, StartError::Form(FormError::NodeKey(31))), "{error}");
+    assert!(matches!(error, StartError::Bootstrap(BootstrapError::NodeKey(31))), "{error}");
     assert!(error.to_string().starts_with("the key of this node (node.key) has 31 bytes"));
 }
 
@@ -192,7 +192,7 @@ fn a_node_key_of_the_wrong_length_is_not_called_a_missing_data_key() {
 fn a_start_that_fails_late_closes_the_listener_for_other_nodes() {
     TokioRuntime::run(async {
         let (world, error) = fail(32).await;
-        assert!(matches!(error, StartError::Form(FormError::Kept(_))), "{error}");
+        assert!(matches!(error, StartError::Bootstrap(BootstrapError::StateFile(_))), "{error}");
         let is_open = || {
             let listeners = world.listeners.lock().unwrap();
             assert_eq!(listeners.len(), 1);
@@ -216,8 +216,10 @@ fn the_very_first_greeting_tells_how_the_node_finds_its_cluster() {
         let disk = Inline(Arc::new(Database::open(TornDisk::default()).unwrap()));
         let found = examine(&disk).await.unwrap();
         let all: Vec<PeerAddress> = vec!["here:1".parse().unwrap(), "there:1".parse().unwrap()];
-        let hello = |beginning| meet(&world, &place(beginning), &all[0], &found).unwrap().hello();
-        assert!(hello(Beginning::Seeds(all.clone())).seeds.is_some());
-        assert!(hello(Beginning::Join(all.clone())).joining);
+        let hello = |bootstrap_mode| {
+            create_peers(&world, &place(bootstrap_mode), &all[0], &found).unwrap().hello()
+        };
+        assert!(hello(BootstrapMode::Seeds(all.clone())).seeds.is_some());
+        assert!(hello(BootstrapMode::Join(all.clone())).joining);
     });
 }

@@ -19,11 +19,11 @@ pub enum Meta {
     /// Number of times that this node has booted.
     Boot,
     /// The Paxos promises that this node made during the vote on creating the cluster.
-    Founding,
+    Bootstrap,
     /// The id of this node's request to join a cluster.
     Admission,
     /// The gaps in this node's copy of the event log, as ranges of sequence numbers.
-    Rows,
+    MissingEvents,
     /// The storage file's inode number and creation time ([`Stamp`](super::Stamp)), as recorded at
     /// the last boot.
     File,
@@ -51,9 +51,9 @@ impl Meta {
             Self::Snapshot => "snapshot",
             Self::Identity => "identity",
             Self::Boot => "boot",
-            Self::Founding => "founding",
+            Self::Bootstrap => "founding",
             Self::Admission => "admission",
-            Self::Rows => "rows",
+            Self::MissingEvents => "rows",
             Self::File => "file",
             Self::Keys => "keys",
             Self::Floor => "floor",
@@ -115,21 +115,21 @@ pub enum Op {
         keep: Vec<u64>,
     },
     /// Inserts or replaces one row of the event log.
-    PutEventRow {
+    PutEvent {
         /// Sequence number of the event.
         sequence: u64,
         /// The encoded event.
-        row: Bytes,
+        record: Bytes,
     },
     /// Removes all events below a sequence number from the event log.
-    DropEventRowsBelow {
+    DropEventsBelow {
         /// Sequence number of the first event to keep.
         sequence: u64,
     },
     /// Inserts or replaces a local key-value record, which is not replicated to other nodes. In the
     /// code, a local key-value record is called a *cursor*. For example, a node reserves a range of
     /// downlink frame counters, and uses a cursor to record how many it has used.
-    PutCursor {
+    PutLocalRecord {
         /// The record's key. Callers should keep keys to at most 512 bytes, but the limit is not
         /// enforced.
         key: Bytes,
@@ -137,7 +137,7 @@ pub enum Op {
         value: Bytes,
     },
     /// Removes a local key-value record.
-    DropCursor {
+    DropLocalRecord {
         /// Key of the record to remove.
         key: Bytes,
     },
@@ -222,10 +222,10 @@ impl Op {
             Self::PutMeta { .. }
             | Self::PutSnapshotChunk { .. }
             | Self::DropSnapshotsExcept { .. }
-            | Self::PutEventRow { .. }
-            | Self::DropEventRowsBelow { .. }
-            | Self::PutCursor { .. }
-            | Self::DropCursor { .. } => false,
+            | Self::PutEvent { .. }
+            | Self::DropEventsBelow { .. }
+            | Self::PutLocalRecord { .. }
+            | Self::DropLocalRecord { .. } => false,
         }
     }
 
@@ -234,13 +234,13 @@ impl Op {
             Self::PutLog { record, .. } => record.len(),
             Self::PutMeta { value, .. } => value.len(),
             Self::PutSnapshotChunk { bytes, .. } => bytes.len(),
-            Self::PutEventRow { row, .. } => row.len(),
-            Self::PutCursor { key, value } => key.len() + value.len(),
+            Self::PutEvent { record, .. } => record.len(),
+            Self::PutLocalRecord { key, value } => key.len() + value.len(),
             Self::PurgeLogThrough { log_id, .. } => log_id.len(),
-            Self::DropCursor { key } => key.len(),
+            Self::DropLocalRecord { key } => key.len(),
             Self::TruncateLogFrom { .. }
             | Self::DropSnapshotsExcept { .. }
-            | Self::DropEventRowsBelow { .. } => 0,
+            | Self::DropEventsBelow { .. } => 0,
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 
-use super::{Medium, Stamp, StorageError};
+use super::{FileStamp, Medium, StorageError};
 
 /// Name of the storage file.
 const FILE: &str = "tern.redb";
@@ -133,7 +133,7 @@ impl Medium for Folder {
         backend(OpenOptions::new().read(true).write(true).open(self.path.join(FILE))?)
     }
 
-    fn stamp(&self) -> io::Result<Option<Stamp>> {
+    fn stamp(&self) -> io::Result<Option<FileStamp>> {
         let file = fs::metadata(self.path.join(FILE))?;
         let born = file.created().ok();
         let since = born.and_then(|born| born.duration_since(std::time::UNIX_EPOCH).ok());
@@ -142,7 +142,7 @@ impl Medium for Folder {
         let inode = std::os::unix::fs::MetadataExt::ino(&file);
         #[cfg(not(unix))]
         let inode = 0;
-        Ok(Some(Stamp { inode, born_us }))
+        Ok(Some(FileStamp { inode, born_us }))
     }
 
     fn is_suspect(&self) -> io::Result<bool> {

@@ -19,12 +19,13 @@ pub(crate) fn guarded<T>(
     work: impl FnOnce() -> Result<T, StorageError>,
 ) -> Result<T, StorageError> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-        let text = format!("the storage engine gave up, damaged file? ({})", said(&*panic));
+        let text =
+            format!("the storage engine gave up, damaged file? ({})", panic_message(&*panic));
         Err(StorageError::io(doing, text))
     })
 }
 
-fn said(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("without a word")
 }
@@ -36,9 +37,9 @@ mod tests {
     #[test]
     fn a_panic_is_an_error_with_its_words() {
         let index = std::hint::black_box(5);
-        let answer = guarded("reading", || Ok([1, 2, 3][index]));
+        let response = guarded("reading", || Ok([1, 2, 3][index]));
         assert_eq!(
-            answer.unwrap_err().to_string(),
+            response.unwrap_err().to_string(),
             "disk error while reading: the storage engine gave up, damaged file? (index out of \
              bounds: the len is 3 but the index is 5)"
         );

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use redb::{BackendError, StorageBackend};
 use sabotage::Bug;
 
-use super::{Stamp, StorageError};
+use super::{FileStamp, StorageError};
 
 /// Gives redb access to the storage file.
 ///
@@ -37,7 +37,7 @@ pub trait Medium: Send + Sync + 'static {
 
     /// Returns the file's inode number and creation time, or `None` if this implementation cannot
     /// provide them.
-    fn stamp(&self) -> io::Result<Option<Stamp>> {
+    fn stamp(&self) -> io::Result<Option<FileStamp>> {
         Ok(None)
     }
 

@@ -11,7 +11,7 @@ use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
 use super::guard::guarded;
 use super::record::open;
 use super::tables::{
-    CURSORS, EVENTS, FORMAT_KEY, LOG, META, PURGED_KEY, SERIAL_KEY, SNAPSHOT, snapshot_key,
+    EVENTS, FORMAT_KEY, LOCAL_RECORDS, LOG, META, PURGED_KEY, SERIAL_KEY, SNAPSHOT, snapshot_key,
 };
 use super::{Database, Engine, FORMAT, Meta, Position, StorageError, first};
 
@@ -84,19 +84,19 @@ impl Database {
     }
 
     /// Returns at most `limit` rows of the event log in order, beginning at sequence number `from`.
-    pub fn event_rows(&self, from: u64, limit: usize) -> Result<Vec<(u64, Bytes)>, StorageError> {
+    pub fn events(&self, from: u64, limit: usize) -> Result<Vec<(u64, Bytes)>, StorageError> {
         self.read(|engine| {
             let table = engine.table(EVENTS)?;
-            let mut rows = Vec::new();
+            let mut records = Vec::new();
             for found in engine.noting(table.range(from..))?.take(limit) {
                 let (key, value) = engine.noting(found)?;
                 let sequence = key.value();
-                rows.push((
+                records.push((
                     sequence,
                     open("events", &sequence.to_le_bytes(), value.value(), sequence)?,
                 ));
             }
-            Ok(rows)
+            Ok(records)
         })
     }
 
@@ -112,18 +112,18 @@ impl Database {
     }
 
     /// Returns the value of the local (unreplicated) record with this key, if the record exists.
-    pub fn cursor(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+    pub fn local_record(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.read(|engine| {
-            let table = engine.table(CURSORS)?;
+            let table = engine.table(LOCAL_RECORDS)?;
             let Some(found) = engine.noting(table.get(key))? else { return Ok(None) };
             open("cursors", key, found.value(), Hex(key)).map(Some)
         })
     }
 
     /// Returns all local (unreplicated) records whose key begins with `prefix`, sorted by key.
-    pub fn cursors(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
+    pub fn local_records(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
         self.read(|engine| {
-            let table = engine.table(CURSORS)?;
+            let table = engine.table(LOCAL_RECORDS)?;
             let mut found = Vec::new();
             for entry in engine.noting(table.range(prefix..))? {
                 let (key, value) = engine.noting(entry)?;

@@ -2,7 +2,7 @@
 //! metadata.
 //!
 //! A copy of a file has the same contents as the original, but a different inode number and
-//! creation time. The node records the storage file's inode number and creation time (a [`Stamp`])
+//! creation time. The node records the storage file's inode number and creation time (a [`FileStamp`])
 //! in the file itself. If the recorded values differ from those that the file system reports, the
 //! file is a copy. Restoring a disk snapshot preserves the inode number and creation time, so this
 //! module cannot detect that kind of rollback.
@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 /// The inode number and creation time of a storage file. A copy of the file gets its own inode
 /// number and creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Stamp {
+pub struct FileStamp {
     /// Inode number of the file (`st_ino`).
     #[n(0)]
     pub inode: u64,
@@ -22,7 +22,7 @@ pub struct Stamp {
     pub born_us: Option<i64>,
 }
 
-impl Stamp {
+impl FileStamp {
     /// Returns whether `self` and `noted` describe two different files.
     ///
     /// The two files are compared by creation time. If either file's creation time is unknown, the
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn the_birth_time_decides_and_without_it_the_inode() {
-        let stamp = |inode, born_us| Stamp { inode, born_us };
+        let stamp = |inode, born_us| FileStamp { inode, born_us };
         let noted = stamp(12, Some(5_000_000));
         assert!(!noted.is_other_than(&noted));
         assert!(stamp(12, Some(9_000_000)).is_other_than(&noted), "a copy on a new disk");

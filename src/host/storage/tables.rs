@@ -15,7 +15,8 @@ pub(crate) const SNAPSHOT: TableDefinition<'static, (u64, u32), &[u8]> =
 /// The event log: sequence number -> event row.
 pub(crate) const EVENTS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("events");
 /// Local records, which are not replicated to other nodes. Keys and values are arbitrary bytes.
-pub(crate) const CURSORS: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new("cursors");
+pub(crate) const LOCAL_RECORDS: TableDefinition<'static, &[u8], &[u8]> =
+    TableDefinition::new("cursors");
 
 /// The key under which the `meta` table stores the file's format version.
 pub(crate) const FORMAT_KEY: &str = "format";
@@ -43,7 +44,7 @@ pub(crate) fn create(txn: &WriteTransaction) -> Result<(), redb::Error> {
     txn.open_table(META)?;
     txn.open_table(SNAPSHOT)?;
     txn.open_table(EVENTS)?;
-    txn.open_table(CURSORS)?;
+    txn.open_table(LOCAL_RECORDS)?;
     Ok(())
 }
 
@@ -64,7 +65,7 @@ pub(crate) fn apply<'a>(
         meta: txn.open_table(META)?,
         snapshot: txn.open_table(SNAPSHOT)?,
         events: txn.open_table(EVENTS)?,
-        cursors: txn.open_table(CURSORS)?,
+        local_records: txn.open_table(LOCAL_RECORDS)?,
     };
     for op in batches.flat_map(Batch::ops) {
         tables.apply(op)?;
@@ -77,7 +78,7 @@ struct Tables<'txn> {
     meta: redb::Table<'txn, &'static str, &'static [u8]>,
     snapshot: redb::Table<'txn, (u64, u32), &'static [u8]>,
     events: redb::Table<'txn, u64, &'static [u8]>,
-    cursors: redb::Table<'txn, &'static [u8], &'static [u8]>,
+    local_records: redb::Table<'txn, &'static [u8], &'static [u8]>,
 }
 
 impl Tables<'_> {
@@ -101,17 +102,17 @@ impl Tables<'_> {
             Op::DropSnapshotsExcept { keep } => {
                 self.snapshot.retain(|(owner, _), _| keep.contains(&owner))?;
             }
-            Op::PutEventRow { sequence, row } => {
-                let record = seal("events", &sequence.to_le_bytes(), row);
+            Op::PutEvent { sequence, record: encoded } => {
+                let record = seal("events", &sequence.to_le_bytes(), encoded);
                 self.events.insert(*sequence, &record[..])?;
             }
-            Op::DropEventRowsBelow { sequence } => self.drop_events_below(*sequence)?,
-            Op::PutCursor { key, value } => {
+            Op::DropEventsBelow { sequence } => self.drop_events_below(*sequence)?,
+            Op::PutLocalRecord { key, value } => {
                 let record = seal("cursors", key, value);
-                self.cursors.insert(&key[..], &record[..])?;
+                self.local_records.insert(&key[..], &record[..])?;
             }
-            Op::DropCursor { key } => {
-                self.cursors.remove(&key[..])?;
+            Op::DropLocalRecord { key } => {
+                self.local_records.remove(&key[..])?;
             }
         }
         Ok(())

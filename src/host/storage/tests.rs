@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::torn::{Dice, Fault, TornDisk};
+use super::torn::{Fault, Rng, TornDisk};
 use super::{Batch, Database, Folder, Medium, Meta, Op, StorageError};
 
 /// Builds test batch number `n`. The batch writes two log records and one event. The batch also
@@ -14,36 +14,36 @@ fn batch(n: u64) -> Batch {
     };
     Batch::new()
         .with(Op::PutLog { after: (2 * n).checked_sub(1), index: 2 * n, record: record(2 * n) })
-        .with(Op::PutEventRow { sequence: n, row: record(n) })
+        .with(Op::PutEvent { sequence: n, record: record(n) })
         .with(Op::PutLog { after: Some(2 * n), index: 2 * n + 1, record: record(2 * n + 1) })
-        .with(Op::PutCursor { key: Bytes::from("batch"), value: number(n) })
+        .with(Op::PutLocalRecord { key: Bytes::from("batch"), value: number(n) })
 }
 
 fn lazy_batch(n: u64) -> Batch {
-    Batch::new().with(Op::PutCursor { key: Bytes::from("lazy"), value: number(n) }).lazily()
+    Batch::new().with(Op::PutLocalRecord { key: Bytes::from("lazy"), value: number(n) }).lazily()
 }
 
 fn number(n: u64) -> Bytes {
     Bytes::copy_from_slice(&n.to_le_bytes())
 }
 
-fn cursor(database: &Database, key: &str) -> Option<u64> {
-    let value = database.cursor(key.as_bytes()).unwrap()?;
+fn local_record(database: &Database, key: &str) -> Option<u64> {
+    let value = database.local_record(key.as_bytes()).unwrap()?;
     Some(u64::from_le_bytes(value[..].try_into().unwrap()))
 }
 
 /// Asserts that no test batch is missing from the disk or only partly written. Returns the index of
 /// the next test batch to write.
 fn next_batch(database: &Database) -> u64 {
-    let last = cursor(database, "batch");
+    let last = local_record(database, "batch");
     let next = last.map_or(0, |last| last + 1);
     let log = database.log(0..u64::MAX, usize::MAX).unwrap();
     assert_eq!(log.len() as u64, 2 * next, "log records of whole batches");
     assert_eq!(database.log_bounds().unwrap(), last.map(|last| (0, 2 * last + 1)));
-    let rows = database.event_rows(0, usize::MAX).unwrap();
-    assert_eq!(rows.len() as u64, next, "event rows of whole batches");
-    for (sequence, row) in rows {
-        assert_eq!(row.len() as u64, 1 + sequence % 700);
+    let records = database.events(0, usize::MAX).unwrap();
+    assert_eq!(records.len() as u64, next, "event rows of whole batches");
+    for (sequence, record) in records {
+        assert_eq!(record.len() as u64, 1 + sequence % 700);
     }
     next
 }
@@ -52,7 +52,7 @@ fn next_batch(database: &Database) -> u64 {
 fn no_acknowledged_batch_is_lost_and_none_is_halved_by_power_cuts() {
     let mut cuts = 0;
     for seed in 0..60 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let disk = TornDisk::default();
         let mut acknowledged = 0;
         let mut lazy_acknowledged = 0;
@@ -61,20 +61,20 @@ fn no_acknowledged_batch_is_lost_and_none_is_halved_by_power_cuts() {
             let database = Database::open(disk.clone()).unwrap();
             let mut next = next_batch(&database);
             assert!(next >= acknowledged, "seed {seed}: {acknowledged} acknowledged, {next} kept");
-            lazy = cursor(&database, "lazy").unwrap_or(0).max(lazy_acknowledged);
+            lazy = local_record(&database, "lazy").unwrap_or(0).max(lazy_acknowledged);
             assert_eq!(
-                cursor(&database, "lazy").unwrap_or(0),
+                local_record(&database, "lazy").unwrap_or(0),
                 lazy,
                 "seed {seed}: lazy batch lost"
             );
-            disk.arm(Fault::PowerCut(dice.below(60)));
+            disk.arm(Fault::PowerCut(rng.below(60)));
             loop {
-                let lazily = dice.below(3) == 0;
+                let lazily = rng.below(3) == 0;
                 let group: Vec<Batch> = if lazily {
                     lazy += 1;
                     vec![lazy_batch(lazy)]
                 } else {
-                    (next..=next + dice.below(4)).map(batch).collect()
+                    (next..=next + rng.below(4)).map(batch).collect()
                 };
                 if database.commit(&group).iter().any(Result::is_err) {
                     break;
@@ -87,7 +87,7 @@ fn no_acknowledged_batch_is_lost_and_none_is_halved_by_power_cuts() {
             }
             drop(database);
             disk.cut();
-            disk.reboot(&mut dice);
+            disk.reboot(&mut rng);
             cuts += 1;
         }
         assert!(lazy > 0 && acknowledged > 40, "seed {seed} did little");
@@ -103,14 +103,14 @@ fn a_file_whose_creation_was_cut_short_is_created_again() {
     assert!(steps > 10);
     for step in 0..steps {
         for seed in 0..8 {
-            let mut dice = Dice(seed);
+            let mut rng = Rng(seed);
             let disk = TornDisk::default();
             disk.arm(Fault::PowerCut(step));
             if let Ok(database) = Database::open(disk.clone()) {
                 drop(database);
             }
             disk.cut();
-            disk.reboot(&mut dice);
+            disk.reboot(&mut rng);
             let database = Database::open(disk).unwrap();
             assert_eq!(next_batch(&database), 0, "step {step}");
             database.commit_one(batch(0)).unwrap();
@@ -143,7 +143,7 @@ fn a_failed_fsync_is_latched() {
         assert!(matches!(database.stopped(), Some(StorageError::Sync { .. })));
         drop(database);
         assert_eq!(disk.operations(), operations, "closing writes nothing either");
-        disk.reboot(&mut Dice(n));
+        disk.reboot(&mut Rng(n));
         assert!(next_batch(&Database::open(disk).unwrap()) >= n);
     }
 }
@@ -191,19 +191,19 @@ fn a_full_disk_refuses_at_every_write_and_passes() {
             let again = database.commit_one(batch(1));
             assert!(again.is_err(), "site {site}");
         }
-        disk.make_room();
+        disk.free_space();
         let gap = database.commit(&[batch(next + 1), Batch::new()]);
         assert!(matches!(gap[0], Err(StorageError::LogGap { .. })), "site {site}: {gap:?}");
         assert_eq!(gap[1], Ok(()));
         assert_eq!(next_batch(&database), next, "site {site}");
-        assert_eq!(cursor(&database, "lazy"), Some(2), "site {site}");
+        assert_eq!(local_record(&database, "lazy"), Some(2), "site {site}");
         database.commit_one(batch(next)).unwrap();
         drop(database);
         disk.cut();
-        disk.reboot(&mut Dice(site));
+        disk.reboot(&mut Rng(site));
         let database = Database::open(disk).unwrap();
         assert_eq!(next_batch(&database), next + 1, "site {site}");
-        assert_eq!(cursor(&database, "lazy"), Some(2), "site {site}");
+        assert_eq!(local_record(&database, "lazy"), Some(2), "site {site}");
     }
     assert!(refused > 2, "{refused} sites refused");
 }
@@ -219,7 +219,7 @@ fn after_a_full_disk_the_log_goes_on_behind_what_the_file_holds() {
         if disk.disarm() {
             break;
         }
-        disk.make_room();
+        disk.free_space();
         // The storage closes its file after a disk-full error, and reopens the file on the next
         // commit. Commit an empty batch to make the storage reopen its file. A real node does the
         // same when it restarts Raft after the disk has been full.
@@ -243,7 +243,7 @@ fn many_batches_share_one_fsync_and_lazy_ones_need_none() {
         database.commit_one(lazy_batch(n)).unwrap();
     }
     assert_eq!(disk.syncs(), before + 1);
-    assert_eq!(cursor(&database, "lazy"), Some(49), "and yet they are seen");
+    assert_eq!(local_record(&database, "lazy"), Some(49), "and yet they are seen");
 }
 
 #[test]
@@ -253,22 +253,22 @@ fn bit_rot_is_an_error_that_names_the_record() {
     let database = Database::open(disk.clone()).unwrap();
     let put = Batch::new()
         .with(Op::PutLog { after: None, index: 0, record: needle.clone() })
-        .with(Op::PutEventRow { sequence: 9, row: needle.clone() })
+        .with(Op::PutEvent { sequence: 9, record: needle.clone() })
         .with(Op::PutMeta { key: Meta::Vote, value: needle.clone() })
         .with(Op::PutSnapshotChunk { generation: 3, chunk: 1, bytes: needle.clone() })
-        .with(Op::PutCursor { key: Bytes::from_static(b"\xAB"), value: needle.clone() });
+        .with(Op::PutLocalRecord { key: Bytes::from_static(b"\xAB"), value: needle.clone() });
     database.commit_one(put).unwrap();
     drop(database);
     assert!(disk.rot(&needle) >= 5);
     let database = Database::open(disk).unwrap();
     let corrupt = |table, key: &str| StorageError::Corrupt { table, key: key.to_string() };
     assert_eq!(database.log(0..9, 1).unwrap_err(), corrupt("log", "0"));
-    assert_eq!(database.event_rows(0, 9).unwrap_err(), corrupt("events", "9"));
+    assert_eq!(database.events(0, 9).unwrap_err(), corrupt("events", "9"));
     assert_eq!(database.meta(Meta::Vote).unwrap_err(), corrupt("meta", "vote"));
     assert_eq!(database.snapshot_chunk(3, 1).unwrap_err(), corrupt("snapshot", "3/1"));
-    assert_eq!(database.cursor(b"\xAB").unwrap_err(), corrupt("cursors", "ab"));
-    assert_eq!(database.cursors(b"").unwrap_err(), corrupt("cursors", "ab"));
-    let text = database.event_rows(0, 9).unwrap_err().to_string();
+    assert_eq!(database.local_record(b"\xAB").unwrap_err(), corrupt("cursors", "ab"));
+    assert_eq!(database.local_records(b"").unwrap_err(), corrupt("cursors", "ab"));
+    let text = database.events(0, 9).unwrap_err().to_string();
     assert!(text.contains("`events`") && text.contains('9'), "{text}");
 }
 
@@ -281,7 +281,7 @@ fn the_log_is_truncated_purged_and_goes_on() {
         .with(Op::TruncateLogFrom { index: 8 })
         .with(Op::PurgeLogThrough { index: 3, log_id: log_id.clone() })
         .with(Op::PutLog { after: Some(7), index: 8, record: Bytes::from_static(b"new") })
-        .with(Op::DropEventRowsBelow { sequence: 2 });
+        .with(Op::DropEventsBelow { sequence: 2 });
     database.commit_one(cut).unwrap();
     assert_eq!(database.log_bounds().unwrap(), Some((4, 8)));
     assert_eq!(database.purged().unwrap(), Some((3, log_id.clone())));

@@ -18,9 +18,9 @@ const TEMPORARY: &str = "temporary";
 
 /// A small deterministic random number generator (SplitMix64).
 #[derive(Debug, Clone)]
-pub(crate) struct Dice(pub(crate) u64);
+pub(crate) struct Rng(pub(crate) u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn roll(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
@@ -40,7 +40,7 @@ impl Dice {
 pub(crate) enum Fault {
     /// The power fails. Every disk operation fails until [`TornDisk::reboot`] is called.
     PowerCut(u64),
-    /// The disk fills up during a write or a resize, and stays full until [`TornDisk::make_room`]
+    /// The disk fills up during a write or a resize, and stays full until [`TornDisk::free_space`]
     /// is called.
     Full(u64),
     /// Makes a single fsync fail. The unsynced data can then be lost in the next power cut.
@@ -91,20 +91,20 @@ impl Write {
         }
     }
 
-    fn tear(&self, bytes: &mut Vec<u8>, dice: &mut Dice) {
+    fn tear(&self, bytes: &mut Vec<u8>, rng: &mut Rng) {
         match self {
             Self::Bytes(offset, data) => {
-                let mood = dice.below(3);
+                let mood = rng.below(3);
                 let mut done = 0;
                 while done < data.len() {
                     let end = data.len().min(done + SECTOR - (offset + done) % SECTOR);
-                    if mood == 1 || (mood == 2 && dice.below(2) == 0) {
+                    if mood == 1 || (mood == 2 && rng.below(2) == 0) {
                         Self::Bytes(offset + done, data[done..end].to_vec()).apply(bytes);
                     }
                     done = end;
                 }
             }
-            Self::Length(_) if dice.below(2) == 0 => self.apply(bytes),
+            Self::Length(_) if rng.below(2) == 0 => self.apply(bytes),
             Self::Length(_) => {}
         }
     }
@@ -164,7 +164,7 @@ impl TornDisk {
         self.with(|state| state.fault.take().is_some())
     }
 
-    pub(crate) fn make_room(&self) {
+    pub(crate) fn free_space(&self) {
         self.with(|state| state.full = false);
     }
 
@@ -182,15 +182,15 @@ impl TornDisk {
     }
 
     /// Randomly keeps or discards each unsynced sector, and then powers the disk on again.
-    pub(crate) fn reboot(&self, dice: &mut Dice) {
+    pub(crate) fn reboot(&self, rng: &mut Rng) {
         self.with(|state| {
             for inode in &mut state.inodes {
                 for write in std::mem::take(&mut inode.unsynced) {
-                    write.tear(&mut inode.durable, dice);
+                    write.tear(&mut inode.durable, rng);
                 }
                 inode.seen = inode.durable.clone();
             }
-            if dice.below(2) == 0 {
+            if rng.below(2) == 0 {
                 state.durable_names = state.names.clone();
             }
             state.names = state.durable_names.clone();

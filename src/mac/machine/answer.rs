@@ -17,19 +17,21 @@ use clock::{Duration, Instant, Now, WallTime};
 use sabotage::Bug;
 
 use super::Mac;
-use super::downlink::{Answers, BuildError, Content, Window, answers, build, data_windows};
-use super::effect::{Effect, LogLevel, NotSent, What};
+use super::downlink::{
+    BuildError, DownlinkContent, MacAnswers, Window, answers, build, data_windows,
+};
+use super::effect::{Effect, FrameOutcome, LogLevel, NotSent};
 use super::error::LogCode;
-use super::flow::{Body, DataBody, Flow, FlowKey, Heard, Link, Stage};
-use super::hold::FrameName;
-use super::holding::LAST_CALL;
-use super::memory::{Answer, REPEATS_MAX, Repeat};
+use super::flow::{Body, DataBody, Flow, FlowKey, Pending, RxInfo, Stage};
+use super::hold::FrameId;
+use super::holding::RESPONSE_MARGIN;
+use super::memory::{CachedDownlink, REPEATS_MAX, RepeatAction};
 use super::paths::{candidates, latest, no_path, reachable, window_slot};
 use super::requeue::{unsent_report, with_item};
-use super::sending::{Numbered, Outgoing, SendingId};
+use super::sending::{FCntDown, Outgoing, TransmissionId};
 use super::views::{Devices, SessionView};
 use crate::transition::{ItemState, Plan, QueueItem, plan};
-use crate::{DeviceSession, HandedOut, PlanDownlink, PlanReply, Reception, RequestId};
+use crate::{AssignedItem, DeviceSession, PlanDownlink, PlanReply, Reception, RequestId};
 
 /// Maximum length of the MAC answers in a downlink, in bytes. A LinkCheckAns and a DeviceTimeAns
 /// together need 9 bytes.
@@ -45,20 +47,20 @@ const COPY_WINDOW: Duration = Duration::from_secs(1);
 /// How long the node waits to learn whether a downlink was sent. The timeout starts at the deadline
 /// for passing the downlink to a gateway. This timeout is long enough for the node to try the next
 /// gateway if one gateway does not respond.
-const SENDING_ENDS: Duration = Duration::from_secs(2);
+const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The data that this node needs to answer an uplink.
-pub(super) struct Question<'a> {
+pub(super) struct DownlinkContext<'a> {
     view: SessionView<'a>,
     windows: Vec<Window>,
-    pub(super) answers: Answers,
+    pub(super) answers: MacAnswers,
     /// Whether the uplink requires a downlink even if there are no MAC requests or queued items to
     /// send.
     pub(super) due: bool,
     pub(super) latest: Instant,
 }
 
-impl Question<'_> {
+impl DownlinkContext<'_> {
     /// The session of the device that sent the uplink.
     pub(super) const fn session(&self) -> &DeviceSession {
         self.view.session
@@ -69,103 +71,106 @@ impl Mac {
     /// Responds to an uplink that the cluster has accepted. If the downlink would change the
     /// replicated state, the node first proposes a `PlanDownlink` and waits until the cluster
     /// commits it.
-    pub(super) fn answer(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        let Some(question) = self.question(devices, flow) else { return self.done(now, flow) };
+    pub(super) fn respond(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
-        let ask = self.plan_of(&question, body, false);
+        let proposal = self.plan_of(&context, body, false);
         let dev_eui = body.accept.dev_eui;
-        let mut planned = expected_plan(now, devices, &question, &ask);
+        let mut planned = expected_plan(now, devices, &context, &proposal);
         if sabotage::planted(Bug::AckStarvesQueue) && body.accept.confirmed {
             planned = Plan::default();
         }
-        if planned.decides_nothing() && !question.due {
+        if planned.is_empty() && !context.due {
             return self.done(now, flow);
         }
-        if let Some(why) = self.hopeless(now, devices, flow, &question) {
+        if let Some(why) = self.cannot_send(now, devices, flow, &context) {
             self.not_sent(now, dev_eui, why);
             return self.done(now, flow);
         }
-        if planned.decides_nothing() {
-            let content = Content {
-                mac_commands: question.answers.bytes.clone(),
+        if planned.is_empty() {
+            let content = DownlinkContent {
+                mac_commands: context.answers.bytes.clone(),
                 item: None,
                 f_pending: planned.f_pending,
                 ack: body.accept.confirmed,
             };
-            let is_newest = self.holds_newest(&ask, &question);
-            if is_newest && self.compose(now, devices, flow, &question, &content) {
+            let is_newest = self.owns_newest_range(&proposal, &context);
+            if is_newest && self.compose(now, devices, flow, &context, &content) {
                 return;
             }
         }
-        self.ask_plan(flow, ask, question.latest);
+        self.propose_plan(flow, proposal, context.latest);
     }
 
     /// Responds to a retransmission of an uplink that the cluster has already accepted. The node
     /// resends its cached response byte for byte. If the response is no longer cached, the node
     /// builds a new downlink without a payload.
-    pub(super) fn answer_again(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        let Some(question) = self.asked_again(devices, flow) else { return self.done(now, flow) };
+    pub(super) fn respond_to_repeat(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let Some(context) = self.repeat_context(devices, flow) else { return self.done(now, flow) };
         let Body::Data(body) = &mut flow.body else { return self.done(now, flow) };
         body.accepted_at = Some(now.instant);
         let accept = &body.accept;
-        let (dev_eui, f_cnt, name) = (accept.dev_eui, accept.f_cnt, FrameName::of(accept));
-        let is_accepted = question.view.session.uplink.digest == Some(accept.digest);
-        let newest = question.view.session.n_f_cnt_down.home_epoch;
+        let (dev_eui, f_cnt, name) = (accept.dev_eui, accept.f_cnt, FrameId::of(accept));
+        let is_accepted = context.view.session.uplink.digest == Some(accept.digest);
+        let newest = context.view.session.n_f_cnt_down.owner_epoch;
         let repeat = self
-            .answers
+            .downlinks
             .repeat(now.instant, dev_eui, accept.session_epoch, f_cnt, accept.digest)
             .filter(|repeat| !repeat.is_overtaken(newest));
-        let answered = match repeat {
-            Some(Repeat::Answer(_)) => true,
-            Some(Repeat::TooOften) => false,
-            None => question.due,
+        let responded = match repeat {
+            Some(RepeatAction::Resend(_)) => true,
+            Some(RepeatAction::TooOften) => false,
+            None => context.due,
         };
-        let ask = self.plan_of(&question, body, true);
-        let content = bare(devices, &question, body);
+        let proposal = self.plan_of(&context, body, true);
+        let content = bare(devices, &context, body);
         // Two gateways that send the same answer at the same moment drown each other out.
-        let is_settled = !answered || matches!(&repeat, Some(Repeat::Answer(one)) if one.sent);
-        if is_settled && let Some(late) = self.recent.check_repeat(flow, question.session()) {
+        let is_settled =
+            !responded || matches!(&repeat, Some(RepeatAction::Resend(one)) if one.sent);
+        if is_settled && let Some(late) = self.recent.check_repeat(flow, context.session()) {
             return self.refuse(now, flow, late);
         }
-        let best = flow.heard.first().map(|heard| heard.reception.gateway);
+        let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let text = format!("uplink {f_cnt} received again");
-        self.verdict(now, dev_eui, best, What::Repeated { f_cnt, answered });
+        self.report_frame(now, dev_eui, best, FrameOutcome::Repeated { f_cnt, responded });
         self.log(now, dev_eui, LogLevel::Info, LogCode::UplinkFCntRetransmission, text);
-        if !answered {
+        if !responded {
             return self.done(now, flow);
         }
         // Check `is_accepted` too, because a frame can remain in this node's disk buffer after the
         // cluster has accepted it.
-        if repeat.is_none() && !is_accepted && self.hold.get(&name).is_some() {
+        if repeat.is_none() && !is_accepted && self.buffer.get(&name).is_some() {
             let request = self.draw_request();
-            return self.answer_kept(now, devices, flow, request, false);
+            return self.respond_to_buffered(now, devices, flow, request, false);
         }
-        if let Some(why) = self.hopeless(now, devices, flow, &question) {
+        if let Some(why) = self.cannot_send(now, devices, flow, &context) {
             self.not_sent(now, dev_eui, why);
             return self.done(now, flow);
         }
-        if let Some(Repeat::Answer(answer)) = repeat {
-            let numbered = Numbered {
-                epoch: answer.epoch,
-                home_epoch: answer.home_epoch,
-                f_cnt_down: answer.f_cnt_down,
-                item_id: answer.item_id,
+        if let Some(RepeatAction::Resend(cached)) = repeat {
+            let counter = FCntDown {
+                epoch: cached.epoch,
+                owner_epoch: cached.owner_epoch,
+                f_cnt_down: cached.f_cnt_down,
+                item_id: cached.item_id,
                 requeue_for: None,
                 is_repeat: true,
-                reported: answer.sent,
+                reported: cached.sent,
             };
-            let mut bytes = answer.bytes;
+            let mut bytes = cached.bytes;
             if sabotage::planted(Bug::RepeatBuiltAnew) {
-                let session = question.view.session;
+                let session = context.view.session;
                 let keys = devices.keys(dev_eui, session);
-                let anew = keys.and_then(|k| build(&k, session, answer.f_cnt_down, &content).ok());
+                let anew = keys.and_then(|k| build(&k, session, cached.f_cnt_down, &content).ok());
                 bytes = anew.unwrap_or(bytes);
             }
-            return self.send_data(now, devices, flow, &question, (bytes, numbered));
+            return self.send_data(now, devices, flow, &context, (bytes, counter));
         }
-        let is_newest = self.holds_newest(&ask, &question);
-        if !is_newest || !self.compose(now, devices, flow, &question, &content) {
-            self.ask_plan(flow, ask, question.latest);
+        let is_newest = self.owns_newest_range(&proposal, &context);
+        if !is_newest || !self.compose(now, devices, flow, &context, &content) {
+            self.propose_plan(flow, proposal, context.latest);
         }
     }
 
@@ -179,27 +184,29 @@ impl Mac {
         reply: PlanReply,
     ) {
         self.requeue_overdue(now, request, &reply);
-        let Some((id, mut flow)) = self.flows.take(Link::Request(request)) else { return };
-        let asked = match &flow.stage {
-            Stage::Planning { request: asked, plan, .. } if *asked == request => Some(plan.cursor),
+        let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
+        let proposed = match &flow.stage {
+            Stage::Planning { request: proposed, plan, .. } if *proposed == request => {
+                Some(plan.next_f_cnt)
+            }
             Stage::Planning { .. }
-            | Stage::Away { .. }
-            | Stage::Watching { .. }
+            | Stage::Forwarded { .. }
+            | Stage::Standby { .. }
             | Stage::Collecting
-            | Stage::Deciding { .. }
-            | Stage::Keeping { .. }
+            | Stage::Committing { .. }
+            | Stage::Buffered { .. }
             | Stage::Waiting
             | Stage::Sending
             | Stage::Done => None,
         };
-        if let Some(cursor) = asked {
+        if let Some(next_f_cnt) = proposed {
             let unsent = unsent_report(&flow).and_then(|report| with_item(report, &reply));
             match reply {
-                PlanReply::Planned { requests, item, f_pending, grant, .. } => {
-                    if let (Body::Data(body), Some(grant)) = (&flow.body, grant) {
+                PlanReply::Planned { requests, item, f_pending, range, .. } => {
+                    if let (Body::Data(body), Some(range)) = (&flow.body, range) {
                         let epoch = body.accept.session_epoch;
                         let dev_eui = body.accept.dev_eui;
-                        self.cursors.adopt(dev_eui, epoch, cursor, epoch, grant);
+                        self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, epoch, range);
                     }
                     self.planned(now, devices, &mut flow, &requests, item, f_pending);
                 }
@@ -219,21 +226,23 @@ impl Mac {
         devices: &impl Devices,
         flow: &mut Flow,
         requests: &[u8],
-        item: Option<HandedOut>,
+        item: Option<AssignedItem>,
         f_pending: bool,
     ) {
-        let Some(question) = self.question(devices, flow) else { return self.done(now, flow) };
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
-        if requests.is_empty() && item.is_none() && !question.due {
+        if requests.is_empty() && item.is_none() && !context.due {
             return self.done(now, flow);
         }
-        let mut mac_commands = question.answers.bytes.clone();
+        let mut mac_commands = context.answers.bytes.clone();
         mac_commands.extend_from_slice(requests);
         let ack = body.accept.confirmed;
         let dev_eui = body.accept.dev_eui;
-        let content = Content { mac_commands, item, f_pending, ack };
-        if !self.compose(now, devices, flow, &question, &content) {
-            self.not_sent(now, dev_eui, NotSent::NoNumber);
+        let content = DownlinkContent { mac_commands, item, f_pending, ack };
+        if !self.compose(now, devices, flow, &context, &content) {
+            self.not_sent(now, dev_eui, NotSent::FCntExhausted);
             self.done(now, flow);
         }
     }
@@ -247,24 +256,24 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         flow: &mut Flow,
-        question: &Question<'_>,
-        content: &Content,
+        context: &DownlinkContext<'_>,
+        content: &DownlinkContent,
     ) -> bool {
         let Body::Data(body) = &flow.body else { return false };
         let (dev_eui, epoch) = (body.accept.dev_eui, body.accept.session_epoch);
-        let session = question.view.session;
+        let session = context.view.session;
         let Some(keys) = devices.keys(dev_eui, session) else {
             self.not_sent(now, dev_eui, NotSent::NoKey);
             self.done(now, flow);
             return true;
         };
-        let Some((f_cnt_down, grant)) = self.cursors.draw(dev_eui, epoch) else { return false };
+        let Some((f_cnt_down, range)) = self.f_cnts.allocate(dev_eui, epoch) else { return false };
         let bytes = match build(&keys, session, f_cnt_down, content) {
             Ok(bytes) => bytes,
             Err(error) => {
                 let why = match error {
                     BuildError::NoAppKey => NotSent::NoKey,
-                    BuildError::WrongNumber => NotSent::NoNumber,
+                    BuildError::WrongFCnt => NotSent::FCntExhausted,
                     BuildError::Encode(_) => NotSent::TooLarge,
                 };
                 self.not_sent(now, dev_eui, why);
@@ -273,13 +282,13 @@ impl Mac {
             }
         };
         let item_id = content.item.as_ref().map(|item| item.item_id);
-        let home_epoch = grant.home_epoch;
+        let owner_epoch = range.owner_epoch;
         let (is_repeat, reported) = (false, false);
         let requeue_for = item_id.map(|_| body.accept.f_cnt);
-        let numbered =
-            Numbered { epoch, home_epoch, f_cnt_down, item_id, requeue_for, is_repeat, reported };
-        self.remember(now, &flow.key, &bytes, &numbered);
-        self.send_data(now, devices, flow, question, (bytes, numbered));
+        let counter =
+            FCntDown { epoch, owner_epoch, f_cnt_down, item_id, requeue_for, is_repeat, reported };
+        self.cache_downlink(now, &flow.key, &bytes, &counter);
+        self.send_data(now, devices, flow, context, (bytes, counter));
         true
     }
 
@@ -289,26 +298,26 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         flow: &mut Flow,
-        question: &Question<'_>,
-        (bytes, numbered): (Bytes, Numbered),
+        context: &DownlinkContext<'_>,
+        (bytes, counter): (Bytes, FCntDown),
     ) {
         let delay = self.config.gateway_delay;
-        let outgoing = candidates(devices, &flow.heard, &question.windows, delay, &bytes);
+        let outgoing = candidates(devices, &flow.copies, &context.windows, delay, &bytes);
         let outgoing = outgoing.map(|candidates| Outgoing {
             dev_eui: flow.key.dev_eui(),
-            dev_addr: Some(question.view.session.dev_addr),
+            dev_addr: Some(context.view.session.dev_addr),
             bytes,
-            numbered: Some(numbered),
+            counter: Some(counter),
             candidates,
         });
-        self.send_answer(now, flow, outgoing);
+        self.send_response(now, flow, outgoing);
     }
 
     /// Sends the response to an uplink. Processing of the uplink ends when one gateway accepts the
     /// downlink or all gateways have rejected it.
     ///
     /// * `outgoing`: the downlink to send, or the reason why no downlink can be sent.
-    pub(super) fn send_answer(
+    pub(super) fn send_response(
         &mut self,
         now: Now,
         flow: &mut Flow,
@@ -323,15 +332,15 @@ impl Mac {
             }
         };
         let Some(id) = underway else { return self.done(now, flow) };
-        flow.links.push(Link::Sending(id));
+        flow.pending.push(Pending::Sending(id));
         flow.stage = Stage::Sending;
-        flow.deadline = latest.max(now.instant) + SENDING_ENDS;
+        flow.deadline = latest.max(now.instant) + SEND_TIMEOUT;
     }
 
     /// Marks an uplink as fully processed after the node has either sent its response or given up
     /// on sending it.
-    pub(super) fn answer_ended(&mut self, now: Now, id: SendingId) {
-        if let Some((id, mut flow)) = self.flows.take(Link::Sending(id)) {
+    pub(super) fn response_ended(&mut self, now: Now, id: TransmissionId) {
+        if let Some((id, mut flow)) = self.flows.take(Pending::Sending(id)) {
             self.done(now, &mut flow);
             self.flows.put(id, flow);
         }
@@ -350,12 +359,12 @@ impl Mac {
 
     /// Caches the downlink that responds to a data uplink. If the device retransmits the uplink,
     /// the node resends the cached bytes.
-    fn remember(&mut self, now: Now, key: &FlowKey, bytes: &Bytes, numbered: &Numbered) {
+    fn cache_downlink(&mut self, now: Now, key: &FlowKey, bytes: &Bytes, counter: &FCntDown) {
         let FlowKey::Data { dev_eui, epoch, f_cnt, digest } = *key else { return };
-        let Numbered { home_epoch, f_cnt_down, item_id, .. } = *numbered;
-        let answer = Answer {
+        let FCntDown { owner_epoch, f_cnt_down, item_id, .. } = *counter;
+        let answer = CachedDownlink {
             epoch,
-            home_epoch,
+            owner_epoch,
             f_cnt,
             digest,
             bytes: bytes.clone(),
@@ -364,22 +373,26 @@ impl Mac {
             sent: false,
             repeats_left: REPEATS_MAX,
         };
-        self.answers.insert(now.instant, dev_eui, answer);
+        self.downlinks.insert(now.instant, dev_eui, answer);
     }
 
     /// Returns true if this node owns the newest reserved range of downlink frame counters for the
     /// device. The result is based on this node's copy of the replicated state. Counters reserved
     /// earlier are lower, so a device rejects them after it has received a counter that was
     /// reserved later.
-    pub(super) fn holds_newest(&self, ask: &PlanDownlink, question: &Question<'_>) -> bool {
-        let held = self.cursors.home_epoch(ask.dev_eui, ask.session_epoch);
-        held >= Some(question.view.session.n_f_cnt_down.home_epoch)
+    pub(super) fn owns_newest_range(
+        &self,
+        proposal: &PlanDownlink,
+        context: &DownlinkContext<'_>,
+    ) -> bool {
+        let owned = self.f_cnts.owner_epoch(proposal.dev_eui, proposal.session_epoch);
+        owned >= Some(context.view.session.n_f_cnt_down.owner_epoch)
     }
 
-    fn ask_plan(&mut self, flow: &mut Flow, plan: PlanDownlink, latest: Instant) {
-        let until = latest.saturating_sub(LAST_CALL);
+    fn propose_plan(&mut self, flow: &mut Flow, plan: PlanDownlink, latest: Instant) {
+        let until = latest.saturating_sub(RESPONSE_MARGIN);
         let request = self.draw_request();
-        flow.links.push(Link::Request(request));
+        flow.pending.push(Pending::Request(request));
         self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
         flow.stage = Stage::Planning { request, plan, again: false, until };
         flow.deadline = until;
@@ -388,22 +401,22 @@ impl Mac {
     /// Gathers the data needed to respond to an uplink, including the receive windows and the
     /// answers to the device's MAC commands. Returns `None` if the uplink's session no longer
     /// exists.
-    pub(super) fn question<'a>(
+    pub(super) fn downlink_context<'a>(
         &self,
         devices: &'a impl Devices,
         flow: &Flow,
-    ) -> Option<Question<'a>> {
+    ) -> Option<DownlinkContext<'a>> {
         let Body::Data(body) = &flow.body else { return None };
         let accept = &body.accept;
         let view = devices.session(accept.dev_eui, accept.session_epoch)?;
         let region = view.profile.region_table().ok()?;
         let windows = data_windows(region, view.session, accept.frequency_hz, accept.dr);
-        let end = end_of_uplink(&flow.heard, flow.received_wall);
-        let answers = answers(&accept.mac_commands, &flow.heard, accept.modulation, end);
+        let end = end_of_uplink(&flow.copies, flow.received_wall);
+        let answers = answers(&accept.mac_commands, &flow.copies, accept.modulation, end);
         let due =
             accept.confirmed || accept.adr_ack_req || answers.sticky || !answers.bytes.is_empty();
-        let latest = latest(&flow.heard, &windows, self.config.gateway_delay);
-        Some(Question { view, windows, answers, due, latest })
+        let latest = latest(&flow.copies, &windows, self.config.gateway_delay);
+        Some(DownlinkContext { view, windows, answers, due, latest })
     }
 
     /// Gathers the data needed to respond to a retransmitted uplink. Returns `None` if the device
@@ -412,61 +425,65 @@ impl Mac {
     /// device lose a downlink. For example, the unneeded response might use frame counter 8 and
     /// overtake a downlink with counter 7. The device would then reject downlink 7, because it has
     /// already seen a higher counter.
-    fn asked_again<'a>(&self, devices: &'a impl Devices, flow: &Flow) -> Option<Question<'a>> {
+    fn repeat_context<'a>(
+        &self,
+        devices: &'a impl Devices,
+        flow: &Flow,
+    ) -> Option<DownlinkContext<'a>> {
         let Body::Data(body) = &flow.body else { return None };
-        let question = self.question(devices, flow)?;
-        let is_last = question.view.session.uplink.digest == Some(body.accept.digest);
-        let name = FrameName::of(&body.accept);
-        let is_kept = self.hold.get(&name).is_some() && self.hold.is_newest(&name);
-        (is_last || is_kept).then_some(question)
+        let context = self.downlink_context(devices, flow)?;
+        let is_last = context.view.session.uplink.digest == Some(body.accept.digest);
+        let name = FrameId::of(&body.accept);
+        let is_buffered = self.buffer.get(&name).is_some() && self.buffer.is_newest(&name);
+        (is_last || is_buffered).then_some(context)
     }
 
     pub(super) fn plan_of(
         &self,
-        question: &Question<'_>,
+        context: &DownlinkContext<'_>,
         body: &DataBody,
-        number_only: bool,
+        f_cnt_only: bool,
     ) -> PlanDownlink {
         let accept = &body.accept;
-        let answers_len = question.answers.bytes.len().min(ANSWERS_LEN_MAX);
+        let answers_len = context.answers.bytes.len().min(ANSWERS_LEN_MAX);
         PlanDownlink {
             dev_eui: accept.dev_eui,
             session_epoch: accept.session_epoch,
-            home: self.config.home,
-            cursor: self.cursors.next(accept.dev_eui, accept.session_epoch),
-            a_cursor: None,
-            max_payload: question.windows.iter().map(|w| w.payload_max).max().unwrap_or(0),
+            owner: self.config.owner,
+            next_f_cnt: self.f_cnts.next(accept.dev_eui, accept.session_epoch),
+            next_a_f_cnt: None,
+            max_payload: context.windows.iter().map(|w| w.payload_max).max().unwrap_or(0),
             answers_len: u8::try_from(answers_len).unwrap_or(u8::MAX),
             uplink_f_cnt: accept.f_cnt,
-            number_only,
+            f_cnt_only,
         }
     }
 
     /// Returns the reason why a downlink cannot be sent to the device now, or `None` if sending is
     /// possible. Call this function before proposing a `PlanDownlink`. Without this check, the
     /// cluster might assign a queued payload to a downlink that no gateway can transmit.
-    pub(super) fn hopeless(
+    pub(super) fn cannot_send(
         &self,
         now: Now,
         devices: &impl Devices,
         flow: &Flow,
-        question: &Question<'_>,
+        context: &DownlinkContext<'_>,
     ) -> Option<NotSent> {
-        let gateways = reachable(devices, &flow.heard);
+        let gateways = reachable(devices, &flow.copies);
         if gateways.is_empty() {
-            return Some(no_path(devices, &flow.heard));
+            return Some(no_path(devices, &flow.copies));
         }
-        if question.windows.is_empty() {
+        if context.windows.is_empty() {
             return Some(NotSent::NoWindow);
         }
-        if now.instant > question.latest {
+        if now.instant > context.latest {
             return Some(NotSent::TooLate);
         }
-        let free = gateways.iter().any(|heard| {
-            let Reception { gateway, .. } = heard.reception;
-            let slot = |window| window_slot(heard.counter(), window, EMPTY_FRAME_LEN);
-            let mut windows = question.windows.iter().filter(|window| heard.precedes(window));
-            windows.any(|window| self.calendar.is_free(now.instant, gateway, slot(window), &[]))
+        let free = gateways.iter().any(|copy| {
+            let Reception { gateway, .. } = copy.reception;
+            let slot = |window| window_slot(copy.counter(), window, EMPTY_FRAME_LEN);
+            let mut windows = context.windows.iter().filter(|window| copy.precedes(window));
+            windows.any(|window| self.schedule.is_free(now.instant, gateway, slot(window), &[]))
         });
         (!free).then_some(NotSent::Busy)
     }
@@ -476,20 +493,24 @@ impl Mac {
 pub(super) fn expected_plan(
     now: Now,
     devices: &impl Devices,
-    question: &Question<'_>,
-    ask: &PlanDownlink,
+    context: &DownlinkContext<'_>,
+    proposal: &PlanDownlink,
 ) -> Plan {
-    let SessionView { session, profile, .. } = question.view;
-    plan(session, profile, &devices.queue(ask.dev_eui), ask, now.wall)
+    let SessionView { session, profile, .. } = context.view;
+    plan(session, profile, &devices.queue(proposal.dev_eui), proposal, now.wall)
 }
 
 /// Returns the contents of a minimal downlink: just the flags and the answers to the device's MAC
 /// commands. A downlink that contains only flags and MAC answers can be sent without waiting for a
 /// Raft commit.
-pub(super) fn bare(devices: &impl Devices, question: &Question<'_>, body: &DataBody) -> Content {
+pub(super) fn bare(
+    devices: &impl Devices,
+    context: &DownlinkContext<'_>,
+    body: &DataBody,
+) -> DownlinkContent {
     let is_queued = |item: &QueueItem<'_>| item.state == ItemState::Queued;
-    Content {
-        mac_commands: question.answers.bytes.clone(),
+    DownlinkContent {
+        mac_commands: context.answers.bytes.clone(),
         item: None,
         f_pending: devices.queue(body.accept.dev_eui).iter().any(is_queued),
         ack: body.accept.confirmed,
@@ -498,7 +519,7 @@ pub(super) fn bare(devices: &impl Devices, question: &Question<'_>, body: &DataB
 
 /// Returns the GPS time at which the uplink ended, as reported by a gateway. If no gateway reported
 /// a GPS time, the function falls back to the time at which this node received the uplink.
-fn end_of_uplink(heard: &[Heard], received: WallTime) -> clock::GpsTime {
-    let gps = heard.iter().find_map(|heard| heard.reception.gps_micros);
+fn end_of_uplink(copies: &[RxInfo], received: WallTime) -> clock::GpsTime {
+    let gps = copies.iter().find_map(|copy| copy.reception.gps_micros);
     gps.map_or_else(|| received.to_gps(), clock::GpsTime::from_micros)
 }

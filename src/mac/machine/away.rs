@@ -16,32 +16,32 @@ use lorawan::{CrcStatus, Uplink};
 
 use super::Mac;
 use super::effect::Effect;
-use super::flow::{Body, Flow, FlowKey, Heard, Stage};
+use super::flow::{Body, Flow, FlowKey, RxInfo, Stage};
 use super::views::Devices;
 use crate::{AcceptJoin, AcceptUplink, NodeId, SessionEpoch};
 
 /// How long this node waits for a forwarded frame to be committed. The timeout starts when the
 /// deduplication window closes.
-const HOME_PATIENCE: Duration = Duration::from_secs(1);
+const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long this node stays ready to answer a frame that it has forwarded to the device's home
 /// node. The time is measured from the frame's arrival. This node answers the frame only if the
 /// device's home node becomes unreachable. RX2 opens no earlier than 2 s after the uplink.
-const WATCH: Duration = Duration::from_millis(1_700);
+const STANDBY_TIME: Duration = Duration::from_millis(1_700);
 
 /// Identifies the node responsible for processing a device's frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Home {
+pub enum Owner {
     /// This node is responsible for the device.
-    Here,
+    Local,
     /// Another node is responsible for the device, and that node is reachable.
-    There(NodeId),
+    Remote(NodeId),
 }
 
 impl Mac {
     /// Decides which node should process a newly received frame, and sets the frame's initial
     /// `Stage` accordingly. If another node is responsible for the device, this function forwards
     /// the reception to that node.
-    pub(super) fn begin(
+    pub(super) fn route_frame(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -49,40 +49,40 @@ impl Mac {
         rx: &Uplink,
         via: Option<NodeId>,
     ) {
-        let home = match via {
+        let owner = match via {
             // The node that forwarded the frame considers this node responsible for the device.
-            Some(_) => Home::Here,
-            None => devices.home(flow.key.dev_eui()),
+            Some(_) => Owner::Local,
+            None => devices.owner(flow.key.dev_eui()),
         };
-        let Home::There(home) = home else { return };
+        let Owner::Remote(owner) = owner else { return };
         if matches!(&flow.body, Body::Data(body) if body.repeat) {
-            flow.stage = Stage::Watching { home };
-            flow.deadline = now.instant + WATCH;
+            flow.stage = Stage::Standby { owner };
+            flow.deadline = now.instant + STANDBY_TIME;
         } else {
-            flow.stage = Stage::Away { home };
-            flow.deadline = now.instant + self.config.dedup + HOME_PATIENCE;
+            flow.stage = Stage::Forwarded { owner };
+            flow.deadline = now.instant + self.config.dedup + OWNER_TIMEOUT;
         }
-        self.hand_over(home, rx);
+        self.forward(owner, rx);
     }
 
     /// Called when one more gateway reports a frame. Forwards that report to the node responsible
-    /// for the device. Does nothing if `home` is `None`.
-    pub(super) fn pass_on(&mut self, home: Option<NodeId>, rx: &Uplink) {
-        if let Some(home) = home {
-            self.hand_over(home, rx);
+    /// for the device. Does nothing if `owner` is `None`.
+    pub(super) fn forward_copy(&mut self, owner: Option<NodeId>, rx: &Uplink) {
+        if let Some(owner) = owner {
+            self.forward(owner, rx);
         }
     }
 
-    fn hand_over(&mut self, to: NodeId, rx: &Uplink) {
-        self.effects.push_back(Effect::HandOver { to, uplink: Box::new(rx.clone()) });
+    fn forward(&mut self, to: NodeId, rx: &Uplink) {
+        self.effects.push_back(Effect::ForwardUplink { to, uplink: Box::new(rx.clone()) });
     }
 
     /// Makes this node process a frame itself, even though it has already forwarded the frame to
     /// another node. Call this when a peer forwards the same frame to this node. A peer forwards a
     /// frame to this node only if the peer considers this node responsible for the device.
-    pub(super) fn be_home(&mut self, now: Now, frame: &Bytes) {
+    pub(super) fn become_owner(&mut self, now: Now, frame: &Bytes) {
         if let Some((id, mut flow)) = self.flows.take_frame(frame) {
-            if let Stage::Away { .. } = flow.stage {
+            if let Stage::Forwarded { .. } = flow.stage {
                 self.take_back(now, &mut flow);
             }
             self.flows.put(id, flow);
@@ -102,7 +102,7 @@ impl Mac {
     ///
     /// * Returns false if the other node is unreachable. The caller must then respond to the device
     ///   from this node.
-    pub(super) fn concede(
+    pub(super) fn yield_to(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -112,13 +112,13 @@ impl Mac {
         if !devices.is_reachable(winner) {
             return false;
         }
-        let own = flow.heard.iter().filter(|heard| heard.via.is_none());
-        let receptions: Vec<Uplink> = own.map(|heard| flow.uplink_of(heard)).collect();
+        let own = flow.copies.iter().filter(|copy| copy.via.is_none());
+        let receptions: Vec<Uplink> = own.map(|copy| flow.uplink_of(copy)).collect();
         for rx in receptions {
-            self.hand_over(winner, &rx);
+            self.forward(winner, &rx);
         }
-        flow.stage = Stage::Watching { home: winner };
-        flow.deadline = (flow.opened_at + WATCH).max(now.instant);
+        flow.stage = Stage::Standby { owner: winner };
+        flow.deadline = (flow.opened_at + STANDBY_TIME).max(now.instant);
         true
     }
 
@@ -134,18 +134,18 @@ impl Mac {
         accept: &AcceptUplink,
         epoch: SessionEpoch,
     ) {
-        let AcceptUplink { dev_eui, f_cnt, digest, home, .. } = *accept;
+        let AcceptUplink { dev_eui, f_cnt, digest, owner, .. } = *accept;
         let key = FlowKey::Data { dev_eui, epoch: accept.session_epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
-        if let (Stage::Away { .. }, Body::Data(body)) = (&flow.stage, &mut flow.body) {
+        if let (Stage::Forwarded { .. }, Body::Data(body)) = (&flow.stage, &mut flow.body) {
             body.accept.session_epoch = epoch;
             body.accepted_at = Some(now.instant);
-            flow.stage = Stage::Watching { home };
-            flow.deadline = (flow.opened_at + WATCH).max(now.instant);
+            flow.stage = Stage::Standby { owner };
+            flow.deadline = (flow.opened_at + STANDBY_TIME).max(now.instant);
             self.flows.rekey(id, &mut flow, FlowKey::Data { dev_eui, epoch, f_cnt, digest });
-            if !devices.is_reachable(home) {
-                self.answer_in_place(now, devices, &mut flow);
+            if !devices.is_reachable(owner) {
+                self.respond_for_owner(now, devices, &mut flow);
             }
         }
         self.flows.put(id, flow);
@@ -157,7 +157,7 @@ impl Mac {
         let key = FlowKey::Join { dev_eui, join_eui, dev_nonce };
         self.recent.note_logged(now, &key, join.received_at, &join.receptions);
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
-        if let Stage::Away { .. } = flow.stage {
+        if let Stage::Forwarded { .. } = flow.stage {
             self.done(now, &mut flow);
         }
         self.flows.put(id, flow);
@@ -166,14 +166,14 @@ impl Mac {
     /// Call this when the connection to another node is lost. This node takes over any frames that
     /// the disconnected node was still processing.
     pub fn handle_node_lost(&mut self, now: Now, devices: &impl Devices, node: NodeId) {
-        for id in self.flows.of_home(node) {
+        for id in self.flows.of_owner(node) {
             let Some((id, mut flow)) = self.flows.take_id(id) else { continue };
             match flow.stage {
-                Stage::Away { .. } => self.take_back(now, &mut flow),
-                Stage::Watching { .. } => self.answer_in_place(now, devices, &mut flow),
+                Stage::Forwarded { .. } => self.take_back(now, &mut flow),
+                Stage::Standby { .. } => self.respond_for_owner(now, devices, &mut flow),
                 Stage::Collecting
-                | Stage::Deciding { .. }
-                | Stage::Keeping { .. }
+                | Stage::Committing { .. }
+                | Stage::Buffered { .. }
                 | Stage::Waiting
                 | Stage::Planning { .. }
                 | Stage::Sending
@@ -185,13 +185,13 @@ impl Mac {
 
     /// Responds to an accepted uplink on behalf of the device's home node, which might have failed
     /// before it could respond.
-    fn answer_in_place(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+    fn respond_for_owner(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         // Receptions are normally sorted when the deduplication window closes. A forwarded frame
         // skips the deduplication window on this node, so its receptions have not been sorted yet.
         self.rank_copies(now, devices, flow);
         match &flow.body {
-            Body::Data(body) if body.repeat => self.answer_again(now, devices, flow),
-            Body::Data(_) => self.answer(now, devices, flow),
+            Body::Data(body) if body.repeat => self.respond_to_repeat(now, devices, flow),
+            Body::Data(_) => self.respond(now, devices, flow),
             Body::Join(_) => self.done(now, flow),
         }
     }
@@ -199,16 +199,16 @@ impl Mac {
 
 impl Flow {
     /// Converts a stored reception back into the `Uplink` that the gateway reported.
-    fn uplink_of(&self, heard: &Heard) -> Uplink {
-        let reception = &heard.reception;
+    fn uplink_of(&self, copy: &RxInfo) -> Uplink {
+        let reception = &copy.reception;
         Uplink {
             phy_payload: self.frame.clone(),
             gateway: reception.gateway,
-            received_at: heard.received_at,
+            received_at: copy.received_at,
             gateway_time: reception.gw_time,
             gps_time: reception.gps_micros.map(clock::GpsTime::from_micros),
-            frequency_hz: heard.frequency_hz,
-            modulation: heard.modulation,
+            frequency_hz: copy.frequency_hz,
+            modulation: copy.modulation,
             rssi_dbm: reception.known_rssi_dbm(),
             snr_ddb: reception.known_snr_ddb(),
             channel: reception.channel,
@@ -216,7 +216,7 @@ impl Flow {
             antenna: reception.antenna,
             tmst: reception.known_tmst(),
             crc: if reception.crc_ok { CrcStatus::Ok } else { CrcStatus::None },
-            context: heard.context.clone(),
+            context: copy.context.clone(),
         }
     }
 }

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use lorawan::{CounterSight, GatewayEui};
+use lorawan::{CounterSample, GatewayEui};
 
 /// Minimum gap between two transmissions by the same gateway, in microseconds. The packet forwarder
 /// programs the radio ahead of each transmission. The lead time is 40 ms for an SX1302 concentrator
@@ -39,14 +39,14 @@ pub(super) struct Slot {
     /// This downlink responds to an uplink. The field holds the value of the gateway's microsecond
     /// counter when that uplink ended. Comparing the gateway's microsecond counter at two uplinks
     /// reveals whether the gateway restarted between them.
-    uplink: CounterSight,
+    uplink: CounterSample,
     tmst: u32,
     airtime_us: u32,
 }
 
 impl Slot {
     /// * `delay`: time from the end of the uplink to the start of the downlink.
-    pub(super) fn new(uplink: CounterSight, delay: Duration, airtime: Duration) -> Self {
+    pub(super) fn new(uplink: CounterSample, delay: Duration, airtime: Duration) -> Self {
         let micros = |time: Duration| u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         let tmst = uplink.tmst.wrapping_add(micros(delay));
         Self { uplink, tmst, airtime_us: micros(airtime) }
@@ -66,24 +66,24 @@ impl Slot {
 }
 
 #[derive(Clone, Debug)]
-struct Booking {
+struct Reservation {
     downlink_id: u32,
     frame: Bytes,
     slot: Slot,
-    over: Instant,
+    ends_at: Instant,
 }
 
 /// The transmit schedule of all gateways: the downlinks that the gateways were asked to send and
 /// have not rejected.
 #[derive(Debug, Default)]
-pub(super) struct Calendar {
-    by_gateway: BTreeMap<GatewayEui, Vec<Booking>>,
+pub(super) struct TxSchedule {
+    by_gateway: BTreeMap<GatewayEui, Vec<Reservation>>,
     /// The end time of each scheduled downlink, in the order in which the downlinks were scheduled.
     /// The list is only roughly sorted by end time: entries can be out of order by a few seconds.
     ends: VecDeque<(Instant, GatewayEui, u32)>,
 }
 
-impl Calendar {
+impl TxSchedule {
     /// Returns true if the gateway is free to transmit `frame` during `slot`.
     ///
     /// * `frame`: the bytes of the downlink to be sent. If the gateway is already scheduled to send
@@ -95,15 +95,16 @@ impl Calendar {
         slot: Slot,
         frame: &[u8],
     ) -> bool {
-        let bookings = self.by_gateway.get(&gateway).into_iter().flatten();
-        let mut others = bookings.filter(|booking| booking.over > now && booking.frame != frame);
-        !others.any(|booking| booking.slot.collides(slot))
+        let reservations = self.by_gateway.get(&gateway).into_iter().flatten();
+        let mut others = reservations
+            .filter(|reservation| reservation.ends_at > now && reservation.frame != frame);
+        !others.any(|reservation| reservation.slot.collides(slot))
     }
 
     /// Reserves a time slot for a downlink that a gateway is being asked to send.
     ///
     /// * `over`: the instant by which the gateway will certainly have finished transmitting.
-    pub(super) fn book(
+    pub(super) fn reserve(
         &mut self,
         now: Instant,
         over: Instant,
@@ -117,16 +118,16 @@ impl Calendar {
             self.ends.pop_front();
             self.cancel(gateway, downlink_id);
         }
-        let booking = Booking { downlink_id, frame: frame.clone(), slot, over };
-        self.by_gateway.entry(gateway).or_default().push(booking);
+        let reservation = Reservation { downlink_id, frame: frame.clone(), slot, ends_at: over };
+        self.by_gateway.entry(gateway).or_default().push(reservation);
         self.ends.push_back((over, gateway, downlink_id));
     }
 
     /// Releases the time slot of a downlink that has been sent or rejected.
     pub(super) fn cancel(&mut self, gateway: GatewayEui, downlink_id: u32) {
-        let Some(bookings) = self.by_gateway.get_mut(&gateway) else { return };
-        bookings.retain(|booking| booking.downlink_id != downlink_id);
-        if bookings.is_empty() {
+        let Some(reservations) = self.by_gateway.get_mut(&gateway) else { return };
+        reservations.retain(|reservation| reservation.downlink_id != downlink_id);
+        if reservations.is_empty() {
             self.by_gateway.remove(&gateway);
         }
     }
@@ -145,7 +146,7 @@ mod tests {
     /// on the node's clock. `tmst` is the start of the transmission, on the gateway's microsecond
     /// counter.
     fn slot(tmst: u32, airtime_ms: u64) -> Slot {
-        let uplink = CounterSight { tmst: tmst.wrapping_sub(1_000_000), at: at(1) };
+        let uplink = CounterSample { tmst: tmst.wrapping_sub(1_000_000), at: at(1) };
         Slot::new(uplink, Duration::from_secs(1), Duration::from_millis(airtime_ms))
     }
 
@@ -155,68 +156,68 @@ mod tests {
 
     #[test]
     fn a_radio_sends_one_frame_at_a_time_with_a_pause_between_two() {
-        let mut calendar = Calendar::default();
-        calendar.book(at(1), at(4), GATEWAY, 7, (&FRAME, slot(1_000_000, 1_000)));
+        let mut schedule = TxSchedule::default();
+        schedule.reserve(at(1), at(4), GATEWAY, 7, (&FRAME, slot(1_000_000, 1_000)));
         let free =
-            |tmst: u32, airtime_ms| calendar.is_free(at(1), GATEWAY, slot(tmst, airtime_ms), &[]);
+            |tmst: u32, airtime_ms| schedule.is_free(at(1), GATEWAY, slot(tmst, airtime_ms), &[]);
         assert!(!free(1_000_000, 50) && !free(1_999_999, 50) && !free(2_043_000, 50));
         assert!(free(2_043_001, 50));
         assert!(!free(900_000, 100) && !free(900_000, 57) && free(900_000, 56));
-        assert!(calendar.is_free(at(1), OTHER, slot(1_000_000, 50), &[]), "a radio of its own");
-        assert!(calendar.is_free(at(1), GATEWAY, slot(1_500_000, 50), &FRAME), "the same frame");
+        assert!(schedule.is_free(at(1), OTHER, slot(1_000_000, 50), &[]), "a radio of its own");
+        assert!(schedule.is_free(at(1), GATEWAY, slot(1_500_000, 50), &FRAME), "the same frame");
     }
 
     #[test]
     fn counters_wrap() {
-        let mut calendar = Calendar::default();
-        calendar.book(at(1), at(4), GATEWAY, 7, (&FRAME, slot(u32::MAX - 99_999, 300)));
-        assert!(!calendar.is_free(at(1), GATEWAY, slot(150_000, 50), &[]));
-        assert!(calendar.is_free(at(1), GATEWAY, slot(243_001, 50), &[]));
+        let mut schedule = TxSchedule::default();
+        schedule.reserve(at(1), at(4), GATEWAY, 7, (&FRAME, slot(u32::MAX - 99_999, 300)));
+        assert!(!schedule.is_free(at(1), GATEWAY, slot(150_000, 50), &[]));
+        assert!(schedule.is_free(at(1), GATEWAY, slot(243_001, 50), &[]));
     }
 
     #[test]
     fn what_was_refused_or_is_over_takes_no_room() {
-        let mut calendar = Calendar::default();
-        let book = |calendar: &mut Calendar| {
-            calendar.book(at(1), at(4), GATEWAY, 7, (&FRAME, slot(1_000_000, 1_000)));
+        let mut schedule = TxSchedule::default();
+        let reserve = |schedule: &mut TxSchedule| {
+            schedule.reserve(at(1), at(4), GATEWAY, 7, (&FRAME, slot(1_000_000, 1_000)));
         };
-        book(&mut calendar);
-        calendar.cancel(GATEWAY, 7);
-        assert!(calendar.is_free(at(1), GATEWAY, slot(1_000_000, 50), &[]));
-        book(&mut calendar);
-        assert!(!calendar.is_free(at(3), GATEWAY, slot(1_000_000, 50), &[]));
-        assert!(calendar.is_free(at(4), GATEWAY, slot(1_000_000, 50), &[]), "over by now");
+        reserve(&mut schedule);
+        schedule.cancel(GATEWAY, 7);
+        assert!(schedule.is_free(at(1), GATEWAY, slot(1_000_000, 50), &[]));
+        reserve(&mut schedule);
+        assert!(!schedule.is_free(at(3), GATEWAY, slot(1_000_000, 50), &[]));
+        assert!(schedule.is_free(at(4), GATEWAY, slot(1_000_000, 50), &[]), "over by now");
     }
 
     #[test]
     fn what_was_booked_before_a_restart_means_nothing() {
-        let mut calendar = Calendar::default();
+        let mut schedule = TxSchedule::default();
         let after = |at_s: u64, tmst: u32| {
-            let uplink = CounterSight { tmst, at: at(at_s) };
+            let uplink = CounterSample { tmst, at: at(at_s) };
             Slot::new(uplink, Duration::from_secs(5), Duration::from_secs(1))
         };
         // The gateway receives the uplink at 100 s on the test's clock. The gateway booted at 97 s,
         // so its own counter reads 3 s. The downlink is due when the gateway's own counter reaches
         // 8 s.
-        calendar.book(at(100), at(107), GATEWAY, 7, (&FRAME, after(100, 3_000_000)));
-        assert!(!calendar.is_free(at(101), GATEWAY, after(101, 4_000_000), &[]));
+        schedule.reserve(at(100), at(107), GATEWAY, 7, (&FRAME, after(100, 3_000_000)));
+        assert!(!schedule.is_free(at(101), GATEWAY, after(101, 4_000_000), &[]));
         // The gateway restarts at 102 s.
-        assert!(calendar.is_free(at(105), GATEWAY, after(105, 3_000_000), &[]));
+        assert!(schedule.is_free(at(105), GATEWAY, after(105, 3_000_000), &[]));
     }
 
     #[test]
     fn the_number_of_frames_remembered_is_bounded() {
-        let mut calendar = Calendar::default();
+        let mut schedule = TxSchedule::default();
         for number in 0..100_000 {
             let now = at(u64::from(number) / 1_000);
             let over = now + Duration::from_secs(3);
-            calendar.book(now, over, GATEWAY, number, (&FRAME, slot(number, 1)));
+            schedule.reserve(now, over, GATEWAY, number, (&FRAME, slot(number, 1)));
         }
-        assert!(calendar.by_gateway[&GATEWAY].len() <= 4_001, "{}", calendar.ends.len());
-        assert_eq!(calendar.ends.len(), calendar.by_gateway[&GATEWAY].len());
+        assert!(schedule.by_gateway[&GATEWAY].len() <= 4_001, "{}", schedule.ends.len());
+        assert_eq!(schedule.ends.len(), schedule.by_gateway[&GATEWAY].len());
         for number in 0..70_000 {
-            calendar.book(at(200), at(300), GATEWAY, number, (&FRAME, slot(number, 1)));
+            schedule.reserve(at(200), at(300), GATEWAY, number, (&FRAME, slot(number, 1)));
         }
-        assert!(calendar.ends.len() <= FRAMES_MAX);
+        assert!(schedule.ends.len() <= FRAMES_MAX);
     }
 }

@@ -12,9 +12,9 @@ use clock::Now;
 use lorawan::{Direction, is_one_channel, same_rate};
 
 use super::Mac;
-use super::effect::What;
+use super::effect::FrameOutcome;
 use super::error::WrongPlan;
-use super::flow::{Body, Flow, Heard, Stage};
+use super::flow::{Body, Flow, RxInfo, Stage};
 use super::views::Devices;
 use crate::{NodeId, RECEPTIONS_MAX, Reception};
 
@@ -31,7 +31,7 @@ pub(super) fn strength(rssi_dbm: Option<i16>, snr_ddb: Option<i16>) -> (Option<i
     (rssi_dbm.map(|rssi| i32::from(rssi) * 10 + below_noise_ddb), snr_ddb)
 }
 
-impl Heard {
+impl RxInfo {
     fn strength(&self) -> (Option<i32>, Option<i16>) {
         strength(self.reception.known_rssi_dbm(), self.reception.known_snr_ddb())
     }
@@ -65,57 +65,57 @@ impl Flow {
     /// Adds a copy, if the frame still collects them. The strongest [`RECEPTIONS_MAX`] are kept.
     ///
     /// * Returns the node responsible for the device, if the caller must forward the copy to it.
-    pub(super) fn hear(&mut self, heard: Heard) -> Option<NodeId> {
-        let home = match self.stage {
-            Stage::Away { home } | Stage::Watching { home } => Some(home),
+    pub(super) fn add_copy(&mut self, copy: RxInfo) -> Option<NodeId> {
+        let owner = match self.stage {
+            Stage::Forwarded { owner } | Stage::Standby { owner } => Some(owner),
             Stage::Collecting => None,
-            Stage::Deciding { .. }
-            | Stage::Keeping { .. }
+            Stage::Committing { .. }
+            | Stage::Buffered { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending
             | Stage::Done => return None,
         };
-        let home = home.filter(|_| heard.via.is_none());
-        let rival = match self.heard.iter().position(|known| known.is_duplicate_of(&heard)) {
-            None if self.heard.len() < RECEPTIONS_MAX => {
-                self.heard.push(heard);
-                return home;
+        let owner = owner.filter(|_| copy.via.is_none());
+        let rival = match self.copies.iter().position(|known| known.is_duplicate_of(&copy)) {
+            None if self.copies.len() < RECEPTIONS_MAX => {
+                self.copies.push(copy);
+                return owner;
             }
-            None => self.heard.iter_mut().min_by_key(|known| known.strength())?,
-            Some(duplicate) => &mut self.heard[duplicate],
+            None => self.copies.iter_mut().min_by_key(|known| known.strength())?,
+            Some(duplicate) => &mut self.copies[duplicate],
         };
-        if heard.strength() <= rival.strength() {
+        if copy.strength() <= rival.strength() {
             return None;
         }
-        *rival = heard;
-        home
+        *rival = copy;
+        owner
     }
 
     /// Drops what cannot be answered, sorts the rest with the best gateway first, and returns the
     /// copy that decides.
-    fn rank(&mut self) -> Option<Heard> {
-        let (region, all) = (self.region, self.heard.clone());
-        self.heard.retain(|one| !all.iter().any(|other| one.is_superseded_by(other)));
-        let strongest = self.heard.iter().min_by_key(|one| {
+    fn rank(&mut self) -> Option<RxInfo> {
+        let (region, all) = (self.region, self.copies.clone());
+        self.copies.retain(|one| !all.iter().any(|other| one.is_superseded_by(other)));
+        let strongest = self.copies.iter().min_by_key(|one| {
             let has_rate = region.dr_of(one.modulation, Direction::Up).is_some();
             let is_in_plan = region.is_uplink_frequency(one.frequency_hz);
             Reverse((has_rate, is_in_plan, one.strength()))
         });
         let strongest = strongest?.clone();
-        let on_channel = self.heard.iter().filter(|one| one.is_on_channel_of(&strongest));
+        let on_channel = self.copies.iter().filter(|one| one.is_on_channel_of(&strongest));
         let on_channel: BTreeSet<_> = on_channel.map(|one| one.reception.gateway).collect();
-        self.heard.retain_mut(|one| {
-            one.elsewhere = !one.is_on_channel_of(&strongest);
+        self.copies.retain_mut(|one| {
+            one.other_channel = !one.is_on_channel_of(&strongest);
             one.out_of_band = !region.is_in_band(one.frequency_hz);
-            let is_echo = one.elsewhere && on_channel.contains(&one.reception.gateway);
+            let is_echo = one.other_channel && on_channel.contains(&one.reception.gateway);
             !is_echo
         });
-        self.heard.sort_by_key(|one| {
+        self.copies.sort_by_key(|one| {
             let Reception { gateway, antenna, .. } = one.reception;
             // A missing signal value counts as the weakest signal.
             let signal = (one.reception.known_snr_ddb(), one.reception.known_rssi_dbm());
-            (one.elsewhere, Reverse(signal), gateway, antenna)
+            (one.other_channel, Reverse(signal), gateway, antenna)
         });
         Some(strongest)
     }
@@ -144,10 +144,10 @@ impl Mac {
                 body.dr = dr.unwrap_or(body.dr);
             }
         }
-        for one in flow.heard.iter().filter(|one| !region.is_uplink_frequency(one.frequency_hz)) {
+        for one in flow.copies.iter().filter(|one| !region.is_uplink_frequency(one.frequency_hz)) {
             let (gateway, frequency_hz) = (one.reception.gateway, one.frequency_hz);
             let report = WrongPlan { gateway, frequency_hz, region: region.name };
-            self.verdict(now, dev_eui, Some(gateway), What::WrongPlan(report));
+            self.report_frame(now, dev_eui, Some(gateway), FrameOutcome::WrongPlan(report));
         }
     }
 }

@@ -13,12 +13,12 @@ use lorawan::{
 };
 use sabotage::Bug;
 
-use super::flow::Heard;
-use crate::{DeviceSession, HandedOut, SessionKeys};
+use super::flow::RxInfo;
+use crate::{AssignedItem, DeviceSession, SessionKeys};
 
 /// Total length of MHDR and MIC in bytes. A PHYPayload consists of the MHDR, the MACPayload and the
 /// MIC.
-const AROUND_MAC_PAYLOAD: usize = 5;
+const MHDR_AND_MIC_LEN: usize = 5;
 
 /// One receive window of a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Window {
 
     /// Returns whether a frame of this length can be sent in this window.
     pub(super) fn carries(&self, frame: &[u8]) -> bool {
-        frame.len() <= usize::from(self.mac_payload_max) + AROUND_MAC_PAYLOAD
+        frame.len() <= usize::from(self.mac_payload_max) + MHDR_AND_MIC_LEN
     }
 }
 
@@ -101,7 +101,7 @@ pub(super) fn join_windows(region: &Region, uplink_hz: u32, uplink_dr: u8) -> Ve
 
 /// The answers to the MAC commands of an uplink.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Answers {
+pub(super) struct MacAnswers {
     /// Encoded MAC answers, in the order in which the device asked for them.
     pub(super) bytes: Vec<u8>,
     /// Whether the uplink contains a "sticky" MAC answer, which obliges the node to send a
@@ -116,15 +116,15 @@ pub(super) struct Answers {
 /// * `end_of_uplink`: when the uplink ended, in GPS time.
 pub(super) fn answers(
     mac_commands: &[u8],
-    heard: &[Heard],
+    copies: &[RxInfo],
     modulation: Modulation,
     end_of_uplink: GpsTime,
-) -> Answers {
-    let mut answers = Answers::default();
+) -> MacAnswers {
+    let mut answers = MacAnswers::default();
     let mut commands = Vec::new();
     for command in UplinkMacCommand::walk(mac_commands).map_while(Result::ok) {
         let answer = if command == UplinkMacCommand::LinkCheckReq {
-            link_check(heard, modulation)
+            link_check(copies, modulation)
         } else if command == UplinkMacCommand::DeviceTimeReq {
             device_time(end_of_uplink)
         } else {
@@ -148,11 +148,11 @@ const fn is_sticky(command: UplinkMacCommand) -> bool {
     )
 }
 
-fn link_check(heard: &[Heard], modulation: Modulation) -> DownlinkMacCommand {
+fn link_check(copies: &[RxInfo], modulation: Modulation) -> DownlinkMacCommand {
     let best_ddb =
-        heard.iter().filter_map(|heard| heard.reception.known_snr_ddb()).max().unwrap_or(0);
+        copies.iter().filter_map(|copy| copy.reception.known_snr_ddb()).max().unwrap_or(0);
     let margin_db = (i32::from(best_ddb) - required_snr_ddb(modulation)) / 10;
-    let gateways = gateway_count(heard);
+    let gateways = gateway_count(copies);
     DownlinkMacCommand::LinkCheckAns {
         // The margin 255 is reserved in a LinkCheckAns (LoRaWAN 1.0.4 §5.2).
         margin_db: u8::try_from(margin_db.clamp(0, 254)).unwrap_or(0),
@@ -161,8 +161,8 @@ fn link_check(heard: &[Heard], modulation: Modulation) -> DownlinkMacCommand {
 }
 
 /// Counts the distinct gateways that received the frame.
-pub(super) fn gateway_count(heard: &[Heard]) -> usize {
-    let mut gateways: Vec<_> = heard.iter().map(|heard| heard.reception.gateway).collect();
+pub(super) fn gateway_count(copies: &[RxInfo]) -> usize {
+    let mut gateways: Vec<_> = copies.iter().map(|copy| copy.reception.gateway).collect();
     gateways.sort_unstable();
     gateways.dedup();
     gateways.len()
@@ -187,10 +187,10 @@ fn device_time(at: GpsTime) -> DownlinkMacCommand {
 
 /// The content of one data downlink.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Content {
+pub(super) struct DownlinkContent {
     /// Encoded MAC answers, followed by MAC requests; at most 15 bytes.
     pub(super) mac_commands: Vec<u8>,
-    pub(super) item: Option<HandedOut>,
+    pub(super) item: Option<AssignedItem>,
     pub(super) f_pending: bool,
     /// Whether the downlink acknowledges the uplink.
     pub(super) ack: bool,
@@ -205,7 +205,7 @@ pub(super) enum BuildError {
     /// The application encrypted the queue item with a frame counter that differs from this
     /// downlink's frame counter.
     #[error("encrypted for another number")]
-    WrongNumber,
+    WrongFCnt,
     /// The MAC commands and the queue item together are too long for one frame.
     #[error(transparent)]
     Encode(#[from] EncodeError),
@@ -216,7 +216,7 @@ pub(super) fn build(
     keys: &SessionKeys,
     session: &DeviceSession,
     f_cnt_down: u32,
-    content: &Content,
+    content: &DownlinkContent,
 ) -> Result<Bytes, BuildError> {
     let item = content.item.as_ref();
     let payload = match item {
@@ -250,14 +250,14 @@ pub(super) fn build(
 /// inverse, so applying it twice returns the original bytes. This function therefore runs an
 /// already encrypted payload through the cipher, to cancel out the frame encoder's encryption.
 fn payload_of(
-    item: &HandedOut,
+    item: &AssignedItem,
     keys: &SessionKeys,
     dev_addr: DevAddr,
     f_cnt_down: u32,
 ) -> Result<Vec<u8>, BuildError> {
     let mut payload = item.data.to_vec();
     match (item.encrypted_f_cnt, &keys.app_s) {
-        (Some(wanted), _) if wanted != f_cnt_down => Err(BuildError::WrongNumber),
+        (Some(wanted), _) if wanted != f_cnt_down => Err(BuildError::WrongFCnt),
         (Some(_), _) => {
             let key = (&keys.app_s_or_blank()).into();
             apply_payload_cipher(&key, Direction::Down, dev_addr, f_cnt_down, &mut payload);

@@ -6,7 +6,7 @@ use clock::{Duration, WallTime};
 use lorawan::{DevAddr, DevEui, Downlink, GatewayEui, TxStatus, Uplink};
 
 use super::error::{LogCode, UplinkError, WrongPlan};
-use super::hold::FrameName;
+use super::hold::FrameId;
 use crate::{AcceptJoin, AcceptUplink, NodeId, PlanDownlink, RecordTxAck, RequestId, SessionEpoch};
 
 /// An action that the MAC state machine asks its caller to perform. The caller must perform the
@@ -44,31 +44,31 @@ pub enum Effect {
         record: RecordTxAck,
     },
     /// Write the device's next unused downlink frame counter to disk. After the fsync, call
-    /// `handle_cursor_persisted`. The MAC state machine holds back the downlink until the caller
+    /// `handle_f_cnt_persisted`. The MAC state machine holds back the downlink until the caller
     /// confirms this disk write.
-    PersistCursor(CursorWrite),
-    /// Buffer this uncommitted uplink on disk. After the fsync, call `handle_held` to notify the
-    /// MAC state machine that the uplink is on disk. If [`HoldWrite::second`] is set, the caller
+    PersistFCnt(FCntWrite),
+    /// Buffer this uncommitted uplink on disk. After the fsync, call `handle_buffered` to notify the
+    /// MAC state machine that the uplink is on disk. If [`BufferWrite::replica`] is set, the caller
     /// must also send a backup copy of the frame to the node in that field.
-    Hold(HoldWrite),
+    Buffer(BufferWrite),
     /// Delete this buffered frame from disk, either because the cluster has accepted or rejected it
     /// or because the buffer is full.
-    Forget {
+    Unbuffer {
         /// Identifies the frame.
-        name: FrameName,
+        id: FrameId,
         /// Whether the cluster accepted the frame and so published it as an event. `Some` only if
         /// this node has previously announced the buffered frame to applications with a
-        /// [`Self::Waits`] effect.
+        /// [`Self::AnnounceBuffered`] effect.
         outcome: Option<bool>,
     },
     /// Notify applications that this uplink has been buffered because the cluster cannot commit it
-    /// yet. A later [`Self::Forget`] effect reports whether the cluster accepted the uplink.
-    Waits(Box<AcceptUplink>),
+    /// yet. A later [`Self::Unbuffer`] effect reports whether the cluster accepted the uplink.
+    AnnounceBuffered(Box<AcceptUplink>),
     /// Send this downlink to its gateway. If several nodes can reach the gateway, route the
     /// downlink through the node with the freshest connection.
     Send(Downlink),
     /// Forward this reception to the remote node that is responsible for the device.
-    HandOver {
+    ForwardUplink {
         /// The node that is responsible for the device and will process the frame.
         to: NodeId,
         /// The frame and its radio metadata, as one gateway reported them.
@@ -76,14 +76,14 @@ pub enum Effect {
     },
     /// Show the outcome of processing a frame in `tern watch`, and count the outcome in the
     /// metrics.
-    Verdict(Verdict),
+    Report(FrameReport),
     /// Record in the metrics how long it took to accept or answer a frame.
     Reached {
         /// The processing step that the frame has reached.
-        step: Step,
+        step: Milestone,
         /// Time elapsed from the frame's arrival until the processing step given in `step`. A frame
         /// can arrive several times, once from each gateway that heard it. See the variants of
-        /// [`Step`] for which gateway's copy of the frame starts the clock.
+        /// [`Milestone`] for which gateway's copy of the frame starts the clock.
         after: Duration,
     },
     /// Publish a `log` event to this node's own MQTT clients, without storing it in the replicated
@@ -93,14 +93,14 @@ pub enum Effect {
 
 /// A milestone in the processing of a frame, used for latency metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum Milestone {
     /// This node has applied the Raft log entry that accepts the frame. The latency is measured
     /// from the moment when the first gateway's report of the frame arrived.
     Accepted,
     /// This node has made its first attempt to send the response through a gateway. Several
     /// gateways can deliver the same uplink, and the node chooses one of them for the response. The
     /// latency is measured from the moment when the uplink arrived from the chosen gateway.
-    Answered,
+    Responded,
 }
 
 /// The two downlink counters of a session.
@@ -115,16 +115,16 @@ pub enum CounterKind {
 /// Records how much of a reserved range of downlink frame counters has been used. Within the
 /// reserved range, every frame counter below `next_unused` has been used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CursorWrite {
+pub struct FCntWrite {
     /// The device for which the frame counters are reserved.
     pub dev_eui: DevEui,
     /// Identifies the device session for which the frame counters are reserved.
     pub session_epoch: SessionEpoch,
     /// Which of the session's two downlink counters this record applies to.
     pub counter: CounterKind,
-    /// Identifies the reserved range of frame counters. Each new range has a higher `home_epoch`
+    /// Identifies the reserved range of frame counters. Each new range has a higher `owner_epoch`
     /// than the device's previous range.
-    pub home_epoch: u32,
+    pub owner_epoch: u32,
     /// The first unused frame counter in the reserved range.
     pub next_unused: u32,
     /// Identifies this disk write when the caller reports its completion.
@@ -133,16 +133,16 @@ pub struct CursorWrite {
 
 /// An uplink that a node must buffer on disk until the cluster has accepted or rejected it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HoldWrite {
+pub struct BufferWrite {
     /// Identifies the frame.
-    pub name: FrameName,
+    pub id: FrameId,
     /// The encoded [`AcceptUplink`].
     pub frame: Bytes,
     /// The node with primary responsibility for submitting the buffered frame to the Raft log.
-    pub keeper: NodeId,
+    pub primary: NodeId,
     /// A second node that must also store the frame, as a backup. This field is `None` if a second
     /// copy is not required, or if no other node is reachable.
-    pub second: Option<NodeId>,
+    pub replica: Option<NodeId>,
     /// Identifies this disk write when the caller reports its completion.
     pub token: u64,
 }
@@ -174,7 +174,7 @@ pub enum LogLevel {
 
 /// A report about the processing of a frame. The reports feed `tern watch` and the metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
+pub struct FrameReport {
     /// Wall-clock time of the reported event.
     pub at: WallTime,
     /// The device that sent the frame or should receive it.
@@ -182,12 +182,12 @@ pub struct Verdict {
     /// The gateway that was involved, if there is one.
     pub gateway: Option<GatewayEui>,
     /// Describes what happened to the frame.
-    pub what: What,
+    pub outcome: FrameOutcome,
 }
 
 /// An outcome of processing a frame, as reported to operators and in the metrics.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum What {
+pub enum FrameOutcome {
     /// The cluster accepted an uplink.
     #[error(
         "uplink {f_cnt}{}, heard by {gateways} gateway{}{}",
@@ -208,7 +208,7 @@ pub enum What {
     /// The cluster is currently unable to commit an uplink. This node buffers the uplink on disk
     /// until the cluster can commit it.
     #[error("uplink {f_cnt}{}, kept until the log decides", payload_text(*f_port, data))]
-    Kept {
+    Buffered {
         /// Frame counter of the uplink.
         f_cnt: u32,
         /// Port of the application payload; `None` without a payload.
@@ -244,12 +244,12 @@ pub enum What {
     Refused(#[from] UplinkError),
     /// The device retransmitted its latest uplink. The retransmission arrived more than a second
     /// after the first transmission was accepted.
-    #[error("uplink {f_cnt} repeated{}", answer_text(*answered))]
+    #[error("uplink {f_cnt} repeated{}", response_text(*responded))]
     Repeated {
         /// Frame counter of the repeated uplink.
         f_cnt: u32,
         /// Whether the node responds to the retransmission.
-        answered: bool,
+        responded: bool,
     },
     /// A gateway reported a frame on a foreign frequency. The frame is processed all the same.
     #[error("{0}")]
@@ -315,24 +315,24 @@ pub enum NotSent {
     TooLarge,
     /// The session's downlink frame counter is exhausted.
     #[error("no downlink number is left: the device must join anew")]
-    NoNumber,
+    FCntExhausted,
     /// This node cannot build a downlink, because it has no downlink frame counter to use. The
     /// device's downlink frame counters are reserved for another node. The cluster cannot reserve
     /// any counters for this node right now.
     #[error("without the log, only the node that holds the device's downlink numbers can answer")]
-    NotGranted,
+    NoFCntRange,
     /// This node cannot decrypt the session's keys, or does not have the AppSKey.
     #[error("a key is missing")]
     NoKey,
 }
 
-impl What {
+impl FrameOutcome {
     /// The value of the metric label `reason` for this result.
     #[must_use]
     pub const fn reason(&self) -> &'static str {
         match self {
             Self::Accepted { .. } => "accepted",
-            Self::Kept { .. } => "kept",
+            Self::Buffered { .. } => "kept",
             Self::Dropped { .. } => "hold_full",
             Self::Late { .. } => "accepted_late",
             Self::Joined { .. } => "joined",
@@ -350,8 +350,8 @@ impl What {
             Self::NotSent(NotSent::NoWindow) => "no_window",
             Self::NotSent(NotSent::OutOfBand) => "out_of_band",
             Self::NotSent(NotSent::TooLarge) => "too_large",
-            Self::NotSent(NotSent::NoNumber) => "no_number",
-            Self::NotSent(NotSent::NotGranted) => "not_granted",
+            Self::NotSent(NotSent::FCntExhausted) => "no_number",
+            Self::NotSent(NotSent::NoFCntRange) => "not_granted",
             Self::NotSent(NotSent::NoKey) => "no_key",
             Self::ItemUnsent => "item_unsent",
             Self::GivenUp => "given_up",
@@ -374,8 +374,8 @@ const fn reset_text(reset: bool) -> &'static str {
     if reset { ", counter started anew" } else { "" }
 }
 
-const fn answer_text(answered: bool) -> &'static str {
-    if answered { ", answered again" } else { "" }
+const fn response_text(responded: bool) -> &'static str {
+    if responded { ", answered again" } else { "" }
 }
 
 fn pull_text(pull_age_s: Option<u64>) -> String {
@@ -384,7 +384,7 @@ fn pull_text(pull_age_s: Option<u64>) -> String {
 
 fn refusal_text(status: Option<TxStatus>) -> String {
     let Some(status) = status else { return "did not answer: no TX_ACK".into() };
-    let name = match status {
+    let id = match status {
         TxStatus::Ok => "took it",
         TxStatus::TooLate => "refused: TOO_LATE",
         TxStatus::TooEarly => "refused: TOO_EARLY",
@@ -396,5 +396,5 @@ fn refusal_text(status: Option<TxStatus>) -> String {
         TxStatus::QueueFull => "refused: QUEUE_FULL",
         TxStatus::InternalError => "refused: INTERNAL_ERROR",
     };
-    name.into()
+    id.into()
 }

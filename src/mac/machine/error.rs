@@ -89,7 +89,7 @@ pub enum UplinkError {
     },
     /// This node cannot decrypt the session's keys.
     #[error("the keys of device {dev_eui} cannot be opened")]
-    KeysClosed {
+    KeysUnavailable {
         /// The device that sent the rejected frame.
         dev_eui: DevEui,
     },
@@ -245,7 +245,7 @@ impl UplinkError {
             Self::Disabled { .. } => "disabled",
             Self::Version { .. } => "version",
             Self::Gone { .. } => "gone",
-            Self::KeysClosed { .. } => "keys_closed",
+            Self::KeysUnavailable { .. } => "keys_closed",
             Self::FCntTooLow { .. } => "f_cnt_too_low",
             Self::FCntGap { .. } => "f_cnt_gap",
             Self::FCntConflict { .. } => "f_cnt_conflict",
@@ -295,7 +295,9 @@ impl UplinkError {
             }
             Self::Disabled { dev_eui } => format!("tern device update {dev_eui} --disabled false"),
             Self::Version { .. } => "set the device to LoRaWAN 1.0.x".into(),
-            Self::KeysClosed { .. } => "this node lacks the key file of the data folder".into(),
+            Self::KeysUnavailable { .. } => {
+                "this node lacks the key file of the data folder".into()
+            }
             Self::FCntTooLow { dev_eui, .. } | Self::FCntConflict { dev_eui, .. } => format!(
                 "an OTAA device must join anew; for an ABP device that restarts: tern device \
                  update {dev_eui} --skip-fcnt-check true"
@@ -335,7 +337,7 @@ impl UplinkError {
             Self::Disabled { dev_eui }
             | Self::Version { dev_eui }
             | Self::Gone { dev_eui }
-            | Self::KeysClosed { dev_eui }
+            | Self::KeysUnavailable { dev_eui }
             | Self::FCntTooLow { dev_eui, .. }
             | Self::FCntGap { dev_eui, .. }
             | Self::FCntConflict { dev_eui, .. }
@@ -375,7 +377,7 @@ impl UplinkError {
             | Self::Disabled { .. }
             | Self::Version { .. }
             | Self::Gone { .. }
-            | Self::KeysClosed { .. }
+            | Self::KeysUnavailable { .. }
             | Self::FCntTooLow { .. }
             | Self::FCntGap { .. }
             | Self::FCntConflict { .. }
@@ -421,7 +423,7 @@ impl UplinkError {
             | Self::Disabled { .. }
             | Self::Version { .. }
             | Self::Gone { .. }
-            | Self::KeysClosed { .. }
+            | Self::KeysUnavailable { .. }
             | Self::DataRate { .. }
             | Self::Region { .. }
             | Self::UnknownDevEui { .. }

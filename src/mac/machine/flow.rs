@@ -1,20 +1,20 @@
 //! Stores the frames that this node is handling. Each frame's processing state is stored in a
 //! record called a `Flow`. The node creates a `Flow` when a frame first arrives, and removes it
 //! when no more duplicates are expected. When a Raft proposal or a downlink transmission completes,
-//! the node uses a [`Link`] to find the frame that the result belongs to. This module only stores
+//! the node uses a [`Pending`] to find the frame that the result belongs to. This module only stores
 //! and indexes the records; it contains no protocol logic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clock::{Instant, WallTime};
-use lorawan::{CounterSight, DevEui, DevNonce, JoinEui, Modulation, Region};
+use lorawan::{CounterSample, DevEui, DevNonce, JoinEui, Modulation, Region};
 use sabotage::Bug;
 
 use super::downlink::Window;
-use super::sending::SendingId;
+use super::sending::TransmissionId;
 use crate::{
-    AcceptJoin, AcceptUplink, Digest, Grant, NodeId, PlanDownlink, Reception, RequestId,
+    AcceptJoin, AcceptUplink, Digest, FCntRange, NodeId, PlanDownlink, Reception, RequestId,
     SessionEpoch,
 };
 
@@ -44,18 +44,18 @@ impl FlowKey {
 /// A pending operation that a frame is waiting on: either a Raft proposal or a downlink
 /// transmission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Link {
+pub(super) enum Pending {
     /// The frame is waiting for the reply to this Raft proposal.
     Request(RequestId),
     /// The node has responded to the frame with a downlink, and is waiting to learn whether the
     /// transmission succeeded.
-    Sending(SendingId),
+    Sending(TransmissionId),
 }
 
 /// One gateway's reception of a frame, together with the time at which the gateway's report reached
 /// a node.
 #[derive(Clone, Debug)]
-pub(super) struct Heard {
+pub(super) struct RxInfo {
     pub(super) reception: Reception,
     pub(super) received_at: Instant,
     /// Opaque bytes that the node must copy into the downlink if it responds through this gateway;
@@ -69,16 +69,16 @@ pub(super) struct Heard {
     pub(super) modulation: Modulation,
     /// Whether the channel or the data rate differs from that of the strongest copy. This reception
     /// is then an echo on a neighbouring channel, or another transmission of the same frame.
-    pub(super) elsewhere: bool,
+    pub(super) other_channel: bool,
     /// Whether the frequency is outside the band of the device's region. Such a gateway might
     /// stand where that band is forbidden, so it must not answer.
     pub(super) out_of_band: bool,
 }
 
-impl Heard {
+impl RxInfo {
     /// The gateway's microsecond counter (`tmst`) at the end of the frame.
-    pub(super) const fn counter(&self) -> CounterSight {
-        CounterSight { tmst: self.reception.tmst, at: self.received_at }
+    pub(super) const fn counter(&self) -> CounterSample {
+        CounterSample { tmst: self.reception.tmst, at: self.received_at }
     }
 
     /// Returns whether the gateway that reported this reception can respond to the device in
@@ -86,7 +86,7 @@ impl Heard {
     /// copy. A gateway that heard the frame on another channel or data rate therefore cannot
     /// respond in RX1.
     pub(super) const fn precedes(&self, window: &Window) -> bool {
-        window.number != 1 || !self.elsewhere
+        window.number != 1 || !self.other_channel
     }
 }
 
@@ -96,7 +96,7 @@ pub(super) struct Flow {
     pub(super) key: FlowKey,
     /// The PHYPayload of the frame's first reception.
     pub(super) frame: Bytes,
-    pub(super) heard: Vec<Heard>,
+    pub(super) copies: Vec<RxInfo>,
     pub(super) region: &'static Region,
     /// Centre of the strongest copy's channel in hertz; the first copy's until all are ranked.
     pub(super) frequency_hz: u32,
@@ -111,7 +111,7 @@ pub(super) struct Flow {
     /// next step. If the cluster's reply arrives before the timeout, the node continues
     /// immediately.
     pub(super) deadline: Instant,
-    pub(super) links: Vec<Link>,
+    pub(super) pending: Vec<Pending>,
 }
 
 /// The data that is specific to the type of frame: a data uplink or a join-request.
@@ -135,7 +135,7 @@ pub(super) struct DataBody {
     /// makes the final decision on whether the counter was reset.
     pub(super) resets: bool,
     pub(super) accepted_at: Option<Instant>,
-    pub(super) grant: Option<Grant>,
+    pub(super) range: Option<FCntRange>,
 }
 
 /// A join-request that this node is handling.
@@ -146,7 +146,7 @@ pub(super) struct JoinBody {
     /// The Raft proposal for this activation, or `None` if the node has not built it yet.
     pub(super) join: Option<AcceptJoin>,
     /// The join-accept, which is sent only after the cluster has committed the device's activation.
-    pub(super) answer: Bytes,
+    pub(super) join_accept: Bytes,
     /// Number of times the node has rebuilt the join-accept. The node must rebuild the join-accept
     /// if a concurrent activation has used the same JoinNonce.
     pub(super) rebuilt: u8,
@@ -155,24 +155,24 @@ pub(super) struct JoinBody {
 /// The current stage in the processing of a frame.
 #[derive(Debug)]
 pub(super) enum Stage {
-    /// This node has forwarded the frame to the node responsible for the device (`home`), and is
+    /// This node has forwarded the frame to the node responsible for the device (`owner`), and is
     /// waiting for the cluster to commit the frame.
-    Away { home: NodeId },
-    /// The cluster has accepted the frame, and this node expects another node (`home`) to respond
+    Forwarded { owner: NodeId },
+    /// The cluster has accepted the frame, and this node expects another node (`owner`) to respond
     /// to the device. If that peer becomes unreachable, this node responds to the device instead.
-    Watching { home: NodeId },
+    Standby { owner: NodeId },
     /// The deduplication window is open: the node collects copies of the frame.
     Collecting,
     /// The node has proposed the frame to the Raft log and is waiting for the result. `again`: if
     /// true, the node resubmits its Raft proposal when `Flow::deadline` passes. `until`: the time
-    /// at which the node stops waiting for the cluster's reply. `may_keep`: if true, the node
+    /// at which the node stops waiting for the cluster's reply. `may_buffer`: if true, the node
     /// buffers the frame on disk when `Flow::deadline` passes without a reply from the cluster.
-    Deciding { request: RequestId, again: bool, until: Instant, may_keep: bool },
+    Committing { request: RequestId, again: bool, until: Instant, may_buffer: bool },
     /// The cluster did not commit the uplink in time, so the node has buffered the uplink; see
     /// [`super::hold::Hold`]. When `Flow::deadline` passes, the node tries to send the device an
     /// ACK, even though the uplink is not committed yet. MAC requests and queued downlinks must
     /// wait for a Raft commit.
-    Keeping { request: RequestId, is_last_call: bool },
+    Buffered { request: RequestId, is_last_call: bool },
     /// The cluster has accepted the frame. The node delays its response briefly, to give
     /// applications time to queue a downlink. If the application queues a downlink during the
     /// pause, the node can send it in response to the same uplink.
@@ -191,10 +191,10 @@ pub(super) enum Stage {
 impl Stage {
     const fn reason(&self) -> &'static str {
         match self {
-            Self::Away { .. } | Self::Watching { .. } => "another home",
+            Self::Forwarded { .. } | Self::Standby { .. } => "another home",
             Self::Collecting => "deduplication window",
-            Self::Deciding { .. } | Self::Planning { .. } => "proposal",
-            Self::Keeping { .. } => "answer without the log",
+            Self::Committing { .. } | Self::Planning { .. } => "proposal",
+            Self::Buffered { .. } => "answer without the log",
             Self::Waiting => "downlink wait",
             Self::Sending => "answer",
             Self::Done => "copies",
@@ -208,7 +208,7 @@ pub(super) struct Flows {
     by_id: BTreeMap<FlowId, Flow>,
     by_key: BTreeMap<FlowKey, FlowId>,
     by_frame: BTreeMap<Bytes, FlowId>,
-    by_link: BTreeMap<Link, FlowId>,
+    by_pending: BTreeMap<Pending, FlowId>,
     deadlines: BTreeSet<(Instant, FlowId)>,
     last_id: FlowId,
 }
@@ -249,11 +249,11 @@ impl Flows {
         self.by_id.get_mut(self.by_key.get(key)?)
     }
 
-    /// Removes and returns the `Flow` that `link` refers to. A `Link` identifies a Raft proposal or
+    /// Removes and returns the `Flow` that `pending` refers to. A `Pending` identifies a Raft proposal or
     /// a downlink transmission. The caller must either reinsert the record with [`Self::put`] or
     /// discard it with [`Self::close`].
-    pub(super) fn take(&mut self, link: Link) -> Option<(FlowId, Flow)> {
-        self.take_id(*self.by_link.get(&link)?)
+    pub(super) fn take(&mut self, pending: Pending) -> Option<(FlowId, Flow)> {
+        self.take_id(*self.by_pending.get(&pending)?)
     }
 
     /// Removes and returns the record with the earliest deadline, if that deadline has expired. The
@@ -277,12 +277,12 @@ impl Flows {
     }
 
     /// Returns the IDs of all frames that this node expects the given peer to process or answer.
-    pub(super) fn of_home(&self, node: NodeId) -> Vec<FlowId> {
+    pub(super) fn of_owner(&self, node: NodeId) -> Vec<FlowId> {
         let theirs = |flow: &Flow| match flow.stage {
-            Stage::Away { home } | Stage::Watching { home } => home == node,
+            Stage::Forwarded { owner } | Stage::Standby { owner } => owner == node,
             Stage::Collecting
-            | Stage::Deciding { .. }
-            | Stage::Keeping { .. }
+            | Stage::Committing { .. }
+            | Stage::Buffered { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending
@@ -301,8 +301,8 @@ impl Flows {
     /// record that was taken out for modification.
     pub(super) fn put(&mut self, id: FlowId, flow: Flow) {
         self.deadlines.insert((flow.deadline, id));
-        for link in &flow.links {
-            self.by_link.insert(*link, id);
+        for pending in &flow.pending {
+            self.by_pending.insert(*pending, id);
         }
         let taken = self.by_id.insert(id, flow);
         assert!(taken.is_none(), "a flow that was taken out is put back once");
@@ -316,8 +316,8 @@ impl Flows {
         if self.by_frame.get(&flow.frame) == Some(&id) {
             self.by_frame.remove(&flow.frame);
         }
-        for link in &flow.links {
-            self.by_link.remove(link);
+        for pending in &flow.pending {
+            self.by_pending.remove(pending);
         }
     }
 

@@ -14,8 +14,8 @@ use sabotage::Bug;
 
 use crate::{AcceptUplink, Digest, NodeId, RequestId, SessionEpoch};
 
-/// Default of [`super::MacConfig::hold_bytes`].
-pub const HOLD_BYTES_DEFAULT: usize = 256 << 20;
+/// Default of [`super::MacConfig::buffer_bytes`].
+pub const BUFFER_BYTES_DEFAULT: usize = 256 << 20;
 /// Approximate memory overhead of each buffered uplink, in bytes, on top of its encoded proposal.
 const FRAME_OVERHEAD: usize = 400;
 /// Maximum number of buffered uplinks that can have a Raft proposal in flight at the same time. The
@@ -23,14 +23,14 @@ const FRAME_OVERHEAD: usize = 400;
 const PROPOSED_MAX: usize = 128;
 /// Maximum number of buffered uplinks to scan when choosing the next one to submit to Raft. The
 /// scan skips devices that already have a proposal in flight.
-const LOOKED_AT_MAX: usize = 256;
+const SCANNED_MAX: usize = 256;
 /// Upper limit on the reported number of overdue uplinks. An uplink is overdue if it has waited too
 /// long for a Raft commit. The node reports the number of overdue uplinks as its backlog.
 const BACKLOG_MAX: usize = 1_000;
 
 /// A cluster-wide identifier for a buffered uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct FrameName {
+pub struct FrameId {
     /// The device that sent the frame.
     pub dev_eui: DevEui,
     /// Identifies the device session whose keys verified the frame.
@@ -41,8 +41,8 @@ pub struct FrameName {
     pub digest: Digest,
 }
 
-impl FrameName {
-    /// Length of an encoded `FrameName`, in bytes.
+impl FrameId {
+    /// Length of an encoded `FrameId`, in bytes.
     pub const LEN: usize = 32;
 
     /// Returns the identifier of the uplink contained in the proposal `accept`.
@@ -53,7 +53,7 @@ impl FrameName {
     }
 
     /// Encodes the identifier as bytes. The encoded identifiers sort in the same order as the
-    /// `FrameName` values.
+    /// `FrameId` values.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
@@ -81,35 +81,35 @@ impl FrameName {
 
 /// Whether another node has stored a backup copy of a buffered uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Second {
+pub(super) enum ReplicaState {
     /// There is no backup copy, because no other node is reachable.
-    Impossible,
+    Unavailable,
     /// Another node has been asked to store a backup copy, but has not confirmed it yet.
-    Asked,
+    Requested,
     /// Another node has confirmed that it wrote a backup copy of the uplink to disk.
-    Kept,
+    Stored,
 }
 
 /// An uplink that is buffered until the cluster can commit it.
 #[derive(Clone, Debug)]
-pub(super) struct Held {
+pub(super) struct BufferedUplink {
     /// The encoded [`AcceptUplink`].
     pub(super) frame: Bytes,
     pub(super) received_at: WallTime,
-    /// The node with primary responsibility for proposing the uplink to the Raft log. If `keeper`
+    /// The node with primary responsibility for proposing the uplink to the Raft log. If `primary`
     /// is a peer, this node holds only a backup copy of the uplink.
-    pub(super) keeper: NodeId,
+    pub(super) primary: NodeId,
     /// This node must not propose the uplink before this time. If this node holds only a backup
     /// copy, the delay gives the primary node time to propose the uplink first.
     pub(super) due: Instant,
     pub(super) on_disk: bool,
-    pub(super) second: Second,
+    pub(super) replica: ReplicaState,
     /// Whether the device might have received an acknowledgement for this uplink. An uplink that
     /// might have been acknowledged is never evicted from the buffer.
-    pub(super) promised: bool,
+    pub(super) acked: bool,
     /// Whether the node has told operators and applications that this uplink is waiting to be
     /// committed.
-    pub(super) told: bool,
+    pub(super) announced: bool,
     /// Whether the node marks this uplink as a late arrival (`late`) when it proposes the uplink.
     /// The `late` flag allows the cluster to accept an uplink even after it has accepted newer
     /// ones. If the cluster rejects the uplink because its frame counter is too low, the node
@@ -121,13 +121,13 @@ pub(super) struct Held {
     /// proposal only once.
     pub(super) request: Option<RequestId>,
     /// Whether a proposal for this uplink is in flight.
-    pub(super) is_asked: bool,
+    pub(super) in_flight: bool,
     /// This node's next unused downlink frame counter at the time when it last proposed this
-    /// uplink. The proposal carried this counter in `AcceptUplink::cursor`.
-    pub(super) cursor: Option<u32>,
+    /// uplink. The proposal carried this counter in `AcceptUplink::next_f_cnt`.
+    pub(super) next_f_cnt: Option<u32>,
 }
 
-impl Held {
+impl BufferedUplink {
     /// Creates the buffer entry for an uplink that has not yet been written to disk, acknowledged
     /// or proposed.
     ///
@@ -135,33 +135,33 @@ impl Held {
     pub(super) const fn new(
         received_at: WallTime,
         frame: Bytes,
-        keeper: NodeId,
+        primary: NodeId,
         due: Instant,
     ) -> Self {
         Self {
             frame,
             received_at,
-            keeper,
+            primary,
             due,
             on_disk: false,
-            second: Second::Impossible,
-            promised: false,
-            told: false,
+            replica: ReplicaState::Unavailable,
+            acked: false,
+            announced: false,
             late: false,
             request: None,
-            is_asked: false,
-            cursor: None,
+            in_flight: false,
+            next_f_cnt: None,
         }
     }
 }
 
 /// Statistics about a node's buffered uplinks, for display to operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HoldFigures {
+pub struct BufferStats {
     /// Number of uplinks that are buffered until the cluster can commit them.
     pub frames: usize,
     /// Number of buffered uplinks that might already have been acknowledged to the device.
-    pub promised: usize,
+    pub acked: usize,
     /// Memory used by the buffered uplinks, in bytes.
     pub bytes: usize,
     /// Time at which the oldest buffered uplink was received.
@@ -173,15 +173,15 @@ pub struct HoldFigures {
 
 /// The buffer of uplinks that this node is holding until the cluster can commit them.
 #[derive(Debug)]
-pub(super) struct Hold {
-    frames: BTreeMap<FrameName, Held>,
+pub(super) struct UplinkBuffer {
+    frames: BTreeMap<FrameId, BufferedUplink>,
     /// The buffered uplinks that still need to be proposed or retried, oldest first.
-    waiting: BTreeSet<(WallTime, FrameName)>,
+    waiting: BTreeSet<(WallTime, FrameId)>,
     /// The uplinks that can be evicted, oldest first. The node has not acknowledged these uplinks,
     /// so dropping them breaks no promise to a device.
-    droppable: BTreeSet<(WallTime, FrameName)>,
-    by_request: BTreeMap<RequestId, FrameName>,
-    by_token: BTreeMap<u64, FrameName>,
+    droppable: BTreeSet<(WallTime, FrameId)>,
+    by_request: BTreeMap<RequestId, FrameId>,
+    by_token: BTreeMap<u64, FrameId>,
     /// The devices whose buffered uplink is currently being proposed to Raft.
     busy: BTreeSet<DevEui>,
     bytes: usize,
@@ -190,12 +190,12 @@ pub(super) struct Hold {
     last_token: u64,
     /// Time at which the cluster last became able to commit proposals; `None` while the cluster has
     /// no quorum.
-    pub(super) deciding_since: Option<Instant>,
+    pub(super) quorum_since: Option<Instant>,
     /// Time of the node's next attempt to propose buffered uplinks to the Raft log.
-    pub(super) look_at: Option<Instant>,
+    pub(super) next_scan: Option<Instant>,
 }
 
-impl Hold {
+impl UplinkBuffer {
     pub(super) fn new(limit: usize) -> Self {
         Self {
             frames: BTreeMap::new(),
@@ -208,8 +208,8 @@ impl Hold {
             limit,
             dropped: 0,
             last_token: 0,
-            deciding_since: None,
-            look_at: None,
+            quorum_since: None,
+            next_scan: None,
         }
     }
 
@@ -217,22 +217,22 @@ impl Hold {
         self.frames.is_empty()
     }
 
-    pub(super) fn get(&self, name: &FrameName) -> Option<&Held> {
-        self.frames.get(name)
+    pub(super) fn get(&self, id: &FrameId) -> Option<&BufferedUplink> {
+        self.frames.get(id)
     }
 
-    pub(super) fn get_mut(&mut self, name: &FrameName) -> Option<&mut Held> {
-        self.frames.get_mut(name)
+    pub(super) fn get_mut(&mut self, id: &FrameId) -> Option<&mut BufferedUplink> {
+        self.frames.get_mut(id)
     }
 
-    pub(super) fn figures(&self) -> HoldFigures {
-        let asked = self.by_request.values().filter_map(|name| self.frames.get(name));
-        let asked = asked.map(|held| held.received_at);
-        HoldFigures {
+    pub(super) fn stats(&self) -> BufferStats {
+        let in_flight = self.by_request.values().filter_map(|id| self.frames.get(id));
+        let in_flight = in_flight.map(|uplink| uplink.received_at);
+        BufferStats {
             frames: self.frames.len(),
-            promised: self.frames.len() - self.droppable.len(),
+            acked: self.frames.len() - self.droppable.len(),
             bytes: self.bytes,
-            since: self.waiting.first().map(|(at, _)| *at).into_iter().chain(asked).min(),
+            since: self.waiting.first().map(|(at, _)| *at).into_iter().chain(in_flight).min(),
             dropped: self.dropped,
         }
     }
@@ -240,32 +240,36 @@ impl Hold {
     /// Counts this node's buffered uplinks whose `due` time is at or before `until`. The count is
     /// capped at [`BACKLOG_MAX`]. Backup copies of other nodes' uplinks are not counted.
     pub(super) fn backlog(&self, own: NodeId, until: Instant) -> usize {
-        let old = self.frames.values().filter(|held| held.keeper == own && held.due <= until);
+        let old =
+            self.frames.values().filter(|uplink| uplink.primary == own && uplink.due <= until);
         old.take(BACKLOG_MAX).count()
     }
 
     /// Returns false if the buffer contains an uplink from the same device with a higher frame
     /// counter.
-    pub(super) fn is_newest(&self, name: &FrameName) -> bool {
-        let above =
-            FrameName { f_cnt: name.f_cnt.saturating_add(1), digest: Digest([0; 16]), ..*name };
-        self.frames.range(above..).next().is_none_or(|(other, _)| other.dev_eui != name.dev_eui)
+    pub(super) fn is_newest(&self, id: &FrameId) -> bool {
+        let above = FrameId { f_cnt: id.f_cnt.saturating_add(1), digest: Digest([0; 16]), ..*id };
+        self.frames.range(above..).next().is_none_or(|(other, _)| other.dev_eui != id.dev_eui)
     }
 
     /// Adds an uplink to the buffer. If the buffer is full, the node evicts the oldest uplinks to
     /// make room. An uplink is never evicted if the device might have received an ACK for it.
     ///
     /// * Returns the evicted uplinks, or `None` if the new uplink does not fit.
-    pub(super) fn insert(&mut self, name: FrameName, held: Held) -> Option<Vec<(FrameName, Held)>> {
-        let size = held.frame.len() + FRAME_OVERHEAD;
+    pub(super) fn insert(
+        &mut self,
+        id: FrameId,
+        uplink: BufferedUplink,
+    ) -> Option<Vec<(FrameId, BufferedUplink)>> {
+        let size = uplink.frame.len() + FRAME_OVERHEAD;
         let mut dropped = Vec::new();
         while self.bytes + size > self.limit {
             let (_, oldest) = *self.oldest_to_drop()?;
-            let held = self.remove(&oldest)?;
+            let uplink = self.remove(&oldest)?;
             self.dropped += 1;
-            dropped.push((oldest, held));
+            dropped.push((oldest, uplink));
         }
-        self.take_in(name, held);
+        self.insert_unbounded(id, uplink);
         Some(dropped)
     }
 
@@ -273,97 +277,97 @@ impl Hold {
     /// reload uplinks from disk at boot. The node might have acknowledged any of those uplinks
     /// before it restarted. An acknowledged uplink must not be dropped, even if the operator has
     /// lowered the buffer's size limit.
-    pub(super) fn take_in(&mut self, name: FrameName, held: Held) {
-        self.remove(&name);
-        self.bytes += held.frame.len() + FRAME_OVERHEAD;
-        let at = (held.received_at, name);
-        if !held.promised {
+    pub(super) fn insert_unbounded(&mut self, id: FrameId, uplink: BufferedUplink) {
+        self.remove(&id);
+        self.bytes += uplink.frame.len() + FRAME_OVERHEAD;
+        let at = (uplink.received_at, id);
+        if !uplink.acked {
             self.droppable.insert(at);
         }
-        if let Some(request) = held.request.filter(|_| held.is_asked) {
-            self.by_request.insert(request, name);
+        if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
+            self.by_request.insert(request, id);
         } else {
             self.waiting.insert(at);
         }
-        self.frames.insert(name, held);
+        self.frames.insert(id, uplink);
     }
 
-    fn oldest_to_drop(&self) -> Option<&(WallTime, FrameName)> {
+    fn oldest_to_drop(&self) -> Option<&(WallTime, FrameId)> {
         if sabotage::planted(Bug::FullHoldDropsAll) {
             return self.droppable.first().or(self.waiting.first());
         }
         self.droppable.first()
     }
 
-    pub(super) fn remove(&mut self, name: &FrameName) -> Option<Held> {
-        let held = self.frames.remove(name)?;
-        self.bytes -= held.frame.len() + FRAME_OVERHEAD;
-        let at = (held.received_at, *name);
+    pub(super) fn remove(&mut self, id: &FrameId) -> Option<BufferedUplink> {
+        let uplink = self.frames.remove(id)?;
+        self.bytes -= uplink.frame.len() + FRAME_OVERHEAD;
+        let at = (uplink.received_at, *id);
         self.waiting.remove(&at);
         self.droppable.remove(&at);
-        if let Some(request) = held.request.filter(|_| held.is_asked) {
+        if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
             self.by_request.remove(&request);
-            self.busy.remove(&name.dev_eui);
+            self.busy.remove(&id.dev_eui);
         }
-        Some(held)
+        Some(uplink)
     }
 
     /// Allocates a token to track the write that stores this uplink on disk. Pass the token to
     /// `written` when the write is durable.
-    pub(super) fn token(&mut self, name: FrameName) -> u64 {
+    pub(super) fn token(&mut self, id: FrameId) -> u64 {
         self.last_token += 1;
-        self.by_token.insert(self.last_token, name);
+        self.by_token.insert(self.last_token, id);
         self.last_token
     }
 
     /// Records that the disk write identified by `token` is durable.
-    pub(super) fn written(&mut self, token: u64) -> Option<FrameName> {
-        let name = self.by_token.remove(&token)?;
-        self.frames.get_mut(&name)?.on_disk = true;
-        Some(name)
+    pub(super) fn written(&mut self, token: u64) -> Option<FrameId> {
+        let id = self.by_token.remove(&token)?;
+        self.frames.get_mut(&id)?.on_disk = true;
+        Some(id)
     }
 
     /// Records that the device might have received an acknowledgement for the uplink.
-    pub(super) fn promise(&mut self, name: &FrameName) {
-        if let Some(held) = self.frames.get_mut(name) {
-            held.promised = true;
-            self.droppable.remove(&(held.received_at, *name));
+    pub(super) fn mark_acked(&mut self, id: &FrameId) {
+        if let Some(uplink) = self.frames.get_mut(id) {
+            uplink.acked = true;
+            self.droppable.remove(&(uplink.received_at, *id));
         }
     }
 
     /// Marks a proposal as no longer in flight, and returns the identifier of the proposed uplink.
     /// The uplink stays in the buffer and will be proposed again later, unless the caller calls
     /// `remove`.
-    pub(super) fn answered(&mut self, request: RequestId) -> Option<FrameName> {
-        let name = self.by_request.remove(&request)?;
-        let held = self.frames.get_mut(&name)?;
-        held.is_asked = false;
-        self.waiting.insert((held.received_at, name));
-        self.busy.remove(&name.dev_eui);
-        Some(name)
+    pub(super) fn proposal_ended(&mut self, request: RequestId) -> Option<FrameId> {
+        let id = self.by_request.remove(&request)?;
+        let uplink = self.frames.get_mut(&id)?;
+        uplink.in_flight = false;
+        self.waiting.insert((uplink.received_at, id));
+        self.busy.remove(&id.dev_eui);
+        Some(id)
     }
 
     /// Marks a buffered uplink as submitted to the Raft log and awaiting a reply.
-    pub(super) fn proposed(&mut self, name: &FrameName, request: RequestId, cursor: Option<u32>) {
-        let Some(held) = self.frames.get_mut(name) else { return };
-        (held.request, held.is_asked, held.cursor) = (Some(request), true, cursor);
-        self.waiting.remove(&(held.received_at, *name));
-        self.by_request.insert(request, *name);
-        self.busy.insert(name.dev_eui);
+    pub(super) fn proposed(&mut self, id: &FrameId, request: RequestId, next_f_cnt: Option<u32>) {
+        let Some(uplink) = self.frames.get_mut(id) else { return };
+        (uplink.request, uplink.in_flight, uplink.next_f_cnt) = (Some(request), true, next_f_cnt);
+        self.waiting.remove(&(uplink.received_at, *id));
+        self.by_request.insert(request, *id);
+        self.busy.insert(id.dev_eui);
     }
 
     /// Finds the next buffered uplink to submit to the Raft log. Each device has at most one
     /// proposal in flight, so that the device's uplinks reach the Raft log in order.
     ///
     /// * `is_due`: a predicate that returns whether an uplink is ready to be proposed now.
-    pub(super) fn next(&self, is_due: impl Fn(&Held) -> bool) -> Option<FrameName> {
+    pub(super) fn next(&self, is_due: impl Fn(&BufferedUplink) -> bool) -> Option<FrameId> {
         if self.busy.len() >= PROPOSED_MAX {
             return None;
         }
-        let mut first = self.waiting.iter().take(LOOKED_AT_MAX).map(|(_, name)| *name);
-        first.find(|name| {
-            let held = self.frames.get(name);
-            !self.busy.contains(&name.dev_eui) && held.is_some_and(&is_due)
+        let mut first = self.waiting.iter().take(SCANNED_MAX).map(|(_, id)| *id);
+        first.find(|id| {
+            let uplink = self.frames.get(id);
+            !self.busy.contains(&id.dev_eui) && uplink.is_some_and(&is_due)
         })
     }
 
@@ -374,66 +378,66 @@ impl Hold {
 }
 
 /// Delay before the node retries a failed proposal for a buffered uplink.
-pub(super) const HELD_RETRY: Duration = Duration::from_millis(100);
+pub(super) const BUFFER_RETRY: Duration = Duration::from_millis(100);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn name(device: u8, f_cnt: u32) -> FrameName {
+    fn id(device: u8, f_cnt: u32) -> FrameId {
         let dev_eui = DevEui::from_be_bytes([device; 8]);
-        FrameName { dev_eui, session_epoch: SessionEpoch(1), f_cnt, digest: Digest([9; 16]) }
+        FrameId { dev_eui, session_epoch: SessionEpoch(1), f_cnt, digest: Digest([9; 16]) }
     }
 
-    fn held(at: i64, bytes: usize) -> Held {
+    fn uplink(at: i64, bytes: usize) -> BufferedUplink {
         let frame = Bytes::from(vec![0; bytes]);
-        Held::new(WallTime::from_unix_secs(at), frame, NodeId(1), Instant::ZERO)
+        BufferedUplink::new(WallTime::from_unix_secs(at), frame, NodeId(1), Instant::ZERO)
     }
 
     #[test]
     fn a_name_survives_its_bytes_and_keeps_its_order() {
-        let names = [name(1, 7), name(1, 0x100), name(2, 1)];
+        let names = [id(1, 7), id(1, 0x100), id(2, 1)];
         assert!(names.windows(2).all(|two| two[0].to_bytes() < two[1].to_bytes()));
-        assert!(names.iter().all(|one| FrameName::from_bytes(&one.to_bytes()) == Some(*one)));
-        assert_eq!(FrameName::from_bytes(&[0; 31]), None);
+        assert!(names.iter().all(|one| FrameId::from_bytes(&one.to_bytes()) == Some(*one)));
+        assert_eq!(FrameId::from_bytes(&[0; 31]), None);
     }
 
     #[test]
     fn a_full_hold_drops_the_oldest_without_an_acknowledgement_and_then_takes_no_more() {
-        let mut hold = Hold::new(4 * (100 + FRAME_OVERHEAD));
+        let mut buffer = UplinkBuffer::new(4 * (100 + FRAME_OVERHEAD));
         for f_cnt in 0..4 {
-            assert!(hold.insert(name(1, f_cnt), held(i64::from(f_cnt), 100)).unwrap().is_empty());
+            assert!(buffer.insert(id(1, f_cnt), uplink(i64::from(f_cnt), 100)).unwrap().is_empty());
         }
-        hold.promise(&name(1, 0));
-        assert_eq!(hold.insert(name(1, 4), held(4, 100)).unwrap()[0].0, name(1, 1));
+        buffer.mark_acked(&id(1, 0));
+        assert_eq!(buffer.insert(id(1, 4), uplink(4, 100)).unwrap()[0].0, id(1, 1));
         for f_cnt in 2..=4 {
-            hold.promise(&name(1, f_cnt));
+            buffer.mark_acked(&id(1, f_cnt));
         }
-        assert!(hold.insert(name(1, 5), held(5, 100)).is_none());
-        let HoldFigures { frames, promised, dropped, since, .. } = hold.figures();
-        assert_eq!((frames, promised, dropped), (4, 4, 1));
+        assert!(buffer.insert(id(1, 5), uplink(5, 100)).is_none());
+        let BufferStats { frames, acked, dropped, since, .. } = buffer.stats();
+        assert_eq!((frames, acked, dropped), (4, 4, 1));
         assert_eq!(since, Some(WallTime::from_unix_secs(0)));
         for f_cnt in [0, 2, 3, 4] {
-            assert!(hold.remove(&name(1, f_cnt)).is_some());
+            assert!(buffer.remove(&id(1, f_cnt)).is_some());
         }
-        assert_eq!((hold.bytes, hold.is_empty(), hold.has_waiting()), (0, true, false));
+        assert_eq!((buffer.bytes, buffer.is_empty(), buffer.has_waiting()), (0, true, false));
     }
 
     #[test]
     fn frames_are_proposed_by_age_and_one_at_a_time_for_each_device() {
-        let mut hold = Hold::new(HOLD_BYTES_DEFAULT);
+        let mut buffer = UplinkBuffer::new(BUFFER_BYTES_DEFAULT);
         for (device, f_cnt, at) in [(1, 5, 10), (1, 6, 11), (2, 1, 12)] {
-            hold.insert(name(device, f_cnt), held(at, 10));
+            buffer.insert(id(device, f_cnt), uplink(at, 10));
         }
         let request = RequestId([1; 16]);
-        assert_eq!(hold.next(|_| true), Some(name(1, 5)));
-        hold.proposed(&name(1, 5), request, None);
-        assert_eq!(hold.next(|_| true), Some(name(2, 1)));
-        assert_eq!(hold.next(|held| held.late), None);
-        assert_eq!(hold.answered(request), Some(name(1, 5)));
-        assert_eq!(hold.answered(request), None);
-        hold.remove(&name(1, 5));
-        assert_eq!(hold.next(|_| true), Some(name(1, 6)));
-        assert!(!hold.is_newest(&name(1, 5)) && hold.is_newest(&name(1, 6)));
+        assert_eq!(buffer.next(|_| true), Some(id(1, 5)));
+        buffer.proposed(&id(1, 5), request, None);
+        assert_eq!(buffer.next(|_| true), Some(id(2, 1)));
+        assert_eq!(buffer.next(|uplink| uplink.late), None);
+        assert_eq!(buffer.proposal_ended(request), Some(id(1, 5)));
+        assert_eq!(buffer.proposal_ended(request), None);
+        buffer.remove(&id(1, 5));
+        assert_eq!(buffer.next(|_| true), Some(id(1, 6)));
+        assert!(!buffer.is_newest(&id(1, 5)) && buffer.is_newest(&id(1, 6)));
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! A node does not need to detect whether it is partitioned from the cluster. The cluster normally
 //! commits an uplink within a few milliseconds. If an uplink is not committed within
-//! [`HOLD_AFTER`], the node writes the uplink to disk and asks another node to store a backup copy.
+//! [`BUFFER_AFTER`], the node writes the uplink to disk and asks another node to store a backup copy.
 //! After buffering an uplink, the node can acknowledge it in the device's usual receive windows.
 //! MAC requests and queued downlinks must wait for a Raft commit. When the cluster regains a
 //! quorum, the node proposes its buffered uplinks to the Raft log, oldest first.
@@ -18,48 +18,48 @@ use sabotage::Bug;
 
 use super::Mac;
 use super::answer::{bare, expected_plan};
-use super::cursors::UsedBefore;
-use super::effect::{Effect, HoldWrite, NotSent, What};
+use super::cursors::PersistedFCnt;
+use super::effect::{BufferWrite, Effect, FrameOutcome, NotSent};
 use super::error::UplinkError;
 use super::flow::{Body, Flow, FlowKey, Stage};
-use super::hold::{FrameName, HELD_RETRY, Held, Second};
+use super::hold::{BUFFER_RETRY, BufferedUplink, FrameId, ReplicaState};
 use super::views::Devices;
 use crate::{AcceptUplink, NodeId, RequestId, UplinkReply};
 
 /// How long a node waits for the cluster to commit an uplink before it buffers the uplink on disk.
-pub(super) const HOLD_AFTER: Duration = Duration::from_millis(50);
+pub(super) const BUFFER_AFTER: Duration = Duration::from_millis(50);
 /// Safety margin before a downlink's deadline. When only this much time remains, the node stops
 /// waiting for a Raft commit and responds to the device. The deadline is the latest time at which
 /// the node can pass the downlink to a gateway. This duration must be long enough to write the
 /// downlink's frame counter to disk.
-pub(super) const LAST_CALL: Duration = Duration::from_millis(60);
+pub(super) const RESPONSE_MARGIN: Duration = Duration::from_millis(60);
 /// A node that holds a backup copy of an uplink waits this long before proposing the uplink to the
 /// cluster. The delay gives the original node a chance to propose the uplink first.
-const KEEPER_PATIENCE: Duration = Duration::from_secs(5);
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
 /// A buffered uplink is considered overdue after this long. Overdue uplinks are reported as the
 /// node's backlog. By then, it is too late to respond to the device.
 const BACKLOG_AFTER: Duration = Duration::from_secs(2);
 /// After the cluster regains a quorum, the node waits this long before it proposes its buffered
 /// uplinks. The delay lets the node catch up on the Raft log entries that the other nodes have
 /// committed in the meantime.
-const SETTLES_IN: Duration = Duration::from_millis(500);
+const CATCH_UP_DELAY: Duration = Duration::from_millis(500);
 /// An uplink that has been buffered for longer than this is marked as late, because the device's
 /// receive windows have closed.
 pub(super) const LATE_AFTER: Duration = Duration::from_secs(2);
 
 impl Mac {
     /// Records whether the cluster currently has a quorum and can commit proposals.
-    pub fn handle_quorum(&mut self, now: Now, decides: bool) {
-        let hold = &mut self.hold;
-        match (decides, hold.deciding_since) {
+    pub fn handle_quorum(&mut self, now: Now, has_quorum: bool) {
+        let buffer = &mut self.buffer;
+        match (has_quorum, buffer.quorum_since) {
             (true, None) => {
-                hold.deciding_since = Some(now.instant);
-                hold.look_at = Some(now.instant + SETTLES_IN);
-                self.unread.handle_quorum(Some(now.instant));
+                buffer.quorum_since = Some(now.instant);
+                buffer.next_scan = Some(now.instant + CATCH_UP_DELAY);
+                self.unverified.handle_quorum(Some(now.instant));
             }
             (false, Some(_)) => {
-                (hold.deciding_since, hold.look_at) = (None, None);
-                self.unread.handle_quorum(None);
+                (buffer.quorum_since, buffer.next_scan) = (None, None);
+                self.unverified.handle_quorum(None);
             }
             (true, Some(_)) | (false, None) => {}
         }
@@ -68,75 +68,81 @@ impl Mac {
     /// Buffers an uplink on disk so that it is not lost. Call this when the cluster has not
     /// committed the uplink in time.
     ///
-    /// * `request`: the ID of the proposal for this uplink. `is_asked`: whether the proposal is
+    /// * `request`: the ID of the proposal for this uplink. `in_flight`: whether the proposal is
     ///   still in flight. The value is false if the proposal has failed.
-    pub(super) fn keep(
+    pub(super) fn buffer_uplink(
         &mut self,
         now: Now,
         devices: &impl Devices,
         flow: &mut Flow,
         request: RequestId,
-        is_asked: bool,
+        in_flight: bool,
     ) -> bool {
         let Body::Data(body) = &flow.body else { return false };
-        let name = FrameName::of(&body.accept);
-        if self.hold.get(&name).is_none() {
-            let second = devices.second(name.dev_eui).filter(|_| self.config.needs_second);
+        let id = FrameId::of(&body.accept);
+        if self.buffer.get(&id).is_none() {
+            let replica = devices.replica(id.dev_eui).filter(|_| self.config.needs_replica);
             let frame = encode(&body.accept);
-            let held = Held {
-                second: second.map_or(Second::Impossible, |_| Second::Asked),
+            let entry = BufferedUplink {
+                replica: replica.map_or(ReplicaState::Unavailable, |_| ReplicaState::Requested),
                 request: Some(request),
-                is_asked,
-                cursor: body.accept.cursor,
-                ..Held::new(body.accept.received_at, frame, self.config.home, now.instant)
+                in_flight,
+                next_f_cnt: body.accept.next_f_cnt,
+                ..BufferedUplink::new(
+                    body.accept.received_at,
+                    frame,
+                    self.config.owner,
+                    now.instant,
+                )
             };
-            if !self.hold_frame(now, name, held, second) {
+            if !self.write_buffered(now, id, entry, replica) {
                 return false;
             }
         }
-        flow.stage = Stage::Keeping { request, is_last_call: false };
-        flow.deadline = self.answer_at(flow).max(now.instant);
-        if !is_asked {
-            self.look_at(now.instant);
+        flow.stage = Stage::Buffered { request, is_last_call: false };
+        flow.deadline = self.respond_at(flow).max(now.instant);
+        if !in_flight {
+            self.schedule_scan(now.instant);
         }
         true
     }
 
     /// Returns the time at which the node should respond to an uplink. By then the deduplication
     /// window has closed, and applications have had time to queue a downlink.
-    pub(super) fn answer_at(&self, flow: &Flow) -> Instant {
+    pub(super) fn respond_at(&self, flow: &Flow) -> Instant {
         flow.opened_at + self.config.dedup + self.config.downlink_wait
     }
 
     /// Adds an uplink to the in-memory buffer, and requests that the uplink be written to disk.
     ///
-    /// * `second`: another node that must store a backup copy of the uplink.
+    /// * `replica`: another node that must store a backup copy of the uplink.
     /// * Returns false if the buffer has no room for the uplink.
-    fn hold_frame(
+    fn write_buffered(
         &mut self,
         now: Now,
-        name: FrameName,
-        held: Held,
-        second: Option<NodeId>,
+        id: FrameId,
+        entry: BufferedUplink,
+        replica: Option<NodeId>,
     ) -> bool {
-        let (frame, keeper) = (held.frame.clone(), held.keeper);
-        let Some(dropped) = self.hold.insert(name, held) else { return false };
-        for (name, held) in dropped {
-            self.effects.push_back(Effect::Forget { name, outcome: held.told.then_some(false) });
+        let (frame, primary) = (entry.frame.clone(), entry.primary);
+        let Some(dropped) = self.buffer.insert(id, entry) else { return false };
+        for (id, entry) in dropped {
+            self.effects
+                .push_back(Effect::Unbuffer { id, outcome: entry.announced.then_some(false) });
             // Do not report an uplink as lost if this node has only evicted a backup copy. If this
             // node drops its backup copy of an uplink, another node still has the original.
-            if held.keeper == self.config.home {
-                self.verdict(now, name.dev_eui, None, What::Dropped { f_cnt: name.f_cnt });
+            if entry.primary == self.config.owner {
+                self.report_frame(now, id.dev_eui, None, FrameOutcome::Dropped { f_cnt: id.f_cnt });
             }
         }
         if sabotage::planted(Bug::AckBeforeHold)
-            && let Some(held) = self.hold.get_mut(&name)
+            && let Some(entry) = self.buffer.get_mut(&id)
         {
-            (held.on_disk, held.second) = (true, Second::Kept);
+            (entry.on_disk, entry.replica) = (true, ReplicaState::Stored);
             return true;
         }
-        let token = self.hold.token(name);
-        self.effects.push_back(Effect::Hold(HoldWrite { name, frame, keeper, second, token }));
+        let token = self.buffer.token(id);
+        self.effects.push_back(Effect::Buffer(BufferWrite { id, frame, primary, replica, token }));
         true
     }
 
@@ -145,18 +151,18 @@ impl Mac {
     /// * Returns the uplink's identifier and the node that must submit the uplink to the Raft log.
     ///   If this node stored the uplink as a backup for a peer, the caller must send that peer a
     ///   confirmation.
-    pub fn handle_held(&mut self, now: Now, token: u64) -> Option<(FrameName, NodeId)> {
-        let name = self.hold.written(token)?;
-        let keeper = self.hold.get(&name)?.keeper;
-        self.try_answer_again(now.instant, &name);
-        Some((name, keeper))
+    pub fn handle_buffered(&mut self, now: Now, token: u64) -> Option<(FrameId, NodeId)> {
+        let id = self.buffer.written(token)?;
+        let primary = self.buffer.get(&id)?.primary;
+        self.retry_response(now.instant, &id);
+        Some((id, primary))
     }
 
     /// Call this when another node confirms that it has stored a backup copy of a buffered uplink.
-    pub fn handle_held_elsewhere(&mut self, now: Now, name: &FrameName) {
-        if let Some(held) = self.hold.get_mut(name) {
-            held.second = Second::Kept;
-            self.try_answer_again(now.instant, name);
+    pub fn handle_replica_stored(&mut self, now: Now, id: &FrameId) {
+        if let Some(entry) = self.buffer.get_mut(id) {
+            entry.replica = ReplicaState::Stored;
+            self.retry_response(now.instant, id);
         }
     }
 
@@ -164,76 +170,76 @@ impl Mac {
     ///
     /// * `frame`: the encoded [`AcceptUplink`].
     /// * Returns the uplink's identifier if the uplink is already on this node's disk.
-    pub fn handle_copy(&mut self, now: Now, from: NodeId, frame: Bytes) -> Option<FrameName> {
+    pub fn handle_replica(&mut self, now: Now, from: NodeId, frame: Bytes) -> Option<FrameId> {
         let accept = decode(&frame)?;
-        let name = FrameName::of(&accept);
-        if let Some(held) = self.hold.get(&name) {
-            return held.on_disk.then_some(name);
+        let id = FrameId::of(&accept);
+        if let Some(entry) = self.buffer.get(&id) {
+            return entry.on_disk.then_some(id);
         }
-        let held = Held {
+        let entry = BufferedUplink {
             // If the device has requested an ACK, the peer might send one before the uplink is
             // committed. An acknowledged uplink must not be lost, so never evict such an uplink
             // from the buffer.
-            promised: accept.confirmed,
+            acked: accept.confirmed,
             late: true,
-            ..Held::new(accept.received_at, frame, from, now.instant + KEEPER_PATIENCE)
+            ..BufferedUplink::new(accept.received_at, frame, from, now.instant + PRIMARY_TIMEOUT)
         };
-        if self.hold_frame(now, name, held, None) {
-            self.look_at(now.instant + KEEPER_PATIENCE);
+        if self.write_buffered(now, id, entry, None) {
+            self.schedule_scan(now.instant + PRIMARY_TIMEOUT);
         }
         None
     }
 
     /// Allows a restarted node to keep using the downlink frame counters that were reserved for it
     /// before the restart. Call this if the node booted while partitioned from the cluster.
-    pub fn recall_used(&mut self, used: BTreeMap<DevEui, UsedBefore>) {
-        self.cursors.recall(used);
+    pub fn restore_f_cnt(&mut self, used: BTreeMap<DevEui, PersistedFCnt>) {
+        self.f_cnts.restore(used);
     }
 
     /// Each node announces its restart with a Raft log entry. Call this when the cluster has
     /// committed this node's restart announcement. When the cluster records that a node has
     /// restarted, all downlink frame counters previously reserved for that node become invalid.
-    pub fn void_numbers(&mut self) {
-        self.cursors.void();
+    pub fn void_ranges(&mut self) {
+        self.f_cnts.void();
     }
 
     /// Restores a buffered uplink that was found on disk when the node booted.
-    pub fn recall(&mut self, now: Instant, keeper: NodeId, frame: Bytes) {
+    pub fn restore_buffered(&mut self, now: Instant, primary: NodeId, frame: Bytes) {
         let Some(accept) = decode(&frame) else { return };
-        let name = FrameName::of(&accept);
-        let due = if keeper == self.config.home { now } else { now + KEEPER_PATIENCE };
-        let held = Held {
+        let id = FrameId::of(&accept);
+        let due = if primary == self.config.owner { now } else { now + PRIMARY_TIMEOUT };
+        let entry = BufferedUplink {
             on_disk: true,
             // The node might have acknowledged any confirmed uplink before the restart, and has no
             // record of which ones. To be safe, treat all confirmed uplinks as acknowledged.
-            promised: accept.confirmed,
-            told: true,
+            acked: accept.confirmed,
+            announced: true,
             late: true,
-            ..Held::new(accept.received_at, frame, keeper, due)
+            ..BufferedUplink::new(accept.received_at, frame, primary, due)
         };
         if !sabotage::planted(Bug::HoldNotRecalled) {
-            self.hold.take_in(name, held);
+            self.buffer.insert_unbounded(id, entry);
         }
     }
 
     /// Call this when the cluster has accepted or rejected an uplink that another node proposed.
     ///
     /// * `accepted`: true if the cluster accepted the uplink, either now or earlier.
-    pub fn handle_decided(&mut self, name: &FrameName, accepted: bool) {
-        if let Some(held) = self.hold.remove(name) {
-            let outcome = held.told.then_some(accepted);
-            self.effects.push_back(Effect::Forget { name: *name, outcome });
+    pub fn handle_committed(&mut self, id: &FrameId, accepted: bool) {
+        if let Some(entry) = self.buffer.remove(id) {
+            let outcome = entry.announced.then_some(accepted);
+            self.effects.push_back(Effect::Unbuffer { id: *id, outcome });
         }
     }
 
     /// Schedules another attempt to acknowledge an uplink that is buffered on disk. As with any
     /// response, the node first waits for the deduplication window to close and gives applications
     /// time to queue a downlink.
-    fn try_answer_again(&mut self, now: Instant, name: &FrameName) {
-        let FrameName { dev_eui, session_epoch: epoch, f_cnt, digest } = *name;
+    fn retry_response(&mut self, now: Instant, id: &FrameId) {
+        let FrameId { dev_eui, session_epoch: epoch, f_cnt, digest } = *id;
         let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
-        if let Stage::Keeping { is_last_call, .. } = &mut flow.stage {
+        if let Stage::Buffered { is_last_call, .. } = &mut flow.stage {
             *is_last_call = false;
             flow.deadline =
                 (flow.opened_at + self.config.dedup + self.config.downlink_wait).max(now);
@@ -251,7 +257,7 @@ impl Mac {
     /// replied by the device's last receive window, the node sends just an ACK to stop the device
     /// from retransmitting. Any MAC requests and queued downlinks stay pending until the device's
     /// next uplink.
-    pub(super) fn answer_kept(
+    pub(super) fn respond_to_buffered(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -259,51 +265,53 @@ impl Mac {
         request: RequestId,
         is_last_call: bool,
     ) {
-        let Some(question) = self.question(devices, flow) else { return self.done(now, flow) };
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
-        let name = FrameName::of(&body.accept);
-        let Some(held) = self.hold.get(&name) else { return self.done(now, flow) };
-        let is_safe = held.on_disk && held.second != Second::Asked;
+        let id = FrameId::of(&body.accept);
+        let Some(entry) = self.buffer.get(&id) else { return self.done(now, flow) };
+        let is_safe = entry.on_disk && entry.replica != ReplicaState::Requested;
         // A device repeats certain "sticky" MAC answers in every uplink until it receives a
         // downlink. Any downlink makes the device assume that its sticky answer was delivered. The
         // device then stops repeating the answer, so losing the buffered uplink would lose the
         // answer for good. If an uplink contains a sticky MAC answer, the node therefore sends no
         // downlink until the uplink is committed.
         let can =
-            question.due && !question.answers.sticky && !body.resets && self.hold.is_newest(&name);
-        self.cursors.go_on(body.accept.dev_eui, question.session(), self.config.home);
-        let ask = self.plan_of(&question, body, false);
-        let planned = expected_plan(now, devices, &question, &ask);
-        let has_number = self.holds_newest(&ask, &question)
-            && self.cursors.has_number(name.dev_eui, name.session_epoch);
-        let waits = !can || !is_safe || !has_number || !planned.decides_nothing();
+            context.due && !context.answers.sticky && !body.resets && self.buffer.is_newest(&id);
+        self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
+        let proposal = self.plan_of(&context, body, false);
+        let planned = expected_plan(now, devices, &context, &proposal);
+        let has_f_cnt = self.owns_newest_range(&proposal, &context)
+            && self.f_cnts.has_f_cnt(id.dev_eui, id.session_epoch);
+        let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty();
         if waits && !is_last_call {
-            flow.stage = Stage::Keeping { request, is_last_call: true };
-            flow.deadline = question.latest.saturating_sub(LAST_CALL).max(now.instant);
+            flow.stage = Stage::Buffered { request, is_last_call: true };
+            flow.deadline = context.latest.saturating_sub(RESPONSE_MARGIN).max(now.instant);
             return;
         }
-        let (dev_eui, on_disk) = (name.dev_eui, held.on_disk);
+        let (dev_eui, on_disk) = (id.dev_eui, entry.on_disk);
         if !body.repeat {
             let AcceptUplink { f_cnt, f_port, data, .. } = body.accept.clone();
-            let best = flow.heard.first().map(|heard| heard.reception.gateway);
-            self.verdict(now, dev_eui, best, What::Kept { f_cnt, f_port, data });
-            if let Some(held) = self.hold.get_mut(&name) {
-                held.told = true;
+            let best = flow.copies.first().map(|copy| copy.reception.gateway);
+            self.report_frame(now, dev_eui, best, FrameOutcome::Buffered { f_cnt, f_port, data });
+            if let Some(entry) = self.buffer.get_mut(&id) {
+                entry.announced = true;
             }
-            self.effects.push_back(Effect::Waits(Box::new(body.accept.clone())));
+            self.effects.push_back(Effect::AnnounceBuffered(Box::new(body.accept.clone())));
         }
         if !can || !on_disk {
             return self.done(now, flow);
         }
-        if let Some(why) = self.hopeless(now, devices, flow, &question) {
+        if let Some(why) = self.cannot_send(now, devices, flow, &context) {
             self.not_sent(now, dev_eui, why);
             return self.done(now, flow);
         }
-        let content = bare(devices, &question, body);
-        if has_number && self.compose(now, devices, flow, &question, &content) {
-            self.hold.promise(&name);
+        let content = bare(devices, &context, body);
+        if has_f_cnt && self.compose(now, devices, flow, &context, &content) {
+            self.buffer.mark_acked(&id);
         } else {
-            self.not_sent(now, dev_eui, NotSent::NotGranted);
+            self.not_sent(now, dev_eui, NotSent::NoFCntRange);
             self.done(now, flow);
         }
     }
@@ -311,18 +319,20 @@ impl Mac {
     /// Sends the device a plain ACK. This is the fallback when the cluster has accepted the uplink
     /// but does not commit the `PlanDownlink` proposal in time. The node sends the acknowledgement
     /// without any MAC requests or queued application payload.
-    pub(super) fn answer_unplanned(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        let Some(question) = self.question(devices, flow) else { return self.done(now, flow) };
+    pub(super) fn send_bare_ack(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
         let dev_eui = body.accept.dev_eui;
-        self.cursors.go_on(body.accept.dev_eui, question.session(), self.config.home);
-        let ask = self.plan_of(&question, body, false);
-        let content = bare(devices, &question, body);
-        let can = question.due
-            && self.hopeless(now, devices, flow, &question).is_none()
-            && self.holds_newest(&ask, &question);
-        if !can || !self.compose(now, devices, flow, &question, &content) {
-            self.verdict(now, dev_eui, None, What::GivenUp);
+        self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
+        let proposal = self.plan_of(&context, body, false);
+        let content = bare(devices, &context, body);
+        let can = context.due
+            && self.cannot_send(now, devices, flow, &context).is_none()
+            && self.owns_newest_range(&proposal, &context);
+        if !can || !self.compose(now, devices, flow, &context, &content) {
+            self.report_frame(now, dev_eui, None, FrameOutcome::GivenUp);
             self.done(now, flow);
         }
     }
@@ -332,46 +342,47 @@ impl Mac {
     ///
     /// * `is_open`: true if the node is still waiting for this reply in order to respond to the
     ///   device.
-    pub(super) fn kept_answered(
+    pub(super) fn handle_buffered_reply(
         &mut self,
         now: Now,
         request: RequestId,
         is_open: bool,
         reply: &UplinkReply,
     ) {
-        let Some(name) = self.hold.answered(request) else { return };
+        let Some(id) = self.buffer.proposal_ended(request) else { return };
         if is_open && !matches!(reply, UplinkReply::FCntTooLow { .. }) {
             let accepted = !matches!(reply, UplinkReply::Gone | UplinkReply::Conflict);
-            self.handle_decided(&name, accepted);
+            self.handle_committed(&id, accepted);
         } else {
-            self.decided_late(now, name, reply);
+            self.committed_late(now, id, reply);
         }
     }
 
     /// Handles a late reply in which the cluster accepts or rejects a buffered uplink. The
     /// cluster's decision comes too late to affect the downlink: the node has already answered the
     /// device or missed the receive windows.
-    pub(super) fn decided_late(&mut self, now: Now, name: FrameName, reply: &UplinkReply) {
-        let Some(held) = self.hold.get_mut(&name) else { return };
-        let (is_late, cursor) = (core::mem::replace(&mut held.late, true), held.cursor);
-        let Some(accept) = decode(&held.frame) else { return self.handle_decided(&name, false) };
-        let (dev_eui, f_cnt) = (name.dev_eui, name.f_cnt);
+    pub(super) fn committed_late(&mut self, now: Now, id: FrameId, reply: &UplinkReply) {
+        let Some(entry) = self.buffer.get_mut(&id) else { return };
+        let (is_late, next_f_cnt) = (core::mem::replace(&mut entry.late, true), entry.next_f_cnt);
+        let Some(accept) = decode(&entry.frame) else { return self.handle_committed(&id, false) };
+        let (dev_eui, f_cnt) = (id.dev_eui, id.f_cnt);
         let refused = match *reply {
             // The cluster rejected this uplink because it had already accepted newer uplinks from
             // the device. Propose the uplink again with the `late` flag, which allows it to be
             // accepted out of order.
-            UplinkReply::FCntTooLow { .. } if !is_late => return self.look_at(now.instant),
-            UplinkReply::Accepted { session_epoch, grant } => {
-                if let Some(grant) = grant {
-                    let asked = name.session_epoch;
-                    self.cursors.adopt(dev_eui, asked, cursor, session_epoch, grant);
+            UplinkReply::FCntTooLow { .. } if !is_late => return self.schedule_scan(now.instant),
+            UplinkReply::Accepted { session_epoch, range } => {
+                if let Some(range) = range {
+                    let epoch = id.session_epoch;
+                    self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, session_epoch, range);
                 }
-                let (epoch, digest) = (session_epoch, name.digest);
+                let (epoch, digest) = (session_epoch, id.digest);
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
                 self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
-                let what = What::Late { f_cnt, f_port: accept.f_port, data: accept.data };
-                let best = accept.receptions.first().map(|heard| heard.gateway);
-                self.verdict(now, dev_eui, best, what);
+                let outcome =
+                    FrameOutcome::Late { f_cnt, f_port: accept.f_port, data: accept.data };
+                let best = accept.receptions.first().map(|copy| copy.gateway);
+                self.report_frame(now, dev_eui, best, outcome);
                 None
             }
             // The cluster already has this uplink. Either another node proposed the same uplink, or
@@ -386,10 +397,10 @@ impl Mac {
         let accepted = refused.is_none();
         if let Some(error) = refused {
             self.log_refusal(now, &error);
-            self.verdict(now, dev_eui, None, What::Refused(error));
+            self.report_frame(now, dev_eui, None, FrameOutcome::Refused(error));
         }
-        self.handle_decided(&name, accepted);
-        self.look_at(now.instant);
+        self.handle_committed(&id, accepted);
+        self.schedule_scan(now.instant);
     }
 
     /// Buffers an uplink and schedules a retry with the `late` flag, which lets the cluster accept
@@ -398,68 +409,69 @@ impl Mac {
     ///
     /// * Returns false if the buffer has no room for the uplink.
     pub(super) fn propose_late(&mut self, now: Now, accept: &AcceptUplink) -> bool {
-        let name = FrameName::of(accept);
-        if let Some(held) = self.hold.get_mut(&name) {
-            held.late = true;
-            self.look_at(now.instant);
+        let id = FrameId::of(accept);
+        if let Some(entry) = self.buffer.get_mut(&id) {
+            entry.late = true;
+            self.schedule_scan(now.instant);
             return true;
         }
-        let new = Held::new(accept.received_at, encode(accept), self.config.home, now.instant);
-        let held = Held { late: true, ..new };
-        self.look_at(now.instant);
-        self.hold_frame(now, name, held, None)
+        let new =
+            BufferedUplink::new(accept.received_at, encode(accept), self.config.owner, now.instant);
+        let entry = BufferedUplink { late: true, ..new };
+        self.schedule_scan(now.instant);
+        self.write_buffered(now, id, entry, None)
     }
 
     /// If the cluster has a quorum, proposes the buffered uplinks that are ready for another
     /// attempt.
-    pub(super) fn propose_kept(&mut self, now: Now) {
-        if self.hold.look_at.is_none_or(|at| at > now.instant) {
+    pub(super) fn propose_buffered(&mut self, now: Now) {
+        if self.buffer.next_scan.is_none_or(|at| at > now.instant) {
             return;
         }
-        self.hold.look_at = None;
-        let Some(since) = self.hold.deciding_since else { return };
-        let own = self.config.home;
-        let decides_for = now.instant.since(since);
-        let is_due = |held: &Held| {
-            let patience = if held.keeper == own { SETTLES_IN } else { KEEPER_PATIENCE };
-            held.due <= now.instant && decides_for >= patience
+        self.buffer.next_scan = None;
+        let Some(since) = self.buffer.quorum_since else { return };
+        let own = self.config.owner;
+        let quorum_for = now.instant.since(since);
+        let is_due = |entry: &BufferedUplink| {
+            let patience = if entry.primary == own { CATCH_UP_DELAY } else { PRIMARY_TIMEOUT };
+            entry.due <= now.instant && quorum_for >= patience
         };
-        while let Some(name) = self.hold.next(is_due) {
-            let Some(held) = self.hold.get_mut(&name) else { break };
-            held.late |= now.instant.since(held.due) > LATE_AFTER;
-            let (is_late, frame, request) = (held.late, held.frame.clone(), held.request);
+        while let Some(id) = self.buffer.next(is_due) {
+            let Some(entry) = self.buffer.get_mut(&id) else { break };
+            entry.late |= now.instant.since(entry.due) > LATE_AFTER;
+            let (is_late, frame, request) = (entry.late, entry.frame.clone(), entry.request);
             let Some(mut accept) = decode(&frame) else {
-                self.handle_decided(&name, false);
+                self.handle_committed(&id, false);
                 continue;
             };
             let request = request.unwrap_or_else(|| self.draw_request());
             accept.late = is_late;
-            accept.home = own;
-            accept.heard_by = None;
-            accept.cursor = self.cursors.next(name.dev_eui, name.session_epoch);
-            self.hold.proposed(&name, request, accept.cursor);
+            accept.owner = own;
+            accept.received_by = None;
+            accept.next_f_cnt = self.f_cnts.next(id.dev_eui, id.session_epoch);
+            self.buffer.proposed(&id, request, accept.next_f_cnt);
             self.effects.push_back(Effect::Accept { request, accept: Box::new(accept) });
         }
-        if self.hold.has_waiting() {
-            self.look_at(now.instant + SETTLES_IN);
+        if self.buffer.has_waiting() {
+            self.schedule_scan(now.instant + CATCH_UP_DELAY);
         }
     }
 
     /// Handles a failed Raft proposal for a buffered uplink.
     ///
     /// * `is_late`: whether it is now too late to respond to the device.
-    pub(super) fn kept_failed(&mut self, now: Instant, request: RequestId, is_late: bool) {
-        if let Some(name) = self.hold.answered(request) {
-            if let Some(held) = self.hold.get_mut(&name) {
-                held.late |= is_late;
+    pub(super) fn buffered_failed(&mut self, now: Instant, request: RequestId, is_late: bool) {
+        if let Some(id) = self.buffer.proposal_ended(request) {
+            if let Some(entry) = self.buffer.get_mut(&id) {
+                entry.late |= is_late;
             }
-            self.look_at(now + HELD_RETRY);
+            self.schedule_scan(now + BUFFER_RETRY);
         }
     }
 
-    fn look_at(&mut self, at: Instant) {
-        if self.hold.deciding_since.is_some() {
-            self.hold.look_at = Some(self.hold.look_at.map_or(at, |known| known.min(at)));
+    fn schedule_scan(&mut self, at: Instant) {
+        if self.buffer.quorum_since.is_some() {
+            self.buffer.next_scan = Some(self.buffer.next_scan.map_or(at, |known| known.min(at)));
         }
     }
 
@@ -467,17 +479,17 @@ impl Mac {
     #[must_use]
     pub fn is_settled(&self) -> bool {
         let is_open = |flow: &Flow| match flow.stage {
-            Stage::Away { .. }
+            Stage::Forwarded { .. }
             | Stage::Collecting
-            | Stage::Deciding { .. }
-            | Stage::Keeping { .. } => matches!(flow.body, Body::Data(_)),
-            Stage::Watching { .. }
+            | Stage::Committing { .. }
+            | Stage::Buffered { .. } => matches!(flow.body, Body::Data(_)),
+            Stage::Standby { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending
             | Stage::Done => false,
         };
-        let is_empty = self.hold.is_empty() && self.unread.is_empty();
+        let is_empty = self.buffer.is_empty() && self.unverified.is_empty();
         sabotage::planted(Bug::SettledTooEarly) || is_empty && !self.flows.iter().any(is_open)
     }
 
@@ -486,13 +498,13 @@ impl Mac {
     /// busy node always has a few that are about to be committed.
     #[must_use]
     pub fn backlog(&self, now: Instant) -> usize {
-        self.hold.backlog(self.config.home, now.saturating_sub(BACKLOG_AFTER))
+        self.buffer.backlog(self.config.owner, now.saturating_sub(BACKLOG_AFTER))
     }
 
     /// Returns statistics about the uplinks that are buffered until the cluster can commit them.
     #[must_use]
-    pub fn kept_frames(&self) -> super::HoldFigures {
-        self.hold.figures()
+    pub fn buffer_stats(&self) -> super::BufferStats {
+        self.buffer.stats()
     }
 }
 

@@ -14,9 +14,9 @@ use sabotage::Bug;
 
 use super::Mac;
 use super::downlink::join_windows;
-use super::effect::{Effect, What};
+use super::effect::{Effect, FrameOutcome};
 use super::error::UplinkError;
-use super::flow::{Body, Flow, FlowKey, Link, Stage};
+use super::flow::{Body, Flow, FlowKey, Pending, Stage};
 use super::paths::candidates;
 use super::sending::Outgoing;
 use super::verify::region_of;
@@ -50,13 +50,13 @@ impl Mac {
         nonce: Option<JoinNonce>,
     ) {
         match self.build_join(devices, flow, nonce) {
-            Ok((join, answer)) => {
+            Ok((join, join_accept)) => {
                 let request = self.draw_request();
                 if let Body::Join(body) = &mut flow.body {
                     body.join = Some(join.clone());
-                    body.answer = answer;
+                    body.join_accept = join_accept;
                 }
-                flow.decide(flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1, request);
+                flow.await_commit(flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1, request);
                 self.effects.push_back(Effect::Join { request, join: Box::new(join) });
             }
             Err(error) => self.refuse(now, flow, error),
@@ -101,23 +101,23 @@ impl Mac {
             expected_join_nonce: next,
             dev_addr,
             mac_version: session_version(profile.mac_version),
-            keys: keys.ok_or(UplinkError::KeysClosed { dev_eui })?,
+            keys: keys.ok_or(UplinkError::KeysUnavailable { dev_eui })?,
             rx1_delay_s: profile.rx1_delay_s.clamp(1, 15),
             rx1_dr_offset: profile.rx1_dr_offset,
             rx2_dr: profile.rx2_dr.unwrap_or(region.rx2_dr),
             extra_channels_hz: extra_channels(profile, region),
-            home: self.config.home,
+            owner: self.config.owner,
             dr: body.dr,
             frequency_hz: flow.frequency_hz,
             modulation: flow.modulation,
             receptions: {
-                let heard = flow.heard.iter().take(RECEPTIONS_MAX);
-                heard.map(|heard| heard.reception.clone()).collect()
+                let copies = flow.copies.iter().take(RECEPTIONS_MAX);
+                copies.map(|copy| copy.reception.clone()).collect()
             },
             received_at: flow.received_wall,
         };
-        let answer = answer_of(&join, profile, region, net_id).encode_1_0(&nwk_key);
-        Ok((join, answer.into()))
+        let join_accept = join_accept_of(&join, profile, region, net_id).encode_1_0(&nwk_key);
+        Ok((join, join_accept.into()))
     }
 
     /// Picks a random device address from this network's address ranges. If every random pick is
@@ -145,10 +145,10 @@ impl Mac {
         request: RequestId,
         reply: JoinReply,
     ) {
-        let Some((id, mut flow)) = self.flows.take(Link::Request(request)) else { return };
-        let deciding =
-            matches!(flow.stage, Stage::Deciding { request: asked, .. } if asked == request);
-        if let (Body::Join(body), true) = (&mut flow.body, deciding) {
+        let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
+        let committing =
+            matches!(flow.stage, Stage::Committing { request: pending, .. } if pending == request);
+        if let (Body::Join(body), true) = (&mut flow.body, committing) {
             let FlowKey::Join { dev_eui, dev_nonce, .. } = flow.key else {
                 return self.flows.put(id, flow);
             };
@@ -159,7 +159,7 @@ impl Mac {
                     self.propose_join(now, devices, &mut flow, Some(next));
                 }
                 JoinReply::JoinNonceMoved { .. } => {
-                    self.verdict(now, dev_eui, None, What::GivenUp);
+                    self.report_frame(now, dev_eui, None, FrameOutcome::GivenUp);
                     self.done(now, &mut flow);
                 }
                 JoinReply::DevNonceUsed => {
@@ -175,26 +175,26 @@ impl Mac {
         let dev_eui = flow.key.dev_eui();
         let Body::Join(body) = &flow.body else { return };
         let Some(join) = &body.join else { return };
-        let best = flow.heard.first().map(|heard| heard.reception.gateway);
-        let joined = What::Joined { dev_addr: join.dev_addr };
+        let best = flow.copies.first().map(|copy| copy.reception.gateway);
+        let joined = FrameOutcome::Joined { dev_addr: join.dev_addr };
         let windows = devices
             .join(dev_eui)
             .and_then(|view| view.profile.region_table().ok())
             .map(|region| join_windows(region, flow.frequency_hz, body.dr))
             .unwrap_or_default();
-        let (delay, bytes) = (self.config.gateway_delay, body.answer.clone());
+        let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
         let outgoing =
-            candidates(devices, &flow.heard, &windows, delay, &bytes).map(|candidates| Outgoing {
+            candidates(devices, &flow.copies, &windows, delay, &bytes).map(|candidates| Outgoing {
                 dev_eui,
                 dev_addr: None,
                 bytes,
-                numbered: None,
+                counter: None,
                 candidates,
             });
         self.recent.note_flow(flow);
-        self.verdict(now, dev_eui, best, joined);
+        self.report_frame(now, dev_eui, best, joined);
         self.effects.push_back(flow.accepted_after(now.instant));
-        self.send_answer(now, flow, outgoing);
+        self.send_response(now, flow, outgoing);
     }
 }
 
@@ -212,7 +212,7 @@ fn extra_channels(profile: &MacProfile, region: &lorawan::Region) -> Vec<u32> {
 }
 
 /// Fills in the fields of the join-accept.
-fn answer_of(
+fn join_accept_of(
     join: &AcceptJoin,
     profile: &MacProfile,
     region: &lorawan::Region,

@@ -12,7 +12,7 @@ use lorawan::{DataFrame, DevEui, DevNonce, GatewayEui, RX2_AFTER_RX1, Uplink};
 
 use super::error::UplinkError;
 use super::flow::{Flow, FlowKey};
-use super::verify::Spoken;
+use super::verify::VerifiedUplink;
 use crate::{DeviceSession, Digest, Reception};
 
 /// How late a copy can be and still be recognised.
@@ -37,23 +37,23 @@ impl From<&FlowKey> for Key {
 }
 
 /// A gateway that reported a frame, and the `tmst` that it gave.
-type Report = (GatewayEui, Option<u32>);
+type CopyOrigin = (GatewayEui, Option<u32>);
 
-fn report_of(reception: &Reception) -> Report {
+fn origin_of(reception: &Reception) -> CopyOrigin {
     (reception.gateway, reception.known_tmst())
 }
 
 /// The frames that were accepted lately, each with the time of its first copy.
 #[derive(Debug, Default)]
 pub(super) struct RecentFrames {
-    frames: BTreeMap<Key, (Instant, Box<[Report]>)>,
+    frames: BTreeMap<Key, (Instant, Box<[CopyOrigin]>)>,
     by_age: VecDeque<(Instant, Key)>,
 }
 
 impl RecentFrames {
     /// Remembers an accepted frame that this node has collected.
     pub(super) fn note_flow(&mut self, flow: &Flow) {
-        let reports = flow.heard.iter().map(|heard| report_of(&heard.reception));
+        let reports = flow.copies.iter().map(|copy| origin_of(&copy.reception));
         self.insert(flow.opened_at, Key::from(&flow.key), reports.collect());
     }
 
@@ -67,12 +67,12 @@ impl RecentFrames {
     ) {
         let age = now.wall.since(received_at);
         if age < LATE_MAX {
-            let reports = receptions.iter().map(report_of).collect();
+            let reports = receptions.iter().map(origin_of).collect();
             self.insert(now.instant.saturating_sub(age), key.into(), reports);
         }
     }
 
-    fn insert(&mut self, at: Instant, key: Key, reports: Box<[Report]>) {
+    fn insert(&mut self, at: Instant, key: Key, reports: Box<[CopyOrigin]>) {
         while let Some((since, oldest)) = self.by_age.front().copied()
             && (at.since(since) >= LATE_MAX || self.by_age.len() >= FRAMES_MAX)
         {
@@ -103,7 +103,7 @@ impl RecentFrames {
         &self,
         now: Instant,
         key: Key,
-        (gateway, tmst): Report,
+        (gateway, tmst): CopyOrigin,
         within: Duration,
     ) -> Option<UplinkError> {
         let (at, reports) = self.frames.get(&key)?;
@@ -124,12 +124,12 @@ impl RecentFrames {
         now: Instant,
         frame: &DataFrame<'_>,
         rx: &Uplink,
-        verified: Result<Spoken, UplinkError>,
-    ) -> Result<Spoken, UplinkError> {
+        verified: Result<VerifiedUplink, UplinkError>,
+    ) -> Result<VerifiedUplink, UplinkError> {
         let key = match verified {
-            Ok(Spoken { dev_eui, f_cnt, digest, may_reset: true, repeat: false, .. }) => {
-                Key::Data(dev_eui, f_cnt, digest)
-            }
+            Ok(VerifiedUplink {
+                dev_eui, f_cnt, digest, may_reset: true, repeat: false, ..
+            }) => Key::Data(dev_eui, f_cnt, digest),
             Err(UplinkError::FCntTooLow { dev_eui, f_cnt, .. }) => {
                 let digest = Digest::of(frame.mtype(), frame.f_port, frame.frm_payload);
                 Key::Data(dev_eui, f_cnt, digest)
@@ -155,7 +155,7 @@ impl RecentFrames {
     /// retransmission. A device sends nothing before RX2 is over (LoRaWAN 1.0.4 §3.3.6).
     pub(super) fn check_repeat(&self, flow: &Flow, session: &DeviceSession) -> Option<UplinkError> {
         let within = Duration::from_secs(session.rx1_delay_s.max(1).into()) + RX2_AFTER_RX1;
-        let reports = flow.heard.iter().map(|heard| report_of(&heard.reception));
+        let reports = flow.copies.iter().map(|copy| origin_of(&copy.reception));
         let late = |report| self.late_copy(flow.opened_at, Key::from(&flow.key), report, within);
         reports.map(late).collect::<Option<Vec<_>>>()?.into_iter().next()
     }

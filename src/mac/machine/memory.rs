@@ -18,22 +18,22 @@ use crate::{Digest, RecordTxAck, RequestId, SessionEpoch};
 /// the local time at which the node applied that entry.
 #[derive(Debug, Default)]
 pub(super) struct LogTime {
-    told: Option<(Instant, u64)>,
+    last_entry: Option<(Instant, u64)>,
 }
 
 impl LogTime {
     /// * `ticks`: the cluster's monotonic time, in microseconds. The current Raft leader advances
     ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 3 or
     ///   higher.
-    pub(super) fn tell(&mut self, now: Instant, ticks: Option<u64>) {
-        self.told = ticks.map(|ticks| (now, ticks));
+    pub(super) fn update(&mut self, now: Instant, ticks: Option<u64>) {
+        self.last_entry = ticks.map(|ticks| (now, ticks));
     }
 
     /// Estimates the current reading of the shared cluster clock, in microseconds. The function
     /// takes the timestamp of the last applied Raft log entry, and adds the time that has elapsed
     /// since this node applied the entry.
     pub(super) fn ticks(&self, now: Instant) -> Option<u64> {
-        let (at, ticks) = self.told?;
+        let (at, ticks) = self.last_entry?;
         let since = u64::try_from(now.since(at).as_micros()).unwrap_or(u64::MAX);
         Some(ticks.saturating_add(since))
     }
@@ -41,18 +41,18 @@ impl LogTime {
 
 /// Maximum number of cached downlinks. The node caches only the most recent downlink for each
 /// device.
-const ANSWERS_MAX: usize = 16_384;
+const DOWNLINKS_MAX: usize = 16_384;
 /// How long the node caches its most recent downlink to a device. A class A device retransmits an
 /// uplink within seconds, or within minutes if it is limited to a low duty cycle. If a
 /// retransmission arrives after the cached downlink has expired, the node must build a new
 /// downlink, which might require a Raft proposal.
-const ANSWER_KEPT: Duration = CONFIRMED_REPEATS;
+const DOWNLINK_TTL: Duration = CONFIRMED_REPEATS;
 
 /// The cached downlink that the node built in response to a device's latest uplink. If the device
 /// retransmits the uplink, the node resends this downlink byte for byte. Resending a cached
 /// downlink requires neither a new downlink frame counter nor a Raft log entry.
 #[derive(Clone, Debug)]
-pub(super) struct Answer {
+pub(super) struct CachedDownlink {
     pub(super) epoch: SessionEpoch,
     pub(super) f_cnt: u32,
     pub(super) digest: Digest,
@@ -60,7 +60,7 @@ pub(super) struct Answer {
     /// The cluster reserves downlink frame counters for a node in ranges. This field identifies the
     /// range that contains `f_cnt_down`. The ranges are numbered in increasing order, so a higher
     /// number means a more recent range.
-    pub(super) home_epoch: u32,
+    pub(super) owner_epoch: u32,
     pub(super) f_cnt_down: u32,
     pub(super) item_id: Option<[u8; 16]>,
     /// Whether a gateway has reported that it sent this downlink.
@@ -75,14 +75,14 @@ pub(super) const REPEATS_MAX: u8 = 15;
 
 /// The action to take when a device retransmits an uplink that the node has already responded to.
 #[derive(Clone, Debug)]
-pub(super) enum Repeat {
+pub(super) enum RepeatAction {
     /// Resend the cached downlink.
-    Answer(Answer),
+    Resend(CachedDownlink),
     /// Send no response, because the uplink has been retransmitted too many times.
     TooOften,
 }
 
-impl Repeat {
+impl RepeatAction {
     /// Returns true if the cached downlink is stale and must be rebuilt. A cached downlink is stale
     /// if no gateway has confirmed sending it and its frame counter comes from a superseded range.
     /// The cluster has since reserved higher frame counters, and the device might already have
@@ -90,22 +90,22 @@ impl Repeat {
     /// is too low. If a stale downlink carries an application's payload, the application has
     /// already been told that the payload was not sent.
     pub(super) const fn is_overtaken(&self, newest: u32) -> bool {
-        let Self::Answer(answer) = self else { return false };
-        !answer.sent && answer.home_epoch < newest
+        let Self::Resend(downlink) = self else { return false };
+        !downlink.sent && downlink.owner_epoch < newest
     }
 }
 
 /// Caches the most recent downlink response for each device.
 #[derive(Debug, Default)]
-pub(super) struct AnswerMemory {
-    by_device: BTreeMap<DevEui, (Instant, Answer)>,
+pub(super) struct DownlinkCache {
+    by_device: BTreeMap<DevEui, (Instant, CachedDownlink)>,
     by_age: VecDeque<(Instant, DevEui)>,
 }
 
-impl AnswerMemory {
-    pub(super) fn insert(&mut self, now: Instant, dev_eui: DevEui, answer: Answer) {
+impl DownlinkCache {
+    pub(super) fn insert(&mut self, now: Instant, dev_eui: DevEui, downlink: CachedDownlink) {
         while let Some((at, oldest)) = self.by_age.front().copied() {
-            let old = now.since(at) >= ANSWER_KEPT || self.by_age.len() >= ANSWERS_MAX;
+            let old = now.since(at) >= DOWNLINK_TTL || self.by_age.len() >= DOWNLINKS_MAX;
             if !old {
                 break;
             }
@@ -114,13 +114,17 @@ impl AnswerMemory {
                 self.by_device.remove(&oldest);
             }
         }
-        self.by_device.insert(dev_eui, (now, answer));
+        self.by_device.insert(dev_eui, (now, downlink));
         self.by_age.push_back((now, dev_eui));
     }
 
     /// Forgets the device's cached response if it carries this queue item.
     pub(super) fn forget_item(&mut self, dev_eui: DevEui, item_id: [u8; 16]) {
-        if self.by_device.get(&dev_eui).is_some_and(|(_, answer)| answer.item_id == Some(item_id)) {
+        if self
+            .by_device
+            .get(&dev_eui)
+            .is_some_and(|(_, downlink)| downlink.item_id == Some(item_id))
+        {
             self.by_device.remove(&dev_eui);
         }
     }
@@ -134,27 +138,29 @@ impl AnswerMemory {
         epoch: SessionEpoch,
         f_cnt: u32,
         digest: Digest,
-    ) -> Option<Repeat> {
-        let (at, answer) = self.by_device.get_mut(&dev_eui)?;
-        let same = (answer.epoch, answer.f_cnt, answer.digest) == (epoch, f_cnt, digest);
-        if !same || now.since(*at) >= ANSWER_KEPT {
+    ) -> Option<RepeatAction> {
+        let (at, downlink) = self.by_device.get_mut(&dev_eui)?;
+        let same = (downlink.epoch, downlink.f_cnt, downlink.digest) == (epoch, f_cnt, digest);
+        if !same || now.since(*at) >= DOWNLINK_TTL {
             return None;
         }
-        let Some(left) = answer.repeats_left.checked_sub(1) else { return Some(Repeat::TooOften) };
-        answer.repeats_left = left;
-        Some(Repeat::Answer(answer.clone()))
+        let Some(left) = downlink.repeats_left.checked_sub(1) else {
+            return Some(RepeatAction::TooOften);
+        };
+        downlink.repeats_left = left;
+        Some(RepeatAction::Resend(downlink.clone()))
     }
 
     /// Records that a gateway has confirmed sending the device's cached downlink.
     pub(super) fn mark_sent(&mut self, dev_eui: DevEui, f_cnt_down: u32) {
-        if let Some(answer) = self.numbered(dev_eui, f_cnt_down) {
-            answer.sent = true;
+        if let Some(downlink) = self.f_cnt_down(dev_eui, f_cnt_down) {
+            downlink.sent = true;
         }
     }
 
-    fn numbered(&mut self, dev_eui: DevEui, f_cnt_down: u32) -> Option<&mut Answer> {
-        let (_, answer) = self.by_device.get_mut(&dev_eui)?;
-        (answer.f_cnt_down == f_cnt_down).then_some(answer)
+    fn f_cnt_down(&mut self, dev_eui: DevEui, f_cnt_down: u32) -> Option<&mut CachedDownlink> {
+        let (_, downlink) = self.by_device.get_mut(&dev_eui)?;
+        (downlink.f_cnt_down == f_cnt_down).then_some(downlink)
     }
 }
 
@@ -165,12 +171,12 @@ const REFUSED_MAX: usize = 4_096;
 /// A cache of the frames that this node recently rejected. Each entry expires after the
 /// deduplication interval.
 #[derive(Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct RefusalCache {
     by_frame: BTreeMap<Bytes, UplinkError>,
     by_age: VecDeque<(Instant, Bytes)>,
 }
 
-impl Refusals {
+impl RefusalCache {
     pub(super) fn find(&mut self, now: Instant, frame: &Bytes) -> Option<UplinkError> {
         while let Some((until, _)) = self.by_age.front()
             && (*until <= now || self.by_age.len() > REFUSED_MAX)
@@ -194,32 +200,32 @@ impl Refusals {
 /// deadline.
 const RECORDS_MAX: usize = 4_096;
 /// How long this node keeps trying to commit a TX_ACK report to the Raft log.
-const RECORD_PATIENCE: Duration = Duration::from_secs(30);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The TX_ACK reports that are waiting to be committed to the Raft log.
 #[derive(Debug, Default)]
-pub(super) struct Records {
-    by_request: BTreeMap<RequestId, Report>,
+pub(super) struct PendingTxAcks {
+    by_request: BTreeMap<RequestId, PendingTxAck>,
     deadlines: BTreeSet<(Instant, RequestId)>,
 }
 
 #[derive(Debug)]
-struct Report {
+struct PendingTxAck {
     record: RecordTxAck,
     until: Instant,
     again: bool,
     deadline: Instant,
 }
 
-impl Records {
+impl PendingTxAcks {
     pub(super) fn insert(&mut self, now: Instant, request: RequestId, record: RecordTxAck) {
         if self.by_request.len() >= RECORDS_MAX
             && let Some((_, oldest)) = self.deadlines.first().copied()
         {
             self.remove(oldest);
         }
-        let until = now + RECORD_PATIENCE;
-        let report = Report { record, until, again: false, deadline: until };
+        let until = now + RECORD_TIMEOUT;
+        let report = PendingTxAck { record, until, again: false, deadline: until };
         self.deadlines.insert((until, request));
         self.by_request.insert(request, report);
     }
@@ -314,10 +320,10 @@ mod tests {
     const DEVICE: DevEui = DevEui::from_be_bytes([1; 8]);
     const EPOCH: SessionEpoch = SessionEpoch(1);
 
-    fn answer(f_cnt: u32) -> Answer {
-        Answer {
+    fn downlink(f_cnt: u32) -> CachedDownlink {
+        CachedDownlink {
             epoch: EPOCH,
-            home_epoch: 1,
+            owner_epoch: 1,
             f_cnt,
             digest: Digest([1; 16]),
             bytes: Bytes::new(),
@@ -330,40 +336,43 @@ mod tests {
 
     #[test]
     fn an_answer_that_perhaps_never_left_gives_way_under_a_newer_grant() {
-        let overtaken = |answer| Repeat::Answer(answer).is_overtaken(2);
-        assert!(overtaken(answer(10)));
-        assert!(!overtaken(Answer { home_epoch: 2, ..answer(10) }));
-        assert!(!overtaken(Answer { sent: true, ..answer(10) }), "the device may have it");
-        assert!(!Repeat::TooOften.is_overtaken(2));
+        let overtaken = |downlink| RepeatAction::Resend(downlink).is_overtaken(2);
+        assert!(overtaken(downlink(10)));
+        assert!(!overtaken(CachedDownlink { owner_epoch: 2, ..downlink(10) }));
+        assert!(
+            !overtaken(CachedDownlink { sent: true, ..downlink(10) }),
+            "the device may have it"
+        );
+        assert!(!RepeatAction::TooOften.is_overtaken(2));
     }
 
     #[test]
     fn an_answer_is_found_for_its_frame_alone_and_not_for_ever() {
-        let mut memory = AnswerMemory::default();
+        let mut memory = DownlinkCache::default();
         let at = Instant::from_secs;
-        memory.insert(at(0), DEVICE, answer(10));
-        let found = |memory: &mut AnswerMemory, now, f_cnt, digest| {
+        memory.insert(at(0), DEVICE, downlink(10));
+        let found = |memory: &mut DownlinkCache, now, f_cnt, digest| {
             memory.repeat(now, DEVICE, EPOCH, f_cnt, Digest([digest; 16])).is_some()
         };
         assert!(found(&mut memory, at(599), 10, 1));
         assert!(!found(&mut memory, at(599), 10, 2) && !found(&mut memory, at(599), 11, 1));
         assert!(!found(&mut memory, at(600), 10, 1));
-        memory.insert(at(599), DEVICE, answer(11));
+        memory.insert(at(599), DEVICE, downlink(11));
         let other = DevEui::from_be_bytes([2; 8]);
-        memory.insert(at(700), other, answer(1));
+        memory.insert(at(700), other, downlink(1));
         assert!(
             found(&mut memory, at(700), 11, 1),
             "the newer answer outlives the older one's age"
         );
         for n in 0..20_000_u64 {
-            memory.insert(at(700), DevEui::from_be_bytes(n.to_be_bytes()), answer(1));
+            memory.insert(at(700), DevEui::from_be_bytes(n.to_be_bytes()), downlink(1));
         }
-        assert!(memory.by_device.len() <= ANSWERS_MAX && memory.by_age.len() <= ANSWERS_MAX);
+        assert!(memory.by_device.len() <= DOWNLINKS_MAX && memory.by_age.len() <= DOWNLINKS_MAX);
     }
 
     #[test]
     fn refusals_are_bounded_and_brief() {
-        let mut refusals = Refusals::default();
+        let mut refusals = RefusalCache::default();
         let frame = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
         for n in 0..10_000 {
             refusals.find(Instant::ZERO, &frame(n));

@@ -49,32 +49,33 @@ use lorawan::{DevEui, GatewayEui, NetId};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-pub use away::Home;
-pub use cursors::UsedBefore;
+pub use away::Owner;
+pub use cursors::PersistedFCnt;
 pub use dev_addr::DevAddrPrefix;
 pub use effect::{
-    CounterKind, CursorWrite, Effect, HoldWrite, LogEvent, LogLevel, NotSent, Step, Verdict, What,
+    BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
+    Milestone, NotSent,
 };
 pub use error::{LogCode, UplinkError, WrongPlan};
-pub use hold::{FrameName, HOLD_BYTES_DEFAULT, HoldFigures};
+pub use hold::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use views::{Devices, GatewayView, JoinView, SessionView};
 
 use crate::{NodeId, RequestId};
-use calendar::Calendar;
-use cursors::Cursors;
-use flow::{Body, Flow, Flows, Link, Stage};
-use hold::Hold;
+use calendar::TxSchedule;
+use cursors::FCntAllocator;
+use flow::{Body, Flow, Flows, Pending, Stage};
+use hold::UplinkBuffer;
 use holding::LATE_AFTER;
 use late_copies::RecentFrames;
-use memory::{AnswerMemory, LogLimit, LogTime, Records, Refusals};
+use memory::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
 use mic_budget::MicBudget;
 use requeue::OverduePlans;
-use sending::Sendings;
-use unread::Unread;
+use sending::Transmissions;
+use unread::UnverifiedUplinks;
 
 /// Maximum time that a node waits for the cluster to accept or reject a proposed frame. If a
 /// confirmed uplink is not acknowledged, the device retransmits it.
-const PROPOSAL_PATIENCE: Duration = Duration::from_secs(30);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before the node retries a failed Raft proposal.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -92,7 +93,7 @@ pub const GATEWAY_DELAY_DEFAULT: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MacConfig {
     /// The Raft id of this node.
-    pub home: NodeId,
+    pub owner: NodeId,
     /// Length of the deduplication window, in which the node collects copies of a frame.
     pub dedup: Duration,
     /// Delay between the end of the deduplication window and the response to the device. The delay
@@ -109,25 +110,25 @@ pub struct MacConfig {
     pub dev_addr_prefixes: Vec<DevAddrPrefix>,
     /// Limit on the total size, in bytes, of all uplinks that are buffered until the cluster can
     /// commit them. The limit applies both in memory and on disk.
-    pub hold_bytes: usize,
+    pub buffer_bytes: usize,
     /// Whether a second node must have an uncommitted uplink on disk before this node sends the
     /// device an ACK. This setting is ignored while no other node is reachable.
-    pub needs_second: bool,
+    pub needs_replica: bool,
 }
 
 impl MacConfig {
-    /// Creates the default settings. `home` is the Raft id of this node.
+    /// Creates the default settings. `owner` is the Raft id of this node.
     #[must_use]
-    pub fn new(home: NodeId, net_id: NetId) -> Self {
+    pub fn new(owner: NodeId, net_id: NetId) -> Self {
         Self {
-            home,
+            owner,
             dedup: DEDUP_DEFAULT,
             downlink_wait: DOWNLINK_WAIT_DEFAULT,
             gateway_delay: GATEWAY_DELAY_DEFAULT,
             net_id,
             dev_addr_prefixes: Vec::new(),
-            hold_bytes: HOLD_BYTES_DEFAULT,
-            needs_second: true,
+            buffer_bytes: BUFFER_BYTES_DEFAULT,
+            needs_replica: true,
         }
     }
 }
@@ -141,18 +142,18 @@ pub struct Mac {
     config: MacConfig,
     rng: ChaCha12Rng,
     flows: Flows,
-    hold: Hold,
-    unread: Unread,
-    sendings: Sendings,
-    cursors: Cursors,
-    answers: AnswerMemory,
-    refusals: Refusals,
+    buffer: UplinkBuffer,
+    unverified: UnverifiedUplinks,
+    transmissions: Transmissions,
+    f_cnts: FCntAllocator,
+    downlinks: DownlinkCache,
+    refusals: RefusalCache,
     recent: RecentFrames,
     mic_budget: MicBudget,
-    records: Records,
+    records: PendingTxAcks,
     overdue_plans: OverduePlans,
     log_limit: LogLimit,
-    calendar: Calendar,
+    schedule: TxSchedule,
     log_time: LogTime,
     next_downlink_id: u32,
     effects: VecDeque<Effect>,
@@ -170,20 +171,20 @@ impl Mac {
         }
         let mut rng = ChaCha12Rng::from_seed(seed);
         Self {
-            hold: Hold::new(config.hold_bytes),
-            unread: Unread::default(),
+            buffer: UplinkBuffer::new(config.buffer_bytes),
+            unverified: UnverifiedUplinks::default(),
             config,
             flows: Flows::default(),
-            sendings: Sendings::default(),
-            cursors: Cursors::default(),
-            answers: AnswerMemory::default(),
-            refusals: Refusals::default(),
+            transmissions: Transmissions::default(),
+            f_cnts: FCntAllocator::default(),
+            downlinks: DownlinkCache::default(),
+            refusals: RefusalCache::default(),
             recent: RecentFrames::default(),
             mic_budget: MicBudget::default(),
-            records: Records::default(),
+            records: PendingTxAcks::default(),
             overdue_plans: OverduePlans::default(),
             log_limit: LogLimit::default(),
-            calendar: Calendar::default(),
+            schedule: TxSchedule::default(),
             log_time: LogTime::default(),
             next_downlink_id: rng.next_u32(),
             rng,
@@ -202,10 +203,10 @@ impl Mac {
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let deadlines = [
             self.flows.next_deadline(),
-            self.sendings.next_deadline(),
+            self.transmissions.next_deadline(),
             self.records.next_deadline(),
-            self.hold.look_at.map(|at| (at, "kept frames")),
-            self.unread.next_deadline(),
+            self.buffer.next_scan.map(|at| (at, "kept frames")),
+            self.unverified.next_deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -215,24 +216,24 @@ impl Mac {
         while let Some((id, mut flow)) = self.flows.take_due(now.instant) {
             let stage = core::mem::replace(&mut flow.stage, Stage::Done);
             match stage {
-                Stage::Away { .. } => {
+                Stage::Forwarded { .. } => {
                     self.take_back(now, &mut flow);
                     self.close_window(now, devices, &mut flow);
                 }
-                Stage::Watching { .. } => self.done(now, &mut flow),
+                Stage::Standby { .. } => self.done(now, &mut flow),
                 Stage::Collecting => self.close_window(now, devices, &mut flow),
-                Stage::Waiting => self.answer(now, devices, &mut flow),
-                Stage::Deciding { request, again, until, may_keep: true } => {
-                    if !self.keep(now, devices, &mut flow, request, !again) {
-                        flow.stage = Stage::Deciding { request, again, until, may_keep: false };
+                Stage::Waiting => self.respond(now, devices, &mut flow),
+                Stage::Committing { request, again, until, may_buffer: true } => {
+                    if !self.buffer_uplink(now, devices, &mut flow, request, !again) {
+                        flow.stage = Stage::Committing { request, again, until, may_buffer: false };
                         flow.deadline = if again { now.instant } else { until };
                     }
                 }
-                Stage::Deciding { request, again: true, until, .. } => {
-                    self.ask_again(now.instant, &mut flow, request, until);
+                Stage::Committing { request, again: true, until, .. } => {
+                    self.retry_proposal(now.instant, &mut flow, request, until);
                 }
-                Stage::Keeping { request, is_last_call } => {
-                    self.answer_kept(now, devices, &mut flow, request, is_last_call);
+                Stage::Buffered { request, is_last_call } => {
+                    self.respond_to_buffered(now, devices, &mut flow, request, is_last_call);
                 }
                 Stage::Planning { request, plan, again: true, until } => {
                     self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
@@ -241,10 +242,10 @@ impl Mac {
                 }
                 Stage::Planning { request, again: false, .. } => {
                     self.overdue_plans.insert(now.instant, request, &flow);
-                    self.answer_unplanned(now, devices, &mut flow);
+                    self.send_bare_ack(now, devices, &mut flow);
                 }
-                Stage::Deciding { again: false, .. } => {
-                    self.verdict(now, flow.key.dev_eui(), None, What::GivenUp);
+                Stage::Committing { again: false, .. } => {
+                    self.report_frame(now, flow.key.dev_eui(), None, FrameOutcome::GivenUp);
                     self.done(now, &mut flow);
                 }
                 Stage::Sending => self.done(now, &mut flow),
@@ -255,9 +256,9 @@ impl Mac {
             }
             self.flows.put(id, flow);
         }
-        self.handle_sendings_due(now);
-        self.read_again(now, devices);
-        self.propose_kept(now);
+        self.handle_transmissions_due(now);
+        self.retry_unverified(now, devices);
+        self.propose_buffered(now);
         while let Some((request, record)) = self.records.take_due(now.instant) {
             self.effects.push_back(Effect::Record { request, record });
         }
@@ -274,20 +275,20 @@ impl Mac {
         } else {
             self.records.remove(request);
         }
-        let taken = self.flows.take(Link::Request(request));
-        let is_late = taken.as_ref().is_none_or(|(_, flow)| !flow.is_decided_by(request));
-        self.kept_failed(now.instant, request, is_late);
+        let taken = self.flows.take(Pending::Request(request));
+        let is_late = taken.as_ref().is_none_or(|(_, flow)| !flow.awaits(request));
+        self.buffered_failed(now.instant, request, is_late);
         let Some((id, mut flow)) = taken else { return };
         let at = if retry { at } else { now.instant };
-        if let Stage::Deciding { request: asked, again, until, .. }
-        | Stage::Planning { request: asked, again, until, .. } = &mut flow.stage
-            && *asked == request
+        if let Stage::Committing { request: pending, again, until, .. }
+        | Stage::Planning { request: pending, again, until, .. } = &mut flow.stage
+            && *pending == request
         {
             *again = retry && at < *until;
             flow.deadline = if *again { at } else { now.instant };
-            if let Stage::Deciding { may_keep, .. } = &mut flow.stage {
-                *may_keep &= retry;
-                flow.deadline = if *may_keep { now.instant } else { flow.deadline };
+            if let Stage::Committing { may_buffer, .. } = &mut flow.stage {
+                *may_buffer &= retry;
+                flow.deadline = if *may_buffer { now.instant } else { flow.deadline };
             }
         }
         self.flows.put(id, flow);
@@ -307,17 +308,23 @@ impl Mac {
     ///   identical uplink arrives much later, the device might have restarted and reset its frame
     ///   counter.
     pub fn handle_log_time(&mut self, now: Instant, ticks: Option<u64>) {
-        self.log_time.tell(now, ticks);
+        self.log_time.update(now, ticks);
     }
 
     /// The number of frames that this node is handling.
     #[must_use]
-    pub fn frames_in_hand(&self) -> usize {
+    pub fn frames_in_progress(&self) -> usize {
         self.flows.len()
     }
 
     /// Retries the Raft proposal for a frame, reusing the original request ID.
-    fn ask_again(&mut self, now: Instant, flow: &mut Flow, request: RequestId, until: Instant) {
+    fn retry_proposal(
+        &mut self,
+        now: Instant,
+        flow: &mut Flow,
+        request: RequestId,
+        until: Instant,
+    ) {
         match &mut flow.body {
             Body::Data(body) => {
                 body.accept.late |= now.since(flow.opened_at) > LATE_AFTER;
@@ -329,7 +336,7 @@ impl Mac {
                 self.effects.extend(join.map(|join| Effect::Join { request, join }));
             }
         }
-        flow.stage = Stage::Deciding { request, again: false, until, may_keep: false };
+        flow.stage = Stage::Committing { request, again: false, until, may_buffer: false };
         flow.deadline = until;
     }
 
@@ -339,8 +346,19 @@ impl Mac {
         RequestId(name)
     }
 
-    fn verdict(&mut self, now: Now, dev_eui: DevEui, gateway: Option<GatewayEui>, what: What) {
-        self.effects.push_back(Effect::Verdict(Verdict { at: now.wall, dev_eui, gateway, what }));
+    fn report_frame(
+        &mut self,
+        now: Now,
+        dev_eui: DevEui,
+        gateway: Option<GatewayEui>,
+        outcome: FrameOutcome,
+    ) {
+        self.effects.push_back(Effect::Report(FrameReport {
+            at: now.wall,
+            dev_eui,
+            gateway,
+            outcome,
+        }));
     }
 
     /// Publishes a `log` event for the application, unless the rate limit is reached.

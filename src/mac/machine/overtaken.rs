@@ -9,7 +9,7 @@ use lorawan::{DataFrame, Uplink};
 use super::Mac;
 use super::error::UplinkError;
 use super::flow::FlowKey;
-use super::verify::{Counters, Spoken, authenticate};
+use super::verify::{FCntPolicy, VerifiedUplink, authenticate};
 use super::views::Devices;
 
 /// How far behind the device's newest uplink a frame can be, in frames and in time.
@@ -25,21 +25,21 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         (frame, rx): (&DataFrame<'_>, &Uplink),
-        verified: &Result<Spoken, UplinkError>,
+        verified: &Result<VerifiedUplink, UplinkError>,
     ) -> bool {
         let is_behind = match verified {
             // A device that has restarted would repeat a confirmed frame that gets no answer.
-            Ok(spoken) => spoken.resets && !frame.confirmed,
+            Ok(verified) => verified.resets && !frame.confirmed,
             Err(error) => matches!(error, UplinkError::FCntTooLow { .. }),
         };
         let own = &self.config.dev_addr_prefixes;
-        let spoken = is_behind.then(|| authenticate(devices, own, frame, rx, Counters::Any));
-        let Some(Ok(spoken)) = spoken else { return false };
-        let Spoken { dev_eui, epoch, f_cnt, digest, .. } = spoken;
+        let verified = is_behind.then(|| authenticate(devices, own, frame, rx, FCntPolicy::Any));
+        let Some(Ok(verified)) = verified else { return false };
+        let VerifiedUplink { dev_eui, epoch, f_cnt, digest, .. } = verified;
         let was_skipped = devices.session(dev_eui, epoch).is_some_and(|view| {
             let newest = view.session.uplink;
             // A gateway that has brought the newest frame is not behind: the device has restarted.
-            (!spoken.resets || self.recent.lacks_gateway(dev_eui, view.session, rx.gateway))
+            (!verified.resets || self.recent.lacks_gateway(dev_eui, view.session, rx.gateway))
                 && newest.last.is_some_and(|last| last.saturating_sub(f_cnt) <= FRAMES_BEHIND_MAX)
                 && newest.at.is_some_and(|at| now.wall.since(at) <= TIME_BEHIND_MAX)
                 && view.session.gaps.iter().flatten().any(|gap| (gap.from..gap.to).contains(&f_cnt))
@@ -47,8 +47,8 @@ impl Mac {
         if !was_skipped {
             return false;
         }
-        let mut accept = self.data_body(now, frame, rx, spoken).accept;
-        accept.receptions = vec![self.heard(now, rx, None).reception];
+        let mut accept = self.data_body(now, frame, rx, verified).accept;
+        accept.receptions = vec![self.rx_info(now, rx, None).reception];
         let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, now.wall, &accept.receptions);
         self.propose_late(now, &accept)

@@ -6,13 +6,13 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use lorawan::{CounterSight, DevEui, Downlink, DownlinkTiming, GatewayEui, TxStatus};
+use lorawan::{CounterSample, DevEui, Downlink, DownlinkTiming, GatewayEui, TxStatus};
 
 use super::calendar::Slot;
 use super::downlink::Window;
 use super::effect::NotSent;
-use super::flow::Heard;
-use super::sending::{Numbered, Outgoing};
+use super::flow::RxInfo;
+use super::sending::{FCntDown, Outgoing};
 use super::views::Devices;
 use crate::RecordTxAck;
 
@@ -31,7 +31,7 @@ pub(super) struct Candidate {
     pub(super) gateway: GatewayEui,
     /// The time on the gateway's microsecond counter when the uplink ended. Receive windows are
     /// calculated from this time.
-    uplink: CounterSight,
+    uplink: CounterSample,
     antenna: u8,
     /// Opaque data from the gateway that must be echoed back with the downlink; see
     /// [`lorawan::Uplink::context`].
@@ -76,16 +76,16 @@ impl Candidate {
     pub(super) fn record(
         &self,
         dev_eui: DevEui,
-        numbered: Numbered,
+        counter: FCntDown,
         status: Option<TxStatus>,
         downlink_id: u32,
     ) -> RecordTxAck {
         RecordTxAck {
             dev_eui,
-            session_epoch: numbered.epoch,
-            f_cnt_down: numbered.f_cnt_down,
+            session_epoch: counter.epoch,
+            f_cnt_down: counter.f_cnt_down,
             a_counter: false,
-            item_id: numbered.item_id,
+            item_id: counter.item_id,
             status,
             gateway: self.gateway,
             downlink_id,
@@ -100,16 +100,16 @@ impl Candidate {
 
 /// Returns the deadline for responding to the uplink. After the deadline, a downlink would reach
 /// the gateways too late for the last receive window.
-pub(super) fn latest(heard: &[Heard], windows: &[Window], gateway_delay: Duration) -> Instant {
-    let first = heard.iter().map(|heard| heard.received_at).max().unwrap_or_default();
+pub(super) fn latest(copies: &[RxInfo], windows: &[Window], gateway_delay: Duration) -> Instant {
+    let first = copies.iter().map(|copy| copy.received_at).max().unwrap_or_default();
     let longest = windows.iter().map(|window| window.delay).max().unwrap_or_default();
     (first + longest).saturating_sub(gateway_delay)
 }
 
 /// The reachable gateways that heard the frame, best first.
-pub(super) fn reachable<'a>(devices: &impl Devices, heard: &'a [Heard]) -> Vec<&'a Heard> {
-    let mut gateways: Vec<&Heard> = Vec::new();
-    for one in heard {
+pub(super) fn reachable<'a>(devices: &impl Devices, copies: &'a [RxInfo]) -> Vec<&'a RxInfo> {
+    let mut gateways: Vec<&RxInfo> = Vec::new();
+    for one in copies {
         let gateway = one.reception.gateway;
         let known = gateways.iter().any(|other| other.reception.gateway == gateway);
         // A downlink cannot be scheduled on a gateway that does not report its concentrator
@@ -125,21 +125,21 @@ pub(super) fn reachable<'a>(devices: &impl Devices, heard: &'a [Heard]) -> Vec<&
 }
 
 /// The time slot that a frame of `len` bytes would occupy in a receive window.
-pub(super) fn window_slot(uplink: CounterSight, window: &Window, len: usize) -> Slot {
+pub(super) fn window_slot(uplink: CounterSample, window: &Window, len: usize) -> Slot {
     let len = u8::try_from(len).unwrap_or(u8::MAX);
     Slot::new(uplink, window.delay, lorawan::airtime(window.modulation, len, false))
 }
 
 /// Returns the reason why no gateway can send a downlink. If the gateways are unreachable, the
 /// error says how long ago the gateway with the strongest signal sent its last PULL_DATA.
-pub(super) fn no_path(devices: &impl Devices, heard: &[Heard]) -> NotSent {
-    if heard.iter().all(|heard| heard.out_of_band) {
+pub(super) fn no_path(devices: &impl Devices, copies: &[RxInfo]) -> NotSent {
+    if copies.iter().all(|copy| copy.out_of_band) {
         return NotSent::OutOfBand;
     }
-    if heard.iter().all(|heard| heard.reception.known_tmst().is_none()) {
+    if copies.iter().all(|copy| copy.reception.known_tmst().is_none()) {
         return NotSent::NoCounter;
     }
-    let best = heard.first().and_then(|heard| devices.pull_age(heard.reception.gateway));
+    let best = copies.first().and_then(|copy| devices.pull_age(copy.reception.gateway));
     NotSent::NoGatewayPath { pull_age_s: best.map(|age| age.as_secs()) }
 }
 
@@ -149,27 +149,27 @@ pub(super) fn no_path(devices: &impl Devices, heard: &[Heard]) -> NotSent {
 /// * Errors: [`NotSent`], when no gateway or no receive window can carry the frame.
 pub(super) fn candidates(
     devices: &impl Devices,
-    heard: &[Heard],
+    copies: &[RxInfo],
     windows: &[Window],
     gateway_delay: Duration,
     frame: &[u8],
 ) -> Result<VecDeque<Candidate>, NotSent> {
-    let gateways = reachable(devices, heard);
+    let gateways = reachable(devices, copies);
     if gateways.is_empty() {
-        return Err(no_path(devices, heard));
+        return Err(no_path(devices, copies));
     }
     if windows.is_empty() {
         return Err(NotSent::NoWindow);
     }
     let mut candidates = VecDeque::new();
-    for heard in gateways {
-        let carries = |window: &&Window| heard.precedes(window) && window.carries(frame);
+    for copy in gateways {
+        let carries = |window: &&Window| copy.precedes(window) && window.carries(frame);
         candidates.extend(windows.iter().filter(carries).map(|window| Candidate {
-            gateway: heard.reception.gateway,
-            uplink: heard.counter(),
-            antenna: heard.reception.antenna,
-            context: heard.context.clone(),
-            latest: (heard.received_at + window.delay).saturating_sub(gateway_delay),
+            gateway: copy.reception.gateway,
+            uplink: copy.counter(),
+            antenna: copy.reception.antenna,
+            context: copy.context.clone(),
+            latest: (copy.received_at + window.delay).saturating_sub(gateway_delay),
             window: *window,
         }));
     }

@@ -9,7 +9,7 @@ use clock::{Duration, Instant, Now};
 use lorawan::TxStatus;
 
 use super::Mac;
-use super::effect::{Effect, What};
+use super::effect::{Effect, FrameOutcome};
 use super::flow::{Body, Flow};
 use crate::{PlanReply, RecordTxAck, RequestId};
 
@@ -47,7 +47,7 @@ pub(super) fn unsent_report(flow: &Flow) -> Option<RecordTxAck> {
         a_counter: false,
         item_id: None,
         status: Some(TxStatus::TooLate),
-        gateway: flow.heard.first()?.reception.gateway,
+        gateway: flow.copies.first()?.reception.gateway,
         downlink_id: 0,
         frequency_hz: body.accept.frequency_hz,
         eirp_dbm: 0,
@@ -59,8 +59,8 @@ pub(super) fn unsent_report(flow: &Flow) -> Option<RecordTxAck> {
 
 /// Completes a report with the item that `reply` brings. Returns `None` if it brings none.
 pub(super) fn with_item(report: RecordTxAck, reply: &PlanReply) -> Option<RecordTxAck> {
-    let PlanReply::Planned { item: Some(item), grant, .. } = reply else { return None };
-    let f_cnt_down = grant.map_or(0, |grant| grant.lo);
+    let PlanReply::Planned { item: Some(item), range, .. } = reply else { return None };
+    let f_cnt_down = range.map_or(0, |range| range.lo);
     Some(RecordTxAck { item_id: Some(item.item_id), f_cnt_down, ..report })
 }
 
@@ -77,8 +77,8 @@ impl Mac {
     pub(super) fn report(&mut self, now: Now, record: RecordTxAck) {
         if let (Some(_), Some(item_id)) = (record.requeue_for, record.item_id) {
             // A retransmitted uplink must not get the cached frame, or the item would leave twice.
-            self.answers.forget_item(record.dev_eui, item_id);
-            self.verdict(now, record.dev_eui, None, What::ItemUnsent);
+            self.downlinks.forget_item(record.dev_eui, item_id);
+            self.report_frame(now, record.dev_eui, None, FrameOutcome::ItemUnsent);
         }
         let request = self.draw_request();
         self.records.insert(now.instant, request, record.clone());

@@ -4,7 +4,7 @@
 use clock::{Duration, Instant, Now};
 
 use super::Mac;
-use super::effect::What;
+use super::effect::FrameOutcome;
 use super::flow::{Body, Flow, Stage};
 use crate::{AcceptUplink, RECEPTIONS_MAX};
 
@@ -12,7 +12,7 @@ use crate::{AcceptUplink, RECEPTIONS_MAX};
 /// downlink to a gateway. The peer normally needs `config.dedup + config.downlink_wait` to respond
 /// to an uplink, and this timeout is added to that delay. This node might be the only one that can
 /// reach the gateway chosen for the downlink.
-const OTHERS_ANSWER: Duration = Duration::from_millis(300);
+const PEER_DOWNLINK_WAIT: Duration = Duration::from_millis(300);
 
 impl Mac {
     /// Buffers on disk every uplink that is not committed yet. The node proposes these uplinks
@@ -22,15 +22,20 @@ impl Mac {
             let Body::Data(body) = &flow.body else { return None };
             let is_open = matches!(
                 flow.stage,
-                Stage::Away { .. } | Stage::Collecting | Stage::Deciding { .. }
+                Stage::Forwarded { .. } | Stage::Collecting | Stage::Committing { .. }
             );
-            let receptions = flow.heard.iter().map(|heard| heard.reception.clone());
+            let receptions = flow.copies.iter().map(|copy| copy.reception.clone());
             let receptions = receptions.take(RECEPTIONS_MAX).collect();
             (is_open && !body.repeat).then(|| AcceptUplink { receptions, ..body.accept.clone() })
         };
         for accept in self.flows.iter().filter_map(uncommitted).collect::<Vec<_>>() {
             if !self.propose_late(now, &accept) {
-                self.verdict(now, accept.dev_eui, None, What::Dropped { f_cnt: accept.f_cnt });
+                self.report_frame(
+                    now,
+                    accept.dev_eui,
+                    None,
+                    FrameOutcome::Dropped { f_cnt: accept.f_cnt },
+                );
             }
         }
     }
@@ -39,19 +44,19 @@ impl Mac {
     /// an unsent response or an uncommitted TX_ACK report.
     #[must_use]
     pub fn is_busy(&self, now: Instant) -> bool {
-        let answers_after = self.config.dedup + self.config.downlink_wait + OTHERS_ANSWER;
+        let responds_after = self.config.dedup + self.config.downlink_wait + PEER_DOWNLINK_WAIT;
         let is_open = |flow: &Flow| match flow.stage {
-            Stage::Away { .. }
+            Stage::Forwarded { .. }
             | Stage::Collecting
-            | Stage::Deciding { .. }
-            | Stage::Keeping { .. }
+            | Stage::Committing { .. }
+            | Stage::Buffered { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending => true,
-            Stage::Watching { .. } => now < flow.opened_at + answers_after,
+            Stage::Standby { .. } => now < flow.opened_at + responds_after,
             Stage::Done => false,
         };
-        let proposes = self.hold.deciding_since.is_some() && !self.hold.is_empty();
+        let proposes = self.buffer.quorum_since.is_some() && !self.buffer.is_empty();
         proposes || !self.records.is_empty() || self.flows.iter().any(is_open)
     }
 }

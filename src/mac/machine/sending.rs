@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use lorawan::{
-    CounterSight, DevAddr, DevEui, Downlink, DownlinkTiming, GatewayEui, TxAck, TxStatus,
+    CounterSample, DevAddr, DevEui, Downlink, DownlinkTiming, GatewayEui, TxAck, TxStatus,
 };
 use sabotage::Bug;
 
 use super::Mac;
 use super::calendar::Slot;
-use super::effect::{CounterKind, CursorWrite, Effect, LogLevel, NotSent, Step, What};
+use super::effect::{CounterKind, Effect, FCntWrite, FrameOutcome, LogLevel, Milestone, NotSent};
 use super::error::LogCode;
 use super::paths::Candidate;
 use crate::SessionEpoch;
@@ -29,19 +29,19 @@ const TX_ACK_TIMEOUT: Duration = Duration::from_millis(300);
 /// The node has a deadline for passing each downlink to a gateway. This is the maximum delay
 /// between that deadline and the start of the radio transmission. This time must be longer than
 /// [`super::MacConfig::gateway_delay`].
-const OVER_AFTER: Duration = Duration::from_secs(1);
+const TX_START_MAX: Duration = Duration::from_secs(1);
 
 /// Identifies the transmission of one frame. A [`Mac`] never reuses an identifier.
-pub(super) type SendingId = u64;
+pub(super) type TransmissionId = u64;
 
 /// Identifies a data downlink by its session and frame counter, so that its outcome can be recorded
 /// in the Raft log.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Numbered {
+pub(super) struct FCntDown {
     pub(super) epoch: SessionEpoch,
     /// The cluster reserves downlink frame counters for a node in ranges. This field identifies the
     /// range that contains `f_cnt_down`.
-    pub(super) home_epoch: u32,
+    pub(super) owner_epoch: u32,
     pub(super) f_cnt_down: u32,
     pub(super) item_id: Option<[u8; 16]>,
     /// See [`crate::RecordTxAck::requeue_for`]. `None` without an item, and for a resend, whose
@@ -63,7 +63,7 @@ pub(super) struct Outgoing {
     pub(super) dev_addr: Option<DevAddr>,
     pub(super) bytes: Bytes,
     /// The downlink's frame counter and related details; `None` for a join-accept.
-    pub(super) numbered: Option<Numbered>,
+    pub(super) counter: Option<FCntDown>,
     /// The gateways and receive windows that can carry the frame, best first.
     pub(super) candidates: VecDeque<Candidate>,
 }
@@ -77,10 +77,10 @@ impl Outgoing {
 
 /// A frame that the node is sending.
 #[derive(Debug)]
-struct Sending {
+struct Transmission {
     frame: Outgoing,
     /// The transmit requests sent to gateways so far, oldest first, each with its request ID.
-    asked: Vec<(u32, Candidate)>,
+    attempts: Vec<(u32, Candidate)>,
     /// The status returned by the most recently tried gateway; `None` if that gateway has not
     /// responded.
     status: Option<TxStatus>,
@@ -89,50 +89,50 @@ struct Sending {
     deadline: Instant,
 }
 
-impl Sending {
+impl Transmission {
     const fn reason(&self) -> &'static str {
-        if self.asked.is_empty() { "cursor" } else { "TX_ACK" }
+        if self.attempts.is_empty() { "cursor" } else { "TX_ACK" }
     }
 }
 
 /// All frames that the node is sending. This collection needs no size limit, because every downlink
 /// responds to an uplink and the number of uplinks in progress is limited.
 #[derive(Debug, Default)]
-pub(super) struct Sendings {
-    by_id: BTreeMap<SendingId, Sending>,
-    by_request: BTreeMap<(GatewayEui, u32), SendingId>,
-    deadlines: BTreeSet<(Instant, SendingId)>,
-    last_id: SendingId,
+pub(super) struct Transmissions {
+    by_id: BTreeMap<TransmissionId, Transmission>,
+    by_request: BTreeMap<(GatewayEui, u32), TransmissionId>,
+    deadlines: BTreeSet<(Instant, TransmissionId)>,
+    last_id: TransmissionId,
 }
 
-impl Sendings {
+impl Transmissions {
     /// Returns the next time at which a pending downlink times out. Also returns a label that says
     /// whether the downlink is waiting for a disk write or for a TX_ACK.
     pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
         let (deadline, id) = *self.deadlines.first()?;
-        Some((deadline, self.by_id.get(&id).map_or("downlink", Sending::reason)))
+        Some((deadline, self.by_id.get(&id).map_or("downlink", Transmission::reason)))
     }
 
     /// Removes and returns a transmission. The caller must either reinsert the transmission with
     /// [`Self::put`] or discard it with [`Self::close`].
-    fn take(&mut self, id: SendingId) -> Option<Sending> {
+    fn take(&mut self, id: TransmissionId) -> Option<Transmission> {
         let sending = self.by_id.remove(&id)?;
         self.deadlines.remove(&(sending.deadline, id));
         Some(sending)
     }
 
-    fn put(&mut self, id: SendingId, sending: Sending) {
+    fn put(&mut self, id: TransmissionId, sending: Transmission) {
         self.deadlines.insert((sending.deadline, id));
-        if let Some((downlink_id, asked)) = sending.asked.last() {
-            self.by_request.insert((asked.gateway, *downlink_id), id);
+        if let Some((downlink_id, attempt)) = sending.attempts.last() {
+            self.by_request.insert((attempt.gateway, *downlink_id), id);
         }
         self.by_id.insert(id, sending);
     }
 
     /// Removes a finished transmission's entries from the TX_ACK lookup table.
-    fn close(&mut self, sending: &Sending) {
-        for (downlink_id, asked) in &sending.asked {
-            self.by_request.remove(&(asked.gateway, *downlink_id));
+    fn close(&mut self, sending: &Transmission) {
+        for (downlink_id, attempt) in &sending.attempts {
+            self.by_request.remove(&(attempt.gateway, *downlink_id));
         }
     }
 }
@@ -142,42 +142,42 @@ impl Mac {
     /// that counter on disk.
     ///
     /// * Returns the identifier of the transmission; `None` if the transmission has already ended.
-    ///   After the downlink has been sent or abandoned, the node calls [`Mac::answer_ended`] to
+    ///   After the downlink has been sent or abandoned, the node calls [`Mac::response_ended`] to
     ///   finish processing the uplink.
-    pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Option<SendingId> {
-        self.sendings.last_id += 1;
-        let id = self.sendings.last_id;
+    pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Option<TransmissionId> {
+        self.transmissions.last_id += 1;
+        let id = self.transmissions.last_id;
         let deadline = frame.latest().max(now.instant);
-        let write = frame.numbered.filter(|numbered| !numbered.is_repeat).map(|numbered| {
-            Effect::PersistCursor(CursorWrite {
+        let write = frame.counter.filter(|counter| !counter.is_repeat).map(|counter| {
+            Effect::PersistFCnt(FCntWrite {
                 dev_eui: frame.dev_eui,
-                session_epoch: numbered.epoch,
+                session_epoch: counter.epoch,
                 counter: CounterKind::Network,
-                home_epoch: numbered.home_epoch,
-                next_unused: numbered.f_cnt_down + 1,
+                owner_epoch: counter.owner_epoch,
+                next_unused: counter.f_cnt_down + 1,
                 token: id,
             })
         });
-        let sending = Sending { frame, asked: Vec::new(), status: None, deadline };
+        let sending = Transmission { frame, attempts: Vec::new(), status: None, deadline };
         match write {
             Some(write) => {
                 self.effects.push_back(write);
-                self.sendings.put(id, sending);
+                self.transmissions.put(id, sending);
             }
-            None => self.ask_next(now, id, sending),
+            None => self.try_next(now, id, sending),
         }
-        self.sendings.by_id.contains_key(&id).then_some(id)
+        self.transmissions.by_id.contains_key(&id).then_some(id)
     }
 
     /// Call this when a downlink's frame counter has been durably written to disk. The `token`
     /// argument identifies the disk write. The node then sends the downlink that was waiting for
     /// this write.
-    pub fn handle_cursor_persisted(&mut self, now: Now, token: u64) {
-        if let Some(sending) = self.sendings.take(token) {
-            if sending.asked.is_empty() {
-                self.ask_next(now, token, sending);
+    pub fn handle_f_cnt_persisted(&mut self, now: Now, token: u64) {
+        if let Some(sending) = self.transmissions.take(token) {
+            if sending.attempts.is_empty() {
+                self.try_next(now, token, sending);
             } else {
-                self.sendings.put(token, sending);
+                self.transmissions.put(token, sending);
             }
         }
     }
@@ -186,59 +186,60 @@ impl Mac {
     /// transmission in progress is ignored.
     pub fn handle_tx_ack(&mut self, now: Now, ack: TxAck) {
         let request = (ack.gateway, ack.downlink_id);
-        let Some(id) = self.sendings.by_request.get(&request).copied() else { return };
-        let Some(mut sending) = self.sendings.take(id) else { return };
-        let is_last = sending.asked.last().is_some_and(|(id, _)| *id == ack.downlink_id);
-        let asked = sending.asked.iter().find(|(id, _)| *id == ack.downlink_id).cloned();
+        let Some(id) = self.transmissions.by_request.get(&request).copied() else { return };
+        let Some(mut sending) = self.transmissions.take(id) else { return };
+        let is_last = sending.attempts.last().is_some_and(|(id, _)| *id == ack.downlink_id);
+        let attempt = sending.attempts.iter().find(|(id, _)| *id == ack.downlink_id).cloned();
         if ack.status != TxStatus::Ok {
-            self.calendar.cancel(ack.gateway, ack.downlink_id);
+            self.schedule.cancel(ack.gateway, ack.downlink_id);
         }
-        match asked {
-            Some(asked) if ack.status == TxStatus::Ok => {
-                self.end(now, id, &sending, Some(TxStatus::Ok), Some(asked));
+        match attempt {
+            Some(attempt) if ack.status == TxStatus::Ok => {
+                self.end(now, id, &sending, Some(TxStatus::Ok), Some(attempt));
             }
-            Some((_, asked)) if is_last => {
+            Some((_, attempt)) if is_last => {
                 sending.status = Some(ack.status);
-                self.show_refusal(now, &sending, asked);
-                self.ask_next(now, id, sending);
+                self.show_refusal(now, &sending, attempt);
+                self.try_next(now, id, sending);
             }
-            Some(_) | None => self.sendings.put(id, sending),
+            Some(_) | None => self.transmissions.put(id, sending),
         }
     }
 
     /// Handles the transmissions whose deadline has passed. If a gateway has not responded in time,
     /// the node tries the next receive window or gateway. If a downlink's frame counter has not
     /// been written to disk in time, the node abandons the downlink.
-    pub(super) fn handle_sendings_due(&mut self, now: Now) {
-        while let Some((deadline, id)) = self.sendings.deadlines.first().copied()
+    pub(super) fn handle_transmissions_due(&mut self, now: Now) {
+        while let Some((deadline, id)) = self.transmissions.deadlines.first().copied()
             && deadline <= now.instant
         {
-            let Some(mut sending) = self.sendings.take(id) else { return };
-            if let Some((_, asked)) = sending.asked.last().cloned() {
+            let Some(mut sending) = self.transmissions.take(id) else { return };
+            if let Some((_, attempt)) = sending.attempts.last().cloned() {
                 sending.status = None;
-                self.show_refusal(now, &sending, asked);
-                self.ask_next(now, id, sending);
+                self.show_refusal(now, &sending, attempt);
+                self.try_next(now, id, sending);
             } else {
-                self.verdict(now, sending.frame.dev_eui, None, What::GivenUp);
-                let has_item = sending.frame.numbered.is_some_and(|one| one.item_id.is_some());
+                self.report_frame(now, sending.frame.dev_eui, None, FrameOutcome::GivenUp);
+                let has_item = sending.frame.counter.is_some_and(|one| one.item_id.is_some());
                 let best = sending.frame.candidates.pop_front().filter(|_| has_item);
                 self.end(now, id, &sending, Some(TxStatus::TooLate), best.map(|best| (0, best)));
             }
         }
     }
 
-    fn show_refusal(&mut self, now: Now, sending: &Sending, asked: Candidate) {
-        let what = What::GatewayRefused { window: asked.window.number, status: sending.status };
-        self.verdict(now, sending.frame.dev_eui, Some(asked.gateway), what);
+    fn show_refusal(&mut self, now: Now, sending: &Transmission, attempt: Candidate) {
+        let outcome =
+            FrameOutcome::GatewayRefused { window: attempt.window.number, status: sending.status };
+        self.report_frame(now, sending.frame.dev_eui, Some(attempt.gateway), outcome);
     }
 
     /// Sends the downlink request to the next gateway that can transmit in time and is not busy
     /// with another downlink. If no gateway is left to try, the node gives up on the downlink.
-    fn ask_next(&mut self, now: Now, id: SendingId, mut sending: Sending) {
+    fn try_next(&mut self, now: Now, id: TransmissionId, mut sending: Transmission) {
         let (mut missed, mut busy) = (None, None);
         let frame = &mut sending.frame;
-        if let Some(Numbered { epoch, f_cnt_down, .. }) = frame.numbered
-            && !self.cursors.may_leave(frame.dev_eui, epoch, f_cnt_down)
+        if let Some(FCntDown { epoch, f_cnt_down, .. }) = frame.counter
+            && !self.f_cnts.may_send(frame.dev_eui, epoch, f_cnt_down)
         {
             // This node has already sent a downlink with a higher frame counter, so the device
             // would reject this downlink.
@@ -251,34 +252,34 @@ impl Mac {
                 continue;
             }
             let slot = next.slot(frame.bytes.len());
-            if !self.calendar.is_free(now.instant, next.gateway, slot, &frame.bytes) {
+            if !self.schedule.is_free(now.instant, next.gateway, slot, &frame.bytes) {
                 busy = Some(next);
                 continue;
             }
             let downlink_id = self.next_downlink_id;
             self.next_downlink_id = downlink_id.wrapping_add(1);
-            let over = next.latest + OVER_AFTER + slot.airtime();
-            let what = (&frame.bytes, slot);
-            self.calendar.book(now.instant, over, next.gateway, downlink_id, what);
+            let over = next.latest + TX_START_MAX + slot.airtime();
+            let frame_slot = (&frame.bytes, slot);
+            self.schedule.reserve(now.instant, over, next.gateway, downlink_id, frame_slot);
             self.effects.push_back(Effect::Send(next.downlink(downlink_id, frame)));
-            if sending.asked.is_empty() {
+            if sending.attempts.is_empty() {
                 let after = next.age(now.instant);
-                self.effects.push_back(Effect::Reached { step: Step::Answered, after });
+                self.effects.push_back(Effect::Reached { step: Milestone::Responded, after });
             }
-            sending.asked.push((downlink_id, next));
+            sending.attempts.push((downlink_id, next));
             sending.deadline = now.instant + TX_ACK_TIMEOUT;
-            return self.sendings.put(id, sending);
+            return self.transmissions.put(id, sending);
         }
-        let (why, status, last) = match (sending.asked.last().cloned(), busy) {
-            (Some(asked), _) => (NotSent::Refused, sending.status, Some(asked)),
+        let (why, status, last) = match (sending.attempts.last().cloned(), busy) {
+            (Some(attempt), _) => (NotSent::Refused, sending.status, Some(attempt)),
             (None, Some(busy)) => (NotSent::Busy, Some(TxStatus::CollisionPacket), Some((0, busy))),
             (None, None) => (NotSent::TooLate, Some(TxStatus::TooLate), missed.map(|m| (0, m))),
         };
         let dev_eui = sending.frame.dev_eui;
-        if sending.frame.numbered.is_some_and(|numbered| numbered.item_id.is_some()) {
+        if sending.frame.counter.is_some_and(|counter| counter.item_id.is_some()) {
             // The item either returns to the queue, or ends in a replicated `log` event. A local
             // one would notify the application twice.
-            self.verdict(now, dev_eui, None, What::NotSent(why));
+            self.report_frame(now, dev_eui, None, FrameOutcome::NotSent(why));
         } else {
             self.not_sent(now, dev_eui, why);
         }
@@ -294,35 +295,35 @@ impl Mac {
     fn end(
         &mut self,
         now: Now,
-        id: SendingId,
-        sending: &Sending,
+        id: TransmissionId,
+        sending: &Transmission,
         status: Option<TxStatus>,
         last: Option<(u32, Candidate)>,
     ) {
-        self.sendings.close(sending);
-        let Outgoing { dev_eui, numbered, .. } = sending.frame;
+        self.transmissions.close(sending);
+        let Outgoing { dev_eui, counter, .. } = sending.frame;
         if let Some((downlink_id, candidate)) = last {
             if status == Some(TxStatus::Ok) {
-                let f_cnt_down = numbered.map(|numbered| numbered.f_cnt_down);
-                let what = What::Sent { window: candidate.window.number, f_cnt_down };
-                self.verdict(now, dev_eui, Some(candidate.gateway), what);
+                let f_cnt_down = counter.map(|counter| counter.f_cnt_down);
+                let outcome = FrameOutcome::Sent { window: candidate.window.number, f_cnt_down };
+                self.report_frame(now, dev_eui, Some(candidate.gateway), outcome);
             }
-            if let Some(numbered) = numbered.filter(|numbered| !numbered.reported) {
+            if let Some(counter) = counter.filter(|counter| !counter.reported) {
                 if status == Some(TxStatus::Ok) {
-                    self.answers.mark_sent(dev_eui, numbered.f_cnt_down);
+                    self.downlinks.mark_sent(dev_eui, counter.f_cnt_down);
                 }
-                let mut record = candidate.record(dev_eui, numbered, status, downlink_id);
-                record.requeue_for = numbered.requeue_for.filter(|_| sending.asked.is_empty());
+                let mut record = candidate.record(dev_eui, counter, status, downlink_id);
+                record.requeue_for = counter.requeue_for.filter(|_| sending.attempts.is_empty());
                 self.report(now, record);
             }
         }
-        self.answer_ended(now, id);
+        self.response_ended(now, id);
     }
 
     /// Reports that the node could not send a downlink in response to a device's uplink.
     pub(super) fn not_sent(&mut self, now: Now, dev_eui: DevEui, why: NotSent) {
         let code = match why {
-            NotSent::NoNumber => LogCode::FCntDown,
+            NotSent::FCntExhausted => LogCode::FCntDown,
             NotSent::NoGatewayPath { .. }
             | NotSent::NoCounter
             | NotSent::TooLate
@@ -331,11 +332,11 @@ impl Mac {
             | NotSent::NoWindow
             | NotSent::OutOfBand
             | NotSent::TooLarge
-            | NotSent::NotGranted
+            | NotSent::NoFCntRange
             | NotSent::NoKey => LogCode::DownlinkGateway,
         };
         self.log(now, dev_eui, LogLevel::Error, code, why.to_string());
-        self.verdict(now, dev_eui, None, What::NotSent(why));
+        self.report_frame(now, dev_eui, None, FrameOutcome::NotSent(why));
     }
 
     /// Handles another node's request to send a downlink through a gateway that is connected to
@@ -344,26 +345,32 @@ impl Mac {
     /// * Returns false if the gateway already has another downlink scheduled at that time. If the
     ///   gateway is busy, the caller must not forward the request to the gateway. A gateway might
     ///   accept two overlapping downlinks even though it can transmit only one of them.
-    pub fn handle_order(&mut self, now: Now, order: &Downlink) -> bool {
-        let DownlinkTiming::Delay { tmst, delay } = order.timing else { return true };
-        let len = u8::try_from(order.phy_payload.len()).unwrap_or(u8::MAX);
-        let airtime = lorawan::airtime(order.modulation, len, false);
+    pub fn handle_peer_downlink(&mut self, now: Now, downlink: &Downlink) -> bool {
+        let DownlinkTiming::Delay { tmst, delay } = downlink.timing else { return true };
+        let len = u8::try_from(downlink.phy_payload.len()).unwrap_or(u8::MAX);
+        let airtime = lorawan::airtime(downlink.modulation, len, false);
         // The downlink is scheduled relative to an uplink, but the peer does not tell this node
         // when that uplink was received. Use the current time as an approximation, because the
         // uplink can only be a few seconds old.
-        let slot = Slot::new(CounterSight { tmst, at: now.instant }, delay, airtime);
-        if !self.calendar.is_free(now.instant, order.gateway, slot, &order.phy_payload) {
+        let slot = Slot::new(CounterSample { tmst, at: now.instant }, delay, airtime);
+        if !self.schedule.is_free(now.instant, downlink.gateway, slot, &downlink.phy_payload) {
             return false;
         }
-        let over = now.instant + delay + OVER_AFTER + airtime;
-        let what = (&order.phy_payload, slot);
-        self.calendar.book(now.instant, over, order.gateway, order.downlink_id, what);
+        let over = now.instant + delay + TX_START_MAX + airtime;
+        let frame_slot = (&downlink.phy_payload, slot);
+        self.schedule.reserve(
+            now.instant,
+            over,
+            downlink.gateway,
+            downlink.downlink_id,
+            frame_slot,
+        );
         true
     }
 
     /// Call this when a gateway has rejected a downlink that this node forwarded on behalf of
     /// another node.
-    pub fn handle_order_refused(&mut self, gateway: GatewayEui, downlink_id: u32) {
-        self.calendar.cancel(gateway, downlink_id);
+    pub fn handle_peer_downlink_refused(&mut self, gateway: GatewayEui, downlink_id: u32) {
+        self.schedule.cancel(gateway, downlink_id);
     }
 }

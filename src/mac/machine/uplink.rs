@@ -11,16 +11,18 @@ use lorawan::{CrcStatus, Direction, Frame, Signed, Uplink};
 use rand_chacha::rand_core::Rng as _;
 
 use super::downlink::gateway_count;
-use super::effect::{Effect, Step, What};
+use super::effect::{Effect, FrameOutcome, Milestone};
 use super::error::UplinkError;
-use super::flow::{Body, DataBody, FLOWS_MAX, Flow, FlowKey, Heard, JoinBody, Link, Stage};
-use super::hold::FrameName;
-use super::holding::HOLD_AFTER;
-use super::verify::{Counters, Spoken, authenticate, verify_join};
+use super::flow::{Body, DataBody, FLOWS_MAX, Flow, FlowKey, JoinBody, Pending, RxInfo, Stage};
+use super::hold::FrameId;
+use super::holding::BUFFER_AFTER;
+use super::verify::{FCntPolicy, VerifiedUplink, authenticate, verify_join};
 use super::views::Devices;
-use super::{Mac, PROPOSAL_PATIENCE};
+use super::{Mac, PROPOSAL_TIMEOUT};
 use crate::transition::is_past_repeats;
-use crate::{AcceptUplink, NodeId, RECEPTIONS_MAX, Reception, RequestId, Untold, UplinkReply};
+use crate::{
+    AcceptUplink, MissingMetadata, NodeId, RECEPTIONS_MAX, Reception, RequestId, UplinkReply,
+};
 
 impl Mac {
     /// Handles one gateway's reception of a frame. The first reception of a frame opens the
@@ -34,7 +36,7 @@ impl Mac {
         devices: &impl Devices,
         rx: Uplink,
     ) -> Result<(), UplinkError> {
-        self.take_up(now, devices, rx, None)
+        self.handle_reception(now, devices, rx, None)
     }
 
     /// Handles an uplink that another node received from a gateway and forwarded to this node. The
@@ -44,17 +46,17 @@ impl Mac {
     ///   forwarding node's clock. The forwarding node sends the uplink's age instead of a
     ///   timestamp, and this node converts the age to `rx.received_at`.
     /// * Errors: as for [`Self::handle_uplink`].
-    pub fn handle_handed_over(
+    pub fn handle_forwarded(
         &mut self,
         now: Now,
         devices: &impl Devices,
         rx: Uplink,
         from: NodeId,
     ) -> Result<(), UplinkError> {
-        self.take_up(now, devices, rx, Some(from))
+        self.handle_reception(now, devices, rx, Some(from))
     }
 
-    fn take_up(
+    fn handle_reception(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -67,28 +69,28 @@ impl Mac {
         if devices.gateway(rx.gateway).is_none() {
             return Err(UplinkError::UnknownGateway { gateway: rx.gateway });
         }
-        let heard = self.heard(now, &rx, via);
+        let copy = self.rx_info(now, &rx, via);
         if via.is_some() {
-            self.be_home(now, &rx.phy_payload);
+            self.become_owner(now, &rx.phy_payload);
         }
         if let Some(flow) = self.flows.of_frame(&rx.phy_payload) {
-            let home = flow.hear(heard);
-            self.pass_on(home, &rx);
+            let owner = flow.add_copy(copy);
+            self.forward_copy(owner, &rx);
             return Ok(());
         }
         if let Some(error) = self.refusals.find(now.instant, &rx.phy_payload) {
-            self.note_unread(now, &rx, &error);
+            self.save_unverified(now, &rx, &error);
             return Err(error);
         }
         let frames = self.flows.len();
         if frames >= FLOWS_MAX {
             return Err(UplinkError::Overloaded { frames });
         }
-        let taken = self.open(now, devices, &rx, heard, via);
+        let taken = self.open(now, devices, &rx, copy, via);
         if let Err(error) = &taken {
             tracing::trace!(gateway = %rx.gateway, reason = error.reason(), "frame refused");
             let until = now.instant + self.config.dedup;
-            self.note_unread(now, &rx, error);
+            self.save_unverified(now, &rx, error);
             if !error.concerns_one_copy() {
                 self.refusals.insert(until, rx.phy_payload, error.clone());
             }
@@ -104,7 +106,7 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         rx: &Uplink,
-        heard: Heard,
+        copy: RxInfo,
         via: Option<NodeId>,
     ) -> Result<(), UplinkError> {
         let frame = Frame::parse(&rx.phy_payload)?;
@@ -114,22 +116,23 @@ impl Mac {
                 if self.take_overtaken(now, devices, (data, rx), &verified) {
                     return Ok(());
                 }
-                let spoken = verified?;
-                let Spoken { dev_eui, epoch, f_cnt, digest, region, frequency_hz, .. } = spoken;
-                let starts_anew = self.starts_anew(now, devices, &spoken, data.confirmed);
-                let mut body = self.data_body(now, data, rx, spoken);
-                body.accept.starts_anew = starts_anew;
+                let uplink = verified?;
+                let VerifiedUplink { dev_eui, epoch, f_cnt, digest, region, frequency_hz, .. } =
+                    uplink;
+                let f_cnt_reset = self.is_f_cnt_reset(now, devices, &uplink, data.confirmed);
+                let mut body = self.data_body(now, data, rx, uplink);
+                body.accept.f_cnt_reset = f_cnt_reset;
                 // If the same frame is already in this node's buffer of uncommitted uplinks, treat
                 // this copy as a retransmission.
-                body.repeat |= self.hold.get(&FrameName::of(&body.accept)).is_some();
-                body.repeat &= !starts_anew;
+                body.repeat |= self.buffer.get(&FrameId::of(&body.accept)).is_some();
+                body.repeat &= !f_cnt_reset;
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
                 (key, region, frequency_hz, Body::Data(Box::new(body)))
             }
             Frame::JoinRequest(signed) => {
                 let (region, dr, frequency_hz) = verify_join(devices, signed, rx)
                     .map_err(|error| self.recent.explain_join(now.instant, rx, error))?;
-                let body = JoinBody { dr, join: None, answer: Bytes::new(), rebuilt: 0 };
+                let body = JoinBody { dr, join: None, join_accept: Bytes::new(), rebuilt: 0 };
                 (join_key(signed), region, frequency_hz, Body::Join(Box::new(body)))
             }
             Frame::Data(_) | Frame::JoinAccept(_) | Frame::Rejoin(_) | Frame::Proprietary(_) => {
@@ -137,14 +140,14 @@ impl Mac {
             }
         };
         if let Some(flow) = self.flows.of_key(&key) {
-            let home = flow.hear(heard);
-            self.pass_on(home, rx);
+            let owner = flow.add_copy(copy);
+            self.forward_copy(owner, rx);
             return Ok(());
         }
         let mut flow = Flow {
             key,
             frame: rx.phy_payload.clone(),
-            heard: vec![heard],
+            copies: vec![copy],
             region,
             frequency_hz,
             modulation: rx.modulation,
@@ -153,9 +156,9 @@ impl Mac {
             body,
             stage: Stage::Collecting,
             deadline: now.instant + self.config.dedup,
-            links: Vec::new(),
+            pending: Vec::new(),
         };
-        self.begin(now, devices, &mut flow, rx, via);
+        self.route_frame(now, devices, &mut flow, rx, via);
         self.flows.open(flow);
         Ok(())
     }
@@ -167,11 +170,11 @@ impl Mac {
         devices: &impl Devices,
         frame: &lorawan::DataFrame<'_>,
         rx: &Uplink,
-    ) -> Result<Spoken, UplinkError> {
+    ) -> Result<VerifiedUplink, UplinkError> {
         let dev_addr = frame.dev_addr;
         self.mic_budget.check(now, rx.gateway, dev_addr)?;
         let own = &self.config.dev_addr_prefixes;
-        let verified = authenticate(devices, own, frame, rx, Counters::New);
+        let verified = authenticate(devices, own, frame, rx, FCntPolicy::New);
         if verified.is_err() {
             self.mic_budget.spend(rx.gateway, dev_addr, devices.sessions(dev_addr).len());
         }
@@ -181,22 +184,22 @@ impl Mac {
     /// Returns whether the device seems to have restarted. If an identical frame arrives too late
     /// to be a retransmission, the device has probably restarted. The result is only a prediction:
     /// the replicated state machine makes the final decision when it applies the uplink.
-    fn starts_anew(
+    fn is_f_cnt_reset(
         &self,
         now: Now,
         devices: &impl Devices,
-        spoken: &Spoken,
+        verified: &VerifiedUplink,
         confirmed: bool,
     ) -> bool {
-        let Some(ticks) = self.log_time.ticks(now.instant).filter(|_| spoken.repeat) else {
+        let Some(ticks) = self.log_time.ticks(now.instant).filter(|_| verified.repeat) else {
             return false;
         };
-        devices.session(spoken.dev_eui, spoken.epoch).is_some_and(|view| {
+        devices.session(verified.dev_eui, verified.epoch).is_some_and(|view| {
             is_past_repeats(view.session, view.skip_f_cnt_check, confirmed, now.wall, ticks)
         })
     }
 
-    pub(super) fn heard(&mut self, now: Now, rx: &Uplink, via: Option<NodeId>) -> Heard {
+    pub(super) fn rx_info(&mut self, now: Now, rx: &Uplink, via: Option<NodeId>) -> RxInfo {
         let reception = Reception {
             gateway: rx.gateway,
             uplink_id: self.rng.next_u32(),
@@ -210,16 +213,16 @@ impl Mac {
             antenna: rx.antenna,
             tmst: rx.tmst.unwrap_or(0),
             crc_ok: rx.crc == CrcStatus::Ok,
-            untold: Untold::of(rx),
+            missing: MissingMetadata::of(rx),
         };
-        Heard {
+        RxInfo {
             reception,
             received_at: rx.received_at,
             context: rx.context.clone(),
             via,
             frequency_hz: rx.frequency_hz,
             modulation: rx.modulation,
-            elsewhere: false,
+            other_channel: false,
             out_of_band: false,
         }
     }
@@ -231,34 +234,34 @@ impl Mac {
         now: Now,
         frame: &lorawan::DataFrame<'_>,
         rx: &Uplink,
-        spoken: Spoken,
+        verified: VerifiedUplink,
     ) -> DataBody {
         let accept = AcceptUplink {
-            dev_eui: spoken.dev_eui,
-            session_epoch: spoken.epoch,
-            f_cnt: spoken.f_cnt,
-            digest: spoken.digest,
-            home: self.config.home,
-            cursor: None,
+            dev_eui: verified.dev_eui,
+            session_epoch: verified.epoch,
+            f_cnt: verified.f_cnt,
+            digest: verified.digest,
+            owner: self.config.owner,
+            next_f_cnt: None,
             confirmed: frame.confirmed,
             adr: frame.fctrl.adr,
             adr_ack_req: frame.fctrl.adr_ack_req,
             ack: frame.fctrl.ack,
             class_b: frame.fctrl.class_b,
             f_port: frame.f_port.filter(|port| *port != 0),
-            data: spoken.data,
-            mac_commands: spoken.mac_commands,
-            dr: spoken.dr,
-            frequency_hz: spoken.frequency_hz,
+            data: verified.data,
+            mac_commands: verified.mac_commands,
+            dr: verified.dr,
+            frequency_hz: verified.frequency_hz,
             modulation: rx.modulation,
             receptions: Vec::new(),
             received_at: now.wall,
-            heard_by: None,
-            starts_anew: false,
+            received_by: None,
+            f_cnt_reset: false,
             late: false,
         };
-        let Spoken { repeat, resets, .. } = spoken;
-        DataBody { accept, repeat, resets, accepted_at: None, grant: None }
+        let VerifiedUplink { repeat, resets, .. } = verified;
+        DataBody { accept, repeat, resets, accepted_at: None, range: None }
     }
 
     /// Closes the deduplication window of a frame. If the frame is new, the node proposes it to the
@@ -268,26 +271,27 @@ impl Mac {
         self.rank_copies(now, devices, flow);
         match &mut flow.body {
             Body::Join(_) => self.propose_join(now, devices, flow, None),
-            Body::Data(body) if body.repeat => self.answer_again(now, devices, flow),
+            Body::Data(body) if body.repeat => self.respond_to_repeat(now, devices, flow),
             // Another node has buffered this uplink and sent this node a backup copy. That peer
             // will respond to the device, so there is nothing more to do here.
-            Body::Data(body) if self.hold.get(&FrameName::of(&body.accept)).is_some() => {
+            Body::Data(body) if self.buffer.get(&FrameId::of(&body.accept)).is_some() => {
                 self.done(now, flow);
             }
             Body::Data(body) => {
                 let accept = &mut body.accept;
-                let receptions = flow.heard.iter().map(|heard| heard.reception.clone());
+                let receptions = flow.copies.iter().map(|copy| copy.reception.clone());
                 accept.receptions = receptions.take(RECEPTIONS_MAX).collect();
                 if let Some(view) = devices.session(accept.dev_eui, accept.session_epoch) {
-                    self.cursors.go_on(accept.dev_eui, view.session, self.config.home);
+                    self.f_cnts.track(accept.dev_eui, view.session, self.config.owner);
                 }
-                accept.cursor = self.cursors.next(accept.dev_eui, accept.session_epoch);
-                let here = flow.heard.iter().any(|heard| heard.via.is_none());
-                accept.heard_by = flow.heard.first().and_then(|best| best.via).filter(|_| !here);
+                accept.next_f_cnt = self.f_cnts.next(accept.dev_eui, accept.session_epoch);
+                let here = flow.copies.iter().any(|copy| copy.via.is_none());
+                accept.received_by =
+                    flow.copies.first().and_then(|best| best.via).filter(|_| !here);
                 let accept = Box::new(accept.clone());
                 let request = self.draw_request();
-                flow.decide(now.instant + PROPOSAL_PATIENCE, request);
-                flow.may_keep_at(now.instant + HOLD_AFTER);
+                flow.await_commit(now.instant + PROPOSAL_TIMEOUT, request);
+                flow.may_buffer_at(now.instant + BUFFER_AFTER);
                 self.effects.push_back(Effect::Accept { request, accept });
             }
         }
@@ -301,42 +305,42 @@ impl Mac {
         request: RequestId,
         reply: UplinkReply,
     ) {
-        let taken = self.flows.take(Link::Request(request));
-        let deciding = taken.as_ref().is_some_and(|(_, flow)| flow.is_decided_by(request));
-        self.kept_answered(now, request, deciding, &reply);
+        let taken = self.flows.take(Pending::Request(request));
+        let deciding = taken.as_ref().is_some_and(|(_, flow)| flow.awaits(request));
+        self.handle_buffered_reply(now, request, deciding, &reply);
         let Some((id, mut flow)) = taken else { return };
         if let (Body::Data(body), true) = (&mut flow.body, deciding) {
             let (dev_eui, f_cnt) = (body.accept.dev_eui, body.accept.f_cnt);
             let refused = match reply {
-                UplinkReply::Accepted { session_epoch, grant } => {
-                    let asked = body.accept.session_epoch;
+                UplinkReply::Accepted { session_epoch, range } => {
+                    let epoch = body.accept.session_epoch;
                     body.accept.session_epoch = session_epoch;
                     body.accepted_at = Some(now.instant);
-                    body.grant = grant;
-                    if let Some(grant) = grant {
-                        let cursor = body.accept.cursor;
-                        self.cursors.adopt(dev_eui, asked, cursor, session_epoch, grant);
+                    body.range = range;
+                    if let Some(range) = range {
+                        let next_f_cnt = body.accept.next_f_cnt;
+                        self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, session_epoch, range);
                     }
                     let digest = body.accept.digest;
                     let key = FlowKey::Data { dev_eui, epoch: session_epoch, f_cnt, digest };
                     self.flows.rekey(id, &mut flow, key);
-                    self.accepted(now, devices, &mut flow, f_cnt, session_epoch != asked);
+                    self.accepted(now, devices, &mut flow, f_cnt, session_epoch != epoch);
                     None
                 }
                 // This node saw the same frame twice, and guessed from the long interval that the
                 // device had restarted. By the cluster's clock, the interval was short enough for a
                 // retransmission, so treat the frame as one.
                 UplinkReply::Duplicate { winner }
-                    if winner == self.config.home && body.accept.starts_anew =>
+                    if winner == self.config.owner && body.accept.f_cnt_reset =>
                 {
                     body.repeat = true;
-                    self.answer_again(now, devices, &mut flow);
+                    self.respond_to_repeat(now, devices, &mut flow);
                     None
                 }
                 // This node proposed the same frame before, and the cluster accepted it then. This
                 // node did not know that the frame had been accepted, because the reply was lost or
                 // the node restarted.
-                UplinkReply::Duplicate { winner } if winner == self.config.home => {
+                UplinkReply::Duplicate { winner } if winner == self.config.owner => {
                     body.accepted_at = Some(now.instant);
                     self.accepted(now, devices, &mut flow, f_cnt, false);
                     None
@@ -345,8 +349,8 @@ impl Mac {
                 // proposal was accepted responds to the device.
                 UplinkReply::Duplicate { winner } => {
                     body.accepted_at = Some(now.instant);
-                    if !self.concede(now, devices, &mut flow, winner) {
-                        self.answer(now, devices, &mut flow);
+                    if !self.yield_to(now, devices, &mut flow, winner) {
+                        self.respond(now, devices, &mut flow);
                     }
                     None
                 }
@@ -354,8 +358,9 @@ impl Mac {
                 UplinkReply::Conflict => {
                     // The replicated state machine has already notified the application with an
                     // event of type `log`.
-                    let what = What::Refused(UplinkError::FCntConflict { dev_eui, f_cnt });
-                    self.verdict(now, dev_eui, None, what);
+                    let outcome =
+                        FrameOutcome::Refused(UplinkError::FCntConflict { dev_eui, f_cnt });
+                    self.report_frame(now, dev_eui, None, outcome);
                     self.done(now, &mut flow);
                     None
                 }
@@ -363,9 +368,9 @@ impl Mac {
                 // flag, which lets the cluster accept an older frame after a newer one.
                 UplinkReply::FCntTooLow { last } => {
                     let accept = body.accept.clone();
-                    let is_kept = self.propose_late(now, &accept);
+                    let is_buffered = self.propose_late(now, &accept);
                     self.done(now, &mut flow);
-                    (!is_kept).then_some(UplinkError::FCntTooLow { dev_eui, f_cnt, last })
+                    (!is_buffered).then_some(UplinkError::FCntTooLow { dev_eui, f_cnt, last })
                 }
                 UplinkReply::FCntGapTooLarge { last } => {
                     Some(UplinkError::FCntGap { dev_eui, f_cnt, last })
@@ -386,24 +391,24 @@ impl Mac {
         f_cnt: u32,
         reset: bool,
     ) {
-        let what = match &flow.body {
-            Body::Data(body) => What::Accepted {
+        let outcome = match &flow.body {
+            Body::Data(body) => FrameOutcome::Accepted {
                 f_cnt,
                 f_port: body.accept.f_port,
                 data: body.accept.data.clone(),
-                gateways: gateway_count(&flow.heard),
+                gateways: gateway_count(&flow.copies),
                 reset,
             },
             Body::Join(_) => return,
         };
         self.recent.note_flow(flow);
-        let best = flow.heard.first().map(|heard| heard.reception.gateway);
+        let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let dev_eui = flow.key.dev_eui();
-        self.verdict(now, dev_eui, best, what);
+        self.report_frame(now, dev_eui, best, outcome);
         self.effects.push_back(flow.accepted_after(now.instant));
         let answer_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
         if answer_at <= now.instant {
-            self.answer(now, devices, flow);
+            self.respond(now, devices, flow);
         } else {
             flow.stage = Stage::Waiting;
             flow.deadline = answer_at;
@@ -414,8 +419,8 @@ impl Mac {
     /// frame before proposing it.
     pub(super) fn refuse(&mut self, now: Now, flow: &mut Flow, error: UplinkError) {
         self.log_refusal(now, &error);
-        let best = flow.heard.first().map(|heard| heard.reception.gateway);
-        self.verdict(now, flow.key.dev_eui(), best, What::Refused(error));
+        let best = flow.copies.first().map(|copy| copy.reception.gateway);
+        self.report_frame(now, flow.key.dev_eui(), best, FrameOutcome::Refused(error));
         self.done(now, flow);
     }
 }
@@ -424,36 +429,35 @@ impl Flow {
     /// Reports the latency from the frame's earliest reception to its acceptance. `now` is the time
     /// of acceptance.
     pub(super) fn accepted_after(&self, now: Instant) -> Effect {
-        let first = self.heard.iter().map(|heard| heard.received_at).min();
+        let first = self.copies.iter().map(|copy| copy.received_at).min();
         let after = first.map_or(Duration::ZERO, |first| now.since(first));
-        Effect::Reached { step: Step::Accepted, after }
+        Effect::Reached { step: Milestone::Accepted, after }
     }
 
     /// Waits for the cluster to accept or reject the frame, with `until` as the deadline. A reply
     /// that arrives after the deadline is of no use.
-    pub(super) fn decide(&mut self, until: Instant, request: RequestId) {
-        self.stage = Stage::Deciding { request, again: false, until, may_keep: false };
+    pub(super) fn await_commit(&mut self, until: Instant, request: RequestId) {
+        self.stage = Stage::Committing { request, again: false, until, may_buffer: false };
         self.deadline = until;
-        self.links.push(Link::Request(request));
+        self.pending.push(Pending::Request(request));
     }
 
     /// Allows the node to buffer the frame on disk if the cluster is slow to reply. If the cluster
     /// has not replied by the time `at`, the node buffers the frame.
-    fn may_keep_at(&mut self, at: Instant) {
-        if let Stage::Deciding { may_keep, .. } = &mut self.stage {
-            *may_keep = true;
+    fn may_buffer_at(&mut self, at: Instant) {
+        if let Stage::Committing { may_buffer, .. } = &mut self.stage {
+            *may_buffer = true;
             self.deadline = at;
         }
     }
 
     /// Returns true if the response to this frame is waiting on the given Raft proposal.
-    pub(super) fn is_decided_by(&self, request: RequestId) -> bool {
+    pub(super) fn awaits(&self, request: RequestId) -> bool {
         match self.stage {
-            Stage::Deciding { request: asked, .. } | Stage::Keeping { request: asked, .. } => {
-                asked == request
-            }
-            Stage::Away { .. }
-            | Stage::Watching { .. }
+            Stage::Committing { request: pending, .. }
+            | Stage::Buffered { request: pending, .. } => pending == request,
+            Stage::Forwarded { .. }
+            | Stage::Standby { .. }
             | Stage::Collecting
             | Stage::Waiting
             | Stage::Planning { .. }

@@ -16,7 +16,7 @@ use crate::{Digest, SessionEpoch};
 
 /// A data frame whose MIC is correct.
 #[derive(Debug)]
-pub(super) struct Spoken {
+pub(super) struct VerifiedUplink {
     pub(super) dev_eui: DevEui,
     pub(super) epoch: SessionEpoch,
     pub(super) f_cnt: u32,
@@ -39,7 +39,7 @@ pub(super) struct Spoken {
 
 /// Whether to reject a frame whose counter is lower than the last accepted counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Counters {
+pub(super) enum FCntPolicy {
     /// Rejects a frame whose counter is too low. This is the normal check for a frame that has just
     /// arrived.
     New,
@@ -55,8 +55,8 @@ pub(super) fn authenticate(
     own: &[DevAddrPrefix],
     frame: &DataFrame<'_>,
     rx: &Uplink,
-    counters: Counters,
-) -> Result<Spoken, UplinkError> {
+    counters: FCntPolicy,
+) -> Result<VerifiedUplink, UplinkError> {
     let dev_addr = frame.dev_addr;
     let sessions = devices.sessions(dev_addr);
     if sessions.is_empty() {
@@ -65,9 +65,9 @@ pub(super) fn authenticate(
     }
     let mut closed = None;
     for view in &sessions {
-        match spoken_by(devices, view, frame) {
+        match verify_with(devices, view, frame) {
             Ok(Some((f_cnt, mac_commands, data))) => {
-                return judge(view, frame, rx, (f_cnt, counters), mac_commands, data);
+                return check_f_cnt(view, frame, rx, (f_cnt, counters), mac_commands, data);
             }
             Ok(None) => {}
             Err(error) => closed = Some(error),
@@ -79,7 +79,7 @@ pub(super) fn authenticate(
 }
 
 /// Returns the frame's counter, MAC commands and payload, if the MIC is valid for this session.
-fn spoken_by(
+fn verify_with(
     devices: &impl Devices,
     view: &SessionView<'_>,
     frame: &DataFrame<'_>,
@@ -88,7 +88,7 @@ fn spoken_by(
     if session.mac_version.is_1_1() {
         return Err(UplinkError::Version { dev_eui });
     }
-    let keys = devices.keys(dev_eui, session).ok_or(UplinkError::KeysClosed { dev_eui })?;
+    let keys = devices.keys(dev_eui, session).ok_or(UplinkError::KeysUnavailable { dev_eui })?;
     let ciphers = keys.ciphers(session.mac_version);
     let context = MicContext::default();
     let candidates = candidates(session.uplink.last, frame.fcnt);
@@ -131,14 +131,14 @@ fn candidates(last: Option<u32>, wire: u16) -> Vec<u32> {
 }
 
 /// Checks whether an authenticated frame's FCnt is acceptable for the device's session.
-fn judge(
+fn check_f_cnt(
     view: &SessionView<'_>,
     frame: &DataFrame<'_>,
     rx: &Uplink,
-    (f_cnt, counters): (u32, Counters),
+    (f_cnt, counters): (u32, FCntPolicy),
     mac_commands: Bytes,
     data: Bytes,
-) -> Result<Spoken, UplinkError> {
+) -> Result<VerifiedUplink, UplinkError> {
     let (dev_eui, session) = (view.dev_eui, view.session);
     if view.is_disabled {
         return Err(UplinkError::Disabled { dev_eui });
@@ -148,7 +148,7 @@ fn judge(
         FCntVerdict::New => (false, false),
         FCntVerdict::Reset => (false, true),
         FCntVerdict::Repeat => (true, false),
-        FCntVerdict::TooLow { .. } if counters == Counters::Any => (false, false),
+        FCntVerdict::TooLow { .. } if counters == FCntPolicy::Any => (false, false),
         FCntVerdict::Conflict => return Err(UplinkError::FCntConflict { dev_eui, f_cnt }),
         FCntVerdict::TooLow { last } => {
             return Err(UplinkError::FCntTooLow { dev_eui, f_cnt, last });
@@ -167,7 +167,7 @@ fn judge(
     let extra =
         session.extra_channels.iter().map(|(index, channel)| (*index, channel.frequency_hz));
     let frequency_hz = region.channel_centre(rx.frequency_hz, extra);
-    Ok(Spoken {
+    Ok(VerifiedUplink {
         dev_eui,
         epoch,
         f_cnt,

@@ -5,7 +5,7 @@
 use clock::Duration;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
 
-use super::away::Home;
+use super::away::Owner;
 use crate::transition::QueueItem;
 use crate::{DeviceSession, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
 
@@ -85,9 +85,9 @@ pub trait Devices {
     /// Finds the node responsible for a device (its home node). A device is normally handled by the
     /// node that holds its reserved range of downlink frame counters. If no reachable node holds
     /// such a range, rendezvous hashing picks one of the reachable nodes.
-    fn home(&self, dev_eui: DevEui) -> Home {
+    fn owner(&self, dev_eui: DevEui) -> Owner {
         let _ = dev_eui;
-        Home::Here
+        Owner::Local
     }
 
     /// Returns whether this node can reach another node.
@@ -98,7 +98,7 @@ pub trait Devices {
 
     /// Chooses another node to buffer a second copy of a frame from this device; `None` if no other
     /// node is reachable.
-    fn second(&self, dev_eui: DevEui) -> Option<NodeId> {
+    fn replica(&self, dev_eui: DevEui) -> Option<NodeId> {
         let _ = dev_eui;
         None
     }

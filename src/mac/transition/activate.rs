@@ -108,7 +108,7 @@ pub fn install<'a>(
 ) -> DeviceSession {
     session.epoch = epoch;
     for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
-        (counter.grant, counter.skipped) = (None, None);
+        (counter.range, counter.skipped) = (None, None);
     }
     (session.traffic, session.gaps) = (None, None);
     for old in earlier.into_iter().filter(|old| old.dev_addr == session.dev_addr) {
@@ -117,7 +117,7 @@ pub fn install<'a>(
             (&mut session.a_f_cnt_down, &old.a_f_cnt_down),
         ] {
             raise_next(counter, old.next);
-            counter.home_epoch = counter.home_epoch.max(old.home_epoch);
+            counter.owner_epoch = counter.owner_epoch.max(old.owner_epoch);
         }
     }
     session

@@ -69,7 +69,7 @@ pub fn apply_mac_answers(
         }
     }
     let Ok(region) = profile.region_table() else { return outcome };
-    let settlers: [(u8, Settler); 4] = [
+    let settlers: [(u8, AnswerHandler); 4] = [
         (CID_LINK_ADR, settle_link_adr),
         (CID_RX_PARAM_SETUP, settle_rx_param),
         (CID_NEW_CHANNEL, settle_new_channels),
@@ -96,7 +96,7 @@ pub fn apply_mac_answers(
 
 /// Updates the session according to how the device answered one pending MAC request. Returns
 /// whether the device has accepted the request, or `None` if the device has not answered it.
-type Settler =
+type AnswerHandler =
     fn(&Region, &mut DeviceSession, &[DownlinkMacCommand], &[UplinkMacCommand]) -> Option<bool>;
 
 fn settle_link_adr(

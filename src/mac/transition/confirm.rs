@@ -18,7 +18,7 @@ use crate::{DeviceSession, MacProfile, RecordTxAck};
 
 /// The possible outcomes of an item in the downlink queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ItemFate {
+pub enum ItemOutcome {
     /// The device acknowledged the queue item: event `ack` with `acknowledged: true`.
     Acknowledged,
     /// The device did not acknowledge the queue item. The application receives an `ack` event with
@@ -34,7 +34,7 @@ pub struct Confirmation {
     /// Identifies the queue item.
     pub item_id: [u8; 16],
     /// What happened to the queue item.
-    pub fate: ItemFate,
+    pub outcome: ItemOutcome,
     /// Frame counter of the downlink that carried the queue item.
     pub f_cnt_down: u32,
 }
@@ -59,19 +59,21 @@ pub fn confirm(
     let timeout = Duration::from_secs(profile.confirmed_timeout_s.into());
     // If no TX_ACK report was recorded, the cluster does not know which frame counter the downlink
     // used. Assume that the item was sent with the most recently used downlink frame counter.
-    let unreported = session.n_f_cnt_down.grant.map_or(session.n_f_cnt_down.next, |g| g.lo);
+    let unreported = session.n_f_cnt_down.range.map_or(session.n_f_cnt_down.next, |g| g.lo);
     let mut settled = Vec::new();
     for item in queue {
-        let (fate, f_cnt_down) = match item.state {
+        let (outcome, f_cnt_down) = match item.state {
             ItemState::Queued => continue,
-            ItemState::HandedOut if !item.confirmed => (ItemFate::Finished, 0),
-            ItemState::HandedOut if ack => (ItemFate::Acknowledged, unreported.saturating_sub(1)),
-            ItemState::HandedOut => (ItemFate::Lost, unreported.saturating_sub(1)),
-            ItemState::AwaitsAck { f_cnt_down, .. } if ack => (ItemFate::Acknowledged, f_cnt_down),
+            ItemState::Assigned if !item.confirmed => (ItemOutcome::Finished, 0),
+            ItemState::Assigned if ack => (ItemOutcome::Acknowledged, unreported.saturating_sub(1)),
+            ItemState::Assigned => (ItemOutcome::Lost, unreported.saturating_sub(1)),
+            ItemState::AwaitsAck { f_cnt_down, .. } if ack => {
+                (ItemOutcome::Acknowledged, f_cnt_down)
+            }
             ItemState::AwaitsAck { since, .. } if now.since(since) < timeout => continue,
-            ItemState::AwaitsAck { f_cnt_down, .. } => (ItemFate::Lost, f_cnt_down),
+            ItemState::AwaitsAck { f_cnt_down, .. } => (ItemOutcome::Lost, f_cnt_down),
         };
-        if fate == ItemFate::Acknowledged {
+        if outcome == ItemOutcome::Acknowledged {
             let counter = if session.mac_version.is_1_1() {
                 &mut session.a_f_cnt_down
             } else {
@@ -79,7 +81,7 @@ pub fn confirm(
             };
             note_received(counter, f_cnt_down);
         }
-        settled.push(Confirmation { item_id: item.id, fate, f_cnt_down });
+        settled.push(Confirmation { item_id: item.id, outcome, f_cnt_down });
     }
     settled
 }

@@ -37,15 +37,15 @@ pub fn note_gap(
     settled: u64,
 ) {
     let deepest = f_cnt.saturating_sub(GAP_DEPTH);
-    let mut kept = gaps.take().unwrap_or_default();
-    kept.retain(|gap| gap.since > settled && gap.to > deepest);
+    let mut list = gaps.take().unwrap_or_default();
+    list.retain(|gap| gap.since > settled && gap.to > deepest);
     let from = last.map_or(0, |last| last.saturating_add(1)).max(deepest);
     if from < f_cnt {
-        kept.push(Gap { from, to: f_cnt, since: index });
+        list.push(Gap { from, to: f_cnt, since: index });
     }
-    let excess = kept.len().saturating_sub(GAPS_MAX);
-    kept.drain(..excess);
-    *gaps = Some(kept).filter(|kept| !kept.is_empty());
+    let excess = list.len().saturating_sub(GAPS_MAX);
+    list.drain(..excess);
+    *gaps = Some(list).filter(|list| !list.is_empty());
 }
 
 /// Removes `f_cnt` from the recorded ranges of skipped frame counters. Returns false if `f_cnt` is

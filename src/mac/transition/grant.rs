@@ -13,14 +13,14 @@
 //! the cluster for more. The cluster normally reserves the counters for the node that proposed the
 //! device's uplink. However, the proposing node's own gateways might be too far away to hear the
 //! device. From feature level 7 on, a session without a grant is therefore assigned to a node that
-//! hears the device. If a node's gateways miss [`AWAY_MAX`] uplinks in a row, the cluster reassigns
+//! hears the device. If a node's gateways miss [`REMOTE_UPLINKS_MAX`] uplinks in a row, the cluster reassigns
 //! the device to a node that hears it. The cluster always reserves AFCntDown values (LoRaWAN 1.1)
 //! one at a time.
 
 use clock::WallTime;
 use sabotage::Bug;
 
-use crate::{AcceptUplink, DeviceSession, DownlinkCounter, Grant, NodeId, Traffic};
+use crate::{AcceptUplink, DeviceSession, DownlinkCounter, FCntRange, NodeId, Traffic};
 
 /// Minimum number of downlink frame counters that the cluster reserves in advance for a node. This
 /// minimum applies only to devices that need downlinks regularly, because they send confirmed
@@ -40,82 +40,83 @@ const SKIPPED_MAX: u32 = 8_192;
 /// The cluster reassigns a device to another node if the current node's gateways miss this many
 /// uplinks in a row. The device's downlink frame counters are then reserved for a node whose
 /// gateways can hear the device.
-pub(super) const AWAY_MAX: u8 = 8;
+pub(super) const REMOTE_UPLINKS_MAX: u8 = 8;
 
 const HOUR_MICROS: i64 = 3_600_000_000;
 
 /// Reserves a range of downlink frame counters for a node, or extends the node's current range.
-/// `home` is the node that will use the frame counters.
+/// `owner` is the node that will use the frame counters.
 ///
-/// * `cursor`: the next downlink frame counter that the node would use. `None` if the node has no
+/// * `next_f_cnt`: the next downlink frame counter that the node would use. `None` if the node has no
 ///   record of any reserved frame counters, for example after a restart. If a node has forgotten
 ///   which frame counters were reserved for it, the cluster skips those counters.
 /// * If the newest range of frame counters already belongs to the node, the function updates that
-///   range instead of creating a new one. The node has used all counters below `cursor`, so the
+///   range instead of creating a new one. The node has used all counters below `next_f_cnt`, so the
 ///   updated range excludes them. `length` is the desired size of the range. If the node has fewer
 ///   than `length / 2` unused frame counters left, the function tops them up to `length`.
 ///   [`DownlinkCounter::next`] advances to the new end of the range. Extending a range does not
-///   change its `home_epoch`.
-/// * Otherwise, the function increments `home_epoch` and reserves a new range of frame counters for
+///   change its `owner_epoch`.
+/// * Otherwise, the function increments `owner_epoch` and reserves a new range of frame counters for
 ///   the node. The new range starts at [`DownlinkCounter::next`] and contains `length` frame
 ///   counters. A node that holds an older range is still allowed to use its remaining counters.
 /// * Returns `None` if the downlink frame counter is exhausted. A device whose downlink counter is
 ///   exhausted must activate again.
-pub fn grant_for(
+pub fn reserve_range(
     counter: &mut DownlinkCounter,
-    home: NodeId,
-    cursor: Option<u32>,
+    owner: NodeId,
+    next_f_cnt: Option<u32>,
     length: u32,
-) -> Option<Grant> {
-    let grant = match own_part(counter, home, cursor) {
-        Some(held) => {
-            let is_low = held.hi - held.lo < length.div_ceil(2);
-            let hi = if is_low { held.lo.saturating_add(length).max(held.hi) } else { held.hi };
-            Some(Grant { hi, ..held }).filter(|grant| grant.lo < grant.hi)?
+) -> Option<FCntRange> {
+    let range = match own_part(counter, owner, next_f_cnt) {
+        Some(current) => {
+            let is_low = current.hi - current.lo < length.div_ceil(2);
+            let hi =
+                if is_low { current.lo.saturating_add(length).max(current.hi) } else { current.hi };
+            Some(FCntRange { hi, ..current }).filter(|range| range.lo < range.hi)?
         }
         None => {
-            let from_lo = counter.grant.filter(|_| sabotage::planted(Bug::GrantFromLo));
-            let lo = from_lo.map_or(counter.next, |held| held.lo);
-            let home_epoch = counter.home_epoch.saturating_add(1);
+            let from_lo = counter.range.filter(|_| sabotage::planted(Bug::GrantFromLo));
+            let lo = from_lo.map_or(counter.next, |current| current.lo);
+            let owner_epoch = counter.owner_epoch.saturating_add(1);
             let hi = lo.saturating_add(length).max(counter.next);
-            let grant = Grant { home, home_epoch, lo, hi };
-            let grant = Some(grant).filter(|grant| grant.lo < grant.hi)?;
+            let range = FCntRange { owner, owner_epoch, lo, hi };
+            let range = Some(range).filter(|range| range.lo < range.hi)?;
             abandon(counter);
-            grant
+            range
         }
     };
-    assert!(grant.hi >= counter.next, "what was granted stays granted");
-    counter.home_epoch = grant.home_epoch;
-    counter.next = grant.hi;
-    counter.grant = Some(grant);
-    Some(grant)
+    assert!(range.hi >= counter.next, "what was granted stays granted");
+    counter.owner_epoch = range.owner_epoch;
+    counter.next = range.hi;
+    counter.range = Some(range);
+    Some(range)
 }
 
 /// Returns the unused part of the most recently reserved range of downlink frame counters. The
 /// returned range is empty if all its counters have been used. Returns `None` if the frame counters
-/// are not reserved for the given node (`home`). The result is also `None` if `cursor` is `None` or
+/// are not reserved for the given node (`owner`). The result is also `None` if `next_f_cnt` is `None` or
 /// lies beyond the reserved counters. If the node has not used any of the reserved counters yet,
 /// the result contains all of them.
 pub(super) fn own_part(
     counter: &DownlinkCounter,
-    home: NodeId,
-    cursor: Option<u32>,
-) -> Option<Grant> {
-    let held = counter.grant.filter(|held| held.home == home)?;
-    let cursor = cursor.filter(|cursor| *cursor <= held.hi)?;
-    Some(Grant { lo: held.lo.max(cursor), ..held })
+    owner: NodeId,
+    next_f_cnt: Option<u32>,
+) -> Option<FCntRange> {
+    let current = counter.range.filter(|current| current.owner == owner)?;
+    let next_f_cnt = next_f_cnt.filter(|next_f_cnt| *next_f_cnt <= current.hi)?;
+    Some(FCntRange { lo: current.lo.max(next_f_cnt), ..current })
 }
 
 /// Invalidates the downlink frame counters that are reserved for a node, after that node has
 /// restarted. A restarted node might not remember which of its reserved frame counters it has used.
 /// To avoid reusing a frame counter, the cluster skips all counters that are still reserved for the
 /// node.
-pub fn void_grants(session: &mut DeviceSession, node: NodeId) {
+pub fn void_ranges(session: &mut DeviceSession, node: NodeId) {
     for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
         if sabotage::planted(Bug::GrantGivenBack) {
-            counter.next = counter.grant.map_or(counter.next, |grant| grant.lo);
+            counter.next = counter.range.map_or(counter.next, |range| range.lo);
         }
-        if counter.grant.is_some_and(|grant| grant.home == node) {
+        if counter.range.is_some_and(|range| range.owner == node) {
             abandon(counter);
         }
     }
@@ -124,8 +125,8 @@ pub fn void_grants(session: &mut DeviceSession, node: NodeId) {
 /// Invalidates the most recently reserved range of downlink frame counters. The range's unused
 /// counters are added to the total of skipped counters.
 fn abandon(counter: &mut DownlinkCounter) {
-    if let Some(grant) = counter.grant.take() {
-        skip(counter, grant.hi - grant.lo);
+    if let Some(range) = counter.range.take() {
+        skip(counter, range.hi - range.lo);
     }
 }
 
@@ -137,20 +138,20 @@ pub fn raise_next(counter: &mut DownlinkCounter, next: u32) {
     counter.next = counter.next.max(next);
 }
 
-/// Increases the count of skipped downlink frame counters by `numbers`. The count can be higher
+/// Increases the count of skipped downlink frame counters by `count`. The count can be higher
 /// than the true number of skipped frame counters. The cluster counts a reserved frame counter as
 /// skipped unless it knows that a node has used the counter.
-pub(super) fn skip(counter: &mut DownlinkCounter, numbers: u32) {
-    let skipped = counter.skipped.unwrap_or(0).saturating_add(numbers);
+pub(super) fn skip(counter: &mut DownlinkCounter, count: u32) {
+    let skipped = counter.skipped.unwrap_or(0).saturating_add(count);
     counter.skipped = Some(skipped).filter(|skipped| *skipped > 0);
 }
 
-/// Records that the device has probably received the downlink with the frame counter `number`. A
+/// Records that the device has probably received the downlink with the frame counter `f_cnt`. A
 /// downlink is considered received if the device has acknowledged it, or if a gateway has reported
-/// it as sent. Frame counters up to `number` are removed from the total of skipped counters.
-pub(super) fn note_received(counter: &mut DownlinkCounter, number: u32) {
-    let unheard = counter.grant.map_or(counter.next, |grant| grant.lo);
-    let above = unheard.saturating_sub(number.saturating_add(1));
+/// it as sent. Frame counters up to `f_cnt` are removed from the total of skipped counters.
+pub(super) fn note_received(counter: &mut DownlinkCounter, f_cnt: u32) {
+    let unheard = counter.range.map_or(counter.next, |range| range.lo);
+    let above = unheard.saturating_sub(f_cnt.saturating_add(1));
     counter.skipped = counter.skipped.map(|skipped| skipped.min(above)).filter(|many| *many > 0);
 }
 
@@ -158,29 +159,29 @@ pub(super) fn note_received(counter: &mut DownlinkCounter, number: u32) {
 /// for the node that proposed the uplink, or `None` if nothing is reserved for that node. See the
 /// module documentation for the cases in which the frame counters are reserved for a different
 /// node.
-pub(super) fn grant_with_uplink(
+pub(super) fn reserve_with_uplink(
     session: &mut DeviceSession,
     uplink: &AcceptUplink,
     now: WallTime,
-) -> Option<Grant> {
-    let holder = session.n_f_cnt_down.grant.map(|grant| grant.home);
+) -> Option<FCntRange> {
+    let holder = session.n_f_cnt_down.range.map(|range| range.owner);
     let traffic = session.traffic.get_or_insert_default();
     traffic.count(uplink.confirmed, now);
-    let heard_by = uplink.heard_by.filter(|node| *node != uplink.home);
-    let is_new_home = holder.is_some_and(|holder| holder != uplink.home);
-    let is_first = holder.is_none() && traffic.generous;
-    traffic.away = match heard_by {
+    let received_by = uplink.received_by.filter(|node| *node != uplink.owner);
+    let is_new_owner = holder.is_some_and(|holder| holder != uplink.owner);
+    let is_first = holder.is_none() && traffic.eager_ranges;
+    traffic.remote_uplinks = match received_by {
         None => 0,
-        Some(_) if is_first => AWAY_MAX,
-        Some(_) if is_new_home => 1,
-        Some(_) => traffic.away.saturating_add(1),
+        Some(_) if is_first => REMOTE_UPLINKS_MAX,
+        Some(_) if is_new_owner => 1,
+        Some(_) => traffic.remote_uplinks.saturating_add(1),
     };
-    match heard_by {
-        Some(node) if traffic.away >= AWAY_MAX => {
-            grant_now(session, node, None, now);
+    match received_by {
+        Some(node) if traffic.remote_uplinks >= REMOTE_UPLINKS_MAX => {
+            reserve_now(session, node, None, now);
             None
         }
-        Some(_) | None => grant_now(session, uplink.home, uplink.cursor, now),
+        Some(_) | None => reserve_now(session, uplink.owner, uplink.next_f_cnt, now),
     }
 }
 
@@ -189,38 +190,39 @@ pub(super) fn grant_with_uplink(
 /// * When the cluster accepts an uplink, it might reassign the device to another node. The old node
 ///   must still send one last response, so the cluster reserves a single frame counter for it. The
 ///   cluster then reserves a fresh range of higher frame counters for the new node.
-pub(super) fn grant_with_plan(
+pub(super) fn reserve_with_plan(
     session: &mut DeviceSession,
-    home: NodeId,
-    cursor: Option<u32>,
+    owner: NodeId,
+    next_f_cnt: Option<u32>,
     now: WallTime,
-) -> Option<Grant> {
-    let holder = session.n_f_cnt_down.grant.map_or(home, |grant| grant.home);
-    let has_moved = session.traffic.is_some_and(|traffic| traffic.away >= AWAY_MAX);
-    if holder == home || !has_moved {
-        return grant_now(session, home, cursor, now);
+) -> Option<FCntRange> {
+    let holder = session.n_f_cnt_down.range.map_or(owner, |range| range.owner);
+    let has_moved =
+        session.traffic.is_some_and(|traffic| traffic.remote_uplinks >= REMOTE_UPLINKS_MAX);
+    if holder == owner || !has_moved {
+        return reserve_now(session, owner, next_f_cnt, now);
     }
-    let single = grant_for(&mut session.n_f_cnt_down, home, cursor, 1);
-    grant_now(session, holder, None, now);
+    let single = reserve_range(&mut session.n_f_cnt_down, owner, next_f_cnt, 1);
+    reserve_now(session, holder, None, now);
     single
 }
 
-fn grant_now(
+fn reserve_now(
     session: &mut DeviceSession,
-    home: NodeId,
-    cursor: Option<u32>,
+    owner: NodeId,
+    next_f_cnt: Option<u32>,
     now: WallTime,
-) -> Option<Grant> {
-    let length = grant_length(session, now);
-    let grant = grant_for(&mut session.n_f_cnt_down, home, cursor, length);
-    let is_scarce = is_scarce(session);
+) -> Option<FCntRange> {
+    let length = range_length(session, now);
+    let range = reserve_range(&mut session.n_f_cnt_down, owner, next_f_cnt, length);
+    let needs_single_f_cnt = needs_single_f_cnt(session);
     if let Some(traffic) = &mut session.traffic {
-        traffic.scarce = is_scarce;
+        traffic.single_f_cnt_ranges = needs_single_f_cnt;
     }
-    grant
+    range
 }
 
-fn is_scarce(session: &DeviceSession) -> bool {
+fn needs_single_f_cnt(session: &DeviceSession) -> bool {
     session.n_f_cnt_down.skipped.is_some_and(|skipped| skipped >= SKIPPED_MAX)
 }
 
@@ -232,12 +234,12 @@ fn is_scarce(session: &DeviceSession) -> bool {
 /// uplink in the current or previous hour. Below feature level 7, the number of reserved counters
 /// depends on the device's traffic. For a device that sends n confirmed uplinks per hour, the
 /// cluster reserves n + 1 counters. That number is clamped to `RANGE_MIN..=RANGE_MAX`.
-fn grant_length(session: &DeviceSession, now: WallTime) -> u32 {
+fn range_length(session: &DeviceSession, now: WallTime) -> u32 {
     let confirmed = session.traffic.map_or(0, |traffic| traffic.confirmed_per_hour(now));
-    if is_scarce(session) || confirmed == 0 && !session.adr {
+    if needs_single_f_cnt(session) || confirmed == 0 && !session.adr {
         return 1;
     }
-    if confirmed > 0 && session.traffic.is_some_and(|traffic| traffic.generous) {
+    if confirmed > 0 && session.traffic.is_some_and(|traffic| traffic.eager_ranges) {
         return RANGE_MAX;
     }
     (u32::from(confirmed) + 1).clamp(RANGE_MIN, RANGE_MAX)

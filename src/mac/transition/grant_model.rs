@@ -1,6 +1,6 @@
 //! Uses a model checker to verify that no downlink frame counter is ever sent twice. The model
 //! checker tries every order of events in a small cluster. Frame counters are reserved by the
-//! production code in [`super::grant`], not by a simplified copy.
+//! production code in [`super::range`], not by a simplified copy.
 //!
 //! The model has three nodes and one replicated log. Proposals can be committed in any order, and
 //! some might never be committed. In the model, a node can apply log entries late or not at all.
@@ -18,20 +18,20 @@ use std::sync::OnceLock;
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model, Property};
 
-use super::{grant_for, void_grants};
+use super::{reserve_range, void_ranges};
 use crate::fixtures::{profile, session};
-use crate::{DeviceSession, DownlinkCounter, Grant, NodeId};
+use crate::{DeviceSession, DownlinkCounter, FCntRange, NodeId};
 
-type Granting = fn(&mut DownlinkCounter, NodeId, Option<u32>, u32) -> Option<Grant>;
-type Voiding = fn(&mut DownlinkCounter, NodeId);
+type ReserveFn = fn(&mut DownlinkCounter, NodeId, Option<u32>, u32) -> Option<FCntRange>;
+type VoidFn = fn(&mut DownlinkCounter, NodeId);
 
 /// The modelled cluster, and the limits of the model checker's search.
 struct Cluster {
-    granting: Granting,
-    voiding: Voiding,
+    reserve: ReserveFn,
+    voiding: VoidFn,
     /// Whether a node persists a downlink frame counter to disk before sending the frame.
     is_written_first: bool,
-    asks: u8,
+    requests: u8,
     starts: u8,
     frames: u8,
 }
@@ -44,10 +44,10 @@ const LENGTH: u32 = 2;
 impl Cluster {
     const fn real() -> Self {
         Self {
-            granting: grant_for,
+            reserve: reserve_range,
             voiding: void_by_session,
             is_written_first: true,
-            asks: 3,
+            requests: 3,
             starts: 1,
             frames: 3,
         }
@@ -58,15 +58,15 @@ fn void_by_session(counter: &mut DownlinkCounter, node: NodeId) {
     static BASE: OnceLock<DeviceSession> = OnceLock::new();
     let mut whole = BASE.get_or_init(|| session(&profile("EU868"))).clone();
     whole.n_f_cnt_down = *counter;
-    void_grants(&mut whole, node);
+    void_ranges(&mut whole, node);
     *counter = whole.n_f_cnt_down;
 }
 
 /// The operation that a node proposes to the cluster. A node asks the cluster either to reserve
 /// frame counters or to invalidate them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Wish {
-    Numbers { cursor: Option<u32> },
+enum Operation {
+    Reserve { next_f_cnt: Option<u32> },
     Void,
 }
 
@@ -76,15 +76,15 @@ struct Proposal {
     /// The node's boot counter at the time of the proposal. A node that restarts after making a
     /// proposal receives no reply.
     start: u8,
-    wish: Wish,
+    operation: Operation,
 }
 
 /// A node's current position in its reserved range of downlink frame counters. After a restart, a
 /// node reads the next counter from the simulated disk, and the upper bound (`hi`) from the
 /// replicated state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Cursor {
-    home_epoch: u32,
+struct LocalRange {
+    owner_epoch: u32,
     next: u32,
     hi: u32,
 }
@@ -92,11 +92,11 @@ struct Cursor {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Node {
     start: u8,
-    has_spoken: bool,
+    has_announced_start: bool,
     applied: usize,
     counter: DownlinkCounter,
-    memory: Option<Cursor>,
-    disk: Option<Cursor>,
+    memory: Option<LocalRange>,
+    disk: Option<LocalRange>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -104,29 +104,29 @@ struct World {
     air: Vec<Proposal>,
     log: Vec<Proposal>,
     nodes: [Node; 3],
-    asks: u8,
+    requests: u8,
     starts: u8,
     frames: u8,
     /// The downlinks sent so far, keyed by frame counter. Each entry records which node sent the
-    /// downlink, and which reserved range (`home_epoch`) the counter came from.
+    /// downlink, and which reserved range (`owner_epoch`) the counter came from.
     sent: BTreeMap<u32, (usize, u32)>,
-    wrong: Wrong,
+    wrong: Violations,
 }
 
 /// The safety violations that have occurred in the modelled cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct Wrong {
+struct Violations {
     twice: bool,
     fell: bool,
-    ungranted: bool,
+    unreserved: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// A node asks the cluster to reserve downlink frame counters.
-    Ask(usize),
+    Request(usize),
     /// The cluster commits a proposal.
-    Decide(usize),
+    Commit(usize),
     /// In this step, a node applies a batch of log entries. The batch ends with the first unapplied
     /// entry that the node itself proposed. Applying log entries one at a time would make the model
     /// checker explore more states without finding more bugs. In this model, a node gets new frame
@@ -148,27 +148,27 @@ impl Node {
     /// restarted node proposes a log entry that invalidates its old frame counters, and can use
     /// them until it applies that entry. The node's on-disk record shows which of these frame
     /// counters were used before the restart.
-    fn recover(&self, me: NodeId) -> Option<Cursor> {
-        let grant = self.counter.grant.filter(|grant| grant.home == me)?;
-        let disk = self.disk.filter(|disk| disk.home_epoch >= grant.home_epoch);
-        if disk.is_some_and(|disk| disk.home_epoch > grant.home_epoch) {
+    fn recover(&self, me: NodeId) -> Option<LocalRange> {
+        let range = self.counter.range.filter(|range| range.owner == me)?;
+        let disk = self.disk.filter(|disk| disk.owner_epoch >= range.owner_epoch);
+        if disk.is_some_and(|disk| disk.owner_epoch > range.owner_epoch) {
             return None;
         }
-        let next = disk.map_or(grant.lo, |disk| disk.next.max(grant.lo));
-        Some(Cursor { home_epoch: grant.home_epoch, next, hi: grant.hi })
+        let next = disk.map_or(range.lo, |disk| disk.next.max(range.lo));
+        Some(LocalRange { owner_epoch: range.owner_epoch, next, hi: range.hi })
     }
 
     /// Starts using a range of downlink frame counters that the cluster has reserved for this node.
     /// The rules are the same as in the production code.
-    fn adopt(&mut self, asked: Option<u32>, grant: Grant) {
-        let Grant { home_epoch, lo, hi, .. } = grant;
+    fn adopt(&mut self, requested: Option<u32>, range: FCntRange) {
+        let FCntRange { owner_epoch, lo, hi, .. } = range;
         self.memory = match self.memory {
-            Some(held) if held.home_epoch > home_epoch => return,
-            Some(held) if held.home_epoch == home_epoch => {
-                Some(Cursor { home_epoch, next: held.next.max(lo), hi: held.hi.max(hi) })
+            Some(current) if current.owner_epoch > owner_epoch => return,
+            Some(current) if current.owner_epoch == owner_epoch => {
+                Some(LocalRange { owner_epoch, next: current.next.max(lo), hi: current.hi.max(hi) })
             }
-            None if asked.is_some() => return,
-            Some(_) | None => Some(Cursor { home_epoch, next: lo, hi }),
+            None if requested.is_some() => return,
+            Some(_) | None => Some(LocalRange { owner_epoch, next: lo, hi }),
         };
     }
 }
@@ -177,20 +177,20 @@ impl World {
     /// Lets one node apply one entry of the log.
     fn apply(&mut self, cluster: &Cluster, at: usize) {
         let node = &mut self.nodes[at];
-        let Proposal { node: by, start, wish } = self.log[node.applied];
+        let Proposal { node: by, start, operation } = self.log[node.applied];
         node.applied += 1;
         let is_own = by == at && start == node.start;
-        match wish {
-            Wish::Void => {
+        match operation {
+            Operation::Void => {
                 (cluster.voiding)(&mut node.counter, node_id(by));
                 if is_own {
                     node.memory = None;
                 }
             }
-            Wish::Numbers { cursor } => {
-                let grant = (cluster.granting)(&mut node.counter, node_id(by), cursor, LENGTH);
-                if let (Some(grant), true) = (grant, is_own) {
-                    node.adopt(cursor, grant);
+            Operation::Reserve { next_f_cnt } => {
+                let range = (cluster.reserve)(&mut node.counter, node_id(by), next_f_cnt, LENGTH);
+                if let (Some(range), true) = (range, is_own) {
+                    node.adopt(next_f_cnt, range);
                 }
             }
         }
@@ -205,9 +205,9 @@ impl World {
         rest.clone().position(|entry| entry.node == at).map(|more| first + more + 1)
     }
 
-    fn propose(&mut self, at: usize, wish: Wish) {
-        self.nodes[at].has_spoken = true;
-        self.air.push(Proposal { node: at, start: self.nodes[at].start, wish });
+    fn propose(&mut self, at: usize, operation: Operation) {
+        self.nodes[at].has_announced_start = true;
+        self.air.push(Proposal { node: at, start: self.nodes[at].start, operation });
         self.air.sort_unstable();
     }
 
@@ -217,19 +217,19 @@ impl World {
     /// transmission.
     fn send(&mut self, at: usize, is_written: bool, has_left: bool) -> Option<()> {
         let node = &mut self.nodes[at];
-        let drawn = node.memory.filter(|cursor| cursor.next < cursor.hi)?;
-        let used = Cursor { next: drawn.next + 1, ..drawn };
+        let drawn = node.memory.filter(|next_f_cnt| next_f_cnt.next < next_f_cnt.hi)?;
+        let used = LocalRange { next: drawn.next + 1, ..drawn };
         node.memory = Some(used);
         if is_written {
             node.disk = Some(used);
         }
         self.frames += 1;
         if has_left {
-            let (number, home) = (drawn.next, (at, drawn.home_epoch));
-            let same = self.sent.iter().filter(|(_, whose)| **whose == home);
-            self.wrong.fell |= same.max().is_some_and(|(last, _)| number <= *last);
-            self.wrong.ungranted |= number >= node.counter.next;
-            self.wrong.twice |= self.sent.insert(number, home).is_some();
+            let (f_cnt, owner) = (drawn.next, (at, drawn.owner_epoch));
+            let same = self.sent.iter().filter(|(_, whose)| **whose == owner);
+            self.wrong.fell |= same.max().is_some_and(|(last, _)| f_cnt <= *last);
+            self.wrong.unreserved |= f_cnt >= node.counter.next;
+            self.wrong.twice |= self.sent.insert(f_cnt, owner).is_some();
         }
         Some(())
     }
@@ -238,8 +238,8 @@ impl World {
     /// can still use an older range.
     fn is_overtaken_and_able(&self) -> bool {
         let newest = self.sent.values().map(|(_, epoch)| *epoch).max().unwrap_or(0);
-        let memory = |node: &Node| node.memory.filter(|cursor| cursor.next < cursor.hi);
-        self.nodes.iter().filter_map(memory).any(|cursor| cursor.home_epoch < newest)
+        let memory = |node: &Node| node.memory.filter(|next_f_cnt| next_f_cnt.next < next_f_cnt.hi);
+        self.nodes.iter().filter_map(memory).any(|next_f_cnt| next_f_cnt.owner_epoch < newest)
     }
 
     /// Returns true if a restarted node still holds usable frame counters that were reserved before
@@ -247,9 +247,9 @@ impl World {
     /// its restart.
     fn is_started_and_able(&self) -> bool {
         self.nodes.iter().enumerate().any(|(at, node)| {
-            let void = Proposal { node: at, start: node.start, wish: Wish::Void };
+            let void = Proposal { node: at, start: node.start, operation: Operation::Void };
             let is_void = self.log.iter().take(node.applied).any(|entry| *entry == void);
-            let able = node.memory.is_some_and(|cursor| cursor.next < cursor.hi);
+            let able = node.memory.is_some_and(|next_f_cnt| next_f_cnt.next < next_f_cnt.hi);
             node.start > 0 && !is_void && able
         })
     }
@@ -257,11 +257,11 @@ impl World {
     /// Returns true if responsibility for the device has moved from one node to another. Always
     /// returns false if the log contains an entry for a node restart.
     fn is_taken_over(&self) -> bool {
-        let is_void = self.log.iter().any(|entry| entry.wish == Wish::Void);
+        let is_void = self.log.iter().any(|entry| entry.operation == Operation::Void);
         let is_other =
             |at: usize| self.log.iter().take(self.nodes[at].applied).any(|e| e.node != at);
         let holds = |(at, node): (usize, &Node)| {
-            node.counter.grant.is_some_and(|grant| grant.home == node_id(at)) && is_other(at)
+            node.counter.range.is_some_and(|range| range.owner == node_id(at)) && is_other(at)
         };
         !is_void && self.nodes.iter().enumerate().any(holds)
     }
@@ -271,7 +271,7 @@ impl World {
     /// have been reserved, some range must therefore have been extended.
     fn is_extended(&self) -> bool {
         let counters = self.nodes.iter().map(|node| node.counter);
-        counters.into_iter().any(|counter| counter.next > counter.home_epoch * LENGTH)
+        counters.into_iter().any(|counter| counter.next > counter.owner_epoch * LENGTH)
     }
 }
 
@@ -288,26 +288,26 @@ impl Model for Cluster {
     }
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
-        steps.extend((0..world.air.len()).map(Step::Decide));
+        steps.extend((0..world.air.len()).map(Step::Commit));
         for (at, node) in world.nodes.iter().enumerate() {
             if world.next_own(at).is_some() {
                 steps.push(Step::Apply(at));
             }
             let can_send = world.frames < self.frames
-                && node.memory.is_some_and(|cursor| cursor.next < cursor.hi);
+                && node.memory.is_some_and(|next_f_cnt| next_f_cnt.next < next_f_cnt.hi);
             if can_send {
                 steps.push(Step::Send(at));
             }
             // The nodes are interchangeable, so it does not matter which node proposes first. To
             // shrink the state space, node n is allowed to make its first proposal only after node
             // n-1 has made one.
-            if at > 0 && !world.nodes[at - 1].has_spoken {
+            if at > 0 && !world.nodes[at - 1].has_announced_start {
                 break;
             }
-            if world.asks < self.asks {
-                steps.push(Step::Ask(at));
+            if world.requests < self.requests {
+                steps.push(Step::Request(at));
             }
-            if world.starts < self.starts && node.has_spoken {
+            if world.starts < self.starts && node.has_announced_start {
                 for behind in [false, true] {
                     steps.push(Step::Start { at, amid: false, behind });
                     if can_send {
@@ -321,12 +321,12 @@ impl Model for Cluster {
     fn next_state(&self, last: &World, step: Step) -> Option<World> {
         let mut world = last.clone();
         match step {
-            Step::Ask(at) => {
-                let cursor = world.nodes[at].memory.map(|cursor| cursor.next);
-                world.asks += 1;
-                world.propose(at, Wish::Numbers { cursor });
+            Step::Request(at) => {
+                let next_f_cnt = world.nodes[at].memory.map(|next_f_cnt| next_f_cnt.next);
+                world.requests += 1;
+                world.propose(at, Operation::Reserve { next_f_cnt });
             }
-            Step::Decide(which) => {
+            Step::Commit(which) => {
                 let proposal = world.air.remove(which);
                 world.log.push(proposal);
             }
@@ -347,7 +347,7 @@ impl Model for Cluster {
                     world.apply(self, at);
                 }
                 world.nodes[at].memory = world.nodes[at].recover(node_id(at));
-                world.propose(at, Wish::Void);
+                world.propose(at, Operation::Void);
             }
         }
         Some(world)
@@ -357,7 +357,7 @@ impl Model for Cluster {
         vec![
             Property::always(TWICE, |_, world: &World| !world.wrong.twice),
             Property::always("numbers of a home epoch rise", |_, world: &World| !world.wrong.fell),
-            Property::always("what leaves was granted", |_, world: &World| !world.wrong.ungranted),
+            Property::always("what leaves was granted", |_, world: &World| !world.wrong.unreserved),
             Property::sometimes("take-over", |_, world: &World| world.is_taken_over()),
             Property::sometimes("extension", |_, world: &World| world.is_extended()),
             Property::sometimes("an old home goes on", |_, world: &World| {
@@ -383,8 +383,8 @@ fn failures(cluster: Cluster) -> Vec<&'static str> {
 #[test]
 fn no_order_of_events_makes_a_number_leave_twice() {
     let many_starts = Cluster { starts: 2, ..Cluster::real() };
-    let many_grants = Cluster { asks: 4, ..Cluster::real() };
-    for cluster in [many_starts, many_grants] {
+    let many_ranges = Cluster { requests: 4, ..Cluster::real() };
+    for cluster in [many_starts, many_ranges] {
         cluster.checker().threads(2).spawn_bfs().join().assert_properties();
     }
 }
@@ -392,8 +392,8 @@ fn no_order_of_events_makes_a_number_leave_twice() {
 #[test]
 fn a_grant_that_is_given_back_at_a_start_is_used_twice() {
     fn given_back(counter: &mut DownlinkCounter, node: NodeId) {
-        if let Some(grant) = counter.grant.filter(|grant| grant.home == node) {
-            (counter.next, counter.grant) = (grant.lo, None);
+        if let Some(range) = counter.range.filter(|range| range.owner == node) {
+            (counter.next, counter.range) = (range.lo, None);
         }
     }
     let cluster = Cluster { voiding: given_back, ..Cluster::real() };
@@ -410,16 +410,16 @@ fn a_cursor_written_after_its_frame_has_left_is_used_twice() {
 fn a_log_that_numbers_a_frame_itself_uses_what_the_home_uses() {
     fn two_allocators(
         counter: &mut DownlinkCounter,
-        home: NodeId,
-        cursor: Option<u32>,
+        owner: NodeId,
+        next_f_cnt: Option<u32>,
         length: u32,
-    ) -> Option<Grant> {
-        match counter.grant.filter(|held| held.home != home) {
-            Some(held) => Some(Grant { home, home_epoch: held.home_epoch, ..held }),
-            None => grant_for(counter, home, cursor, length),
+    ) -> Option<FCntRange> {
+        match counter.range.filter(|current| current.owner != owner) {
+            Some(current) => Some(FCntRange { owner, owner_epoch: current.owner_epoch, ..current }),
+            None => reserve_range(counter, owner, next_f_cnt, length),
         }
     }
-    let cluster = Cluster { granting: two_allocators, ..Cluster::real() };
+    let cluster = Cluster { reserve: two_allocators, ..Cluster::real() };
     assert_eq!(failures(cluster), [TWICE]);
 }
 
@@ -427,15 +427,15 @@ fn a_log_that_numbers_a_frame_itself_uses_what_the_home_uses() {
 fn a_take_over_of_what_the_old_home_has_left_is_used_twice() {
     fn from_lo(
         counter: &mut DownlinkCounter,
-        home: NodeId,
-        cursor: Option<u32>,
+        owner: NodeId,
+        next_f_cnt: Option<u32>,
         length: u32,
-    ) -> Option<Grant> {
-        if let Some(held) = counter.grant.filter(|held| held.home != home) {
-            (counter.next, counter.grant) = (held.lo, None);
+    ) -> Option<FCntRange> {
+        if let Some(current) = counter.range.filter(|current| current.owner != owner) {
+            (counter.next, counter.range) = (current.lo, None);
         }
-        grant_for(counter, home, cursor, length)
+        reserve_range(counter, owner, next_f_cnt, length)
     }
-    let cluster = Cluster { granting: from_lo, ..Cluster::real() };
+    let cluster = Cluster { reserve: from_lo, ..Cluster::real() };
     assert_eq!(failures(cluster), [TWICE]);
 }

@@ -9,9 +9,9 @@ use lorawan::TxStatus;
 use proptest::prelude::*;
 
 use super::*;
-use crate::fixtures::{DEV_EUI, HOME, ask, lora, profile, session, uplink};
+use crate::fixtures::{DEV_EUI, OWNER, lora, plan_request, profile, session, uplink};
 use crate::{
-    AcceptUplink, DeviceSession, DownlinkCounter, Grant, MacVersion, NodeId, PlanDownlink,
+    AcceptUplink, DeviceSession, DownlinkCounter, FCntRange, MacVersion, NodeId, PlanDownlink,
     PlanReply, RecordTxAck, SessionEpoch, Traffic, UplinkReply,
 };
 
@@ -21,8 +21,8 @@ fn counter(next: u32) -> DownlinkCounter {
     DownlinkCounter { next, ..DownlinkCounter::default() }
 }
 
-fn range(home: NodeId, home_epoch: u32, lo: u32, hi: u32) -> Option<Grant> {
-    Some(Grant { home, home_epoch, lo, hi })
+fn range(owner: NodeId, owner_epoch: u32, lo: u32, hi: u32) -> Option<FCntRange> {
+    Some(FCntRange { owner, owner_epoch, lo, hi })
 }
 
 fn at(secs: i64) -> WallTime {
@@ -32,51 +32,55 @@ fn at(secs: i64) -> WallTime {
 #[test]
 fn a_grant_goes_on_under_its_epoch_when_less_than_half_is_left() {
     let mut n = counter(5);
-    assert_eq!(grant_for(&mut n, HOME, None, 16), range(HOME, 1, 5, 21));
-    assert_eq!(grant_for(&mut n, HOME, Some(5), 16), range(HOME, 1, 5, 21), "not used");
-    assert_eq!(grant_for(&mut n, HOME, Some(13), 16), range(HOME, 1, 13, 21), "half is left");
-    assert_eq!(grant_for(&mut n, HOME, Some(14), 16), range(HOME, 1, 14, 30));
-    assert_eq!(grant_for(&mut n, HOME, Some(12), 16), range(HOME, 1, 14, 30), "an older question");
-    assert_eq!(grant_for(&mut n, HOME, Some(30), 1), range(HOME, 1, 30, 31), "used up");
+    assert_eq!(reserve_range(&mut n, OWNER, None, 16), range(OWNER, 1, 5, 21));
+    assert_eq!(reserve_range(&mut n, OWNER, Some(5), 16), range(OWNER, 1, 5, 21), "not used");
+    assert_eq!(reserve_range(&mut n, OWNER, Some(13), 16), range(OWNER, 1, 13, 21), "half is left");
+    assert_eq!(reserve_range(&mut n, OWNER, Some(14), 16), range(OWNER, 1, 14, 30));
+    assert_eq!(
+        reserve_range(&mut n, OWNER, Some(12), 16),
+        range(OWNER, 1, 14, 30),
+        "an older question"
+    );
+    assert_eq!(reserve_range(&mut n, OWNER, Some(30), 1), range(OWNER, 1, 30, 31), "used up");
     assert_eq!((n.next, n.skipped), (31, None));
 }
 
 #[test]
 fn a_home_that_forgot_and_another_home_start_beyond() {
     let mut n = counter(5);
-    grant_for(&mut n, HOME, None, 4);
-    assert_eq!(grant_for(&mut n, HOME, None, 4), range(HOME, 2, 9, 13));
+    reserve_range(&mut n, OWNER, None, 4);
+    assert_eq!(reserve_range(&mut n, OWNER, None, 4), range(OWNER, 2, 9, 13));
     assert_eq!(n.skipped, Some(4), "for all the log knows");
-    assert_eq!(grant_for(&mut n, OTHER, Some(10), 1), range(OTHER, 3, 13, 14));
-    assert_eq!(grant_for(&mut n, HOME, Some(10), 2), range(HOME, 4, 14, 16));
+    assert_eq!(reserve_range(&mut n, OTHER, Some(10), 1), range(OTHER, 3, 13, 14));
+    assert_eq!(reserve_range(&mut n, OWNER, Some(10), 2), range(OWNER, 4, 14, 16));
     assert_eq!(n.skipped, Some(9));
     // Counters 14 and 15 are reserved for the node. The node reports 10 as its next counter, which
     // is below 14, so counters 14 and 15 are still unused.
-    assert_eq!(grant_for(&mut n, HOME, Some(10), 2), range(HOME, 4, 14, 16));
+    assert_eq!(reserve_range(&mut n, OWNER, Some(10), 2), range(OWNER, 4, 14, 16));
 }
 
 #[test]
 fn the_end_of_the_counter_grants_what_is_left_and_then_nothing() {
     let mut n = counter(u32::MAX - 3);
-    assert_eq!(grant_for(&mut n, HOME, None, 16), range(HOME, 1, u32::MAX - 3, u32::MAX));
+    assert_eq!(reserve_range(&mut n, OWNER, None, 16), range(OWNER, 1, u32::MAX - 3, u32::MAX));
     let before = n;
-    assert_eq!(grant_for(&mut n, HOME, Some(u32::MAX), 16), None);
-    assert_eq!(grant_for(&mut n, OTHER, None, 1), None);
+    assert_eq!(reserve_range(&mut n, OWNER, Some(u32::MAX), 16), None);
+    assert_eq!(reserve_range(&mut n, OTHER, None, 1), None);
     assert_eq!(n, before);
 }
 
-fn accept(session: &mut DeviceSession, uplink: &AcceptUplink, now: WallTime) -> Option<Grant> {
+fn accept(session: &mut DeviceSession, uplink: &AcceptUplink, now: WallTime) -> Option<FCntRange> {
     let reply = accept_uplink(session, false, None, uplink, now, false);
-    let UplinkReply::Accepted { grant, .. } = reply else { panic!("{reply:?}") };
-    grant
+    let UplinkReply::Accepted { range, .. } = reply else { panic!("{reply:?}") };
+    range
 }
 
 fn quiet(f_cnt: u32) -> AcceptUplink {
     AcceptUplink { adr: false, ..uplink(f_cnt, 1) }
 }
 
-fn length(grant: Option<Grant>) -> u32 {
-    grant.map_or(0, |grant| grant.hi - grant.lo)
+fn length(range: Option<FCntRange>) -> u32 {
+    range.map_or(0, |range| range.hi - range.lo)
 }
 
 #[test]
@@ -87,11 +91,11 @@ fn a_range_is_an_hour_of_confirmed_uplinks() {
     let confirmed = |f_cnt| AcceptUplink { confirmed: true, ..quiet(f_cnt) };
     let mut longest = 0;
     for n in 0..400 {
-        let grant = accept(&mut s, &confirmed(11 + n), at(i64::from(n)));
+        let range = accept(&mut s, &confirmed(11 + n), at(i64::from(n)));
         let wanted = (n + 2).clamp(16, 256);
-        assert_eq!(length(grant), wanted, "{n}");
+        assert_eq!(length(range), wanted, "{n}");
         s.n_f_cnt_down.skipped = None;
-        longest = longest.max(length(grant));
+        longest = longest.max(length(range));
     }
     assert_eq!(longest, 256);
     // The number of reserved frame counters depends on how many confirmed uplinks the device sent
@@ -119,18 +123,22 @@ fn a_range_is_of_n_f_cnt_down_alone() {
         expires_at: None,
         state: ItemState::Queued,
     };
-    let seen = plan(&s, &p, &[item], &ask(51), at(1));
-    let (reply, number) = hand_out(&mut s, &seen, &ask(51), at(1));
-    let PlanReply::Planned { grant, a_grant, .. } = reply else { panic!("{reply:?}") };
-    assert_eq!((grant, length(a_grant), number), (None, 1, Some(0)));
+    let seen = plan(&s, &p, &[item], &plan_request(51), at(1));
+    let (reply, f_cnt) = assign(&mut s, &seen, &plan_request(51), at(1));
+    let PlanReply::Planned { range, a_range, .. } = reply else { panic!("{reply:?}") };
+    assert_eq!((range, length(a_range), f_cnt), (None, 1, Some(0)));
 }
 
-fn planned(session: &mut DeviceSession, home: NodeId, cursor: Option<u32>) -> Option<Grant> {
-    let asked = PlanDownlink { home, cursor, ..ask(51) };
-    match hand_out(session, &Plan::default(), &asked, at(0)) {
-        (PlanReply::Planned { grant, .. }, number) => {
-            assert_eq!(number, grant.map(|grant| grant.lo));
-            grant
+fn planned(
+    session: &mut DeviceSession,
+    owner: NodeId,
+    next_f_cnt: Option<u32>,
+) -> Option<FCntRange> {
+    let requested = PlanDownlink { owner, next_f_cnt, ..plan_request(51) };
+    match assign(session, &Plan::default(), &requested, at(0)) {
+        (PlanReply::Planned { range, .. }, f_cnt) => {
+            assert_eq!(f_cnt, range.map(|range| range.lo));
+            range
         }
         (PlanReply::Gone, _) => None,
     }
@@ -139,20 +147,20 @@ fn planned(session: &mut DeviceSession, home: NodeId, cursor: Option<u32>) -> Op
 #[test]
 fn a_plan_is_numbered_by_its_asker() {
     let mut s = session(&profile("EU868"));
-    assert_eq!(accept(&mut s, &uplink(10, 1), at(0)), range(HOME, 1, 5, 21));
-    assert_eq!(planned(&mut s, HOME, Some(7)), range(HOME, 1, 7, 21), "its own numbers");
+    assert_eq!(accept(&mut s, &uplink(10, 1), at(0)), range(OWNER, 1, 5, 21));
+    assert_eq!(planned(&mut s, OWNER, Some(7)), range(OWNER, 1, 7, 21), "its own numbers");
     assert_eq!(planned(&mut s, OTHER, None), range(OTHER, 2, 21, 37), "a take-over");
-    assert_eq!(planned(&mut s, HOME, Some(8)), range(HOME, 3, 37, 53));
-    void_grants(&mut s, OTHER);
-    assert_eq!(s.n_f_cnt_down.grant, range(HOME, 3, 37, 53));
-    void_grants(&mut s, HOME);
-    assert_eq!((s.n_f_cnt_down.grant, s.n_f_cnt_down.next), (None, 53));
+    assert_eq!(planned(&mut s, OWNER, Some(8)), range(OWNER, 3, 37, 53));
+    void_ranges(&mut s, OTHER);
+    assert_eq!(s.n_f_cnt_down.range, range(OWNER, 3, 37, 53));
+    void_ranges(&mut s, OWNER);
+    assert_eq!((s.n_f_cnt_down.range, s.n_f_cnt_down.next), (None, 53));
     assert_eq!(s.n_f_cnt_down.skipped, Some(14 + 16 + 16));
-    assert_eq!(planned(&mut s, HOME, Some(38)), range(HOME, 4, 53, 69));
+    assert_eq!(planned(&mut s, OWNER, Some(38)), range(OWNER, 4, 53, 69));
 }
 
-fn heard_by(f_cnt: u32, node: Option<NodeId>, cursor: u32) -> AcceptUplink {
-    AcceptUplink { heard_by: node, cursor: Some(cursor), ..uplink(f_cnt, 1) }
+fn received_by(f_cnt: u32, node: Option<NodeId>, next_f_cnt: u32) -> AcceptUplink {
+    AcceptUplink { received_by: node, next_f_cnt: Some(next_f_cnt), ..uplink(f_cnt, 1) }
 }
 
 #[test]
@@ -160,49 +168,50 @@ fn the_grant_follows_the_device_after_eight_uplinks_without_a_copy_at_home() {
     let mut s = session(&profile("EU868"));
     accept(&mut s, &uplink(10, 1), at(0));
     for f_cnt in 11..18 {
-        let grant = accept(&mut s, &heard_by(f_cnt, Some(OTHER), 5), at(1));
-        assert_eq!(grant, range(HOME, 1, 5, 21), "{f_cnt}");
+        let range_of = accept(&mut s, &received_by(f_cnt, Some(OTHER), 5), at(1));
+        assert_eq!(range_of, range(OWNER, 1, 5, 21), "{f_cnt}");
     }
     let mut back = s.clone();
-    assert_eq!(accept(&mut s, &heard_by(18, Some(OTHER), 5), at(1)), None, "another node's now");
-    assert_eq!(s.n_f_cnt_down.grant, range(OTHER, 2, 21, 37));
-    // The device is now assigned to `OTHER`, but `HOME` proposed the last uplink and must respond
+    assert_eq!(accept(&mut s, &received_by(18, Some(OTHER), 5), at(1)), None, "another node's now");
+    assert_eq!(s.n_f_cnt_down.range, range(OTHER, 2, 21, 37));
+    // The device is now assigned to `OTHER`, but `OWNER` proposed the last uplink and must respond
     // to it. The cluster reserves one downlink frame counter for that response. The node that takes
     // over the device gets the next 16 frame counters.
-    assert_eq!(planned(&mut s, HOME, Some(5)), range(HOME, 3, 37, 38));
-    assert_eq!(s.n_f_cnt_down.grant, range(OTHER, 4, 38, 54));
-    let there = AcceptUplink { home: OTHER, ..heard_by(19, None, 21) };
+    assert_eq!(planned(&mut s, OWNER, Some(5)), range(OWNER, 3, 37, 38));
+    assert_eq!(s.n_f_cnt_down.range, range(OTHER, 4, 38, 54));
+    let there = AcceptUplink { owner: OTHER, ..received_by(19, None, 21) };
     assert_eq!(accept(&mut s, &there, at(2)), range(OTHER, 4, 38, 54));
-    assert_eq!(planned(&mut s, HOME, Some(5)), range(HOME, 5, 54, 70), "a take-over again");
+    assert_eq!(planned(&mut s, OWNER, Some(5)), range(OWNER, 5, 54, 70), "a take-over again");
     // The cluster reassigns a device only if the current node's gateways miss eight uplinks in a
     // row. A single uplink through one of the node's own gateways resets the number of misses to
     // zero.
-    accept(&mut back, &heard_by(18, Some(HOME), 5), at(1));
+    accept(&mut back, &received_by(18, Some(OWNER), 5), at(1));
     for f_cnt in 19..26 {
-        assert!(accept(&mut back, &heard_by(f_cnt, Some(OTHER), 5), at(1)).is_some());
+        assert!(accept(&mut back, &received_by(f_cnt, Some(OTHER), 5), at(1)).is_some());
     }
-    assert_eq!(accept(&mut back, &heard_by(26, Some(NodeId(3)), 5), at(1)), None);
-    assert_eq!(back.n_f_cnt_down.grant.unwrap().home, NodeId(3), "the node that hears it now");
+    assert_eq!(accept(&mut back, &received_by(26, Some(NodeId(3)), 5), at(1)), None);
+    assert_eq!(back.n_f_cnt_down.range.unwrap().owner, NodeId(3), "the node that hears it now");
     // The count of missed uplinks starts over when another node takes over the device.
-    let third = AcceptUplink { home: OTHER, ..heard_by(27, Some(NodeId(3)), 0) };
-    assert_eq!(accept(&mut back, &third, at(2)).unwrap().home, OTHER);
+    let third = AcceptUplink { owner: OTHER, ..received_by(27, Some(NodeId(3)), 0) };
+    assert_eq!(accept(&mut back, &third, at(2)).unwrap().owner, OTHER);
 }
 
 #[test]
 fn the_node_that_hears_a_new_device_gets_a_long_grant_at_once() {
     let mut s = session(&profile("EU868"));
-    s.traffic = Some(Traffic { generous: true, ..Traffic::default() });
-    let first = AcceptUplink { confirmed: true, cursor: None, ..heard_by(10, Some(OTHER), 0) };
+    s.traffic = Some(Traffic { eager_ranges: true, ..Traffic::default() });
+    let first =
+        AcceptUplink { confirmed: true, next_f_cnt: None, ..received_by(10, Some(OTHER), 0) };
     assert_eq!(accept(&mut s, &first, at(0)), None, "the proposer does not hear the device");
-    assert_eq!(s.n_f_cnt_down.grant, range(OTHER, 1, 5, 261));
-    let there = AcceptUplink { home: OTHER, confirmed: true, ..heard_by(11, None, 5) };
+    assert_eq!(s.n_f_cnt_down.range, range(OTHER, 1, 5, 261));
+    let there = AcceptUplink { owner: OTHER, confirmed: true, ..received_by(11, None, 5) };
     assert_eq!(accept(&mut s, &there, at(1)), range(OTHER, 1, 5, 261), "it goes on");
     // Simulate a node restart, which invalidates the downlink frame counters that the cluster had
     // reserved for the node.
-    void_grants(&mut s, OTHER);
-    let back = AcceptUplink { cursor: None, ..heard_by(12, Some(OTHER), 0) };
+    void_ranges(&mut s, OTHER);
+    let back = AcceptUplink { next_f_cnt: None, ..received_by(12, Some(OTHER), 0) };
     assert_eq!(accept(&mut s, &back, at(2)), None);
-    assert_eq!(s.n_f_cnt_down.grant.unwrap().home, OTHER);
+    assert_eq!(s.n_f_cnt_down.range.unwrap().owner, OTHER);
 }
 
 fn sent(f_cnt_down: u32) -> RecordTxAck {
@@ -226,17 +235,18 @@ fn sent(f_cnt_down: u32) -> RecordTxAck {
 #[test]
 fn too_many_skipped_numbers_end_ranges_until_a_downlink_is_received() {
     let mut s = session(&profile("EU868"));
-    let scarce = |s: &DeviceSession| s.traffic.is_some_and(|traffic| traffic.scarce);
+    let is_single =
+        |s: &DeviceSession| s.traffic.is_some_and(|traffic| traffic.single_f_cnt_ranges);
     let mut f_cnt = 10;
     let mut ask_anew = |s: &mut DeviceSession| {
         f_cnt += 1;
-        accept(s, &AcceptUplink { cursor: None, ..uplink(f_cnt, 1) }, at(0)).unwrap()
+        accept(s, &AcceptUplink { next_f_cnt: None, ..uplink(f_cnt, 1) }, at(0)).unwrap()
     };
     // Each proposal has `cursor: None`, as if the node had just restarted and forgotten its
     // reserved frame counters. The cluster cannot tell which of the 16 reserved counters the node
     // has used, so it skips all 16 each time.
     let starts = (0..).take_while(|_| length(Some(ask_anew(&mut s))) == 16).count();
-    assert_eq!((starts, scarce(&s)), (8_192 / 16 + 1, true));
+    assert_eq!((starts, is_single(&s)), (8_192 / 16 + 1, true));
     let low = s.n_f_cnt_down;
     let last = ask_anew(&mut s);
     assert_eq!((length(Some(last)), low.next), (1, last.lo), "one number is still granted");
@@ -251,7 +261,7 @@ fn too_many_skipped_numbers_end_ranges_until_a_downlink_is_received() {
     record_tx_ack(&mut early, &sent(5));
     assert_eq!(length(Some(ask_anew(&mut early))), 1);
     record_tx_ack(&mut s, &sent(last.lo));
-    assert_eq!((length(Some(ask_anew(&mut s))), scarce(&s)), (16, false));
+    assert_eq!((length(Some(ask_anew(&mut s))), is_single(&s)), (16, false));
     // The count of skipped frame counters is also cleared when the device acknowledges the latest
     // downlink.
     let p = profile("EU868");
@@ -280,37 +290,37 @@ fn numbers_passed_over_for_a_new_activation_are_skipped() {
 
 /// A simplified node that sends downlinks from a reserved range of frame counters. The node uses
 /// only the range that it received most recently, and never uses a frame counter twice. The tuple
-/// in `held` is `(home_epoch, next unused counter, exclusive upper bound)`.
+/// in `current` is `(home_epoch, next unused counter, exclusive upper bound)`.
 #[derive(Clone, Copy, Debug, Default)]
-struct Home {
-    held: Option<(u32, u32, u32)>,
+struct MockOwner {
+    current: Option<(u32, u32, u32)>,
 }
 
-impl Home {
-    fn adopt(&mut self, grant: Grant) {
-        let Grant { home_epoch, lo, hi, .. } = grant;
-        self.held = match self.held {
-            Some((epoch, next, end)) if epoch == home_epoch => {
+impl MockOwner {
+    fn adopt(&mut self, range: FCntRange) {
+        let FCntRange { owner_epoch, lo, hi, .. } = range;
+        self.current = match self.current {
+            Some((epoch, next, end)) if epoch == owner_epoch => {
                 Some((epoch, next.max(lo), end.max(hi)))
             }
-            Some((epoch, ..)) if epoch > home_epoch => self.held,
-            Some(_) | None => Some((home_epoch, lo, hi)),
+            Some((epoch, ..)) if epoch > owner_epoch => self.current,
+            Some(_) | None => Some((owner_epoch, lo, hi)),
         };
     }
 
     fn draw(&mut self) -> Option<(u32, u32, u32)> {
-        let (_, next, hi) = self.held.as_mut()?;
+        let (_, next, hi) = self.current.as_mut()?;
         if *next >= *hi {
             return None;
         }
         *next += 1;
-        self.held.map(|(epoch, next, hi)| (epoch, next - 1, hi))
+        self.current.map(|(epoch, next, hi)| (epoch, next - 1, hi))
     }
 }
 
 #[derive(Clone, Debug)]
 enum Step {
-    Uplink { home: usize, confirmed: bool, adr: bool, heard_by: Option<usize> },
+    Uplink { owner: usize, confirmed: bool, adr: bool, received_by: Option<usize> },
     Plan(usize),
     Encrypted(usize, u32),
     Emit(usize),
@@ -320,16 +330,16 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let home = 0_usize..3;
-    let heard_by = prop::option::weighted(0.8, 0_usize..3);
+    let owner = 0_usize..3;
+    let received_by = prop::option::weighted(0.8, 0_usize..3);
     prop_oneof![
-        6 => (home.clone(), any::<bool>(), any::<bool>(), heard_by).prop_map(
-            |(home, confirmed, adr, heard_by)| Step::Uplink { home, confirmed, adr, heard_by }
+        6 => (owner.clone(), any::<bool>(), any::<bool>(), received_by).prop_map(
+            |(owner, confirmed, adr, received_by)| Step::Uplink { owner, confirmed, adr, received_by }
         ),
-        3 => home.clone().prop_map(Step::Plan),
-        1 => (home.clone(), 0_u32..40).prop_map(|(home, ahead)| Step::Encrypted(home, ahead)),
-        8 => home.clone().prop_map(Step::Emit),
-        1 => home.prop_map(Step::Forget),
+        3 => owner.clone().prop_map(Step::Plan),
+        1 => (owner.clone(), 0_u32..40).prop_map(|(owner, ahead)| Step::Encrypted(owner, ahead)),
+        8 => owner.clone().prop_map(Step::Emit),
+        1 => owner.prop_map(Step::Forget),
         1 => (0_u32..600).prop_map(Step::Report),
         1 => (0_i64..9_000).prop_map(Step::Wait),
     ]
@@ -337,9 +347,9 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// The state of one random test run. For each downlink frame counter, the test records the node
 /// that it was reserved for and the node that used it.
-struct Story {
+struct Script {
     session: DeviceSession,
-    homes: [Home; 3],
+    nodes: [MockOwner; 3],
     now: i64,
     f_cnt: u32,
     owners: BTreeMap<u32, (NodeId, u32)>,
@@ -351,11 +361,11 @@ fn node(at: usize) -> NodeId {
     NodeId(u64::try_from(at).unwrap() + 1)
 }
 
-impl Story {
+impl Script {
     fn new() -> Self {
         Self {
             session: session(&profile("EU868")),
-            homes: [Home::default(); 3],
+            nodes: [MockOwner::default(); 3],
             now: 0,
             f_cnt: 10,
             owners: BTreeMap::new(),
@@ -364,22 +374,22 @@ impl Story {
         }
     }
 
-    fn granted(&mut self, home: usize, grant: Option<Grant>) {
-        let Some(grant) = grant else { return };
-        assert_eq!(grant.home, node(home), "a reply grants to its asker");
-        assert!(grant.lo < grant.hi && grant.hi - grant.lo <= 256 + 64, "{grant:?}");
-        self.own(grant);
-        self.homes[home].adopt(grant);
+    fn reserved(&mut self, owner: usize, range: Option<FCntRange>) {
+        let Some(range) = range else { return };
+        assert_eq!(range.owner, node(owner), "a reply grants to its asker");
+        assert!(range.lo < range.hi && range.hi - range.lo <= 256 + 64, "{range:?}");
+        self.own(range);
+        self.nodes[owner].adopt(range);
     }
 
-    fn own(&mut self, grant: Grant) {
-        for number in grant.lo..grant.hi {
-            let whose = (grant.home, grant.home_epoch);
-            assert_eq!(*self.owners.entry(number).or_insert(whose), whose, "{number} twice");
+    fn own(&mut self, range: FCntRange) {
+        for f_cnt in range.lo..range.hi {
+            let whose = (range.owner, range.owner_epoch);
+            assert_eq!(*self.owners.entry(f_cnt).or_insert(whose), whose, "{f_cnt} twice");
         }
     }
 
-    fn plan(&mut self, home: usize, encrypted: Option<u32>) {
+    fn plan(&mut self, owner: usize, encrypted: Option<u32>) {
         let p = profile("EU868");
         let data = Bytes::from_static(&[1]);
         let encrypted_f_cnt = encrypted.map(|ahead| self.session.n_f_cnt_down.reported + ahead);
@@ -393,73 +403,73 @@ impl Story {
             state: ItemState::Queued,
         };
         let queue = if encrypted.is_some() { vec![item] } else { vec![] };
-        let cursor = self.homes[home].held.map(|held| held.1);
-        let asked = PlanDownlink { home: node(home), cursor, ..ask(51) };
-        let seen = plan(&self.session, &p, &queue, &asked, at(self.now));
-        let (reply, number) = hand_out(&mut self.session, &seen, &asked, at(self.now));
-        let PlanReply::Planned { grant, item, .. } = reply else { panic!("{reply:?}") };
-        self.granted(home, grant);
+        let next_f_cnt = self.nodes[owner].current.map(|current| current.1);
+        let requested = PlanDownlink { owner: node(owner), next_f_cnt, ..plan_request(51) };
+        let seen = plan(&self.session, &p, &queue, &requested, at(self.now));
+        let (reply, f_cnt) = assign(&mut self.session, &seen, &requested, at(self.now));
+        let PlanReply::Planned { range, item, .. } = reply else { panic!("{reply:?}") };
+        self.reserved(owner, range);
         if item.is_some() {
-            assert_eq!(number, encrypted_f_cnt, "under its number or not at all");
-            let next = self.homes[home].held.map(|held| held.1);
-            assert_eq!(next, number, "the home draws what the log said");
+            assert_eq!(f_cnt, encrypted_f_cnt, "under its number or not at all");
+            let next = self.nodes[owner].current.map(|current| current.1);
+            assert_eq!(next, f_cnt, "the home draws what the log said");
         }
     }
 
     fn take(&mut self, step: &Step) {
         let before = self.session.n_f_cnt_down;
         match *step {
-            Step::Uplink { home, confirmed, adr, heard_by } => {
+            Step::Uplink { owner, confirmed, adr, received_by } => {
                 self.f_cnt += 1;
-                let cursor = self.homes[home].held.map(|held| held.1);
-                let heard_by = heard_by.map(node);
-                let home_id = node(home);
+                let next_f_cnt = self.nodes[owner].current.map(|current| current.1);
+                let received_by = received_by.map(node);
+                let owner_id = node(owner);
                 let uplink = AcceptUplink {
-                    home: home_id,
-                    cursor,
+                    owner: owner_id,
+                    next_f_cnt,
                     confirmed,
                     adr,
-                    heard_by,
+                    received_by,
                     ..uplink(self.f_cnt, 1)
                 };
-                let grant = accept(&mut self.session, &uplink, at(self.now));
-                self.granted(home, grant);
+                let range = accept(&mut self.session, &uplink, at(self.now));
+                self.reserved(owner, range);
             }
-            Step::Plan(home) => self.plan(home, None),
-            Step::Encrypted(home, ahead) => self.plan(home, Some(ahead)),
-            Step::Emit(home) => self.emit(home),
-            Step::Forget(home) => {
-                self.homes[home] = Home::default();
-                void_grants(&mut self.session, node(home));
+            Step::Plan(owner) => self.plan(owner, None),
+            Step::Encrypted(owner, ahead) => self.plan(owner, Some(ahead)),
+            Step::Emit(owner) => self.emit(owner),
+            Step::Forget(owner) => {
+                self.nodes[owner] = MockOwner::default();
+                void_ranges(&mut self.session, node(owner));
             }
-            Step::Report(number) => {
-                let known = self.emitted.range(..=number).next_back().map(|(number, _)| *number);
-                known.map(|number| record_tx_ack(&mut self.session, &sent(number)));
+            Step::Report(f_cnt) => {
+                let known = self.emitted.range(..=f_cnt).next_back().map(|(f_cnt, _)| *f_cnt);
+                known.map(|f_cnt| record_tx_ack(&mut self.session, &sent(f_cnt)));
             }
             Step::Wait(secs) => self.now += secs,
         }
         let after = self.session.n_f_cnt_down;
-        assert!(after.next >= before.next && after.home_epoch >= before.home_epoch);
-        if let Some(grant) = after.grant {
-            assert_eq!((grant.hi, grant.home_epoch), (after.next, after.home_epoch));
-            self.own(grant);
+        assert!(after.next >= before.next && after.owner_epoch >= before.owner_epoch);
+        if let Some(range) = after.range {
+            assert_eq!((range.hi, range.owner_epoch), (after.next, after.owner_epoch));
+            self.own(range);
         }
-        if let (Some(old), Some(new)) = (before.grant, after.grant)
-            && old.home_epoch == new.home_epoch
+        if let (Some(old), Some(new)) = (before.range, after.range)
+            && old.owner_epoch == new.owner_epoch
         {
-            assert!(old.home == new.home && old.lo <= new.lo && new.lo <= new.hi);
+            assert!(old.owner == new.owner && old.lo <= new.lo && new.lo <= new.hi);
             assert!(new.hi == old.hi || old.hi == before.next, "an extension is contiguous");
         }
     }
 
-    fn emit(&mut self, home: usize) {
-        let Some((epoch, number, hi)) = self.homes[home].draw() else { return };
-        let whose = (node(home), epoch);
-        assert!(number < hi && number < self.session.n_f_cnt_down.next);
-        assert_eq!(self.owners.get(&number), Some(&whose), "{number} was granted to its sender");
-        assert_eq!(self.emitted.insert(number, whose), None, "{number} left twice");
-        let last = self.last_of.insert(whose, number);
-        assert!(last.is_none_or(|last| last < number), "numbers of a home epoch rise");
+    fn emit(&mut self, owner: usize) {
+        let Some((epoch, f_cnt, hi)) = self.nodes[owner].draw() else { return };
+        let whose = (node(owner), epoch);
+        assert!(f_cnt < hi && f_cnt < self.session.n_f_cnt_down.next);
+        assert_eq!(self.owners.get(&f_cnt), Some(&whose), "{f_cnt} was granted to its sender");
+        assert_eq!(self.emitted.insert(f_cnt, whose), None, "{f_cnt} left twice");
+        let last = self.last_of.insert(whose, f_cnt);
+        assert!(last.is_none_or(|last| last < f_cnt), "numbers of a home epoch rise");
     }
 }
 
@@ -470,7 +480,7 @@ proptest! {
     fn no_order_of_askers_grants_or_sends_a_number_twice(
         steps in prop::collection::vec(step(), 1..200),
     ) {
-        let mut story = Story::new();
+        let mut story = Script::new();
         for step in &steps {
             story.take(step);
         }
@@ -478,18 +488,18 @@ proptest! {
 
     #[test]
     fn no_cursor_grants_a_number_twice(
-        asks in prop::collection::vec((1_u64..4, prop::option::of(0_u32..80), 1_u32..5), 1..60),
+        requests in prop::collection::vec((1_u64..4, prop::option::of(0_u32..80), 1_u32..5), 1..60),
     ) {
         let mut n = counter(0);
         let mut owners = BTreeMap::new();
-        for (home, cursor, length) in asks {
+        for (owner, next_f_cnt, length) in requests {
             let before = n;
-            let grant = grant_for(&mut n, NodeId(home), cursor, length).unwrap();
-            prop_assert!(grant.home == NodeId(home) && grant.lo < grant.hi);
-            prop_assert!(n.next >= before.next && grant.hi == n.next);
-            for number in grant.lo..grant.hi {
-                let whose = (grant.home, grant.home_epoch);
-                prop_assert_eq!(*owners.entry(number).or_insert(whose), whose);
+            let range = reserve_range(&mut n, NodeId(owner), next_f_cnt, length).unwrap();
+            prop_assert!(range.owner == NodeId(owner) && range.lo < range.hi);
+            prop_assert!(n.next >= before.next && range.hi == n.next);
+            for f_cnt in range.lo..range.hi {
+                let whose = (range.owner, range.owner_epoch);
+                prop_assert_eq!(*owners.entry(f_cnt).or_insert(whose), whose);
             }
         }
     }

@@ -8,7 +8,7 @@
 //! prediction can cause an unnecessary Raft proposal, but never an incorrect frame.
 //!
 //! To process an uplink, call [`accept_uplink()`], [`apply_mac_answers()`] and [`confirm()`]. To
-//! process a downlink, call [`plan()`] and [`hand_out()`], and then [`record_tx_ack()`] when the
+//! process a downlink, call [`plan()`] and [`assign()`], and then [`record_tx_ack()`] when the
 //! gateway's TX_ACK arrives.
 
 mod activate;
@@ -31,10 +31,10 @@ mod tests;
 
 pub use activate::{AbpActivation, activate_abp, activate_join, install};
 pub use answers::{DeviceStatus, MacOutcome, apply_mac_answers};
-pub use confirm::{Confirmation, ItemFate, confirm, record_tx_ack};
+pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use gaps::{fill_gap, note_gap};
-pub use grant::{grant_for, raise_next, void_grants};
-pub use plan::{DiscardReason, ItemState, Plan, QueueItem, hand_out, plan};
+pub use grant::{raise_next, reserve_range, void_ranges};
+pub use plan::{DiscardReason, ItemState, Plan, QueueItem, assign, plan};
 pub use restart::{follow_restart, is_overtaken};
 pub(crate) use uplink::CONFIRMED_REPEATS;
 pub use uplink::{

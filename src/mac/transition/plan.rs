@@ -4,17 +4,17 @@
 //! [`plan`] only computes a decision and has no side effects. Every node calls [`plan`] when it
 //! applies a Raft log entry that requests a downlink. Before a node proposes a downlink, it calls
 //! [`plan`] locally to check whether the downlink needs a Raft commit at all. A plain ACK changes
-//! no replicated state, so the node can send it without making a proposal. [`hand_out`] updates the
+//! no replicated state, so the node can send it without making a proposal. [`assign`] updates the
 //! device's session to reflect the downlink that [`plan`] has chosen. Sessions are replicated, so
 //! this function must only be called while applying a Raft log entry.
 
 use bytes::Bytes;
 use clock::WallTime;
 
-use super::grant::{grant_for, grant_with_plan, own_part, raise_next, skip};
+use super::grant::{own_part, raise_next, reserve_range, reserve_with_plan, skip};
 use super::requests::wanted;
 use crate::{
-    DeviceSession, DownlinkCounter, HandedOut, MacProfile, NodeId, PendingRequest, PlanDownlink,
+    AssignedItem, DeviceSession, DownlinkCounter, MacProfile, NodeId, PendingRequest, PlanDownlink,
     PlanReply,
 };
 
@@ -30,7 +30,7 @@ pub enum ItemState {
     Queued,
     /// The cluster has assigned the queue item to a node, which might already be sending it. An
     /// unconfirmed queue item is assigned to at most one downlink.
-    HandedOut,
+    Assigned,
     /// The queue item has been sent and is awaiting the device's acknowledgement.
     AwaitsAck {
         /// Frame counter of the downlink that carried the queue item.
@@ -99,7 +99,7 @@ pub struct Plan {
     pub requests: Vec<PendingRequest>,
     /// The queue item to send; `None` if no item is ready, or if the MAC commands leave too little
     /// room for it.
-    pub item: Option<HandedOut>,
+    pub item: Option<AssignedItem>,
     /// The queue items to discard, each with a reason.
     pub discarded: Vec<([u8; 16], DiscardReason)>,
     /// Whether the device's downlink queue has more items.
@@ -109,7 +109,7 @@ pub struct Plan {
 impl Plan {
     /// Returns true if there is no MAC request to send, and no queue item to send or discard.
     #[must_use]
-    pub fn decides_nothing(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.item.is_none() && self.discarded.is_empty()
     }
 
@@ -132,34 +132,34 @@ pub fn plan(
     session: &DeviceSession,
     profile: &MacProfile,
     queue: &[QueueItem<'_>],
-    ask: &PlanDownlink,
+    proposal: &PlanDownlink,
     now: WallTime,
 ) -> Plan {
     let mut plan = Plan::default();
-    let max_payload = usize::from(ask.max_payload);
-    if !ask.number_only {
+    let max_payload = usize::from(proposal.max_payload);
+    if !proposal.f_cnt_only {
         let space = max_payload.min(lorawan::F_OPTS_LEN_MAX);
-        let space = space.saturating_sub(ask.answers_len.into());
+        let space = space.saturating_sub(proposal.answers_len.into());
         plan.requests = wanted(session, profile, now, space);
     }
-    let mac_len = usize::from(ask.answers_len) + plan.request_bytes().len();
+    let mac_len = usize::from(proposal.answers_len) + plan.request_bytes().len();
     let in_flight = queue.iter().any(|item| {
         matches!(item.state, ItemState::AwaitsAck { .. })
-            || item.confirmed && item.state == ItemState::HandedOut
+            || item.confirmed && item.state == ItemState::Assigned
     });
-    let has_one = session.item_for == Some(ask.uplink_f_cnt);
+    let has_one = session.item_for == Some(proposal.uplink_f_cnt);
     for item in queue.iter().filter(|item| item.state == ItemState::Queued) {
-        if ask.number_only || in_flight || has_one || plan.item.is_some() {
+        if proposal.f_cnt_only || in_flight || has_one || plan.item.is_some() {
             plan.f_pending = true;
             break;
         }
-        match judge(session, item, ask, now) {
+        match discard_reason(session, item, proposal, now) {
             Some(reason) => plan.discarded.push((item.id, reason)),
             None if item.data.len() + mac_len > max_payload => {
                 plan.f_pending = true;
                 break;
             }
-            None => plan.item = Some(handed_out(item)),
+            None => plan.item = Some(assigned(item)),
         }
     }
     plan
@@ -174,10 +174,10 @@ pub fn plan(
 /// * The caller removes the items in `plan.discarded`, and emits an event of type `log` for each.
 ///   If `plan.item` is set, the caller must change that item's state to show that a node is sending
 ///   it.
-pub fn hand_out(
+pub fn assign(
     session: &mut DeviceSession,
     plan: &Plan,
-    ask: &PlanDownlink,
+    proposal: &PlanDownlink,
     now: WallTime,
 ) -> (PlanReply, Option<u32>) {
     for request in &plan.requests {
@@ -189,37 +189,37 @@ pub fn hand_out(
         session.pending.push(request.clone());
     }
     if plan.item.is_some() {
-        session.item_for = Some(ask.uplink_f_cnt);
+        session.item_for = Some(proposal.uplink_f_cnt);
     }
     let counts_apart = session.mac_version.is_1_1() && plan.item.is_some();
-    let (counter, mut cursor) = if counts_apart {
-        (&mut session.a_f_cnt_down, ask.a_cursor)
+    let (counter, mut next_f_cnt) = if counts_apart {
+        (&mut session.a_f_cnt_down, proposal.next_a_f_cnt)
     } else {
-        (&mut session.n_f_cnt_down, ask.cursor)
+        (&mut session.n_f_cnt_down, proposal.next_f_cnt)
     };
     if let Some(wanted) = plan.item.as_ref().and_then(|item| item.encrypted_f_cnt) {
-        cursor = move_to(counter, ask.home, cursor, wanted);
+        next_f_cnt = move_to(counter, proposal.owner, next_f_cnt, wanted);
     }
-    let granted = if counts_apart {
-        grant_for(counter, ask.home, cursor, 1)
+    let reserved = if counts_apart {
+        reserve_range(counter, proposal.owner, next_f_cnt, 1)
     } else {
-        grant_with_plan(session, ask.home, cursor, now)
+        reserve_with_plan(session, proposal.owner, next_f_cnt, now)
     };
-    let number = granted.map(|grant| grant.lo);
+    let f_cnt = reserved.map(|range| range.lo);
     let reply = PlanReply::Planned {
         requests: plan.request_bytes().into(),
         item: plan.item.clone(),
         f_pending: plan.f_pending,
-        grant: granted.filter(|_| !counts_apart),
-        a_grant: granted.filter(|_| counts_apart),
+        range: reserved.filter(|_| !counts_apart),
+        a_range: reserved.filter(|_| counts_apart),
     };
-    (reply, number)
+    (reply, f_cnt)
 }
 
 /// Returns the downlink frame counter that the sending node would use next. If the node has no
 /// reserved range, the function returns the frame counter at which a new range would start.
-fn next_number(counter: &DownlinkCounter, home: NodeId, cursor: Option<u32>) -> u32 {
-    own_part(counter, home, cursor).map_or(counter.next, |held| held.lo)
+fn next_f_cnt_of(counter: &DownlinkCounter, owner: NodeId, next_f_cnt: Option<u32>) -> u32 {
+    own_part(counter, owner, next_f_cnt).map_or(counter.next, |current| current.lo)
 }
 
 /// Skips ahead so that the node's next downlink uses the frame counter `wanted`. The frame counter
@@ -229,16 +229,16 @@ fn next_number(counter: &DownlinkCounter, home: NodeId, cursor: Option<u32>) -> 
 ///   reserve new counters for the node.
 fn move_to(
     counter: &mut DownlinkCounter,
-    home: NodeId,
-    cursor: Option<u32>,
+    owner: NodeId,
+    next_f_cnt: Option<u32>,
     wanted: u32,
 ) -> Option<u32> {
-    match own_part(counter, home, cursor) {
-        Some(held) if wanted < held.hi => {
-            skip(counter, wanted.saturating_sub(held.lo));
+    match own_part(counter, owner, next_f_cnt) {
+        Some(current) if wanted < current.hi => {
+            skip(counter, wanted.saturating_sub(current.lo));
             Some(wanted)
         }
-        Some(_) | None if next_number(counter, home, cursor) == wanted => cursor,
+        Some(_) | None if next_f_cnt_of(counter, owner, next_f_cnt) == wanted => next_f_cnt,
         Some(_) | None => {
             raise_next(counter, wanted);
             None
@@ -247,39 +247,39 @@ fn move_to(
 }
 
 /// The reason why a queue item can never be sent; `None` if it can be sent.
-fn judge(
+fn discard_reason(
     session: &DeviceSession,
     item: &QueueItem<'_>,
-    ask: &PlanDownlink,
+    proposal: &PlanDownlink,
     now: WallTime,
 ) -> Option<DiscardReason> {
     if item.expires_at.is_some_and(|at| at <= now) {
         return Some(DiscardReason::Expired);
     }
-    if item.data.len() > usize::from(ask.max_payload) {
+    if item.data.len() > usize::from(proposal.max_payload) {
         return Some(DiscardReason::TooLarge);
     }
-    let (counter, cursor) = if session.mac_version.is_1_1() {
-        (&session.a_f_cnt_down, ask.a_cursor)
+    let (counter, next_f_cnt) = if session.mac_version.is_1_1() {
+        (&session.a_f_cnt_down, proposal.next_a_f_cnt)
     } else {
-        (&session.n_f_cnt_down, ask.cursor)
+        (&session.n_f_cnt_down, proposal.next_f_cnt)
     };
     let wanted = item.encrypted_f_cnt?;
-    let usable = next_number(counter, ask.home, cursor);
+    let usable = next_f_cnt_of(counter, proposal.owner, next_f_cnt);
     // The application encrypted the payload for one specific frame counter (`wanted`). The payload
     // can be sent only if no other downlink has used that counter. A frame counter is safe to use
     // if it has never been reserved. The sending node can also safely use any unused frame counter
     // from its own reserved range. A frame counter that was reserved for another node might already
     // have been used.
-    let own = own_part(counter, ask.home, cursor);
-    let is_own = own.is_some_and(|held| (held.lo..held.hi).contains(&wanted));
+    let own = own_part(counter, proposal.owner, next_f_cnt);
+    let is_own = own.is_some_and(|current| (current.lo..current.hi).contains(&wanted));
     let reachable =
         wanted >= counter.next && wanted - counter.next <= ENCRYPTED_SKIP_MAX && wanted < u32::MAX;
     (wanted != usable && !is_own && !reachable).then_some(DiscardReason::WrongFCnt)
 }
 
-fn handed_out(item: &QueueItem<'_>) -> HandedOut {
-    HandedOut {
+fn assigned(item: &QueueItem<'_>) -> AssignedItem {
+    AssignedItem {
         item_id: item.id,
         f_port: item.f_port,
         confirmed: item.confirmed,

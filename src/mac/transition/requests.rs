@@ -167,7 +167,8 @@ fn rx_timing_setup(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
 fn dev_status(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
     let per_day = u64::from(context.profile.status_requests_per_day);
     let Some(seconds) = SECONDS_PER_DAY.checked_div(per_day) else { return Vec::new() };
-    let asked = context.session.status_requested_at;
-    let due = asked.is_none_or(|at| context.now.since(at) >= Duration::from_secs(seconds.max(1)));
+    let requested = context.session.status_requested_at;
+    let due =
+        requested.is_none_or(|at| context.now.since(at) >= Duration::from_secs(seconds.max(1)));
     if due { vec![DownlinkMacCommand::DevStatusReq] } else { Vec::new() }
 }

@@ -5,19 +5,19 @@ use clock::WallTime;
 use lorawan::{DownlinkMacCommand, LinkAdrReq, MacCommand as _, TxStatus, UplinkMacCommand};
 
 use super::*;
-use crate::fixtures::{DEV_EUI, HOME, ask, lora, profile, session, uplink, wall};
+use crate::fixtures::{DEV_EUI, OWNER, lora, plan_request, profile, session, uplink, wall};
+use crate::{AssignedItem, DeviceSession, UplinkReply};
 use crate::{
-    ChannelSet, Grant, MacProfile, MacVersion, NodeId, PlanReply, RecordTxAck, SessionEpoch,
+    ChannelSet, FCntRange, MacProfile, MacVersion, NodeId, PlanReply, RecordTxAck, SessionEpoch,
 };
-use crate::{DeviceSession, HandedOut, UplinkReply};
 
 fn accept(session: &mut DeviceSession, skip: bool, f_cnt: u32, digest: u8) -> UplinkReply {
     accept_uplink(session, skip, Some(NodeId(7)), &uplink(f_cnt, digest), wall(1), false)
 }
 
-fn accepted(epoch: u32, lo: u32, home_epoch: u32) -> UplinkReply {
-    let grant = Grant { home: HOME, home_epoch, lo, hi: lo + 16 };
-    UplinkReply::Accepted { session_epoch: SessionEpoch(epoch), grant: Some(grant) }
+fn accepted(epoch: u32, lo: u32, owner_epoch: u32) -> UplinkReply {
+    let range = FCntRange { owner: OWNER, owner_epoch, lo, hi: lo + 16 };
+    UplinkReply::Accepted { session_epoch: SessionEpoch(epoch), range: Some(range) }
 }
 
 #[test]
@@ -77,13 +77,13 @@ fn the_gap_limit_is_for_old_versions() {
 fn a_start_voids_only_the_grants_of_its_node() {
     let mut s = session(&profile("EU868"));
     accept(&mut s, false, 10, 1);
-    let held = s.n_f_cnt_down;
-    void_grants(&mut s, NodeId(2));
-    assert_eq!(s.n_f_cnt_down, held);
-    void_grants(&mut s, HOME);
-    assert_eq!((s.n_f_cnt_down.grant, s.n_f_cnt_down.next), (None, 21));
+    let current = s.n_f_cnt_down;
+    void_ranges(&mut s, NodeId(2));
+    assert_eq!(s.n_f_cnt_down, current);
+    void_ranges(&mut s, OWNER);
+    assert_eq!((s.n_f_cnt_down.range, s.n_f_cnt_down.next), (None, 21));
     let mut next = uplink(11, 2);
-    next.cursor = Some(5);
+    next.next_f_cnt = Some(5);
     let reply = accept_uplink(&mut s, false, None, &next, wall(2), false);
     assert_eq!(reply, accepted(1, 21, 2), "a number before the start is never granted again");
 }
@@ -100,9 +100,9 @@ fn item(id: u8, data: &Bytes) -> QueueItem<'_> {
     }
 }
 
-fn handed(id: u8, data: &Bytes) -> Option<HandedOut> {
+fn handed(id: u8, data: &Bytes) -> Option<AssignedItem> {
     let (item_id, f_port, data) = ([id; 16], 10, data.clone());
-    Some(HandedOut { item_id, f_port, confirmed: false, data, encrypted_f_cnt: None })
+    Some(AssignedItem { item_id, f_port, confirmed: false, data, encrypted_f_cnt: None })
 }
 
 #[test]
@@ -110,26 +110,31 @@ fn items_go_first_in_first_out_with_f_pending_for_the_rest() {
     let (p, data) = (profile("EU868"), Bytes::from_static(&[1, 2, 3, 4]));
     let s = session(&p);
     let queue = [item(1, &data), item(2, &data)];
-    let both = plan(&s, &p, &queue, &ask(51), wall(0));
+    let both = plan(&s, &p, &queue, &plan_request(51), wall(0));
     assert_eq!((both.item.clone(), both.f_pending), (handed(1, &data), true), "chirp-016");
-    let one = plan(&s, &p, &queue[1..], &ask(51), wall(0));
+    let one = plan(&s, &p, &queue[1..], &plan_request(51), wall(0));
     assert_eq!((one.item, one.f_pending), (handed(2, &data), false));
-    assert!(plan(&s, &p, &[], &ask(51), wall(0)).decides_nothing());
-    let number =
-        plan(&s, &p, &queue, &crate::PlanDownlink { number_only: true, ..ask(51) }, wall(0));
-    assert!(number.decides_nothing() && number.f_pending);
+    assert!(plan(&s, &p, &[], &plan_request(51), wall(0)).is_empty());
+    let f_cnt = plan(
+        &s,
+        &p,
+        &queue,
+        &crate::PlanDownlink { f_cnt_only: true, ..plan_request(51) },
+        wall(0),
+    );
+    assert!(f_cnt.is_empty() && f_cnt.f_pending);
 }
 
 #[test]
 fn one_answer_carries_one_item_whoever_takes_it_over() {
     let (p, data) = (profile("EU868"), Bytes::from_static(&[1]));
     let mut s = session(&p);
-    let first = plan(&s, &p, &[item(1, &data), item(2, &data)], &ask(51), wall(0));
-    hand_out(&mut s, &first, &ask(51), wall(0));
-    let other = crate::PlanDownlink { home: NodeId(2), cursor: None, ..ask(51) };
+    let first = plan(&s, &p, &[item(1, &data), item(2, &data)], &plan_request(51), wall(0));
+    assign(&mut s, &first, &plan_request(51), wall(0));
+    let other = crate::PlanDownlink { owner: NodeId(2), next_f_cnt: None, ..plan_request(51) };
     let second = plan(&s, &p, &[item(2, &data)], &other, wall(0));
     assert_eq!((second.item, second.f_pending), (None, true));
-    let next = crate::PlanDownlink { uplink_f_cnt: ask(51).uplink_f_cnt + 1, ..other };
+    let next = crate::PlanDownlink { uplink_f_cnt: plan_request(51).uplink_f_cnt + 1, ..other };
     let third = plan(&s, &p, &[item(2, &data)], &next, wall(0));
     assert_eq!(third.item, handed(2, &data));
 }
@@ -140,18 +145,21 @@ fn an_item_too_large_for_the_data_rate_is_dropped_and_the_next_tried() {
     let (large, exact, small) =
         (Bytes::from(vec![0; 52]), Bytes::from(vec![0; 51]), Bytes::from(vec![0; 1]));
     let s = session(&p);
-    let seen = plan(&s, &p, &[item(1, &large), item(2, &small)], &ask(51), wall(0));
+    let seen = plan(&s, &p, &[item(1, &large), item(2, &small)], &plan_request(51), wall(0));
     assert_eq!(seen.discarded, [([1; 16], DiscardReason::TooLarge)]);
     assert_eq!(seen.item, handed(2, &small));
-    let only = plan(&s, &p, &[item(1, &large)], &ask(51), wall(0));
-    assert!(only.item.is_none() && !only.f_pending && !only.decides_nothing(), "chirp-018");
+    let only = plan(&s, &p, &[item(1, &large)], &plan_request(51), wall(0));
+    assert!(only.item.is_none() && !only.f_pending && !only.is_empty(), "chirp-018");
     // MAC answers take priority, so a queued payload is postponed if it does not fit beside them.
     // Source: case `chirp-048` in `tests/data/cases/network_server_cases.json`.
-    let mut beside = ask(51);
+    let mut beside = plan_request(51);
     beside.answers_len = 3;
     let waits = plan(&s, &p, &[item(1, &exact)], &beside, wall(0));
     assert!(waits.item.is_none() && waits.f_pending && waits.discarded.is_empty());
-    assert_eq!(plan(&s, &p, &[item(1, &exact)], &ask(51), wall(0)).item, handed(1, &exact));
+    assert_eq!(
+        plan(&s, &p, &[item(1, &exact)], &plan_request(51), wall(0)).item,
+        handed(1, &exact)
+    );
 }
 
 #[test]
@@ -161,8 +169,8 @@ fn an_expired_item_is_dropped() {
     first.expires_at = Some(wall(10));
     let queue = [first, item(2, &data)];
     let s = session(&p);
-    assert_eq!(plan(&s, &p, &queue, &ask(51), wall(9)).item, handed(1, &data));
-    let late = plan(&s, &p, &queue, &ask(51), wall(10));
+    assert_eq!(plan(&s, &p, &queue, &plan_request(51), wall(9)).item, handed(1, &data));
+    let late = plan(&s, &p, &queue, &plan_request(51), wall(10));
     assert_eq!(late.discarded, [([1; 16], DiscardReason::Expired)]);
     assert_eq!(late.item, handed(2, &data));
 }
@@ -170,15 +178,15 @@ fn an_expired_item_is_dropped() {
 #[test]
 fn an_item_encrypted_by_the_application_goes_under_its_number_or_not_at_all() {
     let (p, data) = (profile("EU868"), Bytes::from_static(&[1]));
-    for (wanted, number) in [(4, None), (5, Some(5)), (9, Some(9)), (5 + 1_025, None)] {
+    for (wanted, f_cnt) in [(4, None), (5, Some(5)), (9, Some(9)), (5 + 1_025, None)] {
         let mut s = session(&p);
         let mut only = item(1, &data);
         only.encrypted_f_cnt = Some(wanted);
-        let seen = plan(&s, &p, &[only], &ask(51), wall(0));
-        assert_eq!(seen.item.is_some(), number.is_some(), "{wanted}");
-        if let Some(number) = number {
-            assert_eq!(hand_out(&mut s, &seen, &ask(51), wall(0)).1, Some(number));
-            assert_eq!(s.n_f_cnt_down.next, number + 1);
+        let seen = plan(&s, &p, &[only], &plan_request(51), wall(0));
+        assert_eq!(seen.item.is_some(), f_cnt.is_some(), "{wanted}");
+        if let Some(f_cnt) = f_cnt {
+            assert_eq!(assign(&mut s, &seen, &plan_request(51), wall(0)).1, Some(f_cnt));
+            assert_eq!(s.n_f_cnt_down.next, f_cnt + 1);
         } else {
             assert_eq!(seen.discarded, [([1; 16], DiscardReason::WrongFCnt)]);
         }
@@ -192,10 +200,10 @@ fn a_number_in_hand_is_skipped_for_an_item_encrypted_for_the_next() {
     accept(&mut s, false, 10, 1);
     let mut only = item(1, &data);
     only.encrypted_f_cnt = Some(6);
-    let mut asked = ask(51);
-    asked.cursor = Some(5);
-    let seen = plan(&s, &p, &[only], &asked, wall(0));
-    assert_eq!(hand_out(&mut s, &seen, &asked, wall(0)).1, Some(6));
+    let mut requested = plan_request(51);
+    requested.next_f_cnt = Some(5);
+    let seen = plan(&s, &p, &[only], &requested, wall(0));
+    assert_eq!(assign(&mut s, &seen, &requested, wall(0)).1, Some(6));
 }
 
 #[test]
@@ -204,10 +212,10 @@ fn a_confirmed_item_in_flight_holds_back_the_next() {
     let s = session(&p);
     let mut sent = item(1, &data);
     sent.state = ItemState::AwaitsAck { f_cnt_down: 4, since: wall(0) };
-    let held = plan(&s, &p, &[sent.clone(), item(2, &data)], &ask(51), wall(1));
-    assert!(held.item.is_none() && held.f_pending && held.decides_nothing());
-    sent.state = ItemState::HandedOut;
-    let past = plan(&s, &p, &[sent, item(2, &data)], &ask(51), wall(1));
+    let current = plan(&s, &p, &[sent.clone(), item(2, &data)], &plan_request(51), wall(1));
+    assert!(current.item.is_none() && current.f_pending && current.is_empty());
+    sent.state = ItemState::Assigned;
+    let past = plan(&s, &p, &[sent, item(2, &data)], &plan_request(51), wall(1));
     assert_eq!(past.item, handed(2, &data), "an unconfirmed item holds back no other");
 }
 
@@ -217,26 +225,30 @@ fn the_next_uplink_settles_what_was_sent() {
     let mut s = session(&p);
     let awaits = ItemState::AwaitsAck { f_cnt_down: 4, since: wall(0) };
     let sent = QueueItem { state: awaits, ..item(1, &data) };
-    let fate = |s: &DeviceSession, p: &_, item: &QueueItem<'_>, ack, at: WallTime| {
+    let outcome = |s: &DeviceSession, p: &_, item: &QueueItem<'_>, ack, at: WallTime| {
         let settled = confirm(&mut s.clone(), p, core::slice::from_ref(item), ack, at);
-        settled.first().map(|c| (c.fate, c.f_cnt_down))
+        settled.first().map(|c| (c.outcome, c.f_cnt_down))
     };
-    assert_eq!(fate(&s, &p, &sent, true, wall(1)), Some((ItemFate::Acknowledged, 4)), "chirp-039");
-    assert_eq!(fate(&s, &p, &sent, false, wall(1)), Some((ItemFate::Lost, 4)));
+    assert_eq!(
+        outcome(&s, &p, &sent, true, wall(1)),
+        Some((ItemOutcome::Acknowledged, 4)),
+        "chirp-039"
+    );
+    assert_eq!(outcome(&s, &p, &sent, false, wall(1)), Some((ItemOutcome::Lost, 4)));
     p.confirmed_timeout_s = 60;
-    assert_eq!(fate(&s, &p, &sent, false, wall(59)), None);
-    assert_eq!(fate(&s, &p, &sent, false, wall(60)), Some((ItemFate::Lost, 4)));
+    assert_eq!(outcome(&s, &p, &sent, false, wall(59)), None);
+    assert_eq!(outcome(&s, &p, &sent, false, wall(60)), Some((ItemOutcome::Lost, 4)));
     // The node has sent a queue item with frame counter 5, but has not reported that counter to the
     // cluster. The node's next proposal reports 6 as the first unused downlink counter. The cluster
     // infers that the downlink used counter 5.
     accept(&mut s, false, 10, 1);
-    let next = crate::AcceptUplink { cursor: Some(6), ..uplink(11, 2) };
+    let next = crate::AcceptUplink { next_f_cnt: Some(6), ..uplink(11, 2) };
     accept_uplink(&mut s, false, None, &next, wall(2), false);
-    let silent = QueueItem { state: ItemState::HandedOut, confirmed: true, ..item(1, &data) };
-    assert_eq!(fate(&s, &p, &silent, true, wall(3)), Some((ItemFate::Acknowledged, 5)));
+    let silent = QueueItem { state: ItemState::Assigned, confirmed: true, ..item(1, &data) };
+    assert_eq!(outcome(&s, &p, &silent, true, wall(3)), Some((ItemOutcome::Acknowledged, 5)));
     let plain = QueueItem { confirmed: false, ..silent };
-    assert_eq!(fate(&s, &p, &plain, true, wall(3)), Some((ItemFate::Finished, 0)));
-    assert_eq!(fate(&s, &p, &item(1, &data), true, wall(3)), None);
+    assert_eq!(outcome(&s, &p, &plain, true, wall(3)), Some((ItemOutcome::Finished, 0)));
+    assert_eq!(outcome(&s, &p, &item(1, &data), true, wall(3)), None);
 }
 
 #[test]
@@ -270,8 +282,8 @@ fn only_a_sent_downlink_moves_what_the_api_shows() {
 }
 
 fn planned(s: &mut DeviceSession, p: &MacProfile, at: WallTime) -> Vec<DownlinkMacCommand> {
-    let seen = plan(s, p, &[], &ask(51), at);
-    let PlanReply::Planned { requests, .. } = hand_out(s, &seen, &ask(51), at).0 else {
+    let seen = plan(s, p, &[], &plan_request(51), at);
+    let PlanReply::Planned { requests, .. } = assign(s, &seen, &plan_request(51), at).0 else {
         panic!("planned")
     };
     DownlinkMacCommand::walk(&requests).map(Result::unwrap).collect()
@@ -294,8 +306,8 @@ fn the_state_of_the_device_is_asked_by_interval() {
 fn the_state_of_the_device_is_told() {
     let p = profile("EU868");
     let mut s = session(&p);
-    let told = UplinkMacCommand::DevStatusAns { battery: 128, margin_db: 10 };
-    let status = apply_mac_answers(&mut s, &p, &[told], wall(5)).status.unwrap();
+    let answer = UplinkMacCommand::DevStatusAns { battery: 128, margin_db: 10 };
+    let status = apply_mac_answers(&mut s, &p, &[answer], wall(5)).status.unwrap();
     assert_eq!(status.margin_db, 10);
     assert_eq!(status.battery_percent(), Some(50.393_7), "chirp-022");
     assert_eq!(s.status_requested_at, Some(wall(5)));
@@ -351,8 +363,8 @@ fn requests_leave_room_for_the_answers() {
     (p.rx1_delay_s, p.rx1_dr_offset) = (5, 1);
     let s = session(&p);
     let cids = |answers_len, max_payload| {
-        let asked = crate::PlanDownlink { answers_len, ..ask(max_payload) };
-        let seen = plan(&s, &p, &[], &asked, wall(0));
+        let requested = crate::PlanDownlink { answers_len, ..plan_request(max_payload) };
+        let seen = plan(&s, &p, &[], &requested, wall(0));
         seen.requests.iter().map(|request| request.cid).collect::<Vec<_>>()
     };
     assert_eq!(cids(8, 51), [5, 8]);
@@ -398,8 +410,8 @@ fn a_device_that_may_have_lost_its_channels_is_told_them_again() {
     let is_told_again = |p: &MacProfile, frequency_hz, adr_ack_req, was_reset| {
         let mut s = session(p);
         s.channels = sub_band_2();
-        let heard = crate::AcceptUplink { frequency_hz, adr_ack_req, ..uplink(11, 2) };
-        note_lost_channels(&mut s, p, &heard, was_reset);
+        let received = crate::AcceptUplink { frequency_hz, adr_ack_req, ..uplink(11, 2) };
+        note_lost_channels(&mut s, p, &received, was_reset);
         !planned(&mut s, p, wall(0)).is_empty()
     };
     let channels_8_and_0 = [903_900_000, 902_300_000];

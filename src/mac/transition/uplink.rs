@@ -6,7 +6,7 @@
 use clock::{Duration, WallTime};
 use sabotage::Bug;
 
-use super::grant::grant_with_uplink;
+use super::grant::reserve_with_uplink;
 use crate::region::default_channels;
 use crate::{
     AcceptUplink, DeviceSession, Digest, DownlinkCounter, MacProfile, NodeId, SessionEpoch,
@@ -129,7 +129,7 @@ pub fn is_past_repeats(
 /// * A delayed Raft proposal can repeat the last uplink too, but this function never mistakes it
 ///   for a device restart. A device restart begins a new LoRaWAN session, and this function ignores
 ///   proposals for earlier sessions. This function acts only if the proposing node has flagged the
-///   uplink as a device restart (`starts_anew`). The node sets that flag when the frame arrives
+///   uplink as a device restart (`f_cnt_reset`). The node sets that flag when the frame arrives
 ///   from a gateway, so a later delay in Raft cannot set it.
 pub fn forget_last(
     session: &mut DeviceSession,
@@ -140,7 +140,7 @@ pub fn forget_last(
 ) {
     let is_last =
         session.uplink.last == Some(uplink.f_cnt) && session.uplink.digest == Some(uplink.digest);
-    if uplink.starts_anew
+    if uplink.f_cnt_reset
         && is_last
         && session.epoch == uplink.session_epoch
         && is_past_repeats(session, skip_f_cnt_check, uplink.confirmed, now, ticks)
@@ -156,10 +156,10 @@ pub fn forget_last(
 /// keys stay the same. Two downlinks with the same keys and the same frame counter would reveal
 /// both plaintexts.
 ///
-/// * `last_home`: the node that submitted the device's last accepted frame to the Raft log. This
+/// * `last_owner`: the node that submitted the device's last accepted frame to the Raft log. This
 ///   node is reported as the `winner` in `UplinkReply::Duplicate`.
 /// * `now`: the cluster's replicated wall-clock time.
-/// * `is_generous`: sets [`crate::Traffic::generous`]. Pass true only if the cluster's feature
+/// * `is_generous`: sets [`crate::Traffic::eager_ranges`]. Pass true only if the cluster's feature
 ///   level is 7 or higher.
 /// * If the frame is accepted, the cluster normally reserves downlink frame counters for the
 ///   proposing node and returns them. However, a node that does not seem to hear the device gets no
@@ -176,7 +176,7 @@ pub fn forget_last(
 pub fn accept_uplink(
     session: &mut DeviceSession,
     skip_f_cnt_check: bool,
-    last_home: Option<NodeId>,
+    last_owner: Option<NodeId>,
     uplink: &AcceptUplink,
     now: WallTime,
     is_generous: bool,
@@ -196,7 +196,7 @@ pub fn accept_uplink(
             }
         }
         FCntVerdict::Repeat => {
-            return UplinkReply::Duplicate { winner: last_home.unwrap_or(uplink.home) };
+            return UplinkReply::Duplicate { winner: last_owner.unwrap_or(uplink.owner) };
         }
         FCntVerdict::Conflict => return UplinkReply::Conflict,
         FCntVerdict::TooLow { last } => return UplinkReply::FCntTooLow { last },
@@ -210,9 +210,9 @@ pub fn accept_uplink(
     };
     session.dr = uplink.dr;
     session.adr = uplink.adr;
-    session.traffic.get_or_insert_default().generous |= is_generous;
-    let grant = grant_with_uplink(session, uplink, now);
-    UplinkReply::Accepted { session_epoch: session.epoch, grant }
+    session.traffic.get_or_insert_default().eager_ranges |= is_generous;
+    let range = reserve_with_uplink(session, uplink, now);
+    UplinkReply::Accepted { session_epoch: session.epoch, range }
 }
 
 /// Checks an uplink for signs that the device has re-enabled all channels of a fixed channel plan.

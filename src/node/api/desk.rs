@@ -9,14 +9,14 @@ use store::model::{Application, Device, DeviceProfile, Gateway, PasswordHash, Te
 use store::{Command, Id};
 
 use super::error::ApiError;
-use super::feed::{Reader, Watcher};
-use super::machine::{ApiSettings, View};
+use super::feed::{EventReader, Watcher};
+use super::machine::{ApiSettings, ApiView};
 use super::operation::{Operation, Outcome};
-use super::question::Question;
+use super::question::ListRequest;
 use super::who::{Principal, Rights};
 use super::wire::{Empty, Tags, WatchLine};
 use crate::broker::Query;
-use crate::effect::{ClusterAsk, Secret};
+use crate::effect::{ClusterRequest, Secret};
 
 /// Maximum number of items on one page of a list.
 pub(super) const PAGE_MAX: u32 = 1_000;
@@ -41,11 +41,11 @@ pub(super) struct LoginCheck {
 }
 
 /// The action needed to complete an API request.
-pub(super) enum Answer {
+pub(super) enum Action {
     /// Send this response to the caller immediately.
-    Now(Outcome),
+    Respond(Outcome),
     /// Let the I/O layer compute the response to a list query, outside the node's main loop.
-    Look(Box<Question>),
+    List(Box<ListRequest>),
     /// Propose the commands to the cluster one at a time, then respond with `outcome`.
     Propose { commands: Vec<Command>, outcome: Outcome },
     /// Hash a password, then propose the Raft commands that depend on the hash. The `then` callback
@@ -54,7 +54,7 @@ pub(super) enum Answer {
     /// Verify the password of a login attempt.
     CheckPassword { password: Secret, phc: String, check: LoginCheck },
     /// Complete a login whose password has been verified.
-    Welcome(LoginCheck),
+    AcceptLogin(LoginCheck),
     /// Reject a login, but take as long as a real password check, so that the response time reveals
     /// nothing. This variant is used if the user is unknown or inactive. This variant also rejects
     /// a wrong password for an account with a server-generated password. Server-generated passwords
@@ -64,7 +64,7 @@ pub(super) enum Answer {
     /// Log out. The fields are the login token's hash and expiry time.
     Logout([u8; 32], WallTime),
     /// Respond with rows from the event log.
-    Read { reader: Reader, wait: bool },
+    Read { reader: EventReader, wait: bool },
     /// Respond with recent entries from the activity feed that `tern watch` displays.
     Watch { watcher: Watcher, wait: bool },
     /// Send the cluster's membership events to the caller.
@@ -75,15 +75,15 @@ pub(super) enum Answer {
     EndDrain,
     /// Pass a cluster operation to the I/O layer. The I/O layer carries out the operation and
     /// responds to the caller.
-    Host(ClusterAsk),
+    Host(ClusterRequest),
     /// Pass the request to the MQTT broker, which responds to the caller. An example is a request
     /// to list the MQTT clients.
     Broker(Query),
     /// Add an entry to the live view, the activity feed that `tern watch` displays.
-    Line(WatchLine),
+    Report(WatchLine),
 }
 
-impl Answer {
+impl Action {
     /// Proposes one command to the cluster, then responds with an empty JSON object.
     pub(super) fn one(command: Command) -> Result<Self, ApiError> {
         Self::done(vec![command], Outcome::Empty(Empty {}))
@@ -98,17 +98,17 @@ impl Answer {
 }
 
 /// The context needed to handle one API request.
-pub(super) struct Desk<'a> {
-    pub(super) view: &'a View<'a>,
-    pub(super) who: &'a Principal,
+pub(super) struct RequestContext<'a> {
+    pub(super) view: &'a ApiView<'a>,
+    pub(super) caller: &'a Principal,
     pub(super) rng: &'a mut ChaCha20Rng,
     pub(super) settings: &'a ApiSettings,
 }
 
-impl<'a> Desk<'a> {
+impl<'a> RequestContext<'a> {
     /// Handles an API request from an authenticated caller.
     #[expect(clippy::wildcard_enum_match_arm, reason = "what is left is answered elsewhere")]
-    pub(super) fn answer(&mut self, operation: Operation) -> Result<Answer, ApiError> {
+    pub(super) fn handle(&mut self, operation: Operation) -> Result<Action, ApiError> {
         use Operation as O;
         match operation {
             O::CreateTenant(tenant) => self.create_tenant(tenant),
@@ -154,48 +154,50 @@ impl<'a> Desk<'a> {
             O::GetNode => self.get_node(),
             O::Drain => self.drain(),
             O::EndDrain => self.end_drain(),
-            O::GetCluster => self.get_cluster(ClusterAsk::Describe),
-            O::GetDiscovery => self.get_cluster(ClusterAsk::DescribeDiscovery),
-            O::EnableDiscovery => self.change_cluster(ClusterAsk::EnableDiscovery),
-            O::GetUpgrade => self.get_cluster(ClusterAsk::Upgrade { finish: false }),
-            O::FinishUpgrade => self.change_cluster(ClusterAsk::Upgrade { finish: true }),
-            O::RotateCookie(order) => self.change_cluster(ClusterAsk::RotateCookie(order)),
+            O::GetCluster => self.get_cluster(ClusterRequest::Describe),
+            O::GetDiscovery => self.get_cluster(ClusterRequest::DescribeDiscovery),
+            O::EnableDiscovery => self.change_cluster(ClusterRequest::EnableDiscovery),
+            O::GetUpgrade => self.get_cluster(ClusterRequest::Upgrade { finish: false }),
+            O::FinishUpgrade => self.change_cluster(ClusterRequest::Upgrade { finish: true }),
+            O::RotateCookie(rotation) => {
+                self.change_cluster(ClusterRequest::RotateCookie(rotation))
+            }
             O::GetPartitions => self.get_partitions(),
             O::GetClusterSettings => self.get_cluster_settings(),
             O::SetClusterSettings(settings) => self.set_cluster_settings(*settings),
             O::JoinCluster { target, discard_local, attach } => {
-                self.change_cluster(ClusterAsk::Join { target, discard_local, attach })
+                self.change_cluster(ClusterRequest::Join { target, discard_local, attach })
             }
-            O::LeaveCluster => self.change_cluster(ClusterAsk::Leave),
-            O::StandAlone => self.change_cluster(ClusterAsk::StandAlone),
-            O::RemoveMember { member } => self.change_cluster(ClusterAsk::Remove { member }),
+            O::LeaveCluster => self.change_cluster(ClusterRequest::Leave),
+            O::StandAlone => self.change_cluster(ClusterRequest::StandAlone),
+            O::RemoveMember { member } => self.change_cluster(ClusterRequest::Remove { member }),
             O::BackUp { passphrase, .. } => self.may_back_up(&passphrase),
             O::RecoverCluster { end_sessions } => {
-                self.change_cluster(ClusterAsk::Recover { end_sessions })
+                self.change_cluster(ClusterRequest::Recover { end_sessions })
             }
             O::NoteRefusals { reason, count } => self.note_refusals(&reason, count),
             O::GetHealth | O::GetMetrics | O::Login { .. } | O::Locally(_) => {
                 unreachable!("answered before the caller is identified")
             }
-            other => self.answer_broker(other),
+            other => self.handle_broker(other),
         }
     }
 
     /// Returns the caller's permissions in a tenant.
     pub(super) fn rights(&self, tenant: Id) -> Rights {
-        self.who.rights(self.view.state, tenant)
+        self.caller.rights(self.view.state, tenant)
     }
 
     /// Returns an error if the caller is not a global administrator or uses a read-only key.
     pub(super) fn need_admin(&self) -> Result<(), ApiError> {
-        if self.who.is_writing_admin() {
+        if self.caller.is_writing_admin() {
             return Ok(());
         }
         Err(denied("a global administrator"))
     }
 
     /// Generates random bytes.
-    pub(super) fn draw<const N: usize>(&mut self) -> [u8; N] {
+    pub(super) fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
         let mut bytes = [0; N];
         self.rng.fill_bytes(&mut bytes);
         bytes
@@ -203,7 +205,7 @@ impl<'a> Desk<'a> {
 
     /// Generates a random identifier.
     pub(super) fn new_id(&mut self) -> Id {
-        Id::from_random(self.draw())
+        Id::from_random(self.random_bytes())
     }
 
     /// Finds a tenant by its id or name, if the caller can see it. If `text` is empty and the
@@ -396,7 +398,7 @@ pub(super) fn page<T>(limit: u32, offset: u32, all: impl Iterator<Item = T>) -> 
 
 /// Returns whether any of the strings in `texts` contains `search`. The comparison is
 /// case-insensitive.
-pub(super) fn holds(search: &str, texts: &[&str]) -> bool {
+pub(super) fn contains(search: &str, texts: &[&str]) -> bool {
     let search = search.trim().to_lowercase();
     search.is_empty() || texts.iter().any(|text| text.to_lowercase().contains(&search))
 }

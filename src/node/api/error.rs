@@ -65,7 +65,7 @@ pub enum Unavailable {
         "the node is starting and waits for the nodes that cluster.join or cluster.static.seeds \
          names, or that discovery finds: `tern discovery status` shows who does not answer"
     )]
-    Forming,
+    Bootstrapping,
     /// The node has detected that its data folder is a copy or is out of date. The node stays out
     /// of the cluster until it can safely rejoin.
     #[error(

@@ -1,5 +1,5 @@
 //! Serves API requests that read the event log or the live view (the activity feed that
-//! `tern watch` displays). The `Reader` struct holds the state of one request to read the event
+//! `tern watch` displays). The `EventReader` struct holds the state of one request to read the event
 //! log. The `Watcher` struct holds the state of one `tern watch` request. A client can long-poll,
 //! which means that its request stays pending until the next event. The node responds to a long
 //! poll as soon as one matching event occurs. To receive further events, the client must send a new
@@ -9,16 +9,16 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use lorawan::{DevEui, GatewayEui};
-use store::{EventRow, Id};
+use store::{EventRecord, Id};
 
 use super::error::{ApiError, Unavailable};
-use super::machine::View;
+use super::machine::ApiView;
 use super::operation::Outcome;
-use super::scan::{Progress, Scan};
+use super::scan::{Scan, ScanState};
 use super::wire::{EventItem, EventPage, WatchItem, WatchLine, WatchPage};
 use crate::effect::Effect;
 use crate::input::{CallId, Token};
-use crate::lacking::Lacking;
+use crate::lacking::MissingEvents;
 
 /// Maximum number of entries that the node buffers for `tern watch`.
 const RING_LINES: usize = 1_000;
@@ -31,7 +31,7 @@ const WAITING_MAX: usize = 1_024;
 
 /// The tenants whose events an API caller is allowed to see.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Sight {
+pub(super) enum TenantScope {
     /// The caller can see the events of all tenants. This level of access also lets `tern watch`
     /// show devices and gateways that belong to no tenant.
     All,
@@ -39,7 +39,7 @@ pub(super) enum Sight {
     Tenants(BTreeSet<Id>),
 }
 
-impl Sight {
+impl TenantScope {
     fn covers(&self, tenant: Option<Id>) -> bool {
         match self {
             Self::All => true,
@@ -50,16 +50,16 @@ impl Sight {
 
 /// An API request that reads the event log.
 #[derive(Debug)]
-pub(super) struct Reader {
+pub(super) struct EventReader {
     pub(super) call: CallId,
     pub(super) from: u64,
     pub(super) limit: usize,
     application: Option<Id>,
     device: Option<DevEui>,
-    sight: Sight,
+    tenant_scope: TenantScope,
 }
 
-impl Reader {
+impl EventReader {
     /// Creates a request to read the event log, starting at the sequence number `from`. The
     /// request's `CallId` is initially a placeholder, and must be set before the request is served.
     pub(super) fn new(
@@ -67,19 +67,19 @@ impl Reader {
         limit: u32,
         application: Option<Id>,
         device: Option<DevEui>,
-        sight: Sight,
+        tenant_scope: TenantScope,
     ) -> Self {
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-        Self { call: CallId(0), from, limit, application, device, sight }
+        Self { call: CallId(0), from, limit, application, device, tenant_scope }
     }
 
-    pub(super) fn wants(&self, row: &EventRow) -> bool {
-        self.application.is_none_or(|id| id == row.device.application_id)
-            && self.device.is_none_or(|dev_eui| dev_eui == row.device.dev_eui)
-            && self.sight.covers(Some(row.device.tenant_id))
+    pub(super) fn wants(&self, record: &EventRecord) -> bool {
+        self.application.is_none_or(|id| id == record.device.application_id)
+            && self.device.is_none_or(|dev_eui| dev_eui == record.device.dev_eui)
+            && self.tenant_scope.covers(Some(record.device.tenant_id))
     }
 
-    fn answer(self, events: Vec<EventItem>) -> Effect {
+    fn respond(self, events: Vec<EventItem>) -> Effect {
         let page = EventPage { events, next: self.from.saturating_sub(1) };
         Effect::Reply { call: self.call, result: Ok(Outcome::Events(page)) }
     }
@@ -91,11 +91,11 @@ pub(super) struct Watcher {
     pub(super) after: Option<u64>,
     pub(super) device: Option<DevEui>,
     pub(super) gateway: Option<GatewayEui>,
-    pub(super) sight: Sight,
+    pub(super) tenant_scope: TenantScope,
 }
 
 impl Watcher {
-    fn wants(&self, view: &View<'_>, line: &WatchLine) -> bool {
+    fn wants(&self, view: &ApiView<'_>, line: &WatchLine) -> bool {
         if self.device.is_some_and(|dev_eui| line.dev_eui != Some(dev_eui))
             || self.gateway.is_some_and(|id| line.gateway_id != Some(id))
         {
@@ -111,7 +111,7 @@ impl Watcher {
             Some(_) => by_device,
             None => gateway.map(|gateway| gateway.tenant_id),
         };
-        self.sight.covers(tenant)
+        self.tenant_scope.covers(tenant)
     }
 }
 
@@ -123,11 +123,11 @@ pub(super) struct Feeds {
     /// `bool` is true for a long poll, which waits for a new event if the read finds nothing to
     /// return.
     readings: BTreeMap<Token, (CallId, bool)>,
-    waiting: VecDeque<Reader>,
+    waiting: VecDeque<EventReader>,
     /// The event log rows that are not yet on this node's disk. If an API request needs event log
     /// rows that this node has not fetched yet, the request waits in the queue below.
-    lacking: Lacking,
-    starved: VecDeque<Reader>,
+    missing: MissingEvents,
+    stalled: VecDeque<EventReader>,
     ring: VecDeque<WatchItem>,
     lines: u64,
     watchers: VecDeque<(CallId, Watcher)>,
@@ -138,36 +138,40 @@ impl Feeds {
     /// either stays pending or is completed with an empty page.
     pub(super) fn read(
         &mut self,
-        view: &View<'_>,
+        view: &ApiView<'_>,
         token: Token,
-        mut reader: Reader,
+        mut reader: EventReader,
         wait: bool,
         effects: &mut VecDeque<Effect>,
     ) {
         reader.from = reader.from.max(view.state.first_event());
-        if self.lacking.gap_end(reader.from).is_some() {
+        if self.missing.gap_end(reader.from).is_some() {
             if wait {
-                Self::wait(&mut self.starved, reader, effects);
+                Self::wait(&mut self.stalled, reader, effects);
             } else {
                 let result = Err(ApiError::Unavailable(Unavailable::CatchingUp));
                 effects.push_back(Effect::Reply { call: reader.call, result });
             }
         } else if reader.from < view.state.next_event() {
             self.readings.insert(token, (reader.call, wait));
-            let scan = Box::new(Scan::new(reader, self.lacking.clone()));
+            let scan = Box::new(Scan::new(reader, self.missing.clone()));
             effects.push_back(Effect::ScanEvents { token, scan });
         } else if wait {
             Self::wait(&mut self.waiting, reader, effects);
         } else {
-            effects.push_back(reader.answer(Vec::new()));
+            effects.push_back(reader.respond(Vec::new()));
         }
     }
 
-    fn wait(queue: &mut VecDeque<Reader>, reader: Reader, effects: &mut VecDeque<Effect>) {
+    fn wait(
+        queue: &mut VecDeque<EventReader>,
+        reader: EventReader,
+        effects: &mut VecDeque<Effect>,
+    ) {
         if queue.len() >= WAITING_MAX
             && let Some(oldest) = queue.pop_front()
         {
-            effects.push_back(oldest.answer(Vec::new()));
+            effects.push_back(oldest.respond(Vec::new()));
         }
         queue.push_back(reader);
     }
@@ -177,15 +181,15 @@ impl Feeds {
     /// * Returns all requests that were waiting for this node to fetch missing rows. The caller
     ///   must retry these requests. If the node still lacks the event log rows that a retried
     ///   request needs, the request waits again.
-    pub(super) fn set_lacking(&mut self, lacking: Lacking) -> VecDeque<Reader> {
-        self.lacking = lacking;
-        core::mem::take(&mut self.starved)
+    pub(super) fn set_missing_events(&mut self, missing: MissingEvents) -> VecDeque<EventReader> {
+        self.missing = missing;
+        core::mem::take(&mut self.stalled)
     }
 
     /// Removes and returns all requests that are waiting for a new event. Retry the waiting
     /// requests after installing a Raft snapshot, because the snapshot might have added new events
     /// to the event log.
-    pub(super) fn take_waiting(&mut self) -> VecDeque<Reader> {
+    pub(super) fn take_waiting(&mut self) -> VecDeque<EventReader> {
         core::mem::take(&mut self.waiting)
     }
 
@@ -203,18 +207,18 @@ impl Feeds {
     ///   request's filters yet.
     pub(super) fn scanned(
         &mut self,
-        view: &View<'_>,
+        view: &ApiView<'_>,
         scan: Scan,
         effects: &mut VecDeque<Effect>,
-    ) -> Option<Reader> {
-        let Scan { mut reader, events, progress, began, lacking, .. } = scan;
+    ) -> Option<EventReader> {
+        let Scan { mut reader, events, progress, began, missing, .. } = scan;
         // This node tracks which event log rows it lacks, and that list changed during the disk
         // read. The read might have skipped events, so start it again from the beginning.
-        if lacking != self.lacking {
+        if missing != self.missing {
             reader.from = began;
             return Some(reader);
         }
-        if events.is_empty() && progress != Progress::End {
+        if events.is_empty() && progress != ScanState::End {
             return Some(reader);
         }
         // The disk read found no events. Either the requested events have already been deleted, or
@@ -222,18 +226,18 @@ impl Feeds {
         if events.is_empty() {
             reader.from = reader.from.max(view.state.first_event());
         }
-        effects.push_back(reader.answer(events));
+        effects.push_back(reader.respond(events));
         None
     }
 
     /// Sends a new event to every long-polling client whose filters match it.
-    pub(super) fn row(&mut self, row: &EventRow, effects: &mut VecDeque<Effect>) {
+    pub(super) fn handle_event(&mut self, record: &EventRecord, effects: &mut VecDeque<Effect>) {
         let mut shown = None;
         for mut reader in core::mem::take(&mut self.waiting) {
-            if row.sequence >= reader.from && reader.wants(row) {
-                reader.from = row.sequence.saturating_add(1);
-                let item = shown.get_or_insert_with(|| item(row));
-                effects.push_back(reader.answer(vec![item.clone()]));
+            if record.sequence >= reader.from && reader.wants(record) {
+                reader.from = record.sequence.saturating_add(1);
+                let item = shown.get_or_insert_with(|| item(record));
+                effects.push_back(reader.respond(vec![item.clone()]));
             } else {
                 self.waiting.push_back(reader);
             }
@@ -245,15 +249,15 @@ impl Feeds {
     /// entry arrives.
     pub(super) fn watch(
         &mut self,
-        view: &View<'_>,
+        view: &ApiView<'_>,
         call: CallId,
         watcher: Watcher,
         wait: bool,
         effects: &mut VecDeque<Effect>,
     ) {
         let after = watcher.after.unwrap_or(self.lines).min(self.lines);
-        let kept = self.ring.iter().filter(|item| item.sequence > after);
-        let wanted = kept.filter(|item| watcher.wants(view, &item.line));
+        let newer = self.ring.iter().filter(|item| item.sequence > after);
+        let wanted = newer.filter(|item| watcher.wants(view, &item.line));
         let lines: Vec<_> = wanted.take(LINES_MAX).cloned().collect();
         if lines.is_empty() && wait {
             if self.watchers.len() >= WAITING_MAX
@@ -274,7 +278,7 @@ impl Feeds {
     /// the new entry immediately if the entry matches that client's filters.
     pub(super) fn line(
         &mut self,
-        view: &View<'_>,
+        view: &ApiView<'_>,
         line: WatchLine,
         effects: &mut VecDeque<Effect>,
     ) {
@@ -296,7 +300,7 @@ impl Feeds {
     /// Discards a pending request whose client has disconnected.
     pub(super) fn forget(&mut self, call: CallId) {
         self.waiting.retain(|reader| reader.call != call);
-        self.starved.retain(|reader| reader.call != call);
+        self.stalled.retain(|reader| reader.call != call);
         self.watchers.retain(|(other, _)| *other != call);
         self.readings.retain(|_, (reading, _)| *reading != call);
     }
@@ -308,11 +312,11 @@ fn page(call: CallId, lines: Vec<WatchItem>, next: u64, missed: u64) -> Effect {
 }
 
 /// Converts an event log row to its API representation.
-pub(super) fn item(row: &EventRow) -> EventItem {
+pub(super) fn item(record: &EventRecord) -> EventItem {
     EventItem {
-        sequence: row.sequence,
-        event: crate::event_json::kind(&row.event).to_owned(),
-        topic: crate::event_json::topic(row),
-        body: crate::event_json::body(row),
+        sequence: record.sequence,
+        event: crate::event_json::kind(&record.event).to_owned(),
+        topic: crate::event_json::topic(record),
+        body: crate::event_json::body(record),
     }
 }

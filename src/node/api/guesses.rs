@@ -42,14 +42,14 @@ const EACH_MAX: usize = 4;
 const WAITING_MAX: usize = 256;
 
 /// The network address of a caller that tries to log in; `None` for the local socket of the node.
-pub(super) type Source = Option<IpAddr>;
+pub(super) type ClientIp = Option<IpAddr>;
 
 /// Returns the caller's IP address, as used for rate-limiting logins. An IPv6 host can use any
 /// address in its /64 network, so the whole /64 is treated as one address.
-pub(super) fn source_of(credentials: &Credentials) -> Source {
+pub(super) fn source_of(credentials: &Credentials) -> ClientIp {
     let address = match credentials {
         Credentials::Local => return None,
-        Credentials::Stranger(address) => address.to_canonical(),
+        Credentials::AnonymousFrom(address) => address.to_canonical(),
         Credentials::Anonymous | Credentials::Bearer(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     Some(match address {
@@ -62,12 +62,12 @@ pub(super) fn source_of(credentials: &Credentials) -> Source {
 
 /// Identifies a login attempt by the client's address and the user name that was entered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Attempt {
-    pub(super) from: Source,
+pub(super) struct LoginAttempt {
+    pub(super) from: ClientIp,
     name: Box<[u8]>,
 }
 
-impl Attempt {
+impl LoginAttempt {
     pub(super) fn new(credentials: &Credentials, email: &str) -> Self {
         let name = email.trim().to_lowercase().bytes().take(NAME_BYTES).collect();
         Self { from: source_of(credentials), name }
@@ -77,20 +77,20 @@ impl Attempt {
 /// The key under which failed logins are counted: a client address and a user name. An entry with
 /// an empty user name counts all failed logins from the client address, whichever user they were
 /// for.
-type Place = (IpAddr, Box<[u8]>);
+type FailureKey = (IpAddr, Box<[u8]>);
 
 /// Tracks recent failed logins, and the password checks that are in progress or queued.
 #[derive(Debug, Default)]
-pub(super) struct Guesses {
-    failures: BTreeMap<Place, (u32, Instant)>,
-    checks: BTreeMap<Token, Source>,
+pub(super) struct LoginLimiter {
+    failures: BTreeMap<FailureKey, (u32, Instant)>,
+    checks: BTreeMap<Token, ClientIp>,
     waiting: VecDeque<(Token, Effect)>,
 }
 
-impl Guesses {
+impl LoginLimiter {
     /// Returns how long a client must wait before it can try to log in again, or `None` if the
     /// client is not locked out.
-    pub(super) fn must_wait(&self, attempt: &Attempt, now: Instant) -> Option<Duration> {
+    pub(super) fn must_wait(&self, attempt: &LoginAttempt, now: Instant) -> Option<Duration> {
         let address = attempt.from?;
         let wait = |name: Box<[u8]>, most: u32| {
             let (count, since) = self.failures.get(&(address, name))?;
@@ -102,17 +102,17 @@ impl Guesses {
     }
 
     /// Counts a failed login.
-    pub(super) fn failed(&mut self, attempt: Attempt, now: Instant) {
+    pub(super) fn failed(&mut self, attempt: LoginAttempt, now: Instant) {
         let Some(address) = attempt.from else { return };
         self.failures.retain(|_, (_, since)| now.since(*since) < WINDOW);
-        for place in [(address, Box::default()), (address, attempt.name)] {
-            if self.failures.len() >= REMEMBERED_MAX && !self.failures.contains_key(&place) {
+        for key in [(address, Box::default()), (address, attempt.name)] {
+            if self.failures.len() >= REMEMBERED_MAX && !self.failures.contains_key(&key) {
                 let first = self.failures.iter().min_by_key(|(_, (_, since))| *since);
-                if let Some(place) = first.map(|(place, _)| place.clone()) {
-                    self.failures.remove(&place);
+                if let Some(key) = first.map(|(key, _)| key.clone()) {
+                    self.failures.remove(&key);
                 }
             }
-            self.failures.entry(place).or_insert((0, now)).0 += 1;
+            self.failures.entry(key).or_insert((0, now)).0 += 1;
         }
     }
 
@@ -126,7 +126,7 @@ impl Guesses {
     pub(super) fn check(
         &mut self,
         token: Token,
-        from: Source,
+        from: ClientIp,
         work: Effect,
     ) -> Result<Option<Effect>, ApiError> {
         let own = self.checks.values().filter(|one| **one == from).count();
@@ -159,80 +159,80 @@ impl Guesses {
 mod tests {
     use super::*;
 
-    fn place(text: &str) -> Source {
-        source_of(&Credentials::Stranger(text.parse().unwrap()))
+    fn key(text: &str) -> ClientIp {
+        source_of(&Credentials::AnonymousFrom(text.parse().unwrap()))
     }
 
-    fn attempt(address: &str, name: &str) -> Attempt {
-        Attempt::new(&Credentials::Stranger(address.parse().unwrap()), name)
+    fn attempt(address: &str, name: &str) -> LoginAttempt {
+        LoginAttempt::new(&Credentials::AnonymousFrom(address.parse().unwrap()), name)
     }
 
     #[test]
     fn after_five_failures_one_address_waits_as_that_user_and_nobody_else_does() {
-        let mut guesses = Guesses::default();
+        let mut limiter = LoginLimiter::default();
         let guesser = attempt("10.0.0.66", "admin");
-        let local = Attempt { from: None, ..guesser.clone() };
+        let local = LoginAttempt { from: None, ..guesser.clone() };
         for second in 0..5 {
-            assert_eq!(guesses.must_wait(&guesser, Instant::from_secs(second)), None, "{second}");
-            guesses.failed(guesser.clone(), Instant::from_secs(second));
-            guesses.failed(local.clone(), Instant::from_secs(second));
+            assert_eq!(limiter.must_wait(&guesser, Instant::from_secs(second)), None, "{second}");
+            limiter.failed(guesser.clone(), Instant::from_secs(second));
+            limiter.failed(local.clone(), Instant::from_secs(second));
         }
         let wait =
-            |address, name| guesses.must_wait(&attempt(address, name), Instant::from_secs(10));
+            |address, name| limiter.must_wait(&attempt(address, name), Instant::from_secs(10));
         assert_eq!(wait("10.0.0.66", "admin"), Some(Duration::from_secs(50)));
         assert_eq!(wait("::ffff:10.0.0.66", " Admin"), Some(Duration::from_secs(50)));
         assert_eq!(wait("10.0.0.5", "admin"), None);
         assert_eq!(wait("10.0.0.66", "anna"), None, "another user of the same proxy");
-        assert_eq!(guesses.must_wait(&local, Instant::from_secs(10)), None);
-        assert_eq!(guesses.must_wait(&guesser, Instant::from_secs(60)), None);
-        assert_eq!(place("2001:db8::1"), place("2001:db8::ffff:2"), "one host has a whole /64");
-        assert_ne!(place("2001:db8::1"), place("2001:db8:0:1::1"));
+        assert_eq!(limiter.must_wait(&local, Instant::from_secs(10)), None);
+        assert_eq!(limiter.must_wait(&guesser, Instant::from_secs(60)), None);
+        assert_eq!(key("2001:db8::1"), key("2001:db8::ffff:2"), "one host has a whole /64");
+        assert_ne!(key("2001:db8::1"), key("2001:db8:0:1::1"));
     }
 
     #[test]
     fn an_address_that_tries_many_names_waits_too() {
-        let mut guesses = Guesses::default();
+        let mut limiter = LoginLimiter::default();
         for number in 0..ADDRESS_FAILURES_MAX {
-            guesses.failed(attempt("10.0.0.66", &number.to_string()), Instant::from_secs(1));
+            limiter.failed(attempt("10.0.0.66", &number.to_string()), Instant::from_secs(1));
         }
         let now = Instant::from_secs(2);
-        assert!(guesses.must_wait(&attempt("10.0.0.66", "admin"), now).is_some());
-        assert!(guesses.must_wait(&attempt("10.0.0.5", "admin"), now).is_none());
+        assert!(limiter.must_wait(&attempt("10.0.0.66", "admin"), now).is_some());
+        assert!(limiter.must_wait(&attempt("10.0.0.5", "admin"), now).is_none());
     }
 
     #[test]
     fn guesses_take_neither_all_places_nor_all_that_wait() {
-        let mut guesses = Guesses::default();
+        let mut limiter = LoginLimiter::default();
         let mut tokens = (0..).map(Token::Api);
-        let mut check = |guesses: &mut Guesses, from| {
+        let mut check = |limiter: &mut LoginLimiter, from| {
             let token = tokens.next().unwrap();
-            let work = guesses.check(token, from, Effect::HandOver);
+            let work = limiter.check(token, from, Effect::TransferLeadership);
             work.map(|work| (token, work.is_some()))
         };
-        let guesser = place("10.0.0.66");
-        let all: Vec<_> = (0..20).map(|_| check(&mut guesses, guesser)).collect();
+        let guesser = key("10.0.0.66");
+        let all: Vec<_> = (0..20).map(|_| check(&mut limiter, guesser)).collect();
         assert_eq!(all.iter().filter(|one| one.is_ok()).count(), EACH_MAX);
-        assert!(check(&mut guesses, place("10.0.0.5")).unwrap().1, "it is checked at once");
+        assert!(check(&mut limiter, key("10.0.0.5")).unwrap().1, "it is checked at once");
         // Start ten more logins from other addresses, so that some password checks have to queue. A
         // login over the local socket must go to the front of the password check queue, ahead of
         // all remote logins.
         for number in 0..10 {
-            check(&mut guesses, place(&format!("10.0.1.{number}"))).unwrap();
+            check(&mut limiter, key(&format!("10.0.1.{number}"))).unwrap();
         }
-        let (local, at_once) = check(&mut guesses, None).unwrap();
+        let (local, at_once) = check(&mut limiter, None).unwrap();
         assert!(!at_once);
-        assert_eq!(guesses.waiting.front().unwrap().0, local);
+        assert_eq!(limiter.waiting.front().unwrap().0, local);
         let (first, _) = all[0].as_ref().unwrap();
-        assert!(guesses.checked(*first).is_some() && guesses.checked(*first).is_none());
+        assert!(limiter.checked(*first).is_some() && limiter.checked(*first).is_none());
     }
 
     #[test]
     fn memory_is_bounded_whatever_addresses_come() {
-        let mut guesses = Guesses::default();
+        let mut limiter = LoginLimiter::default();
         for number in 0..(REMEMBERED_MAX + 100) as u64 {
             let address = Ipv6Addr::from_bits(u128::from(number) << 64).to_string();
-            guesses.failed(attempt(&address, "admin"), Instant::from_millis(number / 10));
+            limiter.failed(attempt(&address, "admin"), Instant::from_millis(number / 10));
         }
-        assert_eq!(guesses.failures.len(), REMEMBERED_MAX);
+        assert_eq!(limiter.failures.len(), REMEMBERED_MAX);
     }
 }

@@ -8,7 +8,7 @@ use lorawan::DevEui;
 use store::model::Device;
 use store::{Id, State};
 
-use super::desk::{Answer, Desk, PAGE_MAX, page};
+use super::desk::{Action, PAGE_MAX, RequestContext, page};
 use super::error::ApiError;
 use super::operation::Outcome;
 use super::ops_device::status_to_wire;
@@ -16,7 +16,7 @@ use super::search::{Search, has_tags};
 use super::wire::{self, List, ListQuery, Tags};
 
 /// The criteria that a device must meet to be included in the response.
-struct Wanted<'q> {
+struct DeviceFilter<'q> {
     /// Only devices in these applications are listed. `None` means all applications.
     applications: Option<BTreeSet<Id>>,
     profile: Option<Id>,
@@ -25,14 +25,14 @@ struct Wanted<'q> {
 }
 
 /// The name, the DevEUI and the application of a device.
-type Named<'a> = (&'a str, DevEui, Id);
+type NamedDevice<'a> = (&'a str, DevEui, Id);
 
-impl Wanted<'_> {
+impl DeviceFilter<'_> {
     /// Returns the number of devices that match the query. This method uses the device counts that
     /// the state maintains, and does not scan the devices. Returns `None` if the query filters by
     /// search term, profile or tags, because such a query requires a scan.
     fn count(&self, state: &State) -> Option<u32> {
-        if !self.search.is_empty() || self.looks_inside() {
+        if !self.search.is_empty() || self.needs_records() {
             return None;
         }
         let count = match &self.applications {
@@ -42,10 +42,10 @@ impl Wanted<'_> {
         u32::try_from(count).ok()
     }
 
-    fn covers(&self, state: &State, (name, dev_eui, application): Named<'_>) -> bool {
+    fn covers(&self, state: &State, (name, dev_eui, application): NamedDevice<'_>) -> bool {
         self.applications.as_ref().is_none_or(|ids| ids.contains(&application))
             && self.search.finds(name, dev_eui.to_be_bytes())
-            && (!self.looks_inside()
+            && (!self.needs_records()
                 || state.device(dev_eui).is_some_and(|one| {
                     self.profile.is_none_or(|id| id == one.device_profile_id)
                         && has_tags(&one.tags, self.tags)
@@ -54,7 +54,7 @@ impl Wanted<'_> {
 
     /// Returns true if the query filters by device profile, by tags, or by both. To check a
     /// device's profile or tags, the server has to look up the full `Device` record.
-    fn looks_inside(&self) -> bool {
+    fn needs_records(&self) -> bool {
         self.profile.is_some() || !self.tags.is_empty()
     }
 
@@ -63,7 +63,7 @@ impl Wanted<'_> {
         &self,
         state: &State,
         query: &ListQuery,
-        all: impl DoubleEndedIterator<Item = Named<'a>>,
+        all: impl DoubleEndedIterator<Item = NamedDevice<'a>>,
     ) -> (u32, Vec<DevEui>) {
         if query.order_by_desc {
             return self.pick(state, query, all.rev());
@@ -75,7 +75,7 @@ impl Wanted<'_> {
         &self,
         state: &State,
         query: &ListQuery,
-        all: impl Iterator<Item = Named<'a>>,
+        all: impl Iterator<Item = NamedDevice<'a>>,
     ) -> (u32, Vec<DevEui>) {
         let all = all.filter(|one| self.covers(state, *one)).map(|(_, dev_eui, _)| dev_eui);
         let Some(count) = self.count(state) else { return page(query.limit, query.offset, all) };
@@ -108,7 +108,7 @@ impl Wanted<'_> {
     }
 }
 
-fn named(one: &Device) -> Named<'_> {
+fn named(one: &Device) -> NamedDevice<'_> {
     (&one.name, one.dev_eui, one.application_id)
 }
 
@@ -118,8 +118,8 @@ fn bounds(query: &ListQuery) -> (usize, usize) {
     (size(query.offset), size(query.limit.min(PAGE_MAX)))
 }
 
-impl Desk<'_> {
-    fn wanted_devices<'q>(&self, query: &'q ListQuery) -> Result<Wanted<'q>, ApiError> {
+impl RequestContext<'_> {
+    fn wanted_devices<'q>(&self, query: &'q ListQuery) -> Result<DeviceFilter<'q>, ApiError> {
         let state = self.view.state;
         let application = match query.application_id.as_str() {
             "" => None,
@@ -133,7 +133,7 @@ impl Desk<'_> {
             "" => None,
             text => Some(self.profile(text, tenant)?.id),
         };
-        let is_all = self.who.is_admin && tenant.is_none() && application.is_none();
+        let is_all = self.caller.is_admin && tenant.is_none() && application.is_none();
         let applications = (!is_all).then(|| {
             let tenants = state.tenants().filter(|one| tenant.is_none_or(|of| of == one.id));
             let tenants = tenants.filter(|one| self.rights(one.id).read);
@@ -141,10 +141,10 @@ impl Desk<'_> {
             all.filter(|id| application.is_none_or(|of| of.id == *id)).collect()
         });
         let search = Search::new(&query.search);
-        Ok(Wanted { applications, profile, tags: &query.tags, search })
+        Ok(DeviceFilter { applications, profile, tags: &query.tags, search })
     }
 
-    pub(super) fn list_devices(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    pub(super) fn list_devices(&self, query: &ListQuery) -> Result<Action, ApiError> {
         let state = self.view.state;
         let wanted = self.wanted_devices(query)?;
         let profile_name = |one: &Device| {
@@ -171,6 +171,6 @@ impl Desk<'_> {
         };
         let items = items.into_iter().filter_map(|dev_eui| state.device(dev_eui));
         let result = items.map(item).collect();
-        Ok(Answer::Now(Outcome::Devices(List { total_count, result })))
+        Ok(Action::Respond(Outcome::Devices(List { total_count, result })))
     }
 }

@@ -21,7 +21,7 @@ use store::Id;
 use crate::vault::Vault;
 
 /// How long a login is valid.
-pub(super) const LOGIN_LASTS: Duration = Duration::from_secs(24 * 3600);
+pub(super) const LOGIN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of logged-out tokens in a node's revocation list. When the revocation list is
 /// full, the node evicts the token that expires first.
 const LOGOUTS_MAX: usize = 10_000;
@@ -34,7 +34,7 @@ const VERSION: u8 = 1;
 /// a revocation counter (`generation`), an expiry time and a random nonce, followed by the HMAC.
 const BODY: usize = 1 + 16 + 4 + 8 + 8;
 /// Length in bytes of the HMAC at the end of a login token.
-const SEAL: usize = 32;
+const MAC_BYTES: usize = 32;
 
 /// The content of a login token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Login {
     /// * `drawn`: A random nonce. The nonce makes the token unique, even if the same user logs in
     ///   twice at the same instant.
     pub(super) fn token(&self, vault: &Vault, drawn: [u8; 8]) -> String {
-        let mut bytes = Vec::with_capacity(BODY + SEAL);
+        let mut bytes = Vec::with_capacity(BODY + MAC_BYTES);
         bytes.push(VERSION);
         bytes.extend_from_slice(&self.user.0);
         bytes.extend_from_slice(&self.generation.to_be_bytes());
@@ -86,14 +86,14 @@ impl Login {
 
 /// The login tokens that have been revoked by logging out on this node.
 #[derive(Debug, Default)]
-pub(super) struct Logins {
+pub(super) struct RevokedLogins {
     ended: BTreeMap<[u8; 32], WallTime>,
 }
 
-impl Logins {
+impl RevokedLogins {
     /// Returns whether a login is valid: it has not expired, and the user has not logged out on
     /// this node.
-    pub(super) fn is_in_force(&self, hash: &[u8; 32], login: &Login, now: WallTime) -> bool {
+    pub(super) fn is_valid(&self, hash: &[u8; 32], login: &Login, now: WallTime) -> bool {
         login.ends > now && !self.ended.contains_key(hash)
     }
 
@@ -137,7 +137,7 @@ mod tests {
         let login = Login { user: Id([3; 16]), generation: 7, ends: at(1_000) };
         let token = login.token(&vault, [9; 8]);
         let bytes = URL_SAFE_NO_PAD.decode(&token[3..]).unwrap();
-        assert_eq!(bytes.len(), BODY + SEAL);
+        assert_eq!(bytes.len(), BODY + MAC_BYTES);
         for bit in 0..bytes.len() * 8 {
             let mut bent = bytes.clone();
             bent[bit / 8] ^= 1 << (bit % 8);
@@ -152,18 +152,18 @@ mod tests {
 
     #[test]
     fn a_token_ends_by_itself_or_by_a_logout_here() {
-        let mut logins = Logins::default();
+        let mut logins = RevokedLogins::default();
         let login = Login { user: Id([3; 16]), generation: 7, ends: at(1_000) };
-        assert!(logins.is_in_force(&[1; 32], &login, at(999)));
-        assert!(!logins.is_in_force(&[1; 32], &login, at(1_000)));
+        assert!(logins.is_valid(&[1; 32], &login, at(999)));
+        assert!(!logins.is_valid(&[1; 32], &login, at(1_000)));
         logins.end([1; 32], login.ends, at(10));
-        assert!(!logins.is_in_force(&[1; 32], &login, at(11)));
-        assert!(logins.is_in_force(&[2; 32], &login, at(11)));
+        assert!(!logins.is_valid(&[1; 32], &login, at(11)));
+        assert!(logins.is_valid(&[2; 32], &login, at(11)));
     }
 
     #[test]
     fn memory_is_bounded_whatever_tokens_come() {
-        let mut logins = Logins::default();
+        let mut logins = RevokedLogins::default();
         for n in 0..LOGOUTS_MAX as u64 + 10 {
             let mut hash = [0; 32];
             hash[..8].copy_from_slice(&n.to_be_bytes());

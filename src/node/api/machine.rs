@@ -10,16 +10,16 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use sabotage::Bug;
 use store::model::PasswordHash;
-use store::{Command, EventRow, Proposal, Refusal, Reply, RequestId, State};
+use store::{Command, EventRecord, Proposal, Refusal, Reply, RequestId, State};
 
-use super::desk::{Answer, Desk, LoginCheck, WithHash};
+use super::desk::{Action, LoginCheck, RequestContext, WithHash};
 use super::error::{ApiError, Unavailable};
-use super::feed::{Feeds, Reader};
-use super::guesses::{Attempt, Guesses, Source};
-use super::login::{LOGIN_LASTS, Login, Logins};
+use super::feed::{EventReader, Feeds};
+use super::guesses::{ClientIp, LoginAttempt, LoginLimiter};
+use super::login::{LOGIN_LIFETIME, Login, RevokedLogins};
 use super::member_feed::MemberFeed;
 use super::operation::{Credentials, Operation, Outcome};
-use super::question::{Question, answer_at};
+use super::question::{ListRequest, execute};
 use super::scan::Scan;
 use super::view::NodeView;
 use super::who::identify;
@@ -27,12 +27,12 @@ use super::wire::{Empty, Health, LoginToken, MemberEvent, NodeState};
 use crate::broker::Query;
 use crate::effect::{Effect, Secret};
 use crate::input::{CallId, ProposalError, Token};
-use crate::lacking::Lacking;
+use crate::lacking::MissingEvents;
 use crate::vault::Vault;
 use crate::watch::WatchLine;
 
 /// Maximum number of API calls that can be waiting for a Raft commit at the same time.
-const WORKS_MAX: usize = 4_096;
+const WRITES_MAX: usize = 4_096;
 
 /// Settings of the API, from the configuration.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +51,7 @@ pub struct ApiSettings {
 }
 
 /// The data that the API reads to answer a call.
-pub struct View<'a> {
+pub struct ApiView<'a> {
     /// The current time.
     pub now: Now,
     /// The replicated state of the cluster.
@@ -62,7 +62,7 @@ pub struct View<'a> {
     pub node: &'a dyn NodeView,
 }
 
-impl core::fmt::Debug for View<'_> {
+impl core::fmt::Debug for ApiView<'_> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "View({:?})", self.now)
     }
@@ -70,7 +70,7 @@ impl core::fmt::Debug for View<'_> {
 
 /// An API call that proposes a sequence of commands to the Raft log, one at a time.
 #[derive(Debug)]
-struct Work {
+struct PendingWrite {
     call: CallId,
     rest: VecDeque<Command>,
     outcome: Outcome,
@@ -78,9 +78,9 @@ struct Work {
 }
 
 /// An API call that is waiting for a password to be verified or hashed.
-enum Slow {
-    Login { call: CallId, attempt: Attempt, token: LoginToken },
-    NoSuchUser { call: CallId, attempt: Attempt },
+enum PasswordJob {
+    Login { call: CallId, attempt: LoginAttempt, token: LoginToken },
+    NoSuchUser { call: CallId, attempt: LoginAttempt },
     Hash { call: CallId, then: WithHash, outcome: Outcome },
 }
 
@@ -88,23 +88,23 @@ enum Slow {
 pub struct Api {
     settings: ApiSettings,
     rng: ChaCha20Rng,
-    logins: Logins,
-    guesses: Guesses,
-    works: BTreeMap<RequestId, Work>,
-    slow: BTreeMap<Token, Slow>,
+    logins: RevokedLogins,
+    limiter: LoginLimiter,
+    writes: BTreeMap<RequestId, PendingWrite>,
+    password_jobs: BTreeMap<Token, PasswordJob>,
     feeds: Feeds,
     members: MemberFeed,
     effects: VecDeque<Effect>,
     next_token: u64,
     /// The operator's most recent drain request: `true` to drain the node, `false` to put it back
     /// into service.
-    drain_asked: Option<bool>,
+    drain_request: Option<bool>,
     queries: Vec<(CallId, Query)>,
 }
 
 impl core::fmt::Debug for Api {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "Api({} works, {} slow)", self.works.len(), self.slow.len())
+        write!(f, "Api({} works, {} slow)", self.writes.len(), self.password_jobs.len())
     }
 }
 
@@ -117,15 +117,15 @@ impl Api {
         Self {
             settings,
             rng: ChaCha20Rng::from_seed(seed),
-            logins: Logins::default(),
-            guesses: Guesses::default(),
-            works: BTreeMap::new(),
-            slow: BTreeMap::new(),
+            logins: RevokedLogins::default(),
+            limiter: LoginLimiter::default(),
+            writes: BTreeMap::new(),
+            password_jobs: BTreeMap::new(),
             feeds: Feeds::default(),
             members: MemberFeed::default(),
             effects: VecDeque::new(),
             next_token: 0,
-            drain_asked: None,
+            drain_request: None,
             queries: Vec::new(),
         }
     }
@@ -138,7 +138,7 @@ impl Api {
     /// Takes the operator's pending drain request, if any: `true` to drain the node, `false` to put
     /// it back into service. Later calls return `None` until the operator makes a new request.
     pub fn take_drain(&mut self) -> Option<bool> {
-        self.drain_asked.take()
+        self.drain_request.take()
     }
 
     /// Removes and returns the pending API calls that the MQTT broker must answer.
@@ -148,87 +148,99 @@ impl Api {
 
     /// Returns whether any API call is waiting for a Raft commit.
     pub fn is_writing(&self) -> bool {
-        !self.works.is_empty()
+        !self.writes.is_empty()
     }
 
     /// Handles an API call. The response is normally emitted as an [`Effect::Reply`], either
     /// immediately or later. Slow queries and cluster operations are passed to the I/O layer, which
-    /// responds to the client directly (see [`Effect::Look`] and [`Effect::Cluster`]).
+    /// responds to the client directly (see [`Effect::RunList`] and [`Effect::Cluster`]).
     pub fn handle_call(
         &mut self,
-        view: &View<'_>,
+        view: &ApiView<'_>,
         call: CallId,
         credentials: &Credentials,
         operation: Operation,
     ) {
-        let attempt = Attempt::new(credentials, operation.login_name());
+        let attempt = LoginAttempt::new(credentials, operation.login_name());
         let from = attempt.from;
-        match self.answer(view, credentials, &attempt, operation) {
+        match self.perform(view, credentials, &attempt, operation) {
             Err(error) => self.reply(call, Err(error)),
-            Ok(Answer::Now(outcome)) => self.reply(call, Ok(outcome)),
-            Ok(Answer::Look(question)) => self.effects.push_back(Effect::Look { call, question }),
-            Ok(Answer::Propose { commands, outcome }) => self.begin(call, commands, outcome),
-            Ok(Answer::Hash { password, then, outcome }) => {
-                let salt = self.draw();
-                let slow = Slow::Hash { call, then, outcome };
-                self.slow(call, None, slow, |token| Effect::HashPassword { token, password, salt });
+            Ok(Action::Respond(outcome)) => self.reply(call, Ok(outcome)),
+            Ok(Action::List(request)) => self.effects.push_back(Effect::RunList { call, request }),
+            Ok(Action::Propose { commands, outcome }) => self.begin(call, commands, outcome),
+            Ok(Action::Hash { password, then, outcome }) => {
+                let salt = self.random_bytes();
+                let slow = PasswordJob::Hash { call, then, outcome };
+                self.password_jobs(call, None, slow, |token| Effect::HashPassword {
+                    token,
+                    password,
+                    salt,
+                });
             }
-            Ok(Answer::CheckPassword { password, phc, check }) => {
+            Ok(Action::CheckPassword { password, phc, check }) => {
                 let token = self.login_token(view, &check);
-                let slow = Slow::Login { call, attempt, token };
-                self.slow(call, from, slow, |token| Effect::CheckPassword { token, password, phc });
+                let slow = PasswordJob::Login { call, attempt, token };
+                self.password_jobs(call, from, slow, |token| Effect::CheckPassword {
+                    token,
+                    password,
+                    phc,
+                });
             }
             // The login fails, but the node hashes the password anyway before it rejects the login.
             // A fast rejection would reveal whether the user exists.
-            Ok(Answer::NoSuchUser { password }) => {
-                let salt = self.draw();
-                let slow = Slow::NoSuchUser { call, attempt };
-                self.slow(call, from, slow, |token| Effect::HashPassword { token, password, salt });
+            Ok(Action::NoSuchUser { password }) => {
+                let salt = self.random_bytes();
+                let slow = PasswordJob::NoSuchUser { call, attempt };
+                self.password_jobs(call, from, slow, |token| Effect::HashPassword {
+                    token,
+                    password,
+                    salt,
+                });
             }
-            Ok(Answer::Welcome(check)) => {
+            Ok(Action::AcceptLogin(check)) => {
                 let token = self.login_token(view, &check);
                 self.reply(call, Ok(Outcome::Login(token)));
             }
-            Ok(Answer::Logout(hash, ends)) => {
+            Ok(Action::Logout(hash, ends)) => {
                 self.logins.end(hash, ends, view.now.wall);
                 self.reply(call, Ok(Outcome::Empty(Empty {})));
             }
-            Ok(Answer::Line(line)) => {
+            Ok(Action::Report(line)) => {
                 self.feeds.line(view, line, &mut self.effects);
                 self.reply(call, Ok(Outcome::Empty(Empty {})));
             }
-            Ok(Answer::Drain) => {
-                self.drain_asked = Some(true);
-                self.effects.push_back(Effect::HandOver);
+            Ok(Action::Drain) => {
+                self.drain_request = Some(true);
+                self.effects.push_back(Effect::TransferLeadership);
                 self.reply(call, Ok(Outcome::Empty(Empty {})));
             }
-            Ok(Answer::EndDrain) => {
-                self.drain_asked = Some(false);
+            Ok(Action::EndDrain) => {
+                self.drain_request = Some(false);
                 self.reply(call, Ok(Outcome::Empty(Empty {})));
             }
-            Ok(Answer::Broker(query)) => self.queries.push((call, query)),
-            Ok(Answer::Host(ask)) => self.effects.push_back(Effect::Cluster { call, ask }),
-            Ok(Answer::Read { mut reader, wait }) => {
+            Ok(Action::Broker(query)) => self.queries.push((call, query)),
+            Ok(Action::Host(request)) => self.effects.push_back(Effect::Cluster { call, request }),
+            Ok(Action::Read { mut reader, wait }) => {
                 reader.call = call;
                 self.read(view, reader, wait);
             }
-            Ok(Answer::Watch { watcher, wait }) => {
+            Ok(Action::Watch { watcher, wait }) => {
                 self.feeds.watch(view, call, watcher, wait, &mut self.effects);
             }
-            Ok(Answer::WatchMembers { after, wait }) => {
+            Ok(Action::WatchMembers { after, wait }) => {
                 self.members.watch(call, after, wait, &mut self.effects);
             }
         }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others need an identified caller")]
-    fn answer(
+    fn perform(
         &mut self,
-        view: &View<'_>,
+        view: &ApiView<'_>,
         credentials: &Credentials,
-        attempt: &Attempt,
+        attempt: &LoginAttempt,
         operation: Operation,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         let state = view.node.state();
         // A booting node cannot become ready until the cluster has a quorum. A node that is not
         // ready still serves reads if the client explicitly accepts local, possibly stale data.
@@ -240,10 +252,10 @@ impl Api {
             Operation::GetHealth => {
                 let ready = state == NodeState::Ready;
                 let health = Health { ready, state, ..Health::default() };
-                return Ok(Answer::Now(Outcome::Health(health)));
+                return Ok(Action::Respond(Outcome::Health(health)));
             }
             Operation::GetMetrics => {
-                return Ok(Answer::Now(Outcome::Metrics(view.node.metrics())));
+                return Ok(Action::Respond(Outcome::Metrics(view.node.metrics())));
             }
             // These calls work even while the node is booting. The `GetCluster` response explains
             // why the node is slow to become ready. If the cluster has lost its quorum, a booting
@@ -260,22 +272,23 @@ impl Api {
                 return Err(ApiError::Unavailable(Unavailable::Stopping));
             }
             Operation::Login { email, password } => {
-                let wait = self.guesses.must_wait(attempt, view.now.instant);
+                let wait = self.limiter.must_wait(attempt, view.now.instant);
                 return super::ops_session::login(view, wait, &email, password);
             }
             _ => {}
         }
-        let who = identify(credentials, view.state, view.vault, &self.logins, view.now)?;
-        let who = who.ok_or_else(|| {
+        let caller = identify(credentials, view.state, view.vault, &self.logins, view.now)?;
+        let caller = caller.ok_or_else(|| {
             ApiError::Unauthenticated("log in first, or give a token: Authorization: Bearer".into())
         })?;
         if operation.is_list() {
-            let (settings, seed) = (self.settings.clone(), self.draw());
-            let question = Question::new(view, who, operation, settings, seed);
-            return Ok(Answer::Look(Box::new(question)));
+            let (settings, seed) = (self.settings.clone(), self.random_bytes());
+            let request = ListRequest::new(view, caller, operation, settings, seed);
+            return Ok(Action::List(Box::new(request)));
         }
-        let mut desk = Desk { view, who: &who, rng: &mut self.rng, settings: &self.settings };
-        answer_at(&mut desk, operation)
+        let mut context =
+            RequestContext { view, caller: &caller, rng: &mut self.rng, settings: &self.settings };
+        execute(&mut context, operation)
     }
 
     /// Discards a pending call after its client has disconnected.
@@ -288,7 +301,7 @@ impl Api {
     ///
     /// * Returns whether the proposal came from the API.
     pub fn handle_reply(&mut self, request: RequestId, reply: &Reply) -> bool {
-        let Some(mut work) = self.works.remove(&request) else {
+        let Some(mut work) = self.writes.remove(&request) else {
             return false;
         };
         if let Reply::Refused(refusal) = reply {
@@ -306,7 +319,7 @@ impl Api {
     ///
     /// * Returns whether the proposal came from the API.
     pub fn handle_proposal_failed(&mut self, request: RequestId, why: ProposalError) -> bool {
-        let Some(work) = self.works.remove(&request) else {
+        let Some(work) = self.writes.remove(&request) else {
             return false;
         };
         self.reply(
@@ -328,13 +341,13 @@ impl Api {
     ///
     /// * Returns `false` if no API call is waiting for this password check.
     pub fn handle_password_checked(&mut self, now: Now, token: Token, fits: bool) -> bool {
-        self.effects.extend(self.guesses.checked(token));
-        match self.slow.remove(&token) {
-            Some(Slow::Login { call, token, .. }) if fits => {
+        self.effects.extend(self.limiter.checked(token));
+        match self.password_jobs.remove(&token) {
+            Some(PasswordJob::Login { call, token, .. }) if fits => {
                 self.reply(call, Ok(Outcome::Login(token)));
             }
-            Some(Slow::Login { call, attempt, .. }) => self.refuse_login(now, call, attempt),
-            Some(Slow::NoSuchUser { .. } | Slow::Hash { .. }) | None => return false,
+            Some(PasswordJob::Login { call, attempt, .. }) => self.refuse_login(now, call, attempt),
+            Some(PasswordJob::NoSuchUser { .. } | PasswordJob::Hash { .. }) | None => return false,
         }
         true
     }
@@ -343,19 +356,21 @@ impl Api {
     ///
     /// * Returns `false` if `token` does not belong to a pending request to hash a password.
     pub fn handle_password_hashed(&mut self, now: Now, token: Token, phc: String) -> bool {
-        self.effects.extend(self.guesses.checked(token));
-        match self.slow.remove(&token) {
-            Some(Slow::Hash { call, then, outcome }) => {
+        self.effects.extend(self.limiter.checked(token));
+        match self.password_jobs.remove(&token) {
+            Some(PasswordJob::Hash { call, then, outcome }) => {
                 self.begin(call, then(PasswordHash::Phc(phc)), outcome);
             }
-            Some(Slow::NoSuchUser { call, attempt }) => self.refuse_login(now, call, attempt),
-            Some(Slow::Login { .. }) | None => return false,
+            Some(PasswordJob::NoSuchUser { call, attempt }) => {
+                self.refuse_login(now, call, attempt)
+            }
+            Some(PasswordJob::Login { .. }) | None => return false,
         }
         true
     }
 
     /// Handles a batch of event log rows that the I/O layer has read for an API client.
-    pub fn handle_events_scanned(&mut self, view: &View<'_>, token: Token, scan: Scan) {
+    pub fn handle_events_scanned(&mut self, view: &ApiView<'_>, token: Token, scan: Scan) {
         if let Some(wait) = self.feeds.take_reading(token)
             && let Some(reader) = self.feeds.scanned(view, scan, &mut self.effects)
         {
@@ -364,27 +379,27 @@ impl Api {
     }
 
     /// Records which event log rows are missing from this node's disk.
-    pub(crate) fn handle_lacking(&mut self, view: &View<'_>, lacking: Lacking) {
-        for reader in self.feeds.set_lacking(lacking) {
+    pub(crate) fn handle_missing_events(&mut self, view: &ApiView<'_>, missing: MissingEvents) {
+        for reader in self.feeds.set_missing_events(missing) {
             self.read(view, reader, true);
         }
     }
 
     /// Retries all pending reads of the event log after a snapshot has replaced the replicated
     /// state.
-    pub fn handle_restored(&mut self, view: &View<'_>) {
+    pub fn handle_restored(&mut self, view: &ApiView<'_>) {
         for reader in self.feeds.take_waiting() {
             self.read(view, reader, true);
         }
     }
 
     /// Delivers a new event log row to the API clients that are waiting for it.
-    pub fn handle_row(&mut self, row: &EventRow) {
-        self.feeds.row(row, &mut self.effects);
+    pub fn handle_event(&mut self, record: &EventRecord) {
+        self.feeds.handle_event(record, &mut self.effects);
     }
 
     /// Adds an entry to the live view, the activity feed that `tern watch` displays.
-    pub fn handle_watch(&mut self, view: &View<'_>, line: &WatchLine) {
+    pub fn handle_watch(&mut self, view: &ApiView<'_>, line: &WatchLine) {
         self.feeds.line(view, line.into(), &mut self.effects);
     }
 
@@ -393,14 +408,14 @@ impl Api {
         self.members.add(event, &mut self.effects);
     }
 
-    fn read(&mut self, view: &View<'_>, reader: Reader, wait: bool) {
+    fn read(&mut self, view: &ApiView<'_>, reader: EventReader, wait: bool) {
         let token = self.token();
         self.feeds.read(view, token, reader, wait, &mut self.effects);
     }
 
     fn begin(&mut self, call: CallId, commands: Vec<Command>, outcome: Outcome) {
-        if self.works.len() >= WORKS_MAX {
-            let text = format!("{WORKS_MAX} calls wait for the log already: try again later");
+        if self.writes.len() >= WRITES_MAX {
+            let text = format!("{WRITES_MAX} calls wait for the log already: try again later");
             return self.reply(call, Err(ApiError::ResourceExhausted(text)));
         }
         if sabotage::planted(Bug::AnswerBeforeCommit)
@@ -408,29 +423,29 @@ impl Api {
         {
             self.reply(call, Ok(outcome.clone()));
         }
-        self.advance(Work { call, rest: commands.into(), outcome, done: 0 });
+        self.advance(PendingWrite { call, rest: commands.into(), outcome, done: 0 });
     }
 
-    fn advance(&mut self, mut work: Work) {
+    fn advance(&mut self, mut work: PendingWrite) {
         let Some(command) = work.rest.pop_front() else {
             return self.reply(work.call, Ok(work.outcome));
         };
-        let request = RequestId(self.draw());
-        self.works.insert(request, work);
+        let request = RequestId(self.random_bytes());
+        self.writes.insert(request, work);
         self.effects.push_back(Effect::Propose(Proposal { request, command }));
     }
 
-    fn slow(
+    fn password_jobs(
         &mut self,
         call: CallId,
-        from: Source,
-        slow: Slow,
+        from: ClientIp,
+        slow: PasswordJob,
         effect: impl FnOnce(Token) -> Effect,
     ) {
         let token = self.token();
-        match self.guesses.check(token, from, effect(token)) {
+        match self.limiter.check(token, from, effect(token)) {
             Ok(work) => {
-                self.slow.insert(token, slow);
+                self.password_jobs.insert(token, slow);
                 self.effects.extend(work);
             }
             Err(error) => self.reply(call, Err(error)),
@@ -438,15 +453,15 @@ impl Api {
     }
 
     /// Creates the login token that the client will receive if the password is correct.
-    fn login_token(&mut self, view: &View<'_>, check: &LoginCheck) -> LoginToken {
-        let ends = view.now.wall.saturating_add(LOGIN_LASTS);
+    fn login_token(&mut self, view: &ApiView<'_>, check: &LoginCheck) -> LoginToken {
+        let ends = view.now.wall.saturating_add(LOGIN_LIFETIME);
         let login = Login { user: check.user, generation: check.generation, ends };
-        let jwt = login.token(view.vault, self.draw());
+        let jwt = login.token(view.vault, self.random_bytes());
         LoginToken { jwt, expires_at: Some(ends) }
     }
 
-    fn refuse_login(&mut self, now: Now, call: CallId, attempt: Attempt) {
-        self.guesses.failed(attempt, now.instant);
+    fn refuse_login(&mut self, now: Now, call: CallId, attempt: LoginAttempt) {
+        self.limiter.failed(attempt, now.instant);
         let text = "wrong name or password".to_owned();
         self.reply(call, Err(ApiError::Unauthenticated(text)));
     }
@@ -461,7 +476,7 @@ impl Api {
         token
     }
 
-    fn draw<const N: usize>(&mut self) -> [u8; N] {
+    fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
         let mut bytes = [0; N];
         self.rng.fill_bytes(&mut bytes);
         bytes

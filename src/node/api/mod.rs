@@ -43,8 +43,8 @@ mod who;
 pub mod wire;
 
 pub use error::{ApiError, Unavailable};
-pub use machine::{Api, ApiSettings, View};
+pub use machine::{Api, ApiSettings, ApiView};
 pub use operation::{Credentials, EventFilter, MemberFilter, Operation, Outcome, WatchFilter};
-pub use question::Question;
+pub use question::ListRequest;
 pub use scan::Scan;
 pub use view::{GatewayPath, NodeView};

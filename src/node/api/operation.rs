@@ -23,7 +23,7 @@ pub enum Credentials {
     Anonymous,
     /// The caller has no credentials, but the caller's IP address is known. Failed logins are
     /// counted per IP address.
-    Stranger(core::net::IpAddr),
+    AnonymousFrom(core::net::IpAddr),
     /// The caller is connected through the local Unix socket. The socket has mode 0600, so only
     /// local processes that run under the server's uid can open it. The caller has the rights of a
     /// global administrator. Only the code that serves the local socket is allowed to use this
@@ -365,7 +365,7 @@ pub enum Operation {
     /// Raise the cluster's feature level to the highest level that all members support.
     FinishUpgrade,
     /// Change the cluster cookie (the shared secret) on all members.
-    RotateCookie(cluster::rotation::Order),
+    RotateCookie(cluster::rotation::RotationRequest),
     /// List the MQTT clients of all nodes.
     ListMqttClients(ListQuery),
     /// Disconnect the MQTT client with this user name and this client identifier.

@@ -7,7 +7,7 @@ use store::limits::{BROKER_LEVEL, MQTT_RULES_MAX};
 use store::model::PasswordHash;
 use store::{ClientSession, Command, MqttRule, client_id_in};
 
-use super::desk::{Answer, Desk, PAGE_MAX, denied, holds, missing, page};
+use super::desk::{Action, PAGE_MAX, RequestContext, contains, denied, missing, page};
 use super::error::ApiError;
 use super::operation::{Operation, Outcome};
 use super::ops_node::unfinished_upgrade;
@@ -20,11 +20,11 @@ use crate::liveness::name_of;
 /// node has to return a list of up to `offset + limit` entries.
 const OFFSET_MAX: u32 = 9_000;
 
-impl Desk<'_> {
+impl RequestContext<'_> {
     /// Handles operations that concern the MQTT broker or MQTT accounts. Any other operation is
-    /// forwarded to `answer_device`.
+    /// forwarded to `handle_device`.
     #[expect(clippy::wildcard_enum_match_arm, reason = "what is left is about one device")]
-    pub(super) fn answer_broker(&mut self, operation: Operation) -> Result<Answer, ApiError> {
+    pub(super) fn handle_broker(&mut self, operation: Operation) -> Result<Action, ApiError> {
         use Operation as O;
         match operation {
             O::CreateMqttUser(user) => self.create_mqtt_user(user),
@@ -33,12 +33,12 @@ impl Desk<'_> {
             O::DeleteMqttUser(name) => self.delete_mqtt_user(name),
             O::ListMqttUsers(query) => self.list_mqtt_users(&query),
             O::ListMqttClients(query) => self.list_mqtt_clients(&query),
-            O::KickMqttClient(user, id) => self.ask_broker(Query::Kick(user, id)),
+            O::KickMqttClient(user, id) => self.query_broker(Query::Kick(user, id)),
             O::ListMqttSessions(query) => self.list_mqtt_sessions(&query),
             O::EndMqttSession(user, id) => self.end_mqtt_session(&user, &id),
-            O::ListRoutes(after) => self.ask_broker(Query::Routes(after)),
-            O::CheckRoutes => self.ask_broker(Query::Check),
-            device => self.answer_device(device),
+            O::ListRoutes(after) => self.query_broker(Query::Routes(after)),
+            O::CheckRoutes => self.query_broker(Query::Check),
+            device => self.handle_device(device),
         }
     }
 
@@ -51,28 +51,28 @@ impl Desk<'_> {
         Err(unfinished_upgrade())
     }
 
-    fn ask_broker(&self, query: Query) -> Result<Answer, ApiError> {
-        if matches!(query, Query::Kick(..)) || !self.who.is_admin {
+    fn query_broker(&self, query: Query) -> Result<Action, ApiError> {
+        if matches!(query, Query::Kick(..)) || !self.caller.is_admin {
             self.need_admin()?;
         }
-        Ok(Answer::Broker(query))
+        Ok(Action::Broker(query))
     }
 
-    fn list_mqtt_clients(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    fn list_mqtt_clients(&self, query: &ListQuery) -> Result<Action, ApiError> {
         if query.offset > OFFSET_MAX {
             let why = format!("at most {OFFSET_MAX}: narrow the list with `search`");
             return Err(ApiError::invalid("offset", why));
         }
         let (search, limit) = (query.search.trim().to_lowercase(), query.limit.min(PAGE_MAX));
-        self.ask_broker(Query::Clients { search, offset: query.offset, limit })
+        self.query_broker(Query::Clients { search, offset: query.offset, limit })
     }
 
-    fn list_mqtt_sessions(&self, query: &ListQuery) -> Result<Answer, ApiError> {
-        if !self.who.is_admin {
+    fn list_mqtt_sessions(&self, query: &ListQuery) -> Result<Action, ApiError> {
+        if !self.caller.is_admin {
             return Err(denied("a global administrator"));
         }
         let state = self.view.state;
-        let all = state.client_sessions().filter(|one| holds(&query.search, &[&one.client_id]));
+        let all = state.client_sessions().filter(|one| contains(&query.search, &[&one.client_id]));
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |one: &ClientSession| MqttSession {
             user: one.account.clone(),
@@ -84,15 +84,15 @@ impl Desk<'_> {
             dropped: one.dropped,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::MqttSessions(List { total_count, result })))
+        Ok(Action::Respond(Outcome::MqttSessions(List { total_count, result })))
     }
 
-    fn end_mqtt_session(&self, user: &str, client_id: &str) -> Result<Answer, ApiError> {
+    fn end_mqtt_session(&self, user: &str, client_id: &str) -> Result<Action, ApiError> {
         self.need_admin()?;
         let client_id = format!("{user}/{client_id}");
         let session = self.view.state.client_session(&client_id);
         let fence = session.ok_or_else(|| missing("MQTT session", &client_id))?.fence;
-        Answer::one(Command::CloseClientSession { client_id, fence, end: true, expiry_s: None })
+        Action::one(Command::CloseClientSession { client_id, fence, end: true, expiry_s: None })
     }
 
     /// Returns the precomputed password hash that the request supplies, if any.

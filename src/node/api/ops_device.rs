@@ -7,7 +7,7 @@ use mac::{DeviceSession, MacProfile, MacVersion, Sealed, SessionKeys};
 use store::model::{Device, DeviceProfile, DeviceStatus};
 use store::{Command, Put};
 
-use super::desk::{Answer, Desk, check_text, checked_name, denied, missing, parse_eui};
+use super::desk::{Action, RequestContext, check_text, checked_name, denied, missing, parse_eui};
 use super::dev_addr::dev_addr_from;
 use super::error::ApiError;
 use super::operation::{Operation, Outcome};
@@ -17,31 +17,31 @@ use crate::vault::{aad_root, aad_session};
 /// Maximum number of attempts to generate a random DevAddr that is not in use.
 const ADDRESS_TRIES: usize = 64;
 
-impl Desk<'_> {
+impl RequestContext<'_> {
     /// Carries out an operation on devices.
     #[expect(clippy::wildcard_enum_match_arm, reason = "`answer` hands over nothing else")]
-    pub(super) fn answer_device(&mut self, operation: Operation) -> Result<Answer, ApiError> {
+    pub(super) fn handle_device(&mut self, operation: Operation) -> Result<Action, ApiError> {
         use Operation as O;
         match operation {
             O::CreateDevice(device) => self.create_device(device),
             O::GetDevice(id) => self.get_device(&id),
             O::UpdateDevice(device) => self.update_device(device),
             O::DeleteDevice(id) => {
-                Answer::one(Command::DeleteDevice(self.device_to_change(&id)?.dev_eui))
+                Action::one(Command::DeleteDevice(self.device_to_change(&id)?.dev_eui))
             }
             O::ListDevices(query) => self.list_devices(&query),
             O::CreateDeviceKeys(keys) => self.set_device_keys(&keys, false),
             O::GetDeviceKeys(id) => self.get_device_keys(&id),
             O::UpdateDeviceKeys(keys) => self.set_device_keys(&keys, true),
             O::DeleteDeviceKeys(id) => {
-                Answer::one(Command::DeleteDeviceKeys(self.device_to_change(&id)?.dev_eui))
+                Action::one(Command::DeleteDeviceKeys(self.device_to_change(&id)?.dev_eui))
             }
             O::FlushDevNonces(id) => {
-                Answer::one(Command::FlushDevNonces(self.device_to_change(&id)?.dev_eui))
+                Action::one(Command::FlushDevNonces(self.device_to_change(&id)?.dev_eui))
             }
             O::ActivateDevice(activation) => self.activate_device(&activation),
             O::DeactivateDevice(id) => {
-                Answer::one(Command::Deactivate(self.device_to_change(&id)?.dev_eui))
+                Action::one(Command::Deactivate(self.device_to_change(&id)?.dev_eui))
             }
             O::GetActivation(id) => self.get_activation(&id),
             O::GetRandomDevAddr(id) => self.get_random_dev_addr(&id),
@@ -49,7 +49,7 @@ impl Desk<'_> {
             O::Enqueue { item, flush } => self.enqueue(item, flush),
             O::GetQueue { device, count_only } => self.get_queue(&device, count_only),
             O::FlushQueue(id) => {
-                Answer::one(Command::FlushQueue(self.device_to_change(&id)?.dev_eui))
+                Action::one(Command::FlushQueue(self.device_to_change(&id)?.dev_eui))
             }
             O::CancelItem { device, item } => self.cancel_item(&device, &item),
             O::ImportDevice(import) => self.import_device(*import),
@@ -59,17 +59,17 @@ impl Desk<'_> {
         }
     }
 
-    fn create_device(&mut self, device: wire::Device) -> Result<Answer, ApiError> {
+    fn create_device(&mut self, device: wire::Device) -> Result<Action, ApiError> {
         let dev_eui: DevEui = parse_eui("devEui", &device.dev_eui)?;
         if self.view.state.device(dev_eui).is_some() {
             let text = format!("device {dev_eui} is registered already");
             return Err(ApiError::AlreadyExists(text));
         }
         let value = self.device_of_wire(dev_eui, device)?;
-        Answer::one(Command::PutDevice(Box::new(Put { must_exist: Some(false), value })))
+        Action::one(Command::PutDevice(Box::new(Put { must_exist: Some(false), value })))
     }
 
-    fn update_device(&mut self, device: wire::Device) -> Result<Answer, ApiError> {
+    fn update_device(&mut self, device: wire::Device) -> Result<Action, ApiError> {
         let old = self.device_to_change(&device.dev_eui)?;
         let mut value = self.device_of_wire(old.dev_eui, device)?;
         // If a device is registered without a JoinEUI, the API reports the JoinEUI that the device
@@ -79,7 +79,7 @@ impl Desk<'_> {
         if old.join_eui.is_none() && value.join_eui == old.last_join_eui {
             value.join_eui = None;
         }
-        Answer::one(Command::PutDevice(Box::new(Put { must_exist: Some(true), value })))
+        Action::one(Command::PutDevice(Box::new(Put { must_exist: Some(true), value })))
     }
 
     /// Builds a device record from the fields of an API request. Resolves application and device
@@ -120,7 +120,7 @@ impl Desk<'_> {
             last_seen_at: None,
             last_reply: None,
             earlier_replies: None,
-            last_home: None,
+            last_owner: None,
             last_join_eui: None,
             ended_sessions: None,
             created_at: WallTime::UNIX_EPOCH,
@@ -128,9 +128,9 @@ impl Desk<'_> {
         })
     }
 
-    fn get_device(&self, id: &str) -> Result<Answer, ApiError> {
+    fn get_device(&self, id: &str) -> Result<Action, ApiError> {
         let (one, _) = self.device(id)?;
-        Ok(Answer::Now(Outcome::Device(Box::new(wire::DeviceDetails {
+        Ok(Action::Respond(Outcome::Device(Box::new(wire::DeviceDetails {
             device: wire::Device {
                 dev_eui: one.dev_eui.to_string(),
                 name: one.name.clone(),
@@ -153,16 +153,16 @@ impl Desk<'_> {
 }
 
 /// Operations on the root keys of devices.
-impl Desk<'_> {
+impl RequestContext<'_> {
     fn set_device_keys(
         &mut self,
         keys: &wire::DeviceKeys,
         must_exist: bool,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         let device = self.device_to_change(&keys.dev_eui)?;
         let (dev_eui, version) = (device.dev_eui, self.version_of(device));
         let command = self.keys_command(dev_eui, version, keys, Some(must_exist))?;
-        Answer::one(command)
+        Action::one(command)
     }
 
     /// Returns the LoRaWAN version that a device's profile specifies. Falls back to LoRaWAN 1.0.0
@@ -203,11 +203,11 @@ impl Desk<'_> {
     }
 
     fn seal_root(&mut self, dev_eui: DevEui, key: &Key) -> Sealed {
-        let nonce = self.draw();
+        let nonce = self.random_bytes();
         self.view.vault.seal(&aad_root(dev_eui), nonce, key.expose())
     }
 
-    fn get_device_keys(&self, id: &str) -> Result<Answer, ApiError> {
+    fn get_device_keys(&self, id: &str) -> Result<Action, ApiError> {
         let device = self.device_to_change(id)?;
         let dev_eui = device.dev_eui;
         let keys = device
@@ -218,7 +218,7 @@ impl Desk<'_> {
             let opened = self.view.vault.open(&aad_root(dev_eui), sealed);
             opened.map_or_else(String::new, |bytes| hex(&bytes))
         };
-        Ok(Answer::Now(Outcome::DeviceKeys(wire::DeviceKeysDetails {
+        Ok(Action::Respond(Outcome::DeviceKeys(wire::DeviceKeysDetails {
             device_keys: wire::DeviceKeys {
                 dev_eui: dev_eui.to_string(),
                 nwk_key: open(&keys.nwk_key),
@@ -231,8 +231,8 @@ impl Desk<'_> {
 }
 
 /// Operations on the activation of devices.
-impl<'a> Desk<'a> {
-    fn activate_device(&mut self, given: &wire::DeviceActivation) -> Result<Answer, ApiError> {
+impl<'a> RequestContext<'a> {
+    fn activate_device(&mut self, given: &wire::DeviceActivation) -> Result<Action, ApiError> {
         let device = self.device_to_change(&given.dev_eui)?;
         let profile = self.profile_of(device)?;
         let keys = session_keys(
@@ -257,7 +257,7 @@ impl<'a> Desk<'a> {
             channels: None,
         };
         let session = activated(activation, mac)?;
-        Answer::one(Command::Activate { dev_eui: device.dev_eui, session: Box::new(session) })
+        Action::one(Command::Activate { dev_eui: device.dev_eui, session: Box::new(session) })
     }
 
     /// Returns the profile of a device.
@@ -281,15 +281,15 @@ impl<'a> Desk<'a> {
                 return session.keys.clone();
             }
         }
-        let nonce = self.draw();
+        let nonce = self.random_bytes();
         self.view.vault.seal(&aad, nonce, &secret)
     }
 
-    fn get_activation(&self, id: &str) -> Result<Answer, ApiError> {
+    fn get_activation(&self, id: &str) -> Result<Action, ApiError> {
         let (device, rights) = self.device(id)?;
         let device_activation = newest_session(device)
             .map(|session| self.activation_to_wire(device.dev_eui, session, rights.devices));
-        Ok(Answer::Now(Outcome::Activation(wire::ActivationDetails { device_activation })))
+        Ok(Action::Respond(Outcome::Activation(wire::ActivationDetails { device_activation })))
     }
 
     pub(super) fn activation_to_wire(
@@ -316,19 +316,19 @@ impl<'a> Desk<'a> {
         }
     }
 
-    fn get_random_dev_addr(&mut self, id: &str) -> Result<Answer, ApiError> {
+    fn get_random_dev_addr(&mut self, id: &str) -> Result<Action, ApiError> {
         self.device_to_change(id)?;
         for _ in 0..ADDRESS_TRIES {
-            let dev_addr = dev_addr_from(self.settings.net_id, self.draw());
+            let dev_addr = dev_addr_from(self.settings.net_id, self.random_bytes());
             if self.view.state.sessions_by_addr(dev_addr).next().is_none() {
                 let dev_addr = dev_addr.to_string();
-                return Ok(Answer::Now(Outcome::DevAddr(wire::RandomDevAddr { dev_addr })));
+                return Ok(Action::Respond(Outcome::DevAddr(wire::RandomDevAddr { dev_addr })));
             }
         }
         Err(ApiError::ResourceExhausted("no free address was found: try again".to_owned()))
     }
 
-    fn get_next_f_cnt_down(&self, id: &str) -> Result<Answer, ApiError> {
+    fn get_next_f_cnt_down(&self, id: &str) -> Result<Action, ApiError> {
         let (device, _) = self.device(id)?;
         let session = newest_session(device).ok_or_else(|| {
             ApiError::NotFound(format!("device {} is not activated", device.dev_eui))
@@ -337,7 +337,7 @@ impl<'a> Desk<'a> {
             if session.mac_version.is_1_1() { session.a_f_cnt_down } else { session.n_f_cnt_down };
         let queued = device.queue.iter().filter_map(|item| item.encrypted_f_cnt);
         let f_cnt_down = queued.map(|counter| counter.saturating_add(1)).fold(own.next, u32::max);
-        Ok(Answer::Now(Outcome::NextFCntDown(wire::NextFCntDown { f_cnt_down })))
+        Ok(Action::Respond(Outcome::NextFCntDown(wire::NextFCntDown { f_cnt_down })))
     }
 }
 

@@ -7,7 +7,7 @@ use lorawan::{DevEui, Region};
 use mac::{DeviceSession, MacProfile, Sealed};
 use store::model::Device;
 
-use super::desk::{Answer, Desk, PAGE_MAX, denied, parse_eui};
+use super::desk::{Action, PAGE_MAX, RequestContext, denied, parse_eui};
 use super::error::ApiError;
 use super::operation::Outcome;
 use super::ops_device::{hex, newest_session};
@@ -16,8 +16,8 @@ use super::wire::{
 };
 use crate::vault::aad_root;
 
-impl Desk<'_> {
-    pub(super) fn export_devices(&self, query: &ExportQuery) -> Result<Answer, ApiError> {
+impl RequestContext<'_> {
+    pub(super) fn export_devices(&self, query: &ExportQuery) -> Result<Action, ApiError> {
         let state = self.view.state;
         let application = match query.application_id.as_str() {
             "" => None,
@@ -34,7 +34,7 @@ impl Desk<'_> {
         let page = all.by_ref().take(usize::try_from(PAGE_MAX).unwrap_or(usize::MAX));
         let devices = page.map(|one| self.exported(one, query)).collect::<Result<_, _>>()?;
         let next_from = all.next().map_or_else(String::new, |one| one.dev_eui.to_string());
-        Ok(Answer::Now(Outcome::Exported(DevicesExport { devices, next_from })))
+        Ok(Action::Respond(Outcome::Exported(DevicesExport { devices, next_from })))
     }
 
     fn exported(&self, one: &Device, query: &ExportQuery) -> Result<DeviceToImport, ApiError> {

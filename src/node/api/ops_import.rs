@@ -16,7 +16,7 @@ use store::limits::{IMPORT_DEVICES_MAX, IMPORT_GUARD_LEVEL};
 use store::model::{Device, ItemState, QueueItem};
 use store::{Command, IMPORT_LEVEL, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
 
-use super::desk::{Answer, Desk, denied, parse_eui};
+use super::desk::{Action, RequestContext, denied, parse_eui};
 use super::error::ApiError;
 use super::frequency_plan;
 use super::operation::Outcome;
@@ -32,8 +32,8 @@ use crate::vault::aad_root;
 const IMPORTED_ITEMS_MAX: usize = 256;
 
 /// Single-device import.
-impl Desk<'_> {
-    pub(super) fn import_device(&mut self, import: wire::DeviceImport) -> Result<Answer, ApiError> {
+impl RequestContext<'_> {
+    pub(super) fn import_device(&mut self, import: wire::DeviceImport) -> Result<Action, ApiError> {
         self.need_admin()?;
         let wire::DeviceImport { device, device_keys, session, queue, .. } = import;
         let options = DevicesImport {
@@ -45,9 +45,9 @@ impl Desk<'_> {
         let mut verdict = DeviceVerdict::default();
         match self.import_of(given, &options, &mut verdict)? {
             Some(one) => {
-                Answer::done(self.import_commands(vec![one]), Outcome::ImportedOne(verdict))
+                Action::done(self.import_commands(vec![one]), Outcome::ImportedOne(verdict))
             }
-            None => Ok(Answer::Now(Outcome::ImportedOne(verdict))),
+            None => Ok(Action::Respond(Outcome::ImportedOne(verdict))),
         }
     }
 
@@ -181,8 +181,8 @@ impl Desk<'_> {
 }
 
 /// Bulk import.
-impl Desk<'_> {
-    pub(super) fn import_devices(&mut self, mut import: DevicesImport) -> Result<Answer, ApiError> {
+impl RequestContext<'_> {
+    pub(super) fn import_devices(&mut self, mut import: DevicesImport) -> Result<Action, ApiError> {
         let count = import.devices.len();
         if count > IMPORT_DEVICES_MAX {
             let why = format!("{count} devices, at most {IMPORT_DEVICES_MAX} in one request");
@@ -212,9 +212,9 @@ impl Desk<'_> {
             report.count(verdict);
         }
         if dry_run || wanted.is_empty() {
-            return Ok(Answer::Now(Outcome::Imported(report)));
+            return Ok(Action::Respond(Outcome::Imported(report)));
         }
-        Answer::done(self.import_commands(wanted), Outcome::Imported(report))
+        Action::done(self.import_commands(wanted), Outcome::Imported(report))
     }
 
     /// Returns the data to write for one imported device, or `None` if nothing would change.
@@ -241,7 +241,7 @@ impl Desk<'_> {
             verdict.action = ImportAction::Kept;
             return Ok(None);
         }
-        let device = self.given_over(core::mem::take(&mut given.device), old, options, verdict);
+        let device = self.merged_device(core::mem::take(&mut given.device), old, options, verdict);
         let new = self.device_of_wire(dev_eui, device)?;
         let profile = &self.profile_of(&new)?.mac;
         if let Some(plan) = given.region.as_deref().filter(|plan| !plan.trim().is_empty()) {
@@ -261,7 +261,7 @@ impl Desk<'_> {
             }
             return Ok(Some(one));
         };
-        verdict.kept_fields = self.keep(old, &mut one, options);
+        verdict.kept_fields = self.retain_changes(old, &mut one, options);
         verdict.changes = self.changes(old, &one);
         if verdict.changes.is_empty() {
             verdict.action = ImportAction::Unchanged;
@@ -274,7 +274,7 @@ impl Desk<'_> {
     /// Builds the complete device record to store, starting from the fields that the import
     /// supplies. If the import omits a field, an existing device keeps its current value, and a new
     /// device gets the default.
-    fn given_over(
+    fn merged_device(
         &self,
         given: GivenDevice,
         old: Option<&Device>,
@@ -342,7 +342,12 @@ impl Desk<'_> {
     /// Removes from the import what the device already has, and what it must keep.
     ///
     /// * Returns the names of what it keeps although the import differs.
-    fn keep(&self, old: &Device, one: &mut ImportedDevice, options: &DevicesImport) -> Vec<String> {
+    fn retain_changes(
+        &self,
+        old: &Device,
+        one: &mut ImportedDevice,
+        options: &DevicesImport,
+    ) -> Vec<String> {
         let mut kept = Vec::new();
         one.keys = one.keys.take().filter(|keys| !self.has_keys(old, keys));
         // Until a device is activated, other keys are most likely the correction of a mistake.

@@ -5,7 +5,9 @@ use lorawan::{DevEui, GatewayEui};
 use store::model::{Application, Gateway, Location};
 use store::{Command, Id, Put};
 
-use super::desk::{Answer, Desk, check_text, checked_name, denied, holds, page, parse_eui};
+use super::desk::{
+    Action, RequestContext, check_text, checked_name, contains, denied, page, parse_eui,
+};
 use super::error::ApiError;
 use super::operation::Outcome;
 use super::ops_people::created;
@@ -19,11 +21,11 @@ const STATS_INTERVAL_S: u32 = 30;
 const DELETED_AT_ONCE: usize = 250;
 
 /// Operations on applications.
-impl Desk<'_> {
+impl RequestContext<'_> {
     pub(super) fn create_application(
         &mut self,
         one: wire::Application,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         let tenant_id = self.tenant(&one.tenant_id)?.id;
         if !self.rights(tenant_id).devices {
             return Err(denied("a device administrator"));
@@ -39,7 +41,7 @@ impl Desk<'_> {
             ..Application::default()
         };
         let command = Command::PutApplication(Put { must_exist: Some(false), value });
-        Answer::done(vec![command], created(id))
+        Action::done(vec![command], created(id))
     }
 
     fn application_to_change(&self, id: &str) -> Result<&Application, ApiError> {
@@ -48,9 +50,9 @@ impl Desk<'_> {
         if may { Ok(one) } else { Err(denied("a device administrator")) }
     }
 
-    pub(super) fn get_application(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn get_application(&self, id: &str) -> Result<Action, ApiError> {
         let one = self.application(id)?;
-        Ok(Answer::Now(Outcome::Application(wire::ApplicationDetails {
+        Ok(Action::Respond(Outcome::Application(wire::ApplicationDetails {
             application: wire::Application {
                 id: one.id.to_string(),
                 name: one.name.clone(),
@@ -63,7 +65,7 @@ impl Desk<'_> {
         })))
     }
 
-    pub(super) fn update_application(&self, one: wire::Application) -> Result<Answer, ApiError> {
+    pub(super) fn update_application(&self, one: wire::Application) -> Result<Action, ApiError> {
         let old = self.application_to_change(&one.id)?;
         check_text(&one.description, &[("tags", &one.tags)])?;
         let value = Application {
@@ -72,16 +74,16 @@ impl Desk<'_> {
             tags: one.tags,
             ..old.clone()
         };
-        Answer::one(Command::PutApplication(Put { must_exist: Some(true), value }))
+        Action::one(Command::PutApplication(Put { must_exist: Some(true), value }))
     }
 
-    pub(super) fn delete_application(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn delete_application(&self, id: &str) -> Result<Action, ApiError> {
         let id = self.application_to_change(id)?.id;
         let mut commands = self.without_devices([id]);
         let scope = store::model::MqttScope::Application(id);
         commands.extend(self.view.state.session_batches(|account| account.scope == scope));
         commands.push(Command::DeleteApplication(id));
-        Answer::done(commands, Outcome::Empty(Empty {}))
+        Action::done(commands, Outcome::Empty(Empty {}))
     }
 
     /// Builds commands that delete the devices of large applications in batches. A single large
@@ -102,7 +104,7 @@ impl Desk<'_> {
             .collect()
     }
 
-    pub(super) fn list_applications(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    pub(super) fn list_applications(&self, query: &ListQuery) -> Result<Action, ApiError> {
         let of = match query.tenant_id.as_str() {
             "" => None,
             tenant => Some(self.tenant(tenant)?.id),
@@ -111,7 +113,7 @@ impl Desk<'_> {
         let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
         let tenants = tenants.filter(|one| self.rights(one.id).read);
         let all = tenants.flat_map(|tenant| state.applications_of(tenant.id));
-        let all = all.filter(|one| holds(&query.search, &[&one.name]));
+        let all = all.filter(|one| contains(&query.search, &[&one.name]));
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |one: &Application| wire::ApplicationListItem {
             id: one.id.to_string(),
@@ -122,13 +124,13 @@ impl Desk<'_> {
             tenant_id: one.tenant_id.to_string(),
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::Applications(List { total_count, result })))
+        Ok(Action::Respond(Outcome::Applications(List { total_count, result })))
     }
 }
 
 /// Operations on gateways.
-impl Desk<'_> {
-    pub(super) fn create_gateway(&mut self, one: wire::Gateway) -> Result<Answer, ApiError> {
+impl RequestContext<'_> {
+    pub(super) fn create_gateway(&mut self, one: wire::Gateway) -> Result<Action, ApiError> {
         let tenant = self.tenant(&one.tenant_id)?;
         if !self.rights(tenant.id).gateways {
             return Err(denied("a gateway administrator"));
@@ -153,7 +155,7 @@ impl Desk<'_> {
             return Err(ApiError::AlreadyExists(text));
         }
         let value = gateway_of_wire(one, old)?;
-        Answer::one(Command::PutGateway(Box::new(Put { must_exist: Some(false), value })))
+        Action::one(Command::PutGateway(Box::new(Put { must_exist: Some(false), value })))
     }
 
     fn gateway_to_change(&self, id: &str) -> Result<&Gateway, ApiError> {
@@ -162,19 +164,19 @@ impl Desk<'_> {
         if may { Ok(one) } else { Err(denied("a gateway administrator")) }
     }
 
-    pub(super) fn update_gateway(&self, one: wire::Gateway) -> Result<Answer, ApiError> {
+    pub(super) fn update_gateway(&self, one: wire::Gateway) -> Result<Action, ApiError> {
         let old = self.gateway_to_change(&one.gateway_id)?.clone();
         let value = gateway_of_wire(one, old)?;
-        Answer::one(Command::PutGateway(Box::new(Put { must_exist: Some(true), value })))
+        Action::one(Command::PutGateway(Box::new(Put { must_exist: Some(true), value })))
     }
 
-    pub(super) fn delete_gateway(&self, id: &str) -> Result<Answer, ApiError> {
-        Answer::one(Command::DeleteGateway(self.gateway_to_change(id)?.gateway_id))
+    pub(super) fn delete_gateway(&self, id: &str) -> Result<Action, ApiError> {
+        Action::one(Command::DeleteGateway(self.gateway_to_change(id)?.gateway_id))
     }
 
     /// Returns the gateway's last-seen time, its online state, and the age of its last PULL_DATA in
     /// seconds.
-    fn life_of(&self, one: &Gateway) -> (Option<WallTime>, GatewayState, Option<f64>) {
+    fn connectivity_of(&self, one: &Gateway) -> (Option<WallTime>, GatewayState, Option<f64>) {
         let Some(path) = self.view.node.gateway_path(one.gateway_id) else {
             return (None, GatewayState::NeverSeen, None);
         };
@@ -187,10 +189,10 @@ impl Desk<'_> {
         (Some(path.last_seen_at), state, pull)
     }
 
-    pub(super) fn get_gateway(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn get_gateway(&self, id: &str) -> Result<Action, ApiError> {
         let one = self.gateway(id)?;
-        let (last_seen_at, state, pull_age) = self.life_of(one);
-        Ok(Answer::Now(Outcome::Gateway(Box::new(wire::GatewayDetails {
+        let (last_seen_at, state, pull_age) = self.connectivity_of(one);
+        Ok(Action::Respond(Outcome::Gateway(Box::new(wire::GatewayDetails {
             gateway: wire::Gateway {
                 gateway_id: one.gateway_id.to_string(),
                 name: one.name.clone(),
@@ -212,7 +214,7 @@ impl Desk<'_> {
         }))))
     }
 
-    pub(super) fn list_gateways(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    pub(super) fn list_gateways(&self, query: &ListQuery) -> Result<Action, ApiError> {
         let of = match query.tenant_id.as_str() {
             "" => None,
             tenant => Some(self.tenant(tenant)?.id),
@@ -227,7 +229,7 @@ impl Desk<'_> {
         let mut all: Vec<_> = self.view.state.gateways().filter(visible).collect();
         match query.order_by.as_str() {
             "GATEWAY_ID" | "DEV_EUI" => {}
-            "LAST_SEEN_AT" => all.sort_by_cached_key(|one| self.life_of(one).0),
+            "LAST_SEEN_AT" => all.sort_by_cached_key(|one| self.connectivity_of(one).0),
             _ => all.sort_by(|a, b| a.name.cmp(&b.name)),
         }
         if query.order_by_desc {
@@ -235,7 +237,7 @@ impl Desk<'_> {
         }
         let (total_count, items) = page(query.limit, query.offset, all.into_iter());
         let item = |one: &Gateway| {
-            let (last_seen_at, state, _) = self.life_of(one);
+            let (last_seen_at, state, _) = self.connectivity_of(one);
             wire::GatewayListItem {
                 tenant_id: one.tenant_id.to_string(),
                 gateway_id: one.gateway_id.to_string(),
@@ -250,18 +252,18 @@ impl Desk<'_> {
             }
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::Gateways(List { total_count, result })))
+        Ok(Action::Respond(Outcome::Gateways(List { total_count, result })))
     }
 
-    pub(super) fn list_unknown_gateways(&self) -> Result<Answer, ApiError> {
+    pub(super) fn list_unknown_gateways(&self) -> Result<Action, ApiError> {
         let state = self.view.state;
-        let may = self.who.is_admin || state.tenants().any(|one| self.rights(one.id).gateways);
+        let may = self.caller.is_admin || state.tenants().any(|one| self.rights(one.id).gateways);
         if !may {
             return Err(denied("a gateway administrator"));
         }
         let result = self.view.node.unknown_gateways();
         let total_count = u32::try_from(result.len()).unwrap_or(u32::MAX);
-        Ok(Answer::Now(Outcome::UnknownGateways(List { total_count, result })))
+        Ok(Action::Respond(Outcome::UnknownGateways(List { total_count, result })))
     }
 }
 

@@ -8,12 +8,12 @@ use store::levels::FINISH_FIRST;
 use store::limits::{MEMBERS_MAX, MQTT_LIMITS_LEVEL, RETURN_LEVEL};
 use store::{Command, ShareStrategy};
 
-use super::desk::{Answer, Desk, denied, parse_eui};
+use super::desk::{Action, RequestContext, denied, parse_eui};
 use super::error::ApiError;
-use super::feed::{Reader, Sight, Watcher};
+use super::feed::{EventReader, TenantScope, Watcher};
 use super::operation::{EventFilter, MemberFilter, Outcome, WatchFilter};
 use super::wire::{ClusterSettings, Empty, WatchLine};
-use crate::effect::{ClusterAsk, Secret};
+use crate::effect::{ClusterRequest, Secret};
 use crate::{reading, rules};
 
 /// Default number of events per page.
@@ -30,18 +30,18 @@ pub(super) fn unfinished_upgrade() -> ApiError {
     ApiError::Conflict(format!("this is switched off until an upgrade is finished: {FINISH_FIRST}"))
 }
 
-impl Desk<'_> {
+impl RequestContext<'_> {
     /// Returns the tenants whose events and live activity the caller is allowed to see.
-    fn sight(&self) -> Sight {
-        if self.who.is_admin {
-            return Sight::All;
+    fn tenant_scope(&self) -> TenantScope {
+        if self.caller.is_admin {
+            return TenantScope::All;
         }
         let state = self.view.state;
         let tenants = state.tenants().map(|one| one.id);
-        Sight::Tenants(tenants.filter(|id| self.rights(*id).read).collect())
+        TenantScope::Tenants(tenants.filter(|id| self.rights(*id).read).collect())
     }
 
-    pub(super) fn read_events(&self, filter: &EventFilter) -> Result<Answer, ApiError> {
+    pub(super) fn read_events(&self, filter: &EventFilter) -> Result<Action, ApiError> {
         let state = self.view.state;
         let application = match filter.application_id.as_str() {
             "" => None,
@@ -58,11 +58,11 @@ impl Desk<'_> {
         };
         let from = filter.after.map_or(state.next_event(), |after| after.saturating_add(1));
         let limit = if filter.limit == 0 { EVENTS_DEFAULT } else { filter.limit.min(EVENTS_MAX) };
-        let reader = Reader::new(from.max(1), limit, application, device, self.sight());
-        Ok(Answer::Read { reader, wait: filter.wait })
+        let reader = EventReader::new(from.max(1), limit, application, device, self.tenant_scope());
+        Ok(Action::Read { reader, wait: filter.wait })
     }
 
-    pub(super) fn watch(&self, filter: &WatchFilter) -> Result<Answer, ApiError> {
+    pub(super) fn watch(&self, filter: &WatchFilter) -> Result<Action, ApiError> {
         let device = match filter.dev_eui.as_str() {
             "" => None,
             text => match text.parse::<DevEui>() {
@@ -74,18 +74,19 @@ impl Desk<'_> {
             "" => None,
             text => Some(parse_eui::<GatewayEui>("gatewayId", text)?),
         };
-        let watcher = Watcher { after: filter.after, device, gateway, sight: self.sight() };
-        Ok(Answer::Watch { watcher, wait: filter.wait })
+        let watcher =
+            Watcher { after: filter.after, device, gateway, tenant_scope: self.tenant_scope() };
+        Ok(Action::Watch { watcher, wait: filter.wait })
     }
 
-    pub(super) fn watch_members(&self, filter: &MemberFilter) -> Result<Answer, ApiError> {
-        if !self.who.is_admin {
+    pub(super) fn watch_members(&self, filter: &MemberFilter) -> Result<Action, ApiError> {
+        if !self.caller.is_admin {
             return Err(denied("a global administrator"));
         }
-        Ok(Answer::WatchMembers { after: filter.after, wait: filter.wait })
+        Ok(Action::WatchMembers { after: filter.after, wait: filter.wait })
     }
 
-    pub(super) fn get_node(&self) -> Result<Answer, ApiError> {
+    pub(super) fn get_node(&self) -> Result<Action, ApiError> {
         let state = self.view.state;
         let mut info = self.view.node.info();
         info.state = self.view.node.state();
@@ -101,16 +102,16 @@ impl Desk<'_> {
         ] {
             info.counts.insert(kind.to_owned(), u64::try_from(count).unwrap_or(u64::MAX));
         }
-        if !self.who.is_admin {
+        if !self.caller.is_admin {
             info.data = String::new();
             info.counts.clear();
         }
-        Ok(Answer::Now(Outcome::Node(Box::new(info))))
+        Ok(Action::Respond(Outcome::Node(Box::new(info))))
     }
 
-    pub(super) fn note_refusals(&self, reason: &str, count: u64) -> Result<Answer, ApiError> {
+    pub(super) fn note_refusals(&self, reason: &str, count: u64) -> Result<Action, ApiError> {
         self.need_admin()?;
-        Ok(Answer::Line(WatchLine {
+        Ok(Action::Report(WatchLine {
             time: self.view.now.wall,
             kind: "http".to_owned(),
             verdict: match count {
@@ -123,23 +124,23 @@ impl Desk<'_> {
 
     /// Describes the cluster. Only a global administrator can see the cluster description, because
     /// it contains the nodes' addresses.
-    pub(super) fn get_cluster(&self, ask: ClusterAsk) -> Result<Answer, ApiError> {
-        if self.who.is_admin {
-            return Ok(Answer::Host(ask));
+    pub(super) fn get_cluster(&self, request: ClusterRequest) -> Result<Action, ApiError> {
+        if self.caller.is_admin {
+            return Ok(Action::Host(request));
         }
         Err(ApiError::PermissionDenied("this needs a global administrator".into()))
     }
 
     /// Reports which nodes can reach each other. Only global administrators can see this report.
-    pub(super) fn get_partitions(&self) -> Result<Answer, ApiError> {
-        if !self.who.is_admin {
+    pub(super) fn get_partitions(&self) -> Result<Action, ApiError> {
+        if !self.caller.is_admin {
             return Err(denied("a global administrator"));
         }
-        Ok(Answer::Now(Outcome::Partitions(Box::new(self.view.node.partitions()))))
+        Ok(Action::Respond(Outcome::Partitions(Box::new(self.view.node.partitions()))))
     }
 
-    pub(super) fn get_cluster_settings(&self) -> Result<Answer, ApiError> {
-        if !self.who.is_admin {
+    pub(super) fn get_cluster_settings(&self) -> Result<Action, ApiError> {
+        if !self.caller.is_admin {
             return Err(denied("a global administrator"));
         }
         let rules = self.view.node.clean_rules();
@@ -152,13 +153,13 @@ impl Desk<'_> {
         for (limit, _, value) in settings.limits() {
             *value = Some(self.view.state.mqtt_limit(limit));
         }
-        Ok(Answer::Now(Outcome::ClusterSettings(Box::new(settings))))
+        Ok(Action::Respond(Outcome::ClusterSettings(Box::new(settings))))
     }
 
     pub(super) fn set_cluster_settings(
         &self,
         mut settings: ClusterSettings,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         self.need_admin()?;
         let mut now = self.view.state.cluster_settings();
         if let Some(text) = &settings.autoclean {
@@ -196,40 +197,40 @@ impl Desk<'_> {
         if self.view.state.feature_level() < needed {
             return Err(unfinished_upgrade());
         }
-        Answer::one(Command::SetClusterSettings(now))
+        Action::one(Command::SetClusterSettings(now))
     }
 
-    pub(super) fn change_cluster(&self, ask: ClusterAsk) -> Result<Answer, ApiError> {
+    pub(super) fn change_cluster(&self, request: ClusterRequest) -> Result<Action, ApiError> {
         self.need_admin()?;
-        Ok(Answer::Host(ask))
+        Ok(Action::Host(request))
     }
 
     /// Validates a backup request. Only global administrators can take a backup, because it
     /// contains the keys of all devices.
-    pub(super) fn may_back_up(&self, passphrase: &Secret) -> Result<Answer, ApiError> {
+    pub(super) fn may_back_up(&self, passphrase: &Secret) -> Result<Action, ApiError> {
         self.need_admin()?;
         if passphrase.expose().chars().count() < PASSPHRASE_MIN {
             let why = format!("at least {PASSPHRASE_MIN} characters are needed");
             return Err(ApiError::invalid("passphrase", why));
         }
-        Ok(Answer::Now(Outcome::Empty(Empty {})))
+        Ok(Action::Respond(Outcome::Empty(Empty {})))
     }
 
-    pub(super) fn drain(&self) -> Result<Answer, ApiError> {
-        if self.who.is_writing_admin() {
-            return Ok(Answer::Drain);
+    pub(super) fn drain(&self) -> Result<Action, ApiError> {
+        if self.caller.is_writing_admin() {
+            return Ok(Action::Drain);
         }
         Err(denied("a global administrator"))
     }
 
-    pub(super) fn end_drain(&self) -> Result<Answer, ApiError> {
-        if !self.who.is_writing_admin() {
+    pub(super) fn end_drain(&self) -> Result<Action, ApiError> {
+        if !self.caller.is_writing_admin() {
             return Err(denied("a global administrator"));
         }
         if self.view.node.is_ending() {
             let why = "this node is stopping: start it again when its process has ended";
             return Err(ApiError::Conflict(why.to_owned()));
         }
-        Ok(Answer::EndDrain)
+        Ok(Action::EndDrain)
     }
 }

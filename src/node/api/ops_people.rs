@@ -4,7 +4,7 @@ use store::model::{PasswordHash, Tenant, TenantUser, User};
 use store::{Command, Id, Put};
 
 use super::desk::{
-    Answer, Desk, WithHash, check_text, checked_name, denied, holds, missing, page,
+    Action, RequestContext, WithHash, check_text, checked_name, contains, denied, missing, page,
     text_of_password,
 };
 use super::error::ApiError;
@@ -51,18 +51,18 @@ fn user_to_wire(user: &User) -> wire::User {
 }
 
 /// Operations on tenants.
-impl Desk<'_> {
-    pub(super) fn create_tenant(&mut self, tenant: wire::Tenant) -> Result<Answer, ApiError> {
+impl RequestContext<'_> {
+    pub(super) fn create_tenant(&mut self, tenant: wire::Tenant) -> Result<Action, ApiError> {
         self.need_admin()?;
         let id = self.new_id();
         let value = tenant_of_wire(id, tenant)?;
         let command = Command::PutTenant(Put { must_exist: Some(false), value });
-        Answer::done(vec![command], created(id))
+        Action::done(vec![command], created(id))
     }
 
-    pub(super) fn get_tenant(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn get_tenant(&self, id: &str) -> Result<Action, ApiError> {
         let one = self.tenant(id)?;
-        Ok(Answer::Now(Outcome::Tenant(wire::TenantDetails {
+        Ok(Action::Respond(Outcome::Tenant(wire::TenantDetails {
             tenant: wire::Tenant {
                 id: one.id.to_string(),
                 name: one.name.clone(),
@@ -79,13 +79,13 @@ impl Desk<'_> {
         })))
     }
 
-    pub(super) fn update_tenant(&self, tenant: wire::Tenant) -> Result<Answer, ApiError> {
+    pub(super) fn update_tenant(&self, tenant: wire::Tenant) -> Result<Action, ApiError> {
         self.need_admin()?;
         let value = tenant_of_wire(self.tenant(&tenant.id)?.id, tenant)?;
-        Answer::one(Command::PutTenant(Put { must_exist: Some(true), value }))
+        Action::one(Command::PutTenant(Put { must_exist: Some(true), value }))
     }
 
-    pub(super) fn delete_tenant(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn delete_tenant(&self, id: &str) -> Result<Action, ApiError> {
         self.need_admin()?;
         if id.is_empty() {
             return Err(missing("tenant", id));
@@ -97,10 +97,10 @@ impl Desk<'_> {
         commands
             .extend(state.session_batches(|account| state.tenant_of_account(account) == Some(id)));
         commands.push(Command::DeleteTenant(id));
-        Answer::done(commands, Outcome::Empty(Empty {}))
+        Action::done(commands, Outcome::Empty(Empty {}))
     }
 
-    pub(super) fn list_tenants(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    pub(super) fn list_tenants(&self, query: &ListQuery) -> Result<Action, ApiError> {
         let of_user = match query.user_id.as_str() {
             "" => None,
             user => Some(self.user(user)?.id),
@@ -108,7 +108,7 @@ impl Desk<'_> {
         let state = self.view.state;
         let all = state.tenants().filter(|one| {
             self.rights(one.id).read
-                && holds(&query.search, &[&one.name])
+                && contains(&query.search, &[&one.name])
                 && of_user.is_none_or(|user| state.tenant_user(one.id, user).is_some())
         });
         let (total_count, items) = page(query.limit, query.offset, all);
@@ -124,13 +124,13 @@ impl Desk<'_> {
             max_device_count: one.max_device_count,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::Tenants(List { total_count, result })))
+        Ok(Action::Respond(Outcome::Tenants(List { total_count, result })))
     }
 }
 
 /// Operations on the users of a tenant.
-impl Desk<'_> {
-    fn tenant_to_rule(&self, text: &str) -> Result<Id, ApiError> {
+impl RequestContext<'_> {
+    fn tenant_to_administer(&self, text: &str) -> Result<Id, ApiError> {
         let id = self.tenant(text)?.id;
         if self.rights(id).admin { Ok(id) } else { Err(denied("an administrator of the tenant")) }
     }
@@ -139,8 +139,8 @@ impl Desk<'_> {
         &self,
         row: &wire::TenantUser,
         must_exist: bool,
-    ) -> Result<Answer, ApiError> {
-        let tenant_id = self.tenant_to_rule(&row.tenant_id)?;
+    ) -> Result<Action, ApiError> {
+        let tenant_id = self.tenant_to_administer(&row.tenant_id)?;
         let named = if row.user_id.is_empty() { &row.email } else { &row.user_id };
         let user_id = self.user(named)?.id;
         let exists = self.view.state.tenant_user(tenant_id, user_id).is_some();
@@ -157,15 +157,15 @@ impl Desk<'_> {
             is_gateway_admin: row.is_gateway_admin,
             ..TenantUser::default()
         };
-        Answer::one(Command::SetTenantUser { tenant_id, user_id, rights: Some(rights) })
+        Action::one(Command::SetTenantUser { tenant_id, user_id, rights: Some(rights) })
     }
 
-    pub(super) fn get_tenant_user(&self, tenant: &str, user: &str) -> Result<Answer, ApiError> {
+    pub(super) fn get_tenant_user(&self, tenant: &str, user: &str) -> Result<Action, ApiError> {
         let tenant = self.tenant(tenant)?;
         let user = self.user(user)?;
         let row = self.view.state.tenant_user(tenant.id, user.id);
         let row = row.ok_or_else(|| missing("user of the tenant", &user.email))?;
-        Ok(Answer::Now(Outcome::TenantUser(wire::TenantUserDetails {
+        Ok(Action::Respond(Outcome::TenantUser(wire::TenantUserDetails {
             tenant_user: wire::TenantUser {
                 tenant_id: tenant.id.to_string(),
                 user_id: user.id.to_string(),
@@ -179,17 +179,17 @@ impl Desk<'_> {
         })))
     }
 
-    pub(super) fn delete_tenant_user(&self, tenant: &str, user: &str) -> Result<Answer, ApiError> {
-        let tenant_id = self.tenant_to_rule(tenant)?;
+    pub(super) fn delete_tenant_user(&self, tenant: &str, user: &str) -> Result<Action, ApiError> {
+        let tenant_id = self.tenant_to_administer(tenant)?;
         let user_id = self.user(user)?.id;
-        Answer::one(Command::SetTenantUser { tenant_id, user_id, rights: None })
+        Action::one(Command::SetTenantUser { tenant_id, user_id, rights: None })
     }
 
-    pub(super) fn list_tenant_users(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    pub(super) fn list_tenant_users(&self, query: &ListQuery) -> Result<Action, ApiError> {
         let tenant = self.tenant(&query.tenant_id)?;
         let state = self.view.state;
         let all = state.users_of(tenant.id).filter_map(|(id, row)| Some((state.user(id)?, row)));
-        let all = all.filter(|(user, _)| holds(&query.search, &[&user.email]));
+        let all = all.filter(|(user, _)| contains(&query.search, &[&user.email]));
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |(user, row): (&User, &TenantUser)| wire::TenantUserListItem {
             tenant_id: tenant.id.to_string(),
@@ -202,13 +202,13 @@ impl Desk<'_> {
             is_gateway_admin: row.is_gateway_admin,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::TenantUsers(List { total_count, result })))
+        Ok(Action::Respond(Outcome::TenantUsers(List { total_count, result })))
     }
 }
 
 /// Operations on users.
-impl Desk<'_> {
-    pub(super) fn create_user(&mut self, new: wire::NewUser) -> Result<Answer, ApiError> {
+impl RequestContext<'_> {
+    pub(super) fn create_user(&mut self, new: wire::NewUser) -> Result<Action, ApiError> {
         self.need_admin()?;
         let id = self.new_id();
         let user = User {
@@ -241,12 +241,12 @@ impl Desk<'_> {
         });
         let mut made = wire::UserCreated { id: id.to_string(), password: String::new() };
         if new.password.is_empty() {
-            made.password = text_of_password(self.draw());
+            made.password = text_of_password(self.random_bytes());
             let verifier = PasswordHash::Sha256(digest(made.password.as_bytes()));
-            return Answer::done(then(verifier), Outcome::UserCreated(made));
+            return Action::done(then(verifier), Outcome::UserCreated(made));
         }
         let password = checked_password(new.password)?;
-        Ok(Answer::Hash { password, then, outcome: Outcome::UserCreated(made) })
+        Ok(Action::Hash { password, then, outcome: Outcome::UserCreated(made) })
     }
 
     /// Looks up a user and checks that the caller is allowed to see that user. A global
@@ -254,24 +254,24 @@ impl Desk<'_> {
     /// own account.
     fn user_to_see(&self, text: &str) -> Result<&User, ApiError> {
         let user = self.user(text)?;
-        let may = self.who.is_admin || self.who.user == Some(user.id);
+        let may = self.caller.is_admin || self.caller.user == Some(user.id);
         if may { Ok(user) } else { Err(denied("a global administrator, or that user")) }
     }
 
-    pub(super) fn get_user(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn get_user(&self, id: &str) -> Result<Action, ApiError> {
         let user = self.user_to_see(id)?;
-        Ok(Answer::Now(Outcome::User(wire::UserDetails {
+        Ok(Action::Respond(Outcome::User(wire::UserDetails {
             user: user_to_wire(user),
             created_at: Some(user.created_at),
             updated_at: Some(user.updated_at),
         })))
     }
 
-    pub(super) fn update_user(&self, user: &wire::User) -> Result<Answer, ApiError> {
+    pub(super) fn update_user(&self, user: &wire::User) -> Result<Action, ApiError> {
         self.need_admin()?;
         let named = if user.id.is_empty() { &user.email } else { &user.id };
         let old = self.user(named)?;
-        if self.who.user == Some(old.id) && !(user.is_active && user.is_admin) {
+        if self.caller.user == Some(old.id) && !(user.is_active && user.is_admin) {
             let why = "you cannot remove your own rights: another administrator can";
             return Err(ApiError::invalid("isAdmin", why));
         }
@@ -282,24 +282,24 @@ impl Desk<'_> {
             is_active: user.is_active,
             ..old.clone()
         };
-        Answer::one(Command::PutUser(Put { must_exist: Some(true), value }))
+        Action::one(Command::PutUser(Put { must_exist: Some(true), value }))
     }
 
-    pub(super) fn delete_user(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn delete_user(&self, id: &str) -> Result<Action, ApiError> {
         self.need_admin()?;
         let user = self.user(id)?;
-        if self.who.user == Some(user.id) {
+        if self.caller.user == Some(user.id) {
             let why = "you cannot delete yourself: another administrator can";
             return Err(ApiError::invalid("id", why));
         }
-        Answer::one(Command::DeleteUser(user.id))
+        Action::one(Command::DeleteUser(user.id))
     }
 
-    pub(super) fn list_users(&self, query: &ListQuery) -> Result<Answer, ApiError> {
-        if !self.who.is_admin {
+    pub(super) fn list_users(&self, query: &ListQuery) -> Result<Action, ApiError> {
+        if !self.caller.is_admin {
             return Err(denied("a global administrator"));
         }
-        let all = self.view.state.users().filter(|one| holds(&query.search, &[&one.email]));
+        let all = self.view.state.users().filter(|one| contains(&query.search, &[&one.email]));
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |one: &User| wire::UserListItem {
             id: one.id.to_string(),
@@ -310,35 +310,35 @@ impl Desk<'_> {
             is_active: one.is_active,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::Users(List { total_count, result })))
+        Ok(Action::Respond(Outcome::Users(List { total_count, result })))
     }
 
     pub(super) fn set_password(
         &mut self,
         user: &str,
         password: Option<Secret>,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         let user = self.user(user)?;
         let (user_id, email) = (user.id, user.email.clone());
-        if !self.who.is_writing_admin() && self.who.user != Some(user_id) {
+        if !self.caller.is_writing_admin() && self.caller.user != Some(user_id) {
             return Err(denied("a global administrator, or that user"));
         }
         let Some(password) = password else {
-            let drawn = text_of_password(self.draw());
+            let drawn = text_of_password(self.random_bytes());
             let verifier = PasswordHash::Sha256(digest(drawn.as_bytes()));
             let command = Command::SetPassword { user_id, password: verifier };
             let outcome = Outcome::Password(NewPassword { email, password: drawn });
-            return Answer::done(vec![command], outcome);
+            return Action::done(vec![command], outcome);
         };
         let password = checked_password(password.expose().to_owned())?;
         let then = Box::new(move |password| vec![Command::SetPassword { user_id, password }]);
-        Ok(Answer::Hash { password, then, outcome: Outcome::Empty(Empty {}) })
+        Ok(Action::Hash { password, then, outcome: Outcome::Empty(Empty {}) })
     }
 
     /// Returns the caller's rights in each tenant.
     pub(super) fn profile_tenants(&self) -> Vec<wire::ProfileTenant> {
         let state = self.view.state;
-        if let Some(tenant) = self.who.key_tenant {
+        if let Some(tenant) = self.caller.key_tenant {
             let Rights { admin, devices, gateways, .. } = self.rights(tenant);
             return vec![wire::ProfileTenant {
                 tenant_id: tenant.to_string(),
@@ -348,7 +348,7 @@ impl Desk<'_> {
                 ..wire::ProfileTenant::default()
             }];
         }
-        let Some(user) = self.who.user else { return Vec::new() };
+        let Some(user) = self.caller.user else { return Vec::new() };
         let row = |(tenant, row): (Id, &TenantUser)| wire::ProfileTenant {
             created_at: Some(row.created_at),
             updated_at: Some(row.updated_at),
@@ -360,17 +360,17 @@ impl Desk<'_> {
         state.tenants_of(user).map(row).collect()
     }
 
-    pub(super) fn get_profile(&self) -> Result<Answer, ApiError> {
-        let user = match self.who.user.and_then(|id| self.view.state.user(id)) {
+    pub(super) fn get_profile(&self) -> Result<Action, ApiError> {
+        let user = match self.caller.user.and_then(|id| self.view.state.user(id)) {
             Some(user) => user_to_wire(user),
             None => wire::User {
-                email: if self.who.key_tenant.is_some() { "api-key" } else { "local" }.into(),
-                is_admin: self.who.is_admin,
+                email: if self.caller.key_tenant.is_some() { "api-key" } else { "local" }.into(),
+                is_admin: self.caller.is_admin,
                 is_active: true,
                 ..wire::User::default()
             },
         };
         let tenants = self.profile_tenants();
-        Ok(Answer::Now(Outcome::Profile(wire::Profile { user, tenants })))
+        Ok(Action::Respond(Outcome::Profile(wire::Profile { user, tenants })))
     }
 }

@@ -6,10 +6,10 @@ use clock::WallTime;
 use lorawan::Region;
 use mac::{ChannelSet, MacProfile, MacVersion};
 use store::limits::ABP_RESTART_LEVEL;
-use store::model::{DeviceProfile, KeptSettings};
+use store::model::{DeviceProfile, UnusedSettings};
 use store::{Command, Id, Put};
 
-use super::desk::{Answer, Desk, check_text, checked_name, denied, holds, page};
+use super::desk::{Action, RequestContext, check_text, checked_name, contains, denied, page};
 use super::error::ApiError;
 use super::operation::Outcome;
 use super::ops_people::created;
@@ -31,23 +31,23 @@ const REVISIONS: [&str; 8] = [
 /// Maximum size of a payload codec script, in bytes.
 const SCRIPT_BYTES_MAX: usize = 64 * 1024;
 
-impl Desk<'_> {
+impl RequestContext<'_> {
     pub(super) fn create_device_profile(
         &mut self,
         profile: wire::DeviceProfile,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         // If the request specifies no tenant and the caller is a global administrator, the profile
         // is shared by all tenants. If the caller belongs to exactly one tenant, the profile is
         // created in that tenant.
         let tenant_id = match profile.tenant_id.as_str() {
-            "" if self.who.is_writing_admin() => None,
+            "" if self.caller.is_writing_admin() => None,
             text => Some(self.tenant(text)?.id),
         };
         self.need_profile_right(tenant_id)?;
         let id = self.new_id();
         let value = self.profile_of_wire(id, tenant_id, profile)?;
         let command = Command::PutDeviceProfile(Put { must_exist: Some(false), value });
-        Answer::done(vec![command], created(id))
+        Action::done(vec![command], created(id))
     }
 
     fn need_profile_right(&self, tenant: Option<Id>) -> Result<(), ApiError> {
@@ -64,9 +64,9 @@ impl Desk<'_> {
         Ok(old)
     }
 
-    pub(super) fn get_device_profile(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn get_device_profile(&self, id: &str) -> Result<Action, ApiError> {
         let one = self.profile(id, None)?;
-        Ok(Answer::Now(Outcome::DeviceProfile(Box::new(wire::DeviceProfileDetails {
+        Ok(Action::Respond(Outcome::DeviceProfile(Box::new(wire::DeviceProfileDetails {
             device_profile: profile_to_wire(one),
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
@@ -76,18 +76,18 @@ impl Desk<'_> {
     pub(super) fn update_device_profile(
         &self,
         mut profile: wire::DeviceProfile,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         let old = self.profile_to_change(&profile.id)?;
-        settle_channels(&mut profile, &profile_to_wire(old));
+        reconcile_channels(&mut profile, &profile_to_wire(old));
         let value = self.profile_of_wire(old.id, old.tenant_id, profile)?;
-        Answer::one(Command::PutDeviceProfile(Put { must_exist: Some(true), value }))
+        Action::one(Command::PutDeviceProfile(Put { must_exist: Some(true), value }))
     }
 
-    pub(super) fn delete_device_profile(&self, id: &str) -> Result<Answer, ApiError> {
-        Answer::one(Command::DeleteDeviceProfile(self.profile_to_change(id)?.id))
+    pub(super) fn delete_device_profile(&self, id: &str) -> Result<Action, ApiError> {
+        Action::one(Command::DeleteDeviceProfile(self.profile_to_change(id)?.id))
     }
 
-    pub(super) fn list_device_profiles(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    pub(super) fn list_device_profiles(&self, query: &ListQuery) -> Result<Action, ApiError> {
         let of = match query.tenant_id.as_str() {
             "" => None,
             tenant => Some(self.tenant(tenant)?.id),
@@ -100,7 +100,7 @@ impl Desk<'_> {
         // `storage/device_profile.rs`.
         let own = own.filter(|_| !query.global_only);
         let all = own.chain(state.global_profiles().filter(|_| !query.tenant_only));
-        let all = all.filter(|one| holds(&query.search, &[&one.name]));
+        let all = all.filter(|one| contains(&query.search, &[&one.name]));
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |one: &DeviceProfile| wire::DeviceProfileListItem {
             id: one.id.to_string(),
@@ -115,7 +115,7 @@ impl Desk<'_> {
             supports_class_c: false,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::DeviceProfiles(List { total_count, result })))
+        Ok(Action::Respond(Outcome::DeviceProfiles(List { total_count, result })))
     }
 
     fn profile_of_wire(
@@ -124,10 +124,11 @@ impl Desk<'_> {
         tenant_id: Option<Id>,
         one: wire::DeviceProfile,
     ) -> Result<DeviceProfile, ApiError> {
-        refuse_what_is_missing(&one)?;
+        refuse_unsupported(&one)?;
         check_text(&one.description, &[("tags", &one.tags)])?;
         let mac = self.mac_profile_of_wire(&one)?;
-        let kept = if self.view.state.feature_level() >= 3 { kept_of_wire(&one)? } else { None };
+        let unused =
+            if self.view.state.feature_level() >= 3 { unused_of_wire(&one)? } else { None };
         let revision = if one.reg_params_revision.is_empty() {
             if mac.mac_version == MacVersion::V1_0_4 { "RP002_1_0_4" } else { "A" }.to_owned()
         } else {
@@ -149,7 +150,7 @@ impl Desk<'_> {
             tags: one.tags,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
-            kept,
+            unused,
         })
     }
 
@@ -239,7 +240,7 @@ impl Desk<'_> {
 
 /// Extracts the profile settings that the server stores and reports but never acts on. Returns
 /// `None` if all these settings are at their defaults.
-fn kept_of_wire(one: &wire::DeviceProfile) -> Result<Option<KeptSettings>, ApiError> {
+fn unused_of_wire(one: &wire::DeviceProfile) -> Result<Option<UnusedSettings>, ApiError> {
     if one.payload_codec_script.len() > SCRIPT_BYTES_MAX {
         let why = format!("at most {SCRIPT_BYTES_MAX} bytes");
         return Err(ApiError::invalid("payloadCodecScript", why));
@@ -249,14 +250,14 @@ fn kept_of_wire(one: &wire::DeviceProfile) -> Result<Option<KeptSettings>, ApiEr
     let measurements = one.measurements.iter();
     let measurements =
         measurements.map(|(key, of)| (key.clone(), (of.name.clone(), of.kind.clone())));
-    let kept = KeptSettings {
+    let unused = UnusedSettings {
         region_config_id: one.region_config_id.clone(),
         payload_codec_script: one.payload_codec_script.clone(),
         auto_detect_measurements: one.auto_detect_measurements,
         allow_roaming: one.allow_roaming,
         measurements: measurements.collect(),
     };
-    Ok(Some(kept).filter(|kept| *kept != KeptSettings::default()))
+    Ok(Some(unused).filter(|unused| *unused != UnusedSettings::default()))
 }
 
 /// Resolves a conflict between the `channels` and `regionConfigId` fields in a request to update a
@@ -266,7 +267,7 @@ fn kept_of_wire(one: &wire::DeviceProfile) -> Result<Option<KeptSettings>, ApiEr
 /// uplink channels. The other field still holds its old value and could contradict the edit, so
 /// this function clears it. There is no conflict if the request omits `channels` or
 /// `regionConfigId`.
-fn settle_channels(new: &mut wire::DeviceProfile, old: &wire::DeviceProfile) {
+fn reconcile_channels(new: &mut wire::DeviceProfile, old: &wire::DeviceProfile) {
     if new.channels.is_empty() || new.region_config_id.is_empty() {
         return;
     }
@@ -340,10 +341,10 @@ fn small(field: &str, value: u32, max: u8) -> Result<u8, ApiError> {
     small.ok_or_else(|| ApiError::invalid(field, format!("at most {max}, not {value}")))
 }
 
-fn refuse_what_is_missing(one: &wire::DeviceProfile) -> Result<(), ApiError> {
+fn refuse_unsupported(one: &wire::DeviceProfile) -> Result<(), ApiError> {
     let codec = one.payload_codec_runtime.as_str();
     let adr = one.adr_algorithm_id.as_str();
-    for (field, asked, what) in [
+    for (field, requested, what) in [
         ("supportsClassB", one.supports_class_b, "class B"),
         ("supportsClassC", one.supports_class_c, "class C"),
         ("isRelay", one.is_relay, "relays"),
@@ -351,7 +352,7 @@ fn refuse_what_is_missing(one: &wire::DeviceProfile) -> Result<(), ApiError> {
         ("payloadCodecRuntime", !matches!(codec, "" | "NONE"), "payload codecs"),
         ("adrAlgorithmId", !matches!(adr, "" | "default"), "ADR plug-ins"),
     ] {
-        if asked {
+        if requested {
             return Err(ApiError::invalid(field, format!("this server has no {what} yet")));
         }
     }
@@ -360,8 +361,8 @@ fn refuse_what_is_missing(one: &wire::DeviceProfile) -> Result<(), ApiError> {
 
 fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
     let mac = &one.mac;
-    let kept = one.kept.clone().unwrap_or_default();
-    let measurements = kept.measurements.into_iter();
+    let unused = one.unused.clone().unwrap_or_default();
+    let measurements = unused.measurements.into_iter();
     let measurements =
         measurements.map(|(key, (name, kind))| (key, wire::Measurement { name, kind }));
     let abp = !mac.supports_otaa;
@@ -375,11 +376,11 @@ fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         reg_params_revision: one.reg_params_revision.clone(),
         adr_algorithm_id: "default".to_owned(),
         payload_codec_runtime: "NONE".to_owned(),
-        payload_codec_script: kept.payload_codec_script,
+        payload_codec_script: unused.payload_codec_script,
         measurements: measurements.collect(),
-        auto_detect_measurements: kept.auto_detect_measurements,
-        allow_roaming: kept.allow_roaming,
-        region_config_id: kept.region_config_id,
+        auto_detect_measurements: unused.auto_detect_measurements,
+        allow_roaming: unused.allow_roaming,
+        region_config_id: unused.region_config_id,
         flush_queue_on_activate: one.flush_queue_on_activate,
         uplink_interval: one.uplink_interval_s,
         device_status_req_interval: mac.status_requests_per_day,

@@ -7,7 +7,7 @@ use serde_json::json;
 use store::model::{ItemState, QueueItem};
 use store::{Command, Id};
 
-use super::desk::{Answer, Desk, missing};
+use super::desk::{Action, RequestContext, missing};
 use super::error::ApiError;
 use super::operation::Outcome;
 use super::ops_people::created;
@@ -18,12 +18,12 @@ use super::wire::{self, QueueItems};
 const DOWNLINK_BYTES_MAX: usize = 242;
 
 /// Operations on the downlink queue of a device.
-impl Desk<'_> {
+impl RequestContext<'_> {
     pub(super) fn enqueue(
         &mut self,
         item: wire::QueueItem,
         flush: bool,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<Action, ApiError> {
         let dev_eui = self.device_to_change(&item.dev_eui)?.dev_eui;
         let item = self.item_of_wire(item)?;
         let id = item.id;
@@ -32,7 +32,7 @@ impl Desk<'_> {
             commands.push(Command::FlushQueue(dev_eui));
         }
         commands.push(Command::Enqueue { dev_eui, item });
-        Answer::done(commands, created(id))
+        Action::done(commands, created(id))
     }
 
     /// Validates a downlink from an API request, and converts it into a `QueueItem`.
@@ -71,7 +71,7 @@ impl Desk<'_> {
         })
     }
 
-    pub(super) fn get_queue(&self, device: &str, count_only: bool) -> Result<Answer, ApiError> {
+    pub(super) fn get_queue(&self, device: &str, count_only: bool) -> Result<Action, ApiError> {
         let (device, _) = self.device(device)?;
         let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
         let item = |item: &QueueItem| wire::QueueItem {
@@ -84,18 +84,18 @@ impl Desk<'_> {
             is_pending: item.state != ItemState::Queued,
             f_cnt_down: match item.state {
                 ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down,
-                ItemState::Queued | ItemState::HandedOut => item.encrypted_f_cnt.unwrap_or(0),
+                ItemState::Queued | ItemState::Assigned => item.encrypted_f_cnt.unwrap_or(0),
             },
             is_encrypted: item.encrypted_f_cnt.is_some(),
             expires_at: item.expires_at,
         };
         let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
-        Ok(Answer::Now(Outcome::Queue(QueueItems { total_count, result })))
+        Ok(Action::Respond(Outcome::Queue(QueueItems { total_count, result })))
     }
 
-    pub(super) fn cancel_item(&self, device: &str, item: &str) -> Result<Answer, ApiError> {
+    pub(super) fn cancel_item(&self, device: &str, item: &str) -> Result<Action, ApiError> {
         let dev_eui = self.device_to_change(device)?.dev_eui;
         let item_id: Id = item.parse().map_err(|_| missing("queue item", item))?;
-        Answer::one(Command::CancelItem { dev_eui, item_id })
+        Action::one(Command::CancelItem { dev_eui, item_id })
     }
 }

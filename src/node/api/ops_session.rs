@@ -5,14 +5,14 @@ use store::model::{ApiKey, MqttAccount, MqttScope, PasswordHash};
 use store::{Command, Id, Put};
 
 use super::desk::{
-    Answer, Desk, LoginCheck, checked_name, denied, holds, missing, page, text_of_password,
-    text_of_secret,
+    Action, LoginCheck, RequestContext, checked_name, contains, denied, missing, page,
+    text_of_password, text_of_secret,
 };
 use super::error::ApiError;
-use super::machine::{View, checked_password};
+use super::machine::{ApiView, checked_password};
 use super::operation::Outcome;
 use super::ops_broker::rule_text;
-use super::who::{API_KEY_PREFIX, digest, is_drawn_secret};
+use super::who::{API_KEY_PREFIX, digest, verify_generated_secret};
 use super::wire::{self, ApiKeyCreated, Empty, List, ListQuery, MqttUser, MqttUserCreated};
 use crate::effect::Secret;
 
@@ -25,11 +25,11 @@ const MQTT_NAME_MAX: usize = 128;
 ///   logins.
 /// * Errors: the caller is locked out after too many failed logins, or the password is too long.
 pub(super) fn login(
-    view: &View<'_>,
+    view: &ApiView<'_>,
     wait: Option<Duration>,
     email: &str,
     password: Secret,
-) -> Result<Answer, ApiError> {
+) -> Result<Action, ApiError> {
     if let Some(wait) = wait {
         let text = format!(
             "too many failed logins from this address: wait {} s, or use the command line on the \
@@ -42,25 +42,25 @@ pub(super) fn login(
         return Err(ApiError::invalid("password", "at most 1,024 bytes"));
     }
     let Some(user) = view.state.user_named(email.trim()).filter(|user| user.is_active) else {
-        return Ok(Answer::NoSuchUser { password });
+        return Ok(Action::NoSuchUser { password });
     };
     let check = LoginCheck { user: user.id, generation: user.generation };
     match &user.password {
-        PasswordHash::Phc(phc) => Ok(Answer::CheckPassword { password, phc: phc.clone(), check }),
+        PasswordHash::Phc(phc) => Ok(Action::CheckPassword { password, phc: phc.clone(), check }),
         drawn @ PasswordHash::Sha256(_) => {
-            if is_drawn_secret(drawn, password.expose().as_bytes()) {
-                return Ok(Answer::Welcome(check));
+            if verify_generated_secret(drawn, password.expose().as_bytes()) {
+                return Ok(Action::AcceptLogin(check));
             }
-            Ok(Answer::NoSuchUser { password })
+            Ok(Action::NoSuchUser { password })
         }
     }
 }
 
 /// Operations on logins and API keys.
-impl Desk<'_> {
-    pub(super) fn logout(&self) -> Result<Answer, ApiError> {
-        let nothing = Answer::Now(Outcome::Empty(Empty {}));
-        Ok(self.who.login.map_or(nothing, |(hash, ends)| Answer::Logout(hash, ends)))
+impl RequestContext<'_> {
+    pub(super) fn logout(&self) -> Result<Action, ApiError> {
+        let nothing = Action::Respond(Outcome::Empty(Empty {}));
+        Ok(self.caller.login.map_or(nothing, |(hash, ends)| Action::Logout(hash, ends)))
     }
 
     /// Returns an error unless the caller is allowed to create, list and delete API keys with the
@@ -73,7 +73,7 @@ impl Desk<'_> {
         }
     }
 
-    pub(super) fn create_api_key(&mut self, key: &wire::ApiKey) -> Result<Answer, ApiError> {
+    pub(super) fn create_api_key(&mut self, key: &wire::ApiKey) -> Result<Action, ApiError> {
         let tenant_id = match key.tenant_id.as_str() {
             _ if key.is_admin => None,
             text => Some(self.tenant(text)?.id),
@@ -81,7 +81,7 @@ impl Desk<'_> {
         self.need_api_key_right(key.is_admin, tenant_id)?;
         let id = self.new_id();
         let name = checked_name("name", &key.name)?;
-        let secret = text_of_secret("", self.draw());
+        let secret = text_of_secret("", self.random_bytes());
         let hex = id.to_string().replace('-', "");
         let token = format!("{API_KEY_PREFIX}{hex}_{secret}");
         let command = Command::CreateApiKey(ApiKey {
@@ -94,17 +94,17 @@ impl Desk<'_> {
             created_at: self.view.now.wall,
         });
         let outcome = Outcome::ApiKeyCreated(ApiKeyCreated { id: id.to_string(), token });
-        Answer::done(vec![command], outcome)
+        Action::done(vec![command], outcome)
     }
 
-    pub(super) fn delete_api_key(&self, id: &str) -> Result<Answer, ApiError> {
+    pub(super) fn delete_api_key(&self, id: &str) -> Result<Action, ApiError> {
         let key = id.parse().ok().and_then(|id| self.view.state.api_key(id));
         let key = key.ok_or_else(|| missing("API key", id))?;
         self.need_api_key_right(key.is_admin, key.tenant_id)?;
-        Answer::one(Command::DeleteApiKey(key.id))
+        Action::one(Command::DeleteApiKey(key.id))
     }
 
-    pub(super) fn list_api_keys(&self, query: &ListQuery) -> Result<Answer, ApiError> {
+    pub(super) fn list_api_keys(&self, query: &ListQuery) -> Result<Action, ApiError> {
         let tenant = match query.tenant_id.as_str() {
             _ if query.is_admin => None,
             text => Some(self.tenant(text)?.id),
@@ -113,7 +113,7 @@ impl Desk<'_> {
         let all = self.view.state.api_keys().filter(|key| {
             key.is_admin == query.is_admin
                 && key.tenant_id == tenant
-                && holds(&query.search, &[&key.name])
+                && contains(&query.search, &[&key.name])
         });
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |key: &ApiKey| wire::ApiKey {
@@ -124,15 +124,15 @@ impl Desk<'_> {
             is_read_only: key.is_read_only,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Answer::Now(Outcome::ApiKeys(List { total_count, result })))
+        Ok(Action::Respond(Outcome::ApiKeys(List { total_count, result })))
     }
 }
 
 /// Operations on the accounts of the MQTT broker.
-impl Desk<'_> {
-    fn may_rule_scope(&self, scope: MqttScope) -> bool {
+impl RequestContext<'_> {
+    fn may_administer_scope(&self, scope: MqttScope) -> bool {
         match scope {
-            MqttScope::All | MqttScope::Nothing => self.who.is_writing_admin(),
+            MqttScope::All | MqttScope::Nothing => self.caller.is_writing_admin(),
             MqttScope::Tenant(tenant) => self.rights(tenant).admin,
             MqttScope::Application(id) => {
                 self.view.state.tenant_of(id).is_some_and(|tenant| self.rights(tenant).devices)
@@ -145,7 +145,11 @@ impl Desk<'_> {
     /// global administrator is allowed to manage it. Otherwise, a tenant administrator could reset
     /// the account's password and use the account to read other tenants' messages.
     fn may_manage(&self, account: &MqttAccount) -> bool {
-        self.may_rule_scope(if account.rules.is_some() { MqttScope::All } else { account.scope })
+        self.may_administer_scope(if account.rules.is_some() {
+            MqttScope::All
+        } else {
+            account.scope
+        })
     }
 
     /// * `by_rules`: true if the account's permissions come from access rules. An account with
@@ -172,7 +176,7 @@ impl Desk<'_> {
         } else {
             MqttScope::Application(self.application(&user.application_id)?.id)
         };
-        if self.may_rule_scope(scope) { Ok(scope) } else { Err(denied("an administrator")) }
+        if self.may_administer_scope(scope) { Ok(scope) } else { Err(denied("an administrator")) }
     }
 
     fn mqtt_account(&self, name: &str) -> Result<&MqttAccount, ApiError> {
@@ -181,7 +185,7 @@ impl Desk<'_> {
         account.ok_or_else(|| missing("MQTT user", name))
     }
 
-    pub(super) fn create_mqtt_user(&mut self, user: MqttUser) -> Result<Answer, ApiError> {
+    pub(super) fn create_mqtt_user(&mut self, user: MqttUser) -> Result<Action, ApiError> {
         let rules = self.read_rules(user.rules.as_deref().unwrap_or_default())?;
         let scope = self.scope_of(&user, rules.is_some())?;
         let name = checked_name("name", &user.name)?;
@@ -209,22 +213,22 @@ impl Desk<'_> {
         let imported = self.imported_hash(&user)?;
         if user.password.is_empty() {
             let password = imported.unwrap_or_else(|| {
-                made.password = text_of_password(self.draw());
+                made.password = text_of_password(self.random_bytes());
                 PasswordHash::Sha256(digest(made.password.as_bytes()))
             });
             let value = MqttAccount { password, ..account };
             let command = Command::PutMqttAccount(Put { must_exist: Some(false), value });
-            return Answer::done(vec![command], Outcome::MqttUserCreated(made));
+            return Action::done(vec![command], Outcome::MqttUserCreated(made));
         }
         let password = checked_password(user.password)?;
         let then = Box::new(move |password| {
             let value = MqttAccount { password, ..account };
             vec![Command::PutMqttAccount(Put { must_exist: Some(false), value })]
         });
-        Ok(Answer::Hash { password, then, outcome: Outcome::MqttUserCreated(made) })
+        Ok(Action::Hash { password, then, outcome: Outcome::MqttUserCreated(made) })
     }
 
-    pub(super) fn update_mqtt_user(&self, user: MqttUser) -> Result<Answer, ApiError> {
+    pub(super) fn update_mqtt_user(&self, user: MqttUser) -> Result<Action, ApiError> {
         let old = self.mqtt_account(&user.name)?.clone();
         let rules =
             user.rules.as_ref().map_or(Ok(old.rules.clone()), |new| self.read_rules(new))?;
@@ -237,7 +241,7 @@ impl Desk<'_> {
         if user.password.is_empty() {
             let put = Put { must_exist: Some(true), value: account };
             commands.push(Command::PutMqttAccount(put));
-            return Answer::done(commands, Outcome::Empty(Empty {}));
+            return Action::done(commands, Outcome::Empty(Empty {}));
         }
         let password = checked_password(user.password)?;
         let then = Box::new(move |password| {
@@ -245,7 +249,7 @@ impl Desk<'_> {
             commands.push(Command::PutMqttAccount(Put { must_exist: Some(true), value }));
             commands
         });
-        Ok(Answer::Hash { password, then, outcome: Outcome::Empty(Empty {}) })
+        Ok(Action::Hash { password, then, outcome: Outcome::Empty(Empty {}) })
     }
 
     fn mqtt_to_wire(account: &MqttAccount) -> MqttUser {
@@ -265,25 +269,24 @@ impl Desk<'_> {
         user
     }
 
-    pub(super) fn get_mqtt_user(&self, name: &str) -> Result<Answer, ApiError> {
+    pub(super) fn get_mqtt_user(&self, name: &str) -> Result<Action, ApiError> {
         let user = Self::mqtt_to_wire(self.mqtt_account(name)?);
-        Ok(Answer::Now(Outcome::MqttUser(user)))
+        Ok(Action::Respond(Outcome::MqttUser(user)))
     }
 
-    pub(super) fn delete_mqtt_user(&self, name: String) -> Result<Answer, ApiError> {
+    pub(super) fn delete_mqtt_user(&self, name: String) -> Result<Action, ApiError> {
         self.mqtt_account(&name)?;
         let mut commands = self.view.state.session_batches(|account| account.name == name);
         commands.push(Command::DeleteMqttAccount(name));
-        Answer::done(commands, Outcome::Empty(Empty {}))
+        Action::done(commands, Outcome::Empty(Empty {}))
     }
 
-    pub(super) fn list_mqtt_users(&self, query: &ListQuery) -> Result<Answer, ApiError> {
-        let all =
-            self.view.state.mqtt_accounts().filter(|account| {
-                holds(&query.search, &[&account.name]) && self.may_manage(account)
-            });
+    pub(super) fn list_mqtt_users(&self, query: &ListQuery) -> Result<Action, ApiError> {
+        let all = self.view.state.mqtt_accounts().filter(|account| {
+            contains(&query.search, &[&account.name]) && self.may_manage(account)
+        });
         let (total_count, items) = page(query.limit, query.offset, all);
         let result = items.into_iter().map(Self::mqtt_to_wire).collect();
-        Ok(Answer::Now(Outcome::MqttUsers(List { total_count, result })))
+        Ok(Action::Respond(Outcome::MqttUsers(List { total_count, result })))
     }
 }

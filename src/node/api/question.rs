@@ -12,9 +12,9 @@ use rand_chacha::rand_core::SeedableRng;
 use sabotage::Bug;
 use store::State;
 
-use super::desk::{Answer, Desk};
+use super::desk::{Action, RequestContext};
 use super::error::ApiError;
-use super::machine::{ApiSettings, View};
+use super::machine::{ApiSettings, ApiView};
 use super::operation::{Operation, Outcome};
 use super::view::{GatewayPath, NodeView};
 use super::who::Principal;
@@ -43,28 +43,28 @@ impl Operation {
 
 /// An API request to list objects, such as devices. The struct carries all the data that is needed
 /// to compute the response outside the node's main loop.
-pub struct Question {
-    who: Principal,
+pub struct ListRequest {
+    caller: Principal,
     operation: Operation,
     settings: ApiSettings,
     seed: [u8; 32],
     now: Now,
     state: State,
     vault: Vault,
-    node: Heard,
+    node: NodeSnapshot,
 }
 
-impl core::fmt::Debug for Question {
+impl core::fmt::Debug for ListRequest {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "Question({:?})", self.operation)
     }
 }
 
-impl Question {
+impl ListRequest {
     /// Bundles an API request with a copy of the current replicated state.
     pub(super) fn new(
-        view: &View<'_>,
-        who: Principal,
+        view: &ApiView<'_>,
+        caller: Principal,
         operation: Operation,
         settings: ApiSettings,
         seed: [u8; 32],
@@ -74,18 +74,19 @@ impl Question {
             let ids = view.state.gateways().map(|gateway| gateway.gateway_id);
             paths = ids.filter_map(|id| Some((id, view.node.gateway_path(id)?))).collect();
         }
-        let node = Heard { state: view.node.state(), paths };
+        let node = NodeSnapshot { state: view.node.state(), paths };
         let (state, vault) = (view.state.clone(), view.vault.clone());
-        Self { who, operation, settings, seed, now: view.now, state, vault, node }
+        Self { caller, operation, settings, seed, now: view.now, state, vault, node }
     }
 
     /// Computes the response. Listing many objects can take a long time.
-    pub fn answer(self) -> Result<Outcome, ApiError> {
-        let Self { who, operation, settings, seed, now, state, vault, node } = self;
-        let view = View { now, state: &state, vault: &vault, node: &node };
+    pub fn run(self) -> Result<Outcome, ApiError> {
+        let Self { caller, operation, settings, seed, now, state, vault, node } = self;
+        let view = ApiView { now, state: &state, vault: &vault, node: &node };
         let mut rng = ChaCha20Rng::from_seed(seed);
-        let mut desk = Desk { view: &view, who: &who, rng: &mut rng, settings: &settings };
-        let Answer::Now(outcome) = answer_at(&mut desk, operation)? else {
+        let mut context =
+            RequestContext { view: &view, caller: &caller, rng: &mut rng, settings: &settings };
+        let Action::Respond(outcome) = execute(&mut context, operation)? else {
             unreachable!("a list changes nothing and waits for nothing")
         };
         Ok(outcome)
@@ -93,25 +94,28 @@ impl Question {
 }
 
 /// Handles an API request from an authenticated caller.
-pub(super) fn answer_at(desk: &mut Desk<'_>, operation: Operation) -> Result<Answer, ApiError> {
+pub(super) fn execute(
+    context: &mut RequestContext<'_>,
+    operation: Operation,
+) -> Result<Action, ApiError> {
     if sabotage::planted(Bug::StaleRead) {
-        let asked = format!("{operation:?}");
-        let answer = desk.answer(operation)?;
-        let Answer::Now(outcome) = answer else { return Ok(answer) };
-        return Ok(Answer::Now(sabotage::last_answer(asked, outcome)));
+        let description = format!("{operation:?}");
+        let action = context.handle(operation)?;
+        let Action::Respond(outcome) = action else { return Ok(action) };
+        return Ok(Action::Respond(sabotage::last_response(description, outcome)));
     }
-    desk.answer(operation)
+    context.handle(operation)
 }
 
 /// A snapshot of the node's status (such as booting or ready) and its gateway connections. A
 /// request that lists objects runs outside the node's main loop, so it cannot read the node's live
 /// data.
-struct Heard {
+struct NodeSnapshot {
     state: NodeState,
     paths: BTreeMap<GatewayEui, GatewayPath>,
 }
 
-impl NodeView for Heard {
+impl NodeView for NodeSnapshot {
     fn gateway_path(&self, id: GatewayEui) -> Option<GatewayPath> {
         self.paths.get(&id).copied()
     }

@@ -7,13 +7,18 @@ use super::error::ApiError;
 use super::wire::ImportedSession;
 
 /// Names of the fields for RX1 delay, RX1 data rate offset, RX2 data rate and RX2 frequency.
-type Fields = [&'static str; 4];
-pub(super) const PROFILE_FIELDS: Fields = ["rx1Delay", "abpRx1DrOffset", "abpRx2Dr", "abpRx2Freq"];
-const SESSION_FIELDS: Fields =
+type FieldNames = [&'static str; 4];
+pub(super) const PROFILE_FIELDS: FieldNames =
+    ["rx1Delay", "abpRx1DrOffset", "abpRx2Dr", "abpRx2Freq"];
+const SESSION_FIELDS: FieldNames =
     ["session.rx1Delay", "session.rx1DrOffset", "session.rx2Dr", "session.rx2Frequency"];
 
 /// Refuses receive windows in which no gateway of the region may send.
-pub(super) fn check(windows: RxWindows, region: &Region, fields: Fields) -> Result<(), ApiError> {
+pub(super) fn check(
+    windows: RxWindows,
+    region: &Region,
+    fields: FieldNames,
+) -> Result<(), ApiError> {
     let RxWindows { rx1_delay_s, rx1_dr_offset, rx2_dr, rx2_frequency_hz } = windows;
     let ([delay, offset, dr, frequency], name) = (fields, region.name);
     let (field, why) = if rx1_delay_s > 15 {

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use clock::{Instant, Now, WallTime};
 use store::model::{PasswordHash, Tenant, User};
-use store::{Entry, EventRow, NodeId, Proposal, RequestId, State};
+use store::{Entry, EventRecord, NodeId, Proposal, RequestId, State};
 
 use super::wire::{self, ListQuery};
 use super::*;
@@ -21,11 +21,11 @@ mod roles;
 mod rx_windows;
 
 /// A mock node that has received messages from exactly one gateway.
-struct Quiet {
+struct MockNode {
     state: wire::NodeState,
 }
 
-impl NodeView for Quiet {
+impl NodeView for MockNode {
     fn gateway_path(&self, id: lorawan::GatewayEui) -> Option<GatewayPath> {
         let heard: lorawan::GatewayEui = "0000000000000001".parse().unwrap();
         (id == heard).then_some(GatewayPath {
@@ -50,23 +50,23 @@ impl NodeView for Quiet {
 
 /// The test fixture: an `Api` instance and the replicated state behind it. The fixture's clock
 /// advances only when a test sets it.
-struct World {
+struct Fixture {
     api: Api,
     state: State,
     vault: Vault,
-    node: Quiet,
+    node: MockNode,
     index: u64,
     seconds: u64,
     calls: u64,
-    rows: Vec<EventRow>,
+    events: Vec<EventRecord>,
     /// If set, every Raft proposal fails with this error.
     fail: Option<ProposalError>,
-    answers: VecDeque<(CallId, Result<Outcome, ApiError>)>,
+    responses: VecDeque<(CallId, Result<Outcome, ApiError>)>,
 }
 
 const ADMIN_PASSWORD: &str = "first password";
 
-impl World {
+impl Fixture {
     fn new() -> Self {
         let settings = ApiSettings {
             region: "EU868".into(),
@@ -78,13 +78,13 @@ impl World {
             api: Api::new(settings, [7; 32]),
             state: State::new(),
             vault: Vault::new(1, &[3; 32]),
-            node: Quiet { state: wire::NodeState::Ready },
+            node: MockNode { state: wire::NodeState::Ready },
             index: 0,
             seconds: 1_000,
             calls: 0,
-            rows: Vec::new(),
+            events: Vec::new(),
             fail: None,
-            answers: VecDeque::new(),
+            responses: VecDeque::new(),
         };
         let admin = User {
             id: store::Id([0xAD; 16]),
@@ -105,13 +105,13 @@ impl World {
         };
         world.apply(Proposal {
             request: RequestId([0; 16]),
-            command: store::Command::Found {
+            command: store::Command::Bootstrap {
                 cluster_id: store::Id([9; 16]),
                 cluster_name: "test".into(),
                 node: NodeId(1),
                 admin,
                 tenant,
-                founders: Vec::new(),
+                initial_members: Vec::new(),
                 feature_level: Some(store::limits::FEATURE_LEVEL),
             },
         });
@@ -128,9 +128,9 @@ impl World {
             assert_eq!(*replied, request);
             self.api.handle_reply(request, reply);
         }
-        for row in applied.rows {
-            self.api.handle_row(&row);
-            self.rows.push(row);
+        for record in applied.events {
+            self.api.handle_event(&record);
+            self.events.push(record);
         }
     }
 
@@ -142,9 +142,9 @@ impl World {
     }
 
     /// Passes an input to the API, and then performs any I/O that the API asks for.
-    fn with(&mut self, input: impl FnOnce(&mut Api, &View<'_>)) {
+    fn with(&mut self, input: impl FnOnce(&mut Api, &ApiView<'_>)) {
         let now = self.now();
-        let view = View { now, state: &self.state, vault: &self.vault, node: &self.node };
+        let view = ApiView { now, state: &self.state, vault: &self.vault, node: &self.node };
         input(&mut self.api, &view);
         self.drain();
     }
@@ -153,7 +153,7 @@ impl World {
     fn drain(&mut self) {
         while let Some(effect) = self.api.poll_effect() {
             match effect {
-                Effect::Reply { call, result } => self.answers.push_back((call, result)),
+                Effect::Reply { call, result } => self.responses.push_back((call, result)),
                 Effect::Propose(proposal) => match self.fail {
                     Some(why) => {
                         assert!(self.api.handle_proposal_failed(proposal.request, why));
@@ -170,15 +170,15 @@ impl World {
                 }
                 Effect::ScanEvents { token, mut scan } => {
                     while let Some((from, limit)) = scan.next() {
-                        let rows = self.rows.iter().filter(|row| row.sequence >= from);
-                        scan.take(&rows.take(limit).cloned().collect::<Vec<_>>());
+                        let events = self.events.iter().filter(|record| record.sequence >= from);
+                        scan.take(&events.take(limit).cloned().collect::<Vec<_>>());
                     }
                     self.with(|api, view| api.handle_events_scanned(view, token, *scan));
                 }
-                Effect::Look { call, question } => {
-                    self.answers.push_back((call, question.answer()));
+                Effect::RunList { call, request } => {
+                    self.responses.push_back((call, request.run()));
                 }
-                Effect::HandOver => {}
+                Effect::TransferLeadership => {}
                 other => panic!("not the API's: {other:?}"),
             }
         }
@@ -193,8 +193,8 @@ impl World {
     }
 
     fn answer(&mut self, call: CallId) -> Option<Result<Outcome, ApiError>> {
-        let at = self.answers.iter().position(|(other, _)| *other == call)?;
-        self.answers.remove(at).map(|(_, result)| result)
+        let at = self.responses.iter().position(|(other, _)| *other == call)?;
+        self.responses.remove(at).map(|(_, result)| result)
     }
 
     fn call(&mut self, credentials: &Credentials, op: Operation) -> Result<Outcome, ApiError> {

@@ -8,7 +8,7 @@ use store::model::PasswordHash;
 use store::{Id, State};
 
 use super::error::ApiError;
-use super::login::{Login, Logins};
+use super::login::{Login, RevokedLogins};
 use super::operation::Credentials;
 use crate::vault::Vault;
 
@@ -82,7 +82,7 @@ pub(super) fn digest(secret: &[u8]) -> [u8; 32] {
 /// Checks a server-generated secret against its stored SHA-256 hash. This function cannot check
 /// user-chosen passwords, which are stored as slow password hashes (PHC strings). If `verifier` is
 /// a PHC string, the function always returns `false`.
-pub(super) fn is_drawn_secret(verifier: &PasswordHash, secret: &[u8]) -> bool {
+pub(super) fn verify_generated_secret(verifier: &PasswordHash, secret: &[u8]) -> bool {
     match verifier {
         PasswordHash::Sha256(expected) => *expected == digest(secret),
         PasswordHash::Phc(_) => false,
@@ -96,11 +96,11 @@ pub(super) fn identify(
     credentials: &Credentials,
     state: &State,
     vault: &Vault,
-    logins: &Logins,
+    logins: &RevokedLogins,
     now: Now,
 ) -> Result<Option<Principal>, ApiError> {
     let token = match credentials {
-        Credentials::Anonymous | Credentials::Stranger(_) => return Ok(None),
+        Credentials::Anonymous | Credentials::AnonymousFrom(_) => return Ok(None),
         Credentials::Local => return Ok(Some(Principal::local())),
         Credentials::Bearer(token) => token.expose(),
     };
@@ -108,7 +108,7 @@ pub(super) fn identify(
     if let Some(rest) = token.strip_prefix(API_KEY_PREFIX) {
         let (id, secret) = rest.split_once('_').ok_or_else(unknown)?;
         let key = id.parse().ok().and_then(|id| state.api_key(id)).ok_or_else(unknown)?;
-        if !is_drawn_secret(&key.secret, secret.as_bytes()) {
+        if !verify_generated_secret(&key.secret, secret.as_bytes()) {
             return Err(unknown());
         }
         return Ok(Some(Principal {
@@ -120,7 +120,7 @@ pub(super) fn identify(
     }
     let hash = digest(token.as_bytes());
     let login = Login::of_token(vault, token).ok_or_else(unknown)?;
-    if !logins.is_in_force(&hash, &login, now.wall) {
+    if !logins.is_valid(&hash, &login, now.wall) {
         return Err(unknown());
     }
     let user = state.user(login.user);

@@ -14,24 +14,24 @@ use store::{MemberStatus, MqttLimit, MqttMessage, NodeId, RequestId, Stamp};
 
 use super::deliver::Source;
 use super::message::Message;
-use super::relay::{Forwarded, Item, Letter, Targets};
+use super::relay::{BrokerMessage, Forwarded, Item, Targets};
 use super::{Broker, BrokerView};
 use crate::effect::Effect;
 use crate::input::StreamId;
 use crate::peers::PeerMessage;
 
 /// Maximum time that a forwarded MQTT message waits for this node to catch up on the Raft log.
-const EARLY_LASTS: Duration = Duration::from_secs(1);
+const DEFERRED_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of forwarded MQTT messages that this node buffers while it catches up on the Raft
 /// log.
-const EARLY_MAX: usize = 1_000;
+const DEFERRED_MAX: usize = 1_000;
 /// Maximum number of request IDs in `retained_by`. That list identifies the most recent Raft
 /// proposals that stored a retained message.
 const RETAINED_BY_MAX: usize = 256;
 
 /// An MQTT message that was forwarded by another node and has not been delivered yet.
 #[derive(Debug)]
-pub(super) struct Early {
+pub(super) struct Deferred {
     /// The deadline for delivering the message.
     pub(super) until: Instant,
     after: u64,
@@ -52,26 +52,33 @@ impl Broker {
     }
 
     /// Records that the link to another node has come up or gone down.
-    pub fn handle_line(&mut self, view: BrokerView<'_>, node: NodeId, up: bool) {
-        self.relay.handle_line(view.now.instant, node, up);
-        self.release_answers(view);
+    pub fn handle_link(&mut self, view: BrokerView<'_>, node: NodeId, up: bool) {
+        self.relay.handle_link(view.now.instant, node, up);
+        self.release_acks(view);
     }
 
-    /// Handles a protocol message (`Letter`) from the broker on another node.
-    pub(crate) fn handle_letter(&mut self, view: BrokerView<'_>, from: NodeId, letter: Letter) {
+    /// Handles a protocol message (`BrokerMessage`) from the broker on another node.
+    pub(crate) fn handle_message(
+        &mut self,
+        view: BrokerView<'_>,
+        from: NodeId,
+        message: BrokerMessage,
+    ) {
         let now = view.now.instant;
-        match letter {
-            Letter::Batch { .. } | Letter::WhoLacks(_) => {
-                for (age, item) in self.relay.handle_letter(now, from, letter, &self.routes) {
+        match message {
+            BrokerMessage::Batch { .. } | BrokerMessage::LookupRequest(_) => {
+                for (age, item) in self.relay.handle_message(now, from, message, &self.routes) {
                     self.handle_item(view, age, item);
                 }
             }
-            Letter::Got { .. } | Letter::Lacking(_) => {
-                self.relay.handle_letter(now, from, letter, &self.routes);
-                self.release_answers(view);
+            BrokerMessage::Ack { .. } | BrokerMessage::LookupResponse(_) => {
+                self.relay.handle_message(now, from, message, &self.routes);
+                self.release_acks(view);
             }
-            Letter::Ask(number, query) => self.handle_query(view, from, number, &query),
-            Letter::Report(number, json) => self.handle_report(view, from, number, &json),
+            BrokerMessage::Query(number, query) => self.handle_query(view, from, number, &query),
+            BrokerMessage::QueryResponse(number, json) => {
+                self.handle_report(view, from, number, &json)
+            }
         }
     }
 
@@ -84,36 +91,36 @@ impl Broker {
             Item::Subscribed(index) => self.subscribed_at = self.subscribed_at.max(index),
             Item::Add(_)
             | Item::Remove(_)
-            | Item::Whole
+            | Item::End
             | Item::Clock(_)
             | Item::Begin(_)
-            | Item::Edition(_) => {}
+            | Item::Version(_) => {}
         }
     }
 
     /// Sends all pending broker traffic to the other nodes. Call this each time the broker has
     /// finished handling a packet, a timeout or any other input. The resulting messages are then
     /// sent in one batch.
-    pub fn tell_peers(&mut self, view: BrokerView<'_>) {
-        self.deliver_early(view, view.state.applied_index());
+    pub fn flush_peers(&mut self, view: BrokerView<'_>) {
+        self.deliver_deferred(view, view.state.applied_index());
         self.copies.take_up_to(view.state.applied_index());
         self.relay.work(view.now.instant, &self.routes);
-        for (to, letter) in self.relay.letters.drain(..) {
-            let bytes = PeerMessage::Broker(letter).encode().into();
-            self.effects.push_back(Effect::Tell { to: to.0, bytes });
+        for (to, message) in self.relay.outgoing.drain(..) {
+            let bytes = PeerMessage::Broker(message).encode().into();
+            self.effects.push_back(Effect::SendPeer { to: to.0, bytes });
         }
     }
 
     /// Delivers a message to the subscribers on all nodes.
     pub(super) fn deliver_everywhere(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
         self.deliver(view, message, Source::Client);
-        self.send_abroad(view, message);
+        self.forward_to_peers(view, message);
     }
 
     /// Forwards a message to the other nodes that have matching subscribers.
-    pub(super) fn send_abroad(&mut self, view: BrokerView<'_>, message: &Message) {
+    pub(super) fn forward_to_peers(&mut self, view: BrokerView<'_>, message: &Message) {
         if !self.relay.is_alone() {
-            let nodes = self.relay.wanting(view.now.instant, &message.topic);
+            let nodes = self.relay.subscribed_peers(view.now.instant, &message.topic);
             self.forward(view, &nodes, message, None);
         }
     }
@@ -148,9 +155,9 @@ impl Broker {
             member: None,
             copy_of: None,
             behind: self
-                .lines
+                .retained_queues
                 .get(message.topic.as_str())
-                .and_then(|line| line.ahead.last().copied()),
+                .and_then(|queue| queue.ahead.last().copied()),
         }
     }
 
@@ -182,9 +189,9 @@ impl Broker {
         if let Some(index) = copy_of {
             return self.take_copy(view, index, source, message);
         }
-        let until = view.now.instant + EARLY_LASTS;
+        let until = view.now.instant + DEFERRED_WAIT_MAX;
         let behind = behind.filter(|request| !self.retained_by.contains(request));
-        self.early.push_back(Early { until, after, behind, source, member, message });
+        self.deferred.push_back(Deferred { until, after, behind, source, member, message });
     }
 
     /// Called when a retained message has been committed. Retained messages travel through the Raft
@@ -195,13 +202,13 @@ impl Broker {
     pub(super) fn follow_retained(&mut self, view: BrokerView<'_>, request: RequestId) {
         self.retained_by.truncate(RETAINED_BY_MAX - 1);
         self.retained_by.push_front(request);
-        for early in &mut self.early {
-            early.behind.take_if(|behind| *behind == request);
+        for deferred in &mut self.deferred {
+            deferred.behind.take_if(|behind| *behind == request);
         }
         // One Raft log entry can hold several retained messages, and the broker might not have
         // delivered all of them yet. Pass the index of the previous entry, so that forwarded
         // messages keep waiting for the rest of the current entry's retained messages.
-        self.deliver_early(view, view.state.applied_index().saturating_sub(1));
+        self.deliver_deferred(view, view.state.applied_index().saturating_sub(1));
     }
 
     /// Delivers the buffered messages from other nodes. A forwarded message must not overtake a
@@ -209,20 +216,23 @@ impl Broker {
     /// index, and stays buffered until this node has applied that index. The wait ends early if the
     /// message's deadline passes, the buffer is full, or there is no quorum. `applied` is the index
     /// of the last entry applied so far. Messages on the same topic stay in order.
-    fn deliver_early(&mut self, view: BrokerView<'_>, applied: u64) {
+    fn deliver_deferred(&mut self, view: BrokerView<'_>, applied: u64) {
         let mut blocked = BTreeSet::new();
-        for left in (0..self.early.len()).rev() {
-            let Some(early) = self.early.pop_front() else { return };
-            let hurries = left >= EARLY_MAX || !self.quorum || early.until <= view.now.instant;
-            let waits = !hurries && (early.after > applied || early.behind.is_some());
-            if waits || blocked.contains(&early.message.topic) {
-                blocked.insert(early.message.topic.clone());
-                self.early.push_back(early);
+        for left in (0..self.deferred.len()).rev() {
+            let Some(deferred) = self.deferred.pop_front() else { return };
+            let hurries =
+                left >= DEFERRED_MAX || !self.quorum || deferred.until <= view.now.instant;
+            let waits = !hurries && (deferred.after > applied || deferred.behind.is_some());
+            if waits || blocked.contains(&deferred.message.topic) {
+                blocked.insert(deferred.message.topic.clone());
+                self.deferred.push_back(deferred);
                 continue;
             }
-            match early.member {
-                Some((name, share)) => self.deliver_to_member(view, &early.message, &name, &share),
-                None => self.deliver(view, &early.message, early.source),
+            match deferred.member {
+                Some((name, share)) => {
+                    self.deliver_to_member(view, &deferred.message, &name, &share)
+                }
+                None => self.deliver(view, &deferred.message, deferred.source),
             }
         }
     }
@@ -242,7 +252,7 @@ impl Broker {
         let Some(identity) = &client.identity else { return };
         let (name, stamp) = (identity.name.clone(), identity.stamp);
         let item = Item::Connected { name, stamp, persistent: client.persistent };
-        self.relay.tell_all(view.now.instant, &item);
+        self.relay.broadcast(view.now.instant, &item);
     }
 
     fn connected_elsewhere(

@@ -13,28 +13,28 @@ use std::sync::Arc;
 
 use clock::{Duration, Instant};
 use mqtt::ReasonCode;
-use store::EventRow;
+use store::EventRecord;
 
-use super::client::Phase;
+use super::client::LoginPhase;
 use super::deliver::{Source, is_full};
 use super::message::Message;
-use super::{Broker, BrokerView, ROWS_PER_READ};
+use super::{Broker, BrokerView, EVENTS_PER_READ};
 use crate::effect::Effect;
 use crate::input::{StreamId, Token};
-use crate::lacking::Lacking;
+use crate::lacking::MissingEvents;
 
 /// How long to hold back newer events while an older event is missing from this node's disk.
-const PATIENCE: Duration = Duration::from_secs(60);
+const GAP_WAIT_MAX: Duration = Duration::from_secs(60);
 /// While clients catch up on missed events, the broker pauses this long between batches so that the
 /// node can do other work.
-const LOT_PAUSE: Duration = Duration::from_millis(1);
+const BATCH_PAUSE: Duration = Duration::from_millis(1);
 /// The interval at which the broker checks whether slow clients can accept another batch of events.
 const SLOW_PAUSE: Duration = Duration::from_millis(20);
 /// The broker waits at most this long for slow clients before it delivers the next batch of missed
 /// events.
 const SLOW_MAX: Duration = Duration::from_secs(1);
 /// Delay before retrying the read of an event log row that should be on the node's disk.
-const AGAIN_AFTER: Duration = Duration::from_millis(50);
+const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The broker's progress in delivering the events that its MQTT clients have missed. A node misses
 /// events when it installs a Raft snapshot instead of applying each log entry.
@@ -45,13 +45,13 @@ pub(super) struct Backlog {
     reading: Option<Token>,
     resume_at: Option<Instant>,
     slow_until: Instant,
-    patient_until: Instant,
+    gap_wait_until: Instant,
 }
 
 impl Backlog {
     fn moved_to(&mut self, next: u64, now: Instant) {
         self.next = next;
-        self.patient_until = now + PATIENCE;
+        self.gap_wait_until = now + GAP_WAIT_MAX;
     }
 }
 
@@ -63,11 +63,11 @@ impl Broker {
     ///
     /// * `before`: the value of `next_event()` just before the snapshot was installed.
     pub fn handle_restored(&mut self, view: BrokerView<'_>, before: u64) {
-        self.remembered.clear();
+        self.password_cache.clear();
         // The snapshot might hide that a client was connected to another node.
-        self.parked.retain(|name, parked| {
+        self.offline.retain(|name, offline| {
             let session = view.state.client_session(name);
-            parked.elsewhere |= session.is_some_and(|session| session.fence != parked.fence);
+            offline.elsewhere |= session.is_some_and(|session| session.fence != offline.fence);
             session.is_some()
         });
         let now = view.now.instant;
@@ -77,7 +77,7 @@ impl Broker {
                 reading: None,
                 resume_at: None,
                 slow_until: now + SLOW_MAX,
-                patient_until: now + PATIENCE,
+                gap_wait_until: now + GAP_WAIT_MAX,
             });
         }
         for name in self.names.keys().chain(self.wills.keys()).cloned().collect::<Vec<_>>() {
@@ -96,9 +96,9 @@ impl Broker {
     /// the broker loads its queued messages.
     fn check_client(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get(&stream) else { return };
-        let (Some(identity), Phase::Open) = (&client.identity, &client.phase) else { return };
+        let (Some(identity), LoginPhase::Open) = (&client.identity, &client.phase) else { return };
         let account = match identity.account.name.as_str() {
-            store::ANONYMOUS => Some(super::connect::guests(view.state)),
+            store::ANONYMOUS => Some(super::connect::anonymous_account(view.state)),
             name => view.state.shared_mqtt_account(name),
         };
         if account.as_ref() != Some(&identity.account) {
@@ -115,17 +115,17 @@ impl Broker {
     }
 
     /// Records which event log rows are missing from this node's disk.
-    pub(crate) fn handle_lacking(&mut self, view: BrokerView<'_>, lacking: Lacking) {
-        self.lacking = lacking;
-        self.feed_starved(view);
+    pub(crate) fn handle_missing_events(&mut self, view: BrokerView<'_>, missing: MissingEvents) {
+        self.missing_events = missing;
+        self.resume_stalled(view);
         self.catch_up(view);
     }
 
     /// Retries delivery to clients that are blocked by a missing event. A client's queue holds only
     /// references to events, and a referenced event might not be on this node's disk yet.
-    pub(super) fn feed_starved(&mut self, view: BrokerView<'_>) {
-        self.starved_again_at = None;
-        for stream in core::mem::take(&mut self.starved) {
+    pub(super) fn resume_stalled(&mut self, view: BrokerView<'_>) {
+        self.stalled_retry_at = None;
+        for stream in core::mem::take(&mut self.stalled) {
             if let Some(client) = self.clients.get_mut(&stream) {
                 client.loading = false;
                 self.load(view, stream);
@@ -136,23 +136,23 @@ impl Broker {
 
     /// Handles the case where an event in a client's queue is missing from this node's disk. Either
     /// this node has not yet fetched the event from another node, or the event is permanently lost.
-    pub(super) fn row_missing(
+    pub(super) fn handle_event_not_found(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
         sequence: u64,
-        rows: &[EventRow],
+        events: &[EventRecord],
     ) {
-        self.starved.insert(stream);
-        if self.lacking.gap_end(sequence).is_some() {
+        self.stalled.insert(stream);
+        if self.missing_events.gap_end(sequence).is_some() {
             return;
         }
-        let passed = rows.first().is_some_and(|row| row.sequence > sequence);
+        let passed = events.first().is_some_and(|record| record.sequence > sequence);
         if passed || sequence < view.state.first_event() {
-            self.lost_rows.insert(sequence);
+            self.lost_events.insert(sequence);
             self.events_missed += 1;
         }
-        self.starved_again_at.get_or_insert(view.now.instant + AGAIN_AFTER);
+        self.stalled_retry_at.get_or_insert(view.now.instant + RETRY_AFTER);
     }
 
     /// Returns the time at which the broker next tries to deliver events that its clients have
@@ -160,8 +160,8 @@ impl Broker {
     /// next attempt to read that event.
     pub(super) fn backlog_deadline(&self) -> Option<Instant> {
         let backlog = self.backlog.as_ref().filter(|backlog| backlog.reading.is_none());
-        let backlog = backlog.map(|one| one.resume_at.unwrap_or(one.patient_until));
-        backlog.into_iter().chain(self.starved_again_at).min()
+        let backlog = backlog.map(|one| one.resume_at.unwrap_or(one.gap_wait_until));
+        backlog.into_iter().chain(self.stalled_retry_at).min()
     }
 
     /// Returns how many lost events the broker has detected since the previous call.
@@ -176,7 +176,7 @@ impl Broker {
         if self.backlog.is_none() {
             return;
         }
-        let slow = self.is_somebody_slow();
+        let slow = self.has_slow_client();
         let Some(backlog) = &mut self.backlog else { return };
         if backlog.reading.is_some() || backlog.resume_at.is_some_and(|at| at > now) {
             return;
@@ -187,14 +187,14 @@ impl Broker {
             self.events_missed += first - backlog.next;
             backlog.moved_to(first, now);
         }
-        if let Some(end) = self.lacking.gap_end(backlog.next) {
-            if now < backlog.patient_until {
+        if let Some(end) = self.missing_events.gap_end(backlog.next) {
+            if now < backlog.gap_wait_until {
                 return;
             }
             tracing::warn!(from = backlog.next, to = end, "events not found: clients miss them");
             self.events_missed += end - backlog.next;
             backlog.moved_to(end, now);
-            backlog.resume_at = Some(now + LOT_PAUSE);
+            backlog.resume_at = Some(now + BATCH_PAUSE);
             return;
         }
         if backlog.next >= view.state.next_event() {
@@ -207,15 +207,16 @@ impl Broker {
         }
         let from = backlog.next;
         if self.recent.contains_key(&from) {
-            let rows = self.recent.range(from..).take(ROWS_PER_READ);
-            let rows: Vec<Arc<EventRow>> = rows.map(|(_, row)| Arc::clone(row)).collect();
-            self.deliver_lot(view, rows.iter().map(AsRef::as_ref));
+            let events = self.recent.range(from..).take(EVENTS_PER_READ);
+            let events: Vec<Arc<EventRecord>> =
+                events.map(|(_, record)| Arc::clone(record)).collect();
+            self.deliver_batch(view, events.iter().map(AsRef::as_ref));
         } else {
             let token = self.token();
             if let Some(backlog) = &mut self.backlog {
                 backlog.reading = Some(token);
             }
-            let limit = ROWS_PER_READ;
+            let limit = EVENTS_PER_READ;
             self.effects.push_back(Effect::ReadEvents { token, from, limit });
         }
     }
@@ -226,34 +227,38 @@ impl Broker {
         &mut self,
         view: BrokerView<'_>,
         token: Token,
-        rows: &[EventRow],
+        events: &[EventRecord],
     ) -> bool {
         let Some(backlog) = self.backlog.as_mut().filter(|one| one.reading == Some(token)) else {
             return false;
         };
         backlog.reading = None;
-        self.deliver_lot(view, rows.iter());
+        self.deliver_batch(view, events.iter());
         true
     }
 
-    fn deliver_lot<'r>(&mut self, view: BrokerView<'_>, rows: impl Iterator<Item = &'r EventRow>) {
+    fn deliver_batch<'r>(
+        &mut self,
+        view: BrokerView<'_>,
+        events: impl Iterator<Item = &'r EventRecord>,
+    ) {
         let now = view.now.instant;
         let Some(mut next) = self.backlog.as_ref().map(|backlog| backlog.next) else { return };
         let mut any = false;
-        for row in rows.filter(|row| row.sequence >= view.state.first_event()) {
+        for record in events.filter(|record| record.sequence >= view.state.first_event()) {
             // The event with sequence number `next` is lost, because it can no longer be fetched
             // from any other node. The I/O layer has already logged the loss of this event.
-            if row.sequence > next && self.lacking.gap_end(next).is_none() {
-                self.events_missed += row.sequence - next;
-                next = row.sequence;
+            if record.sequence > next && self.missing_events.gap_end(next).is_none() {
+                self.events_missed += record.sequence - next;
+                next = record.sequence;
             }
-            if row.sequence != next {
+            if record.sequence != next {
                 break;
             }
-            if let Some(message) = Message::from_row(row) {
-                self.deliver(view, &Arc::new(message), Source::Event(row.sequence));
+            if let Some(message) = Message::from_event(record) {
+                self.deliver(view, &Arc::new(message), Source::Event(record.sequence));
             }
-            next = row.sequence + 1;
+            next = record.sequence + 1;
             any = true;
         }
         if let Some(backlog) = &mut self.backlog {
@@ -261,11 +266,11 @@ impl Broker {
                 backlog.moved_to(next, now);
                 backlog.slow_until = now + SLOW_MAX;
             }
-            backlog.resume_at = Some(now + if any { LOT_PAUSE } else { AGAIN_AFTER });
+            backlog.resume_at = Some(now + if any { BATCH_PAUSE } else { RETRY_AFTER });
         }
     }
 
-    fn is_somebody_slow(&self) -> bool {
+    fn has_slow_client(&self) -> bool {
         let limit = self.config.session.max_queue;
         self.clients
             .values()

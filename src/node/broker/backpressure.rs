@@ -12,7 +12,7 @@ pub(super) const PROPOSALS_MAX: usize = 512;
 impl Broker {
     /// A log that decides nothing is not congested: its clients are refused or sent away instead.
     fn is_congested(&self) -> bool {
-        self.quorum && self.again.is_empty() && self.waiting.len() >= PROPOSALS_MAX
+        self.quorum && self.retries.is_empty() && self.waiting.len() >= PROPOSALS_MAX
     }
 
     /// Pauses `stream` if its last bytes have raised the undecided proposals from `before` to too

@@ -9,22 +9,22 @@ use mqtt::{Connect, Connection, PacketId, Qos, Session, SubscribeOptions, TopicF
 use store::model::MqttAccount;
 use store::{MqttAction, Stamp, State, client_id_in};
 
-use super::answers::Answer;
-use super::message::Held;
-use super::order::{Order, Unacknowledged};
+use super::answers::PendingAck;
+use super::message::QueuedMessage;
+use super::order::{PacketOrder, Unacknowledged};
 use super::qos2::Uncommitted;
 use super::relay::Tickets;
-use super::retained_delivery::WantsRetained;
+use super::retained_delivery::PendingRetained;
 use super::wills::LastWill;
 use crate::input::Origin;
 
 /// Limit on the unsent bytes in a client's socket write buffer. At this limit, the broker stops
 /// passing more data to the I/O layer.
-pub(crate) const HANDED_OVER_MAX: usize = 64 * 1024;
+pub(crate) const UNSENT_BYTES_MAX: usize = 64 * 1024;
 
 /// The current stage of a client's login.
 #[derive(Debug)]
-pub(crate) enum Phase {
+pub(crate) enum LoginPhase {
     /// The client has not sent its CONNECT yet.
     Silent,
     /// The client's password is being verified.
@@ -62,7 +62,7 @@ impl Identity {
 
 /// One subscription of a connected client.
 #[derive(Clone, Debug)]
-pub(crate) struct Subscribed {
+pub(crate) struct ClientSubscription {
     pub(crate) filter: TopicFilter,
     pub(crate) options: SubscribeOptions,
     pub(crate) identifier: Option<u32>,
@@ -78,7 +78,7 @@ pub(crate) struct Client {
     pub(crate) certified: Option<String>,
     pub(crate) connected_at: Option<WallTime>,
     pub(crate) connection: Connection,
-    pub(crate) phase: Phase,
+    pub(crate) phase: LoginPhase,
     pub(crate) identity: Option<Arc<Identity>>,
     /// Whether the server assigned the client ID.
     pub(crate) assigned: bool,
@@ -92,8 +92,8 @@ pub(crate) struct Client {
     pub(crate) fence: Option<u64>,
     /// The session expiry interval, in seconds.
     pub(crate) expiry_s: u32,
-    pub(crate) session: Session<Held>,
-    pub(crate) subscriptions: BTreeMap<String, Subscribed>,
+    pub(crate) session: Session<QueuedMessage>,
+    pub(crate) subscriptions: BTreeMap<String, ClientSubscription>,
     pub(crate) will: Option<Box<LastWill>>,
     /// The sequence numbers of the messages that the broker has just forwarded to other nodes for
     /// this client. Each destination node uses these sequence numbers to confirm receipt. The
@@ -103,8 +103,8 @@ pub(crate) struct Client {
     /// Acknowledgements that the broker has not sent to this client yet, oldest first. An
     /// acknowledgement stays pending until the other nodes have confirmed the corresponding
     /// publish, subscribe or unsubscribe operation.
-    pub(crate) answers: Vec<Answer>,
-    pub(crate) order: Order,
+    pub(crate) pending_acks: Vec<PendingAck>,
+    pub(crate) ordering: PacketOrder,
     pub(crate) unacknowledged_qos1: Unacknowledged,
     pub(crate) unacknowledged_qos2: Unacknowledged,
     pub(crate) qos2: Uncommitted,
@@ -113,37 +113,37 @@ pub(crate) struct Client {
     /// Number of messages that were dropped because the client read too slowly.
     pub(crate) dropped: u64,
     /// Position of the next message that the broker loads from the session's replicated queue.
-    pub(crate) next_place: u64,
+    pub(crate) next_position: u64,
     /// Sequence number of the first event that occurred after the client logged in.
     pub(crate) events_from: u64,
     /// Whether a disk read is in progress to load the events that are queued for this client.
     pub(crate) loading: bool,
     /// Packet IDs of messages that the client has retransmitted and the broker has not acknowledged
     /// yet.
-    pub(crate) said_again: BTreeSet<PacketId>,
+    pub(crate) retransmitted: BTreeSet<PacketId>,
     /// Queue positions of messages that the client has acknowledged. The broker has not yet asked
     /// the cluster to remove these messages from the session's queue.
-    pub(crate) taken: Vec<u64>,
+    pub(crate) acked: Vec<u64>,
     /// The positions of acknowledged messages in the session's queue. The broker has already asked
     /// the cluster to remove these messages from the session's queue. The cluster might not have
     /// committed the removal yet.
-    pub(crate) told: BTreeSet<u64>,
+    pub(crate) dequeuing: BTreeSet<u64>,
     /// The queue position of each QoS 2 message that awaits a PUBCOMP, keyed by packet id. If the
     /// exchange is not replicated, the message stays queued until its PUBCOMP, because some clients
     /// pass a message to the application only when the PUBREL arrives.
     pub(crate) releasing: BTreeMap<PacketId, u64>,
     /// The retained messages that the broker has yet to send for new subscriptions, keyed by topic
     /// filter.
-    pub(crate) owed: BTreeMap<String, WantsRetained>,
+    pub(crate) pending_retained: BTreeMap<String, PendingRetained>,
     /// Whether the client waits in line for the next slice of retained messages.
     pub(crate) awaits_slice: bool,
     /// The time at which the broker will ask the cluster to remove acknowledged messages from the
     /// session's queue.
-    pub(crate) tell_at: Option<Instant>,
+    pub(crate) dequeue_at: Option<Instant>,
     /// Whether the broker is currently processing this connection's events.
     pub(crate) settling: bool,
     /// Number of bytes that the I/O layer has buffered for this client but has not sent yet.
-    pub(crate) handed_over: usize,
+    pub(crate) unsent_bytes: usize,
     /// Whether the broker has asked the I/O layer to stop reading from this connection.
     pub(crate) paused: bool,
     /// Whether the broker is dropping messages for this client because the client reads too slowly.
@@ -151,14 +151,18 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(origin: Origin, connection: Connection, session: Session<Held>) -> Self {
+    pub(crate) fn new(
+        origin: Origin,
+        connection: Connection,
+        session: Session<QueuedMessage>,
+    ) -> Self {
         Self {
             peer: origin.peer,
             listener: origin.listener,
             certified: origin.certified,
             connected_at: None,
             connection,
-            phase: Phase::Silent,
+            phase: LoginPhase::Silent,
             identity: None,
             assigned: false,
             persistent: false,
@@ -168,25 +172,25 @@ impl Client {
             subscriptions: BTreeMap::new(),
             will: None,
             tickets: Tickets::new(),
-            answers: Vec::new(),
-            order: Order::default(),
+            pending_acks: Vec::new(),
+            ordering: PacketOrder::default(),
             unacknowledged_qos1: Unacknowledged::default(),
             unacknowledged_qos2: Unacknowledged::default(),
             qos2: Uncommitted::default(),
             unflushed: false,
             dropped: 0,
-            next_place: 0,
+            next_position: 0,
             events_from: 0,
             loading: false,
-            said_again: BTreeSet::new(),
-            taken: Vec::new(),
-            told: BTreeSet::new(),
+            retransmitted: BTreeSet::new(),
+            acked: Vec::new(),
+            dequeuing: BTreeSet::new(),
             releasing: BTreeMap::new(),
-            owed: BTreeMap::new(),
+            pending_retained: BTreeMap::new(),
             awaits_slice: false,
-            tell_at: None,
+            dequeue_at: None,
             settling: false,
-            handed_over: 0,
+            unsent_bytes: 0,
             paused: false,
             not_reading: false,
         }
@@ -216,7 +220,7 @@ impl Client {
     /// Returns the time of the client's next timeout.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let connection = self.connection.poll_timeout().map(|(at, _)| at);
-        let answer = self.answers.iter().find_map(|answer| answer.until);
-        connection.into_iter().chain(self.tell_at).chain(answer).min()
+        let pending = self.pending_acks.iter().find_map(|pending| pending.until);
+        connection.into_iter().chain(self.dequeue_at).chain(pending).min()
     }
 }

@@ -12,12 +12,13 @@ use sha2::{Digest, Sha256};
 use store::model::{MqttAccount, MqttScope, PasswordHash};
 use store::{ANONYMOUS, Command, Refusal, Reply, State, is_shared};
 
-use super::client::{Client, Identity, Phase};
-use super::deliver::took;
-use super::parked::{Parked, last_place};
-use super::publish::Verdict;
+use super::client::{Client, Identity, LoginPhase};
+use super::deliver::mark_acked;
+use super::parked::{OfflineState, last_position};
+use super::publish::PublishCheck;
 use super::{
-    Broker, BrokerView, LastWill, Note, PARKED_MAX, PASSWORDS_MAX, REMEMBERED_MAX, Waiting, qos2,
+    Broker, BrokerView, Incident, LastWill, OFFLINE_MAX, PASSWORD_CACHE_MAX, PASSWORDS_MAX, Waiter,
+    qos2,
 };
 use crate::effect::{Effect, Secret};
 use crate::input::{StreamId, Token};
@@ -26,7 +27,7 @@ use crate::input::{StreamId, Token};
 const REFUSED_MAX: usize = 10_000;
 
 /// The session expiry interval that means "never expires".
-const NO_END: u32 = u32::MAX;
+const NEVER_EXPIRES: u32 = u32::MAX;
 
 impl Broker {
     pub(super) fn connect(
@@ -44,7 +45,8 @@ impl Broker {
         let named = |name: &str| view.state.shared_mqtt_account(name).filter(|_| name != ANONYMOUS);
         let is_guest = name.is_empty() && self.config.anonymous.contains(&client.listener);
         let certified = client.certified.as_deref().and_then(named);
-        if let Some(account) = certified.or_else(|| is_guest.then(|| guests(view.state))) {
+        if let Some(account) = certified.or_else(|| is_guest.then(|| anonymous_account(view.state)))
+        {
             return self.authenticated(view, stream, account, connect);
         }
         let Some(account) = named(name) else {
@@ -59,7 +61,7 @@ impl Broker {
             PasswordHash::Sha256(_) => {
                 self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
             }
-            PasswordHash::Phc(phc) if self.remembers(name, phc, &digest) => {
+            PasswordHash::Phc(phc) if self.is_cached_password(name, phc, &digest) => {
                 self.authenticated(view, stream, account, connect);
             }
             PasswordHash::Phc(phc) => {
@@ -71,8 +73,8 @@ impl Broker {
 
     /// Returns whether this password has already been verified successfully against the stored
     /// password hash.
-    fn remembers(&self, name: &str, phc: &str, password: &[u8; 32]) -> bool {
-        self.remembered.get(name) == Some(&bound(phc, password))
+    fn is_cached_password(&self, name: &str, phc: &str, password: &[u8; 32]) -> bool {
+        self.password_cache.get(name) == Some(&cache_entry(phc, password))
     }
 
     fn check_password(
@@ -89,7 +91,7 @@ impl Broker {
         let token = self.token();
         self.checking.insert(token, stream);
         if let Some(client) = self.clients.get_mut(&stream) {
-            client.phase = Phase::Checking(connect);
+            client.phase = LoginPhase::Checking(connect);
         }
         let password = Secret::new(password);
         self.effects.push_back(Effect::CheckPassword { token, password, phc });
@@ -105,7 +107,9 @@ impl Broker {
     ) -> bool {
         let Some(stream) = self.checking.remove(&token) else { return false };
         let Some(client) = self.clients.get_mut(&stream) else { return true };
-        let Phase::Checking(connect) = core::mem::replace(&mut client.phase, Phase::Silent) else {
+        let LoginPhase::Checking(connect) =
+            core::mem::replace(&mut client.phase, LoginPhase::Silent)
+        else {
             return true;
         };
         let name = connect.username.clone().unwrap_or_default();
@@ -113,10 +117,10 @@ impl Broker {
             Some(account) if fits => {
                 if let PasswordHash::Phc(phc) = &account.password {
                     let password = connect.password.as_ref().map_or(&[][..], |p| &p.0);
-                    if self.remembered.len() >= REMEMBERED_MAX {
-                        self.remembered.clear();
+                    if self.password_cache.len() >= PASSWORD_CACHE_MAX {
+                        self.password_cache.clear();
                     }
-                    self.remembered.insert(name, bound(phc, &digest(password)));
+                    self.password_cache.insert(name, cache_entry(phc, &digest(password)));
                 }
                 self.authenticated(view, stream, account, connect);
             }
@@ -141,8 +145,8 @@ impl Broker {
         let stamp = self.stamp(view, &name);
         let identity = Arc::new(Identity { account, name: name.clone(), stamp });
         if let Some(Will { topic, payload, .. }) = &connect.will
-            && let Verdict::Refused(ReasonCode::NotAuthorized) =
-                self.judge(view, &identity, topic, payload)
+            && let PublishCheck::Refused(ReasonCode::NotAuthorized) =
+                self.authorize(view, &identity, topic, payload)
         {
             // The account is not allowed to publish the client's will message. Many MQTT libraries
             // set a Last Will by default, so an unauthorized Last Will should not make the login
@@ -151,14 +155,14 @@ impl Broker {
         }
         let limit =
             if identity.account.name == ANONYMOUS { 0 } else { self.config.session_expiry_s };
-        let asked = connect.session_expiry_secs(Some(limit)).unwrap_or(NO_END);
-        let expiry_s = asked.min(limit);
-        let kept = view.state.client_session(&name).map(|session| session.expiry_s);
+        let requested = connect.session_expiry_secs(Some(limit)).unwrap_or(NEVER_EXPIRES);
+        let expiry_s = requested.min(limit);
+        let stored_expiry = view.state.client_session(&name).map(|session| session.expiry_s);
         // A session with an expiry interval of 0 ended when its connection closed, so it cannot be
         // resumed.
-        connect.clean_start |= kept == Some(0);
-        let exists = self.opening.remove(&name) || kept.is_some();
-        let persistent = expiry_s > 0 || kept > Some(0) || exists && self.quorum;
+        connect.clean_start |= stored_expiry == Some(0);
+        let exists = self.opening.remove(&name) || stored_expiry.is_some();
+        let persistent = expiry_s > 0 || stored_expiry > Some(0) || exists && self.quorum;
         if persistent && !self.quorum {
             return self.refuse(view, stream, ReasonCode::ServerUnavailable);
         }
@@ -174,7 +178,7 @@ impl Broker {
         // Closing the client's old connection might have removed the client's entry from
         // `self.names`, so insert the entry again.
         self.names.insert(name.clone(), stream);
-        self.session_taken_up(view, &name, !connect.clean_start);
+        self.session_resumed(view, &name, !connect.clean_start);
         self.claim(view, stream);
         let open = persistent.then(|| Command::OpenClientSession {
             client_id: name,
@@ -188,50 +192,61 @@ impl Broker {
             return self.accept(view, stream, &connect, false);
         }
         if let Some(client) = self.clients.get_mut(&stream) {
-            client.phase = Phase::Opening(connect);
+            client.phase = LoginPhase::Opening(connect);
         }
-        will.into_iter().for_each(|will| self.propose(Waiting::Will(stream), will));
-        open.into_iter().for_each(|open| self.propose(Waiting::Open(stream), open));
+        will.into_iter().for_each(|will| self.propose(Waiter::Will(stream), will));
+        open.into_iter().for_each(|open| self.propose(Waiter::Open(stream), open));
     }
 
     /// Completes the connection of a client with a non-persistent session. Called when the attempt
     /// to store the client's will message in the cluster has succeeded or failed. A failure to
     /// store the will message does not prevent the client from connecting.
-    pub(super) fn will_decided(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(super) fn will_committed(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream).filter(|one| !one.persistent) else {
             return;
         };
-        if let Phase::Opening(connect) = core::mem::replace(&mut client.phase, Phase::Silent) {
+        if let LoginPhase::Opening(connect) =
+            core::mem::replace(&mut client.phase, LoginPhase::Silent)
+        {
             self.accept(view, stream, &connect, false);
             self.settle(view, stream);
         }
     }
 
-    pub(super) fn opened_by_log(&mut self, view: BrokerView<'_>, stream: StreamId, reply: &Reply) {
+    pub(super) fn session_committed(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        reply: &Reply,
+    ) {
         let Reply::ClientSession { present, fence } = reply else {
             return self.refuse_session(view, stream, reply);
         };
         let Some(client) = self.clients.get_mut(&stream) else {
             return self.close_unwanted(view, *fence);
         };
-        let Phase::Opening(connect) = core::mem::replace(&mut client.phase, Phase::Silent) else {
+        let LoginPhase::Opening(connect) =
+            core::mem::replace(&mut client.phase, LoginPhase::Silent)
+        else {
             return;
         };
         client.fence = Some(*fence);
         let name = client.name().to_owned();
-        let parked = self.parked.remove(&name);
+        let offline = self.offline.remove(&name);
         if *present {
-            let parts = parked.map(|parked| parked.into_parts(view.state, &name));
+            let parts = offline.map(|offline| offline.into_parts(view.state, &name));
             let (mut state, taken, releasing) = parts.unwrap_or_default();
             if let Some(stored) = view.state.client_session(&name) {
                 qos2::resume(&mut state, stored.qos2.awaiting_comp());
             }
             if let Ok(session) = Session::restore(self.config.session, state) {
                 let last = taken.iter().chain(releasing.values()).max().copied().unwrap_or(0);
-                client.next_place = 1 + last_place(&session).max(last);
+                client.next_position = 1 + last_position(&session).max(last);
                 (client.session, client.releasing) = (session, releasing);
             }
-            taken.into_iter().for_each(|place| took(client, Some(place), view.now.instant));
+            taken
+                .into_iter()
+                .for_each(|position| mark_acked(client, Some(position), view.now.instant));
         }
         let wanted: Vec<_> = view.state.subscriptions(&name).cloned().collect();
         for subscription in &wanted {
@@ -255,7 +270,7 @@ impl Broker {
         };
         if let Some(client) = self.clients.get(&stream) {
             let (name, why) = (client.name().to_owned(), why.to_string());
-            self.notes.push(Note::NoSession { name, why });
+            self.incidents.push(Incident::NoSession { name, why });
         }
         self.refuse(view, stream, reason);
     }
@@ -265,7 +280,7 @@ impl Broker {
         let session = view.state.client_sessions().find(|session| session.fence == fence);
         let Some(client_id) = session.map(|session| session.client_id.clone()) else { return };
         let command = Command::CloseClientSession { client_id, fence, end: false, expiry_s: None };
-        self.propose(Waiting::Nobody, command);
+        self.propose(Waiter::Nobody, command);
     }
 
     fn accept(
@@ -284,12 +299,12 @@ impl Broker {
             session_expiry_secs: (is_v5 && shortened).then_some(client.expiry_s),
         };
         if client.connection.accept(view.now.instant, accept).is_ok() {
-            (client.phase, client.connected_at) = (Phase::Open, Some(view.now.wall));
+            (client.phase, client.connected_at) = (LoginPhase::Open, Some(view.now.wall));
             client.events_from = view.state.next_event();
             let window = client.connection.receive_maximum();
             client.session.connected(window);
             if session_present {
-                client.session.goes_on();
+                client.session.resumed();
             }
         }
     }
@@ -308,14 +323,14 @@ impl Broker {
     pub(super) fn end(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.connection.disconnect(reason);
-        client.order.is_ending = true;
+        client.ordering.is_ending = true;
         self.settle(view, stream);
     }
 
     /// Disconnects all clients that use an account, after that account has been modified or
     /// deleted.
     pub fn handle_account_changed(&mut self, view: BrokerView<'_>, account: &str) {
-        self.remembered.remove(account);
+        self.password_cache.remove(account);
         let of_account = |client: &Client| {
             client.identity.as_ref().is_some_and(|identity| identity.account.name == account)
         };
@@ -346,7 +361,7 @@ impl Broker {
     }
 
     pub(super) fn closed(&mut self, view: BrokerView<'_>, stream: StreamId, closed: &Closed) {
-        self.tell_taken(view, stream);
+        self.propose_dequeue(view, stream);
         self.flush(stream);
         let Some(mut client) = self.clients.remove(&stream) else { return };
         if let Some(at) = self.armed.remove(&stream) {
@@ -357,12 +372,16 @@ impl Broker {
             self.closing.insert(stream);
         }
         let will = client.will.take();
-        self.answering.remove(&stream);
+        self.awaiting_acks.remove(&stream);
         for (_, subscribed) in client.subscriptions.iter().filter(|(text, _)| !is_shared(text)) {
             self.remove_route(view, stream, &subscribed.filter);
         }
         let name = client.name().to_owned();
-        self.notes.push(Note::Ended { peer: client.peer, name: name.clone(), cause: closed.cause });
+        self.incidents.push(Incident::Ended {
+            peer: client.peer,
+            name: name.clone(),
+            cause: closed.cause,
+        });
         if self.names.get(&name) == Some(&stream) {
             self.names.remove(&name);
         }
@@ -382,19 +401,23 @@ impl Broker {
             self.keep_qos2(stream, &name);
         }
         if has_left {
-            self.leave_behind(stream);
+            self.adopt_proposals(stream);
         }
         if let Some(fence) = client.fence {
             let client_id = name.clone();
             self.propose(
-                Waiting::Nobody,
+                Waiter::Nobody,
                 Command::CloseClientSession { client_id, fence, end: ends, expiry_s: changed },
             );
             client.session.disconnected();
-            if !ends && self.parked.len() < PARKED_MAX {
-                let parked =
-                    Parked::new(client.session.into_state(), client.told, client.releasing, fence);
-                self.parked.insert(name.clone(), parked);
+            if !ends && self.offline.len() < OFFLINE_MAX {
+                let offline = OfflineState::new(
+                    client.session.into_state(),
+                    client.dequeuing,
+                    client.releasing,
+                    fence,
+                );
+                self.offline.insert(name.clone(), offline);
             }
         }
         match will {
@@ -410,7 +433,7 @@ impl Broker {
     /// the broker disconnects an MQTT 3.1.1 client instead. After reconnecting, the client resends
     /// the rejected message before any later messages. The client's messages therefore stay in
     /// order. Source: MQTT 3.1.1 §3.3.5.
-    pub(super) fn no_room(
+    pub(super) fn reject_for_quota(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -418,7 +441,7 @@ impl Broker {
         qos: mqtt::Qos,
     ) {
         if let Some(client) = self.clients.get_mut(&stream) {
-            client.said_again.remove(&packet_id);
+            client.retransmitted.remove(&packet_id);
         }
         self.acknowledge(view, stream, packet_id, qos, ReasonCode::QuotaExceeded);
     }
@@ -438,9 +461,9 @@ impl Broker {
         reason: ReasonCode,
     ) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
-        let said_again = client.said_again.remove(&packet_id);
+        let retransmitted = client.retransmitted.remove(&packet_id);
         let is_v311 = client.connection.version() < Version::V5;
-        if is_v311 && reason == ReasonCode::QuotaExceeded && !said_again {
+        if is_v311 && reason == ReasonCode::QuotaExceeded && !retransmitted {
             client.session.refuse_publish(packet_id);
             if self.refused.len() >= REFUSED_MAX {
                 self.refused.pop_first();
@@ -462,7 +485,7 @@ impl Broker {
         while let Some(client) = self.clients.get_mut(&stream)
             && let Some((packet_id, reason)) = client.unacknowledged(qos).pop()
         {
-            self.answer_publish(view, stream, packet(mqtt::Ack::new(packet_id, reason)));
+            self.ack_publish(view, stream, packet(mqtt::Ack::new(packet_id, reason)));
         }
         self.settle(view, stream);
     }
@@ -471,7 +494,7 @@ impl Broker {
 /// Returns the account for anonymous clients, which connect without a user name. If the operator
 /// has not created an account for anonymous clients, this function returns a default account with
 /// no permissions.
-pub(super) fn guests(state: &State) -> Arc<MqttAccount> {
+pub(super) fn anonymous_account(state: &State) -> Arc<MqttAccount> {
     state.shared_mqtt_account(ANONYMOUS).unwrap_or_else(|| {
         Arc::new(MqttAccount {
             name: ANONYMOUS.to_owned(),
@@ -491,6 +514,6 @@ fn digest(password: &[u8]) -> [u8; 32] {
 /// Computes the cache entry for a successful password check. The cache entry is
 /// `SHA-256(password digest || phc)`, where `phc` is the account's stored password hash. A password
 /// change replaces the stored hash, so older cache entries no longer match.
-fn bound(phc: &str, password: &[u8; 32]) -> [u8; 32] {
+fn cache_entry(phc: &str, password: &[u8; 32]) -> [u8; 32] {
     Sha256::new().chain_update(password).chain_update(phc).finalize().into()
 }

@@ -65,7 +65,7 @@ impl Broker {
             && !self.relay.is_alone()
             && let Some(message) = Message::from_stored(stored)
         {
-            let to = self.relay.wanting(view.now.instant, &message.topic);
+            let to = self.relay.subscribed_peers(view.now.instant, &message.topic);
             if to.is_empty() {
                 return;
             }

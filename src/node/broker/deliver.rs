@@ -8,11 +8,13 @@ use clock::Instant;
 use mqtt::{
     LOOKUP_BUDGET, Outgoing, Packet, Qos, ReasonCode, SendError, Session, SubscribeOptions,
 };
-use store::{Change, Command, EventRow, Pointer, State};
+use store::{Change, Command, EventRecord, MessageRef, State};
 
-use super::client::{Client, Phase, Subscribed};
-use super::message::{Held, Message};
-use super::{Broker, BrokerView, Note, RECENT_MAX, ROWS_PER_READ, TELL_AFTER, TELL_MAX, Waiting};
+use super::client::{Client, ClientSubscription, LoginPhase};
+use super::message::{Message, QueuedMessage};
+use super::{
+    Broker, BrokerView, DEQUEUE_AFTER, DEQUEUE_MAX, EVENTS_PER_READ, Incident, RECENT_MAX, Waiter,
+};
 use crate::effect::Effect;
 use crate::input::{StreamId, Token};
 
@@ -23,15 +25,15 @@ const WAITING_BYTES_MAX: usize = 8 << 20;
 
 /// The parts of a subscription that are needed to route a message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Route {
+pub(crate) struct RouteOptions {
     options: SubscribeOptions,
     identifier: Option<u32>,
     /// The time at which the client subscribed.
     pub(super) since: Instant,
 }
 
-impl Route {
-    pub(crate) const fn of(subscribed: &Subscribed, since: Instant) -> Self {
+impl RouteOptions {
+    pub(crate) const fn of(subscribed: &ClientSubscription, since: Instant) -> Self {
         Self { options: subscribed.options, identifier: subscribed.identifier, since }
     }
 }
@@ -71,26 +73,26 @@ impl Broker {
         if let Some(message) = Message::from_server(topic, json) {
             let message = Arc::new(message);
             self.deliver(view, &message, Source::Notice);
-            self.share_out(view, &message);
+            self.deliver_shared(view, &message);
         }
     }
 
     /// Delivers new events from the event log to connected clients. The broker also caches the
     /// events in memory, because the queues of persistent sessions store only references to events.
-    pub fn handle_rows(&mut self, view: BrokerView<'_>, rows: &[EventRow]) {
-        for row in rows {
+    pub fn handle_events(&mut self, view: BrokerView<'_>, events: &[EventRecord]) {
+        for record in events {
             // Do not deliver a new event while clients are catching up on older ones. The broker
             // reads the new event from the event log later.
             if self.backlog.is_none()
                 && !self.routes.is_empty()
-                && let Some(message) = Message::from_row(row)
+                && let Some(message) = Message::from_event(record)
             {
-                self.deliver(view, &Arc::new(message), Source::Event(row.sequence));
+                self.deliver(view, &Arc::new(message), Source::Event(record.sequence));
             }
             if self.recent.len() >= RECENT_MAX {
                 self.recent.pop_first();
             }
-            self.recent.insert(row.sequence, Arc::new(row.clone()));
+            self.recent.insert(record.sequence, Arc::new(record.clone()));
         }
         self.catch_up(view);
     }
@@ -108,21 +110,21 @@ impl Broker {
             // resumes its session, even if the client resumes it on another node.
             Change::ClientOpened { client_id, present: false, .. } => {
                 self.opening.remove(client_id);
-                self.parked.remove(client_id);
-                self.session_taken_up(view, client_id, false);
+                self.offline.remove(client_id);
+                self.session_resumed(view, client_id, false);
             }
             Change::ClientOpened { client_id, node, .. } => {
-                self.session_taken_up(view, client_id, true);
+                self.session_resumed(view, client_id, true);
                 if *node != self.config.node
-                    && let Some(parked) = self.parked.get_mut(client_id)
+                    && let Some(offline) = self.offline.get_mut(client_id)
                 {
-                    parked.elsewhere = true;
+                    offline.elsewhere = true;
                 }
             }
             Change::ClientEnded { client_id, fence, .. } => {
-                self.parked.remove(client_id);
+                self.offline.remove(client_id);
                 self.handle_fenced(view, client_id, *fence, ReasonCode::AdministrativeAction);
-                self.session_taken_up(view, client_id, false);
+                self.session_resumed(view, client_id, false);
             }
             Change::ClientQueued { client_id, .. } => {
                 if let Some(stream) = self.names.get(client_id).copied() {
@@ -176,23 +178,23 @@ impl Broker {
         let dropped = unread.max(too_slow.into());
         self.unread += unread;
         self.overflowed += dropped - unread;
-        self.figures.dropped += dropped;
+        self.stats.dropped += dropped;
         client.dropped += dropped;
         if too_slow && !client.not_reading {
-            self.notes.push(Note::NotReading { name: identity.name.clone() });
+            self.incidents.push(Incident::NotReading { name: identity.name.clone() });
         }
         client.not_reading = too_slow;
         if too_slow {
             return;
         }
-        let held = Held {
+        let queued = QueuedMessage {
             message: Arc::clone(message),
-            place: None,
+            position: None,
             subscription_ids: found.identifiers,
             retain: found.retain_as_published && message.retain,
         };
         // The queue has free space, as checked above, so no older message is dropped.
-        let _ = client.session.enqueue(held, qos);
+        let _ = client.session.enqueue(queued, qos);
         if !core::mem::replace(&mut client.unflushed, true) {
             self.unflushed.push(found.stream);
         }
@@ -236,11 +238,14 @@ impl Broker {
     /// messages should be loaded from the replicated state.
     fn send_waiting(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
-        if !matches!(client.phase, Phase::Open) {
+        if !matches!(client.phase, LoginPhase::Open) {
             return false;
         }
         while client.connection.is_writable() {
-            let Some(outgoing) = client.session.poll_outgoing_as(Held::lasting_id) else { break };
+            let Some(outgoing) = client.session.poll_outgoing_as(QueuedMessage::stable_packet_id)
+            else {
+                break;
+            };
             match outgoing {
                 Outgoing::Pubrel(ack) => {
                     let _ = client.connection.send(view.now.instant, Packet::Pubrel(ack));
@@ -254,7 +259,7 @@ impl Broker {
                         // too large to send.
                         None => Err(SendError::TooLarge { bytes: 0, limit: 0 }),
                     };
-                    self.figures.sent += u64::from(sent.is_ok());
+                    self.stats.sent += u64::from(sent.is_ok());
                     if let (Err(SendError::TooLarge { .. }), Some(id)) =
                         (sent, delivery.packet_id())
                     {
@@ -263,7 +268,7 @@ impl Broker {
                 }
             }
         }
-        let has_more = client.fence.is_some() || !client.owed.is_empty();
+        let has_more = client.fence.is_some() || !client.pending_retained.is_empty();
         has_more && client.session.state().queue.len() < LOADED_MAX / 2
     }
 
@@ -271,25 +276,27 @@ impl Broker {
     /// messages were loaded.
     pub(super) fn load(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
-        if client.fence.is_none() || client.loading || !matches!(client.phase, Phase::Open) {
+        if client.fence.is_none() || client.loading || !matches!(client.phase, LoginPhase::Open) {
             return false;
         }
         let name = client.name().to_owned();
         let mut loaded = false;
         while client.session.state().queue.len() < LOADED_MAX {
-            let from = client.next_place;
-            let Some((place, queued)) = view.state.client_queue(&name, from).next() else { break };
+            let from = client.next_position;
+            let Some((position, queued)) = view.state.client_queue(&name, from).next() else {
+                break;
+            };
             let message = match queued.pointer {
-                Pointer::Message(number) => {
+                MessageRef::Message(number) => {
                     let stored = view.state.message(number);
                     stored.and_then(|stored| Message::from_stored(&stored.message))
                 }
-                Pointer::Event(sequence) => match self.recent.get(&sequence) {
-                    Some(row) => Message::from_row(row),
-                    None if self.lost_rows.remove(&sequence) => None,
-                    None if self.lacking.gap_end(sequence).is_some() => {
+                MessageRef::Event(sequence) => match self.recent.get(&sequence) {
+                    Some(record) => Message::from_event(record),
+                    None if self.lost_events.remove(&sequence) => None,
+                    None if self.missing_events.gap_end(sequence).is_some() => {
                         client.loading = true;
-                        self.starved.insert(stream);
+                        self.stalled.insert(stream);
                         break;
                     }
                     None => {
@@ -297,27 +304,28 @@ impl Broker {
                         self.next_token += 1;
                         let token = Token::Broker(self.next_token);
                         self.loads.insert(token, (stream, sequence));
-                        let limit = ROWS_PER_READ;
+                        let limit = EVENTS_PER_READ;
                         let read = Effect::ReadEvents { token, from: sequence, limit };
                         self.effects.push_back(read);
                         break;
                     }
                 },
             };
-            client.next_place = place + 1;
+            client.next_position = position + 1;
             let Some(message) = message else {
-                client.taken.push(place);
+                client.acked.push(position);
                 continue;
             };
-            let marks = queued.marks.map(|marks| (marks.identifiers, marks.retain));
+            let marks = queued.options.map(|marks| (marks.identifiers, marks.retain));
             let (subscription_ids, retain) = marks.unwrap_or_default();
             let message = Arc::new(message);
-            let held = Held { message, place: Some(place), subscription_ids, retain };
+            let entry =
+                QueuedMessage { message, position: Some(position), subscription_ids, retain };
             let qos = Qos::from_u8(queued.qos).unwrap_or(Qos::AtLeastOnce);
             if qos == Qos::AtMostOnce {
-                took(client, Some(place), view.now.instant);
+                mark_acked(client, Some(position), view.now.instant);
             }
-            let _ = client.session.enqueue(held, qos);
+            let _ = client.session.enqueue(entry, qos);
             loaded = true;
         }
         loaded
@@ -329,18 +337,18 @@ impl Broker {
         &mut self,
         view: BrokerView<'_>,
         token: Token,
-        rows: &[EventRow],
+        events: &[EventRecord],
     ) -> bool {
-        if self.backlog_read(view, token, rows) {
+        if self.backlog_read(view, token, events) {
             return true;
         }
         let Some((stream, wanted)) = self.loads.remove(&token) else { return false };
-        if rows.first().is_none_or(|row| row.sequence != wanted) {
-            self.row_missing(view, stream, wanted, rows);
+        if events.first().is_none_or(|record| record.sequence != wanted) {
+            self.handle_event_not_found(view, stream, wanted, events);
             return true;
         }
-        for row in rows {
-            self.recent.insert(row.sequence, Arc::new(row.clone()));
+        for record in events {
+            self.recent.insert(record.sequence, Arc::new(record.clone()));
         }
         if let Some(client) = self.clients.get_mut(&stream) {
             client.loading = false;
@@ -358,41 +366,41 @@ impl Broker {
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
-        release: impl FnOnce(&mut Session<Held>) -> Option<Held>,
+        release: impl FnOnce(&mut Session<QueuedMessage>) -> Option<QueuedMessage>,
     ) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
-        if let Some(held) = release(&mut client.session) {
-            took(client, held.place, view.now.instant);
+        if let Some(queued) = release(&mut client.session) {
+            mark_acked(client, queued.position, view.now.instant);
         }
-        if client.taken.len() >= TELL_MAX {
-            self.tell_taken(view, stream);
+        if client.acked.len() >= DEQUEUE_MAX {
+            self.propose_dequeue(view, stream);
         }
     }
 
     /// Asks the cluster to remove acknowledged messages from the client's replicated queue.
-    pub(super) fn tell_taken(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(super) fn propose_dequeue(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
-        let due = client.tell_at.is_some_and(|at| at <= view.now.instant);
-        let all = client.taken.len() >= TELL_MAX || !client.connection.is_open();
+        let due = client.dequeue_at.is_some_and(|at| at <= view.now.instant);
+        let all = client.acked.len() >= DEQUEUE_MAX || !client.connection.is_open();
         if !(due || all) {
             return;
         }
-        client.tell_at = None;
+        client.dequeue_at = None;
         self.propose_qos2(stream, None);
         let Some(client) = self.clients.get_mut(&stream) else { return };
-        let (Some(fence), false) = (client.fence, client.taken.is_empty()) else { return };
-        let taken = core::mem::take(&mut client.taken);
+        let (Some(fence), false) = (client.fence, client.acked.is_empty()) else { return };
+        let taken = core::mem::take(&mut client.acked);
         let client_id = client.name().to_owned();
-        client.told.retain(|place| is_queued(view.state, &client_id, *place));
-        client.told.extend(&taken);
-        self.propose(Waiting::Nobody, Command::AckMessages { client_id, fence, taken });
+        client.dequeuing.retain(|position| is_queued(view.state, &client_id, *position));
+        client.dequeuing.extend(&taken);
+        self.propose(Waiter::Nobody, Command::AckMessages { client_id, fence, taken });
     }
 }
 
 /// Returns whether a client's in-memory message queue is full. When the queue is full, the broker
 /// drops new messages. The broker does not make room by evicting the oldest message. Evicting could
 /// lose a message that the cluster has stored for a persistent session.
-pub(super) fn is_full(session: &Session<Held>, limit: usize) -> bool {
+pub(super) fn is_full(session: &Session<QueuedMessage>, limit: usize) -> bool {
     let queue = &session.state().queue;
     let sizes = queue.iter().map(|queued| queued.message.message.payload.len());
     queue.len() >= limit || sizes.sum::<usize>() >= WAITING_BYTES_MAX
@@ -411,14 +419,14 @@ pub(super) fn wants_queue(state: &State, message: &Message, lags: bool) -> bool 
 }
 
 /// Returns whether a session's replicated queue still contains the message at the given position.
-pub(super) fn is_queued(state: &State, client_id: &str, place: u64) -> bool {
-    state.client_queue(client_id, place).next().is_some_and(|(at, _)| at == place)
+pub(super) fn is_queued(state: &State, client_id: &str, position: u64) -> bool {
+    state.client_queue(client_id, position).next().is_some_and(|(at, _)| at == position)
 }
 
-pub(super) fn took(client: &mut Client, place: Option<u64>, now: Instant) {
-    if let Some(place) = place {
-        client.taken.push(place);
-        client.tell_at.get_or_insert(now + TELL_AFTER);
+pub(super) fn mark_acked(client: &mut Client, position: Option<u64>, now: Instant) {
+    if let Some(position) = position {
+        client.acked.push(position);
+        client.dequeue_at.get_or_insert(now + DEQUEUE_AFTER);
     }
 }
 
@@ -426,5 +434,5 @@ pub(super) fn took(client: &mut Client, place: Option<u64>, now: Instant) {
 /// never retries it. Source: MQTT 5.0 §3.1.2.11.4.
 fn forget(client: &mut Client, id: mqtt::PacketId, now: Instant) {
     let released = client.session.abandon(id);
-    took(client, released.and_then(|held| held.place), now);
+    mark_acked(client, released.and_then(|queued| queued.position), now);
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use mqtt::ReasonCode;
 
-use super::client::{Client, Phase};
+use super::client::{Client, LoginPhase};
 use super::deliver::is_queued;
-use super::{Broker, BrokerView, Waiting};
+use super::{Broker, BrokerView, Waiter};
 use crate::input::StreamId;
 
 impl Broker {
@@ -25,7 +25,7 @@ impl Broker {
     ///
     /// * `all`: if `true`, every client is disconnected. If `false`, only idle clients are
     ///   disconnected. An idle client has no pending requests and no unacknowledged messages.
-    pub fn send_away(&mut self, view: BrokerView<'_>, all: bool) {
+    pub fn disconnect_for_drain(&mut self, view: BrokerView<'_>, all: bool) {
         let waiting: BTreeSet<StreamId> =
             self.waiting.values().filter_map(|(waiting, _)| waits(waiting)).collect();
         let goes = |stream: &StreamId, client: &Client| {
@@ -46,10 +46,10 @@ impl Broker {
             // shutting down is not required to publish wills (MQTT 5.0 §3.1.2.5).
             let will = client.will.take();
             match client.phase {
-                Phase::Silent | Phase::Open => {
+                LoginPhase::Silent | LoginPhase::Open => {
                     self.end(view, stream, ReasonCode::ServerShuttingDown);
                 }
-                Phase::Checking(_) | Phase::Opening(_) => {
+                LoginPhase::Checking(_) | LoginPhase::Opening(_) => {
                     self.refuse(view, stream, ReasonCode::ServerUnavailable);
                 }
             }
@@ -61,23 +61,23 @@ impl Broker {
 /// Returns whether the client is idle: no messages are in flight, and the cluster has committed all
 /// of the client's acknowledgements.
 fn is_idle(view: BrokerView<'_>, client: &Client) -> bool {
-    let is_told = |place: &u64| !is_queued(view.state, client.name(), *place);
+    let is_dequeued = |position: &u64| !is_queued(view.state, client.name(), *position);
     client.session.is_idle()
-        && client.answers.is_empty()
-        && client.taken.is_empty()
-        && client.told.iter().all(is_told)
+        && client.pending_acks.is_empty()
+        && client.acked.is_empty()
+        && client.dequeuing.iter().all(is_dequeued)
 }
 
 /// Returns the client that is waiting for the result of a Raft proposal, if any.
-const fn waits(waiting: &Waiting) -> Option<StreamId> {
+const fn waits(waiting: &Waiter) -> Option<StreamId> {
     match waiting {
-        Waiting::Open(stream)
-        | Waiting::Will(stream)
-        | Waiting::Share(stream)
-        | Waiting::Publish { stream, .. }
-        | Waiting::Subscribe { stream, .. }
-        | Waiting::Qos2 { stream, .. }
-        | Waiting::Beside { stream, .. } => Some(*stream),
-        Waiting::Left { .. } | Waiting::Nobody => None,
+        Waiter::Open(stream)
+        | Waiter::Will(stream)
+        | Waiter::Share(stream)
+        | Waiter::Publish { stream, .. }
+        | Waiter::Subscribe { stream, .. }
+        | Waiter::Qos2 { stream, .. }
+        | Waiter::BesideDownlink { stream, .. } => Some(*stream),
+        Waiter::Left { .. } | Waiter::Nobody => None,
     }
 }

@@ -19,14 +19,14 @@ const SOON: Duration = Duration::from_millis(500);
 
 /// Message counters since the node booted.
 #[derive(Debug, Default)]
-pub(super) struct Figures {
+pub(super) struct SysStats {
     pub(super) received: u64,
     pub(super) sent: u64,
     pub(super) dropped: u64,
     next: Option<Instant>,
 }
 
-impl Figures {
+impl SysStats {
     pub(super) fn due(&self) -> Instant {
         self.next.unwrap_or(Instant::ZERO + EVERY)
     }
@@ -41,24 +41,25 @@ impl Figures {
 impl Broker {
     /// Adds messages that the cluster dropped from persistent sessions to the `$SYS` statistics.
     pub const fn count_dropped(&mut self, messages: u64) {
-        self.figures.dropped += messages;
+        self.stats.dropped += messages;
     }
 
     /// Publishes the broker's `$SYS` statistics if an update is due. Messages under
     /// `$SYS/broker/..` are delivered only to this node's clients. Messages under
     /// `$SYS/brokers/NODE/..` are delivered to clients on all nodes.
-    pub(super) fn publish_figures(&mut self, view: BrokerView<'_>) {
-        if self.figures.due() > view.now.instant {
+    pub(super) fn publish_stats(&mut self, view: BrokerView<'_>) {
+        if self.stats.due() > view.now.instant {
             return;
         }
-        self.figures.next = Some(view.now.instant + EVERY);
+        self.stats.next = Some(view.now.instant + EVERY);
         let Some(own) = view.state.member(self.config.node).filter(|_| self.serving) else {
             return;
         };
-        let Figures { received, sent, dropped, .. } = self.figures;
+        let SysStats { received, sent, dropped, .. } = self.stats;
         let (uptime, version) = (view.now.instant.since(Instant::ZERO), env!("CARGO_PKG_VERSION"));
         let retained = view.state.retained_count();
-        let names: Vec<&str> = view.state.live_members().map(|(_, one)| &*one.plate.name).collect();
+        let names: Vec<&str> =
+            view.state.live_members().map(|(_, one)| &*one.identity.name).collect();
         let message = |topic: String, value: String| {
             let message = Message::from_server(&topic, value.into_bytes())?;
             Some(Arc::new(Message { qos: Qos::AtMostOnce, ..message }))
@@ -76,7 +77,8 @@ impl Broker {
             ("publish/messages/dropped", "metrics/messages/dropped", dropped.to_string()),
         ] {
             local.push(message(format!("$SYS/broker/{of_mosquitto}"), value.clone()));
-            if let Some(one) = message(format!("$SYS/brokers/{}/{of_emqx}", own.plate.name), value)
+            if let Some(one) =
+                message(format!("$SYS/brokers/{}/{of_emqx}", own.identity.name), value)
             {
                 self.deliver_everywhere(view, &one);
             }

@@ -8,7 +8,7 @@ use clock::{Duration, WallTime};
 use mqtt::{
     Delivery, MessageProperties, OWN_PACKET_ID_MAX, PacketId, Publish, Qos, TopicName, Will,
 };
-use store::{EventRow, MqttMessage};
+use store::{EventRecord, MqttMessage};
 
 /// A published message and the name of its publisher.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,8 +53,8 @@ impl Message {
 
     /// Builds the MQTT message that delivers an event to applications. Returns `None` if the
     /// event's topic is invalid. Server-generated messages use QoS 1 and are not retained.
-    pub(crate) fn from_row(row: &EventRow) -> Option<Self> {
-        let (topic, json) = crate::event_json::topic_and_json(row);
+    pub(crate) fn from_event(record: &EventRecord) -> Option<Self> {
+        let (topic, json) = crate::event_json::topic_and_json(record);
         Self::from_server(&topic, json)
     }
 
@@ -128,24 +128,24 @@ fn expiry(now: WallTime, properties: &MessageProperties) -> Option<WallTime> {
 
 /// A message that the broker must send to one client.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Held {
+pub(crate) struct QueuedMessage {
     pub(crate) message: Arc<Message>,
     /// Position of the message in the client's replicated queue. The message is removed from that
     /// queue after the client has acknowledged it.
-    pub(crate) place: Option<u64>,
+    pub(crate) position: Option<u64>,
     /// The subscription identifiers of the client's matching subscriptions (MQTT 5 only).
     pub(crate) subscription_ids: Vec<u32>,
     /// The retain flag in the PUBLISH packet to the client.
     pub(crate) retain: bool,
 }
 
-impl Held {
+impl QueuedMessage {
     /// Derives a QoS 2 packet ID from the message's position in the client's replicated queue. The
     /// queue is the same on every node, so a message keeps its packet ID if the client reconnects
     /// to another node. The client can therefore distinguish retransmissions from new messages.
-    pub(crate) fn lasting_id(&self) -> Option<PacketId> {
+    pub(crate) fn stable_packet_id(&self) -> Option<PacketId> {
         let first = OWN_PACKET_ID_MAX + 1;
-        PacketId::new(first | u16::try_from(self.place? % u64::from(first)).ok()?)
+        PacketId::new(first | u16::try_from(self.position? % u64::from(first)).ok()?)
     }
 
     /// Builds the PUBLISH packet for the client. Returns `None` if the message has expired.

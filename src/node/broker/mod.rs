@@ -48,36 +48,36 @@ use mqtt::{
 };
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use store::{Command, EventRow, NodeId, Proposal, RequestId, Stamp, State};
+use store::{Command, EventRecord, NodeId, Proposal, RequestId, Stamp, State};
 
-use self::client::{Client, HANDED_OVER_MAX};
-use self::parked::Parked;
-pub(crate) use self::relay::Letter;
+use self::client::{Client, UNSENT_BYTES_MAX};
+use self::parked::OfflineState;
+pub(crate) use self::relay::BrokerMessage;
 pub use self::survey::Query;
-use self::waiting::Waiting;
+use self::waiting::Waiter;
 use self::wills::LastWill;
 use crate::effect::Effect;
 use crate::input::{Origin, StreamId, Token};
-use crate::lacking::Lacking;
+use crate::lacking::MissingEvents;
 
 /// How long the broker collects a client's acknowledgements before proposing them to the Raft log.
 /// The delay lets a single Raft command carry several acknowledgements.
-const TELL_AFTER: Duration = Duration::from_millis(50);
+const DEQUEUE_AFTER: Duration = Duration::from_millis(50);
 /// When this many acknowledgements from one client have accumulated, the broker proposes them to
 /// the Raft log immediately.
-const TELL_MAX: usize = 256;
+const DEQUEUE_MAX: usize = 256;
 /// Maximum number of events in the broker's in-memory cache. Events that are queued for persistent
 /// sessions are read from this cache when possible.
 const RECENT_MAX: usize = 2_048;
 /// Maximum number of event log rows that the broker reads in one request.
-const ROWS_PER_READ: usize = 64;
+const EVENTS_PER_READ: usize = 64;
 /// Maximum number of concurrent MQTT password checks.
 const PASSWORDS_MAX: usize = 16;
 /// Maximum number of accounts for which the broker caches a digest of the last correct password. If
 /// a client reconnects with the same password, the broker can skip the slow password hash.
-const REMEMBERED_MAX: usize = 4_096;
+const PASSWORD_CACHE_MAX: usize = 4_096;
 /// The broker remembers the in-flight messages of at most this many disconnected clients.
-const PARKED_MAX: usize = 10_000;
+const OFFLINE_MAX: usize = 10_000;
 
 /// Settings of the MQTT broker.
 #[derive(Clone, Debug)]
@@ -95,7 +95,7 @@ pub struct BrokerConfig {
     /// Indexes of the listeners that accept clients without a user name.
     pub anonymous: Vec<u8>,
     /// Whether `routing.mode` is `ring`.
-    pub divides_routes: bool,
+    pub shards_routes: bool,
 }
 
 impl BrokerConfig {
@@ -109,7 +109,7 @@ impl BrokerConfig {
             session: SessionLimits::default(),
             session_expiry_s,
             anonymous: Vec::new(),
-            divides_routes: false,
+            shards_routes: false,
         }
     }
 }
@@ -117,7 +117,7 @@ impl BrokerConfig {
 /// A notification about an MQTT client, which is reported in the live view (`tern watch`) and in
 /// the metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Note {
+pub enum Incident {
     /// A client's connection has closed.
     Ended {
         /// Network address of the client.
@@ -157,7 +157,7 @@ pub enum Note {
         why: String,
     },
     /// The cluster refused to store a message that a client published.
-    NoRoom {
+    QuotaExceeded {
         /// The name of the client's session (`account/client ID`).
         name: String,
         /// The reason for rejecting the message.
@@ -181,9 +181,9 @@ pub struct Broker {
     clients: BTreeMap<StreamId, Box<Client>>,
     /// The connections of logged-in clients, keyed by session name.
     names: BTreeMap<String, StreamId>,
-    routes: TopicIndex<StreamId, deliver::Route>,
+    routes: TopicIndex<StreamId, deliver::RouteOptions>,
     relay: relay::Relay,
-    early: VecDeque<abroad::Early>,
+    deferred: VecDeque<abroad::Deferred>,
     copies: copies::Copies,
     /// Other nodes announce the Raft log index of each subscription change that they commit. This
     /// field holds the highest index announced so far.
@@ -199,30 +199,30 @@ pub struct Broker {
     opening: BTreeSet<String>,
     /// The clients that are waiting for a delayed acknowledgement. The broker sends each
     /// acknowledgement after the other nodes have confirmed the client's operation.
-    answering: BTreeSet<StreamId>,
+    awaiting_acks: BTreeSet<StreamId>,
     /// Clients with outgoing bytes that have not been passed to the I/O layer yet.
     unflushed: Vec<StreamId>,
     /// Tracks when each member of a shared subscription was last chosen as a recipient by this
     /// node. The map key is `(member, subscription)`. A member is identified by the unique number
     /// of its session (the fencing token).
-    turns: BTreeMap<(u64, String), u64>,
-    surveys: BTreeMap<u64, survey::Survey>,
-    figures: figures::Figures,
+    last_chosen: BTreeMap<(u64, String), u64>,
+    queries: BTreeMap<u64, survey::PendingQuery>,
+    stats: figures::SysStats,
     deadlines: BTreeSet<(Instant, StreamId)>,
     armed: BTreeMap<StreamId, Instant>,
-    waiting: BTreeMap<RequestId, (Waiting, Command)>,
+    waiting: BTreeMap<RequestId, (Waiter, Command)>,
     /// The proposals that postponed packets wait for, with the client that sent the packets.
     awaited: BTreeMap<RequestId, StreamId>,
     /// The proposals that are waiting to be retried. While any retry is pending, new proposals are
     /// appended to this list too, so that proposals stay in order. When the retry delay expires,
     /// the broker submits all the listed proposals to Raft, in order.
-    again: Vec<RequestId>,
-    again_at: Option<Instant>,
+    retries: Vec<RequestId>,
+    retry_at: Option<Instant>,
     checking: BTreeMap<Token, StreamId>,
-    remembered: BTreeMap<String, [u8; 32]>,
+    password_cache: BTreeMap<String, [u8; 32]>,
     /// When the client of a persistent session disconnects from this node, the state of its
     /// in-flight messages is saved here. The map key is the session name.
-    parked: BTreeMap<String, Parked>,
+    offline: BTreeMap<String, OfflineState>,
     /// Last Will messages that are waiting for their Will Delay Interval to expire. Each message is
     /// stored with its deadline.
     wills: BTreeMap<String, (Instant, LastWill)>,
@@ -232,14 +232,14 @@ pub struct Broker {
     /// Deadlines for publishing the will messages of clients whose node has died. Only the leader
     /// uses this map.
     orphans: BTreeMap<Stamp, Instant>,
-    recent: BTreeMap<u64, Arc<EventRow>>,
+    recent: BTreeMap<u64, Arc<EventRecord>>,
     loads: BTreeMap<Token, (StreamId, u64)>,
-    lines: retained::Lines,
+    retained_queues: retained::RetainedQueues,
     slices: retained_delivery::Slices,
     /// The clients that are not read until the log has caught up with the broker's proposals.
     throttled: BTreeSet<StreamId>,
     /// The event log rows that are not on this node's disk yet.
-    lacking: Lacking,
+    missing_events: MissingEvents,
     /// The broker's progress in delivering the events that its MQTT clients have missed. A node
     /// misses events when it installs a Raft snapshot instead of applying each log entry. `None` if
     /// no missed events remain. Newer events are held back until the missed events have been
@@ -247,11 +247,11 @@ pub struct Broker {
     backlog: Option<backlog::Backlog>,
     /// Clients whose delivery is stalled. Each of these clients is waiting for an event that is not
     /// on this node's disk.
-    starved: BTreeSet<StreamId>,
-    starved_again_at: Option<Instant>,
+    stalled: BTreeSet<StreamId>,
+    stalled_retry_at: Option<Instant>,
     /// Sequence numbers of events that are queued for a client but can no longer be found in the
     /// event log.
-    lost_rows: BTreeSet<u64>,
+    lost_events: BTreeSet<u64>,
     /// Number of events that were never delivered because they were lost from the event log.
     events_missed: u64,
     next_token: u64,
@@ -265,7 +265,7 @@ pub struct Broker {
     /// password", so that they try another node.
     left: bool,
     quorum: bool,
-    notes: Vec<Note>,
+    incidents: Vec<Incident>,
     /// The message for which each session was last disconnected, because it found no room.
     /// Mosquitto's bridge sends such a message again without the DUP flag.
     refused: BTreeMap<String, mqtt::PacketId>,
@@ -299,54 +299,54 @@ impl Broker {
     ///   generator for request IDs and client IDs.
     pub fn new(config: BrokerConfig, boot: u64, seed: [u8; 32]) -> Self {
         Self {
-            relay: relay::Relay::new(config.node, boot, config.divides_routes),
+            relay: relay::Relay::new(config.node, boot, config.shards_routes),
             config,
             boot,
             rng: ChaCha20Rng::from_seed(seed),
             clients: BTreeMap::new(),
             names: BTreeMap::new(),
             routes: TopicIndex::default(),
-            early: VecDeque::new(),
+            deferred: VecDeque::new(),
             copies: copies::Copies::default(),
             subscribed_at: 0,
             retained_at: 0,
             will_at: 0,
             retained_by: VecDeque::new(),
             opening: BTreeSet::new(),
-            answering: BTreeSet::new(),
+            awaiting_acks: BTreeSet::new(),
             unflushed: Vec::new(),
-            turns: BTreeMap::new(),
-            surveys: BTreeMap::new(),
-            figures: figures::Figures::default(),
+            last_chosen: BTreeMap::new(),
+            queries: BTreeMap::new(),
+            stats: figures::SysStats::default(),
             deadlines: BTreeSet::new(),
             armed: BTreeMap::new(),
             waiting: BTreeMap::new(),
             awaited: BTreeMap::new(),
-            again: Vec::new(),
-            again_at: None,
+            retries: Vec::new(),
+            retry_at: None,
             checking: BTreeMap::new(),
-            remembered: BTreeMap::new(),
-            parked: BTreeMap::new(),
+            password_cache: BTreeMap::new(),
+            offline: BTreeMap::new(),
             wills: BTreeMap::new(),
             wills_at: None,
             orphans: BTreeMap::new(),
             recent: BTreeMap::new(),
             loads: BTreeMap::new(),
-            lines: retained::Lines::new(),
+            retained_queues: retained::RetainedQueues::new(),
             slices: retained_delivery::Slices::default(),
             throttled: BTreeSet::new(),
-            lacking: Lacking::default(),
+            missing_events: MissingEvents::default(),
             backlog: None,
-            starved: BTreeSet::new(),
-            starved_again_at: None,
-            lost_rows: BTreeSet::new(),
+            stalled: BTreeSet::new(),
+            stalled_retry_at: None,
+            lost_events: BTreeSet::new(),
             events_missed: 0,
             next_token: 0,
             closing: BTreeSet::new(),
             serving: false,
             left: false,
             quorum: false,
-            notes: Vec::new(),
+            incidents: Vec::new(),
             refused: BTreeMap::new(),
             unread: 0,
             overflowed: 0,
@@ -366,8 +366,8 @@ impl Broker {
     }
 
     /// Returns and clears the notifications that have accumulated since the last call.
-    pub fn take_notes(&mut self) -> Vec<Note> {
-        core::mem::take(&mut self.notes)
+    pub fn take_incidents(&mut self) -> Vec<Incident> {
+        core::mem::take(&mut self.incidents)
     }
 
     /// Returns the number of QoS 0 messages dropped because clients were not reading. Each call
@@ -431,7 +431,7 @@ impl Broker {
     /// Records that the I/O layer has written the given number of bytes to a client's socket.
     pub fn handle_drained(&mut self, view: BrokerView<'_>, stream: StreamId, bytes: usize) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
-        client.handed_over = client.handed_over.saturating_sub(bytes);
+        client.unsent_bytes = client.unsent_bytes.saturating_sub(bytes);
         self.settle(view, stream);
     }
 
@@ -448,20 +448,20 @@ impl Broker {
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let client = self.deadlines.first().map(|(at, _)| (*at, "mqtt client"));
         let will = self.wills_at.map(|at| (at, "mqtt will"));
-        let early = self.early.front().map(|early| early.until);
-        let surveys = self.surveys.values().map(|survey| survey.until);
-        let peers = surveys.chain(early).chain(self.relay.poll_timeout()).min();
+        let deferred = self.deferred.front().map(|deferred| deferred.until);
+        let queries = self.queries.values().map(|query| query.until);
+        let peers = queries.chain(deferred).chain(self.relay.poll_timeout()).min();
         let peers = peers.map(|at| (at, "mqtt peers"));
-        let figures = Some((self.figures.due(), "mqtt figures"));
-        let again = self.again_at.map(|at| (at, "mqtt retry"));
+        let stats = Some((self.stats.due(), "mqtt figures"));
+        let again = self.retry_at.map(|at| (at, "mqtt retry"));
         let missed = self.backlog_deadline().map(|at| (at, "mqtt missed events"));
         let retained = self.slices.poll_timeout().map(|at| (at, "mqtt retained"));
-        [client, will, again, missed, retained, peers, figures].into_iter().flatten().min()
+        [client, will, again, missed, retained, peers, stats].into_iter().flatten().min()
     }
 
     /// Processes all of the broker's timers that have expired.
     pub fn handle_timeout(&mut self, view: BrokerView<'_>) {
-        self.release_answers(view);
+        self.release_acks(view);
         while let Some((at, stream)) = self.deadlines.first().copied() {
             if at > view.now.instant {
                 break;
@@ -470,21 +470,21 @@ impl Broker {
             self.armed.remove(&stream);
             if let Some(client) = self.clients.get_mut(&stream) {
                 client.connection.handle_timeout(view.now.instant);
-                self.tell_taken(view, stream);
+                self.propose_dequeue(view, stream);
                 self.settle(view, stream);
             }
         }
-        if self.starved_again_at.is_some_and(|at| at <= view.now.instant) {
-            self.feed_starved(view);
+        if self.stalled_retry_at.is_some_and(|at| at <= view.now.instant) {
+            self.resume_stalled(view);
         }
         self.catch_up(view);
         self.serve_retained(view);
         self.publish_delayed_wills(view);
-        self.finish_surveys(view);
-        self.publish_figures(view);
-        if self.again_at.is_some_and(|at| at <= view.now.instant) {
-            self.again_at = None;
-            for request in core::mem::take(&mut self.again) {
+        self.finish_queries(view);
+        self.publish_stats(view);
+        if self.retry_at.is_some_and(|at| at <= view.now.instant) {
+            self.retry_at = None;
+            for request in core::mem::take(&mut self.retries) {
                 // Retry a proposal only if it has not been committed in the meantime.
                 if let Some((_, command)) = self.waiting.get(&request) {
                     let command = command.clone();
@@ -534,11 +534,11 @@ impl Broker {
             Event::Pubcomp(ack) => self.handle_pubcomp(view, stream, ack.packet_id),
             Event::Pubrel(ack) => self.handle_pubrel(view, stream, ack.packet_id),
             Event::Subscribe(subscribe) => {
-                client.order.subscribing.insert(subscribe.packet_id);
+                client.ordering.subscribing.insert(subscribe.packet_id);
                 self.handle_subscribe(view, stream, subscribe);
             }
             Event::Unsubscribe { packet_id, filters } => {
-                client.order.subscribing.insert(packet_id);
+                client.ordering.subscribing.insert(packet_id);
                 self.unsubscribe(view, stream, packet_id, filters);
             }
             Event::Closed(closed) => self.closed(view, stream, &closed),
@@ -559,14 +559,14 @@ impl Broker {
     fn flush(&mut self, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.unflushed = false;
-        if client.handed_over < HANDED_OVER_MAX
+        if client.unsent_bytes < UNSENT_BYTES_MAX
             && let Some(bytes) = client.connection.poll_transmit()
         {
-            client.handed_over += bytes.len();
+            client.unsent_bytes += bytes.len();
             self.effects.push_back(Effect::Write { stream, bytes });
         }
-        let waits =
-            client.answers.len() >= answers::ANSWERS_MAX || !client.order.postponed.is_empty();
+        let waits = client.pending_acks.len() >= answers::PENDING_ACKS_MAX
+            || !client.ordering.postponed.is_empty();
         let pause = waits || self.throttled.contains(&stream) || !client.connection.wants_bytes();
         if pause != client.paused {
             client.paused = pause;

@@ -23,7 +23,7 @@ use crate::input::StreamId;
 
 /// The postponed packets of one client, and what they wait for.
 #[derive(Debug, Default)]
-pub(crate) struct Order {
+pub(crate) struct PacketOrder {
     pub(super) postponed: VecDeque<Event>,
     /// Packet ids of the SUBSCRIBE and UNSUBSCRIBE packets that are not acknowledged yet.
     pub(super) subscribing: BTreeSet<PacketId>,
@@ -67,7 +67,7 @@ impl Unacknowledged {
 }
 
 fn must_wait(client: &Client, event: &Event) -> bool {
-    let order = &client.order;
+    let order = &client.ordering;
     let waits = match event {
         Event::Publish(publish) => {
             let is_reused = |id: PacketId| client.qos2.pubrels.contains(&id);
@@ -89,15 +89,15 @@ impl Broker {
     pub(super) fn next_event(&mut self, view: BrokerView<'_>, stream: StreamId) -> Option<Event> {
         loop {
             let client = self.clients.get_mut(&stream)?;
-            client.order.awaits.take_if(|request| !self.waiting.contains_key(request));
-            if client.order.postponed.front().is_some_and(|first| !must_wait(client, first)) {
-                return client.order.postponed.pop_front();
+            client.ordering.awaits.take_if(|request| !self.waiting.contains_key(request));
+            if client.ordering.postponed.front().is_some_and(|first| !must_wait(client, first)) {
+                return client.ordering.postponed.pop_front();
             }
-            let is_first = client.order.postponed.is_empty();
+            let is_first = client.ordering.postponed.is_empty();
             let Some(event) = client.connection.poll_event() else {
                 if is_first {
-                    client.order.postponed.shrink_to_fit();
-                } else if let Some(request) = client.order.awaits {
+                    client.ordering.postponed.shrink_to_fit();
+                } else if let Some(request) = client.ordering.awaits {
                     self.awaited.insert(request, stream);
                 }
                 return None;
@@ -109,7 +109,7 @@ impl Broker {
             // A DISCONNECT discards the will at once. Otherwise, the client's next connection to
             // another node could trigger it.
             let is_void = matches!(&event, Event::Closed(closed) if !closed.publish_will);
-            client.order.postponed.push_back(event);
+            client.ordering.postponed.push_back(event);
             if let Some(last) = client.will.take_if(|_| is_void) {
                 self.end_will(view, *last, false);
             }
@@ -120,7 +120,7 @@ impl Broker {
     pub(super) fn resume_after(&mut self, view: BrokerView<'_>, request: RequestId) {
         let Some(stream) = self.awaited.remove(&request) else { return };
         if let Some(client) = self.clients.get_mut(&stream) {
-            client.order.awaits.take_if(|awaited| *awaited == request);
+            client.ordering.awaits.take_if(|awaited| *awaited == request);
         }
         self.settle(view, stream);
     }

@@ -8,16 +8,16 @@ use mqtt::{Inflight, PacketId, Session, SessionState, Stage};
 use store::State;
 
 use super::deliver::is_queued;
-use super::message::Held;
+use super::message::QueuedMessage;
 
 /// A persistent session whose client has disconnected from this node.
 #[derive(Debug)]
-pub(super) struct Parked {
-    state: SessionState<Held>,
+pub(super) struct OfflineState {
+    state: SessionState<QueuedMessage>,
     /// Queue positions of the messages that the client has acknowledged on this node. Another node
     /// might take over the session before the cluster has committed these acknowledgements. A
     /// message stays in the queue until its acknowledgement is committed.
-    taken: BTreeSet<u64>,
+    acked: BTreeSet<u64>,
     /// The position in the replicated queue of each QoS 2 message that awaits a PUBCOMP.
     releasing: BTreeMap<PacketId, u64>,
     /// Whether the client has connected to another node after it left this node. The client might
@@ -27,14 +27,14 @@ pub(super) struct Parked {
     pub(super) fence: u64,
 }
 
-impl Parked {
+impl OfflineState {
     pub(super) const fn new(
-        state: SessionState<Held>,
+        state: SessionState<QueuedMessage>,
         taken: BTreeSet<u64>,
         releasing: BTreeMap<PacketId, u64>,
         fence: u64,
     ) -> Self {
-        Self { state, taken, releasing, elsewhere: false, fence }
+        Self { state, acked: taken, releasing, elsewhere: false, fence }
     }
 
     /// Forgets that a QoS 2 message with this packet ID was received. If the client resends the
@@ -53,17 +53,18 @@ impl Parked {
         self,
         log: &State,
         client_id: &str,
-    ) -> (SessionState<Held>, BTreeSet<u64>, BTreeMap<PacketId, u64>) {
-        let Self { mut state, mut taken, mut releasing, elsewhere, .. } = self;
-        taken.retain(|place| is_queued(log, client_id, *place));
+    ) -> (SessionState<QueuedMessage>, BTreeSet<u64>, BTreeMap<PacketId, u64>) {
+        let Self { mut state, acked: mut taken, mut releasing, elsewhere, .. } = self;
+        taken.retain(|position| is_queued(log, client_id, *position));
         if elsewhere {
-            let is_held =
-                |place: Option<u64>| place.is_some_and(|place| is_queued(log, client_id, place));
-            releasing.retain(|_, place| is_held(Some(*place)));
-            state
-                .inflight
-                .retain(|one| is_held(place_of(one)) || releasing.contains_key(&one.packet_id));
-            state.queue.retain(|queued| is_held(queued.message.place));
+            let is_in_memory = |position: Option<u64>| {
+                position.is_some_and(|position| is_queued(log, client_id, position))
+            };
+            releasing.retain(|_, position| is_in_memory(Some(*position)));
+            state.inflight.retain(|one| {
+                is_in_memory(position_of(one)) || releasing.contains_key(&one.packet_id)
+            });
+            state.queue.retain(|queued| is_in_memory(queued.message.position));
             state.awaiting_rel.clear();
         }
         (state, taken, releasing)
@@ -72,16 +73,16 @@ impl Parked {
 
 /// Returns the highest queue position among the session's in-memory messages. Returns 0 if none of
 /// these messages came from the session's replicated queue.
-pub(super) fn last_place(session: &Session<Held>) -> u64 {
+pub(super) fn last_position(session: &Session<QueuedMessage>) -> u64 {
     let state = session.state();
-    let queued = state.queue.iter().filter_map(|queued| queued.message.place);
-    let inflight = state.inflight.iter().filter_map(place_of);
+    let queued = state.queue.iter().filter_map(|queued| queued.message.position);
+    let inflight = state.inflight.iter().filter_map(position_of);
     queued.chain(inflight).max().unwrap_or(0)
 }
 
-const fn place_of(inflight: &Inflight<Held>) -> Option<u64> {
+const fn position_of(inflight: &Inflight<QueuedMessage>) -> Option<u64> {
     match &inflight.stage {
-        Stage::AwaitPuback(held) | Stage::AwaitPubrec(held) => held.place,
+        Stage::AwaitPuback(queued) | Stage::AwaitPubrec(queued) => queued.position,
         Stage::AwaitPubcomp => None,
     }
 }

@@ -18,7 +18,7 @@ use super::client::Identity;
 use super::deliver::wants_queue;
 use super::message::Message;
 use super::retained::delivered_at_commit;
-use super::{Broker, BrokerView, Note, Waiting, qos2};
+use super::{Broker, BrokerView, Incident, Waiter, qos2};
 use crate::command_down;
 use crate::input::StreamId;
 
@@ -32,7 +32,7 @@ impl Broker {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let Some(identity) = client.identity.clone() else { return };
         let fence = client.fence.filter(|_| client.persistent);
-        self.figures.received += 1;
+        self.stats.received += 1;
         let (qos, packet_id) = (publish.delivery.qos(), publish.delivery.packet_id());
         let was_refused =
             packet_id.is_some() && self.refused.get(&identity.name) == packet_id.as_ref();
@@ -40,7 +40,7 @@ impl Broker {
             self.refused.remove(&identity.name);
         }
         if let (true, Some(packet_id)) = (publish.delivery.dup() || was_refused, packet_id) {
-            client.said_again.insert(packet_id);
+            client.retransmitted.insert(packet_id);
         }
         let replicated = packet_id.filter(|id| {
             qos == mqtt::Qos::ExactlyOnce
@@ -50,15 +50,15 @@ impl Broker {
         if !self.is_new(view, stream, publish.delivery, replicated.is_some()) {
             return;
         }
-        let downlink = match self.judge(view, &identity, &publish.topic, &publish.payload) {
-            Verdict::Refused(reason) => {
+        let downlink = match self.authorize(view, &identity, &publish.topic, &publish.payload) {
+            PublishCheck::Refused(reason) => {
                 if let Some(packet_id) = packet_id {
                     self.acknowledge(view, stream, packet_id, qos, reason);
                 }
                 return;
             }
-            Verdict::Plain => None,
-            Verdict::Downlink(downlink) => Some(downlink),
+            PublishCheck::Plain => None,
+            PublishCheck::Downlink(downlink) => Some(downlink),
         };
         let message = Message::from_publish(view.now.wall, publish, &identity.name);
         if let Some(id) = replicated {
@@ -67,14 +67,14 @@ impl Broker {
                 packet_id: id.get(),
                 downlink: downlink.map(|downlink| *downlink),
             }));
-            return self.decide(view, stream, packet_id, qos, Some(command));
+            return self.ack_or_propose(view, stream, packet_id, qos, Some(command));
         }
         let downlink = downlink.map(|downlink| enqueue(*downlink));
         // The fencing token lets the cluster reject messages from a client's old connection, which
         // the client then resends. A QoS 2 message gets no token here, because this node would
         // discard the resent message as a duplicate.
         let fence = fence.filter(|_| qos == mqtt::Qos::AtLeastOnce);
-        let stored = self.spread(view, message, fence);
+        let stored = self.fan_out(view, message, fence);
         // A PUBLISH that requests a LoRaWAN downlink is also delivered to subscribers, like any
         // other MQTT message. A single PUBLISH can result in two Raft commands. One command queues
         // the MQTT message for persistent sessions, and the other adds the downlink to the device's
@@ -83,11 +83,13 @@ impl Broker {
         match (downlink, stored) {
             (Some(downlink), Some(stored)) => {
                 let beside = packet_id.filter(|_| qos == mqtt::Qos::AtLeastOnce);
-                let beside = beside.map(|packet_id| Waiting::Beside { stream, packet_id });
-                self.propose_message(stream, beside.unwrap_or(Waiting::Nobody), stored);
-                self.decide(view, stream, packet_id, qos, Some(downlink));
+                let beside = beside.map(|packet_id| Waiter::BesideDownlink { stream, packet_id });
+                self.propose_message(stream, beside.unwrap_or(Waiter::Nobody), stored);
+                self.ack_or_propose(view, stream, packet_id, qos, Some(downlink));
             }
-            (downlink, stored) => self.decide(view, stream, packet_id, qos, downlink.or(stored)),
+            (downlink, stored) => {
+                self.ack_or_propose(view, stream, packet_id, qos, downlink.or(stored))
+            }
         }
     }
 
@@ -118,7 +120,7 @@ impl Broker {
         }
         if !is_new && !is_pending {
             let name = client.name().to_owned();
-            if replicated || !self.is_undecided(stream, &name, id) {
+            if replicated || !self.is_uncommitted(stream, &name, id) {
                 self.acknowledge(view, stream, id, qos, ReasonCode::Success);
             }
         }
@@ -134,14 +136,14 @@ impl Broker {
         message: Message,
     ) {
         let Message { topic, payload, .. } = &message;
-        let downlink = match self.judge(view, identity, topic, payload) {
-            Verdict::Refused(_) => return,
-            Verdict::Plain => None,
-            Verdict::Downlink(downlink) => Some(enqueue(*downlink)),
+        let downlink = match self.authorize(view, identity, topic, payload) {
+            PublishCheck::Refused(_) => return,
+            PublishCheck::Plain => None,
+            PublishCheck::Downlink(downlink) => Some(enqueue(*downlink)),
         };
-        let stored = self.spread(view, message, None);
+        let stored = self.fan_out(view, message, None);
         for command in stored.into_iter().chain(downlink) {
-            self.propose(Waiting::Nobody, command);
+            self.propose(Waiter::Nobody, command);
         }
     }
 
@@ -152,7 +154,7 @@ impl Broker {
     ///   [`Message::to_stored`].
     /// * Returns a Raft command if the cluster needs to store the message. The cluster stores
     ///   retained messages, and messages that are queued for persistent sessions.
-    fn spread(
+    fn fan_out(
         &mut self,
         view: BrokerView<'_>,
         message: Message,
@@ -161,13 +163,13 @@ impl Broker {
         let lags = self.quorum && self.subscribed_at > view.state.applied_index();
         let queue = wants_queue(view.state, &message, lags);
         let is_lossy = message.qos == mqtt::Qos::AtMostOnce && !self.quorum;
-        let kept = queue || (message.retain && !is_lossy);
-        let command = kept.then(|| Command::PublishMessage(message.to_stored(queue, fence)));
+        let is_stored = queue || (message.retain && !is_lossy);
+        let command = is_stored.then(|| Command::PublishMessage(message.to_stored(queue, fence)));
         let message = Arc::new(message);
         if message.qos == mqtt::Qos::AtMostOnce {
-            self.share_out(view, &message);
+            self.deliver_shared(view, &message);
         }
-        self.tell_in_line(view, message);
+        self.deliver_in_order(view, message);
         command
     }
 
@@ -175,30 +177,31 @@ impl Broker {
     /// downlink. The check uses the account's current permissions. The broker checks permissions
     /// for a PUBLISH packet when the packet arrives. The broker checks a Last Will twice: when the
     /// client connects, and just before publishing the message.
-    pub(super) fn judge(
+    pub(super) fn authorize(
         &mut self,
         view: BrokerView<'_>,
         identity: &Identity,
         topic: &TopicName,
         payload: &[u8],
-    ) -> Verdict {
+    ) -> PublishCheck {
         let may_publish = |account: &MqttAccount| {
             let client_id = identity.client_id();
             view.state.mqtt_allows(account, client_id, MqttAction::Publish, topic.as_str())
         };
         if !view.state.mqtt_account(&identity.account.name).is_some_and(may_publish) {
             let (name, topic) = (identity.name.clone(), topic.as_str().to_owned());
-            self.notes.push(Note::NotAllowed { name, topic });
-            return Verdict::Refused(ReasonCode::NotAuthorized);
+            self.incidents.push(Incident::NotAllowed { name, topic });
+            return PublishCheck::Refused(ReasonCode::NotAuthorized);
         }
         let Some((application, dev_eui)) = command_down::parse_topic(topic.as_str()) else {
-            return Verdict::Plain;
+            return PublishCheck::Plain;
         };
         match self.downlink(view, application, dev_eui, payload) {
-            Ok(item) => Verdict::Downlink(Box::new((dev_eui, item))),
+            Ok(item) => PublishCheck::Downlink(Box::new((dev_eui, item))),
             Err(error) => {
-                self.notes.push(Note::BadCommand { topic: topic.as_str().to_owned(), error });
-                Verdict::Refused(ReasonCode::PayloadFormatInvalid)
+                self.incidents
+                    .push(Incident::BadCommand { topic: topic.as_str().to_owned(), error });
+                PublishCheck::Refused(ReasonCode::PayloadFormatInvalid)
             }
         }
     }
@@ -233,7 +236,7 @@ impl Broker {
     /// command, the broker proposes the command and acknowledges the message after the commit. If
     /// no Raft command is required, the broker acknowledges the message without waiting for a
     /// commit.
-    fn decide(
+    fn ack_or_propose(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -243,9 +246,9 @@ impl Broker {
     ) {
         match (command, packet_id) {
             (Some(command), Some(packet_id)) => {
-                self.propose_message(stream, Waiting::Publish { stream, packet_id, qos }, command);
+                self.propose_message(stream, Waiter::Publish { stream, packet_id, qos }, command);
             }
-            (Some(command), None) => self.propose_message(stream, Waiting::Nobody, command),
+            (Some(command), None) => self.propose_message(stream, Waiter::Nobody, command),
             (None, Some(packet_id)) => {
                 self.acknowledge(view, stream, packet_id, qos, ReasonCode::Success);
             }
@@ -253,7 +256,7 @@ impl Broker {
         }
     }
 
-    fn propose_message(&mut self, stream: StreamId, waiting: Waiting, command: Command) {
+    fn propose_message(&mut self, stream: StreamId, waiting: Waiter, command: Command) {
         if delivered_at_commit(&command).is_some() {
             self.propose_before_subscribe(stream, waiting, command);
         } else {
@@ -267,7 +270,7 @@ fn enqueue((dev_eui, item): (DevEui, QueueItem)) -> Command {
 }
 
 /// The result of checking a message that a client has published.
-pub(super) enum Verdict {
+pub(super) enum PublishCheck {
     /// The message is invalid or not allowed, so the broker drops it.
     Refused(ReasonCode),
     /// The message is an ordinary MQTT message, not a downlink command.

@@ -20,9 +20,9 @@ use store::limits::QOS2_LEVEL;
 use store::{Command, Qos2Ack, Reply, State};
 
 use super::client::Client;
-use super::deliver::took;
-use super::message::Held;
-use super::{Broker, BrokerView, TELL_AFTER, Waiting};
+use super::deliver::mark_acked;
+use super::message::QueuedMessage;
+use super::{Broker, BrokerView, DEQUEUE_AFTER, Waiter};
 use crate::input::StreamId;
 
 /// A client's acknowledgements that the cluster has not committed yet.
@@ -45,8 +45,8 @@ pub(super) fn awaits_rel(state: &State, client: &Client, packet_id: PacketId) ->
 }
 
 /// Adds the deliveries that need a PUBREL, according to the cluster, to a session that is resumed.
-pub(super) fn resume(session: &mut SessionState<Held>, awaiting_comp: &[u16]) {
-    let has_id = |one: &mut Inflight<Held>| awaiting_comp.contains(&one.packet_id.get());
+pub(super) fn resume(session: &mut SessionState<QueuedMessage>, awaiting_comp: &[u16]) {
+    let has_id = |one: &mut Inflight<QueuedMessage>| awaiting_comp.contains(&one.packet_id.get());
     for replaced in session.inflight.extract_if(.., has_id).collect::<Vec<_>>().into_iter().rev() {
         // Another node has used this packet id meanwhile, so the message needs a new one.
         if let Stage::AwaitPuback(message) = replaced.stage {
@@ -77,12 +77,12 @@ impl Broker {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let id = ack.packet_id;
         if is_replicated(view.state, client) && !ack.reason.is_error() {
-            let is_unsent = |queued: &Queued<Held>| {
-                queued.qos == Qos::ExactlyOnce && queued.message.lasting_id() == Some(id)
+            let is_unsent = |queued: &Queued<QueuedMessage>| {
+                queued.qos == Qos::ExactlyOnce && queued.message.stable_packet_id() == Some(id)
             };
             match client.session.stage(id) {
-                Some(Stage::AwaitPubrec(held)) => {
-                    let pubrec = Qos2Ack::Pubrec(id.get(), held.place);
+                Some(Stage::AwaitPubrec(queued)) => {
+                    let pubrec = Qos2Ack::Pubrec(id.get(), queued.position);
                     if client.qos2.pubrecs.insert(id) {
                         self.propose_qos2(stream, Some(pubrec));
                     }
@@ -97,8 +97,8 @@ impl Broker {
         let acked = client.session.handle_pubrec(id, ack.reason);
         if let Some(pubrel) = acked.pubrel {
             let _ = client.connection.send(view.now.instant, Packet::Pubrel(pubrel));
-            let place = acked.released.and_then(|held| held.place);
-            return client.releasing.extend(place.map(|place| (id, place)));
+            let position = acked.released.and_then(|queued| queued.position);
+            return client.releasing.extend(position.map(|position| (id, position)));
         }
         self.acked(view, stream, |_| acked.released);
     }
@@ -107,10 +107,10 @@ impl Broker {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         if client.session.handle_pubcomp(id).is_ok() && is_replicated(view.state, client) {
             client.qos2.pubcomps.push(Qos2Ack::Pubcomp(id.get()));
-            client.tell_at.get_or_insert(view.now.instant + TELL_AFTER);
+            client.dequeue_at.get_or_insert(view.now.instant + DEQUEUE_AFTER);
         }
-        let place = client.releasing.remove(&id);
-        took(client, place, view.now.instant);
+        let position = client.releasing.remove(&id);
+        mark_acked(client, position, view.now.instant);
         self.acked(view, stream, |_| None);
     }
 
@@ -121,7 +121,7 @@ impl Broker {
         acks.extend(ack);
         let (Some(fence), false) = (client.fence, acks.is_empty()) else { return };
         let command = Command::AckQos2 { client_id: client.name().to_owned(), fence, acks };
-        self.propose(ack.map_or(Waiting::Nobody, |ack| Waiting::Qos2 { stream, ack }), command);
+        self.propose(ack.map_or(Waiter::Nobody, |ack| Waiter::Qos2 { stream, ack }), command);
     }
 
     /// Answers a client's PUBREL or PUBREC after the cluster has committed it.
@@ -136,7 +136,7 @@ impl Broker {
             return self.end(view, stream, ReasonCode::SessionTakenOver);
         }
         let Some(client) = self.clients.get_mut(&stream) else { return };
-        let answer = match ack {
+        let packet = match ack {
             Qos2Ack::Pubrel(id) => PacketId::new(id).map(|id| {
                 client.qos2.pubrels.remove(&id);
                 Packet::Pubcomp(Ack::new(id, ReasonCode::Success))
@@ -147,7 +147,7 @@ impl Broker {
             }),
             Qos2Ack::Pubcomp(_) => None,
         };
-        answer.into_iter().for_each(|packet| self.send(view, stream, packet));
+        packet.into_iter().for_each(|packet| self.send(view, stream, packet));
         self.settle(view, stream);
     }
 }

@@ -30,7 +30,7 @@ const BEHIND_BYTES_MAX: usize = 256 << 10;
 /// messages on its topic wait in this buffer. The broker delivers the waiting messages as soon as
 /// the Raft proposal for the retained message succeeds or fails.
 #[derive(Debug, Default)]
-pub(super) struct Line {
+pub(super) struct RetainedQueue {
     /// The request IDs of the pending Raft proposals, oldest first. Each proposal stores a retained
     /// message on this topic.
     pub(super) ahead: Vec<RequestId>,
@@ -41,7 +41,7 @@ pub(super) struct Line {
 
 /// The message buffers, by topic. A topic's entry is removed as soon as the topic has no
 /// uncommitted retained messages.
-pub(super) type Lines = BTreeMap<String, Line>;
+pub(super) type RetainedQueues = BTreeMap<String, RetainedQueue>;
 
 /// Returns the message of a command if subscribers get it only when the command is committed.
 pub(super) fn delivered_at_commit(command: &Command) -> Option<&MqttMessage> {
@@ -67,13 +67,13 @@ impl Broker {
         } else {
             self.will_at = self.retained_at;
         }
-        self.tell_stored(view, stored);
+        self.deliver_stored(view, stored);
         self.forward_copy(view, request, stored);
-        self.move_up(view, request, &stored.topic);
+        self.release_queued(view, request, &stored.topic);
         self.follow_retained(view, request);
     }
 
-    fn tell_stored(&mut self, view: BrokerView<'_>, stored: &MqttMessage) {
+    fn deliver_stored(&mut self, view: BrokerView<'_>, stored: &MqttMessage) {
         if !self.routes.is_empty()
             && let Some(message) = Message::from_stored(stored)
         {
@@ -83,7 +83,7 @@ impl Broker {
 
     /// Delivers a message to connected clients. If an earlier retained message on the same topic is
     /// waiting to be committed, the new message is buffered to preserve the order.
-    pub(super) fn tell_in_line(&mut self, view: BrokerView<'_>, message: Arc<Message>) {
+    pub(super) fn deliver_in_order(&mut self, view: BrokerView<'_>, message: Arc<Message>) {
         // A retained message is normally delivered after the cluster has committed it. Without a
         // quorum, the proposal to store a retained message fails. At QoS 0, the broker does not
         // retry a failed proposal, so the message would never be committed or delivered. Without a
@@ -92,9 +92,9 @@ impl Broker {
         if message.retain && !is_lost {
             return;
         }
-        self.send_abroad(view, &message);
-        let line = self.lines.get_mut(message.topic.as_str());
-        let last = line.and_then(|line| Some((*line.ahead.last()?, &mut line.behind)));
+        self.forward_to_peers(view, &message);
+        let queue = self.retained_queues.get_mut(message.topic.as_str());
+        let last = queue.and_then(|queue| Some((*queue.ahead.last()?, &mut queue.behind)));
         let Some((request, behind)) = last else {
             return self.deliver(view, &message, Source::Client);
         };
@@ -109,27 +109,32 @@ impl Broker {
 
     /// Records that the broker has proposed a retained message to the cluster. Until the cluster
     /// commits or rejects this proposal, the broker buffers later messages on the same topic.
-    pub(super) fn line_up(&mut self, request: RequestId, command: &Command) {
+    pub(super) fn note_retained_proposal(&mut self, request: RequestId, command: &Command) {
         if let Some(message) = delivered_at_commit(command) {
-            self.lines.entry(message.topic.clone()).or_default().ahead.push(request);
+            self.retained_queues.entry(message.topic.clone()).or_default().ahead.push(request);
         }
     }
 
     /// Delivers the messages that have been waiting behind a retained message. Call this when the
     /// proposal to store a retained message is no longer pending, whether it was committed,
     /// rejected or abandoned.
-    pub(super) fn given_up(&mut self, view: BrokerView<'_>, request: RequestId, command: &Command) {
+    pub(super) fn retained_failed(
+        &mut self,
+        view: BrokerView<'_>,
+        request: RequestId,
+        command: &Command,
+    ) {
         if let Some(message) = delivered_at_commit(command) {
-            self.move_up(view, request, &message.topic);
+            self.release_queued(view, request, &message.topic);
         }
     }
 
-    fn move_up(&mut self, view: BrokerView<'_>, request: RequestId, topic: &str) {
-        let Some(line) = self.lines.get_mut(topic) else { return };
-        line.ahead.retain(|ahead| *ahead != request);
-        let next: Vec<_> = line.behind.extract_if(.., |(after, _)| *after == request).collect();
-        if line.ahead.is_empty() {
-            self.lines.remove(topic);
+    fn release_queued(&mut self, view: BrokerView<'_>, request: RequestId, topic: &str) {
+        let Some(queue) = self.retained_queues.get_mut(topic) else { return };
+        queue.ahead.retain(|ahead| *ahead != request);
+        let next: Vec<_> = queue.behind.extract_if(.., |(after, _)| *after == request).collect();
+        if queue.ahead.is_empty() {
+            self.retained_queues.remove(topic);
         }
         for (_, message) in next {
             self.deliver(view, &message, Source::Client);
@@ -140,7 +145,7 @@ impl Broker {
     /// but the current subscribers still receive it. Subscribers normally receive a retained
     /// message only after the cluster has committed it. Without this fallback the message would be
     /// lost, because its publisher will not retry.
-    pub(super) fn tell_unkept(&mut self, view: BrokerView<'_>, command: &Command) {
+    pub(super) fn deliver_unstored(&mut self, view: BrokerView<'_>, command: &Command) {
         if let Some(message) = delivered_at_commit(command).and_then(Message::from_stored) {
             self.deliver_everywhere(view, &Arc::new(message));
         }

@@ -11,9 +11,9 @@ use clock::{Duration, Instant};
 use mqtt::Qos;
 use store::{MqttMessage, RetainedDiff, RetainedScan, ScanStep, State};
 
-use super::client::HANDED_OVER_MAX;
+use super::client::UNSENT_BYTES_MAX;
 use super::deliver::Source;
-use super::message::{Held, Message};
+use super::message::{Message, QueuedMessage};
 use super::{Broker, BrokerView};
 use crate::input::StreamId;
 
@@ -30,7 +30,7 @@ const QUEUED_BYTES_MAX: usize = 256 << 10;
 /// A new subscription that is waiting for its retained messages. The broker sends these messages
 /// after the SUBACK.
 #[derive(Clone, Debug)]
-pub(crate) struct WantsRetained {
+pub(crate) struct PendingRetained {
     pub(super) scan: RetainedScan,
     pub(super) qos: Qos,
     pub(super) identifier: Option<u32>,
@@ -78,14 +78,16 @@ impl Broker {
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
-        wanted: &[WantsRetained],
+        wanted: &[PendingRetained],
     ) {
         if wanted.is_empty() {
             return;
         }
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let texts = wanted.iter().map(|wants| (wants.scan.filter().to_string(), wants.clone()));
-        client.owed.extend(texts.filter(|(text, _)| client.subscriptions.contains_key(text)));
+        client
+            .pending_retained
+            .extend(texts.filter(|(text, _)| client.subscriptions.contains_key(text)));
         self.load_retained(view, stream);
         self.pump(view, stream);
     }
@@ -95,7 +97,10 @@ impl Broker {
     pub(super) fn load_retained(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
         let Some(identity) = &client.identity else { return false };
-        if client.owed.is_empty() || client.awaits_slice || client.handed_over >= HANDED_OVER_MAX {
+        if client.pending_retained.is_empty()
+            || client.awaits_slice
+            || client.unsent_bytes >= UNSENT_BYTES_MAX
+        {
             return false;
         }
         let slices = &mut self.slices;
@@ -108,7 +113,7 @@ impl Broker {
         let queued_max = QUEUED_MAX.min(self.config.session.max_queue.div_ceil(2));
         while queued < queued_max
             && bytes < QUEUED_BYTES_MAX
-            && let Some(mut first) = client.owed.first_entry()
+            && let Some(mut first) = client.pending_retained.first_entry()
         {
             if slices.steps_left == 0 {
                 client.awaits_slice = true;
@@ -133,12 +138,12 @@ impl Broker {
             (queued, bytes) = (queued + 1, bytes + stored.payload.len());
             let (qos, message) = (message.qos.min(wants.qos), Arc::new(message));
             let subscription_ids = Vec::from_iter(wants.identifier);
-            let held = Held { message, place: None, subscription_ids, retain: true };
-            let _ = client.session.enqueue(held, qos);
+            let entry = QueuedMessage { message, position: None, subscription_ids, retain: true };
+            let _ = client.session.enqueue(entry, qos);
         }
-        if client.owed.is_empty() {
+        if client.pending_retained.is_empty() {
             // Removing the entries one by one leaves the map's memory allocated.
-            client.owed.clear();
+            client.pending_retained.clear();
         }
         queued > before
     }
@@ -161,13 +166,13 @@ impl Broker {
             && let Some((at, diff)) = self.slices.diffs.front_mut()
         {
             // A subscription that is younger than the snapshot gets its messages from the state.
-            let (source, sent) = (Source::Forwarded(*at), self.figures.sent + self.figures.dropped);
+            let (source, sent) = (Source::Forwarded(*at), self.stats.sent + self.stats.dropped);
             match diff.step() {
                 ScanStep::Found(stored) => {
                     if let Some(message) = Message::from_stored(&stored) {
                         self.deliver(view, &Arc::new(message), source);
                     }
-                    let copies = self.figures.sent + self.figures.dropped - sent;
+                    let copies = self.stats.sent + self.stats.dropped - sent;
                     let copies = usize::try_from(copies).unwrap_or(usize::MAX);
                     self.slices.spend(copies.saturating_mul(1 + size(&stored) / STEP_BYTES));
                 }

@@ -19,7 +19,7 @@ use store::{ANONYMOUS, ClientSession, Command, MqttLimit, Reply, ShareGroup};
 use super::client::Client;
 use super::deliver::Match;
 use super::message::Message;
-use super::{Broker, BrokerView, Waiting};
+use super::{Broker, BrokerView, Waiter};
 use crate::input::StreamId;
 
 /// Whether a client is allowed to use shared subscriptions.
@@ -57,11 +57,11 @@ impl Broker {
             expiry_s: 0,
             node: self.config.node,
         };
-        if !self.quorum || client.order.is_ending {
+        if !self.quorum || client.ordering.is_ending {
             return self.end(view, stream, ReasonCode::ServerUnavailable);
         }
-        client.order.postponed.push_front(Event::Subscribe(event));
-        self.propose_before_subscribe(stream, Waiting::Share(stream), command);
+        client.ordering.postponed.push_front(Event::Subscribe(event));
+        self.propose_before_subscribe(stream, Waiter::Share(stream), command);
     }
 
     /// Called when the cluster has created a session for the client's shared subscriptions, or has
@@ -84,7 +84,7 @@ impl Broker {
 
     /// Delivers a message to one connected member of each matching shared subscription group. This
     /// is used for messages that bypass the Raft log.
-    pub(super) fn share_out(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
+    pub(super) fn deliver_shared(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
         for ShareGroup { share, members } in view.state.share_groups(&message.topic) {
             let own = self.config.node;
             let is_reached = |one: &&ClientSession| match one.node {
@@ -92,17 +92,17 @@ impl Broker {
                 node => self.relay.unmasked(view.now.instant).any(|other| Some(other) == node),
             };
             let key = |one: &ClientSession| (one.fence, share.clone());
-            let turn = |one: &ClientSession| self.turns.get(&key(one)).copied().unwrap_or(0);
+            let turn = |one: &ClientSession| self.last_chosen.get(&key(one)).copied().unwrap_or(0);
             let origin = (message.topic.as_str(), &*message.publisher);
             let reached = members.into_iter().filter(is_reached);
             let Some(chosen) = view.state.share_strategy().choose(reached, origin, turn) else {
                 continue;
             };
-            if self.turns.len() >= view.state.mqtt_count_limit(MqttLimit::Sessions) {
-                self.turns.pop_first();
+            if self.last_chosen.len() >= view.state.mqtt_count_limit(MqttLimit::Sessions) {
+                self.last_chosen.pop_first();
             }
             self.next_token += 1;
-            self.turns.insert(key(chosen), self.next_token);
+            self.last_chosen.insert(key(chosen), self.next_token);
             match chosen.node.filter(|node| *node != own) {
                 Some(node) => self.forward(
                     view,

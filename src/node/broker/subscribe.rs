@@ -10,12 +10,12 @@ use mqtt::{
 use store::limits::MQTT_LIMITS_LEVEL;
 use store::{Command, MqttLimit, MqttSubscription, Reply, RetainedScan, is_shared};
 
-use super::client::Subscribed;
-use super::deliver::Route;
+use super::client::ClientSubscription;
+use super::deliver::RouteOptions;
 use super::relay::Item;
-use super::retained_delivery::WantsRetained;
+use super::retained_delivery::PendingRetained;
 use super::shared::may_share;
-use super::{Broker, BrokerView, Note, Waiting};
+use super::{Broker, BrokerView, Incident, Waiter};
 use crate::input::StreamId;
 
 /// Maximum number of subscriptions of a transient session below [`MQTT_LIMITS_LEVEL`].
@@ -45,17 +45,21 @@ impl Broker {
                 Err(reason) => {
                     let name = self.clients.get(&stream).map_or("", |client| client.name());
                     let (name, reason) = (name.to_owned(), *reason);
-                    self.notes.push(Note::NotGranted { name, wanted: text.clone(), reason });
+                    self.incidents.push(Incident::NotGranted {
+                        name,
+                        wanted: text.clone(),
+                        reason,
+                    });
                     reason
                 }
             });
             let Ok(filter) = granted else { continue };
             let identifier = event.subscription_id;
-            let subscribed = Subscribed { filter: filter.clone(), options, identifier };
+            let subscribed = ClientSubscription { filter: filter.clone(), options, identifier };
             let known = self.insert(view, stream, &text, subscribed.clone());
             add.push(stored(&text, &subscribed));
             if text.starts_with("$SYS/") {
-                self.figures.hurry(view.now.instant);
+                self.stats.hurry(view.now.instant);
             }
             let wants = match options.retain_handling {
                 RetainHandling::Send => true,
@@ -64,7 +68,7 @@ impl Broker {
             };
             if wants && !is_shared(&text) {
                 let scan = RetainedScan::new(filter);
-                retained.push(WantsRetained { scan, qos: options.qos, identifier });
+                retained.push(PendingRetained { scan, qos: options.qos, identifier });
             }
         }
         let ack = Packet::Suback(Suback::new(event.packet_id, reasons));
@@ -88,7 +92,7 @@ impl Broker {
             let text = subscription.to_string();
             let Some(client) = self.clients.get_mut(&stream) else { return };
             let known = client.subscriptions.remove(&text).is_some();
-            client.owed.remove(&text);
+            client.pending_retained.remove(&text);
             if subscription.group.is_none() {
                 self.remove_route(view, stream, &subscription.filter);
             }
@@ -111,7 +115,7 @@ impl Broker {
         view: BrokerView<'_>,
         stream: StreamId,
         ack: Packet,
-        retained: Vec<WantsRetained>,
+        retained: Vec<PendingRetained>,
         mut add: Vec<MqttSubscription>,
         mut remove: Vec<String>,
     ) {
@@ -120,26 +124,26 @@ impl Broker {
         remove.retain(|text| client.persistent || is_shared(text));
         let nothing = add.is_empty() && remove.is_empty();
         let Some(fence) = client.fence.filter(|_| !nothing) else {
-            return self.answer_subscribe(view, stream, ack, retained);
+            return self.ack_subscribe(view, stream, ack, retained);
         };
         let client_id = client.name().to_owned();
-        let waiting = Waiting::Subscribe { stream, ack: Box::new(ack), retained };
+        let waiting = Waiter::Subscribe { stream, ack: Box::new(ack), retained };
         self.propose(waiting, Command::Subscribe { client_id, fence, add, remove });
     }
 
-    pub(super) fn subscribed_by_log(
+    pub(super) fn subscribe_committed(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
         ack: Packet,
-        retained: Vec<WantsRetained>,
+        retained: Vec<PendingRetained>,
         reply: &Reply,
     ) {
         match reply {
             Reply::Done => {
-                let news = Item::Subscribed(view.state.applied_index());
-                self.relay.tell_all(view.now.instant, &news);
-                self.answer_subscribe(view, stream, ack, retained);
+                let item = Item::Subscribed(view.state.applied_index());
+                self.relay.broadcast(view.now.instant, &item);
+                self.ack_subscribe(view, stream, ack, retained);
             }
             Reply::Refused(_) => self.end(view, stream, ReasonCode::QuotaExceeded),
             Reply::Uplink(_)
@@ -202,13 +206,13 @@ impl Broker {
         view: BrokerView<'_>,
         stream: StreamId,
         text: &str,
-        subscribed: Subscribed,
+        subscribed: ClientSubscription,
     ) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
         if !is_shared(text) {
             let (filter, before) = (&subscribed.filter, self.routes.filters());
             let since = self.routes.get(filter, stream).map_or(view.now.instant, |old| old.since);
-            self.routes.insert(filter, stream, Route::of(&subscribed, since));
+            self.routes.insert(filter, stream, RouteOptions::of(&subscribed, since));
             if self.routes.filters() > before {
                 self.relay.route_changed(view.now.instant, filter, true);
             }
@@ -242,7 +246,7 @@ impl Broker {
     }
 }
 
-fn stored(text: &str, subscribed: &Subscribed) -> MqttSubscription {
+fn stored(text: &str, subscribed: &ClientSubscription) -> MqttSubscription {
     MqttSubscription {
         filter: text.to_owned(),
         qos: subscribed.options.qos.as_u8(),
@@ -255,13 +259,13 @@ fn stored(text: &str, subscribed: &Subscribed) -> MqttSubscription {
 
 /// Builds an in-memory subscription from a subscription stored in the replicated state. Returns
 /// `None` if the subscription is no longer valid.
-fn restored(wanted: &MqttSubscription) -> Option<Subscribed> {
+fn restored(wanted: &MqttSubscription) -> Option<ClientSubscription> {
     let retain_handling = match wanted.retain_handling {
         1 => RetainHandling::SendIfNew,
         2 => RetainHandling::DoNotSend,
         _ => RetainHandling::Send,
     };
-    Some(Subscribed {
+    Some(ClientSubscription {
         filter: Subscription::parse(&wanted.filter).ok()?.filter,
         options: SubscribeOptions {
             qos: Qos::from_u8(wanted.qos)?,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use store::{NodeId, State};
 
 use super::client::Client;
-use super::relay::{Letter, Tally};
+use super::relay::{BrokerMessage, FilterDigest};
 use super::{Broker, BrokerView};
 use crate::api::wire::{
     MqttClient, MqttClients, MqttRoute, MqttRoutes, RouteCheck, RouteDifference,
@@ -22,10 +22,10 @@ use crate::input::CallId;
 use crate::liveness::name_of;
 
 /// How long this node waits for the other nodes to respond to a query.
-const PATIENCE: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of operator queries that can be waiting for responses from other nodes at the
 /// same time.
-const SURVEYS_MAX: usize = 64;
+const QUERIES_MAX: usize = 64;
 /// Maximum number of MQTT routes in one page of an API response.
 const ROUTES_MAX: usize = 1_000;
 
@@ -60,26 +60,26 @@ pub enum Query {
 /// One node's response to an operator's query.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Report {
+struct QueryResponse {
     total: u32,
     clients: Vec<MqttClient>,
     /// This node stores a copy of each peer's topic filters. This map summarises each peer's topic
     /// filters, as stored on this node, with a count and a checksum. The key is the peer's Raft ID.
-    tallies: BTreeMap<u64, Tally>,
+    tallies: BTreeMap<u64, FilterDigest>,
     /// Every node stores a copy of this node's topic filters. For each peer, this map holds the
     /// expected count and checksum of the topic filters that the peer has copied from this node.
     /// The key is the Raft ID of the node that stores the copy.
-    due: BTreeMap<u64, Tally>,
+    due: BTreeMap<u64, FilterDigest>,
 }
 
 /// An operator's query that is waiting for responses from other nodes.
 #[derive(Debug)]
-pub(super) struct Survey {
+pub(super) struct PendingQuery {
     call: CallId,
     query: Query,
     pub(super) until: Instant,
     awaited: BTreeSet<NodeId>,
-    reports: BTreeMap<NodeId, Report>,
+    reports: BTreeMap<NodeId, QueryResponse>,
 }
 
 fn count(number: usize) -> u32 {
@@ -90,7 +90,7 @@ fn count(number: usize) -> u32 {
 /// member is present.
 fn absent(state: &State, is_there: impl Fn(NodeId) -> bool) -> Vec<String> {
     let members = state.live_members().filter(|(id, _)| !is_there(*id));
-    members.map(|(_, one)| one.plate.name.clone()).collect()
+    members.map(|(_, one)| one.identity.name.clone()).collect()
 }
 
 impl Broker {
@@ -99,16 +99,17 @@ impl Broker {
     pub fn handle_call(&mut self, view: BrokerView<'_>, call: CallId, query: Query) {
         let result = if let Query::Routes(after) = &query {
             Ok(Outcome::MqttRoutes(self.routes_after(view, after)))
-        } else if self.surveys.len() >= SURVEYS_MAX {
+        } else if self.queries.len() >= QUERIES_MAX {
             Err(ApiError::ResourceExhausted("too many calls wait for other nodes".to_owned()))
         } else {
-            let (number, until) = (self.rng.next_u64(), view.now.instant + PATIENCE);
+            let (number, until) = (self.rng.next_u64(), view.now.instant + QUERY_TIMEOUT);
             let awaited: BTreeSet<NodeId> = self.relay.unmasked(view.now.instant).collect();
-            let asks = awaited.iter().map(|node| (*node, Letter::Ask(number, query.clone())));
-            self.relay.letters.extend(asks);
+            let requests =
+                awaited.iter().map(|node| (*node, BrokerMessage::Query(number, query.clone())));
+            self.relay.outgoing.extend(requests);
             let reports = [(self.config.node, self.report(view, &query))].into();
-            self.surveys.insert(number, Survey { call, query, until, awaited, reports });
-            return self.finish_surveys(view);
+            self.queries.insert(number, PendingQuery { call, query, until, awaited, reports });
+            return self.finish_queries(view);
         };
         self.effects.push_back(Effect::Reply { call, result });
     }
@@ -121,7 +122,7 @@ impl Broker {
         query: &Query,
     ) {
         if let Ok(json) = serde_json::to_string(&self.report(view, query)) {
-            self.relay.letters.push((from, Letter::Report(number, json)));
+            self.relay.outgoing.push((from, BrokerMessage::QueryResponse(number, json)));
         }
     }
 
@@ -132,24 +133,24 @@ impl Broker {
         number: u64,
         json: &str,
     ) {
-        let Some(survey) = self.surveys.get_mut(&number) else { return };
-        survey.awaited.remove(&from);
-        survey.reports.extend(serde_json::from_str(json).map(|report| (from, report)));
-        self.finish_surveys(view);
+        let Some(pending) = self.queries.get_mut(&number) else { return };
+        pending.awaited.remove(&from);
+        pending.reports.extend(serde_json::from_str(json).map(|report| (from, report)));
+        self.finish_queries(view);
     }
 
     /// Sends the API response for each finished query. A query is finished when all nodes have
     /// responded or its timeout has expired.
-    pub(super) fn finish_surveys(&mut self, view: BrokerView<'_>) {
-        let is_over = |one: &Survey| one.awaited.is_empty() || one.until <= view.now.instant;
-        for (_, survey) in self.surveys.extract_if(.., |_, one| is_over(one)) {
+    pub(super) fn finish_queries(&mut self, view: BrokerView<'_>) {
+        let is_over = |one: &PendingQuery| one.awaited.is_empty() || one.until <= view.now.instant;
+        for (_, pending) in self.queries.extract_if(.., |_, one| is_over(one)) {
             self.effects
-                .push_back(Effect::Reply { call: survey.call, result: survey.sum(view.state) });
+                .push_back(Effect::Reply { call: pending.call, result: pending.sum(view.state) });
         }
     }
 
-    fn report(&mut self, view: BrokerView<'_>, query: &Query) -> Report {
-        let mut report = Report::default();
+    fn report(&mut self, view: BrokerView<'_>, query: &Query) -> QueryResponse {
+        let mut report = QueryResponse::default();
         let describe = |stream| describe(view.state, self.clients.get(stream)?);
         match query {
             Query::Clients { search, offset, limit } => {
@@ -168,21 +169,23 @@ impl Broker {
                 }
             }
             Query::Check | Query::Routes(_) => {
-                report.due = self.relay.due_tallies().map(|(node, one)| (node.0, one)).collect();
-                report.tallies = self.relay.tallies().map(|(node, one)| (node.0, one)).collect();
+                report.due =
+                    self.relay.expected_digests().map(|(node, one)| (node.0, one)).collect();
+                report.tallies = self.relay.digests().map(|(node, one)| (node.0, one)).collect();
             }
         }
         report
     }
 
     fn routes_after(&self, view: BrokerView<'_>, after: &str) -> MqttRoutes {
-        let mut rows: BTreeMap<_, _> = self.relay.rows_after(after).take(ROUTES_MAX).collect();
+        let mut entries: BTreeMap<_, _> = self.relay.routes_after(after).take(ROUTES_MAX).collect();
         for filter in self.routes.filters_after(after).take(ROUTES_MAX) {
-            rows.entry(filter.as_str()).or_default().push(self.config.node);
+            entries.entry(filter.as_str()).or_default().push(self.config.node);
         }
-        let next_filter = rows.keys().nth(ROUTES_MAX - 1).copied().unwrap_or_default().to_owned();
-        let rows = rows.into_iter().take(ROUTES_MAX).filter(|(_, nodes)| !nodes.is_empty());
-        let routes = rows.map(|(filter, nodes)| {
+        let next_filter =
+            entries.keys().nth(ROUTES_MAX - 1).copied().unwrap_or_default().to_owned();
+        let entries = entries.into_iter().take(ROUTES_MAX).filter(|(_, nodes)| !nodes.is_empty());
+        let routes = entries.map(|(filter, nodes)| {
             let mut nodes: Vec<_> = nodes.into_iter().map(|id| name_of(view.state, id)).collect();
             nodes.sort();
             MqttRoute { filter: filter.to_owned(), nodes }
@@ -218,7 +221,7 @@ fn describe(state: &State, client: &Client) -> Option<MqttClient> {
     })
 }
 
-impl Survey {
+impl PendingQuery {
     /// Combines the results from all nodes into one API response.
     fn sum(self, state: &State) -> Result<Outcome, ApiError> {
         let unanswered = absent(state, |id| self.reports.contains_key(&id));

@@ -33,7 +33,7 @@ const NODE: NodeId = NodeId(1);
 
 /// A test fixture with a broker, its clients, and a mock Raft log. The mock log commits a proposal
 /// only when the test tells it to.
-struct Bench {
+struct Fixture {
     broker: Broker,
     state: State,
     index: u64,
@@ -44,10 +44,10 @@ struct Bench {
     /// Proposals that have not been committed yet.
     proposed: Vec<Proposal>,
     /// Rows of the event log that are on the node's disk.
-    rows: Vec<EventRow>,
+    events: Vec<EventRecord>,
 }
 
-impl Bench {
+impl Fixture {
     /// Creates a fixture whose broker is ready to accept clients.
     fn serving() -> Self {
         Self::serving_at(store::limits::FEATURE_LEVEL)
@@ -73,7 +73,7 @@ impl Bench {
             peers: BTreeMap::new(),
             scripted: BTreeMap::new(),
             proposed: Vec::new(),
-            rows: Vec::new(),
+            events: Vec::new(),
         };
         let password = PasswordHash::Sha256(Sha256::digest(PASSWORD.as_bytes()).into());
         let admin = User {
@@ -97,13 +97,13 @@ impl Bench {
             created_at: WallTime::UNIX_EPOCH,
         };
         let (cluster_id, cluster_name) = (Id([9; 16]), "test".to_owned());
-        let found = Command::Found {
+        let found = Command::Bootstrap {
             cluster_id,
             cluster_name,
             node: NODE,
             admin,
             tenant,
-            founders: Vec::new(),
+            initial_members: Vec::new(),
             feature_level: Some(feature_level),
         };
         let put = Command::PutMqttAccount(Put { must_exist: Some(false), value: account });
@@ -163,7 +163,7 @@ impl Bench {
     }
 
     /// Commits each pending proposal in its own log entry, and repeats until no proposals are left.
-    fn decide(&mut self) {
+    fn commit(&mut self) {
         while !self.proposed.is_empty() {
             for proposal in core::mem::take(&mut self.proposed) {
                 self.apply(vec![proposal]);
@@ -204,7 +204,7 @@ impl Bench {
     /// connection with ID `before` to a new connection with ID `number`.
     fn reconnect(&mut self, before: u64, number: u64) {
         self.come_back(before, number);
-        self.decide();
+        self.commit();
     }
 
     fn come_back(&mut self, before: u64, number: u64) {
@@ -221,7 +221,7 @@ impl Bench {
     /// * Returns whether the client already had a session.
     fn connect(&mut self, number: u64, config: ClientConfig) -> bool {
         self.open(number, config);
-        self.decide();
+        self.commit();
         let event = self.peer(number).poll_event();
         let Some(ClientEvent::Connected(connack)) = event else { panic!("{event:?}") };
         connack.session_present
@@ -257,17 +257,17 @@ impl Bench {
 
     /// Returns the messages that the client has received since the last call, formatted like `m1`,
     /// `m1 dup` or `m1 retained`.
-    fn heard(&mut self, number: u64) -> Vec<String> {
-        let mut heard = Vec::new();
+    fn received(&mut self, number: u64) -> Vec<String> {
+        let mut received = Vec::new();
         while let Some(event) = self.peer(number).poll_event() {
             if let ClientEvent::Message(publish) = event {
                 let text = String::from_utf8(publish.payload.to_vec()).unwrap();
                 let dup = matches!(publish.delivery, mqtt::Delivery::AtLeastOnce { dup: true, .. });
                 let retain = if publish.retain { " retained" } else { "" };
-                heard.push(format!("{text}{}{retain}", if dup { " dup" } else { "" }));
+                received.push(format!("{text}{}{retain}", if dup { " dup" } else { "" }));
             }
         }
-        heard
+        received
     }
 
     /// Transfers bytes between the broker and its clients until both sides are idle.
@@ -297,24 +297,24 @@ impl Bench {
                         self.proposed.retain(|one| one.request != request);
                     }
                     Effect::ReadEvents { token, from, limit } => {
-                        let rows = self.rows.iter().filter(|row| row.sequence >= from);
-                        let rows: Vec<_> = rows.take(limit).cloned().collect();
-                        self.broker.handle_events_read(view, token, &rows);
+                        let events = self.events.iter().filter(|record| record.sequence >= from);
+                        let events: Vec<_> = events.take(limit).cloned().collect();
+                        self.broker.handle_events_read(view, token, &events);
                     }
                     other @ (Effect::SendDatagram { .. }
                     | Effect::Reply { .. }
-                    | Effect::PersistCursor { .. }
-                    | Effect::ForgetCursor { .. }
+                    | Effect::PersistRecord { .. }
+                    | Effect::DeleteRecord { .. }
                     | Effect::Restart
-                    | Effect::Tell { .. }
+                    | Effect::SendPeer { .. }
                     | Effect::MembersChanged
                     | Effect::Cluster { .. }
-                    | Effect::HandOver
+                    | Effect::TransferLeadership
                     | Effect::Drained
                     | Effect::Fatal(_)
                     | Effect::CheckPassword { .. }
                     | Effect::HashPassword { .. }
-                    | Effect::Look { .. }
+                    | Effect::RunList { .. }
                     | Effect::ScanEvents { .. }) => panic!("{other:?}"),
                 }
             }
@@ -357,7 +357,7 @@ fn closed(peer: &mut Peer) -> Option<ClientClosed> {
 
 #[test]
 fn nobody_is_let_in_before_the_state_is_that_of_today() {
-    let mut bench = Bench::starting();
+    let mut bench = Fixture::starting();
     bench.broker.set_quorum(true);
     bench.open(1, config(Version::V5, "early"));
     assert_eq!(closed(bench.peer(1)), Some(ClientClosed::StreamEnded), "it comes again");
@@ -367,10 +367,10 @@ fn nobody_is_let_in_before_the_state_is_that_of_today() {
 
 #[test]
 fn a_3_1_1_client_is_sent_away_when_its_message_finds_no_room_and_says_it_again_in_order() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, lasting("listener"));
     bench.subscribe(1, "plant/#");
-    bench.decide();
+    bench.commit();
     let publisher = config(Version::V311, "publisher");
     bench.connect(2, publisher);
     bench.publish(2, "plant/a", "m1");
@@ -380,15 +380,15 @@ fn a_3_1_1_client_is_sent_away_when_its_message_finds_no_room_and_says_it_again_
     // reconnects.
     bench.publish(2, "plant/a", "m2");
     bench.reconnect(2, 3);
-    assert_eq!(bench.heard(1), ["m1", "m2"]);
+    assert_eq!(bench.received(1), ["m1", "m2"]);
 }
 
 #[test]
 fn a_5_0_client_is_told_that_its_message_finds_no_room_and_stays() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, lasting("listener"));
     bench.subscribe(1, "plant/#");
-    bench.decide();
+    bench.commit();
     bench.connect(2, config(Version::V5, "publisher"));
     bench.publish(2, "plant/a", "m1");
     bench.fail(ProposalError::DiskFull);
@@ -398,8 +398,8 @@ fn a_5_0_client_is_told_that_its_message_finds_no_room_and_stays() {
         "{event:?}"
     );
     bench.publish(2, "plant/a", "m2");
-    bench.decide();
-    assert_eq!(bench.heard(1), ["m2"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["m2"]);
 }
 
 #[test]
@@ -415,71 +415,71 @@ fn what_the_log_did_not_take_is_told_again_before_what_came_later() {
     bench.come_back(1, 3);
     assert!(bench.proposed.is_empty(), "{:?}", bench.proposed);
     bench.pass(200);
-    bench.decide();
-    assert_eq!(bench.heard(3), ["m2"]);
+    bench.commit();
+    assert_eq!(bench.received(3), ["m2"]);
 }
 
 #[test]
 fn a_message_of_qos_0_that_finds_no_room_does_not_come_in_the_place_of_a_newer_one() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, config(Version::V5, "publisher"));
     bench.say(1, "plant/a", "old", Qos::AtMostOnce, true);
     bench.fail(ProposalError::DiskFull);
     bench.say(1, "plant/a", "new", Qos::AtLeastOnce, true);
-    bench.decide();
+    bench.commit();
     bench.pass(200);
-    bench.decide();
+    bench.commit();
     assert_eq!(bench.state.retained("plant/a").unwrap().message.payload, "new");
 }
 
 #[test]
 fn a_client_whose_message_is_not_decided_says_it_again_before_what_came_later() {
     for why in [ProposalError::Unknown, ProposalError::NoQuorum] {
-        let mut bench = Bench::serving();
+        let mut bench = Fixture::serving();
         bench.connect(1, lasting("listener"));
         bench.subscribe(1, "plant/#");
-        bench.decide();
+        bench.commit();
         bench.connect(2, config(Version::V5, "publisher"));
         bench.publish(2, "plant/a", "m1");
         bench.fail(why);
         assert!(!bench.peer(2).is_connected());
         bench.publish(2, "plant/a", "m2");
         bench.reconnect(2, 3);
-        assert_eq!(bench.heard(1), ["m1", "m2"]);
+        assert_eq!(bench.received(1), ["m1", "m2"]);
         assert_eq!(bench.peer(3).unacknowledged(), 0);
     }
 }
 
 #[test]
 fn a_retained_message_reaches_who_subscribes_while_it_is_on_its_way() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, config(Version::V5, "publisher"));
     bench.connect(2, lasting("listener"));
     bench.subscribe(2, "plant/#");
     // The cluster commits the subscription first and the message second, so the client receives the
     // message.
     bench.say(1, "plant/a", "m1", Qos::AtLeastOnce, true);
-    bench.decide();
-    assert_eq!(bench.heard(2), ["m1"]);
+    bench.commit();
+    assert_eq!(bench.received(2), ["m1"]);
 }
 
 /// Returns a fixture with two connected clients. Client 2 has published message m1, and client 1
 /// has received it.
-fn with_m1_heard_by(listener: ClientConfig) -> Bench {
-    let mut bench = Bench::serving();
+fn with_m1_heard_by(listener: ClientConfig) -> Fixture {
+    let mut bench = Fixture::serving();
     bench.connect(1, listener);
     bench.subscribe(1, "plant/#");
     bench.connect(2, config(Version::V5, "publisher"));
     bench.publish(2, "plant/a", "m1");
-    bench.decide();
-    assert_eq!(bench.heard(1), ["m1"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["m1"]);
     bench
 }
 
 /// Returns a fixture in which message m1 is unacknowledged. A client received the test message
 /// "m1", and then its connection was closed. The client has a persistent session. No proposal has
 /// been committed since the client disconnected.
-fn with_m1_under_way() -> Bench {
+fn with_m1_under_way() -> Fixture {
     let slow = ClientConfig { auto_acknowledge: false, ..lasting("listener") };
     let mut bench = with_m1_heard_by(slow);
     bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));
@@ -493,8 +493,8 @@ fn a_message_under_way_is_marked_so_after_a_connection_that_the_log_opened_too_l
     bench.come_back(1, 3);
     bench.with(|broker, view| broker.handle_closed(view, StreamId(3)));
     bench.come_back(3, 4);
-    bench.decide();
-    assert_eq!(bench.heard(4), ["m1 dup"]);
+    bench.commit();
+    assert_eq!(bench.received(4), ["m1 dup"]);
 }
 
 #[test]
@@ -507,14 +507,14 @@ fn what_a_client_has_acknowledged_here_does_not_come_again_after_it_was_elsewher
     let client_id = format!("{ACCOUNT}/listener");
     bench.apply(vec![opened_elsewhere(&client_id)]);
     bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));
-    bench.decide();
+    bench.commit();
     assert_eq!(bench.state.client_queue(&client_id, 0).count(), 1);
     bench.publish(2, "plant/a", "m2");
     bench.come_back(1, 3);
-    bench.decide();
+    bench.commit();
     bench.pass(1_000);
-    bench.decide();
-    assert_eq!(bench.heard(3), ["m2"]);
+    bench.commit();
+    assert_eq!(bench.received(3), ["m2"]);
     assert_eq!(bench.state.client_queue(&client_id, 0).count(), 0);
 }
 
@@ -533,18 +533,19 @@ fn opened_elsewhere(client_id: &str) -> Proposal {
 fn what_was_under_way_here_is_still_known_after_the_client_was_elsewhere() {
     for acknowledged in [false, true] {
         let mut bench = with_m1_under_way();
-        bench.decide();
+        bench.commit();
         let client_id = format!("{ACCOUNT}/listener");
         bench.apply(vec![opened_elsewhere(&client_id)]);
         if acknowledged {
             let fence = bench.state.client_sessions().next().unwrap().fence;
-            let taken = bench.state.client_queue(&client_id, 0).map(|(place, _)| place).collect();
+            let taken =
+                bench.state.client_queue(&client_id, 0).map(|(position, _)| position).collect();
             let command = Command::AckMessages { client_id, fence, taken };
             bench.apply(vec![Proposal { request: RequestId([6; 16]), command }]);
         }
         bench.come_back(1, 3);
-        bench.decide();
+        bench.commit();
         let again: &[&str] = if acknowledged { &[] } else { &["m1 dup"] };
-        assert_eq!(bench.heard(3), again);
+        assert_eq!(bench.received(3), again);
     }
 }

@@ -13,18 +13,18 @@ use rand_chacha::rand_core::Rng;
 use store::{Command, Proposal, Qos2Ack, Refusal, Reply, RequestId};
 
 use super::publish::reason_of;
-use super::retained_delivery::WantsRetained;
-use super::{Broker, BrokerView, Note};
+use super::retained_delivery::PendingRetained;
+use super::{Broker, BrokerView, Incident};
 use crate::effect::Effect;
 use crate::input::{ProposalError, StreamId};
 use crate::metrics::Metrics;
 
 /// Delay before the broker retries a failed Raft proposal.
-const AGAIN_AFTER: Duration = Duration::from_millis(200);
+const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// Says which MQTT client, if any, is waiting for the result of a Raft proposal.
 #[derive(Debug)]
-pub(super) enum Waiting {
+pub(super) enum Waiter {
     /// A client is waiting for the cluster to open its session.
     Open(StreamId),
     /// A connecting client is waiting for the cluster to store its will.
@@ -38,12 +38,12 @@ pub(super) enum Waiting {
     /// committed. The client's session outlives the connection.
     Left { name: String, packet_id: PacketId },
     /// A client is waiting for the broker to acknowledge its SUBSCRIBE or UNSUBSCRIBE.
-    Subscribe { stream: StreamId, ack: Box<Packet>, retained: Vec<WantsRetained> },
+    Subscribe { stream: StreamId, ack: Box<Packet>, retained: Vec<PendingRetained> },
     /// A client has requested a LoRaWAN downlink with a QoS 1 PUBLISH. The pending proposal adds
     /// the MQTT message to the queues of persistent sessions. A separate proposal adds the downlink
     /// to the device's queue. The client's PUBACK depends on the result of the proposal that queues
     /// the downlink.
-    Beside { stream: StreamId, packet_id: PacketId },
+    BesideDownlink { stream: StreamId, packet_id: PacketId },
     /// A client is waiting for the answer to its PUBREL or PUBREC.
     Qos2 { stream: StreamId, ack: Qos2Ack },
     /// No client is waiting for the result. If the cluster fails to commit the proposal, the broker
@@ -76,17 +76,18 @@ impl Broker {
     ) -> bool {
         let Some((waiting, command)) = self.waiting.remove(&request) else { return false };
         if matches!(reply, Reply::Refused(why) if *why != Refusal::Fenced)
-            && self.is_last_word(&waiting)
+            && self.is_last_attempt(&waiting)
         {
-            self.tell_unkept(view, &command);
+            self.deliver_unstored(view, &command);
         }
-        if let (Waiting::Nobody, Command::Enqueue { dev_eui, .. }, Reply::Refused(why)) =
+        if let (Waiter::Nobody, Command::Enqueue { dev_eui, .. }, Reply::Refused(why)) =
             (&waiting, &command, reply)
         {
-            self.notes.push(Note::NoRoom { name: dev_eui.to_string(), why: why.to_string() });
+            self.incidents
+                .push(Incident::QuotaExceeded { name: dev_eui.to_string(), why: why.to_string() });
         }
-        self.answer(view, waiting, reply, metrics);
-        self.given_up(view, request, &command);
+        self.handle_result(view, waiting, reply, metrics);
+        self.retained_failed(view, request, &command);
         self.resume_after(view, request);
         true
     }
@@ -95,58 +96,58 @@ impl Broker {
     /// refuses to store a message, an MQTT 3.1.1 client gets only one retry. If the retry fails
     /// too, the broker acknowledges the message anyway, to stop the client from resending it
     /// forever.
-    fn is_last_word(&self, waiting: &Waiting) -> bool {
+    fn is_last_attempt(&self, waiting: &Waiter) -> bool {
         match waiting {
-            Waiting::Nobody => true,
-            Waiting::Publish { stream, packet_id, .. } => {
+            Waiter::Nobody => true,
+            Waiter::Publish { stream, packet_id, .. } => {
                 self.clients.get(stream).is_some_and(|client| {
                     let is_v311 = client.connection.version() < Version::V5;
-                    is_v311 && client.said_again.contains(packet_id)
+                    is_v311 && client.retransmitted.contains(packet_id)
                 })
             }
-            Waiting::Open(_)
-            | Waiting::Will(_)
-            | Waiting::Share(_)
-            | Waiting::Left { .. }
-            | Waiting::Subscribe { .. }
-            | Waiting::Qos2 { .. }
-            | Waiting::Beside { .. } => false,
+            Waiter::Open(_)
+            | Waiter::Will(_)
+            | Waiter::Share(_)
+            | Waiter::Left { .. }
+            | Waiter::Subscribe { .. }
+            | Waiter::Qos2 { .. }
+            | Waiter::BesideDownlink { .. } => false,
         }
     }
 
-    fn answer(
+    fn handle_result(
         &mut self,
         view: BrokerView<'_>,
-        waiting: Waiting,
+        waiting: Waiter,
         reply: &Reply,
         metrics: &mut Metrics,
     ) {
         match waiting {
-            Waiting::Open(stream) => self.opened_by_log(view, stream, reply),
-            Waiting::Will(stream) => self.will_decided(view, stream),
-            Waiting::Share(stream) => self.opened_for_sharing(view, stream, reply),
-            Waiting::Publish { stream, .. } if *reply == Reply::Refused(Refusal::Fenced) => {
+            Waiter::Open(stream) => self.session_committed(view, stream, reply),
+            Waiter::Will(stream) => self.will_committed(view, stream),
+            Waiter::Share(stream) => self.opened_for_sharing(view, stream, reply),
+            Waiter::Publish { stream, .. } if *reply == Reply::Refused(Refusal::Fenced) => {
                 self.end(view, stream, ReasonCode::SessionTakenOver);
             }
-            Waiting::Publish { stream, packet_id, qos } => {
+            Waiter::Publish { stream, packet_id, qos } => {
                 let reason = reason_of(reply);
                 if reason.is_error() {
                     metrics.count("tern_mqtt_refused_total", reason.name());
                 }
                 if let (Reply::Refused(why), Some(client)) = (reply, self.clients.get(&stream)) {
                     let (name, why) = (client.name().to_owned(), why.to_string());
-                    self.notes.push(Note::NoRoom { name, why });
+                    self.incidents.push(Incident::QuotaExceeded { name, why });
                 }
                 self.acknowledge(view, stream, packet_id, qos, reason);
             }
-            Waiting::Subscribe { stream, ack, retained } => {
-                self.subscribed_by_log(view, stream, *ack, retained, reply);
+            Waiter::Subscribe { stream, ack, retained } => {
+                self.subscribe_committed(view, stream, *ack, retained, reply);
             }
-            Waiting::Qos2 { stream, ack } => self.qos2_committed(view, stream, ack, reply),
-            Waiting::Left { name, packet_id } if matches!(reply, Reply::Refused(_)) => {
+            Waiter::Qos2 { stream, ack } => self.qos2_committed(view, stream, ack, reply),
+            Waiter::Left { name, packet_id } if matches!(reply, Reply::Refused(_)) => {
                 self.forget_received(&name, packet_id);
             }
-            Waiting::Left { .. } | Waiting::Beside { .. } | Waiting::Nobody => {}
+            Waiter::Left { .. } | Waiter::BesideDownlink { .. } | Waiter::Nobody => {}
         }
     }
 
@@ -159,72 +160,74 @@ impl Broker {
         why: ProposalError,
     ) -> bool {
         let Some((waiting, command)) = self.waiting.remove(&request) else { return false };
-        self.not_taken(view, request, (waiting, command.clone()), why);
+        self.handle_rejected(view, request, (waiting, command.clone()), why);
         if !self.waiting.contains_key(&request) {
-            self.given_up(view, request, &command);
+            self.retained_failed(view, request, &command);
         }
         self.resume_after(view, request);
         true
     }
 
-    fn not_taken(
+    fn handle_rejected(
         &mut self,
         view: BrokerView<'_>,
         request: RequestId,
-        (waiting, command): (Waiting, Command),
+        (waiting, command): (Waiter, Command),
         why: ProposalError,
     ) {
         match waiting {
-            Waiting::Open(stream) => self.refuse(view, stream, ReasonCode::ServerUnavailable),
-            Waiting::Will(stream) => self.will_decided(view, stream),
+            Waiter::Open(stream) => self.refuse(view, stream, ReasonCode::ServerUnavailable),
+            Waiter::Will(stream) => self.will_committed(view, stream),
             // The broker disconnects the client. After reconnecting, the client resends this
             // message and all later unacknowledged messages in order. The broker must leave the
             // retry to the client. If the broker retried this message itself, the client's later
             // messages might be committed during the retry delay and overtake it.
-            Waiting::Publish { stream, qos, .. }
+            Waiter::Publish { stream, qos, .. }
                 if is_resent(qos, &command)
                     && matches!(why, ProposalError::NoQuorum | ProposalError::Unknown) =>
             {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
-            Waiting::Publish { stream, packet_id, qos } => match why {
+            Waiter::Publish { stream, packet_id, qos } => match why {
                 // The cluster might still commit the failed proposal. The broker retries with the
                 // same request ID, so the message is applied at most once. The broker acknowledges
                 // the message after the cluster has committed or rejected it.
                 ProposalError::Unknown | ProposalError::NoQuorum => {
-                    let waiting = Waiting::Publish { stream, packet_id, qos };
-                    self.tell_again(view, request, waiting, command);
+                    let waiting = Waiter::Publish { stream, packet_id, qos };
+                    self.retry_publish(view, request, waiting, command);
                 }
                 ProposalError::DiskFull | ProposalError::Stopping => {
-                    self.no_room(view, stream, packet_id, qos);
+                    self.reject_for_quota(view, stream, packet_id, qos);
                 }
                 ProposalError::TooLarge => {
-                    if self.is_last_word(&waiting) {
-                        self.tell_unkept(view, &command);
+                    if self.is_last_attempt(&waiting) {
+                        self.deliver_unstored(view, &command);
                     }
                     self.acknowledge(view, stream, packet_id, qos, ReasonCode::QuotaExceeded);
                 }
             },
-            Waiting::Left { name, packet_id } if why == ProposalError::TooLarge => {
+            Waiter::Left { name, packet_id } if why == ProposalError::TooLarge => {
                 self.forget_received(&name, packet_id);
             }
-            Waiting::Left { .. } | Waiting::Qos2 { .. } => {
-                self.tell_again(view, request, waiting, command);
+            Waiter::Left { .. } | Waiter::Qos2 { .. } => {
+                self.retry_publish(view, request, waiting, command);
             }
-            Waiting::Subscribe { stream, .. } | Waiting::Share(stream) => {
+            Waiter::Subscribe { stream, .. } | Waiter::Share(stream) => {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
-            Waiting::Beside { stream, packet_id } if self.is_unanswered(stream, packet_id) => {
+            Waiter::BesideDownlink { stream, packet_id }
+                if self.is_unacknowledged(stream, packet_id) =>
+            {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
-            Waiting::Beside { .. } | Waiting::Nobody
+            Waiter::BesideDownlink { .. } | Waiter::Nobody
                 if why != ProposalError::Stopping && !is_lossy(&command) =>
             {
-                self.tell_again(view, request, Waiting::Nobody, command);
+                self.retry_publish(view, request, Waiter::Nobody, command);
             }
             // If the cluster commits the message after all, the broker delivers it at that point.
-            Waiting::Beside { .. } | Waiting::Nobody if why == ProposalError::Unknown => {}
-            Waiting::Beside { .. } | Waiting::Nobody => self.tell_unkept(view, &command),
+            Waiter::BesideDownlink { .. } | Waiter::Nobody if why == ProposalError::Unknown => {}
+            Waiter::BesideDownlink { .. } | Waiter::Nobody => self.deliver_unstored(view, &command),
         }
     }
 
@@ -232,12 +235,12 @@ impl Broker {
     /// the broker retries these messages itself instead of relying on the client to resend them.
     /// Call this after a DISCONNECT: the client has sent these messages before it, and might never
     /// come back.
-    pub(super) fn leave_behind(&mut self, gone: StreamId) {
+    pub(super) fn adopt_proposals(&mut self, gone: StreamId) {
         for (waiting, _) in self.waiting.values_mut() {
-            if let Waiting::Publish { stream, .. } | Waiting::Beside { stream, .. } = waiting
+            if let Waiter::Publish { stream, .. } | Waiter::BesideDownlink { stream, .. } = waiting
                 && *stream == gone
             {
-                *waiting = Waiting::Nobody;
+                *waiting = Waiter::Nobody;
             }
         }
     }
@@ -247,8 +250,8 @@ impl Broker {
     /// old connection could be committed after the resent messages, which would break the message
     /// order.
     pub(super) fn withdraw(&mut self, view: BrokerView<'_>, gone: StreamId) {
-        let unanswered = |(waiting, command): &(Waiting, Command)| {
-            if let Waiting::Publish { stream, packet_id, qos } = waiting
+        let unacknowledged = |(waiting, command): &(Waiter, Command)| {
+            if let Waiter::Publish { stream, packet_id, qos } = waiting
                 && *stream == gone
                 && is_resent(*qos, command)
             {
@@ -256,16 +259,17 @@ impl Broker {
             }
             None
         };
-        let packets: BTreeSet<_> = self.waiting.values().filter_map(unanswered).collect();
-        let goes_with_it = |waiting: &Waiting| {
-            matches!(waiting, Waiting::Beside { stream, packet_id }
+        let packets: BTreeSet<_> = self.waiting.values().filter_map(unacknowledged).collect();
+        let goes_with_it = |waiting: &Waiter| {
+            matches!(waiting, Waiter::BesideDownlink { stream, packet_id }
                 if *stream == gone && packets.contains(packet_id))
         };
-        let withdrawn =
-            self.waiting.extract_if(.., |_, one| unanswered(one).is_some() || goes_with_it(&one.0));
+        let withdrawn = self
+            .waiting
+            .extract_if(.., |_, one| unacknowledged(one).is_some() || goes_with_it(&one.0));
         for (request, (_, command)) in withdrawn.collect::<Vec<_>>() {
-            self.given_up(view, request, &command);
-            self.again.retain(|waits| *waits != request);
+            self.retained_failed(view, request, &command);
+            self.retries.retain(|waits| *waits != request);
             self.awaited.remove(&request);
             self.effects.push_back(Effect::Withdraw(request));
         }
@@ -274,10 +278,10 @@ impl Broker {
     /// Ties the pending QoS 2 messages of a closed connection to the session `name`, which goes on.
     pub(super) fn keep_qos2(&mut self, gone: StreamId, name: &str) {
         for (waiting, _) in self.waiting.values_mut() {
-            if let Waiting::Publish { stream, packet_id, qos: Qos::ExactlyOnce } = waiting
+            if let Waiter::Publish { stream, packet_id, qos: Qos::ExactlyOnce } = waiting
                 && *stream == gone
             {
-                *waiting = Waiting::Left { name: name.to_owned(), packet_id: *packet_id };
+                *waiting = Waiter::Left { name: name.to_owned(), packet_id: *packet_id };
             }
         }
     }
@@ -285,30 +289,30 @@ impl Broker {
     /// Returns whether the original of a resent QoS 2 message is still waiting to be committed. In
     /// that case, the broker waits until the cluster has committed or rejected the original
     /// message, and then acknowledges the resent copy.
-    pub(super) fn is_undecided(&mut self, of: StreamId, name: &str, packet: PacketId) -> bool {
+    pub(super) fn is_uncommitted(&mut self, of: StreamId, name: &str, packet: PacketId) -> bool {
         for (waiting, _) in self.waiting.values_mut() {
             match waiting {
-                Waiting::Publish { stream, packet_id, qos: Qos::ExactlyOnce }
+                Waiter::Publish { stream, packet_id, qos: Qos::ExactlyOnce }
                     if (*stream, *packet_id) == (of, packet) =>
                 {
                     return true;
                 }
-                Waiting::Left { name: left, packet_id }
+                Waiter::Left { name: left, packet_id }
                     if (&**left, *packet_id) == (name, packet) =>
                 {
                     let qos = Qos::ExactlyOnce;
-                    *waiting = Waiting::Publish { stream: of, packet_id: packet, qos };
+                    *waiting = Waiter::Publish { stream: of, packet_id: packet, qos };
                     return true;
                 }
-                Waiting::Open(_)
-                | Waiting::Will(_)
-                | Waiting::Share(_)
-                | Waiting::Publish { .. }
-                | Waiting::Left { .. }
-                | Waiting::Subscribe { .. }
-                | Waiting::Qos2 { .. }
-                | Waiting::Beside { .. }
-                | Waiting::Nobody => {}
+                Waiter::Open(_)
+                | Waiter::Will(_)
+                | Waiter::Share(_)
+                | Waiter::Publish { .. }
+                | Waiter::Left { .. }
+                | Waiter::Subscribe { .. }
+                | Waiter::Qos2 { .. }
+                | Waiter::BesideDownlink { .. }
+                | Waiter::Nobody => {}
             }
         }
         false
@@ -318,8 +322,8 @@ impl Broker {
     /// refuses to store a QoS 2 message whose publisher has already disconnected. If the client
     /// resends the message, the broker treats it as a new message.
     fn forget_received(&mut self, name: &str, packet_id: PacketId) {
-        if let Some(parked) = self.parked.get_mut(name) {
-            parked.forget_received(packet_id);
+        if let Some(offline) = self.offline.get_mut(name) {
+            offline.forget_received(packet_id);
         }
         let stream = self.names.get(name);
         if let Some(client) = stream.and_then(|stream| self.clients.get_mut(stream)) {
@@ -327,30 +331,30 @@ impl Broker {
         }
     }
 
-    fn is_unanswered(&self, of: StreamId, packet: PacketId) -> bool {
+    fn is_unacknowledged(&self, of: StreamId, packet: PacketId) -> bool {
         self.waiting.values().any(|(waiting, _)| {
-            matches!(waiting, Waiting::Publish { stream, packet_id, .. }
+            matches!(waiting, Waiter::Publish { stream, packet_id, .. }
                 if (*stream, *packet_id) == (of, packet))
         })
     }
 
-    fn tell_again(
+    fn retry_publish(
         &mut self,
         view: BrokerView<'_>,
         request: RequestId,
-        waiting: Waiting,
+        waiting: Waiter,
         command: Command,
     ) {
         self.waiting.insert(request, (waiting, command));
-        self.again.push(request);
-        self.again_at.get_or_insert(view.now.instant + AGAIN_AFTER);
+        self.retries.push(request);
+        self.retry_at.get_or_insert(view.now.instant + RETRY_AFTER);
     }
 
     /// Proposes a command to the cluster with a new request ID. If failed proposals are waiting to
     /// be retried, the new proposal is queued behind them. This keeps the proposals in order. For
     /// example, the cluster must close a client's old connection before it records the client's new
     /// connection.
-    pub(super) fn propose(&mut self, waiting: Waiting, command: Command) {
+    pub(super) fn propose(&mut self, waiting: Waiter, command: Command) {
         self.submit(waiting, command);
     }
 
@@ -358,25 +362,25 @@ impl Broker {
     pub(super) fn propose_before_subscribe(
         &mut self,
         stream: StreamId,
-        waiting: Waiting,
+        waiting: Waiter,
         command: Command,
     ) {
         let request = self.submit(waiting, command);
         if let Some(client) = self.clients.get_mut(&stream) {
-            client.order.awaits = Some(request);
+            client.ordering.awaits = Some(request);
         }
     }
 
-    fn submit(&mut self, waiting: Waiting, command: Command) -> RequestId {
+    fn submit(&mut self, waiting: Waiter, command: Command) -> RequestId {
         let mut name = [0; 16];
         self.rng.fill_bytes(&mut name);
         let request = RequestId(name);
-        self.line_up(request, &command);
+        self.note_retained_proposal(request, &command);
         self.waiting.insert(request, (waiting, command.clone()));
-        if self.again.is_empty() {
+        if self.retries.is_empty() {
             self.effects.push_back(Effect::Propose(Proposal { request, command }));
         } else {
-            self.again.push(request);
+            self.retries.push(request);
         }
         request
     }

@@ -17,16 +17,16 @@ use store::{Command, MqttMessage, MqttWill, NodeId, Stamp};
 
 use super::client::Identity;
 use super::message::Message;
-use super::{Broker, BrokerView, Waiting};
+use super::{Broker, BrokerView, Waiter};
 use crate::command_down;
 use crate::input::StreamId;
 
 /// Maximum number of Last Will messages that the leader tries to publish in one call to
 /// `publish_orphaned_wills`.
-const ORPHANS_PER_LOOK: usize = 1_000;
+const ORPHANS_PER_CHECK: usize = 1_000;
 /// The leader publishes will messages on behalf of dead nodes. If a Last Will is still unpublished
 /// after this delay, the leader tries again.
-const ORPHAN_AGAIN: Duration = Duration::from_secs(60);
+const ORPHAN_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// The will of a client that connected to this node.
 #[derive(Debug)]
@@ -124,7 +124,7 @@ impl Broker {
     /// Ends the delay of a pending Last Will early. Call this when the client reconnects or its
     /// session ends. The will is discarded if the client resumes its session (`goes_on`), and is
     /// published otherwise.
-    pub(super) fn session_taken_up(&mut self, view: BrokerView<'_>, name: &str, goes_on: bool) {
+    pub(super) fn session_resumed(&mut self, view: BrokerView<'_>, name: &str, goes_on: bool) {
         if let Some((_, last)) = self.wills.remove(name) {
             self.end_will(view, last, !goes_on);
         }
@@ -140,7 +140,7 @@ impl Broker {
         // wait for a quorum. Publishing locally could wrongly announce that the client is offline,
         // because the client might already have reconnected to another node.
         if logged {
-            self.ask_end(&identity.name, identity.stamp, publish);
+            self.propose_will_end(&identity.name, identity.stamp, publish);
         }
         if publish && (!logged || sabotage::planted(Bug::WillTwice)) {
             let message = Message::from_will(view.now.wall, will, &identity.name);
@@ -148,9 +148,9 @@ impl Broker {
         }
     }
 
-    fn ask_end(&mut self, name: &str, stamp: Stamp, publish: bool) {
+    fn propose_will_end(&mut self, name: &str, stamp: Stamp, publish: bool) {
         self.propose(
-            Waiting::Nobody,
+            Waiter::Nobody,
             Command::EndWill { client_id: name.to_owned(), stamp, publish },
         );
     }
@@ -179,7 +179,7 @@ impl Broker {
         // message is obsolete and must be discarded.
         let is_own = |one: &&MqttWill| (one.stamp.node, one.boot) == (self.config.node, self.boot);
         if let Some(will) = view.state.will(name).filter(is_own).filter(|_| !is_needed) {
-            self.ask_end(name, will.stamp, false);
+            self.propose_will_end(name, will.stamp, false);
         }
     }
 
@@ -206,13 +206,16 @@ impl Broker {
             boots.get(&one.stamp.node).is_none_or(|boot| *boot > one.boot) || has_timed_out(one)
         };
         let before: BTreeMap<Stamp, Instant> = core::mem::take(&mut self.orphans);
-        let (now, mut asked) = (view.now.instant, 0);
+        let (now, mut proposed) = (view.now.instant, 0);
         for will in view.state.wills().filter(is_orphan) {
             let delay = Duration::from_secs(will.delay_s.into());
             let mut at = before.get(&will.stamp).copied().unwrap_or(now + delay);
-            if at <= now && asked < ORPHANS_PER_LOOK && !sabotage::planted(Bug::WillDiesWithNode) {
-                self.ask_end(&will.message.publisher, will.stamp, true);
-                (at, asked) = (now + ORPHAN_AGAIN, asked + 1);
+            if at <= now
+                && proposed < ORPHANS_PER_CHECK
+                && !sabotage::planted(Bug::WillDiesWithNode)
+            {
+                self.propose_will_end(&will.message.publisher, will.stamp, true);
+                (at, proposed) = (now + ORPHAN_RETRY_AFTER, proposed + 1);
             }
             self.orphans.insert(will.stamp, at);
         }

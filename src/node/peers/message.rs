@@ -12,7 +12,7 @@ use clock::{Duration, GpsTime, Instant, WallTime};
 use lorawan::{
     CrcStatus, DevAddr, Downlink, DownlinkTiming, GatewayEui, Modulation, TxAck, TxStatus, Uplink,
 };
-use mac::{NodeId, Untold};
+use mac::{MissingMetadata, NodeId};
 use minicbor::{Decode, Encode};
 
 /// A message from one node to another.
@@ -21,12 +21,12 @@ pub(crate) enum PeerMessage {
     /// Forwards an uplink that the sending node has received from one of its gateways. The message
     /// is sent to the node that is responsible for the device.
     #[n(0)]
-    Uplink(#[n(0)] Box<HandedOver>),
+    Uplink(#[n(0)] Box<ForwardedUplink>),
     /// Asks the receiving node to send a downlink through a gateway. The request goes to the node
     /// that received the gateway's latest PULL_DATA, because that node is the most likely to reach
     /// the gateway.
     #[n(1)]
-    Send(#[n(0)] Box<SendOrder>),
+    Send(#[n(0)] Box<DownlinkRequest>),
     /// The response to [`Self::Send`], which says whether the gateway accepted the downlink.
     #[n(2)]
     TxAck {
@@ -49,14 +49,14 @@ pub(crate) enum PeerMessage {
     },
     /// Reports which gateways the sending node can reach.
     #[n(4)]
-    Paths(#[n(0)] PathNews),
+    Paths(#[n(0)] PathUpdate),
     /// Asks a peer to resend its complete list of gateways, because this node has missed an update
     /// to that list.
     #[n(5)]
     PathsWanted,
     /// Reports whether the sending node is ready to serve devices.
     #[n(6)]
-    Standing {
+    Status {
         /// Whether the sender of this message is currently available to process uplinks.
         #[n(0)]
         serving: bool,
@@ -64,7 +64,7 @@ pub(crate) enum PeerMessage {
         /// connection, a node asks whether the peer is available to process uplinks. The node might
         /// have missed an update while it was disconnected.
         #[n(1)]
-        asks: bool,
+        wants_reply: bool,
     },
     /// Checks whether the receiving node is alive.
     #[n(7)]
@@ -81,7 +81,7 @@ pub(crate) enum PeerMessage {
         /// The number of uplinks that are stuck waiting for a commit on the responding node, or
         /// `None` if unknown. An uplink is stuck if it has waited several seconds to be committed.
         #[n(2)]
-        kept: Option<u64>,
+        buffered: Option<u64>,
     },
     /// An indirect probe: asks the receiving node to check whether the node `target` is alive.
     #[n(9)]
@@ -98,7 +98,7 @@ pub(crate) enum PeerMessage {
     /// Asks the receiving node to store a backup copy of an uplink that the cluster cannot commit
     /// at the moment.
     #[n(11)]
-    Keep {
+    BufferUplink {
         /// The encoded [`mac::AcceptUplink`].
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
@@ -106,7 +106,7 @@ pub(crate) enum PeerMessage {
     },
     /// Reports which cluster members the sending node can reach, including itself.
     #[n(13)]
-    Hears {
+    Reachable {
         #[n(0)]
         nodes: Vec<NodeId>,
     },
@@ -122,20 +122,20 @@ pub(crate) enum PeerMessage {
     },
     /// Confirms that the sending node has stored a backup copy of an uplink on its disk.
     #[n(12)]
-    Kept {
-        /// The encoded [`mac::FrameName`].
+    UplinkBuffered {
+        /// The encoded [`mac::FrameId`].
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         name: Vec<u8>,
     },
     /// A message for the receiving node's MQTT broker.
     #[n(15)]
-    Broker(#[n(0)] crate::broker::Letter),
+    Broker(#[n(0)] crate::broker::BrokerMessage),
 }
 
 /// An uplink and its radio metadata, as forwarded to the node that is responsible for the device.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct HandedOver {
+pub(crate) struct ForwardedUplink {
     /// Time elapsed since the sending node received the uplink, in microseconds.
     #[n(0)]
     age_us: u64,
@@ -167,13 +167,13 @@ pub(crate) struct HandedOver {
     #[n(13)]
     crc: CrcStatus,
     #[n(14)]
-    untold: Option<Untold>,
+    missing: Option<MissingMetadata>,
     #[n(15)]
     #[cbor(with = "super::cbor_context", has_nil)]
     context: Bytes,
 }
 
-impl HandedOver {
+impl ForwardedUplink {
     pub(crate) fn of(uplink: &Uplink, now: Instant) -> Self {
         Self {
             age_us: micros(now.since(uplink.received_at)),
@@ -190,7 +190,7 @@ impl HandedOver {
             antenna: uplink.antenna,
             tmst: uplink.tmst.unwrap_or(0),
             crc: uplink.crc,
-            untold: Untold::of(uplink),
+            missing: MissingMetadata::of(uplink),
             context: uplink.context.clone(),
         }
     }
@@ -200,7 +200,7 @@ impl HandedOver {
     ///
     /// * `transit`: approximate network delay of the message.
     pub(crate) fn build(self, now: Instant, transit: Duration) -> Uplink {
-        let untold = self.untold.unwrap_or_default();
+        let missing = self.missing.unwrap_or_default();
         Uplink {
             phy_payload: self.phy_payload.into(),
             gateway: self.gateway,
@@ -209,12 +209,12 @@ impl HandedOver {
             gps_time: self.gps_micros.map(GpsTime::from_micros),
             frequency_hz: self.frequency_hz,
             modulation: self.modulation,
-            rssi_dbm: (!untold.rssi).then_some(self.rssi_dbm),
-            snr_ddb: (!untold.snr).then_some(self.snr_ddb),
+            rssi_dbm: (!missing.rssi).then_some(self.rssi_dbm),
+            snr_ddb: (!missing.snr).then_some(self.snr_ddb),
             channel: self.channel,
             rf_chain: self.rf_chain,
             antenna: self.antenna,
-            tmst: (!untold.tmst).then_some(self.tmst),
+            tmst: (!missing.tmst).then_some(self.tmst),
             crc: self.crc,
             context: self.context,
         }
@@ -240,7 +240,7 @@ enum Timing {
 
 /// Asks another node to send a downlink through one of its gateways.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct SendOrder {
+pub(crate) struct DownlinkRequest {
     #[n(0)]
     downlink_id: u32,
     #[n(1)]
@@ -270,7 +270,7 @@ pub(crate) struct SendOrder {
     uplink_age_us: Option<u64>,
 }
 
-impl SendOrder {
+impl DownlinkRequest {
     pub(crate) fn of(downlink: &Downlink, now: Instant) -> Self {
         Self {
             downlink_id: downlink.downlink_id,
@@ -323,7 +323,7 @@ impl SendOrder {
 /// Reports which gateways the sending node can reach. A report lists either all of the node's
 /// gateways, or only the gateways whose status has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct PathNews {
+pub(crate) struct PathUpdate {
     /// The message's sequence number. The sequence number increases by one with each message, so a
     /// gap reveals that a message was lost.
     #[n(0)]
@@ -332,7 +332,7 @@ pub(crate) struct PathNews {
     /// in later messages. If this flag is set, the receiving node discards the gateways that the
     /// sender reported earlier.
     #[n(1)]
-    pub(crate) whole: bool,
+    pub(crate) is_complete: bool,
     /// The gateways in this message.
     #[n(2)]
     pub(crate) entries: Vec<PathEntry>,
@@ -421,11 +421,11 @@ mod tests {
     }
 
     fn handed_over(uplink: &Uplink) -> Vec<u8> {
-        PeerMessage::Uplink(Box::new(HandedOver::of(uplink, NOW))).encode()
+        PeerMessage::Uplink(Box::new(ForwardedUplink::of(uplink, NOW))).encode()
     }
 
-    fn order(downlink: &Downlink) -> Vec<u8> {
-        PeerMessage::Send(Box::new(SendOrder::of(downlink, NOW))).encode()
+    fn request(downlink: &Downlink) -> Vec<u8> {
+        PeerMessage::Send(Box::new(DownlinkRequest::of(downlink, NOW))).encode()
     }
 
     fn heard(bytes: &[u8]) -> Uplink {
@@ -442,25 +442,25 @@ mod tests {
     fn a_context_comes_back_from_both_messages() {
         for len in [0, 1, CONTEXT_LEN_MAX] {
             assert_eq!(heard(&handed_over(&uplink(len))), uplink(len));
-            assert_eq!(ordered(&order(&downlink(len))), downlink(len));
+            assert_eq!(ordered(&request(&downlink(len))), downlink(len));
         }
-        let untold = Uplink { tmst: None, ..uplink(3) };
-        assert_eq!(heard(&handed_over(&untold)), untold);
+        let missing = Uplink { tmst: None, ..uplink(3) };
+        assert_eq!(heard(&handed_over(&missing)), missing);
     }
 
     #[test]
     fn an_order_carries_the_age_of_its_uplink_where_older_nodes_skip_it() {
         #[derive(Decode)]
-        struct Older {
+        struct OlderTxAck {
             #[n(0)]
             downlink_id: u32,
         }
         let uplink_at = Some(Instant::from_millis(8_700));
-        let order = SendOrder::of(&Downlink { uplink_at, ..downlink(0) }, NOW);
-        let bytes = minicbor::to_vec(&order).unwrap();
-        assert_eq!(minicbor::decode::<Older>(&bytes).unwrap().downlink_id, 5);
-        let order: SendOrder = minicbor::decode(&bytes).unwrap();
-        let built = order.build(Instant::from_secs(100), Duration::from_millis(20));
+        let request = DownlinkRequest::of(&Downlink { uplink_at, ..downlink(0) }, NOW);
+        let bytes = minicbor::to_vec(&request).unwrap();
+        assert_eq!(minicbor::decode::<OlderTxAck>(&bytes).unwrap().downlink_id, 5);
+        let request: DownlinkRequest = minicbor::decode(&bytes).unwrap();
+        let built = request.build(Instant::from_secs(100), Duration::from_millis(20));
         assert_eq!(
             built,
             Downlink { uplink_at: Some(Instant::from_millis(99_680)), ..downlink(0) }
@@ -475,7 +475,7 @@ mod tests {
                       020100184d00";
         assert_eq!(hex(&bytes), former);
         assert_eq!(heard(&bytes), uplink(0));
-        let bytes = order(&downlink(0));
+        let bytes = request(&downlink(0));
         let former = "8201818905480101010101010101426009820182184d1a000f42401a33be27a0820083071a00\
                       01e848000e0000";
         assert_eq!(hex(&bytes), former);
@@ -486,6 +486,6 @@ mod tests {
     fn a_message_with_too_long_a_context_is_refused() {
         let len = CONTEXT_LEN_MAX + 1;
         assert_eq!(PeerMessage::decode(&handed_over(&uplink(len))), None);
-        assert_eq!(PeerMessage::decode(&order(&downlink(len))), None);
+        assert_eq!(PeerMessage::decode(&request(&downlink(len))), None);
     }
 }

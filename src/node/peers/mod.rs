@@ -15,17 +15,17 @@ use lorawan::{DevEui, GatewayEui};
 use mac::NodeId;
 use sha2::{Digest as _, Sha256};
 
-pub(crate) use message::{HandedOver, PathEntry, PeerMessage, SendOrder};
+pub(crate) use message::{DownlinkRequest, ForwardedUplink, PathEntry, PeerMessage};
 pub(crate) use paths::{Ages, Paths};
 
 /// Minimum time between two requests for the status of a peer that is not known to serve.
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(2);
+const STATUS_RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The status of one peer: whether it is connected, and whether it is serving devices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Neighbour {
+struct PeerStatus {
     /// Whether the link to the other node is up.
-    within_reach: bool,
+    connected: bool,
     /// Whether the other node has reported that it is ready to serve devices.
     serving: bool,
     /// Whether the other node is draining, which means that it is gracefully going out of service.
@@ -35,7 +35,7 @@ struct Neighbour {
     /// The approximate one-way network delay between the two nodes.
     transit: Duration,
     /// When this node last repeated its request for the other node's status.
-    asked_at: Option<Instant>,
+    requested_at: Option<Instant>,
 }
 
 /// Tracks the status of each peer node, and holds a single queue of outgoing messages for all
@@ -43,7 +43,7 @@ struct Neighbour {
 #[derive(Debug)]
 pub(crate) struct Peers {
     own: NodeId,
-    neighbours: BTreeMap<NodeId, Neighbour>,
+    statuses: BTreeMap<NodeId, PeerStatus>,
     pub(crate) paths: Paths,
     outbox: VecDeque<(NodeId, PeerMessage)>,
     serving: bool,
@@ -53,7 +53,7 @@ impl Peers {
     pub(crate) fn new(own: NodeId) -> Self {
         Self {
             own,
-            neighbours: BTreeMap::new(),
+            statuses: BTreeMap::new(),
             paths: Paths::default(),
             outbox: VecDeque::new(),
             serving: false,
@@ -70,66 +70,66 @@ impl Peers {
         self.outbox.pop_front()
     }
 
-    pub(crate) fn tell(&mut self, to: NodeId, message: PeerMessage) {
+    pub(crate) fn send(&mut self, to: NodeId, message: PeerMessage) {
         self.outbox.push_back((to, message));
     }
 
     /// Returns the nodes to which this node has a working link.
-    pub(crate) fn within_reach(&self) -> Vec<NodeId> {
-        let up = self.neighbours.iter().filter(|(_, one)| one.within_reach);
+    pub(crate) fn connected(&self) -> Vec<NodeId> {
+        let up = self.statuses.iter().filter(|(_, one)| one.connected);
         up.map(|(node, _)| *node).collect()
     }
 
     /// Sends a message to all nodes to which this node has a working link.
-    pub(crate) fn tell_all(&mut self, message: &PeerMessage) {
-        for node in self.within_reach() {
-            self.tell(node, message.clone());
+    pub(crate) fn broadcast(&mut self, message: &PeerMessage) {
+        for node in self.connected() {
+            self.send(node, message.clone());
         }
     }
 
     /// Records that the link to another node was established or lost.
     ///
     /// * Returns whether the state of the link has changed.
-    pub(crate) fn handle_line(&mut self, node: NodeId, up: bool, transit: Duration) -> bool {
-        let neighbour = self.neighbours.entry(node).or_default();
-        let changed = neighbour.within_reach != up;
-        neighbour.within_reach = up;
-        neighbour.transit = transit;
+    pub(crate) fn handle_link(&mut self, node: NodeId, up: bool, transit: Duration) -> bool {
+        let peer = self.statuses.entry(node).or_default();
+        let changed = peer.connected != up;
+        peer.connected = up;
+        peer.transit = transit;
         if !up {
-            (neighbour.serving, neighbour.draining) = (false, false);
+            (peer.serving, peer.draining) = (false, false);
         }
         if changed && up {
-            self.tell(node, PeerMessage::Standing { serving: self.serving, asks: true });
+            self.send(node, PeerMessage::Status { serving: self.serving, wants_reply: true });
         }
         changed
     }
 
     /// Records whether another node is ready to serve devices.
-    pub(crate) fn handle_standing(&mut self, node: NodeId, serving: bool) {
-        let neighbour = self.neighbours.entry(node).or_default();
+    pub(crate) fn handle_status(&mut self, node: NodeId, serving: bool) {
+        let peer = self.statuses.entry(node).or_default();
         // A node reports `serving: false` both while it is booting and while it is draining
         // (gracefully going out of service). A change from `serving: true` to `serving: false` on
         // the same connection means that the node is draining.
-        neighbour.draining = !serving && (neighbour.serving || neighbour.draining);
-        neighbour.serving = serving;
+        peer.draining = !serving && (peer.serving || peer.draining);
+        peer.serving = serving;
     }
 
     /// Asks a peer for its status again, if this node hears it but does not know that it serves.
     /// Messages between nodes can be dropped, and two nodes that miss each other's status both
     /// answer the same uplinks.
-    pub(crate) fn ask_standing_again(&mut self, now: Instant, node: NodeId) {
-        let Some(one) = self.neighbours.get_mut(&node) else { return };
-        if !one.within_reach || one.serving {
-            one.asked_at = None;
-        } else if now.since(*one.asked_at.get_or_insert(now)) >= ASK_AGAIN_AFTER {
-            one.asked_at = Some(now);
-            self.tell(node, PeerMessage::Standing { serving: self.serving, asks: true });
+    pub(crate) fn request_status_again(&mut self, now: Instant, node: NodeId) {
+        let Some(one) = self.statuses.get_mut(&node) else { return };
+        if !one.connected || one.serving {
+            one.requested_at = None;
+        } else if now.since(*one.requested_at.get_or_insert(now)) >= STATUS_RETRY_AFTER {
+            one.requested_at = Some(now);
+            self.send(node, PeerMessage::Status { serving: self.serving, wants_reply: true });
         }
     }
 
     /// Sends another node a message that says whether this node is ready to serve devices.
-    pub(crate) fn tell_standing(&mut self, node: NodeId) {
-        self.tell(node, PeerMessage::Standing { serving: self.serving, asks: false });
+    pub(crate) fn send_status(&mut self, node: NodeId) {
+        self.send(node, PeerMessage::Status { serving: self.serving, wants_reply: false });
     }
 
     /// Returns whether this node is ready to serve devices.
@@ -142,16 +142,16 @@ impl Peers {
     pub(crate) fn set_serving(&mut self, serving: bool) {
         if self.serving != serving {
             self.serving = serving;
-            self.tell_all(&PeerMessage::Standing { serving, asks: false });
+            self.broadcast(&PeerMessage::Status { serving, wants_reply: false });
         }
     }
 
     /// Forgets the nodes that are no longer members of the cluster.
     pub(crate) fn retain(&mut self, is_member: impl Fn(NodeId) -> bool) {
         let gone: Vec<NodeId> =
-            self.neighbours.keys().copied().filter(|node| !is_member(*node)).collect();
+            self.statuses.keys().copied().filter(|node| !is_member(*node)).collect();
         for node in gone {
-            self.neighbours.remove(&node);
+            self.statuses.remove(&node);
             self.paths.forget(node);
         }
     }
@@ -159,7 +159,7 @@ impl Peers {
     /// Returns whether this node can forward frames to `node`. Forwarding requires that the link to
     /// `node` is up and that `node` is ready to serve devices.
     pub(crate) fn serves(&self, node: NodeId) -> bool {
-        self.neighbours.get(&node).is_some_and(|one| one.within_reach && one.serving)
+        self.statuses.get(&node).is_some_and(|one| one.connected && one.serving)
     }
 
     /// Returns whether any other node is ready to serve devices.
@@ -171,18 +171,18 @@ impl Peers {
     /// accepted. The result is `true` if the peer is connected, and is either serving traffic or
     /// draining (gracefully going out of service).
     pub(crate) fn finishes(&self, node: NodeId) -> bool {
-        let drains = |one: &Neighbour| one.within_reach && one.draining;
-        self.serves(node) || self.neighbours.get(&node).is_some_and(drains)
+        let drains = |one: &PeerStatus| one.connected && one.draining;
+        self.serves(node) || self.statuses.get(&node).is_some_and(drains)
     }
 
     /// Returns whether the link to `node` is up.
-    pub(crate) fn is_within_reach(&self, node: NodeId) -> bool {
-        self.neighbours.get(&node).is_some_and(|one| one.within_reach)
+    pub(crate) fn is_connected(&self, node: NodeId) -> bool {
+        self.statuses.get(&node).is_some_and(|one| one.connected)
     }
 
     /// Returns the approximate one-way network delay from `node` to this node.
     pub(crate) fn transit(&self, node: NodeId) -> Duration {
-        self.neighbours.get(&node).map_or(Duration::ZERO, |one| one.transit)
+        self.statuses.get(&node).map_or(Duration::ZERO, |one| one.transit)
     }
 
     /// Chooses the node responsible for a device (its *home node*). The home node is normally the
@@ -199,12 +199,12 @@ impl Peers {
     /// connected node can be chosen, even a witness (a node that votes in Raft but serves no
     /// devices). Returns `None` if no other node can be reached.
     pub(crate) fn second(&self, dev_eui: DevEui) -> Option<NodeId> {
-        self.within_reach().into_iter().max_by_key(|node| weight(dev_eui, *node))
+        self.connected().into_iter().max_by_key(|node| weight(dev_eui, *node))
     }
 
     /// Returns the other nodes that are ready to serve devices.
     fn servers(&self) -> impl Iterator<Item = NodeId> {
-        self.neighbours.keys().copied().filter(|node| self.serves(*node))
+        self.statuses.keys().copied().filter(|node| self.serves(*node))
     }
 
     /// Returns true if this node must keep waiting for `gateway` to move its traffic to a peer. A
@@ -229,7 +229,7 @@ impl Peers {
     /// Finds the connected peer that most recently received a PULL_DATA from the gateway. Returns
     /// the peer's ID, and how long ago the peer received the PULL_DATA.
     pub(crate) fn path(&self, now: Instant, gateway: GatewayEui) -> Option<(NodeId, Duration)> {
-        self.paths.freshest(now, gateway, |node| self.is_within_reach(node))
+        self.paths.freshest(now, gateway, |node| self.is_connected(node))
     }
 }
 
@@ -248,18 +248,18 @@ mod tests {
     #[test]
     fn a_peer_whose_status_was_lost_is_asked_again_until_it_serves() {
         let (mut peers, other) = (Peers::new(NodeId(1)), NodeId(2));
-        peers.handle_line(other, true, Duration::ZERO);
+        peers.handle_link(other, true, Duration::ZERO);
         assert!(peers.poll_message().is_some());
-        let asks_at = |peers: &mut Peers, seconds| {
-            peers.ask_standing_again(Instant::from_secs(seconds), other);
-            matches!(peers.poll_message(), Some((_, PeerMessage::Standing { asks: true, .. })))
+        let requests_at = |peers: &mut Peers, seconds| {
+            peers.request_status_again(Instant::from_secs(seconds), other);
+            matches!(peers.poll_message(), Some((_, PeerMessage::Status { wants_reply: true, .. })))
         };
         assert_eq!(
-            [10, 11, 12, 13, 14].map(|at| asks_at(&mut peers, at)),
+            [10, 11, 12, 13, 14].map(|at| requests_at(&mut peers, at)),
             [false, false, true, false, true]
         );
-        peers.handle_standing(other, true);
-        assert!(!asks_at(&mut peers, 20));
+        peers.handle_status(other, true);
+        assert!(!requests_at(&mut peers, 20));
     }
 
     #[test]
@@ -269,17 +269,17 @@ mod tests {
             let mut peers = Peers::new(own);
             peers.set_serving(true);
             for other in ids.into_iter().filter(|other| *other != own) {
-                peers.handle_line(other, true, Duration::ZERO);
-                peers.handle_standing(other, true);
+                peers.handle_link(other, true, Duration::ZERO);
+                peers.handle_status(other, true);
             }
             peers
         });
         let mut homes = BTreeMap::new();
         for number in 0..300_u64 {
             let device = DevEui::from_be_bytes(number.to_be_bytes());
-            let home = nodes[0].rendezvous(device);
-            assert!(nodes.iter().all(|node| node.rendezvous(device) == home));
-            *homes.entry(home).or_insert(0) += 1;
+            let owner = nodes[0].rendezvous(device);
+            assert!(nodes.iter().all(|node| node.rendezvous(device) == owner));
+            *homes.entry(owner).or_insert(0) += 1;
         }
         assert!(homes.len() == 3 && homes.values().all(|count| *count > 60), "{homes:?}");
     }
@@ -289,16 +289,16 @@ mod tests {
         let mut peers = Peers::new(NodeId(1));
         peers.set_serving(true);
         for other in [2, 3].map(NodeId) {
-            peers.handle_line(other, true, Duration::ZERO);
-            peers.handle_standing(other, true);
+            peers.handle_link(other, true, Duration::ZERO);
+            peers.handle_status(other, true);
         }
         let devices = (0..100_u64).map(|number| DevEui::from_be_bytes(number.to_be_bytes()));
         let devices: Vec<DevEui> = devices.collect();
         let before: Vec<NodeId> = devices.iter().map(|one| peers.rendezvous(*one)).collect();
-        assert!(peers.handle_line(NodeId(3), false, Duration::ZERO));
-        for (device, home) in devices.iter().zip(before) {
+        assert!(peers.handle_link(NodeId(3), false, Duration::ZERO));
+        for (device, owner) in devices.iter().zip(before) {
             let now = peers.rendezvous(*device);
-            assert!(now != NodeId(3) && (home == NodeId(3) || now == home));
+            assert!(now != NodeId(3) && (owner == NodeId(3) || now == owner));
         }
     }
 
@@ -306,18 +306,18 @@ mod tests {
     fn a_node_that_drains_finishes_its_frames_and_one_that_starts_has_none() {
         let mut peers = Peers::new(NodeId(1));
         let other = NodeId(2);
-        peers.handle_line(other, true, Duration::ZERO);
-        peers.handle_standing(other, false);
+        peers.handle_link(other, true, Duration::ZERO);
+        peers.handle_status(other, false);
         assert!(!peers.finishes(other) && !peers.has_server(), "it starts");
-        peers.handle_standing(other, true);
+        peers.handle_status(other, true);
         assert!(peers.finishes(other) && peers.has_server());
         for _ in 0..2 {
-            peers.handle_standing(other, false);
+            peers.handle_status(other, false);
             assert!(peers.finishes(other) && !peers.has_server(), "it drains");
         }
-        peers.handle_line(other, false, Duration::ZERO);
-        peers.handle_line(other, true, Duration::ZERO);
-        peers.handle_standing(other, false);
+        peers.handle_link(other, false, Duration::ZERO);
+        peers.handle_link(other, true, Duration::ZERO);
+        peers.handle_status(other, false);
         assert!(!peers.finishes(other), "it has restarted");
     }
 
@@ -330,21 +330,21 @@ mod tests {
             let now = Instant::from_secs(1_000);
             peers.is_awaited_elsewhere(now, gateway, seconds(3), seconds(2))
         };
-        peers.handle_line(other, true, Duration::ZERO);
-        peers.handle_standing(other, true);
+        peers.handle_link(other, true, Duration::ZERO);
+        peers.handle_status(other, true);
         assert!(awaited(&peers), "it has never sent to another node");
         let mut pulled = |second, age: u64| {
             let pull_ms = Some(age * 1_000);
             let entries = vec![PathEntry { gateway, seen_ms: age * 1_000, pull_ms }];
-            let news = message::PathNews { sequence: 1, whole: true, entries };
-            peers.paths.handle_news(Instant::from_secs(second), other, &news);
+            let update = message::PathUpdate { sequence: 1, is_complete: true, entries };
+            peers.paths.handle_update(Instant::from_secs(second), other, &update);
             awaited(&peers)
         };
         assert!(pulled(990, 0), "its last PULL_DATA to the other node is older");
         assert!(!pulled(999, 0), "it has gone there since");
         assert!(pulled(990, 7_200));
         assert!(!pulled(999, 0));
-        peers.handle_standing(other, false);
+        peers.handle_status(other, false);
         assert!(awaited(&peers), "the other node drains, too");
     }
 }

@@ -17,7 +17,7 @@ use lorawan::GatewayEui;
 use mac::NodeId;
 use sabotage::Bug;
 
-use super::message::{PathEntry, PathNews};
+use super::message::{PathEntry, PathUpdate};
 
 /// The interval between batched updates to the peers. Each update lists the gateways that have
 /// recently sent a PULL_DATA to this node. These updates are not urgent, because the peers already
@@ -28,14 +28,14 @@ const ENTRIES_MAX: usize = 1_000;
 /// Maximum number of gateways stored per peer.
 const GATEWAYS_MAX: usize = 65_536;
 
-/// Another node's latest report about one gateway. `told_at` is the time when the peer's message
+/// Another node's latest report about one gateway. `received_at` is the time when the peer's message
 /// arrived. `seen_age` is the age of the gateway's last message, and `pull_age` is the age of its
-/// last PULL_DATA. `seen_age` and `pull_age` are relative to `told_at`, and are not updated as time
+/// last PULL_DATA. `seen_age` and `pull_age` are relative to `received_at`, and are not updated as time
 /// passes. The values are stored as durations because an `Instant` cannot represent a time before
 /// this node's clock started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RemotePath {
-    told_at: Instant,
+    received_at: Instant,
     seen_age: Duration,
     pull_age: Option<Duration>,
 }
@@ -61,14 +61,14 @@ impl Ages {
 
 impl RemotePath {
     fn ages(&self, now: Instant) -> Ages {
-        let since = now.since(self.told_at);
+        let since = now.since(self.received_at);
         Ages { seen: since + self.seen_age, pull: self.pull_age.map(|age| since + age) }
     }
 }
 
 /// This node's copy of a peer's gateway list.
 #[derive(Debug, Default)]
-struct Told {
+struct PeerPaths {
     sequence: u64,
     /// Whether this node has missed an update from the peer and is waiting for the peer to resend
     /// its complete gateway list.
@@ -80,7 +80,7 @@ struct Told {
 /// list, to send to the peers later.
 #[derive(Debug, Default)]
 pub(crate) struct Paths {
-    told: BTreeMap<NodeId, Told>,
+    by_peer: BTreeMap<NodeId, PeerPaths>,
     sequence: BTreeMap<NodeId, u64>,
     urgent: BTreeSet<GatewayEui>,
     refreshed: BTreeSet<GatewayEui>,
@@ -98,21 +98,21 @@ impl Paths {
         gateway: GatewayEui,
         counts: impl Fn(NodeId) -> bool,
     ) -> Option<(NodeId, Duration)> {
-        let ways = self.told.iter().filter(|(node, _)| counts(**node));
-        let ways = ways.filter_map(|(node, told)| {
-            let pull = told.gateways.get(&gateway)?.ages(now).pull?;
+        let paths = self.by_peer.iter().filter(|(node, _)| counts(**node));
+        let paths = paths.filter_map(|(node, peer)| {
+            let pull = peer.gateways.get(&gateway)?.ages(now).pull?;
             Some((*node, pull))
         });
         if sabotage::planted(Bug::StalePath) {
-            return ways.max_by_key(|(node, age)| (*age, *node));
+            return paths.max_by_key(|(node, age)| (*age, *node));
         }
-        ways.min_by_key(|(node, age)| (*age, *node))
+        paths.min_by_key(|(node, age)| (*age, *node))
     }
 
     /// Returns how long ago the gateway last contacted any peer. The result contains the age of the
     /// gateway's latest message of any kind, and the age of its latest PULL_DATA.
     pub(crate) fn latest(&self, now: Instant, gateway: GatewayEui) -> Option<Ages> {
-        let all = self.told.values().filter_map(|told| told.gateways.get(&gateway));
+        let all = self.by_peer.values().filter_map(|peer| peer.gateways.get(&gateway));
         all.map(|path| path.ages(now)).fold(None, |least, ages| Ages::least(least, Some(ages)))
     }
 
@@ -121,29 +121,34 @@ impl Paths {
     /// * Returns true if a gap in the sequence numbers shows that an update from the peer was lost.
     ///   Each gap is reported only once. The caller must then request the peer's complete gateway
     ///   list.
-    pub(crate) fn handle_news(&mut self, now: Instant, from: NodeId, news: &PathNews) -> bool {
-        let told = self.told.entry(from).or_default();
-        if news.whole {
-            told.gateways.clear();
-            told.behind = false;
-        } else if news.sequence != told.sequence + 1 {
-            let first = !told.behind;
-            told.behind = true;
+    pub(crate) fn handle_update(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        update: &PathUpdate,
+    ) -> bool {
+        let peer = self.by_peer.entry(from).or_default();
+        if update.is_complete {
+            peer.gateways.clear();
+            peer.behind = false;
+        } else if update.sequence != peer.sequence + 1 {
+            let first = !peer.behind;
+            peer.behind = true;
             return first;
-        } else if told.behind {
+        } else if peer.behind {
             return false;
         }
-        told.sequence = news.sequence;
-        for entry in &news.entries {
-            if told.gateways.len() >= GATEWAYS_MAX && !told.gateways.contains_key(&entry.gateway) {
+        peer.sequence = update.sequence;
+        for entry in &update.entries {
+            if peer.gateways.len() >= GATEWAYS_MAX && !peer.gateways.contains_key(&entry.gateway) {
                 continue;
             }
             let path = RemotePath {
-                told_at: now,
+                received_at: now,
                 seen_age: Duration::from_millis(entry.seen_ms),
                 pull_age: entry.pull_ms.map(Duration::from_millis),
             };
-            told.gateways.insert(entry.gateway, path);
+            peer.gateways.insert(entry.gateway, path);
         }
         false
     }
@@ -164,13 +169,13 @@ impl Paths {
 
     /// Returns the gateways whose status should now be sent to the other nodes, and removes them
     /// from the pending updates.
-    pub(crate) fn take_news(&mut self, now: Instant) -> Vec<GatewayEui> {
-        let mut news = core::mem::take(&mut self.urgent);
+    pub(crate) fn take_update(&mut self, now: Instant) -> Vec<GatewayEui> {
+        let mut update = core::mem::take(&mut self.urgent);
         if self.refresh_at.is_some_and(|at| at <= now) {
             self.refresh_at = None;
-            news.append(&mut self.refreshed);
+            update.append(&mut self.refreshed);
         }
-        news.into_iter().collect()
+        update.into_iter().collect()
     }
 
     /// Returns the deadline for sending the next batch of gateway reports to the other nodes.
@@ -188,7 +193,7 @@ impl Paths {
         to: NodeId,
         entries: &[PathEntry],
         whole: bool,
-    ) -> Vec<PathNews> {
+    ) -> Vec<PathUpdate> {
         let sequence = self.sequence.entry(to).or_default();
         let mut parts: Vec<&[PathEntry]> = entries.chunks(ENTRIES_MAX).collect();
         if parts.is_empty() && whole {
@@ -198,14 +203,18 @@ impl Paths {
         for (number, part) in parts.into_iter().enumerate() {
             *sequence += 1;
             let whole = whole && number == 0;
-            messages.push(PathNews { sequence: *sequence, whole, entries: part.to_vec() });
+            messages.push(PathUpdate {
+                sequence: *sequence,
+                is_complete: whole,
+                entries: part.to_vec(),
+            });
         }
         messages
     }
 
     /// Discards the gateway reports received from a node that is no longer a cluster member.
     pub(crate) fn forget(&mut self, node: NodeId) {
-        self.told.remove(&node);
+        self.by_peer.remove(&node);
         self.sequence.remove(&node);
     }
 }
@@ -225,16 +234,16 @@ mod tests {
         PathEntry { gateway: gateway(number), seen_ms: pull_ms, pull_ms: Some(pull_ms) }
     }
 
-    fn news(sequence: u64, whole: bool, entries: &[PathEntry]) -> PathNews {
-        PathNews { sequence, whole, entries: entries.to_vec() }
+    fn update(sequence: u64, whole: bool, entries: &[PathEntry]) -> PathUpdate {
+        PathUpdate { sequence, is_complete: whole, entries: entries.to_vec() }
     }
 
     #[test]
     fn the_freshest_path_counts_whatever_order_it_was_told_in() {
         let mut paths = Paths::default();
         let at = Instant::from_secs(100);
-        assert!(!paths.handle_news(at, N2, &news(1, true, &[entry(1, 4_000)])));
-        assert!(!paths.handle_news(at, N3, &news(1, true, &[entry(1, 9_000)])));
+        assert!(!paths.handle_update(at, N2, &update(1, true, &[entry(1, 4_000)])));
+        assert!(!paths.handle_update(at, N3, &update(1, true, &[entry(1, 9_000)])));
         let later = Instant::from_secs(101);
         let found = paths.freshest(later, gateway(1), |_| true);
         assert_eq!(found, Some((N2, Duration::from_secs(5))));
@@ -246,12 +255,12 @@ mod tests {
     fn a_gap_is_noticed_once_and_mended_by_the_whole() {
         let mut paths = Paths::default();
         let at = Instant::from_secs(100);
-        assert!(!paths.handle_news(at, N2, &news(1, true, &[entry(1, 0)])));
-        assert!(paths.handle_news(at, N2, &news(3, false, &[entry(2, 0)])));
-        assert!(!paths.handle_news(at, N2, &news(4, false, &[entry(2, 0)])), "asked already");
+        assert!(!paths.handle_update(at, N2, &update(1, true, &[entry(1, 0)])));
+        assert!(paths.handle_update(at, N2, &update(3, false, &[entry(2, 0)])));
+        assert!(!paths.handle_update(at, N2, &update(4, false, &[entry(2, 0)])), "asked already");
         assert!(paths.freshest(at, gateway(2), |_| true).is_none());
-        assert!(!paths.handle_news(at, N2, &news(5, true, &[entry(2, 0)])));
-        assert!(!paths.handle_news(at, N2, &news(6, false, &[entry(3, 0)])));
+        assert!(!paths.handle_update(at, N2, &update(5, true, &[entry(2, 0)])));
+        assert!(!paths.handle_update(at, N2, &update(6, false, &[entry(3, 0)])));
         assert!(paths.freshest(at, gateway(1), |_| true).is_none(), "not in the whole");
         assert!(paths.freshest(at, gateway(3), |_| true).is_some());
     }
@@ -262,10 +271,10 @@ mod tests {
         let at = Instant::from_secs;
         paths.note_own(at(10), gateway(1), true);
         paths.note_own(at(10), gateway(2), false);
-        assert_eq!(paths.take_news(at(10)), [gateway(1)]);
+        assert_eq!(paths.take_update(at(10)), [gateway(1)]);
         paths.note_own(at(11), gateway(3), false);
         assert_eq!(paths.poll_timeout(), Some(at(12)));
-        assert_eq!(paths.take_news(at(12)), [gateway(2), gateway(3)]);
+        assert_eq!(paths.take_update(at(12)), [gateway(2), gateway(3)]);
         assert_eq!(paths.poll_timeout(), None);
     }
 }

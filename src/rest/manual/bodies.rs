@@ -6,11 +6,11 @@ use std::fmt::Write as _;
 
 use serde_json::{Map, Value, json};
 
-use super::super::openapi_tests::Described;
+use super::super::openapi_tests::OpenApiDocument;
 use super::super::params::Params;
 use super::super::route::Route;
 use super::events;
-use super::examples::{ANSWERS, FIELDS, MEMBERS, REQUESTS};
+use super::examples::{FIELDS, MEMBERS, REQUESTS, RESPONSES};
 use super::fields::Types;
 use super::pretty_json::Tree;
 use super::title;
@@ -53,7 +53,7 @@ struct Body {
 /// The example request and response bodies for one group of routes.
 pub(super) struct Bodies<'t> {
     types: &'t Types,
-    described: &'t Described,
+    described: &'t OpenApiDocument,
     all: Vec<Body>,
     /// Names and descriptions of the fields that have already been explained in this section of the
     /// manual.
@@ -61,7 +61,7 @@ pub(super) struct Bodies<'t> {
 }
 
 impl<'t> Bodies<'t> {
-    pub(super) fn new(types: &'t Types, described: &'t Described) -> Self {
+    pub(super) fn new(types: &'t Types, described: &'t OpenApiDocument) -> Self {
         Self { types, described, all: Vec::new(), known: BTreeSet::new() }
     }
 
@@ -91,8 +91,8 @@ impl<'t> Bodies<'t> {
     }
 
     /// Adds an example response body for an HTTP route.
-    pub(super) fn add_answer(&mut self, route: &Route) {
-        let schema = self.described.answer(route);
+    pub(super) fn add_response(&mut self, route: &Route) {
+        let schema = self.described.response(route);
         let sample = self.described.sample(schema);
         if sample == json!({}) {
             return;
@@ -210,7 +210,7 @@ fn compact(text: &str) -> String {
 
 /// Replaces the placeholders in a generated response body with realistic values.
 ///
-/// * `of`: a name for the object in `value`. Each field is looked up in `ANSWERS` first as
+/// * `of`: a name for the object in `value`. Each field is looked up in `RESPONSES` first as
 ///   `{of}.{field}`, and then by the plain field name. A nested object is named after the JSON
 ///   field that contains it, unless that field is one of the `WRAPPERS`. The top-level object of a
 ///   response is named after the route's OpenAPI tag. For example, the `name` field of an object
@@ -222,8 +222,8 @@ fn fill(value: &mut Value, of: &str) {
         }
         Value::Object(fields) => {
             for (name, value) in fields {
-                let exact = ANSWERS.iter().find(|(known, _)| *known == format!("{of}.{name}"));
-                let found = exact.or_else(|| ANSWERS.iter().find(|(known, _)| known == name));
+                let exact = RESPONSES.iter().find(|(known, _)| *known == format!("{of}.{name}"));
+                let found = exact.or_else(|| RESPONSES.iter().find(|(known, _)| known == name));
                 let inner = if WRAPPERS.contains(&name.as_str()) { of } else { name };
                 match found {
                     Some((_, text)) => *value = read(name, text),

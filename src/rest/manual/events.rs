@@ -11,7 +11,7 @@ use node::api::wire::{EventItem, Tags};
 use node::{command_down, event_json};
 use serde_json::{Value, json};
 use store::model::Location;
-use store::{DeviceInfo, Event, EventRow, Id, LogCode, LogLevel, TxAckEvent, UpEvent};
+use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, TxAckEvent, UpEvent};
 
 use super::pretty_json::Tree;
 
@@ -66,7 +66,7 @@ fn up() -> Event {
             antenna: 0,
             tmst: 1_000_000,
             crc_ok: true,
-            untold: None,
+            missing: None,
         }],
         frequency_hz: 868_300_000,
         modulation: LORA,
@@ -75,7 +75,7 @@ fn up() -> Event {
     }))
 }
 
-fn row(kind: &str) -> EventRow {
+fn row(kind: &str) -> EventRecord {
     let queue_item_id = id("539f1aac-e912-41c5-b46c-46c5ea04ce46");
     let event = match kind {
         "up" => up(),
@@ -100,7 +100,7 @@ fn row(kind: &str) -> EventRow {
         },
         _ => panic!("no event is called {kind}"),
     };
-    EventRow {
+    EventRecord {
         sequence: 4711,
         id: id("0b5fd1f0-4b6a-4f6e-a3a4-5d0e9b1c2d33"),
         time: WallTime::from_unix_micros(1_795_176_000_250_000),

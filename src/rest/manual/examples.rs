@@ -81,7 +81,7 @@ pub(super) const MEMBERS: [(&str, &str); 6] = [
 /// `object.field` matches the field only inside the named object. For example, `node.data` matches
 /// the `data` field of a `node` object. The top-level object of a response is named after the
 /// route's OpenAPI tag, such as `node`.
-pub(super) const ANSWERS: &[(&str, &str)] = &[
+pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("changes", r#"[{"field": "name", "from": "room-4", "to": "room-5"}]"#),
     ("cluster.event", r#""up""#),
     ("action", r#""CHANGED""#),

@@ -13,16 +13,16 @@ mod template;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use self::template::hold;
+use self::template::check_page;
 use super::openapi::{QUERY, tag};
-use super::openapi_tests::Described;
-use super::route::{Form, Route};
+use super::openapi_tests::OpenApiDocument;
+use super::route::{ResponseFormat, Route};
 use super::routes::{chirpstack, cluster, native};
 use bodies::Bodies;
 use fields::Types;
 
 fn routes() -> Vec<Route> {
-    let mut routes = chirpstack::field_routes();
+    let mut routes = chirpstack::chirpstack_routes();
     routes.extend(native::own_routes());
     routes.extend(cluster::cluster_routes());
     routes
@@ -35,7 +35,7 @@ fn title(route: &Route) -> String {
 
 /// Generates the manual section for a group of routes. The section has a table of the routes,
 /// example bodies, and field descriptions.
-fn group(routes: &[&Route], types: &Types, described: &Described) -> String {
+fn group(routes: &[&Route], types: &Types, described: &OpenApiDocument) -> String {
     let mut text = "| Request | What it does | Query |\n|---|---|---|\n".to_owned();
     for route in routes {
         let query: Vec<_> = route.query.iter().map(|name| format!("`{name}`")).collect();
@@ -46,10 +46,13 @@ fn group(routes: &[&Route], types: &Types, described: &Described) -> String {
     let mut bodies = Bodies::new(types, described);
     for route in routes {
         bodies.add_request(route);
-        if matches!(route.form, Form::Metrics | Form::OpenApi | Form::Backup) {
+        if matches!(
+            route.form,
+            ResponseFormat::Metrics | ResponseFormat::OpenApi | ResponseFormat::Backup
+        ) {
             continue;
         }
-        bodies.add_answer(route);
+        bodies.add_response(route);
     }
     text + &bodies.text()
 }
@@ -68,10 +71,10 @@ fn query(routes: &[Route]) -> String {
 #[test]
 fn the_pages_of_the_api_are_what_the_routes_are() {
     let (routes, types) = (routes(), Types::read());
-    let described = Described::new(&routes);
+    let described = OpenApiDocument::new(&routes);
     let mut left: BTreeSet<_> = routes.iter().map(|route| tag(route.path)).collect();
     for page in ["api.md", "api-devices.md", "api-nodes.md"] {
-        hold(page, &format!("manual/{page}"), |name| match name.split_once(' ') {
+        check_page(page, &format!("manual/{page}"), |name| match name.split_once(' ') {
             None if name == "query" => query(&routes),
             None if name == "errors" => tables::errors(),
             None if name == "metrics" => tables::metrics(),
@@ -89,7 +92,7 @@ fn the_pages_of_the_api_are_what_the_routes_are() {
 
 #[test]
 fn the_page_of_mqtt_is_what_the_node_says() {
-    hold("mqtt.md", "manual/mqtt.md", |name| match name.split_once(' ') {
+    check_page("mqtt.md", "manual/mqtt.md", |name| match name.split_once(' ') {
         Some(("event", kind)) => events::example(kind),
         Some(("command", "down")) => events::command(),
         _ => panic!("no part is called {name}"),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use clock::{Instant, Now, WallTime};
-use host::gauges::Figures;
+use host::gauges::Stats;
 use mac::{MacConfig, NodeId};
 use node::api::wire::{Metric, NodeInfo};
 use node::api::{ApiError, ApiSettings, Credentials, Operation, Outcome, Unavailable};
@@ -13,7 +13,7 @@ use node::broker::BrokerConfig;
 use node::vault::Vault;
 use node::{CallId, Config, Effect, Input, Node};
 
-use super::super::metrics::Counts;
+use super::super::metrics::HttpMetrics;
 
 /// Errors that the web layer itself returns, as tuples of HTTP status, error code and meaning.
 const WEB: [(u16, u8, &str); 5] = [
@@ -66,30 +66,30 @@ fn of_node() -> Vec<Metric> {
         mac: MacConfig::new(id, lorawan::NetId::default()),
         broker: BrokerConfig::new(id),
         api: ApiSettings::default(),
-        plate: store::Nameplate::default(),
-        founding: None,
+        identity: store::NodeIdentity::default(),
+        bootstrap: None,
         info: NodeInfo::default(),
         ticktime: clock::Duration::from_secs(10),
-        rules: node::rules::Rules::default(),
+        rules: node::rules::MemberSettings::default(),
     };
     let mut node = Node::new(config, 1, [0; 32]);
     let now = Now { instant: Instant::from_secs(1), wall: WallTime::UNIX_EPOCH };
     let (credentials, operation) = (Credentials::Anonymous, Operation::GetMetrics);
     node.handle(now, Input::Call { call: CallId(1), credentials, operation });
-    let answer = std::iter::from_fn(|| node.poll_effect()).find_map(|effect| {
+    let response = std::iter::from_fn(|| node.poll_effect()).find_map(|effect| {
         let Effect::Reply { result: Ok(Outcome::Metrics(metrics)), .. } = effect else {
             return None;
         };
         Some(metrics)
     });
-    answer.expect("a node tells its numbers at any time")
+    response.expect("a node tells its numbers at any time")
 }
 
 /// Returns the text that a freshly created node serves at `/metrics`.
 fn text() -> String {
     let mut metrics = of_node();
-    metrics.extend(Figures::default().metrics());
-    Counts::default().text(&metrics)
+    metrics.extend(Stats::default().metrics());
+    HttpMetrics::default().text(&metrics)
 }
 
 /// Returns a table with the name, type and description of each metric served at `/metrics`.

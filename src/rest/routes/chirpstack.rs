@@ -14,7 +14,7 @@ use node::api::{ApiError, Operation as O};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
 use crate::params::Params;
-use crate::route::{Route, Verb, route};
+use crate::route::{HttpMethod, Route, route};
 
 const PAGE: &[&str] = &["limit", "offset", "search"];
 const OF_TENANT: &[&str] = &["limit", "offset", "search", "tenantId"];
@@ -104,20 +104,20 @@ fn device_keys(params: &Params) -> Result<DeviceKeys, ApiError> {
 }
 
 /// Returns the HTTP routes that are compatible with ChirpStack's REST API.
-pub(crate) fn field_routes() -> Vec<Route> {
+pub(crate) fn chirpstack_routes() -> Vec<Route> {
     let mut routes = tenants();
     routes.extend(users());
     routes.extend(sessions());
     routes.extend(applications());
     routes.extend(device_profiles());
     routes.extend(devices());
-    routes.extend(device_life());
+    routes.extend(device_sessions());
     routes.extend(gateways());
     routes
 }
 
 fn tenants() -> Vec<Route> {
-    use Verb::{Delete, Get, Post, Put};
+    use HttpMethod::{Delete, Get, Post, Put};
     let body = wrapped::<Tenant>;
     let user = wrapped::<TenantUser>;
     vec![
@@ -189,7 +189,7 @@ fn tenants() -> Vec<Route> {
 }
 
 fn users() -> Vec<Route> {
-    use Verb::{Delete, Get, Post, Put};
+    use HttpMethod::{Delete, Get, Post, Put};
     let body = wrapped::<User>;
     vec![
         route(
@@ -228,7 +228,7 @@ fn users() -> Vec<Route> {
 }
 
 fn sessions() -> Vec<Route> {
-    use Verb::{Delete, Get, Post};
+    use HttpMethod::{Delete, Get, Post};
     let key = wrapped::<ApiKey>;
     vec![
         route(
@@ -270,7 +270,7 @@ fn sessions() -> Vec<Route> {
 }
 
 fn applications() -> Vec<Route> {
-    use Verb::{Delete, Get, Post, Put};
+    use HttpMethod::{Delete, Get, Post, Put};
     let body = wrapped::<Application>;
     let path = "/api/applications/{id}";
     vec![
@@ -305,7 +305,7 @@ fn applications() -> Vec<Route> {
 }
 
 fn device_profiles() -> Vec<Route> {
-    use Verb::{Delete, Get, Post, Put};
+    use HttpMethod::{Delete, Get, Post, Put};
     let body = wrapped::<DeviceProfile>;
     let path = "/api/device-profiles/{id}";
     vec![
@@ -341,7 +341,7 @@ fn device_profiles() -> Vec<Route> {
 }
 
 fn devices() -> Vec<Route> {
-    use Verb::{Delete, Get, Post, Put};
+    use HttpMethod::{Delete, Get, Post, Put};
     let body = wrapped::<Device>;
     let keys = wrapped::<DeviceKeys>;
     let path = "/api/devices/{devEui}";
@@ -387,8 +387,8 @@ fn devices() -> Vec<Route> {
     ]
 }
 
-fn device_life() -> Vec<Route> {
-    use Verb::{Delete, Get, Post};
+fn device_sessions() -> Vec<Route> {
+    use HttpMethod::{Delete, Get, Post};
     let activation = wrapped::<DeviceActivation>;
     let queue = "/api/devices/{devEui}/queue";
     let activation_path = "/api/devices/{devEui}/activation";
@@ -448,7 +448,7 @@ fn device_life() -> Vec<Route> {
 }
 
 fn gateways() -> Vec<Route> {
-    use Verb::{Delete, Get, Post, Put};
+    use HttpMethod::{Delete, Get, Post, Put};
     let body = wrapped::<Gateway>;
     let path = "/api/gateways/{gatewayId}";
     vec![

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::chirpstack::schema;
-use crate::route::{Form, Route, Verb, route};
+use crate::route::{HttpMethod, ResponseFormat, Route, route};
 use crate::servers;
 
 /// The error message that `POST /api/servers` returns unless the request sets `confirm`. The
@@ -107,7 +107,7 @@ pub(crate) fn cluster_routes() -> Vec<Route> {
 }
 
 fn views() -> Vec<Route> {
-    use Verb::{Get, Put};
+    use HttpMethod::{Get, Put};
     vec![
         route(
             Get,
@@ -145,7 +145,7 @@ fn views() -> Vec<Route> {
 }
 
 fn members() -> Vec<Route> {
-    use Verb::Post;
+    use HttpMethod::Post;
     let done = schema::<MembershipAnswer>;
     vec![
         route(
@@ -204,7 +204,7 @@ fn members() -> Vec<Route> {
 fn discovery() -> Vec<Route> {
     vec![
         route(
-            Verb::Get,
+            HttpMethod::Get,
             "/api/v1/discovery",
             "The addresses that discovery gives this node, and who answers there.",
             None,
@@ -212,7 +212,7 @@ fn discovery() -> Vec<Route> {
             |_| Ok(O::GetDiscovery),
         ),
         route(
-            Verb::Post,
+            HttpMethod::Post,
             "/api/v1/discovery/enable",
             "Let a node that has left its cluster join the one that discovery finds.",
             Some(schema::<Empty>),
@@ -223,7 +223,7 @@ fn discovery() -> Vec<Route> {
 }
 
 fn servers() -> Vec<Route> {
-    use Verb::{Delete, Get, Post};
+    use HttpMethod::{Delete, Get, Post};
     vec![
         route(
             Get,
@@ -233,7 +233,7 @@ fn servers() -> Vec<Route> {
             server_list,
             |_| Ok(O::GetCluster),
         )
-        .form(Form::Servers),
+        .form(ResponseFormat::Servers),
         route(
             Post,
             "/api/servers",

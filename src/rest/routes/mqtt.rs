@@ -4,7 +4,7 @@ use node::api::Operation as O;
 use node::api::wire::{Empty, MqttClients, MqttRoutes, MqttSession, RouteCheck};
 
 use super::chirpstack::{list_of, schema};
-use crate::route::Verb::{Delete, Get};
+use crate::route::HttpMethod::{Delete, Get};
 use crate::route::{Route, route};
 
 const PAGE: &[&str] = &["limit", "offset", "search"];

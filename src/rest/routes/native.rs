@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::chirpstack::{list_of, schema, wrapped};
-use crate::route::{Form, Route, Verb, route};
+use crate::route::{HttpMethod, ResponseFormat, Route, route};
 
 const EVENTS: &[&str] = &["after", "limit", "applicationId", "devEui", "wait"];
 const EVENT_STREAM: &[&str] = &["after", "applicationId", "devEui"];
@@ -49,16 +49,16 @@ pub(crate) fn own_routes() -> Vec<Route> {
 }
 
 fn plain() -> Vec<Route> {
-    use Verb::Get;
+    use HttpMethod::Get;
     let health = schema::<Health>;
     vec![
         route(Get, "/health", "Whether the node is ready: 200 or 503.", None, health, |_| {
             Ok(O::GetHealth)
         })
-        .form(Form::Health)
+        .form(ResponseFormat::Health)
         .public(),
         route(Get, "/health/ready", "The same as /health.", None, health, |_| Ok(O::GetHealth))
-            .form(Form::Health)
+            .form(ResponseFormat::Health)
             .public(),
         // The status is always 200, because any response shows that the process is alive. The body
         // contains the state of the node.
@@ -83,7 +83,7 @@ fn plain() -> Vec<Route> {
             schema::<String>,
             |_| Ok(O::GetMetrics),
         )
-        .form(Form::Metrics)
+        .form(ResponseFormat::Metrics)
         .public(),
         route(
             Get,
@@ -93,13 +93,13 @@ fn plain() -> Vec<Route> {
             schema::<Map<String, Value>>,
             |_| Ok(O::GetHealth),
         )
-        .form(Form::OpenApi)
+        .form(ResponseFormat::OpenApi)
         .public(),
     ]
 }
 
 fn events() -> Vec<Route> {
-    use Verb::Get;
+    use HttpMethod::Get;
     vec![
         route(
             Get,
@@ -111,7 +111,7 @@ fn events() -> Vec<Route> {
             |p| Ok(O::ReadEvents(p.events()?)),
         )
         .query(EVENTS)
-        .form(Form::Events),
+        .form(ResponseFormat::Events),
         route(
             Get,
             "/api/v1/events/stream",
@@ -121,7 +121,7 @@ fn events() -> Vec<Route> {
             |p| Ok(O::ReadEvents(p.events()?)),
         )
         .query(EVENT_STREAM)
-        .form(Form::EventStream),
+        .form(ResponseFormat::EventStream),
         route(
             Get,
             "/api/v1/cluster/events",
@@ -149,12 +149,12 @@ fn events() -> Vec<Route> {
             |p| Ok(O::Watch(p.watch()?)),
         )
         .query(WATCH_STREAM)
-        .form(Form::WatchStream),
+        .form(ResponseFormat::WatchStream),
     ]
 }
 
 fn mqtt_users() -> Vec<Route> {
-    use Verb::{Delete, Get, Post, Put};
+    use HttpMethod::{Delete, Get, Post, Put};
     let body = wrapped::<MqttUser>;
     let path = "/api/v1/mqtt-users/{name}";
     vec![
@@ -189,7 +189,7 @@ fn mqtt_users() -> Vec<Route> {
 }
 
 fn operators() -> Vec<Route> {
-    use Verb::{Delete, Get, Post};
+    use HttpMethod::{Delete, Get, Post};
     vec![
         route(
             Get,
@@ -244,7 +244,7 @@ fn operators() -> Vec<Route> {
 
 fn export() -> Route {
     route(
-        Verb::Get,
+        HttpMethod::Get,
         "/api/v1/devices/export",
         "Up to 1,000 devices in the form that an import takes.",
         None,
@@ -262,7 +262,7 @@ fn export() -> Route {
 }
 
 fn node() -> Vec<Route> {
-    use Verb::{Delete, Get, Post};
+    use HttpMethod::{Delete, Get, Post};
     vec![
         route(Get, "/api/v1/node", "The state of the node.", None, schema::<NodeInfo>, |_| {
             Ok(O::GetNode)
@@ -288,7 +288,7 @@ fn node() -> Vec<Route> {
 
 fn backups() -> Route {
     route(
-        Verb::Post,
+        HttpMethod::Post,
         "/api/v1/backup",
         "Everything that the cluster has decided, as a file for `tern restore`.",
         Some(schema::<BackupOrder>),
@@ -298,5 +298,5 @@ fn backups() -> Route {
             Ok(O::BackUp { passphrase: Secret::new(passphrase), without_events })
         },
     )
-    .form(Form::Backup)
+    .form(ResponseFormat::Backup)
 }

@@ -1,15 +1,15 @@
 //! The HTTP endpoints for finalizing a cluster's software upgrade and for rotating the cluster
 //! cookie (the shared secret).
 
-use cluster::cookie::judge_cookie;
-use cluster::rotation::{Cookie, Order};
+use cluster::cookie::check_cookie;
+use cluster::rotation::{Cookie, RotationRequest};
 use node::api::wire::{CookieRotation, Empty, RotationPhase, UpgradeInfo};
 use node::api::{ApiError, Operation as O};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::chirpstack::schema;
-use crate::route::{Route, Verb, route};
+use crate::route::{HttpMethod, Route, route};
 
 /// A request to replace the cluster cookie (the nodes' shared secret) while the cluster is running.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -31,7 +31,7 @@ struct RotateCookie {
 }
 
 pub(crate) fn upgrade_routes() -> Vec<Route> {
-    use Verb::{Get, Post};
+    use HttpMethod::{Get, Post};
     vec![
         route(
             Get,
@@ -58,10 +58,10 @@ pub(crate) fn upgrade_routes() -> Vec<Route> {
             |p| {
                 let RotateCookie { cookie, until, force } = p.whole()?;
                 let cookie = cookie.map(|text| Cookie::new(zeroize::Zeroizing::new(text).trim()));
-                if let Some(Err(why)) = cookie.as_ref().map(|one| judge_cookie(one.expose())) {
+                if let Some(Err(why)) = cookie.as_ref().map(|one| check_cookie(one.expose())) {
                     return Err(ApiError::invalid("cookie", why.to_string()));
                 }
-                Ok(O::RotateCookie(Order { cookie, until: until.map(Into::into), force }))
+                Ok(O::RotateCookie(RotationRequest { cookie, until: until.map(Into::into), force }))
             },
         ),
     ]

@@ -147,7 +147,7 @@ async fn whoever_may_not_read_gets_an_ordinary_refusal() {
     let log = Arc::new(Log::default());
     let http = server(&log).await;
     match connect(&http, "", "bad").await {
-        Err(Error::Http(answer)) => assert_eq!(answer.status(), 401),
+        Err(Error::Http(response)) => assert_eq!(response.status(), 401),
         other => panic!("{other:?}"),
     }
     // A node accepts the client even while the node is catching up. Only the events are delayed.

@@ -7,7 +7,7 @@
 //! pieces  kind (1 byte), length (4), CRC-32C (4), content; numbers are little endian
 //! ```
 //!
-//! The first chunk of a backup file holds the metadata ([`About`]) as JSON. The metadata can be
+//! The first chunk of a backup file holds the metadata ([`Metadata`]) as JSON. The metadata can be
 //! read without the passphrase. The chunks after the metadata hold the replicated state
 //! ([`store::SnapshotReader`]) and the rows of the event log. The last chunk holds the SHA-256 hash
 //! of all preceding bytes. Each chunk's checksum also covers the chunk's position in the file. The
@@ -29,7 +29,7 @@ const FORMAT: u8 = 1;
 /// Maximum size of the content of one chunk in a backup file, in bytes. A chunk must be able to
 /// hold the largest value in the replicated state, and one value can be as large as a Raft log
 /// entry.
-const PIECE_MAX: u32 = 32 << 20;
+const CHUNK_MAX: u32 = 32 << 20;
 /// Size of the header that precedes each chunk of a backup file, in bytes. The header holds the
 /// chunk's type, length and checksum.
 const HEAD: usize = 9;
@@ -37,16 +37,16 @@ const HEAD: usize = 9;
 /// The type codes of the chunks in a backup file. If a chunk type is ever removed, its code must
 /// not be reused.
 mod kind {
-    pub(super) const ABOUT: u8 = 1;
+    pub(super) const METADATA: u8 = 1;
     pub(super) const STATE: u8 = 2;
-    pub(super) const ROWS: u8 = 3;
+    pub(super) const EVENTS: u8 = 3;
     pub(super) const END: u8 = 255;
 }
 
 /// The metadata of a backup. The metadata contains no unencrypted secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct About {
+pub struct Metadata {
     /// The version of Tern that wrote the backup.
     pub version: String,
     /// Time at which the backup was taken, in microseconds since 1970 on the node's clock.
@@ -98,40 +98,40 @@ pub struct Writer {
 
 impl Writer {
     /// Starts a new backup file. Returns the writer and the first bytes of the file.
-    pub fn begin(about: &About) -> (Self, Vec<u8>) {
+    pub fn begin(about: &Metadata) -> (Self, Vec<u8>) {
         let mut writer = Self { hasher: Sha256::new(), number: 0 };
         let mut bytes = [&MAGIC[..], &[FORMAT]].concat();
         writer.hasher.update(&bytes);
         let about = serde_json::to_vec(about).expect("plain values");
-        bytes.extend(writer.piece(kind::ABOUT, &about));
+        bytes.extend(writer.chunk(kind::METADATA, &about));
         (writer, bytes)
     }
 
     /// Encodes part of the state snapshot as one chunk of the backup file.
-    pub fn state(&mut self, piece: &[u8]) -> Vec<u8> {
-        self.piece(kind::STATE, piece)
+    pub fn state(&mut self, chunk: &[u8]) -> Vec<u8> {
+        self.chunk(kind::STATE, chunk)
     }
 
     /// Encodes event log rows as one chunk of the backup file.
     ///
-    /// * `rows`: the event rows, each with its sequence number.
-    pub fn rows<'r>(&mut self, rows: impl Iterator<Item = (u64, &'r [u8])>) -> Vec<u8> {
+    /// * `events`: the event rows, each with its sequence number.
+    pub fn events<'r>(&mut self, events: impl Iterator<Item = (u64, &'r [u8])>) -> Vec<u8> {
         let mut content = Vec::new();
-        for (sequence, row) in rows {
+        for (sequence, record) in events {
             content.extend(sequence.to_le_bytes());
-            content.extend(u32::try_from(row.len()).unwrap_or(u32::MAX).to_le_bytes());
-            content.extend(row);
+            content.extend(u32::try_from(record.len()).unwrap_or(u32::MAX).to_le_bytes());
+            content.extend(record);
         }
-        self.piece(kind::ROWS, &content)
+        self.chunk(kind::EVENTS, &content)
     }
 
     /// Returns the last bytes of the file.
     pub fn end(mut self) -> Vec<u8> {
         let hash = self.hasher.clone().finalize();
-        self.piece(kind::END, &hash)
+        self.chunk(kind::END, &hash)
     }
 
-    fn piece(&mut self, kind: u8, content: &[u8]) -> Vec<u8> {
+    fn chunk(&mut self, kind: u8, content: &[u8]) -> Vec<u8> {
         let length = u32::try_from(content.len()).expect("pieces are short");
         let mut bytes = Vec::with_capacity(HEAD + content.len());
         bytes.push(kind);
@@ -151,11 +151,11 @@ fn checksum(number: u32, kind: u8, content: &[u8]) -> u32 {
 
 /// A data chunk read from a backup file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Piece {
+pub enum Chunk {
     /// A fragment of the snapshot of the replicated state.
     State(Vec<u8>),
     /// Rows of the event log, each with its sequence number.
-    Rows(Vec<(u64, Vec<u8>)>),
+    Events(Vec<(u64, Vec<u8>)>),
 }
 
 /// Reads a backup file one chunk at a time, and verifies each chunk before returning it.
@@ -166,7 +166,7 @@ pub struct Reader<R> {
     at: u64,
     hasher: Sha256,
     number: u32,
-    about: About,
+    metadata: Metadata,
 }
 
 impl<R: Read> Reader<R> {
@@ -174,14 +174,16 @@ impl<R: Read> Reader<R> {
     ///
     /// * Errors: the file is not a backup, is damaged, or has a newer format.
     pub fn open(from: R) -> Result<Self, BackupError> {
-        let about = About::default();
-        let mut reader = Self { from, at: 0, hasher: Sha256::new(), number: 0, about };
+        let about = Metadata::default();
+        let mut reader = Self { from, at: 0, hasher: Sha256::new(), number: 0, metadata: about };
         let head = reader.up_to(MAGIC.len() + 1)?;
         let format = match head.split_at_checked(MAGIC.len()) {
             Some((magic, [format])) if magic == MAGIC => *format,
-            Some((magic, [])) if magic == MAGIC => return Err(BackupError::Cut { at: reader.at }),
+            Some((magic, [])) if magic == MAGIC => {
+                return Err(BackupError::Truncated { at: reader.at });
+            }
             None if !head.is_empty() && MAGIC.starts_with(&head) => {
-                return Err(BackupError::Cut { at: reader.at });
+                return Err(BackupError::Truncated { at: reader.at });
             }
             Some(_) | None => return Err(BackupError::Other(name_of(&head))),
         };
@@ -190,15 +192,15 @@ impl<R: Read> Reader<R> {
         }
         reader.hasher.update(&head);
         let start = reader.at;
-        let (kind, content) = reader.piece()?;
-        let about = serde_json::from_slice(&content).ok().filter(|_| kind == kind::ABOUT);
-        reader.about = about.ok_or_else(|| damaged(start, "its description cannot be read"))?;
+        let (kind, content) = reader.chunk()?;
+        let about = serde_json::from_slice(&content).ok().filter(|_| kind == kind::METADATA);
+        reader.metadata = about.ok_or_else(|| damaged(start, "its description cannot be read"))?;
         Ok(reader)
     }
 
     /// Returns the metadata of the backup.
-    pub const fn about(&self) -> &About {
-        &self.about
+    pub const fn metadata(&self) -> &Metadata {
+        &self.metadata
     }
 
     /// Returns the number of bytes that were read so far.
@@ -210,13 +212,13 @@ impl<R: Read> Reader<R> {
     /// file is reached.
     ///
     /// * Errors: a chunk is corrupt, or the file is truncated.
-    pub fn next_piece(&mut self) -> Result<Option<Piece>, BackupError> {
+    pub fn next_chunk(&mut self) -> Result<Option<Chunk>, BackupError> {
         let (start, hash) = (self.at, self.hasher.clone().finalize());
-        let (kind, content) = self.piece()?;
+        let (kind, content) = self.chunk()?;
         match kind {
-            kind::STATE => Ok(Some(Piece::State(content))),
-            kind::ROWS => match rows_of(&content) {
-                Some(rows) => Ok(Some(Piece::Rows(rows))),
+            kind::STATE => Ok(Some(Chunk::State(content))),
+            kind::EVENTS => match events_of(&content) {
+                Some(events) => Ok(Some(Chunk::Events(events))),
                 None => Err(damaged(start, "its event rows cannot be read")),
             },
             kind::END if content != hash[..] => {
@@ -230,12 +232,12 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    fn piece(&mut self) -> Result<(u8, Vec<u8>), BackupError> {
+    fn chunk(&mut self) -> Result<(u8, Vec<u8>), BackupError> {
         let start = self.at;
         let head = self.exactly(HEAD)?;
         let number = |bytes: &[u8]| bytes.try_into().map_or(0, u32::from_le_bytes);
         let (kind, length, crc) = (head[0], number(&head[1..5]), number(&head[5..HEAD]));
-        if length > PIECE_MAX {
+        if length > CHUNK_MAX {
             return Err(damaged(start, "a length is impossible"));
         }
         let content = self.exactly(usize::try_from(length).unwrap_or(usize::MAX))?;
@@ -250,7 +252,7 @@ impl<R: Read> Reader<R> {
 
     fn exactly(&mut self, length: usize) -> Result<Vec<u8>, BackupError> {
         let bytes = self.up_to(length)?;
-        if bytes.len() < length { Err(BackupError::Cut { at: self.at }) } else { Ok(bytes) }
+        if bytes.len() < length { Err(BackupError::Truncated { at: self.at }) } else { Ok(bytes) }
     }
 
     /// Reads `length` bytes, or fewer at the end of the file. The buffer only grows as data is
@@ -273,17 +275,17 @@ fn damaged(at: u64, what: &str) -> BackupError {
     BackupError::Damaged { at, what: what.to_owned() }
 }
 
-fn rows_of(content: &[u8]) -> Option<Vec<(u64, Vec<u8>)>> {
-    let (mut rows, mut rest) = (Vec::new(), content);
+fn events_of(content: &[u8]) -> Option<Vec<(u64, Vec<u8>)>> {
+    let (mut events, mut rest) = (Vec::new(), content);
     while !rest.is_empty() {
         let (sequence, behind) = rest.split_first_chunk::<8>()?;
         let (length, behind) = behind.split_first_chunk::<4>()?;
         let length = usize::try_from(u32::from_le_bytes(*length)).ok()?;
-        let (row, behind) = behind.split_at_checked(length)?;
-        rows.push((u64::from_le_bytes(*sequence), row.to_vec()));
+        let (record, behind) = behind.split_at_checked(length)?;
+        events.push((u64::from_le_bytes(*sequence), record.to_vec()));
         rest = behind;
     }
-    Some(rows)
+    Some(events)
 }
 
 /// Guesses the file's real format from its first bytes, and returns a message that explains why the

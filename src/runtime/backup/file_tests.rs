@@ -3,41 +3,41 @@
 
 use super::*;
 
-fn about() -> About {
+fn about() -> Metadata {
     let members = vec![Member { name: "n1@h".into(), address: "h:6369".into() }];
-    About { cluster_name: "test".into(), devices: 3, members, ..About::default() }
+    Metadata { cluster_name: "test".into(), devices: 3, members, ..Metadata::default() }
 }
 
 /// Returns a small backup file, and the byte offset of each chunk in the file.
 fn file() -> (Vec<u8>, Vec<usize>) {
     let (mut writer, mut file) = Writer::begin(&about());
     let mut begins = vec![9];
-    let rows = [(7, &b"seven"[..]), (8, &b""[..])];
-    for piece in [writer.state(b"one"), writer.state(b"two"), writer.rows(rows.into_iter())] {
+    let events = [(7, &b"seven"[..]), (8, &b""[..])];
+    for chunk in [writer.state(b"one"), writer.state(b"two"), writer.events(events.into_iter())] {
         begins.push(file.len());
-        file.extend(piece);
+        file.extend(chunk);
     }
     begins.push(file.len());
     file.extend(writer.end());
     (file, begins)
 }
 
-fn read(bytes: &[u8]) -> Result<Vec<Piece>, BackupError> {
+fn read(bytes: &[u8]) -> Result<Vec<Chunk>, BackupError> {
     let mut reader = Reader::open(bytes)?;
-    let mut pieces = Vec::new();
-    while let Some(piece) = reader.next_piece()? {
-        pieces.push(piece);
+    let mut chunks = Vec::new();
+    while let Some(chunk) = reader.next_chunk()? {
+        chunks.push(chunk);
     }
-    Ok(pieces)
+    Ok(chunks)
 }
 
 #[test]
 fn a_file_is_read_as_it_was_written() {
     let (file, _) = file();
-    assert_eq!(*Reader::open(&file[..]).unwrap().about(), about());
-    let rows = Piece::Rows(vec![(7, b"seven".to_vec()), (8, Vec::new())]);
-    let pieces = [Piece::State(b"one".to_vec()), Piece::State(b"two".to_vec()), rows];
-    assert_eq!(read(&file).unwrap(), pieces);
+    assert_eq!(*Reader::open(&file[..]).unwrap().metadata(), about());
+    let events = Chunk::Events(vec![(7, b"seven".to_vec()), (8, Vec::new())]);
+    let chunks = [Chunk::State(b"one".to_vec()), Chunk::State(b"two".to_vec()), events];
+    assert_eq!(read(&file).unwrap(), chunks);
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn no_cut_and_no_flipped_bit_passes() {
     for length in 1..file.len() {
         let error = read(&file[..length]).unwrap_err();
         assert!(
-            matches!(error, BackupError::Cut { at } if at == length as u64),
+            matches!(error, BackupError::Truncated { at } if at == length as u64),
             "{length} {error}"
         );
     }
@@ -104,6 +104,6 @@ fn an_impossible_length_costs_no_memory() {
     let (mut file, begins) = file();
     file[begins[1] + 1..begins[1] + 5].copy_from_slice(&u32::MAX.to_le_bytes());
     assert!(matches!(read(&file), Err(BackupError::Damaged { .. })));
-    file[begins[1] + 1..begins[1] + 5].copy_from_slice(&PIECE_MAX.to_le_bytes());
-    assert!(matches!(read(&file), Err(BackupError::Cut { .. })));
+    file[begins[1] + 1..begins[1] + 5].copy_from_slice(&CHUNK_MAX.to_le_bytes());
+    assert!(matches!(read(&file), Err(BackupError::Truncated { .. })));
 }

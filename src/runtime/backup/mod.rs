@@ -39,7 +39,7 @@ pub enum BackupError {
         "this backup ends too early, after {at} bytes: it was not copied to its end, or the disk \
          was full. Copy it again, or take an older one"
     )]
-    Cut {
+    Truncated {
         /// Number of bytes that were read.
         at: u64,
     },

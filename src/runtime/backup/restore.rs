@@ -12,22 +12,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use host::kin::{Relative, find_member};
-use host::renewal::Beginning;
+use host::kin::{FoundNode, find_member};
+use host::renewal::NewClusterBatches;
 use host::storage::{Batch, Database, Folder, Op, StorageError};
-use host::world::Kept;
+use host::world::StateFile;
 use node::Secret;
 use store::{Id, Renewal, Renewed, SAVED_AGE_MAX, SnapshotBuilder, State, Usage};
 
 use super::BackupError;
-use super::file::{About, Piece, Reader};
+use super::file::{Chunk, Metadata, Reader};
 use super::secrets::Secrets;
 use crate::data_folder::DataFolder;
 use crate::start::cookie_key;
-use crate::world::{Family, RealWorld, draw};
+use crate::world::{Family, RealWorld, random_bytes};
 
 /// How far in the future a backup's timestamp is allowed to be, according to this machine's clock.
-const CLOCKS_APART: Duration = Duration::from_secs(3_600);
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);
 /// The temporary subfolder of the data folder in which a restore builds the new database.
 const BUILDING: &str = "restore.new";
 
@@ -36,7 +36,7 @@ pub type Backup = Reader<BufReader<File>>;
 
 /// Statistics collected while reading the event rows of a backup.
 #[derive(Debug, Default)]
-struct Rows {
+struct EventStats {
     usage: Usage,
     count: u64,
     /// The latest unbroken run of event sequence numbers read from the backup. The range is
@@ -48,7 +48,7 @@ struct Rows {
 #[derive(Debug)]
 pub struct Verified {
     /// The metadata of the backup.
-    pub about: About,
+    pub metadata: Metadata,
     /// Length of the file in bytes.
     pub bytes: u64,
     /// Number of events in the backup.
@@ -57,7 +57,7 @@ pub struct Verified {
 
 /// Options for the restore of a backup.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Choice {
+pub struct RestoreOptions {
     /// Whether all devices must activate again.
     pub end_sessions: bool,
     /// Whether to restore the backup even if a node of the old cluster is running.
@@ -88,12 +88,12 @@ pub fn open(path: &Path) -> Result<Backup, BackupError> {
 /// * `progress`: receives the number of bytes that were read so far.
 /// * Errors: [`BackupError`].
 pub fn verify(mut backup: Backup, progress: impl FnMut(u64)) -> Result<Verified, BackupError> {
-    let (state, rows) = read(&mut backup, |_| Ok(()), progress)?;
+    let (state, events) = read(&mut backup, |_| Ok(()), progress)?;
     if state.cluster().is_none() {
         return Err(BackupError::Refused("this backup belongs to no cluster".to_owned()));
     }
-    let (about, bytes) = (backup.about().clone(), backup.position());
-    Ok(Verified { about, bytes, events: rows.count })
+    let (about, bytes) = (backup.metadata().clone(), backup.position());
+    Ok(Verified { metadata: about, bytes, events: events.count })
 }
 
 /// Reads all chunks of a backup file.
@@ -103,27 +103,28 @@ fn read(
     backup: &mut Backup,
     mut keep: impl FnMut(Vec<(u64, Vec<u8>)>) -> Result<(), BackupError>,
     mut progress: impl FnMut(u64),
-) -> Result<(State, Rows), BackupError> {
-    let (mut builder, mut rows) = (SnapshotBuilder::new(), Rows::default());
-    while let Some(piece) = backup.next_piece()? {
-        match piece {
-            Piece::State(piece) => builder.feed(&piece)?,
-            Piece::Rows(some) => {
-                for (sequence, row) in &some {
-                    rows.take(*sequence, row, backup.position())?;
+) -> Result<(State, EventStats), BackupError> {
+    let (mut builder, mut events) = (SnapshotBuilder::new(), EventStats::default());
+    while let Some(chunk) = backup.next_chunk()? {
+        match chunk {
+            Chunk::State(chunk) => builder.feed(&chunk)?,
+            Chunk::Events(some) => {
+                for (sequence, record) in &some {
+                    events.take(*sequence, record, backup.position())?;
                 }
                 keep(some)?;
             }
         }
         progress(backup.position());
     }
-    Ok((builder.finish()?, rows))
+    Ok((builder.finish()?, events))
 }
 
-impl Rows {
-    fn take(&mut self, sequence: u64, row: &[u8], at: u64) -> Result<(), BackupError> {
+impl EventStats {
+    fn take(&mut self, sequence: u64, record: &[u8], at: u64) -> Result<(), BackupError> {
         let damaged = |what: String| BackupError::Damaged { at, what };
-        let decoded = store::decode_event_row(row).map_err(|error| damaged(error.to_string()))?;
+        let decoded =
+            store::decode_event_record(record).map_err(|error| damaged(error.to_string()))?;
         let is_above = self.whole.is_none_or(|(_, next)| sequence >= next);
         if decoded.sequence != sequence || !is_above {
             return Err(damaged(format!("event {sequence} is out of place")));
@@ -138,7 +139,7 @@ impl Rows {
 
     /// The backup's event log can have gaps. Returns the first sequence number after the last gap
     /// in the event log.
-    fn whole_from(&self, state: &State) -> u64 {
+    fn complete_from(&self, state: &State) -> u64 {
         let next = state.next_event();
         self.whole.filter(|(_, end)| *end == next).map_or(next, |(from, _)| from)
     }
@@ -154,7 +155,7 @@ pub fn restore<'a>(
     backup: Backup,
     passphrase: &'a Secret,
     data: &'a Path,
-    choice: Choice,
+    choice: RestoreOptions,
     now: Duration,
     progress: &'a mut dyn FnMut(u64),
 ) -> LocalBoxFuture<'a, Result<Restored, BackupError>> {
@@ -165,11 +166,11 @@ async fn restore_into(
     mut backup: Backup,
     passphrase: &Secret,
     data: &Path,
-    choice: Choice,
+    choice: RestoreOptions,
     now: Duration,
     progress: impl FnMut(u64),
 ) -> Result<Restored, BackupError> {
-    let about = backup.about().clone();
+    let about = backup.metadata().clone();
     let elapsed = age(&about, now, choice)?;
     let secrets = about.secrets.open(passphrase)?;
     let refused = |error: &dyn core::fmt::Display| BackupError::Refused(error.to_string());
@@ -183,34 +184,36 @@ async fn restore_into(
         )));
     }
     if !choice.even_if_parent_runs {
-        meet_no_parent(&about, &secrets).await?;
+        check_no_parent(&about, &secrets).await?;
     }
     let building = folder.path().join(BUILDING);
     if building.exists() {
         fs::remove_dir_all(&building)?;
     }
     let database = Database::open_folder(&building)?;
-    let (mut state, rows) = read(&mut backup, |rows| store_rows(&database, rows), progress)?;
-    let is_rate_unknown = rows.usage.is_empty();
+    let (mut state, events) =
+        read(&mut backup, |events| store_events(&database, events), progress)?;
+    let is_rate_unknown = events.usage.is_empty();
     let renewal = Renewal {
         cluster: new_id(),
         elapsed,
-        first_event: rows.whole_from(&state),
-        usage: rows.usage,
+        first_event: events.complete_from(&state),
+        usage: events.usage,
         log_end: state.applied_index(),
         end_sessions: choice.end_sessions,
     };
     let renewed = state.renew(&renewal);
     let renewed = renewed.ok_or_else(|| refused(&"this backup belongs to no cluster"))?;
-    let new_rows = renewed.rows.iter().map(|row| (row.sequence, store::encode_event_row(row)));
-    store_rows(&database, new_rows.collect())?;
-    for batch in Beginning::new(&database, &state)? {
+    let new_events =
+        renewed.events.iter().map(|record| (record.sequence, store::encode_event_record(record)));
+    store_events(&database, new_events.collect())?;
+    for batch in NewClusterBatches::new(&database, &state)? {
         database.commit_one(batch)?;
     }
     drop(database);
-    folder.keep(Kept::DataKey, Some(&secrets.data_key[..]))?;
-    folder.keep(Kept::Intent, None)?;
-    folder.keep_cookie(&secrets.cookie)?;
+    folder.write_state_file(StateFile::DataKey, Some(&secrets.data_key[..]))?;
+    folder.write_state_file(StateFile::Intent, None)?;
+    folder.store_cookie(&secrets.cookie)?;
     folder.forget_password();
     folder.adopt_storage(&building)?;
     Ok(Restored { cluster: renewal.cluster, renewed, is_rate_unknown })
@@ -219,9 +222,9 @@ async fn restore_into(
 /// Returns the age of a backup.
 ///
 /// * Errors: the backup is too old, or its timestamp is in the future.
-fn age(about: &About, now: Duration, choice: Choice) -> Result<Duration, BackupError> {
+fn age(about: &Metadata, now: Duration, choice: RestoreOptions) -> Result<Duration, BackupError> {
     let taken_at = Duration::from_micros(u64::try_from(about.taken_at).unwrap_or(0));
-    if taken_at > now + CLOCKS_APART && !choice.end_sessions {
+    if taken_at > now + CLOCK_SKEW_MAX && !choice.end_sessions {
         let text = "this backup was made in the future, by the clock of this machine. If this \
                     clock is wrong, set it. If the clock of the old node was wrong, the age of \
                     the backup is unknown: add --end-sessions, so that devices join again";
@@ -240,13 +243,13 @@ fn age(about: &About, now: Duration, choice: Choice) -> Result<Duration, BackupE
 }
 
 /// Checks that no node of the old cluster is running.
-async fn meet_no_parent(about: &About, secrets: &Secrets) -> Result<(), BackupError> {
+async fn check_no_parent(about: &Metadata, secrets: &Secrets) -> Result<(), BackupError> {
     let Ok(cluster) = about.cluster_id.parse::<Id>() else { return Ok(()) };
     let addresses: Vec<String> = about.members.iter().map(|one| one.address.clone()).collect();
     for family in [Family::V4, Family::V6] {
         let key = cookie_key(&secrets.cookie, &about.cluster_name);
         let world = RealWorld::without_folder_over(family);
-        if let Some(Relative { name, address }) =
+        if let Some(FoundNode { name, address }) =
             find_member(&world, key, cluster, &addresses).await
         {
             return Err(BackupError::Refused(format!(
@@ -260,15 +263,16 @@ async fn meet_no_parent(about: &About, secrets: &Secrets) -> Result<(), BackupEr
     Ok(())
 }
 
-fn store_rows(database: &Database, rows: Vec<(u64, Vec<u8>)>) -> Result<(), BackupError> {
-    let put = |(sequence, row): (u64, Vec<u8>)| Op::PutEventRow { sequence, row: Bytes::from(row) };
-    let batch: Batch = rows.into_iter().map(put).collect();
+fn store_events(database: &Database, events: Vec<(u64, Vec<u8>)>) -> Result<(), BackupError> {
+    let put =
+        |(sequence, record): (u64, Vec<u8>)| Op::PutEvent { sequence, record: Bytes::from(record) };
+    let batch: Batch = events.into_iter().map(put).collect();
     let stored: Result<(), StorageError> = database.commit_one(batch.lazily());
     Ok(stored?)
 }
 
 fn new_id() -> Id {
     let mut bytes = [0; 16];
-    bytes.copy_from_slice(&draw()[..16]);
+    bytes.copy_from_slice(&random_bytes()[..16]);
     Id::from_random(bytes)
 }

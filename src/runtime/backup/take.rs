@@ -6,33 +6,33 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use host::disk::Disk as _;
-use host::frozen::Frozen;
+use host::frozen::BackupSource;
 use host::storage::StorageError;
 use node::Secret;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use zeroize::Zeroizing;
 
-use super::file::{About, Member, Writer};
+use super::file::{Member, Metadata, Writer};
 use super::secrets::Secrets;
-use crate::world::{RealWorld, draw};
+use crate::world::{RealWorld, random_bytes};
 
 /// Maximum number of backup chunks that are buffered until the client reads them.
 const WAITING: usize = 4;
 /// Maximum number of event log rows in one chunk of the backup file.
-const ROWS: usize = 500;
+const EVENTS: usize = 500;
 /// How long a backup waits for the newest events to be written to disk. The same timeout applies to
 /// retries when the database reports a full disk.
-const ROWS_WAIT: Duration = Duration::from_secs(3);
+const EVENTS_WAIT: Duration = Duration::from_secs(3);
 /// Pause between two attempts to read rows from the event log.
-const ROWS_PAUSE: Duration = Duration::from_millis(50);
+const EVENTS_PAUSE: Duration = Duration::from_millis(50);
 
 /// A stream of the chunks of a backup file, in order. If the stream yields an error, the partial
 /// backup file is unusable.
-pub type Pieces = Receiver<io::Result<Bytes>>;
+pub type Chunks = Receiver<io::Result<Bytes>>;
 
 /// The options and settings for a backup.
 #[derive(Clone)]
-pub struct Order {
+pub struct BackupOptions {
     /// The passphrase that encrypts the keys in the file.
     pub passphrase: Secret,
     /// Whether the backup omits the rows of the event log.
@@ -49,14 +49,14 @@ pub struct Order {
 
 /// Starts a thread that writes a backup. The thread exits after sending the last chunk of the
 /// backup, or when the receiver is dropped.
-pub fn take(frozen: Frozen<RealWorld>, order: Order) -> Pieces {
-    let (pieces, taken) = channel(WAITING);
+pub fn take(frozen: BackupSource<RealWorld>, options: BackupOptions) -> Chunks {
+    let (chunks, taken) = channel(WAITING);
     tokio::task::spawn_blocking(move || {
-        if let Err(Some(error)) = write(&frozen, &order, &pieces) {
+        if let Err(Some(error)) = write(&frozen, &options, &chunks) {
             tracing::warn!(%error, "the backup is not finished");
             // Sending the error fails if the client has disconnected, and that failure can be
             // ignored.
-            let _ = pieces.blocking_send(Err(error));
+            let _ = chunks.blocking_send(Err(error));
         }
     });
     taken
@@ -66,21 +66,24 @@ pub fn take(frozen: Frozen<RealWorld>, order: Order) -> Pieces {
 ///
 /// * Errors: `Err(None)` means that the client has disconnected.
 fn write(
-    frozen: &Frozen<RealWorld>,
-    order: &Order,
-    pieces: &Sender<io::Result<Bytes>>,
+    frozen: &BackupSource<RealWorld>,
+    options: &BackupOptions,
+    chunks: &Sender<io::Result<Bytes>>,
 ) -> Result<(), Option<io::Error>> {
-    let send = |bytes: Vec<u8>| pieces.blocking_send(Ok(bytes.into())).map_err(|_| None);
-    let (mut writer, head) = Writer::begin(&about(frozen, order));
+    let send = |bytes: Vec<u8>| chunks.blocking_send(Ok(bytes.into())).map_err(|_| None);
+    let (mut writer, head) = Writer::begin(&metadata(frozen, options));
     send(head)?;
-    for piece in frozen.state.snapshot() {
-        send(writer.state(&piece))?;
+    for chunk in frozen.state.snapshot() {
+        send(writer.state(&chunk))?;
     }
-    if !order.without_events {
+    if !options.without_events {
         let (mut from, to) = (frozen.state.first_event(), frozen.state.next_event());
-        while let Some(rows) = rows(frozen, from, to).map_err(Some)? {
-            from = rows.last().map_or(to, |(sequence, _)| sequence + 1);
-            send(writer.rows(rows.iter().map(|(sequence, row)| (*sequence, &row[..]))))?;
+        while let Some(read_events) = read_events(frozen, from, to).map_err(Some)? {
+            from = read_events.last().map_or(to, |(sequence, _)| sequence + 1);
+            send(
+                writer
+                    .events(read_events.iter().map(|(sequence, record)| (*sequence, &record[..]))),
+            )?;
         }
     }
     send(writer.end())
@@ -90,50 +93,54 @@ fn write(
 /// Returns `None` if there are no more rows.
 ///
 /// The newest rows might not have been written to disk yet, so this function waits briefly for
-/// them. The backup omits any event rows that have not reached the disk within `ROWS_WAIT`.
-fn rows(frozen: &Frozen<RealWorld>, from: u64, to: u64) -> io::Result<Option<Vec<(u64, Bytes)>>> {
+/// them. The backup omits any event rows that have not reached the disk within `EVENTS_WAIT`.
+fn read_events(
+    frozen: &BackupSource<RealWorld>,
+    from: u64,
+    to: u64,
+) -> io::Result<Option<Vec<(u64, Bytes)>>> {
     let since = Instant::now();
     if from >= to {
         return Ok(None);
     }
     loop {
-        match frozen.disk.database().event_rows(from, ROWS) {
-            Ok(mut rows) => {
-                rows.retain(|(sequence, _)| *sequence < to);
-                if !rows.is_empty() {
-                    return Ok(Some(rows));
+        match frozen.disk.database().events(from, EVENTS) {
+            Ok(mut read_events) => {
+                read_events.retain(|(sequence, _)| *sequence < to);
+                if !read_events.is_empty() {
+                    return Ok(Some(read_events));
                 }
-                if since.elapsed() >= ROWS_WAIT {
+                if since.elapsed() >= EVENTS_WAIT {
                     return Ok(None);
                 }
             }
-            Err(StorageError::Full) if since.elapsed() < ROWS_WAIT => {}
+            Err(StorageError::Full) if since.elapsed() < EVENTS_WAIT => {}
             Err(error) => return Err(error.into()),
         }
-        std::thread::sleep(ROWS_PAUSE);
+        std::thread::sleep(EVENTS_PAUSE);
     }
 }
 
-fn about(frozen: &Frozen<RealWorld>, order: &Order) -> About {
-    let Frozen { state, data_key, has_quorum, .. } = frozen;
+fn metadata(frozen: &BackupSource<RealWorld>, options: &BackupOptions) -> Metadata {
+    let BackupSource { state, data_key, has_quorum, .. } = frozen;
     let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
-    let (drawn, more) = (draw(), draw());
+    let (drawn, more) = (random_bytes(), random_bytes());
     let (mut salt, mut nonce) = ([0; 16], [0; 24]);
     salt.copy_from_slice(&drawn[..16]);
     nonce.copy_from_slice(&more[..24]);
-    let secrets = Secrets { data_key: data_key.clone(), cookie: order.cookie.clone() };
+    let secrets = Secrets { data_key: data_key.clone(), cookie: options.cookie.clone() };
     let member = |member: &store::Member| Member {
-        name: member.plate.name.clone(),
-        address: member.plate.address.clone(),
+        name: member.identity.name.clone(),
+        address: member.identity.address.clone(),
     };
     let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    About {
+    Metadata {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         taken_at: since_epoch.map_or(0, |at| i64::try_from(at.as_micros()).unwrap_or(i64::MAX)),
         cluster_id: state.cluster().map(|cluster| cluster.id.to_string()).unwrap_or_default(),
-        cluster_name: order.cluster_name.clone(),
-        node: order.node.clone(),
-        region: order.region.clone(),
+        cluster_name: options.cluster_name.clone(),
+        node: options.node.clone(),
+        region: options.region.clone(),
         members: state.live_members().map(|(_, one)| member(one)).collect(),
         applied: state.applied_index(),
         feature_level: state.feature_level(),
@@ -141,6 +148,6 @@ fn about(frozen: &Frozen<RealWorld>, order: &Order) -> About {
         gateways: count(state.gateways().count()),
         users: count(state.users().count()),
         quorum: *has_quorum,
-        secrets: secrets.seal(&order.passphrase, salt, nonce),
+        secrets: secrets.seal(&options.passphrase, salt, nonce),
     }
 }

@@ -1,7 +1,7 @@
 //! Reads settings from environment variables that are conventional in Kubernetes and in container
 //! images for Erlang servers.
 
-use super::{ConfigError, Source, unquoted};
+use super::{ConfigError, RawSettings, unquoted};
 
 /// Alternative environment variables for some settings, as pairs of variable name and setting name.
 /// If two variables map to the same setting, the later entry wins.
@@ -16,7 +16,7 @@ const ALIASES: [(&str, &str); 8] = [
     ("DIST_MAX", "node.dist_listen_max"),
 ];
 
-impl Source {
+impl RawSettings {
     /// Reads settings from their alias environment variables, such as `NODE_NAME` for `node.name`.
     /// A generic variable name such as `NODE_NAME` might have been set for another program. These
     /// variables therefore never override a setting that the user configured explicitly.

@@ -68,7 +68,7 @@ macro_rules! settings {
         }
 
         impl<'a> Values<'a> {
-            pub(super) fn of(source: &'a Source) -> Self {
+            pub(super) fn of(source: &'a RawSettings) -> Self {
                 Self { $($field: source.value($name),)* }
             }
         }

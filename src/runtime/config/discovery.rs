@@ -5,12 +5,12 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use cluster::discovery::Finding;
+use cluster::discovery::Lookup;
 use cluster::founding::{SEEDS_MAX, SeedList};
 use cluster::identity::PeerAddress;
 use hickory_resolver::proto::rr::{Name, RecordType};
-use host::discovery::Board;
-use host::forming::Beginning;
+use host::discovery::DiscoveryHandle;
+use host::forming::BootstrapMode;
 use node::reading::{duration, yes_or_no};
 use zeroize::Zeroizing;
 
@@ -108,38 +108,39 @@ impl Values<'_> {
         &self,
         ports: PeerPorts,
         family: Family,
-    ) -> Result<(Beginning, Discovery), ConfigError> {
+    ) -> Result<(BootstrapMode, Discovery), ConfigError> {
         if let Some(master) =
             [self.cluster_join, self.db_master].into_iter().find(|one| one.is_set())
         {
             let target =
                 |one: &str| Ok(peer(one, ports.configured)?.with_offset(one, ports.offset));
             let targets = master.read(|text| list(text, target))?;
-            return Ok((Beginning::Join(targets.concat()), Discovery::default()));
+            return Ok((BootstrapMode::Join(targets.concat()), Discovery::default()));
         }
         let seeds = self.cluster_static_seeds.read(|text| {
             items(text).map(|one| peer(one, ports.configured)).collect::<Result<Vec<_>, _>>()
         })?;
         let refuse = |why: String| self.cluster_discovery.read(|_| Err(why));
         let (kind, source, provider) = match &*self.cluster_discovery.text.to_lowercase() {
-            "off" | "manual" => return Ok((Beginning::Alone, Discovery::default())),
+            "off" | "manual" => return Ok((BootstrapMode::Alone, Discovery::default())),
             "static" if seeds.is_empty() => {
                 return refuse("static discovery needs cluster.static.seeds".to_owned());
             }
             "static" => {
-                let board = Board::new("static", self.cluster_static_seeds.text.to_owned());
+                let board =
+                    DiscoveryHandle::new("static", self.cluster_static_seeds.text.to_owned());
                 let named = items(self.cluster_static_seeds.text).zip(seeds.iter().cloned());
                 let beginning = match crowded(named) {
                     Some((expect, addresses)) => {
-                        board.post(Ok(Finding { addresses, obstacle: None }));
-                        Beginning::Discover { expect }
+                        board.record_lookup(Ok(Lookup { addresses, blocker: None }));
+                        BootstrapMode::Discover { expect }
                     }
                     None => {
                         // With a list that is too long, each node would found a cluster alone.
                         let check =
                             |_: &str| SeedList::new(seeds.clone()).map_err(|e| e.to_string());
                         self.cluster_static_seeds.read(check)?;
-                        Beginning::Seeds(seeds)
+                        BootstrapMode::Seeds(seeds)
                     }
                 };
                 return Ok((beginning, Discovery { board, provider: None }));
@@ -167,8 +168,9 @@ impl Values<'_> {
                 format!("the number of nodes that begin together is needed, 1 to {SEEDS_MAX}"),
             ),
         })?;
-        let discovery = Discovery { board: Board::new(kind, source), provider: Some(provider) };
-        Ok((Beginning::Discover { expect }, discovery))
+        let discovery =
+            Discovery { board: DiscoveryHandle::new(kind, source), provider: Some(provider) };
+        Ok((BootstrapMode::Discover { expect }, discovery))
     }
 
     fn mcast(&self) -> Result<Mcast, ConfigError> {

@@ -2,7 +2,7 @@
 //!
 //! Source: the manual pages erl(1), kernel(6) and mnesia(3) of Erlang/OTP.
 
-use super::{ConfigError, Source};
+use super::{ConfigError, RawSettings};
 
 /// The words of each flag, and the setting that takes the flag's value.
 const FLAGS: [(&str, &str); 8] = [
@@ -18,7 +18,7 @@ const FLAGS: [(&str, &str); 8] = [
 /// The flag that starts Erlang's database. Tern's storage always starts.
 const START_MNESIA: &str = "-s mnesia";
 
-impl Source {
+impl RawSettings {
     /// Adds the settings of flags like `-sname n1 -kernel inet_dist_listen_min 6900`.
     ///
     /// * Errors: a flag is unknown, or has not exactly one value.

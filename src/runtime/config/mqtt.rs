@@ -5,7 +5,7 @@ use tls::Tls;
 
 use super::parse::{items, optional_address};
 use super::{ConfigError, Values};
-use crate::listeners::{Door, MqttOptions, Origins, Wrapping};
+use crate::listeners::{MqttListener, MqttOptions, Origins, Transport};
 
 impl Values<'_> {
     /// * `offset`: the offset to add to each port number.
@@ -16,7 +16,7 @@ impl Values<'_> {
         tls: Option<&Tls>,
     ) -> Result<MqttOptions, ConfigError> {
         let origins = self.mqtt_origins.read(|text| Origins::parse(items(text)))?;
-        let mut doors = Vec::new();
+        let mut listeners = Vec::new();
         for (value, has_tls, websocket) in [
             (self.listen_mqtt_tls, true, false),
             (self.listen_mqtt_ws, false, true),
@@ -26,10 +26,11 @@ impl Values<'_> {
                 continue;
             };
             let tls = has_tls.then(|| tls.expect("a listener with TLS has its files").clone());
-            let wrapping = Wrapping { tls, websocket, origins: origins.clone() };
-            doors.push(Door { setting: value.name, address, wrapping });
+            let wrapping = Transport { tls, websocket, origins: origins.clone() };
+            listeners.push(MqttListener { setting: value.name, address, transport: wrapping });
         }
-        let open = [self.mqtt.name].into_iter().chain(doors.iter().map(|door| door.setting));
+        let open =
+            [self.mqtt.name].into_iter().chain(listeners.iter().map(|listener| listener.setting));
         let open: Vec<&str> = open.map(short).collect();
         let index = |name: &str| {
             let found = (0..).zip(&open).find(|(_, one)| one.eq_ignore_ascii_case(short(name)));
@@ -44,12 +45,12 @@ impl Values<'_> {
             let secs = u16::try_from(duration(text)?.as_secs()).ok().filter(|secs| *secs > 0);
             secs.map(Some).ok_or_else(|| "1s to 18h is needed".to_owned())
         })?;
-        let divides_routes = self.routing_mode.read(|text| match &*text.to_lowercase() {
+        let shards_routes = self.routing_mode.read(|text| match &*text.to_lowercase() {
             "full" => Ok(false),
             "ring" => Ok(true),
             _ => Err(format!("`{text}` is neither full nor ring")),
         })?;
-        Ok(MqttOptions { doors, anonymous, keep_alive_max_s, divides_routes })
+        Ok(MqttOptions { listeners, anonymous, keep_alive_max_s, shards_routes })
     }
 }
 

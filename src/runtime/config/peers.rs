@@ -4,9 +4,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
-use cluster::cookie::judge_given_cookie;
+use cluster::cookie::check_given_cookie;
 use cluster::identity::{NodeName, PEER_PORT_DEFAULT};
-use host::forming::Beginning;
+use host::forming::BootstrapMode;
 use zeroize::Zeroizing;
 
 use super::discovery::PeerPorts;
@@ -50,7 +50,7 @@ pub struct ClusterSettings {
     /// The path of `~/.erlang.cookie`, whose cookie a node takes if it has no other.
     pub erlang_cookie: Option<PathBuf>,
     /// Determines how a node without stored data joins an existing cluster or creates a new one.
-    pub beginning: Beginning,
+    pub beginning: BootstrapMode,
     /// Configuration for discovering other nodes.
     pub discovery: Discovery,
 }
@@ -117,12 +117,12 @@ impl Values<'_> {
     }
 
     /// Returns warnings about settings that probably do not do what the operator expects.
-    pub(super) fn remarks(&self, cluster: &ClusterSettings) -> Vec<&'static str> {
+    pub(super) fn warnings(&self, cluster: &ClusterSettings) -> Vec<&'static str> {
         let asks_for_tls = self.node_proto_dist.text.to_lowercase().ends_with("_tls");
         let sources =
             [self.cluster_static_seeds, self.cluster_dns_name, self.cluster_k8s_service_name];
         let is_unused = self.cluster_discovery.is_default()
-            && cluster.beginning == Beginning::Alone
+            && cluster.beginning == BootstrapMode::Alone
             && sources.iter().any(|source| source.is_set());
         let is_local =
             ["127.", "[::1]", "localhost:"].iter().any(|one| cluster.address.starts_with(one));
@@ -169,7 +169,7 @@ impl Values<'_> {
         let setting = [self.cluster_cookie, self.node_cookie].into_iter().find(|one| one.is_set());
         let read = |setting: Value<'_>| {
             setting.read(|text| {
-                judge_given_cookie(text).map_err(|error| error.to_string())?;
+                check_given_cookie(text).map_err(|error| error.to_string())?;
                 Ok(Zeroizing::new(text.to_owned()))
             })
         };

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use cluster::autoclean;
 use node::reading::{self, duration};
-use node::rules::{HealMode, Rules, read_autoclean};
+use node::rules::{HealMode, MemberSettings, read_autoclean};
 
 use super::parse::number;
 use super::{ConfigError, Values};
 
 impl Values<'_> {
-    pub(super) fn rules(&self) -> Result<Rules, ConfigError> {
-        Ok(Rules {
+    pub(super) fn rules(&self) -> Result<MemberSettings, ConfigError> {
+        Ok(MemberSettings {
             witness: self.node_witness.read(|text| {
                 reading::yes_or_no(text)
                     .ok_or_else(|| format!("`{text}` is neither true nor false"))

@@ -8,11 +8,11 @@ use std::time::Duration;
 use lorawan::NetId;
 use mac::ChannelSet;
 use node::reading::duration;
-use node::rules::Rules;
+use node::rules::MemberSettings;
 use tls::Tls;
 
 use super::declare::{DEFAULT, Value, settings};
-use super::{ClusterSettings, ConfigError, Source, parse};
+use super::{ClusterSettings, ConfigError, RawSettings, parse};
 use crate::listeners::MqttOptions;
 
 settings! {
@@ -81,7 +81,7 @@ settings! {
     "storage.reserve" = "64MiB", "disk space held back for the case that the disk runs full"
         => reserve_bytes: u64 = parse::bytes;
     "storage.hold" = "256MiB", "memory and disk space for frames that wait for a quorum"
-        => hold_bytes: usize = parse::bytes_in_memory;
+        => buffer_bytes: usize = parse::bytes_in_memory;
     "node.name" = "", "name of this node, name@host; if empty, tern@ and the host's name"
         => node_name;
     "node.host" = "", "host name or IP address at which other nodes reach this one"
@@ -203,7 +203,7 @@ settings! {
         /// The node's cluster membership settings.
         cluster: ClusterSettings = values.cluster(offset, home)?;
         /// The rules that govern the node's behavior in its cluster.
-        rules: Rules = values.rules()?;
+        rules: MemberSettings = values.rules()?;
     }
 }
 
@@ -211,7 +211,7 @@ impl Default for ServeSettings {
     /// Returns the defaults of `tern serve`. The host is `127.0.0.1` instead of the machine's name,
     /// so the result is the same on every machine.
     fn default() -> Self {
-        let mut source = Source::defaults();
+        let mut source = RawSettings::defaults();
         let read = source.add(DEFAULT, "node.host", "127.0.0.1".into());
         read.and_then(|()| source.finish()).expect("the defaults are valid").serve
     }

@@ -3,16 +3,16 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use host::forming::Beginning;
+use host::forming::BootstrapMode;
 
 use super::*;
 
-fn source(text: &str) -> Result<Source, ConfigError> {
-    let mut source = Source::defaults();
+fn source(text: &str) -> Result<RawSettings, ConfigError> {
+    let mut source = RawSettings::defaults();
     source.add_toml("tern.toml", text).map(|()| source)
 }
 
-fn environment(pairs: &[(&str, &str)]) -> Result<Source, ConfigError> {
+fn environment(pairs: &[(&str, &str)]) -> Result<RawSettings, ConfigError> {
     let mut source = source("region = \"EU868\"")?;
     let pairs = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
     source.add_environment(pairs).map(|()| source)
@@ -20,7 +20,7 @@ fn environment(pairs: &[(&str, &str)]) -> Result<Source, ConfigError> {
 
 #[test]
 fn the_defaults_need_nothing_else() {
-    assert_eq!(Source::defaults().finish().unwrap().serve.region, "");
+    assert_eq!(RawSettings::defaults().finish().unwrap().serve.region, "");
     let error = source("channels = 8-15").unwrap().finish().unwrap_err().to_string();
     assert!(error.contains("need a region"), "{error}");
     let config = source("region = \"eu868\"").unwrap().finish().unwrap();
@@ -134,10 +134,10 @@ fn the_variables_of_containers_replace_only_defaults() {
     let plain = with(&[("MIX_ENV", "prod"), ("CLUSTER_COOKIE", "")]);
     assert_eq!((&*plain.name, &*plain.address), ("ewallet@10.1.2.3", "10.1.2.3:0"));
     assert_eq!((plain.listen[0].port(), plain.listen.len()), (6900, 10));
-    assert_eq!(plain.beginning, Beginning::Discover { expect: 3 });
+    assert_eq!(plain.beginning, BootstrapMode::Discover { expect: 3 });
     assert_eq!(plain.cookie.as_deref().map(String::as_str), Some(cookie));
     for off in [("MIX_ENV", "dev"), ("TERN_CLUSTER__DISCOVERY", "off")] {
-        assert_eq!(with(&[off]).beginning, Beginning::Alone);
+        assert_eq!(with(&[off]).beginning, BootstrapMode::Alone);
     }
     let own = with(&[("TERN_NODE__NAME", "n1"), ("TERN_LISTEN__PEERS", "0.0.0.0:7000")]);
     assert_eq!((&*own.name, own.listen[0].port()), ("n1@10.1.2.3", 7000));
@@ -218,7 +218,8 @@ fn each_kind_of_discovery_is_set_by_lines_without_quotes() {
 fn beginning(name: &str, value: &str) -> Result<String, ConfigError> {
     let mut source = source("cluster.discovery = static")?;
     source.add("--set", name, value.to_owned())?;
-    let (Beginning::Seeds(all) | Beginning::Join(all)) = source.finish()?.serve.cluster.beginning
+    let (BootstrapMode::Seeds(all) | BootstrapMode::Join(all)) =
+        source.finish()?.serve.cluster.beginning
     else {
         panic!("{value}")
     };
@@ -254,7 +255,7 @@ fn a_list_of_seeds_that_would_be_misread_is_refused() {
 
 #[test]
 fn the_flags_of_erlang_are_settings() {
-    let mut source = Source::defaults();
+    let mut source = RawSettings::defaults();
     let flags = "-sname app@second -setcookie QHZWKNDUXRBTLMAVYEGS -mnesia dir \"/var/db/a b\" \
                  -mnesia extra_db_nodes ['app@first', 'app@third'] -s mnesia \
                  -kernel inet_dist_listen_min 6900 -kernel inet_dist_listen_max 6909";
@@ -264,7 +265,7 @@ fn the_flags_of_erlang_are_settings() {
     assert_eq!(cluster.cookie.as_deref().map(String::as_str), Some("QHZWKNDUXRBTLMAVYEGS"));
     assert_eq!((cluster.listen[0].port(), cluster.listen.len()), (6900, 10));
     let targets = ["first:6900", "third:6900"].map(|one| one.parse().unwrap());
-    assert_eq!(cluster.beginning, Beginning::Join(targets.into()));
+    assert_eq!(cluster.beginning, BootstrapMode::Join(targets.into()));
     for wrong in ["-setcookie", "-cookie Qz81", "Qz81", "-name a Qz81", "-kernel net_ticktime 5"] {
         let error = source.add_erl_flags(wrong).unwrap_err().to_string();
         assert!(error.contains("-setcookie, ") && !error.contains("Qz81"), "{error}");
@@ -275,7 +276,7 @@ fn the_flags_of_erlang_are_settings() {
 fn the_member_file_of_eliasdb_is_a_configuration() {
     let json = r#"{"ClusterMemberName": "m1", "ClusterMemberRPC": "host1:9030",
         "ClusterSecret": "aWm4Qz81LpYx7Kc2vTn0Rj5sEd9Hb3Gf6UoX1ZqMtW0", "ReplicationFactor": 2}"#;
-    let Config { serve: ServeSettings { cluster, .. }, remarks, .. } =
+    let Config { serve: ServeSettings { cluster, .. }, warnings: remarks, .. } =
         source(json).unwrap().finish().unwrap();
     assert_eq!((&*cluster.name, &*cluster.address), ("m1@host1", "host1:0"));
     assert_eq!(cluster.listen, ["0.0.0.0:9030".parse().unwrap()]);
@@ -289,7 +290,7 @@ fn the_member_file_of_eliasdb_is_a_configuration() {
 fn seeds_without_discovery_get_a_warning() {
     let remarks = |more: &str| {
         let text = format!("region = 'EU868'\ncluster.static.seeds = 'h1,h2'\n{more}");
-        source(&text).unwrap().finish().unwrap().remarks.len()
+        source(&text).unwrap().finish().unwrap().warnings.len()
     };
     assert_eq!([remarks(""), remarks("cluster.discovery = 'static'")], [1, 0]);
 }

@@ -5,20 +5,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::discovery::{ADDRESSES_MAX, Finding};
+use cluster::discovery::{ADDRESSES_MAX, Lookup};
 use cluster::identity::PeerAddress;
 use futures_util::future::join_all;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
-use host::discovery::Board;
+use host::discovery::DiscoveryHandle;
 
 use super::{addresses_of, pause};
 
 /// Minimum and maximum interval between DNS lookups. The actual interval is the TTL of the DNS
 /// response, clamped to this range.
-const ASK_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+const POLL_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// Timeout for a query to a single name server.
 const SERVER_MAX: Duration = Duration::from_secs(2);
 /// Overall timeout for one discovery round, which can involve several DNS queries.
@@ -39,20 +39,20 @@ pub(crate) struct Dns {
 }
 
 impl Dns {
-    pub(super) async fn run(&self, board: &Board) {
+    pub(super) async fn run(&self, board: &DiscoveryHandle) {
         loop {
-            let asked = tokio::time::Instant::now();
+            let started = tokio::time::Instant::now();
             let found = tokio::time::timeout(LOOKUP_MAX, self.look_up()).await;
             let found = found.unwrap_or_else(|_| Err("no name server answers".to_owned()));
             let ttl = found.as_ref().map_or(Duration::ZERO, |(_, ttl)| *ttl);
-            board.post(match found {
-                Ok((addresses, _)) => Ok(Finding { addresses, obstacle: None }),
+            board.record_lookup(match found {
+                Ok((addresses, _)) => Ok(Lookup { addresses, blocker: None }),
                 Err(why) => Err(format!(
                     "DNS gives no answer for {}: {why}; see cluster.dns.server or /etc/resolv.conf",
                     self.name
                 )),
             });
-            pause(board, asked, ttl.clamp(ASK_EVERY.0, ASK_EVERY.1)).await;
+            pause(board, started, ttl.clamp(POLL_EVERY.0, POLL_EVERY.1)).await;
         }
     }
 

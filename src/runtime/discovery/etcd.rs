@@ -12,24 +12,24 @@ mod keys;
 
 use std::time::Duration;
 
-use cluster::discovery::{Finding, Posture};
-use host::discovery::{Board, Notice};
+use cluster::discovery::{DiscoveryState, Lookup};
+use host::discovery::{Announcement, DiscoveryHandle};
 use zeroize::Zeroizing;
 
 use super::fetch::{Origin, Trust};
 use super::{notice, pause};
-use crate::world::draw;
-use keys::{Keys, Lifetime};
+use crate::world::random_bytes;
+use keys::{EtcdClient, Lifetime};
 
 /// Interval at which a cluster member refreshes its etcd keys and reads the list of nodes. A new
 /// node waits a while for existing members to appear before it creates a cluster (see
-/// [`cluster::founding::LONG_SIGHT`]). Members must refresh their etcd keys at a shorter interval
+/// [`cluster::founding::DISCOVERY_WAIT`]). Members must refresh their etcd keys at a shorter interval
 /// than a new node waits. Even if etcd loses its data, the members then recreate their keys in time
 /// for a new node to find them. The new node therefore joins the existing cluster instead of
 /// creating a second one.
 const ROUND_EVERY: Duration = Duration::from_secs(2);
 /// The etcd key `genesis` is set to this value to show that the cluster already exists.
-const FOUNDED: &str = "founded";
+const BOOTSTRAPPED: &str = "founded";
 
 /// The `cluster.etcd.*` settings.
 #[derive(Clone, Debug)]
@@ -48,12 +48,12 @@ pub(crate) struct Etcd {
 }
 
 impl Etcd {
-    pub(super) async fn run(&self, board: &Board) {
+    pub(super) async fn run(&self, board: &DiscoveryHandle) {
         // Each node picks a random etcd server at first, and keeps using that server until a
         // request fails.
-        let mut keys = Keys::new(self, usize::from(draw()[0]));
+        let mut keys = EtcdClient::new(self, usize::from(random_bytes()[0]));
         loop {
-            let (own, asked) = (notice(board).await, tokio::time::Instant::now());
+            let (own, started) = (notice(board).await, tokio::time::Instant::now());
             let mut failures = Vec::new();
             let found = loop {
                 match self.round(&mut keys, &own).await {
@@ -65,24 +65,24 @@ impl Etcd {
                     break Err(failures.join("; "));
                 }
             };
-            board.post(found);
-            pause(board, asked, ROUND_EVERY.min(self.node_ttl / 3)).await;
+            board.record_lookup(found);
+            pause(board, started, ROUND_EVERY.min(self.node_ttl / 3)).await;
         }
     }
 
     /// Refreshes this node's registration in etcd, and reads the addresses of all registered nodes.
-    async fn round(&self, keys: &mut Keys<'_>, own: &Notice) -> Result<Finding, String> {
+    async fn round(&self, keys: &mut EtcdClient<'_>, own: &Announcement) -> Result<Lookup, String> {
         let nodes = format!("{}nodes/", self.folder);
         let mut obstacle = None;
         // A node that has left its cluster stops refreshing its etcd keys, so they disappear when
         // its lease expires.
-        if own.posture != Posture::Apart {
-            keys.hold(&format!("{nodes}{}", own.name), &own.address).await?;
-            obstacle = self.settle_genesis(keys, own).await?;
+        if own.discovery_state != DiscoveryState::Apart {
+            keys.keep_alive(&format!("{nodes}{}", own.name), &own.address).await?;
+            obstacle = self.claim_bootstrap(keys, own).await?;
         }
         let listed = keys.list(&nodes).await?;
         let addresses = listed.iter().filter_map(|value| value.parse().ok()).collect();
-        Ok(Finding { addresses, obstacle })
+        Ok(Lookup { addresses, blocker: obstacle })
     }
 
     /// Tries to create the etcd key `genesis`. Only the node that creates this key is allowed to
@@ -91,16 +91,16 @@ impl Etcd {
     ///
     /// * Returns `None` if this node is allowed to create the cluster. Otherwise returns a message
     ///   that explains why not.
-    async fn settle_genesis(
+    async fn claim_bootstrap(
         &self,
-        keys: &mut Keys<'_>,
-        own: &Notice,
+        keys: &mut EtcdClient<'_>,
+        own: &Announcement,
     ) -> Result<Option<String>, String> {
         let key = format!("{}genesis", self.folder);
         let claim = format!("founding {} {}", own.key, own.name);
         let value = keys.claim(&key, &claim).await?;
-        if own.is_lasting && value != FOUNDED {
-            keys.put(&key, FOUNDED, Lifetime::Ever).await?;
+        if own.is_lasting && value != BOOTSTRAPPED {
+            keys.put(&key, BOOTSTRAPPED, Lifetime::Ever).await?;
         }
         let founder = value.strip_prefix("founding ").and_then(|rest| rest.split_once(' '));
         Ok(match founder {

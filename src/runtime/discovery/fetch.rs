@@ -18,7 +18,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 /// Timeout for one request, including connecting and reading the whole response.
 const REQUEST_MAX: Duration = Duration::from_secs(4);
 /// Maximum size of a response body, in bytes.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of characters to show from a server's error message.
 const MESSAGE_MAX: usize = 300;
 
@@ -71,7 +71,7 @@ impl Trust {
 }
 
 /// One HTTP request.
-pub(super) struct Question<'a> {
+pub(super) struct HttpRequest<'a> {
     pub(super) method: Method,
     /// The path and query string of the URL.
     pub(super) path: &'a str,
@@ -83,12 +83,12 @@ pub(super) struct Question<'a> {
 
 /// The status and the JSON body of an HTTP response. If the body is not valid JSON, its raw text is
 /// stored as a JSON string.
-pub(super) struct Answer {
+pub(super) struct HttpResponse {
     pub(super) status: StatusCode,
     pub(super) body: Value,
 }
 
-impl Answer {
+impl HttpResponse {
     /// Returns the body if the response indicates success.
     ///
     /// * Errors: a message that contains the HTTP status and the server's error text.
@@ -106,12 +106,12 @@ impl Answer {
 /// Sends a request over a new connection.
 ///
 /// * Errors: a message that tells an operator why no response was received.
-pub(super) async fn ask(
+pub(super) async fn send(
     origin: &Origin,
     trust: &Trust,
-    question: Question<'_>,
-) -> Result<Answer, String> {
-    let Question { method, path, authorization, body } = question;
+    wanted: HttpRequest<'_>,
+) -> Result<HttpResponse, String> {
+    let HttpRequest { method, path, authorization, body } = wanted;
     let mut request = Request::builder().method(method).uri(path);
     request = request.header("host", origin.address.to_string());
     if let Some(authorization) = authorization {
@@ -122,7 +122,7 @@ pub(super) async fn ask(
     }
     let body = Full::new(body.map_or_else(Bytes::new, |(_, text)| text.into()));
     let request = request.body(body).map_err(|error| error.to_string())?;
-    let asked = async {
+    let pending = async {
         let (host, port) = (origin.address.host(), origin.address.port());
         let config = origin.is_tls.then(|| trust.config()).transpose()?;
         let stream = TcpStream::connect((host, port)).await.map_err(|error| error.to_string())?;
@@ -131,31 +131,31 @@ pub(super) async fn ask(
         let stream = TlsConnector::from(config).connect(name, stream).await;
         exchange(stream.map_err(|error| tls::explain(&error))?, request).await
     };
-    let in_time = tokio::time::timeout(REQUEST_MAX, asked).await;
+    let in_time = tokio::time::timeout(REQUEST_MAX, pending).await;
     in_time.unwrap_or_else(|_| Err("no answer in time".to_owned()))
 }
 
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
-) -> Result<Answer, String> {
+) -> Result<HttpResponse, String> {
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = handshake.map_err(|error| explain(&error))?;
-    let answered = async move {
-        let answer = sender.send_request(request).await.map_err(|error| explain(&error))?;
-        let status = answer.status();
-        let bytes = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+    let response_future = async move {
+        let response = sender.send_request(request).await.map_err(|error| explain(&error))?;
+        let status = response.status();
+        let bytes = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
         let bytes = bytes.map_err(|error| match error.is::<LengthLimitError>() {
-            true => format!("the answer has more than {ANSWER_BYTES_MAX} bytes"),
+            true => format!("the answer has more than {RESPONSE_BYTES_MAX} bytes"),
             false => error.to_string(),
         })?;
         let bytes = bytes.to_bytes();
         let text = |_| Value::from(String::from_utf8_lossy(&bytes));
-        Ok(Answer { status, body: serde_json::from_slice(&bytes).unwrap_or_else(text) })
+        Ok(HttpResponse { status, body: serde_json::from_slice(&bytes).unwrap_or_else(text) })
     };
-    // The `answered` future drops `sender` after it has read the response. Dropping `sender` lets
+    // The `response_future` future drops `sender` after it has read the response. Dropping `sender` lets
     // the `connection` future complete too.
-    tokio::join!(answered, connection).0
+    tokio::join!(response_future, connection).0
 }
 
 /// Converts the error from a failed HTTP request into a message for an operator. TLS errors can

@@ -9,19 +9,19 @@
 
 use std::time::Duration;
 
-use cluster::discovery::Finding;
-use host::discovery::Board;
+use cluster::discovery::Lookup;
+use host::discovery::DiscoveryHandle;
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 
-use super::fetch::{Answer, Origin, Question, Trust, ask};
+use super::fetch::{HttpRequest, HttpResponse, Origin, Trust, send};
 use super::{addresses_of, pause};
 
 /// The folder in which Kubernetes mounts the service account token, the name of the pod's
 /// namespace, and the Kubernetes CA certificate.
 pub(crate) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Interval at which a cluster member polls the Kubernetes API.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+const POLL_EVERY: Duration = Duration::from_secs(5);
 
 /// Selects whether Tern connects to a discovered pod by IP address or by DNS name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,15 +56,15 @@ pub(crate) struct K8s {
 type Pod<'a> = (&'a str, Option<&'a str>);
 
 impl K8s {
-    pub(super) async fn run(&self, board: &Board) {
+    pub(super) async fn run(&self, board: &DiscoveryHandle) {
         loop {
-            let asked = tokio::time::Instant::now();
-            board.post(self.list().await.map_err(|why| format!("{}: {why}", self.server)));
-            pause(board, asked, ASK_EVERY).await;
+            let started = tokio::time::Instant::now();
+            board.record_lookup(self.list().await.map_err(|why| format!("{}: {why}", self.server)));
+            pause(board, started, POLL_EVERY).await;
         }
     }
 
-    async fn get(&self, path: &str) -> Result<Answer, String> {
+    async fn get(&self, path: &str) -> Result<HttpResponse, String> {
         // Kubernetes rotates the token before it expires, so reread the token file for each
         // request.
         let read = |file: &String| match std::fs::read_to_string(file) {
@@ -72,15 +72,15 @@ impl K8s {
             Err(error) => Err(format!("cannot read the token in {file}: {error}")),
         };
         let token = self.token_file.as_ref().map(read).transpose()?;
-        let question =
-            Question { method: Method::GET, path, authorization: token.as_deref(), body: None };
-        ask(&self.server, &self.trust, question).await
+        let request =
+            HttpRequest { method: Method::GET, path, authorization: token.as_deref(), body: None };
+        send(&self.server, &self.trust, request).await
     }
 
     /// Queries Kubernetes for the service's EndpointSlices. Falls back to the Endpoints resource if
     /// Kubernetes is too old to support EndpointSlices, this pod lacks permission to list them, or
     /// the service has no EndpointSlices.
-    async fn list(&self) -> Result<Finding, String> {
+    async fn list(&self) -> Result<Lookup, String> {
         let Self { namespace, service, .. } = self;
         let slices = format!(
             "/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices\
@@ -109,7 +109,7 @@ impl K8s {
         }
     }
 
-    fn finding<'a>(&self, pods: impl Iterator<Item = Pod<'a>>) -> Result<Finding, String> {
+    fn finding<'a>(&self, pods: impl Iterator<Item = Pod<'a>>) -> Result<Lookup, String> {
         let (pods, others): (Vec<Pod<'_>>, Vec<_>) =
             pods.partition(|(ip, _)| ip.contains(':') == self.is_ipv6);
         if let ([], [(ip, _), ..]) = (&pods[..], &others[..]) {
@@ -125,7 +125,7 @@ impl K8s {
             (Addressing::Ip | Addressing::Hostname(_), _) => ip.to_owned(),
         };
         let addresses = pods.into_iter().flat_map(|pod| addresses_of(&host(pod), &self.ports));
-        Ok(Finding { addresses: addresses.collect(), obstacle: None })
+        Ok(Lookup { addresses: addresses.collect(), blocker: None })
     }
 }
 

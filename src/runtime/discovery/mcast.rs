@@ -8,8 +8,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use cluster::discovery::beacon::BEACON_BYTES_MAX;
-use cluster::discovery::{Finding, Heard, Posture};
-use host::discovery::Board;
+use cluster::discovery::{AnnouncedAddresses, DiscoveryState, Lookup};
+use host::discovery::DiscoveryHandle;
 use socket2::{Domain, Socket, Type};
 use tokio::net::UdpSocket;
 use tokio::time::Instant;
@@ -41,8 +41,8 @@ pub(crate) struct Mcast {
 }
 
 impl Mcast {
-    pub(super) async fn run(&self, board: &Board) {
-        let (began, mut heard, mut joined) = (Instant::now(), Heard::default(), None);
+    pub(super) async fn run(&self, board: &DiscoveryHandle) {
+        let (began, mut heard, mut joined) = (Instant::now(), AnnouncedAddresses::default(), None);
         loop {
             // Join the multicast group on the new socket before closing the old one. If the old
             // socket were closed first, this machine would briefly drop out of the multicast group.
@@ -60,7 +60,10 @@ impl Mcast {
             } else {
                 "set cluster.mcast.iface to this machine's address in the nodes' network"
             };
-            board.post(Err(format!("multicast to {} fails: {error}; {advice}", self.group)));
+            board.record_lookup(Err(format!(
+                "multicast to {} fails: {error}; {advice}",
+                self.group
+            )));
             tokio::time::sleep(BEACON_EVERY).await;
         }
     }
@@ -98,9 +101,9 @@ impl Mcast {
     async fn exchange(
         &self,
         socket: &UdpSocket,
-        board: &Board,
+        board: &DiscoveryHandle,
         began: Instant,
-        heard: &mut Heard,
+        heard: &mut AnnouncedAddresses,
     ) -> io::Result<()> {
         let now = || clock::Instant::ZERO + began.elapsed();
         // The buffer is one byte larger than the longest valid announcement, so that oversized
@@ -109,7 +112,7 @@ impl Mcast {
         for _ in 0..BEACONS_PER_SOCKET {
             let own = notice(board).await;
             let beacon = own.beacon_key.seal(&own.address);
-            for port in self.ports.iter().filter(|_| own.posture != Posture::Apart) {
+            for port in self.ports.iter().filter(|_| own.discovery_state != DiscoveryState::Apart) {
                 socket.send_to(&beacon, (self.group, *port)).await?;
             }
             let until = Instant::now() + BEACON_EVERY;
@@ -123,7 +126,7 @@ impl Mcast {
                     Err(_) => {}
                 }
             }
-            board.post(Ok(Finding { addresses: heard.addresses(now()), obstacle: None }));
+            board.record_lookup(Ok(Lookup { addresses: heard.addresses(now()), blocker: None }));
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 //! multicast group.
 //!
 //! Each discovery mechanism (`Provider`) passes the addresses that it finds to the node through a
-//! shared [`Board`]. The code in this module makes no decisions about cluster membership.
+//! shared [`DiscoveryHandle`]. The code in this module makes no decisions about cluster membership.
 //! [`cluster::discovery`] describes how a node uses the discovered addresses.
 
 pub(crate) mod dns;
@@ -13,15 +13,15 @@ pub(crate) mod mcast;
 
 use std::time::Duration;
 
-use cluster::discovery::Posture;
+use cluster::discovery::DiscoveryState;
 use cluster::identity::PeerAddress;
-use host::discovery::{Board, Notice};
+use host::discovery::{Announcement, DiscoveryHandle};
 
 /// Interval between discovery queries while the node is not yet in a cluster. A node cannot serve
 /// devices until it is in a cluster, so it polls frequently in order to discover its peers quickly.
 const SEEKING_EVERY: Duration = Duration::from_secs(1);
 /// How often a discovery provider checks whether the node has started accepting peer connections.
-const NOTICE_LOOK: Duration = Duration::from_millis(20);
+const NOTICE_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// A dynamic discovery mechanism (multicast, DNS, etcd or Kubernetes) and its settings.
 #[derive(Clone, Debug)]
@@ -35,7 +35,7 @@ pub(crate) enum Provider {
 /// The mechanism that a node uses to discover other nodes. The default value disables discovery.
 #[derive(Clone, Debug, Default)]
 pub struct Discovery {
-    pub(crate) board: Board,
+    pub(crate) board: DiscoveryHandle,
     pub(crate) provider: Option<Provider>,
 }
 
@@ -55,23 +55,23 @@ impl Discovery {
 
 /// Waits until the node accepts peer connections, and returns the details that the node advertises
 /// about itself.
-async fn notice(board: &Board) -> Notice {
+async fn notice(board: &DiscoveryHandle) -> Announcement {
     loop {
-        match board.notice() {
+        match board.announcement() {
             Some(notice) => return notice,
-            None => tokio::time::sleep(NOTICE_LOOK).await,
+            None => tokio::time::sleep(NOTICE_CHECK_EVERY).await,
         }
     }
 }
 
 /// Sleeps until the next discovery query is due.
 ///
-/// * `asked`: when the previous discovery query started.
+/// * `started`: when the previous discovery query started.
 /// * `usual`: the time between discovery queries after the node has become a cluster member.
-async fn pause(board: &Board, asked: tokio::time::Instant, usual: Duration) {
-    let is_seeking = notice(board).await.posture == Posture::Seeking;
+async fn pause(board: &DiscoveryHandle, started: tokio::time::Instant, usual: Duration) {
+    let is_seeking = notice(board).await.discovery_state == DiscoveryState::Seeking;
     let pause = if is_seeking { usual.min(SEEKING_EVERY) } else { usual };
-    tokio::time::sleep_until(asked + pause).await;
+    tokio::time::sleep_until(started + pause).await;
 }
 
 /// Returns one peer address for each of the given ports on `host`. Returns an empty list if `host`

@@ -14,9 +14,9 @@ use openraft_rt_tokio::TokioRuntime;
 use super::*;
 
 /// A temporary folder for one test. The folder is removed when this value is dropped.
-struct Place(PathBuf);
+struct TempDir(PathBuf);
 
-impl Place {
+impl TempDir {
     fn new(name: &str) -> Self {
         let path = std::env::temp_dir().join(format!("tern-{name}-{}", std::process::id()));
         fs::remove_dir_all(&path).ok();
@@ -24,26 +24,26 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for TempDir {
     fn drop(&mut self) {
         fs::remove_dir_all(&self.0).ok();
     }
 }
 
 fn row(sequence: u64) -> Batch {
-    Batch::new().with(Op::PutEventRow { sequence, row: Bytes::from(vec![7; 100]) })
+    Batch::new().with(Op::PutEvent { sequence, record: Bytes::from(vec![7; 100]) })
 }
 
 #[tokio::test]
 async fn batches_are_durable_in_the_order_submitted() {
-    let place = Place::new("order");
+    let place = TempDir::new("order");
     let disk = FileDisk::open(&place.0, 0).unwrap();
     let log = |index: u64| {
         let after = index.checked_sub(1);
         Batch::new().with(Op::PutLog { after, index, record: Bytes::from_static(b"x") })
     };
     // The storage accepts batches of log entries only in index order.
-    let tickets: Vec<Ticket> = (0..10_000).map(|index| disk.commit(log(index))).collect();
+    let tickets: Vec<CommitFuture> = (0..10_000).map(|index| disk.commit(log(index))).collect();
     for ticket in tickets.into_iter().rev() {
         ticket.await.unwrap();
     }
@@ -58,26 +58,26 @@ async fn batches_are_durable_in_the_order_submitted() {
 
 #[tokio::test]
 async fn a_closed_disk_frees_its_folder_although_somebody_reads_it() {
-    let place = Place::new("closed");
+    let place = TempDir::new("closed");
     let disk = FileDisk::open(&place.0, 0).unwrap();
     drop(disk.commit(row(1)));
     let reader = disk.clone();
     disk.close();
     assert!(matches!(reader.commit(row(2)).await, Err(StorageError::Stopped { .. })));
-    assert!(matches!(reader.database().event_rows(0, 9), Err(StorageError::Stopped { .. })));
+    assert!(matches!(reader.database().events(0, 9), Err(StorageError::Stopped { .. })));
     let again = FileDisk::open(&place.0, 0).unwrap();
-    assert_eq!(again.database().event_rows(0, 9).unwrap().len(), 1, "the same file");
+    assert_eq!(again.database().events(0, 9).unwrap().len(), 1, "the same file");
     again.close();
     fs::rename(place.0.join("tern.redb"), place.0.join("aside")).unwrap();
     let next = FileDisk::open(&place.0, 0).unwrap();
-    assert_eq!(next.database().event_rows(0, 9).unwrap().len(), 0, "a new file");
+    assert_eq!(next.database().events(0, 9).unwrap().len(), 0, "a new file");
     drop((disk, reader));
     assert!(matches!(FileDisk::open(&place.0, 0), Err(StorageError::Locked { .. })));
 }
 
 #[tokio::test]
 async fn a_reserve_is_taken_given_up_and_taken_again() {
-    let place = Place::new("reserve");
+    let place = TempDir::new("reserve");
     let bytes = 1024 * 1024;
     let disk = FileDisk::open(&place.0, bytes).unwrap();
     let free = disk.free_bytes().unwrap();
@@ -117,7 +117,7 @@ impl Machine for Counter {
             outcome.replies.push(if let Content::Command(command) = entry.content {
                 state.0 += 1;
                 state.1 = command.clone();
-                outcome.batch.push(Op::PutEventRow { sequence: state.0, row: command.clone() });
+                outcome.batch.push(Op::PutEvent { sequence: state.0, record: command.clone() });
                 command
             } else {
                 Bytes::new()
@@ -141,7 +141,7 @@ impl Machine for Counter {
 
 type Counters = Consensus<TokioRuntime, FileDisk, Counter>;
 
-async fn start(place: &Place) -> (Counters, Counter) {
+async fn start(place: &TempDir) -> (Counters, Counter) {
     // After a restart, tasks from the previous instance can briefly keep the data folder locked.
     let disk = loop {
         match FileDisk::open(&place.0, 0) {
@@ -178,7 +178,7 @@ async fn propose(consensus: &Counters, numbers: Range<u64>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_proposals_outlive_an_abrupt_end() {
-    let place = Place::new("proposals");
+    let place = TempDir::new("proposals");
     let (consensus, counter) = start(&place).await;
     propose(&consensus, 0..10_000).await;
     assert_eq!(counter.0.lock().unwrap().0, 10_000);
@@ -195,7 +195,7 @@ async fn ten_thousand_proposals_outlive_an_abrupt_end() {
 #[ignore = "a measurement"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn measure_pipelined_proposals() {
-    let place = Place::new("measure");
+    let place = TempDir::new("measure");
     let begin = Instant::now();
     let (consensus, _) = start(&place).await;
     eprintln!("created and led after {:?}", begin.elapsed());
@@ -212,7 +212,7 @@ async fn measure_pipelined_proposals() {
     eprintln!("{:?} for one alone", begin.elapsed() / 1_000);
     // Simulate a killed process by copying the storage file while it is open. The copy was not
     // closed cleanly, so redb reads and verifies the entire file when opening it.
-    let killed = Place::new("killed");
+    let killed = TempDir::new("killed");
     fs::create_dir_all(&killed.0).unwrap();
     let bytes = fs::copy(place.0.join("tern.redb"), killed.0.join("tern.redb")).unwrap();
     let begin = Instant::now();

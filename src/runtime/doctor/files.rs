@@ -13,7 +13,7 @@ use tls::{Expiry, TlsFiles};
 
 use super::{Finding, Verdict, ok};
 use crate::config::Config;
-use crate::disk::{amount, available, has_room_to_begin};
+use crate::disk::{amount, available, has_space_to_begin};
 
 /// The files in the data folder that must be readable only by their owner. The flag is true if a
 /// node refuses to start when that file's permissions are too open.
@@ -26,7 +26,7 @@ const PRIVATE: [(&str, bool); 5] = [
 ];
 /// Free disk space below this number of bytes triggers a warning. The event log can grow to this
 /// size, not counting the node's other data.
-const ROOMY_BYTES: u64 = 1 << 30;
+const FREE_BYTES_MIN: u64 = 1 << 30;
 /// A median fsync time above this threshold triggers a warning. A node waits this long for the
 /// cluster to commit an uplink. After that, the node buffers the uplink on disk.
 const FSYNC_SLOW: Duration = Duration::from_millis(50);
@@ -135,11 +135,11 @@ fn space(config: &Config, folder: &Path) -> Finding {
     };
     let text = format!("{} are free in {shown}", amount(free));
     if !config.serve.data.join("tern.redb").exists()
-        && let Err(no_room) = has_room_to_begin(folder, config.serve.reserve_bytes)
+        && let Err(no_room) = has_space_to_begin(folder, config.serve.reserve_bytes)
     {
         return Verdict::Failure.of("disk-space", text, no_room.to_string());
     }
-    match free < ROOMY_BYTES {
+    match free < FREE_BYTES_MIN {
         true => Verdict::failure_if(free < LOW_SPACE_BYTES).of("disk-space", text, advice),
         false => ok("disk-space", text),
     }

@@ -9,7 +9,7 @@ use socket2::{Domain, Socket, Type};
 use super::node::Node;
 use super::{Finding, Verdict, ok};
 use crate::config::Config;
-use crate::port_owner::{holder, ports_of};
+use crate::port_owner::{port_owner, ports_of};
 use crate::world::UDP_BUFFER_BYTES;
 
 /// Number of file descriptors that a node needs for peer connections, listeners and storage. Client
@@ -62,8 +62,8 @@ pub(super) fn udp_buffer() -> Finding {
         Ok(granted) => granted,
         Err(error) => return Verdict::Skipped.of("udp-buffer", error.to_string(), advice),
     };
-    let (kib, asked) = (granted >> 10, UDP_BUFFER_BYTES >> 10);
-    let text = format!("the kernel grants {kib} KiB of the {asked} KiB that a node asks for");
+    let (kib, requested) = (granted >> 10, UDP_BUFFER_BYTES >> 10);
+    let text = format!("the kernel grants {kib} KiB of the {requested} KiB that a node asks for");
     match granted < UDP_BUFFER_BYTES {
         true => Verdict::Warning.of("udp-buffer", text, advice),
         false => ok("udp-buffer", text),
@@ -87,7 +87,7 @@ pub(super) fn ports(config: &Config, node: Option<&Node>) -> (Vec<Finding>, Opti
         // waiting to form a cluster. `tern doctor` must then skip its usual check of binding the
         // port. If the node tried to bind the port while `tern doctor` was holding it, the node
         // would fail.
-        let is_spared = node.is_some() && holder("udp", *address).is_none();
+        let is_spared = node.is_some() && port_owner("udp", *address).is_none();
         let tried = || if is_spared { Ok(()) } else { bind("udp", *address) };
         findings.push(port("listen.gateways", "udp", *address, &own_udp, tried));
     }
@@ -95,8 +95,10 @@ pub(super) fn ports(config: &Config, node: Option<&Node>) -> (Vec<Finding>, Opti
     let is_taken = |one| bind("tcp", one).is_err_and(|error| error.kind() == ErrorKind::AddrInUse);
     let peers = range.iter().find(|one| own_tcp.contains(&one.port()));
     let peers = peers.or_else(|| range.iter().find(|one| !is_taken(**one))).or(range.first());
-    let doors = serve.mqtt_options.doors.iter().map(|door| (door.setting, door.address));
-    let tcp = [("listen.mqtt", serve.mqtt), ("listen.http", serve.http)].into_iter().chain(doors);
+    let listeners =
+        serve.mqtt_options.listeners.iter().map(|listener| (listener.setting, listener.address));
+    let tcp =
+        [("listen.mqtt", serve.mqtt), ("listen.http", serve.http)].into_iter().chain(listeners);
     let tcp = tcp.chain(config.serve.https.map(|address| ("listen.https", address)));
     for (setting, address) in tcp.chain(peers.map(|address| ("listen.peers", *address))) {
         findings.push(port(setting, "tcp", address, &own_tcp, || bind("tcp", address)));
@@ -128,7 +130,7 @@ fn port(
     }
     let Err(error) = bind() else { return ok("port", format!("{name} is free")) };
     let (text, advice) = if error.kind() == ErrorKind::AddrInUse {
-        let by = holder(what, address).map(|one| format!("{} (pid {})", one.name, one.pid));
+        let by = port_owner(what, address).map(|one| format!("{} (pid {})", one.name, one.pid));
         let by = by.unwrap_or_else(|| "a process of another user (sudo shows it)".to_owned());
         let advice = format!("stop it, change {setting}, or move every port: --port-offset 100");
         (format!("{name} is taken by {by}"), advice)

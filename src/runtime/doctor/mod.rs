@@ -76,7 +76,7 @@ pub fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
     let mut findings = vec![settings(differs), state];
     let remark =
         |text: &&str| Verdict::Warning.of("settings", (*text).into(), "check these settings");
-    findings.extend(config.remarks.iter().map(remark));
+    findings.extend(config.warnings.iter().map(remark));
     findings.extend(node.map(Node::dropped).unwrap_or_default());
     findings.extend(node.map(Node::discovery).unwrap_or_default());
     if node.is_none() && config.serve.cluster.discovery.provider.is_some() {

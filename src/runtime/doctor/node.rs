@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use client::{Client, Place, SOCKET};
+use client::{Client, Endpoint, SOCKET};
 use node::api::wire::{ClusterInfo, DropInfo, Health, NodeInfo, NodeState};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -16,7 +16,7 @@ use crate::port_owner::ports_of;
 
 /// Timeout for each request to the node. A node that has lost its quorum can take several seconds
 /// to respond.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The information that `tern doctor` has collected from a running node. The `info` and `cluster`
 /// fields are `None` while the node has not yet founded or joined a cluster.
@@ -66,9 +66,9 @@ impl Node {
             Err(_) => return (None, ok("node", format!("no node runs on {shown}"))),
         };
         let pid = pid.and_then(|pid| u32::try_from(pid).ok()).filter(|pid| *pid != 0);
-        let client = Client::new(Place::Socket(socket)).map(|client| client.within(PATIENCE));
-        let asked = client.ok().and_then(|client| Some((get(&client, "/api/v1/health")?, client)));
-        let Some((health, client)) = asked else {
+        let client = Client::new(Endpoint::Socket(socket)).map(|client| client.within(TIMEOUT));
+        let probe = client.ok().and_then(|client| Some((get(&client, "/api/v1/health")?, client)));
+        let Some((health, client)) = probe else {
             let text = format!("the node on {shown} does not answer");
             let advice = "its process may be paused, or wait for its disk: see its log";
             return (

@@ -5,18 +5,18 @@
 use std::collections::BTreeSet;
 use std::io::Read as _;
 
-use cluster::clocks::{APART_MAX, seconds};
+use cluster::clocks::{SKEW_MAX, seconds};
 use cluster::cookie::{
-    ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, is_from_erlang, judge_given_cookie,
+    ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, check_given_cookie, is_from_erlang,
 };
 use cluster::identity::PeerAddress;
 use futures_util::future::join_all;
-use host::forming::Beginning;
-use host::kin::{Greeted, Rebuff};
+use host::forming::BootstrapMode;
+use host::kin::{HandshakeError, HandshakeInfo};
 use zeroize::Zeroizing;
 
 use super::node::Node;
-use super::probe::{Outcome, STEP_MAX, resolve, visit};
+use super::probe::{ProbeResult, STEP_MAX, probe, resolve};
 use super::{Finding, SAME_SETTINGS, Verdict, ok};
 use crate::config::Config;
 use crate::start::cookie_key;
@@ -74,9 +74,10 @@ pub(super) async fn examine(
     let own = me.map_or_else(|| own_address(config, port), |me| me.address.clone());
     let mut targets = others(config, node);
     targets.retain(|target| target.address != own);
-    let is_alone = cluster.map_or(config.serve.cluster.beginning == Beginning::Alone, |cluster| {
-        cluster.members.len() < 2
-    });
+    let is_alone = cluster
+        .map_or(config.serve.cluster.beginning == BootstrapMode::Alone, |cluster| {
+            cluster.members.len() < 2
+        });
     let mut findings = vec![own_name(&world, &own, &targets, is_alone).await];
     if node.is_some() && findings[0].verdict == Verdict::Ok && (me.is_some() || port.is_some()) {
         targets.insert(0, Target { role: Role::Own, address: own, is_needed: false });
@@ -89,19 +90,23 @@ pub(super) async fn examine(
         Ok(cookie) => (Some(cookie_key(&cookie, name)), None),
         Err(finding) => (None, Some(finding)),
     };
-    let outcomes = join_all(targets.iter().map(|one| visit(&world, &one.address, key.as_ref())));
-    let mut visits: Vec<(&Target, Outcome)> = targets.iter().zip(outcomes.await).collect();
+    let outcomes = join_all(targets.iter().map(|one| probe(&world, &one.address, key.as_ref())));
+    let mut visits: Vec<(&Target, ProbeResult)> = targets.iter().zip(outcomes.await).collect();
     // If `cluster.join` specifies no port, `tern doctor` tries two ports: the default port, and the
     // default port plus `port_offset`. One working port is enough, so if any `cluster.join` probe
     // succeeded, discard the ones that failed.
     if visits
         .iter()
-        .any(|(one, seen)| one.role == Role::Join && matches!(seen, Outcome::Greeted(_)))
+        .any(|(one, seen)| one.role == Role::Join && matches!(seen, ProbeResult::Connected(_)))
     {
-        visits.retain(|(one, seen)| one.role != Role::Join || matches!(seen, Outcome::Greeted(_)));
+        visits.retain(|(one, seen)| {
+            one.role != Role::Join || matches!(seen, ProbeResult::Connected(_))
+        });
     }
-    if let Some((Target { role: Role::Own, .. }, Outcome::Rebuffed(Rebuff::Cookie))) =
-        visits.first()
+    if let Some((
+        Target { role: Role::Own, .. },
+        ProbeResult::HandshakeFailed(HandshakeError::Cookie),
+    )) = visits.first()
     {
         let text = "the running node has another cookie than these settings".to_owned();
         let advice =
@@ -112,15 +117,15 @@ pub(super) async fn examine(
         // one. If other nodes reject the cookie too, that does not prove they are misconfigured, so
         // do not report a problem.
         for (_, seen) in &mut visits {
-            if matches!(seen, Outcome::Rebuffed(Rebuff::Cookie)) {
-                *seen = Outcome::Open;
+            if matches!(seen, ProbeResult::HandshakeFailed(HandshakeError::Cookie)) {
+                *seen = ProbeResult::Open;
             }
         }
     }
     findings.extend(visits.iter().map(|(target, seen)| reach(target, seen, node.is_some())));
     findings.extend(no_cookie);
     let greeted = visits.iter().filter_map(|(target, seen)| {
-        if let Outcome::Greeted(greeted) = seen { Some((*target, greeted)) } else { None }
+        if let ProbeResult::Connected(greeted) = seen { Some((*target, greeted)) } else { None }
     });
     let greeted: Vec<_> = greeted.collect();
     findings.extend(clusters(&greeted));
@@ -146,10 +151,10 @@ fn others(config: &Config, node: Option<&Node>) -> Vec<Target> {
     let members = cluster.iter().flat_map(|cluster| &cluster.members);
     let mut all: Vec<_> =
         members.map(|one| (Role::Member(one.name.clone()), one.address.clone())).collect();
-    if let Beginning::Seeds(seeds) = &config.serve.cluster.beginning {
+    if let BootstrapMode::Seeds(seeds) = &config.serve.cluster.beginning {
         all.extend(seeds.iter().map(|seed| (Role::Seed, seed.to_string())));
     }
-    if let Beginning::Join(targets) = &config.serve.cluster.beginning {
+    if let BootstrapMode::Join(targets) = &config.serve.cluster.beginning {
         all.extend(targets.iter().map(|target| (Role::Join, target.to_string())));
     }
     let discovery = node.and_then(|node| node.discovery.as_ref()).filter(|one| one.enabled);
@@ -212,12 +217,12 @@ fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
         match crate::cookies::erlang_cookie(&serve.cluster) {
             Ok(Some(cookie)) if is_new => return Ok(cookie),
             Err(why) if is_new => {
-                let verdict = Verdict::failure_if(serve.cluster.beginning != Beginning::Alone);
+                let verdict = Verdict::failure_if(serve.cluster.beginning != BootstrapMode::Alone);
                 return Err(verdict.of("cookie", why.to_string(), share));
             }
             Ok(_) | Err(_) => {}
         }
-        return Err(match serve.cluster.beginning == Beginning::Alone {
+        return Err(match serve.cluster.beginning == BootstrapMode::Alone {
             _ if !is_new => {
                 Verdict::Skipped.of("cookie", format!("{path}: {error}"), SAME_SETTINGS)
             }
@@ -229,7 +234,7 @@ fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
         });
     }
     let cookie = Zeroizing::new(node::reading::text(&bytes).unwrap_or_default().trim().to_owned());
-    match judge_given_cookie(&cookie) {
+    match check_given_cookie(&cookie) {
         Ok(_) => Ok(cookie),
         Err(why) => Err(Verdict::Failure.of("cookie", format!("{path}: {why}"), share)),
     }
@@ -243,16 +248,16 @@ fn weakness(cookie: &str) -> Option<Finding> {
 /// Converts the outcome of probing one peer address into a report entry.
 ///
 /// * `runs`: `true` if a node is running on this machine.
-fn reach(target: &Target, outcome: &Outcome, runs: bool) -> Finding {
+fn reach(target: &Target, outcome: &ProbeResult, runs: bool) -> Finding {
     let (host, port) = target.address.rsplit_once(':').unwrap_or((&target.address, ""));
     let bad = Verdict::failure_if(target.is_needed);
     match outcome {
-        Outcome::Unresolved(why) => bad.of(
+        ProbeResult::Unresolved(why) => bad.of(
             "name",
             format!("{target} does not resolve: {why}"),
             format!("correct the name, or enter {host} into the DNS or into /etc/hosts"),
         ),
-        Outcome::Silent(why) => {
+        ProbeResult::Silent(why) => {
             let late = || format!("no answer in {} s", STEP_MAX.as_secs());
             bad.of(
                 "peer",
@@ -266,7 +271,7 @@ fn reach(target: &Target, outcome: &Outcome, runs: bool) -> Finding {
         // An operator might run `tern doctor` while setting up a cluster, before starting any node.
         // During setup, it is normal for the seed nodes to be down. A refused connection to a seed
         // node is therefore only a warning, unless the local node is already running.
-        Outcome::Refused => {
+        ProbeResult::Refused => {
             Verdict::failure_if(target.is_needed && (runs || target.role != Role::Seed)).of(
                 "peer",
                 format!("{target} refuses the connection"),
@@ -276,18 +281,18 @@ fn reach(target: &Target, outcome: &Outcome, runs: bool) -> Finding {
                 ),
             )
         }
-        Outcome::Open => ok("peer", format!("{target} has an open port")),
-        Outcome::Rebuffed(Rebuff::Cookie) => bad.of(
+        ProbeResult::Open => ok("peer", format!("{target} has an open port")),
+        ProbeResult::HandshakeFailed(HandshakeError::Cookie) => bad.of(
             "cookie",
             format!("{target} hangs up: it has another cookie or cluster.name, or is no node"),
             "give all nodes the same cluster.name and cookie; `tern cluster cookie` shows its file",
         ),
-        Outcome::Rebuffed(Rebuff::Other(why)) => bad.of(
+        ProbeResult::HandshakeFailed(HandshakeError::Other(why)) => bad.of(
             "peer",
             format!("{target} has an open port, but no node welcomes this one: {why}"),
             format!("check that {port} is the port in that node's listen.peers, and see its log"),
         ),
-        Outcome::Greeted(Greeted { name, .. }) => {
+        ProbeResult::Connected(HandshakeInfo { name, .. }) => {
             let known = matches!(&target.role, Role::Member(known) if known == name);
             let name = if known { String::new() } else { format!(" as {name}") };
             ok("peer", format!("{target} answers{name}, with the same cookie"))
@@ -296,7 +301,7 @@ fn reach(target: &Target, outcome: &Outcome, runs: bool) -> Finding {
 }
 
 /// Reports a problem if the nodes that responded belong to different clusters.
-fn clusters(greeted: &[(&Target, &Greeted)]) -> Option<Finding> {
+fn clusters(greeted: &[(&Target, &HandshakeInfo)]) -> Option<Finding> {
     let mut members = greeted.iter().filter(|(_, one)| one.cluster.is_some());
     let (_, first) = members.next()?;
     let (target, other) = members.find(|(_, one)| one.cluster != first.cluster)?;
@@ -309,13 +314,13 @@ fn clusters(greeted: &[(&Target, &Greeted)]) -> Option<Finding> {
     ))
 }
 
-fn clock(target: &Target, greeted: &Greeted) -> Option<Finding> {
+fn clock(target: &Target, greeted: &HandshakeInfo) -> Option<Finding> {
     let clock = greeted.clock.filter(|_| target.role != Role::Own)?;
     let side = if clock.ahead_us < 0 { "behind" } else { "ahead of" };
     let apart = seconds(clock.ahead_us).abs();
     let text = format!("the clock of {} is {apart} s {side} this machine's", greeted.name);
     let advice = "let all machines take the time from the network: `timedatectl set-ntp true`";
-    Some(match apart > (APART_MAX + clock.error).as_secs_f64() {
+    Some(match apart > (SKEW_MAX + clock.error).as_secs_f64() {
         true => Verdict::failure_if(target.is_needed).of("clock", text, advice),
         false => ok("clock", text),
     })

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use host::kin::{self, Greeted, Rebuff};
+use host::kin::{self, HandshakeError, HandshakeInfo};
 use host::peer::CookieKey;
 use host::world::World as _;
 use tokio::time::timeout;
@@ -17,12 +17,12 @@ use crate::world::RealWorld;
 /// roughly matches the timeout that a node uses when it connects to a peer.
 pub(super) const STEP_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of IP addresses to try for one host name.
-const PLACES_MAX: usize = 8;
+const ADDRESSES_MAX: usize = 8;
 
 /// The outcome of probing a peer address. The variants are ordered by how far the probe got, from a
 /// failed name lookup to a completed handshake.
 #[derive(Debug)]
-pub(super) enum Outcome {
+pub(super) enum ProbeResult {
     /// The host name could not be resolved; the string gives the reason.
     Unresolved(String),
     /// The connection attempt got no response. Contains the network error, or `None` if the attempt
@@ -34,18 +34,18 @@ pub(super) enum Outcome {
     /// The port is open. The handshake was not tested, because `tern doctor` has no usable cluster
     /// cookie.
     Open,
-    Rebuffed(Rebuff),
-    Greeted(Greeted),
+    HandshakeFailed(HandshakeError),
+    Connected(HandshakeInfo),
 }
 
-impl Outcome {
+impl ProbeResult {
     const fn rank(&self) -> u8 {
         match self {
             Self::Unresolved(_) => 0,
             Self::Silent(_) => 1,
             Self::Refused => 2,
-            Self::Open | Self::Rebuffed(_) => 3,
-            Self::Greeted(_) => 4,
+            Self::Open | Self::HandshakeFailed(_) => 3,
+            Self::Connected(_) => 4,
         }
     }
 }
@@ -58,7 +58,7 @@ pub(super) async fn resolve(world: &RealWorld, address: &str) -> Result<Vec<Sock
         Ok(Ok(places)) if places.is_empty() => {
             Err("it has no address of the IP version in node.proto_dist".to_owned())
         }
-        Ok(Ok(places)) => Ok(places.into_iter().take(PLACES_MAX).collect()),
+        Ok(Ok(places)) => Ok(places.into_iter().take(ADDRESSES_MAX).collect()),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("the name server does not answer in time".to_owned()),
     }
@@ -66,26 +66,36 @@ pub(super) async fn resolve(world: &RealWorld, address: &str) -> Result<Vec<Sock
 
 /// Probes every IP address that `address` resolves to. Returns the best outcome, because a peer is
 /// reachable if any one of its IP addresses works.
-pub(super) async fn visit(world: &RealWorld, address: &str, cookie: Option<&CookieKey>) -> Outcome {
+pub(super) async fn probe(
+    world: &RealWorld,
+    address: &str,
+    cookie: Option<&CookieKey>,
+) -> ProbeResult {
     let places = match resolve(world, address).await {
         Ok(places) => places,
-        Err(why) => return Outcome::Unresolved(why),
+        Err(why) => return ProbeResult::Unresolved(why),
     };
-    let all = join_all(places.into_iter().map(|place| knock(world, place, cookie))).await;
-    all.into_iter().max_by_key(Outcome::rank).unwrap_or(Outcome::Silent(None))
+    let all = join_all(places.into_iter().map(|place| probe_address(world, place, cookie))).await;
+    all.into_iter().max_by_key(ProbeResult::rank).unwrap_or(ProbeResult::Silent(None))
 }
 
-async fn knock(world: &RealWorld, place: SocketAddr, cookie: Option<&CookieKey>) -> Outcome {
+async fn probe_address(
+    world: &RealWorld,
+    place: SocketAddr,
+    cookie: Option<&CookieKey>,
+) -> ProbeResult {
     let stream = match timeout(STEP_MAX, world.connect(place)).await {
         Ok(Ok(stream)) => stream,
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return Outcome::Refused,
-        Ok(Err(error)) => return Outcome::Silent(Some(error.to_string())),
-        Err(_) => return Outcome::Silent(None),
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
+            return ProbeResult::Refused;
+        }
+        Ok(Err(error)) => return ProbeResult::Silent(Some(error.to_string())),
+        Err(_) => return ProbeResult::Silent(None),
     };
-    let Some(cookie) = cookie else { return Outcome::Open };
-    match timeout(STEP_MAX, kin::greet(world, cookie, stream)).await {
-        Ok(Ok(greeted)) => Outcome::Greeted(greeted),
-        Ok(Err(rebuff)) => Outcome::Rebuffed(rebuff),
-        Err(_) => Outcome::Rebuffed(Rebuff::Other("it says nothing".to_owned())),
+    let Some(cookie) = cookie else { return ProbeResult::Open };
+    match timeout(STEP_MAX, kin::handshake(world, cookie, stream)).await {
+        Ok(Ok(greeted)) => ProbeResult::Connected(greeted),
+        Ok(Err(rebuff)) => ProbeResult::HandshakeFailed(rebuff),
+        Err(_) => ProbeResult::HandshakeFailed(HandshakeError::Other("it says nothing".to_owned())),
     }
 }

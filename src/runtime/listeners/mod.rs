@@ -26,7 +26,7 @@ const HANDSHAKES_MAX: usize = 1_024;
 
 /// Selects whether an MQTT listener uses TLS, WebSocket, or both. The default is plain TCP.
 #[derive(Clone, Debug, Default)]
-pub struct Wrapping {
+pub struct Transport {
     /// The certificates, if the listener speaks TLS.
     pub tls: Option<Tls>,
     /// Whether the listener speaks WebSocket.
@@ -37,13 +37,13 @@ pub struct Wrapping {
 
 /// An additional MQTT listener, which uses TLS, WebSocket or both instead of plain TCP.
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct MqttListener {
     /// Name of the setting that contains the listener's address, such as `listen.mqtt_ws`.
     pub setting: &'static str,
     /// TCP address of the listener.
     pub address: SocketAddr,
     /// The protocols of the listener.
-    pub wrapping: Wrapping,
+    pub transport: Transport,
 }
 
 /// Optional MQTT broker features. All of them are disabled by default.
@@ -51,20 +51,20 @@ pub struct Door {
 pub struct MqttOptions {
     /// The MQTT listeners that use TLS or WebSocket. Listener index 0 is the plain TCP listener, so
     /// the first entry in this list has listener index 1.
-    pub doors: Vec<Door>,
+    pub listeners: Vec<MqttListener>,
     /// Indexes of the listeners that accept clients without a user name.
     pub anonymous: Vec<u8>,
     /// Maximum keep-alive interval for MQTT 5 clients, in seconds.
     pub keep_alive_max_s: Option<u16>,
     /// Whether `routing.mode` is `ring`.
-    pub divides_routes: bool,
+    pub shards_routes: bool,
 }
 
 /// A bound TCP listener.
 #[derive(Debug)]
 pub struct TcpListenerBound {
     socket: TcpListener,
-    wrapping: Wrapping,
+    transport: Transport,
     handshakes: JoinSet<(io::Result<TcpConnection>, SocketAddr)>,
     failures: Failures,
 }
@@ -73,15 +73,15 @@ impl TcpListenerBound {
     pub(crate) fn new(socket: TcpListener) -> Self {
         Self {
             socket,
-            wrapping: Wrapping::default(),
+            transport: Transport::default(),
             handshakes: JoinSet::new(),
             failures: Failures::default(),
         }
     }
 
     /// Makes the listener speak TLS or WebSocket.
-    pub(crate) fn wrap(&mut self, wrapping: Wrapping) {
-        self.wrapping = wrapping;
+    pub(crate) fn wrap(&mut self, transport: Transport) {
+        self.transport = transport;
     }
 }
 
@@ -102,10 +102,10 @@ impl Listener for TcpListenerBound {
                 }
             };
             stream.set_nodelay(true)?;
-            if self.wrapping.tls.is_none() && !self.wrapping.websocket {
+            if self.transport.tls.is_none() && !self.transport.websocket {
                 return Ok((TcpConnection::plain(stream), peer));
             }
-            let opening = tokio::time::timeout(HANDSHAKE_MAX, self.wrapping.clone().open(stream));
+            let opening = tokio::time::timeout(HANDSHAKE_MAX, self.transport.clone().open(stream));
             self.handshakes.spawn(async move {
                 (opening.await.unwrap_or_else(|late| Err(late.into())), peer)
             });
@@ -117,7 +117,7 @@ impl Listener for TcpListenerBound {
     }
 }
 
-impl Wrapping {
+impl Transport {
     async fn open(self, stream: TcpStream) -> io::Result<TcpConnection> {
         let (stream, mut certified): (Box<dyn Io>, _) = match &self.tls {
             Some(tls) => {

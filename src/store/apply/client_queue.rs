@@ -9,11 +9,11 @@ use mqtt::TopicName;
 use sabotage::Bug;
 
 use super::shares::shared_place;
-use super::{Applied, Change, Decision, Dropped};
-use crate::client_session::{Marks, Pointer, Queued, Retained, StoredMessage};
+use super::{Applied, ApplyResult, Change, Dropped};
+use crate::client_session::{DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage};
 use crate::limits::{QUEUED_BYTES_MAX, RETURN_LEVEL, SESSION_QUEUE_MAX, SESSIONS_LEVEL};
 use crate::subscriptions::Interest;
-use crate::{EventRow, MqttLimit, MqttMessage, Refusal, Reply, State};
+use crate::{EventRecord, MqttLimit, MqttMessage, Refusal, Reply, State};
 
 /// Application events are published at QoS 1.
 const EVENT_QOS: u8 = 1;
@@ -21,12 +21,12 @@ const EVENT_QOS: u8 = 1;
 impl State {
     /// Queues an event for each persistent session that subscribes to the event's topic and is
     /// authorized to read that topic.
-    pub(super) fn queue_event(&mut self, row: &EventRow, applied: &mut Applied) {
+    pub(super) fn queue_event(&mut self, record: &EventRecord, applied: &mut Applied) {
         if self.index.subscriptions.is_empty() && self.index.shares.is_empty() {
             return;
         }
-        let Ok(topic) = TopicName::parse(&row.topic()) else { return };
-        let pointer = Pointer::Event(row.sequence);
+        let Ok(topic) = TopicName::parse(&record.topic()) else { return };
+        let pointer = MessageRef::Event(record.sequence);
         for (client_id, place) in self.receivers((&topic, ""), pointer, EVENT_QOS, false) {
             self.queue_for(&client_id, place, applied);
         }
@@ -37,10 +37,10 @@ impl State {
     fn receivers(
         &mut self,
         (topic, publisher): (&TopicName, &str),
-        pointer: Pointer,
+        pointer: MessageRef,
         qos: u8,
         retain: bool,
-    ) -> Vec<(String, Queued)> {
+    ) -> Vec<(String, QueueEntry)> {
         let mut receivers = Vec::new();
         for (client_id, interest) in self.sessions_wanting(topic, publisher) {
             let session = self.client_session(&client_id).filter(|_| qos.min(interest.qos) > 0);
@@ -56,14 +56,14 @@ impl State {
 
     /// Creates the queue entry for an event or a message. The `qos` and `retain` arguments are the
     /// values that the publisher set on the message.
-    fn place(&self, pointer: Pointer, qos: u8, retain: bool, interest: Interest) -> Queued {
+    fn place(&self, pointer: MessageRef, qos: u8, retain: bool, interest: Interest) -> QueueEntry {
         let retain = retain && interest.retain_as_published;
         let is_marked = retain || !interest.identifiers.is_empty();
-        let marks = (is_marked && self.core.feature_level >= SESSIONS_LEVEL).then(|| {
+        let options = (is_marked && self.core.feature_level >= SESSIONS_LEVEL).then(|| {
             let identifiers = interest.identifiers.into_iter().collect();
-            Box::new(Marks { retain, identifiers, share: None })
+            Box::new(DeliveryOptions { retain, identifiers, share: None })
         });
-        Queued { pointer, qos: qos.min(interest.qos), marks }
+        QueueEntry { pointer, qos: qos.min(interest.qos), options }
     }
 
     /// Stores a published MQTT message as a retained message, queues it for persistent sessions, or
@@ -73,7 +73,7 @@ impl State {
         request: RequestId,
         message: &MqttMessage,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let topic = TopicName::parse(&message.topic)
             .map_err(|error| Refusal::Invalid(error.to_string()))?;
         if let Some(fence) = message.fence {
@@ -86,7 +86,7 @@ impl State {
         let mut receivers = Vec::new();
         let number = self.core.last_message + 1;
         if message.queue {
-            let (origin, pointer) = ((&topic, &*message.publisher), Pointer::Message(number));
+            let (origin, pointer) = ((&topic, &*message.publisher), MessageRef::Message(number));
             receivers = self.receivers(origin, pointer, message.qos, message.retain);
         }
         let weight = message.weight();
@@ -137,7 +137,7 @@ impl State {
     /// * Returns `false` if the queue contains no client-published message.
     fn drop_oldest_message(&mut self, client_id: &str, applied: &mut Applied) -> bool {
         let queue = self.client_session(client_id).map(|session| session.queue.iter());
-        let is_message = |place: &Queued| matches!(place.pointer, Pointer::Message(_));
+        let is_message = |place: &QueueEntry| matches!(place.pointer, MessageRef::Message(_));
         let oldest = queue.into_iter().flatten().find(|(_, place)| is_message(place));
         let Some((sequence, pointer)) = oldest.map(|(at, place)| (*at, place.pointer)) else {
             return false;
@@ -183,7 +183,12 @@ impl State {
     }
 
     /// Removes acknowledged messages from a client's session queue.
-    pub(super) fn ack_messages(&mut self, client_id: &str, fence: u64, taken: &[u64]) -> Decision {
+    pub(super) fn ack_messages(
+        &mut self,
+        client_id: &str,
+        fence: u64,
+        taken: &[u64],
+    ) -> ApplyResult {
         self.owned_session(client_id, fence)?;
         let mut gone = Vec::new();
         self.change_client(client_id, |session| {
@@ -199,7 +204,7 @@ impl State {
     /// entries are dropped and added to the session's `dropped` count. An entry is stale if its
     /// event has been deleted from the event log. Stale entries at the front of the queue are
     /// dropped and counted in the same way.
-    pub(super) fn queue_for(&mut self, client_id: &str, place: Queued, applied: &mut Applied) {
+    pub(super) fn queue_for(&mut self, client_id: &str, place: QueueEntry, applied: &mut Applied) {
         let Some(before) = self.client_session(client_id).map(|one| one.queue.len()) else {
             return;
         };
@@ -214,7 +219,8 @@ impl State {
             session.next += 1;
             session.queue.insert(sequence, place);
             while let Some((oldest, place)) = session.queue.get_min().cloned() {
-                let stale = matches!(place.pointer, Pointer::Event(row) if row < first_event);
+                let stale =
+                    matches!(place.pointer, MessageRef::Event(record) if record < first_event);
                 if !stale && session.queue.len() <= queue_max {
                     break;
                 }
@@ -247,10 +253,10 @@ impl State {
     /// Returns the size of a queue entry in bytes, for the purpose of the queue size limits.
     /// Application events do not count towards the queue size limits. The events are stored in the
     /// event log, which has its own limits.
-    pub(crate) fn weight_of(&self, pointer: Pointer) -> u64 {
+    pub(crate) fn weight_of(&self, pointer: MessageRef) -> u64 {
         match pointer {
-            Pointer::Event(_) => 0,
-            Pointer::Message(number) => {
+            MessageRef::Event(_) => 0,
+            MessageRef::Message(number) => {
                 self.message(number).map_or(0, |stored| stored.message.weight())
             }
         }
@@ -258,9 +264,9 @@ impl State {
 
     /// Subtracts the size of a removed queue entry from the session's byte count. If no other queue
     /// entry refers to the same message, the stored message is deleted.
-    pub(super) fn release(&mut self, client_id: &str, pointer: Pointer) {
+    pub(super) fn release(&mut self, client_id: &str, pointer: MessageRef) {
         self.index.queue_bytes.take(client_id, self.weight_of(pointer));
-        let Pointer::Message(number) = pointer else { return };
+        let MessageRef::Message(number) = pointer else { return };
         let Some(stored) = self.messages.get_mut(&number) else { return };
         if stored.places > 1 {
             Arc::make_mut(stored).places -= 1;

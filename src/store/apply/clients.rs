@@ -10,16 +10,16 @@ use mac::NodeId;
 use mqtt::Subscription;
 use sabotage::Bug;
 
-use super::{Applied, Change, Decision, Dropped};
+use super::{Applied, ApplyResult, Change, Dropped};
 use crate::client_session::ClientSession;
 use crate::limits::{
-    BROKER_LEVEL, CLEANED_HOLD_MICROS, ENTRY_STEPS, MQTT_LIMITS_LEVEL, SESSION_BATCHES_LEVEL,
+    BROKER_LEVEL, CLEANED_GRACE_MICROS, ENTRY_STEPS, MQTT_LIMITS_LEVEL, SESSION_BATCHES_LEVEL,
     SESSIONS_LEVEL,
 };
 use crate::{MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
 
 /// The parameters of a connection that requests a persistent session.
-pub(super) struct Opening<'a> {
+pub(super) struct SessionRequest<'a> {
     pub(super) client_id: &'a str,
     pub(super) account: &'a str,
     pub(super) clean_start: bool,
@@ -30,10 +30,10 @@ pub(super) struct Opening<'a> {
 impl State {
     pub(super) fn open_client_session(
         &mut self,
-        opening: &Opening<'_>,
+        opening: &SessionRequest<'_>,
         applied: &mut Applied,
-    ) -> Decision {
-        let Opening { client_id, account, .. } = *opening;
+    ) -> ApplyResult {
+        let SessionRequest { client_id, account, .. } = *opening;
         if !self.mqtt_accounts.contains_key(account) {
             return Err(Refusal::NotFound(format!("MQTT account {account}")));
         }
@@ -88,7 +88,7 @@ impl State {
             });
         }
         if present && old.is_some_and(|old| old.shares()) {
-            self.relieve_absent_members(applied);
+            self.reassign_from_offline_members(applied);
         }
         let (client_id, node) = (client_id.to_owned(), opening.node);
         applied.changes.push(Change::ClientOpened { client_id, node, present });
@@ -101,7 +101,7 @@ impl State {
         fence: u64,
         (end, expiry_s): (bool, Option<u32>),
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         self.owned_session(client_id, fence)?;
         let expiry_s = expiry_s.filter(|_| self.core.feature_level >= SESSIONS_LEVEL);
         self.change_client(client_id, |session| {
@@ -136,7 +136,7 @@ impl State {
         add: &[MqttSubscription],
         remove: &[String],
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let session = self.owned_session(client_id, fence)?;
         let mut wanted = session.subscriptions.clone();
         remove.iter().for_each(|filter| {
@@ -156,7 +156,7 @@ impl State {
             session.subscriptions = wanted;
         });
         if add.iter().any(|subscription| is_shared(&subscription.filter)) {
-            self.relieve_absent_members(applied);
+            self.reassign_from_offline_members(applied);
         }
         Ok(Reply::Done)
     }
@@ -180,7 +180,7 @@ impl State {
 
     /// Records that a client has disconnected, and sets the time at which its session expires.
     fn disconnect(&mut self, client_id: &str, applied: &mut Applied) {
-        self.hand_on(client_id, false, applied);
+        self.reassign(client_id, false, applied);
         let now = self.core.ticks;
         self.change_client(client_id, |session| {
             session.node = None;
@@ -212,7 +212,7 @@ impl State {
     /// After a long outage, the leader marks an unreachable node as `Cleaned`. The node might still
     /// be serving its clients, and might come back. The cluster therefore continues to treat the
     /// node's MQTT clients as connected. However, the clients' sessions expire if the node stays
-    /// away for another week (see [`CLEANED_HOLD_MICROS`]). A session lasts longer than that week
+    /// away for another week (see [`CLEANED_GRACE_MICROS`]). A session lasts longer than that week
     /// if its client requested a longer expiry interval.
     pub(super) fn limit_clients_of(&mut self, node: NodeId, is_given_up: bool) {
         let now = self.core.ticks;
@@ -220,7 +220,7 @@ impl State {
         for client_id in connected.map(|one| one.client_id.clone()).collect::<Vec<_>>() {
             self.change_client(&client_id, |session| {
                 let lives = u64::from(session.expiry_s).saturating_mul(1_000_000);
-                let end = now.saturating_add(lives.max(CLEANED_HOLD_MICROS));
+                let end = now.saturating_add(lives.max(CLEANED_GRACE_MICROS));
                 let has_end = is_given_up && session.expiry_s != u32::MAX;
                 session.ends_at_ticks = has_end.then_some(end);
             });
@@ -263,9 +263,9 @@ impl State {
         &mut self,
         names: &[String],
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         if !self.ends_in_batches() {
-            return Err(crate::levels::lacking(SESSION_BATCHES_LEVEL));
+            return Err(crate::levels::level_too_low(SESSION_BATCHES_LEVEL));
         }
         for name in names {
             self.end_session(name, applied);
@@ -287,7 +287,7 @@ impl State {
         client_id: &str,
         applied: &mut Applied,
     ) -> Option<Arc<ClientSession>> {
-        self.hand_on(client_id, true, applied);
+        self.reassign(client_id, true, applied);
         let session = self.client_sessions.remove(client_id)?;
         self.index.session_changed(Some(&session), None);
         for filter in session.subscriptions.keys() {

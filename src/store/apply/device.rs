@@ -3,25 +3,25 @@
 use std::sync::Arc;
 
 use lorawan::{DevEui, JoinNonce};
-use mac::transition::{Confirmation, ItemFate};
+use mac::transition::{Confirmation, ItemOutcome};
 use mac::{DeviceSession, Sealed, SessionEpoch, transition};
 
-use super::rows::Rows;
-use super::{Applied, Change, Decision, check_put};
-use crate::index::DeviceTraits;
+use super::rows::EventWriter;
+use super::{Applied, ApplyResult, Change, check_put};
+use crate::index::IndexedFields;
 use crate::limits::RETIRED_MAX;
 use crate::model::{Device, DeviceKeys, ItemState, QueueItem};
-use crate::state::RetiredNumbers;
+use crate::state::RetiredFCnts;
 use crate::{Event, Id, Put, Refusal, Reply, State};
 
 /// The JoinNonce for a device's first join-accept. JoinNonces do not start at 0, because LoRaWAN
 /// 1.0.4 and 1.1 devices accept only values above 0.
 const FIRST_JOIN_NONCE: JoinNonce = JoinNonce(1);
 
-impl RetiredNumbers {
+impl RetiredFCnts {
     pub(crate) fn of(session: &DeviceSession) -> Self {
         let (n, a) = (session.n_f_cnt_down, session.a_f_cnt_down);
-        Self { n_next: n.next, n_epoch: n.home_epoch, a_next: a.next, a_epoch: a.home_epoch }
+        Self { n_next: n.next, n_epoch: n.owner_epoch, a_next: a.next, a_epoch: a.owner_epoch }
     }
 
     /// Returns the field-by-field maximum of the counters in `self` and `other`.
@@ -39,14 +39,14 @@ impl RetiredNumbers {
     fn raise(self, session: &mut DeviceSession) {
         let (n, a) = (&mut session.n_f_cnt_down, &mut session.a_f_cnt_down);
         transition::raise_next(n, self.n_next);
-        n.home_epoch = n.home_epoch.max(self.n_epoch);
+        n.owner_epoch = n.owner_epoch.max(self.n_epoch);
         transition::raise_next(a, self.a_next);
-        a.home_epoch = a.home_epoch.max(self.a_epoch);
+        a.owner_epoch = a.owner_epoch.max(self.a_epoch);
     }
 }
 
 impl State {
-    pub(super) fn put_device(&mut self, put: &Put<Device>, applied: &mut Applied) -> Decision {
+    pub(super) fn put_device(&mut self, put: &Put<Device>, applied: &mut Applied) -> ApplyResult {
         let Put { must_exist, value } = put;
         let dev_eui = value.dev_eui;
         let old = self.devices.get(&dev_eui).cloned();
@@ -56,7 +56,11 @@ impl State {
         let device = match old {
             Some(old) => {
                 let old = old.as_ref().clone();
-                Device { created_at: old.created_at, updated_at: now, ..keep_life(value, old) }
+                Device {
+                    created_at: old.created_at,
+                    updated_at: now,
+                    ..keep_runtime_state(value, old)
+                }
             }
             None => {
                 self.check_device_limit(tenant, 0)?;
@@ -81,7 +85,7 @@ impl State {
     ///
     /// * Returns the tenant that owns the device.
     pub(super) fn check_registration(&self, value: &Device) -> Result<Id, Refusal> {
-        let tenant = self.check_belongings(value)?;
+        let tenant = self.check_references(value)?;
         let old = self.device(value.dev_eui);
         let moved_from = old.and_then(|old| self.tenant_of(old.application_id));
         if moved_from.is_some_and(|from| from != tenant) {
@@ -92,7 +96,7 @@ impl State {
 
     /// Checks that the device's application and profile exist, and that the application's tenant is
     /// allowed to use the profile.
-    fn check_belongings(&self, device: &Device) -> Result<Id, Refusal> {
+    fn check_references(&self, device: &Device) -> Result<Id, Refusal> {
         let application = device.application_id;
         let Some(tenant) = self.tenant_of(application) else {
             return Err(Refusal::NotFound(format!("application {application}")));
@@ -128,7 +132,7 @@ impl State {
         nwk_key: &Sealed,
         app_key: Option<&Sealed>,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         check_put(must_exist, device.keys.is_some(), || format!("keys of device {dev_eui}"))?;
         let floor = self.core.join_nonce_floor.max(FIRST_JOIN_NONCE);
@@ -148,7 +152,7 @@ impl State {
         &mut self,
         dev_eui: DevEui,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         let Some(next) = device.keys.as_ref().map(|keys| keys.next_join_nonce) else {
             return Err(Refusal::NotFound(format!("keys of device {dev_eui}")));
@@ -159,7 +163,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn flush_dev_nonces(&mut self, dev_eui: DevEui) -> Decision {
+    pub(super) fn flush_dev_nonces(&mut self, dev_eui: DevEui) -> ApplyResult {
         if self.need_device(dev_eui)?.keys.is_none() {
             return Err(Refusal::NotFound(format!("keys of device {dev_eui}")));
         }
@@ -181,14 +185,14 @@ impl State {
         dev_eui: DevEui,
         given: &DeviceSession,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let profile = self.need_device(dev_eui)?.device_profile_id;
         let flush = self.device_profiles.get(&profile).is_some_and(|p| p.flush_queue_on_activate);
         self.retire_sessions(dev_eui);
         let retired = self.retired.get(&(dev_eui, given.dev_addr)).copied();
-        let (moment, queue) = (self.moment(), self.queue_of(dev_eui));
+        let (horizon, queue) = (self.gap_horizon(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
-            device.remember_sessions(moment);
+            device.remember_sessions(horizon);
             let epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
             let earlier = [device.session.take(), device.pending_session.take()];
             let mut session = transition::install(given.clone(), epoch, earlier.iter().flatten());
@@ -197,7 +201,7 @@ impl State {
             }
             device.last_epoch = epoch;
             device.session = Some(session);
-            end_flights(device, flush)
+            drop_in_flight(device, flush)
         });
         self.log_dropped_items(dev_eui, &queue, applied);
         self.write_lost(dev_eui, lost.unwrap_or_default(), applied);
@@ -206,18 +210,18 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn deactivate(&mut self, dev_eui: DevEui, applied: &mut Applied) -> Decision {
+    pub(super) fn deactivate(&mut self, dev_eui: DevEui, applied: &mut Applied) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         if device.session.is_none() && device.pending_session.is_none() {
             return Err(Refusal::NotFound(format!("activation of device {dev_eui}")));
         }
         self.retire_sessions(dev_eui);
-        let (moment, queue) = (self.moment(), self.queue_of(dev_eui));
+        let (horizon, queue) = (self.gap_horizon(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
-            device.remember_sessions(moment);
+            device.remember_sessions(horizon);
             device.session = None;
             device.pending_session = None;
-            end_flights(device, false)
+            drop_in_flight(device, false)
         });
         self.log_dropped_items(dev_eui, &queue, applied);
         self.write_lost(dev_eui, lost.unwrap_or_default(), applied);
@@ -238,11 +242,11 @@ impl State {
             return;
         };
         let time = self.time();
-        let mut rows = Rows::of(self, applied, &device);
+        let mut events = EventWriter::of(self, applied, &device);
         for Confirmation { item_id, f_cnt_down, .. } in lost {
-            let (source, queue_item_id) = (rows.moment(), Id(item_id));
+            let (source, queue_item_id) = (events.next_source(), Id(item_id));
             let event = Event::Ack { queue_item_id, acknowledged: false, f_cnt_down };
-            rows.write(&source, time, event);
+            events.write(&source, time, event);
         }
     }
 
@@ -253,15 +257,15 @@ impl State {
     pub(super) fn retire_sessions(&mut self, dev_eui: DevEui) {
         let Some(device) = self.devices.get(&dev_eui) else { return };
         let Some(session) = device.session.as_ref() else { return };
-        self.retire((dev_eui, session.dev_addr), RetiredNumbers::of(session));
+        self.retire((dev_eui, session.dev_addr), RetiredFCnts::of(session));
     }
 
-    pub(super) fn retire(&mut self, key: (DevEui, lorawan::DevAddr), numbers: RetiredNumbers) {
+    pub(super) fn retire(&mut self, key: (DevEui, lorawan::DevAddr), f_cnts: RetiredFCnts) {
         // A device that rejoins over the air might get the same DevAddr as before, with downlink
         // frame counters that start at 0 again. Keep the higher counters. An operator might later
         // reactivate the earlier session's keys, and those keys must not reuse a counter.
-        let before = self.retired.get(&key).copied().unwrap_or(numbers);
-        self.retired.insert(key, numbers.max(before));
+        let before = self.retired.get(&key).copied().unwrap_or(f_cnts);
+        self.retired.insert(key, f_cnts.max(before));
         while self.retired.len() > RETIRED_MAX {
             let other = self.retired.keys().find(|other| **other != key).copied();
             let Some(other) = other else { return };
@@ -282,23 +286,23 @@ impl State {
         change: impl FnOnce(&mut Device) -> R,
     ) -> Option<R> {
         let device = Arc::make_mut(self.devices.get_mut(&dev_eui)?);
-        let before = DeviceTraits::of(device);
+        let before = IndexedFields::of(device);
         let result = change(device);
-        let after = DeviceTraits::of(device);
+        let after = IndexedFields::of(device);
         self.index.device_changed(dev_eui, Some(before), Some(after));
         Some(result)
     }
 
     fn set_device(&mut self, device: Device) {
         let dev_eui = device.dev_eui;
-        let after = DeviceTraits::of(&device);
+        let after = IndexedFields::of(&device);
         self.index.device_named(self.devices.get(&dev_eui).map(AsRef::as_ref), Some(&device));
         let before = self.devices.insert(dev_eui, Arc::new(device));
-        let before = before.map(|before| DeviceTraits::of(&before));
+        let before = before.map(|before| IndexedFields::of(&before));
         self.index.device_changed(dev_eui, before, Some(after));
     }
 
-    pub(super) fn delete_device(&mut self, dev_eui: DevEui, applied: &mut Applied) -> Decision {
+    pub(super) fn delete_device(&mut self, dev_eui: DevEui, applied: &mut Applied) -> ApplyResult {
         self.need_device(dev_eui)?;
         self.remove_device(dev_eui, applied);
         Ok(Reply::Done)
@@ -309,7 +313,7 @@ impl State {
         of: Id,
         all: &[DevEui],
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         for dev_eui in all {
             if self.devices.get(dev_eui).is_some_and(|device| device.application_id == of) {
                 self.remove_device(*dev_eui, applied);
@@ -321,7 +325,7 @@ impl State {
     pub(super) fn remove_device(&mut self, dev_eui: DevEui, applied: &mut Applied) {
         self.retire_sessions(dev_eui);
         let Some(device) = self.devices.remove(&dev_eui) else { return };
-        self.index.device_changed(dev_eui, Some(DeviceTraits::of(&device)), None);
+        self.index.device_changed(dev_eui, Some(IndexedFields::of(&device)), None);
         self.index.device_named(Some(&device), None);
         self.core.epoch_floor = self.core.epoch_floor.max(device.last_epoch);
         if let Some(keys) = &device.keys {
@@ -334,7 +338,7 @@ impl State {
 
 /// Applies new registration settings to an existing device. Only the settings are copied from the
 /// `value` argument. The device keeps its keys, sessions, downlink queue, status and history.
-fn keep_life(value: &Device, old: Device) -> Device {
+fn keep_runtime_state(value: &Device, old: Device) -> Device {
     Device {
         application_id: value.application_id,
         device_profile_id: value.device_profile_id,
@@ -362,7 +366,7 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
         last_seen_at: None,
         last_reply: None,
         earlier_replies: None,
-        last_home: None,
+        last_owner: None,
         last_join_eui: None,
         ended_sessions: None,
         ..value.clone()
@@ -380,15 +384,15 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
 /// * `flush`: whether to also remove the downlinks that are still waiting in the queue.
 /// * Returns a "lost" report for each confirmed downlink that was in flight and had not been
 ///   acknowledged.
-pub(super) fn end_flights(device: &mut Device, flush: bool) -> Vec<Confirmation> {
+pub(super) fn drop_in_flight(device: &mut Device, flush: bool) -> Vec<Confirmation> {
     let mut lost = Vec::new();
     for item in device.queue.iter().filter(|item| item.confirmed) {
         let f_cnt_down = match item.state {
             ItemState::Queued => continue,
-            ItemState::HandedOut => 0,
+            ItemState::Assigned => 0,
             ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down,
         };
-        lost.push(Confirmation { item_id: item.id.0, fate: ItemFate::Lost, f_cnt_down });
+        lost.push(Confirmation { item_id: item.id.0, outcome: ItemOutcome::Lost, f_cnt_down });
     }
     let waits = |item: &QueueItem| item.state == ItemState::Queued && !flush;
     device.queue.retain(|item| waits(item) && item.encrypted_f_cnt.is_none());

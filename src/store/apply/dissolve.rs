@@ -5,8 +5,8 @@
 //! through the same Raft log as every write. If a write is applied first, the cluster is no longer
 //! empty and refuses to dissolve. If `Dissolve` is applied first, all later writes are rejected.
 
-use super::Decision;
-use crate::levels::lacking;
+use super::ApplyResult;
+use crate::levels::level_too_low;
 use crate::limits::{DISSOLVE_LEVEL, MERGE_LEVEL};
 use crate::{Command, Refusal, Reply, State};
 
@@ -14,9 +14,9 @@ impl State {
     /// Returns whether the cluster holds nothing, by the rule of its feature level.
     fn is_unused(&self) -> bool {
         if self.core.feature_level >= MERGE_LEVEL {
-            return self.holdings().is_empty();
+            return self.inventory().is_empty();
         }
-        let is_as_founded = self.users.len() == 1
+        let is_as_bootstrapped = self.users.len() == 1
             && self.tenants.len() == 1
             && self.users.values().all(|one| one.generation == 0)
             && self.users.values().all(|one| one.updated_at == one.created_at)
@@ -35,7 +35,7 @@ impl State {
             self.wills.len(),
         ];
         let is_restored = self.cluster().is_some_and(|cluster| cluster.parent.is_some());
-        is_as_founded && sizes == [0; 11] && !is_restored && self.core.settings.is_none()
+        is_as_bootstrapped && sizes == [0; 11] && !is_restored && self.core.settings.is_none()
     }
 
     /// Returns the address of the cluster that this cluster is merging into. Returns `None` unless
@@ -44,9 +44,9 @@ impl State {
         self.core.dissolved_into.as_deref()
     }
 
-    pub(super) fn dissolve(&mut self, into: &str, members: u32) -> Decision {
+    pub(super) fn dissolve(&mut self, into: &str, members: u32) -> ApplyResult {
         if self.core.feature_level < DISSOLVE_LEVEL {
-            return Err(lacking(DISSOLVE_LEVEL));
+            return Err(level_too_low(DISSOLVE_LEVEL));
         }
         // Reject the command if the member count has changed. When two clusters without user data
         // discover each other, the smaller one dissolves and its nodes join the larger one. If this

@@ -13,8 +13,8 @@ use mac::transition::{self, DiscardReason, Plan};
 use mac::{EventSource, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 use sabotage::Bug;
 
-use super::rows::Rows;
-use super::uplink::is_scarce;
+use super::rows::EventWriter;
+use super::uplink::has_single_f_cnt_ranges;
 use super::{Applied, Change};
 use crate::limits::ITEM_OUTCOME_LEVEL;
 use crate::model::{Device, ItemState, QueueItem, Tags};
@@ -24,7 +24,7 @@ use crate::{Event, Id, LogCode, LogLevel, Reply, State, TxAckEvent};
 pub(super) fn item_view(item: &QueueItem) -> transition::QueueItem<'_> {
     let state = match item.state {
         ItemState::Queued => transition::ItemState::Queued,
-        ItemState::HandedOut => transition::ItemState::HandedOut,
+        ItemState::Assigned => transition::ItemState::Assigned,
         ItemState::AwaitsAck { f_cnt_down, since } => {
             transition::ItemState::AwaitsAck { f_cnt_down, since }
         }
@@ -48,7 +48,7 @@ impl Device {
 }
 
 /// Describes how a gateway's TX_ACK changed a device and its downlink queue.
-struct Outcome {
+struct TxAckOutcome {
     /// Whether the gateway transmitted the downlink. A repeated report about the same downlink
     /// leaves this field `false`.
     sent: bool,
@@ -63,52 +63,52 @@ impl State {
     pub(super) fn plan_downlink(
         &mut self,
         request: RequestId,
-        ask: &PlanDownlink,
+        proposal: &PlanDownlink,
         applied: &mut Applied,
     ) -> Reply {
         let gone = Reply::Plan(PlanReply::Gone);
-        let Some(device) = self.device(ask.dev_eui) else { return gone };
+        let Some(device) = self.device(proposal.dev_eui) else { return gone };
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
         let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
             return gone;
         };
-        let fits = device.session.as_ref().is_some_and(|one| one.epoch == ask.session_epoch);
+        let fits = device.session.as_ref().is_some_and(|one| one.epoch == proposal.session_epoch);
         if device.is_disabled || !fits {
             return gone;
         }
         let now = self.time();
-        let planned = self.change_device(ask.dev_eui, |device| {
+        let planned = self.change_device(proposal.dev_eui, |device| {
             let queue: Vec<_> = device.queue.iter().map(item_view).collect();
             let session = device.session.as_mut()?;
-            let was_scarce = is_scarce(session);
-            let plan = transition::plan(session, &profile.mac, &queue, ask, now);
-            let (reply, number) = transition::hand_out(session, &plan, ask, now);
-            let became_scarce = !was_scarce && is_scarce(session);
+            let was_scarce = has_single_f_cnt_ranges(session);
+            let plan = transition::plan(session, &profile.mac, &queue, proposal, now);
+            let (reply, f_cnt) = transition::assign(session, &plan, proposal, now);
+            let became_single_f_cnt = !was_scarce && has_single_f_cnt_ranges(session);
             drop(queue);
-            mark(&mut device.queue, &plan, number, now);
+            mark(&mut device.queue, &plan, f_cnt, now);
             let reply = Reply::Plan(reply);
-            device.answered(request, &reply);
-            Some((reply, plan, became_scarce))
+            device.cache_reply(request, &reply);
+            Some((reply, plan, became_single_f_cnt))
         });
-        let Some((reply, plan, became_scarce)) = planned.flatten() else { return gone };
+        let Some((reply, plan, became_single_f_cnt)) = planned.flatten() else { return gone };
         if plan.item.is_some() || !plan.discarded.is_empty() {
-            applied.changes.push(Change::DeviceQueue(ask.dev_eui));
+            applied.changes.push(Change::DeviceQueue(proposal.dev_eui));
         }
-        self.write_discarded(ask, &plan, applied);
-        if became_scarce && let Some(device) = self.devices.get(&ask.dev_eui).cloned() {
-            Rows::of(self, applied, &device).scarce_numbers();
+        self.write_discarded(proposal, &plan, applied);
+        if became_single_f_cnt && let Some(device) = self.devices.get(&proposal.dev_eui).cloned() {
+            EventWriter::of(self, applied, &device).warn_single_f_cnt_ranges();
         }
         reply
     }
 
-    fn write_discarded(&mut self, ask: &PlanDownlink, plan: &Plan, applied: &mut Applied) {
+    fn write_discarded(&mut self, proposal: &PlanDownlink, plan: &Plan, applied: &mut Applied) {
         if plan.discarded.is_empty() {
             return;
         }
-        let Some(device) = self.devices.get(&ask.dev_eui).cloned() else { return };
-        let mut rows = Rows::of(self, applied, &device);
+        let Some(device) = self.devices.get(&proposal.dev_eui).cloned() else { return };
+        let mut events = EventWriter::of(self, applied, &device);
         for (item_id, reason) in &plan.discarded {
             let code = match reason {
                 DiscardReason::TooLarge => LogCode::DownlinkPayloadSize,
@@ -117,9 +117,9 @@ impl State {
             };
             let mut context = Tags::from([("queue_item_id".into(), Id(*item_id).to_string())]);
             if *reason == DiscardReason::TooLarge {
-                context.insert("max_size".into(), ask.max_payload.to_string());
+                context.insert("max_size".into(), proposal.max_payload.to_string());
             }
-            rows.log(LogLevel::Error, code, reason.description(), context);
+            events.log(LogLevel::Error, code, reason.description(), context);
         }
     }
 
@@ -136,7 +136,7 @@ impl State {
         let reports_all = self.core.feature_level >= ITEM_OUTCOME_LEVEL;
         let outcome = self.change_device(record.dev_eui, |device| {
             if reports_all && requeue(device, record) {
-                return Outcome { sent: false, failed: None, queue_changed: true };
+                return TxAckOutcome { sent: false, failed: None, queue_changed: true };
             }
             let mut outcome = settle(device, record);
             // The report of a later downlink might have overtaken this one.
@@ -148,18 +148,18 @@ impl State {
         if outcome.queue_changed {
             applied.changes.push(Change::DeviceQueue(record.dev_eui));
         }
-        let mut rows = Rows::of(self, applied, &device);
+        let mut events = EventWriter::of(self, applied, &device);
         if let (true, Some(item_id)) = (outcome.sent, record.item_id) {
-            write_sent(&mut rows, record, Id(item_id));
+            write_sent(&mut events, record, Id(item_id));
         }
         if let Some(item) = outcome.failed {
-            write_failed(&mut rows, record, &item);
+            write_failed(&mut events, record, &item);
         }
         Reply::Done
     }
 }
 
-fn write_sent(rows: &mut Rows<'_>, record: &RecordTxAck, item_id: Id) {
+fn write_sent(events: &mut EventWriter<'_>, record: &RecordTxAck, item_id: Id) {
     let source = EventSource::Downlink {
         session_epoch: record.session_epoch,
         f_cnt_down: record.f_cnt_down,
@@ -175,40 +175,40 @@ fn write_sent(rows: &mut Rows<'_>, record: &RecordTxAck, item_id: Id) {
         modulation: record.modulation,
         delay_s: record.delay_s,
     };
-    let time = rows.now();
-    rows.write(&source, time, Event::TxAck(event));
+    let time = events.now();
+    events.write(&source, time, Event::TxAck(event));
 }
 
-fn write_failed(rows: &mut Rows<'_>, record: &RecordTxAck, item: &QueueItem) {
+fn write_failed(events: &mut EventWriter<'_>, record: &RecordTxAck, item: &QueueItem) {
     let text = record.status.map_or("the gateway did not answer", status_name);
     let context = Tags::from([
         ("downlink_id".to_owned(), record.downlink_id.to_string()),
         ("gateway_id".to_owned(), record.gateway.to_string()),
         ("queue_item_id".to_owned(), item.id.to_string()),
     ]);
-    rows.log(LogLevel::Error, LogCode::DownlinkGateway, text, context);
+    events.log(LogLevel::Error, LogCode::DownlinkGateway, text, context);
     if item.confirmed {
-        let source = rows.moment();
+        let source = events.next_source();
         let (queue_item_id, f_cnt_down) = (item.id, record.f_cnt_down);
         let event = Event::Ack { queue_item_id, acknowledged: false, f_cnt_down };
-        let time = rows.now();
-        rows.write(&source, time, event);
+        let time = events.now();
+        events.write(&source, time, event);
     }
 }
 
 /// Updates a device's queue after a downlink has been planned. If the downlink carries a queue
 /// item, that item is marked as in flight. This function also removes the items listed in
 /// `plan.discarded` from the queue.
-fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, number: Option<u32>, now: clock::WallTime) {
+fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, f_cnt: Option<u32>, now: clock::WallTime) {
     queue.retain(|item| plan.discarded.iter().all(|(id, _)| *id != item.id.0));
     let Some(handed) = &plan.item else { return };
     if sabotage::planted(Bug::ItemHandedOutTwice) && !handed.confirmed {
         return;
     }
     if let Some(item) = queue.iter_mut().find(|item| item.id.0 == handed.item_id) {
-        item.state = match number {
+        item.state = match f_cnt {
             Some(f_cnt_down) if item.confirmed => ItemState::AwaitsAck { f_cnt_down, since: now },
-            Some(_) | None => ItemState::HandedOut,
+            Some(_) | None => ItemState::Assigned,
         };
     }
 }
@@ -229,8 +229,8 @@ fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
 /// The server does not retry a queue item that the gateway rejected. A confirmed downlink stays in
 /// the queue if no TX_ACK arrives. The gateway might have transmitted the downlink anyway, so the
 /// device could still acknowledge it.
-fn settle(device: &mut Device, record: &RecordTxAck) -> Outcome {
-    let mut outcome = Outcome { sent: false, failed: None, queue_changed: false };
+fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
+    let mut outcome = TxAckOutcome { sent: false, failed: None, queue_changed: false };
     if let Some(session) = &mut device.session {
         let counter = |session: &mac::DeviceSession| match record.a_counter {
             true => session.a_f_cnt_down.reported,
@@ -244,7 +244,7 @@ fn settle(device: &mut Device, record: &RecordTxAck) -> Outcome {
         Some(item.id.0) == record.item_id
             && match item.state {
                 ItemState::Queued => false,
-                ItemState::HandedOut => true,
+                ItemState::Assigned => true,
                 ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down == record.f_cnt_down,
             }
     };

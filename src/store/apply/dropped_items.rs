@@ -5,7 +5,7 @@ use lorawan::DevEui;
 use sabotage::Bug;
 
 use super::Applied;
-use super::rows::Rows;
+use super::rows::EventWriter;
 use crate::limits::ITEM_OUTCOME_LEVEL;
 use crate::model::{ItemState, QueueItem, Tags};
 use crate::{LogCode, LogLevel, State};
@@ -39,13 +39,13 @@ impl State {
             let (code, text) = match item.state {
                 ItemState::Queued => (LogCode::Expired, FLUSHED),
                 // It ends in an `ack` event.
-                ItemState::HandedOut | ItemState::AwaitsAck { .. } if item.confirmed => continue,
-                ItemState::HandedOut | ItemState::AwaitsAck { .. } => {
+                ItemState::Assigned | ItemState::AwaitsAck { .. } if item.confirmed => continue,
+                ItemState::Assigned | ItemState::AwaitsAck { .. } => {
                     (LogCode::DownlinkGateway, UNCONFIRMED)
                 }
             };
             let context = Tags::from([("queue_item_id".to_owned(), item.id.to_string())]);
-            Rows::of(self, applied, &device).log(LogLevel::Error, code, text, context);
+            EventWriter::of(self, applied, &device).log(LogLevel::Error, code, text, context);
         }
     }
 }

@@ -4,17 +4,17 @@
 use std::sync::Arc;
 
 use mac::NodeId;
-use mac::transition::void_grants;
+use mac::transition::void_ranges;
 use sabotage::Bug;
 
-use super::{Applied, Change, Decision};
+use super::{Applied, ApplyResult, Change};
 use crate::limits::{CLOCKS_LEVEL, RELEASED_LEVEL};
 use crate::model::{Tenant, User};
 use crate::state::Cluster;
-use crate::{Id, Member, Nameplate, Refusal, Reply, State};
+use crate::{Id, Member, NodeIdentity, Refusal, Reply, State};
 
 /// The parameters for creating a new cluster.
-pub(super) struct Founding<'a> {
+pub(super) struct BootstrapParams<'a> {
     pub(super) cluster_id: Id,
     pub(super) cluster_name: &'a str,
     pub(super) node: NodeId,
@@ -22,15 +22,15 @@ pub(super) struct Founding<'a> {
 }
 
 impl State {
-    pub(super) fn found(
+    pub(super) fn bootstrap(
         &mut self,
-        founding: &Founding<'_>,
+        bootstrap: &BootstrapParams<'_>,
         admin: &User,
         tenant: &Tenant,
-        founders: &[(NodeId, Nameplate)],
+        initial_members: &[(NodeId, NodeIdentity)],
         applied: &mut Applied,
-    ) -> Decision {
-        let Founding { cluster_id, cluster_name, node, feature_level } = *founding;
+    ) -> ApplyResult {
+        let BootstrapParams { cluster_id, cluster_name, node, feature_level } = *bootstrap;
         if let Some(cluster) = &self.core.cluster {
             return Err(Refusal::AlreadyExists(format!("cluster {}", cluster.id)));
         }
@@ -41,8 +41,8 @@ impl State {
         let booted_at = self.time();
         let member = Member { feature_level, booted_at, ..Member::default() };
         self.members.insert(node, member.clone());
-        for (node, plate) in founders {
-            self.members.insert(*node, Member { plate: plate.clone(), ..member.clone() });
+        for (node, identity) in initial_members {
+            self.members.insert(*node, Member { identity: identity.clone(), ..member.clone() });
             applied.changes.push(Change::Member(*node));
         }
         let admin = User { created_at: booted_at, updated_at: booted_at, ..admin.clone() };
@@ -63,9 +63,9 @@ impl State {
         node: NodeId,
         boot: u64,
         feature_level: u32,
-        plate: Option<&Nameplate>,
+        identity: Option<&NodeIdentity>,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let known = self.members.get(&node).cloned().unwrap_or_default();
         if boot <= known.boot {
             let text = format!(
@@ -79,22 +79,22 @@ impl State {
             return Err(Refusal::Invalid(format!("node {} was removed from the cluster", node.0)));
         }
         let booted_at = self.time();
-        let moved = plate.filter(|plate| **plate != known.plate);
-        let plate = plate.cloned().unwrap_or_else(|| known.plate.clone());
+        let moved = identity.filter(|identity| **identity != known.identity);
+        let identity = identity.cloned().unwrap_or_else(|| known.identity.clone());
         if moved.is_some() || feature_level != known.feature_level {
             applied.changes.push(Change::Member(node));
         }
-        self.members.insert(node, Member { boot, feature_level, booted_at, plate, ..known });
-        self.withdraw_grants(node);
+        self.members.insert(node, Member { boot, feature_level, booted_at, identity, ..known });
+        self.revoke_ranges(node);
         self.disconnect_clients_of(node, applied);
         Ok(Reply::Done)
     }
 
     /// Revokes every reservation of downlink frame counters that `node` holds.
-    pub(super) fn withdraw_grants(&mut self, node: NodeId) {
+    pub(super) fn revoke_ranges(&mut self, node: NodeId) {
         let holds = |session: &mac::DeviceSession| {
-            let held = [session.n_f_cnt_down.grant, session.a_f_cnt_down.grant];
-            held.into_iter().flatten().any(|grant| grant.home == node)
+            let ranges = [session.n_f_cnt_down.range, session.a_f_cnt_down.range];
+            ranges.into_iter().flatten().any(|range| range.owner == node)
         };
         let holders = self.devices.values().filter(|device| {
             let sessions = [&device.session, &device.pending_session];
@@ -107,15 +107,15 @@ impl State {
             self.change_device(dev_eui, |device| {
                 if let Some(session) = device.session.as_mut().filter(|_| reclaims) {
                     let counter = &mut session.n_f_cnt_down;
-                    counter.next = counter.grant.map_or(counter.next, |grant| grant.lo);
+                    counter.next = counter.range.map_or(counter.next, |range| range.lo);
                 }
                 let sessions = [&mut device.session, &mut device.pending_session];
-                sessions.into_iter().flatten().for_each(|session| void_grants(session, node));
+                sessions.into_iter().flatten().for_each(|session| void_ranges(session, node));
             });
         }
     }
 
-    pub(super) fn raise_feature_level(&mut self, level: u32) -> Decision {
+    pub(super) fn raise_feature_level(&mut self, level: u32) -> ApplyResult {
         if level < self.core.feature_level {
             let text = format!("the feature level is {} already", self.core.feature_level);
             return Err(Refusal::Invalid(text));

@@ -9,7 +9,7 @@ use lorawan::DevEui;
 use mac::{DeviceSession, Sealed, SessionEpoch};
 use minicbor::{Decode, Encode};
 
-use super::{Applied, Decision, check_put};
+use super::{Applied, ApplyResult, check_put};
 use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX, IMPORT_GUARD_LEVEL};
 use crate::model::{Device, ItemState, QueueItem};
 use crate::{Command, Id, Put, Refusal, Reply, State};
@@ -106,7 +106,7 @@ impl State {
         &mut self,
         devices: &[ImportedDevice],
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         self.check_import(devices)?;
         for one in devices {
             let dev_eui = one.put.value.dev_eui;
@@ -133,7 +133,7 @@ impl State {
     /// whole.
     fn check_import(&self, devices: &[ImportedDevice]) -> Result<(), Refusal> {
         if self.core.feature_level < IMPORT_LEVEL {
-            return Err(crate::levels::lacking(IMPORT_LEVEL));
+            return Err(crate::levels::level_too_low(IMPORT_LEVEL));
         }
         if devices.len() > IMPORT_DEVICES_MAX {
             let text = format!("{} devices, at most {IMPORT_DEVICES_MAX} at once", devices.len());
@@ -163,7 +163,7 @@ impl State {
     fn check_guard(&self, one: &ImportedDevice) -> Result<(), Refusal> {
         let Some(guard) = one.guard else { return Ok(()) };
         if self.core.feature_level < IMPORT_GUARD_LEVEL {
-            return Err(crate::levels::lacking(IMPORT_GUARD_LEVEL));
+            return Err(crate::levels::level_too_low(IMPORT_GUARD_LEVEL));
         }
         let dev_eui = one.put.value.dev_eui;
         if self.device(dev_eui).map(ImportGuard::of) == Some(guard) {

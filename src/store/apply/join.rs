@@ -8,7 +8,7 @@ use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
 use mac::{AcceptJoin, EventSource, JoinReply, RequestId, SessionEpoch, transition};
 use sabotage::Bug;
 
-use super::rows::Rows;
+use super::rows::EventWriter;
 use super::{Applied, Change};
 use crate::model::{Device, DeviceProfile, EndedSession, ItemState};
 use crate::{Event, Reply, State};
@@ -35,13 +35,13 @@ impl State {
         let now = self.time();
         let is_new = self.core.feature_level >= 3;
         let (flushes, mut queue_changed) = (is_new && profile.flush_queue_on_activate, false);
-        let (moment, queue) = (self.moment(), self.queue_of(join.dev_eui));
+        let (horizon, queue) = (self.gap_horizon(), self.queue_of(join.dev_eui));
         let reply = self.change_device(join.dev_eui, |device| {
-            let unused = device.pending_session.as_ref().zip(moment);
-            let unused = unused.map(|(session, moment)| EndedSession::of(session, moment));
+            let unused = device.pending_session.as_ref().zip(horizon);
+            let unused = unused.map(|(session, horizon)| EndedSession::of(session, horizon));
             let reply = Reply::Join(accept(device, &profile, join, now));
             if matches!(reply, Reply::Join(JoinReply::Accepted { .. })) {
-                device.remember_ended(unused, moment);
+                device.remember_ended(unused, horizon);
                 device.last_join_eui = is_new.then_some(join.join_eui);
                 // Flush the device's downlink queue now, rather than at the first uplink of the new
                 // session. Applications can queue new downlinks as soon as they receive the join
@@ -50,7 +50,7 @@ impl State {
                 let before = device.queue.len();
                 device.queue.retain(|item| !flushes || item.state != ItemState::Queued);
                 queue_changed = device.queue.len() != before;
-                device.answered(request, &reply);
+                device.cache_reply(request, &reply);
             }
             reply
         });
@@ -65,8 +65,8 @@ impl State {
             }
             let (join_eui, dev_nonce) = (join.join_eui, join.dev_nonce);
             let source = EventSource::Join { join_eui, dev_nonce };
-            let mut rows = Rows::of(self, applied, &device);
-            rows.write(&source, join.received_at, Event::Join { dev_addr: join.dev_addr });
+            let mut events = EventWriter::of(self, applied, &device);
+            events.write(&source, join.received_at, Event::Join { dev_addr: join.dev_addr });
         }
         reply
     }

@@ -9,9 +9,9 @@ use mac::{AcceptUplink, NodeId, UplinkReply};
 use sabotage::Bug;
 
 use super::uplink::Accepted;
-use super::{Decision, State};
-use crate::limits::{CLEANED_HOLD_MICROS, LATE_LEVEL, RETURN_LEVEL};
-use crate::model::{Device, Moment};
+use super::{ApplyResult, State};
+use crate::limits::{CLEANED_GRACE_MICROS, LATE_LEVEL, RETURN_LEVEL};
+use crate::model::{Device, GapHorizon};
 use crate::{Member, MemberStatus, Refusal, Reply};
 
 impl State {
@@ -23,9 +23,9 @@ impl State {
     /// reported position has reached the log entry that created the gap. By then, no member can
     /// still be buffering the missing uplink. Returns `None` below feature level [`LATE_LEVEL`],
     /// because lower levels do not track missing uplinks.
-    pub(super) fn moment(&self) -> Option<Moment> {
+    pub(super) fn gap_horizon(&self) -> Option<GapHorizon> {
         let has_gaps = self.core.feature_level >= LATE_LEVEL;
-        has_gaps.then(|| Moment { index: self.core.applied, settled: self.settled() })
+        has_gaps.then(|| GapHorizon { index: self.core.applied, settled: self.settled() })
     }
 
     /// Each member notifies the cluster when it has no uncommitted uplinks left. The member's
@@ -36,16 +36,16 @@ impl State {
     /// function keeps using the absent member's last report for a week.
     fn settled(&self) -> u64 {
         let counts = |member: &Member| match member.cleaned_at {
-            Some(at) => self.core.ticks.saturating_sub(at) <= CLEANED_HOLD_MICROS,
+            Some(at) => self.core.ticks.saturating_sub(at) <= CLEANED_GRACE_MICROS,
             None => member.is_live(),
         };
         let waited_for = self.members().filter(|(_, member)| counts(member));
         waited_for.map(|(_, member)| member.settled.unwrap_or(0)).min().unwrap_or(0)
     }
 
-    pub(super) fn settle(&mut self, node: NodeId, index: u64) -> Decision {
+    pub(super) fn settle(&mut self, node: NodeId, index: u64) -> ApplyResult {
         if self.core.feature_level < LATE_LEVEL {
-            return Err(crate::levels::lacking(LATE_LEVEL));
+            return Err(crate::levels::level_too_low(LATE_LEVEL));
         }
         let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
             return Err(Refusal::NotFound(format!("member {}", node.0)));
@@ -81,9 +81,9 @@ pub(super) fn after_reset(device: &Device, uplink: &AcceptUplink) -> Option<Acce
     let session = device.session.as_ref().filter(|session| session.abp)?;
     let ended = device.ended_sessions.as_ref()?;
     let named = ended.iter().find(|one| one.epoch == uplink.session_epoch)?;
-    let continues = uplink.late && uplink.starts_anew && named.dev_addr == session.dev_addr;
+    let continues = uplink.late && uplink.f_cnt_reset && named.dev_addr == session.dev_addr;
     let session_epoch = session.epoch;
-    continues.then(|| AcceptUplink { session_epoch, starts_anew: false, ..uplink.clone() })
+    continues.then(|| AcceptUplink { session_epoch, f_cnt_reset: false, ..uplink.clone() })
 }
 
 /// Processes a buffered uplink that is older than the device's last accepted uplink. The older
@@ -94,7 +94,7 @@ pub(super) fn after_reset(device: &Device, uplink: &AcceptUplink) -> Option<Acce
 pub(super) fn accept_behind(
     device: &mut Device,
     uplink: &AcceptUplink,
-    moment: Moment,
+    horizon: GapHorizon,
 ) -> Option<(UplinkReply, Option<Accepted>)> {
     let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
     let spoke = |session: &&mut mac::DeviceSession| session.epoch == session_epoch;
@@ -103,10 +103,10 @@ pub(super) fn accept_behind(
         Some(session) => {
             let last = session.uplink.last.filter(|last| f_cnt <= *last)?;
             let is_last = f_cnt == last && session.uplink.digest == Some(digest);
-            if is_last || uplink.starts_anew {
+            if is_last || uplink.f_cnt_reset {
                 return None;
             }
-            let mut is_new = mac::transition::fill_gap(&mut session.gaps, f_cnt, moment.settled);
+            let mut is_new = mac::transition::fill_gap(&mut session.gaps, f_cnt, horizon.settled);
             if sabotage::planted(Bug::LateFramesRefused) {
                 is_new = false;
             }
@@ -115,13 +115,13 @@ pub(super) fn accept_behind(
         None => {
             let mut ended = device.ended_sessions.iter_mut().flatten();
             let session = ended.find(|one| one.epoch == session_epoch)?;
-            let is_new = session.accept(f_cnt, moment);
+            let is_new = session.accept(f_cnt, horizon);
             (is_new, session.last.unwrap_or(f_cnt), session.dev_addr)
         }
     };
     if !is_new {
         return Some((UplinkReply::FCntTooLow { last }, None));
     }
-    let reply = UplinkReply::Accepted { session_epoch, grant: None };
+    let reply = UplinkReply::Accepted { session_epoch, range: None };
     Some((reply, Some(Accepted::event_only(session_epoch, dev_addr))))
 }

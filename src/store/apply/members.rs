@@ -11,9 +11,9 @@
 
 use mac::NodeId;
 
-use super::{Applied, Change, Decision};
+use super::{Applied, ApplyResult, Change};
 use crate::limits::{MEMBERS_MAX, MQTT_LIMITS_LEVEL, RETURN_LEVEL, REVOKED_MAX};
-use crate::{ClusterSettings, Member, MemberStatus, Nameplate, Refusal, Reply, State};
+use crate::{ClusterSettings, Member, MemberStatus, NodeIdentity, Refusal, Reply, State};
 
 /// The offset for the Raft IDs of new members. A member that is admitted by log entry `n` is
 /// assigned the ID `ADMITTED_ABOVE + n`.
@@ -24,16 +24,16 @@ const MEMBERS_LEVEL: u32 = 2;
 impl State {
     pub(super) fn admit_member(
         &mut self,
-        plate: &Nameplate,
+        identity: &NodeIdentity,
         feature_level: u32,
         replaces: Option<NodeId>,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         self.need_members_level()?;
         if feature_level < self.core.feature_level {
             return Err(Refusal::Invalid(format!(
                 "the cluster uses feature level {}, {} knows {feature_level}: upgrade it",
-                self.core.feature_level, plate.name
+                self.core.feature_level, identity.name
             )));
         }
         let gone = replaces.filter(|id| self.members.get(id).is_some_and(Member::is_live));
@@ -42,12 +42,14 @@ impl State {
             return Err(Refusal::LimitReached(text));
         }
         let taken = self.live_members().find(|(id, member)| {
-            member.plate.name == plate.name && Some(*id) != gone && member.plate.key != plate.key
+            member.identity.name == identity.name
+                && Some(*id) != gone
+                && member.identity.key != identity.key
         });
         if taken.is_some() {
             return Err(Refusal::AlreadyExists(format!(
                 "Cannot add member {0} as a member with the same name exists already: {0}",
-                plate.name
+                identity.name
             )));
         }
         let id = NodeId(ADMITTED_ABOVE + self.core.applied);
@@ -61,7 +63,7 @@ impl State {
         let unfinished: Vec<NodeId> = self
             .live_members()
             .filter(|(id, member)| {
-                member.plate.key == plate.key
+                member.identity.key == identity.key
                     && member.status == MemberStatus::Joining
                     && Some(*id) != gone
             })
@@ -75,12 +77,12 @@ impl State {
         // field records the log index at which the node last reported an empty uplink buffer. The
         // new member record therefore inherits this field from the old record.
         let replaced = gone.and_then(|id| self.member(id)).map(|old| old.settled);
-        let settled = self.moment().and_then(|now| replaced.unwrap_or(Some(now.index)));
+        let settled = self.gap_horizon().and_then(|now| replaced.unwrap_or(Some(now.index)));
         let member = Member {
             boot: 0,
             feature_level,
             booted_at: self.time(),
-            plate: plate.clone(),
+            identity: identity.clone(),
             status: MemberStatus::Joining,
             replaces: gone,
             settled,
@@ -96,7 +98,7 @@ impl State {
         node: NodeId,
         status: MemberStatus,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         self.need_members_level()?;
         let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
             return Err(Refusal::NotFound(format!("member {}", node.0)));
@@ -113,26 +115,26 @@ impl State {
         }
         let was_given_up = member.status == MemberStatus::Cleaned;
         if status == MemberStatus::Revoked {
-            self.withdraw_grants(node);
+            self.revoke_ranges(node);
             self.disconnect_clients_of(node, applied);
         } else if status == MemberStatus::Cleaned && self.core.feature_level >= RETURN_LEVEL {
-            self.withdraw_grants(node);
+            self.revoke_ranges(node);
             self.limit_clients_of(node, true);
         } else if was_given_up {
             self.limit_clients_of(node, false);
         }
         self.put_status(node, status, applied);
-        self.relieve_absent_members(applied);
+        self.reassign_from_offline_members(applied);
         self.trim_tombstones();
         Ok(Reply::Done)
     }
 
-    pub(super) fn set_cluster_settings(&mut self, settings: &ClusterSettings) -> Decision {
+    pub(super) fn set_cluster_settings(&mut self, settings: &ClusterSettings) -> ApplyResult {
         if self.core.feature_level < RETURN_LEVEL {
-            return Err(crate::levels::lacking(RETURN_LEVEL));
+            return Err(crate::levels::level_too_low(RETURN_LEVEL));
         }
         if settings.mqtt_limits.is_some() && self.core.feature_level < MQTT_LIMITS_LEVEL {
-            return Err(crate::levels::lacking(MQTT_LIMITS_LEVEL));
+            return Err(crate::levels::level_too_low(MQTT_LIMITS_LEVEL));
         }
         self.core.settings = Some(settings.clone());
         Ok(Reply::Done)

@@ -10,33 +10,33 @@ use lorawan::{DevAddr, DevEui};
 use mac::transition::{fill_gap, install, note_gap, raise_next};
 use mac::{DeviceSession, DownlinkCounter, MacVersion, SessionEpoch, UplinkCounter};
 
-use super::{Applied, Change, Decision};
-use crate::levels::lacking;
+use super::{Applied, ApplyResult, Change};
+use crate::levels::level_too_low;
 use crate::limits::{MERGE_ITEMS_MAX, MERGE_LEVEL};
-use crate::model::{Device, DeviceKeys, EndedSession, ItemState, Moment, QueueItem};
-use crate::state::RetiredNumbers;
-use crate::{Event, EventRow, MergedDevice, Refusal, Reply, State, UpEvent, codec};
+use crate::model::{Device, DeviceKeys, EndedSession, GapHorizon, ItemState, QueueItem};
+use crate::state::RetiredFCnts;
+use crate::{Event, EventRecord, MergedDevice, Refusal, Reply, State, UpEvent, codec};
 
 impl State {
-    fn check_merge(&self, items: usize) -> Result<Moment, Refusal> {
-        let moment = self.moment().filter(|_| self.core.feature_level >= MERGE_LEVEL);
-        let moment = moment.ok_or_else(|| lacking(MERGE_LEVEL))?;
+    fn check_merge(&self, items: usize) -> Result<GapHorizon, Refusal> {
+        let horizon = self.gap_horizon().filter(|_| self.core.feature_level >= MERGE_LEVEL);
+        let horizon = horizon.ok_or_else(|| level_too_low(MERGE_LEVEL))?;
         if items > MERGE_ITEMS_MAX {
             let text = format!("one command merges {MERGE_ITEMS_MAX} items at most");
             return Err(Refusal::LimitReached(text));
         }
-        Ok(moment)
+        Ok(horizon)
     }
 
     pub(super) fn merge_devices(
         &mut self,
         all: &[MergedDevice],
         applied: &mut Applied,
-    ) -> Decision {
-        let moment = self.check_merge(all.len())?;
+    ) -> ApplyResult {
+        let horizon = self.check_merge(all.len())?;
         for theirs in all {
             let has_same_root = self.merge_nonces(theirs);
-            self.merge_sessions(theirs, has_same_root, moment, applied);
+            self.merge_sessions(theirs, has_same_root, horizon, applied);
             for (dev_addr, f_cnts) in &theirs.f_cnts {
                 self.merge_f_cnts(theirs.dev_eui, *dev_addr, *f_cnts);
             }
@@ -61,7 +61,7 @@ impl State {
         &mut self,
         theirs: &MergedDevice,
         has_same_root: bool,
-        moment: Moment,
+        horizon: GapHorizon,
         applied: &mut Applied,
     ) {
         let (dev_eui, now) = (theirs.dev_eui, self.time());
@@ -95,7 +95,7 @@ impl State {
                 let may_reset = device.skip_f_cnt_check;
                 let mut known = device.session.iter_mut().chain(&mut device.pending_session);
                 if let Some(known) = known.find(|known| is_same(known, one)) {
-                    catch_up(known, one, may_reset, moment);
+                    catch_up(known, one, may_reset, horizon);
                 }
             }
             if let Some(at) = theirs.last_seen_at {
@@ -103,15 +103,19 @@ impl State {
             }
             if let Some(session) = current.map(|one| device.adopt(one)) {
                 let ended = device.session.replace(session);
-                device
-                    .remember_ended(ended.map(|one| EndedSession::of(&one, moment)), Some(moment));
+                device.remember_ended(
+                    ended.map(|one| EndedSession::of(&one, horizon)),
+                    Some(horizon),
+                );
             }
             if let Some(session) = pending.map(|one| device.adopt(one)) {
                 let ended = device.pending_session.replace(session);
-                device
-                    .remember_ended(ended.map(|one| EndedSession::of(&one, moment)), Some(moment));
+                device.remember_ended(
+                    ended.map(|one| EndedSession::of(&one, horizon)),
+                    Some(horizon),
+                );
             }
-            current.map(|_| super::device::end_flights(device, false))
+            current.map(|_| super::device::drop_in_flight(device, false))
         });
         applied.changes.push(Change::Device(dev_eui));
         if let Some(lost) = lost.flatten() {
@@ -123,7 +127,7 @@ impl State {
 
     /// Raises the downlink frame counters of a DevAddr. Without a session they are remembered for a
     /// later activation with the same keys.
-    fn merge_f_cnts(&mut self, dev_eui: DevEui, dev_addr: DevAddr, theirs: RetiredNumbers) {
+    fn merge_f_cnts(&mut self, dev_eui: DevEui, dev_addr: DevAddr, theirs: RetiredFCnts) {
         let is_live = self.change_device(dev_eui, |device| {
             let sessions = device.session.iter_mut().chain(&mut device.pending_session);
             let mut is_live = false;
@@ -143,31 +147,32 @@ impl State {
     pub(super) fn merge_events(
         &mut self,
         merges: u64,
-        rows: &[EventRow],
+        events: &[EventRecord],
         applied: &mut Applied,
-    ) -> Decision {
-        let moment = self.check_merge(rows.len())?;
+    ) -> ApplyResult {
+        let horizon = self.check_merge(events.len())?;
         if merges != self.event_merges() {
             return Err(Refusal::InUse("other events were merged meanwhile".into()));
         }
         self.core.event_merges = Some(merges.saturating_add(1));
-        for row in rows {
-            let mut row = EventRow { sequence: self.events.next, ..row.clone() };
-            let dev_eui = row.device.dev_eui;
+        for record in events {
+            let mut record = EventRecord { sequence: self.events.next, ..record.clone() };
+            let dev_eui = record.device.dev_eui;
             if let Some(device) = self.device(dev_eui) {
-                row.device = Arc::new(self.device_info(device));
+                record.device = Arc::new(self.device_info(device));
             }
-            if let Event::Up(up) = &mut row.event {
+            if let Event::Up(up) = &mut record.event {
                 up.late = true;
-                self.change_device(dev_eui, |device| device.mark_accepted(up, moment));
-            } else if self.change_device(dev_eui, |one| one.dequeue_sent(&row.event)) == Some(true)
+                self.change_device(dev_eui, |device| device.mark_accepted(up, horizon));
+            } else if self.change_device(dev_eui, |one| one.dequeue_sent(&record.event))
+                == Some(true)
             {
                 applied.changes.push(Change::DeviceQueue(dev_eui));
             }
             let now = self.clocks();
-            self.events.append(&codec::encode_event_row(&row), now);
-            self.queue_event(&row, applied);
-            applied.rows.push(row);
+            self.events.append(&codec::encode_event_record(&record), now);
+            self.queue_event(&record, applied);
+            applied.events.push(record);
         }
         Ok(Reply::Done)
     }
@@ -178,17 +183,22 @@ fn is_same(one: &DeviceSession, other: &DeviceSession) -> bool {
 }
 
 /// Raises a counter to `next`. A reserved range that begins below `next` is withdrawn.
-fn raise(counter: &mut DownlinkCounter, next: u32, home_epoch: u32) {
-    if next > counter.grant.map_or(counter.next, |grant| grant.lo) {
+fn raise(counter: &mut DownlinkCounter, next: u32, owner_epoch: u32) {
+    if next > counter.range.map_or(counter.next, |range| range.lo) {
         raise_next(counter, next);
-        counter.home_epoch = counter.home_epoch.max(home_epoch);
+        counter.owner_epoch = counter.owner_epoch.max(owner_epoch);
     }
 }
 
 /// Takes the uplink counter and the radio settings from `theirs`, if the other cluster has heard
 /// the device last. The counter values in between become a gap, because a member of this cluster
 /// may still buffer such frames.
-fn catch_up(ours: &mut DeviceSession, theirs: &DeviceSession, may_reset: bool, moment: Moment) {
+fn catch_up(
+    ours: &mut DeviceSession,
+    theirs: &DeviceSession,
+    may_reset: bool,
+    horizon: GapHorizon,
+) {
     let Some(last) = theirs.uplink.last.filter(|last| Some(*last) > ours.uplink.last) else {
         return;
     };
@@ -196,7 +206,7 @@ fn catch_up(ours: &mut DeviceSession, theirs: &DeviceSession, may_reset: bool, m
         return;
     }
     let mut gaps = ours.gaps.take();
-    note_gap(&mut gaps, ours.uplink.last, last, moment.index, moment.settled);
+    note_gap(&mut gaps, ours.uplink.last, last, horizon.index, horizon.settled);
     *ours = DeviceSession {
         epoch: ours.epoch,
         uplink: UplinkCounter { ticks: None, ..theirs.uplink },
@@ -242,13 +252,13 @@ impl Device {
     }
 
     /// Keeps a buffered copy of a merged uplink from becoming a second event.
-    fn mark_accepted(&mut self, up: &UpEvent, moment: Moment) {
+    fn mark_accepted(&mut self, up: &UpEvent, horizon: GapHorizon) {
         let mut live = self.session.iter_mut().chain(&mut self.pending_session);
         let mut ended = self.ended_sessions.iter_mut().flatten();
         if let Some(session) = live.find(|one| one.dev_addr == up.dev_addr) {
-            fill_gap(&mut session.gaps, up.f_cnt, moment.settled);
+            fill_gap(&mut session.gaps, up.f_cnt, horizon.settled);
         } else if let Some(session) = ended.rfind(|one| one.dev_addr == up.dev_addr) {
-            session.accept(up.f_cnt, moment);
+            session.accept(up.f_cnt, horizon);
         }
     }
 

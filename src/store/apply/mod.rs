@@ -37,9 +37,9 @@ mod wills;
 
 use std::sync::Arc;
 
-use clients::Opening;
+use clients::SessionRequest;
 use clock::WallTime;
-use found::Founding;
+use found::BootstrapParams;
 pub use import::{IMPORT_LEVEL, ImportGuard, ImportedDevice, ImportedKeys};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
@@ -47,7 +47,7 @@ pub use renew::{Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage};
 use sabotage::Bug;
 
 use crate::limits::{ELAPSED_MICROS_MAX, ELAPSED_MICROS_MAX_LEVEL_2, FEATURE_LEVEL};
-use crate::{Command, Entry, EventRow, MqttMessage, Proposal, Refusal, Reply, State};
+use crate::{Command, Entry, EventRecord, MqttMessage, Proposal, Refusal, Reply, State};
 
 /// The results of applying a Raft log entry.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -56,7 +56,7 @@ pub struct Applied {
     pub replies: Vec<(RequestId, Reply)>,
     /// New rows for the event log. The node must store the new event rows and the index of the
     /// applied log entry atomically.
-    pub rows: Vec<EventRow>,
+    pub events: Vec<EventRecord>,
     /// Event log rows with a sequence number below this value can be deleted.
     pub drop_below: Option<u64>,
     /// A chronological list of the state changes that the node might need to react to.
@@ -179,7 +179,7 @@ pub enum ApplyError {
 }
 
 /// The result of a proposal. A rejected proposal leaves the state unchanged.
-pub(crate) type Decision = Result<Reply, Refusal>;
+pub(crate) type ApplyResult = Result<Reply, Refusal>;
 
 impl State {
     /// Applies the Raft log entry with the given `index`.
@@ -206,7 +206,7 @@ impl State {
         self.core.ticks = self.core.ticks.saturating_add(elapsed);
         self.end_expired_sessions(&mut applied);
         for proposal in &entry.proposals {
-            let reply = self.decide(proposal, &mut applied);
+            let reply = self.apply_proposal(proposal, &mut applied);
             applied.replies.push((proposal.request, reply));
         }
         applied.drop_below = self.events.trim(self.clocks());
@@ -220,7 +220,7 @@ impl State {
     /// receives the reply that was recorded for the first attempt. For uplink, join, downlink and
     /// TX_ACK commands, the state machine records the reply in the affected device's state. Replies
     /// to the remaining commands go into a single cluster-wide list of limited length.
-    fn decide(&mut self, proposal: &Proposal, applied: &mut Applied) -> Reply {
+    fn apply_proposal(&mut self, proposal: &Proposal, applied: &mut Applied) -> Reply {
         let (request, command) = (proposal.request, &proposal.command);
         let about_frame = matches!(
             command,
@@ -232,7 +232,7 @@ impl State {
         if !about_frame && let Some(reply) = self.recorded_reply(request) {
             return reply.clone();
         }
-        let decision = self.decide_command(request, command, applied);
+        let decision = self.apply_command(request, command, applied);
         let reply = decision.unwrap_or_else(Reply::Refused);
         if !about_frame {
             self.record_reply(request, &reply);
@@ -241,31 +241,39 @@ impl State {
     }
 
     #[expect(clippy::too_many_lines, reason = "a table with one entry for each command")]
-    fn decide_command(
+    fn apply_command(
         &mut self,
         request: RequestId,
         command: &Command,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         use Command as C;
         self.check_not_dissolved(command)?;
         match command {
-            C::Found { cluster_id, cluster_name, node, admin, tenant, founders, feature_level } => {
+            C::Bootstrap {
+                cluster_id,
+                cluster_name,
+                node,
+                admin,
+                tenant,
+                initial_members,
+                feature_level,
+            } => {
                 let (cluster_id, node, feature_level) = (*cluster_id, *node, *feature_level);
-                let founding = Founding { cluster_id, cluster_name, node, feature_level };
-                self.found(&founding, admin, tenant, founders, applied)
+                let bootstrap = BootstrapParams { cluster_id, cluster_name, node, feature_level };
+                self.bootstrap(&bootstrap, admin, tenant, initial_members, applied)
             }
-            C::Boot { node, boot, feature_level, plate } => {
-                self.boot(*node, *boot, *feature_level, plate.as_ref(), applied)
+            C::Boot { node, boot, feature_level, identity } => {
+                self.boot(*node, *boot, *feature_level, identity.as_ref(), applied)
             }
-            C::AdmitMember { plate, feature_level, replaces } => {
-                self.admit_member(plate, *feature_level, *replaces, applied)
+            C::AdmitMember { identity, feature_level, replaces } => {
+                self.admit_member(identity, *feature_level, *replaces, applied)
             }
             C::SetMemberStatus { node, status } => self.set_member_status(*node, *status, applied),
             C::RaiseFeatureLevel(level) => self.raise_feature_level(*level),
             C::AcceptUplink(uplink) => Ok(self.accept_uplink(request, uplink, applied)),
             C::AcceptJoin(join) => Ok(self.accept_join(request, join, applied)),
-            C::PlanDownlink(ask) => Ok(self.plan_downlink(request, ask, applied)),
+            C::PlanDownlink(proposal) => Ok(self.plan_downlink(request, proposal, applied)),
             C::RecordTxAck(record) => Ok(self.record_tx_ack(request, record, applied)),
             C::PutTenant(put) => self.put_tenant(put),
             C::DeleteTenant(id) => self.delete_tenant(*id, applied),
@@ -302,7 +310,7 @@ impl State {
             C::CancelItem { dev_eui, item_id } => self.cancel_item(*dev_eui, *item_id, applied),
             C::OpenClientSession { client_id, account, clean_start, expiry_s, node } => {
                 let (clean_start, expiry_s, node) = (*clean_start, *expiry_s, *node);
-                let opening = Opening { client_id, account, clean_start, expiry_s, node };
+                let opening = SessionRequest { client_id, account, clean_start, expiry_s, node };
                 self.open_client_session(&opening, applied)
             }
             C::CloseClientSession { client_id, fence, end, expiry_s } => {
@@ -324,12 +332,12 @@ impl State {
             }
             C::ImportDevices(devices) => self.import_devices(devices, applied),
             C::SetTimeBack(to) => self.set_time_back(*to),
-            C::SkipNumbers(copied_at) => self.skip_numbers(*copied_at),
+            C::SkipFCnts(copied_at) => self.skip_f_cnts(*copied_at),
             C::Settled { node, index } => self.settle(*node, *index),
             C::SetClusterSettings(settings) => self.set_cluster_settings(settings),
             C::Dissolve { into, members } => self.dissolve(into, *members),
             C::MergeDevices(devices) => self.merge_devices(devices, applied),
-            C::MergeEvents { merges, rows } => self.merge_events(*merges, rows, applied),
+            C::MergeEvents { merges, events } => self.merge_events(*merges, events, applied),
         }
     }
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use lorawan::GatewayEui;
 
-use super::{Applied, Decision, check_put};
+use super::{Applied, ApplyResult, check_put};
 use crate::model::{Application, DeviceProfile, Gateway, MqttScope};
 use crate::{Id, Put, Refusal, Reply, State};
 
 impl State {
-    pub(super) fn put_application(&mut self, put: &Put<Application>) -> Decision {
+    pub(super) fn put_application(&mut self, put: &Put<Application>) -> ApplyResult {
         let Put { must_exist, value } = put;
         let id = value.id;
         let old = self.applications.get(&id).cloned();
@@ -33,7 +33,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn delete_application(&mut self, id: Id, applied: &mut Applied) -> Decision {
+    pub(super) fn delete_application(&mut self, id: Id, applied: &mut Applied) -> ApplyResult {
         if !self.applications.contains_key(&id) {
             return Err(Refusal::NotFound(format!("application {id}")));
         }
@@ -54,7 +54,7 @@ impl State {
         }
     }
 
-    pub(super) fn put_device_profile(&mut self, put: &Put<DeviceProfile>) -> Decision {
+    pub(super) fn put_device_profile(&mut self, put: &Put<DeviceProfile>) -> ApplyResult {
         let Put { must_exist, value } = put;
         let id = value.id;
         let old = self.device_profiles.get(&id).cloned();
@@ -78,7 +78,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn delete_device_profile(&mut self, id: Id) -> Decision {
+    pub(super) fn delete_device_profile(&mut self, id: Id) -> ApplyResult {
         if !self.device_profiles.contains_key(&id) {
             return Err(Refusal::NotFound(format!("device profile {id}")));
         }
@@ -96,7 +96,7 @@ impl State {
         }
     }
 
-    pub(super) fn put_gateway(&mut self, put: &Put<Gateway>) -> Decision {
+    pub(super) fn put_gateway(&mut self, put: &Put<Gateway>) -> ApplyResult {
         let Put { must_exist, value } = put;
         let id = value.gateway_id;
         let old = self.gateways.get(&id).cloned();
@@ -125,7 +125,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn delete_gateway(&mut self, id: GatewayEui) -> Decision {
+    pub(super) fn delete_gateway(&mut self, id: GatewayEui) -> ApplyResult {
         if !self.gateways.contains_key(&id) {
             return Err(Refusal::NotFound(format!("gateway {id}")));
         }

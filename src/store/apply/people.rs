@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{Applied, Change, Decision, check_put};
+use super::{Applied, ApplyResult, Change, check_put};
 use crate::model::{ApiKey, MqttAccount, MqttScope, PasswordHash, Tenant, TenantUser, User};
 use crate::{Id, Put, Refusal, Reply, State};
 
 impl State {
-    pub(super) fn put_tenant(&mut self, put: &Put<Tenant>) -> Decision {
+    pub(super) fn put_tenant(&mut self, put: &Put<Tenant>) -> ApplyResult {
         let id = put.value.id;
         let old = self.tenants.get(&id).cloned();
         check_put(put.must_exist, old.is_some(), || format!("tenant {id}"))?;
@@ -30,7 +30,7 @@ impl State {
     /// Deletes a tenant with everything that it owns: applications and their devices, device
     /// profiles, gateways, API keys, and MQTT accounts with their sessions. The tenant's users lose
     /// their rights in the tenant.
-    pub(super) fn delete_tenant(&mut self, id: Id, applied: &mut Applied) -> Decision {
+    pub(super) fn delete_tenant(&mut self, id: Id, applied: &mut Applied) -> ApplyResult {
         let Some(tenant) = self.tenants.get(&id).cloned() else {
             return Err(Refusal::NotFound(format!("tenant {id}")));
         };
@@ -61,7 +61,7 @@ impl State {
         tenant_id: Id,
         user_id: Id,
         rights: Option<TenantUser>,
-    ) -> Decision {
+    ) -> ApplyResult {
         if !self.tenants.contains_key(&tenant_id) {
             return Err(Refusal::NotFound(format!("tenant {tenant_id}")));
         }
@@ -89,7 +89,7 @@ impl State {
     /// Creates or updates a user. Updating a user leaves the password unchanged; use
     /// [`Self::set_password`] to replace it. Activating or deactivating a user invalidates the
     /// user's existing logins, by incrementing the `generation` counter.
-    pub(super) fn put_user(&mut self, put: &Put<User>) -> Decision {
+    pub(super) fn put_user(&mut self, put: &Put<User>) -> ApplyResult {
         let id = put.value.id;
         let old = self.users.get(&id).cloned();
         check_put(put.must_exist, old.is_some(), || format!("user {id}"))?;
@@ -111,7 +111,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn set_password(&mut self, user_id: Id, password: &PasswordHash) -> Decision {
+    pub(super) fn set_password(&mut self, user_id: Id, password: &PasswordHash) -> ApplyResult {
         let now = self.time();
         let Some(user) = self.users.get_mut(&user_id) else {
             return Err(Refusal::NotFound(format!("user {user_id}")));
@@ -123,7 +123,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn delete_user(&mut self, id: Id) -> Decision {
+    pub(super) fn delete_user(&mut self, id: Id) -> ApplyResult {
         let Some(user) = self.users.remove(&id) else {
             return Err(Refusal::NotFound(format!("user {id}")));
         };
@@ -135,7 +135,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn create_api_key(&mut self, key: &ApiKey) -> Decision {
+    pub(super) fn create_api_key(&mut self, key: &ApiKey) -> ApplyResult {
         if self.api_keys.contains_key(&key.id) {
             return Err(Refusal::AlreadyExists(format!("API key {}", key.id)));
         }
@@ -149,7 +149,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn delete_api_key(&mut self, id: Id) -> Decision {
+    pub(super) fn delete_api_key(&mut self, id: Id) -> ApplyResult {
         if self.api_keys.remove(&id).is_none() {
             return Err(Refusal::NotFound(format!("API key {id}")));
         }
@@ -163,7 +163,7 @@ impl State {
         &mut self,
         put: &Put<MqttAccount>,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let name = &put.value.name;
         let old = self.mqtt_accounts.get(name).cloned();
         check_put(put.must_exist, old.is_some(), || format!("MQTT account {name}"))?;
@@ -191,7 +191,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn delete_mqtt_account(&mut self, name: &str, applied: &mut Applied) -> Decision {
+    pub(super) fn delete_mqtt_account(&mut self, name: &str, applied: &mut Applied) -> ApplyResult {
         if !self.mqtt_accounts.contains_key(name) {
             return Err(Refusal::NotFound(format!("MQTT account {name}")));
         }

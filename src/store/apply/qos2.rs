@@ -5,8 +5,8 @@ use std::sync::Arc;
 use mac::RequestId;
 use mqtt::TopicName;
 
-use super::{Applied, Decision};
-use crate::levels::lacking;
+use super::{Applied, ApplyResult};
+use crate::levels::level_too_low;
 use crate::limits::QOS2_LEVEL;
 use crate::{Qos2Ack, Qos2Publish, Refusal, Reply, State};
 
@@ -18,9 +18,9 @@ impl State {
         request: RequestId,
         Qos2Publish { message, packet_id, downlink }: &Qos2Publish,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         if self.core.feature_level < QOS2_LEVEL {
-            return Err(lacking(QOS2_LEVEL));
+            return Err(level_too_low(QOS2_LEVEL));
         }
         let owned = |fence| self.owned_session(&message.publisher, fence).ok();
         if message.fence.and_then(owned).ok_or(Refusal::Fenced)?.qos2.awaits_rel(*packet_id) {
@@ -42,9 +42,14 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn ack_qos2(&mut self, client_id: &str, fence: u64, acks: &[Qos2Ack]) -> Decision {
+    pub(super) fn ack_qos2(
+        &mut self,
+        client_id: &str,
+        fence: u64,
+        acks: &[Qos2Ack],
+    ) -> ApplyResult {
         if self.core.feature_level < QOS2_LEVEL {
-            return Err(lacking(QOS2_LEVEL));
+            return Err(level_too_low(QOS2_LEVEL));
         }
         let received = |ack: &Qos2Ack| match ack {
             Qos2Ack::Pubrec(_, place) => *place,

@@ -5,7 +5,7 @@
 use lorawan::DevEui;
 use sabotage::Bug;
 
-use super::{Applied, Change, Decision};
+use super::{Applied, ApplyResult, Change};
 use crate::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX};
 use crate::model::{ItemState, QueueItem};
 use crate::{Id, Refusal, Reply, State};
@@ -16,7 +16,7 @@ impl State {
         dev_eui: DevEui,
         item: &QueueItem,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         Self::check_item(item)?;
         if device.queue.iter().any(|queued| queued.id == item.id) {
@@ -52,7 +52,7 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn flush_queue(&mut self, dev_eui: DevEui, applied: &mut Applied) -> Decision {
+    pub(super) fn flush_queue(&mut self, dev_eui: DevEui, applied: &mut Applied) -> ApplyResult {
         self.need_device(dev_eui)?;
         self.change_device(dev_eui, |device| {
             device.queue.retain(|item| item.state != ItemState::Queued);
@@ -66,7 +66,7 @@ impl State {
         dev_eui: DevEui,
         item_id: Id,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         let Some(item) = device.queue.iter().find(|item| item.id == item_id) else {
             return Err(Refusal::NotFound(format!("queue item {item_id}")));

@@ -19,11 +19,11 @@ use mac::{DeviceSession, DownlinkCounter, MacVersion, NodeId};
 use sabotage::Bug;
 
 use super::members::ADMITTED_ABOVE;
-use super::{Applied, Decision};
+use super::{Applied, ApplyResult};
 use crate::limits::{CLOCKS_LEVEL, FEATURE_LEVEL};
 use crate::model::Device;
-use crate::state::{Cluster, Parent, RetiredNumbers};
-use crate::{Event, EventRow, Id, Member, Reply, State};
+use crate::state::{Cluster, Parent, RetiredFCnts};
+use crate::{Event, EventRecord, Id, Member, Reply, State};
 
 /// Minimum amount by which each downlink frame counter is advanced after a restore or recovery. A
 /// device must rejoin if it has already received frame counters higher than the advanced value.
@@ -63,15 +63,15 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// If `row` describes an uplink, adds one to the device's uplink count.
-    pub fn note(&mut self, row: &EventRow) {
-        if !matches!(row.event, Event::Up(_)) {
+    /// If `record` describes an uplink, adds one to the device's uplink count.
+    pub fn note(&mut self, record: &EventRecord) {
+        if !matches!(record.event, Event::Up(_)) {
             return;
         }
-        let uplinks = self.uplinks.entry(row.device.dev_eui).or_default();
+        let uplinks = self.uplinks.entry(record.device.dev_eui).or_default();
         *uplinks = uplinks.saturating_add(1);
-        let (first, last) = self.span.unwrap_or((row.time, row.time));
-        self.span = Some((first.min(row.time), last.max(row.time)));
+        let (first, last) = self.span.unwrap_or((record.time, record.time));
+        self.span = Some((first.min(record.time), last.max(record.time)));
     }
 
     /// Returns `true` if no uplinks have been counted.
@@ -130,7 +130,7 @@ pub struct Renewed {
     /// some of the queued downlinks.
     pub queued: usize,
     /// New event log rows, which the caller must store.
-    pub rows: Vec<EventRow>,
+    pub events: Vec<EventRecord>,
 }
 
 impl State {
@@ -144,7 +144,7 @@ impl State {
     /// * Returns `None` and changes nothing if the state does not belong to a cluster.
     pub fn renew(&mut self, renewal: &Renewal) -> Option<Renewed> {
         let Cluster { id, name, .. } = self.core.cluster.take()?;
-        let nodes = self.live_members().map(|(_, member)| member.plate.clone()).collect();
+        let nodes = self.live_members().map(|(_, member)| member.identity.clone()).collect();
         let parent = Some(Parent { id, nodes });
         self.core.cluster = Some(Cluster { id: renewal.cluster, name, parent });
         self.core.feature_level = self.core.feature_level.max(PARENT_LEVEL);
@@ -176,7 +176,7 @@ impl State {
         }
         self.renew_retired(renewal.end_sessions);
         self.core.join_nonce_floor = later(self.core.join_nonce_floor, renewal.elapsed);
-        renewed.rows = applied.rows;
+        renewed.events = applied.events;
         Some(renewed)
     }
 
@@ -193,7 +193,7 @@ impl State {
             if end_sessions {
                 device.pending_session = None;
             }
-            device.skip_numbers(expected, elapsed, end_sessions);
+            device.skip_f_cnts(expected, elapsed, end_sessions);
             device.session.as_ref().is_some_and(|session| !session.abp)
         });
         if end_sessions && joined == Some(true) {
@@ -216,9 +216,9 @@ impl State {
     /// not record. `copied_at` is the time at which the copy was made. The cluster stores
     /// `copied_at`, so that booting twice from the same copied folder advances the frame counters
     /// only once. The method does nothing unless `copied_at` is later than the stored time.
-    pub(super) fn skip_numbers(&mut self, copied_at: WallTime) -> Decision {
+    pub(super) fn skip_f_cnts(&mut self, copied_at: WallTime) -> ApplyResult {
         if self.core.feature_level < CLOCKS_LEVEL {
-            return Err(crate::levels::lacking(CLOCKS_LEVEL));
+            return Err(crate::levels::level_too_low(CLOCKS_LEVEL));
         }
         if self.core.copied_at >= Some(copied_at) {
             return Ok(Reply::Done);
@@ -226,7 +226,7 @@ impl State {
         self.core.copied_at = Some(copied_at);
         let elapsed = self.core.now.since(copied_at);
         for dev_eui in self.devices.keys().copied().collect::<Vec<_>>() {
-            self.change_device(dev_eui, |device| device.skip_numbers(0, elapsed, false));
+            self.change_device(dev_eui, |device| device.skip_f_cnts(0, elapsed, false));
         }
         self.renew_retired(false);
         self.core.join_nonce_floor = later(self.core.join_nonce_floor, elapsed);
@@ -239,10 +239,10 @@ impl State {
     /// session's keys and sent more downlinks.
     fn renew_retired(&mut self, end_sessions: bool) {
         let by = if end_sessions { u32::MAX } else { SKIPPED_MIN };
-        let raised = |numbers: &RetiredNumbers| RetiredNumbers {
-            n_next: numbers.n_next.saturating_add(by),
-            a_next: numbers.a_next.saturating_add(by),
-            ..*numbers
+        let raised = |f_cnts: &RetiredFCnts| RetiredFCnts {
+            n_next: f_cnts.n_next.saturating_add(by),
+            a_next: f_cnts.a_next.saturating_add(by),
+            ..*f_cnts
         };
         self.retired = self.retired.iter().map(|(key, one)| (*key, raised(one))).collect();
     }
@@ -257,14 +257,14 @@ impl Device {
     /// * `mutes`: whether to block all further downlinks to the device if it uses ABP. OTAA devices
     ///   are not affected. If the server sends no downlinks, it cannot reuse a frame counter. To
     ///   block downlinks, this method sets the session's downlink frame counters to their maximum.
-    fn skip_numbers(&mut self, expected: u128, elapsed: Duration, mutes: bool) {
-        (self.last_home, self.last_reply, self.earlier_replies) = (None, None, None);
+    fn skip_f_cnts(&mut self, expected: u128, elapsed: Duration, mutes: bool) {
+        (self.last_owner, self.last_reply, self.earlier_replies) = (None, None, None);
         if let Some(keys) = &mut self.keys {
             keys.next_join_nonce = later(keys.next_join_nonce, elapsed);
         }
         for session in [&mut self.session, &mut self.pending_session].into_iter().flatten() {
             let mute = mutes && session.abp;
-            let by = if mute { u32::MAX } else { numbers_to_skip(session, expected, elapsed) };
+            let by = if mute { u32::MAX } else { f_cnts_to_skip(session, expected, elapsed) };
             skip(&mut session.n_f_cnt_down, by);
             skip(&mut session.a_f_cnt_down, by);
         }
@@ -276,7 +276,7 @@ impl Device {
 /// [`SKIPPED_MIN`]. The estimate grows with the age of the backup, so a second restore of the same
 /// backup advances the counters further than the first. A second restore thus skips the frame
 /// counters that were used after the first restore.
-fn numbers_to_skip(session: &DeviceSession, expected: u128, elapsed: Duration) -> u32 {
+fn f_cnts_to_skip(session: &DeviceSession, expected: u128, elapsed: Duration) -> u32 {
     let hourly = session.traffic.map_or(0, |one| one.confirmed.max(one.confirmed_before));
     let confirmed = (u128::from(hourly) * elapsed.as_micros()).div_ceil(HOUR_MICROS);
     let unseen = u128::from(count(elapsed, UNSEEN_EVERY));
@@ -284,8 +284,8 @@ fn numbers_to_skip(session: &DeviceSession, expected: u128, elapsed: Duration) -
     u32::try_from(twice).unwrap_or(u32::MAX).saturating_add(SKIPPED_MIN)
 }
 
-fn skip(counter: &mut DownlinkCounter, numbers: u32) {
-    let by = if sabotage::planted(Bug::RenewedNumbersAgain) { 0 } else { numbers };
+fn skip(counter: &mut DownlinkCounter, f_cnts: u32) {
+    let by = if sabotage::planted(Bug::RenewedNumbersAgain) { 0 } else { f_cnts };
     raise_next(counter, counter.next.saturating_add(by));
 }
 

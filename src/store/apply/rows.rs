@@ -8,17 +8,17 @@ use mac::{EventKind, EventSource, event_id};
 
 use super::Applied;
 use crate::model::{Device, Tags};
-use crate::{DeviceInfo, Event, EventRow, Id, LogCode, LogLevel, State, codec};
+use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, State, codec};
 
-/// A helper that appends rows to the event log. A `Rows` value is used for one device while one
+/// A helper that appends rows to the event log. A `EventWriter` value is used for one device while one
 /// Raft proposal is applied.
-pub(super) struct Rows<'a> {
+pub(super) struct EventWriter<'a> {
     state: &'a mut State,
     applied: &'a mut Applied,
     device: Arc<DeviceInfo>,
 }
 
-impl<'a> Rows<'a> {
+impl<'a> EventWriter<'a> {
     /// Creates a writer for event log rows about `device`. Each row includes the device's current
     /// names and tags.
     pub(super) fn of(state: &'a mut State, applied: &'a mut Applied, device: &Device) -> Self {
@@ -42,18 +42,18 @@ impl<'a> Rows<'a> {
         let cluster = self.state.core.cluster.as_ref().map_or([0; 16], |cluster| cluster.id.0);
         let id = Id(event_id(cluster, self.device.dev_eui, kind, source));
         let device = Arc::clone(&self.device);
-        let row = EventRow { sequence: self.state.events.next, id, time, device, event };
+        let record = EventRecord { sequence: self.state.events.next, id, time, device, event };
         let now = self.state.clocks();
-        self.state.events.append(&codec::encode_event_row(&row), now);
-        self.state.queue_event(&row, self.applied);
-        self.applied.rows.push(row);
+        self.state.events.append(&codec::encode_event_record(&record), now);
+        self.state.queue_event(&record, self.applied);
+        self.applied.events.push(record);
     }
 
     /// Appends a `log` event to the event log. The event ID is derived from the timestamp and the
     /// sequence number, so two `log` events with the same text still have different IDs.
     pub(super) fn log(&mut self, level: LogLevel, code: LogCode, text: &str, context: Tags) {
         let description = text.to_owned();
-        let (source, time) = (self.moment(), self.state.time());
+        let (source, time) = (self.next_source(), self.state.time());
         self.write(&source, time, Event::Log { level, code, description, context });
     }
 
@@ -62,7 +62,7 @@ impl<'a> Rows<'a> {
     /// counters in a batch are skipped, so the device sees its frame counter jump. If too many
     /// counters are skipped, the device might reject the next downlink because its frame counter is
     /// too far ahead.
-    pub(super) fn scarce_numbers(&mut self) {
+    pub(super) fn warn_single_f_cnt_ranges(&mut self) {
         let text = "Downlink frame-counters are granted one by one: too many were skipped since \
                     the device was last known to receive one";
         self.log(LogLevel::Warning, LogCode::FCntDown, text, Tags::new());
@@ -77,9 +77,9 @@ impl<'a> Rows<'a> {
 
     /// Returns the values that identify the next event in the event log. The `EventSource` holds
     /// the cluster's current time and the event's sequence number.
-    pub(super) fn moment(&self) -> EventSource {
+    pub(super) fn next_source(&self) -> EventSource {
         let ordinal = u32::try_from(self.state.events.next & u64::from(u32::MAX));
-        EventSource::Moment { at: self.state.time(), ordinal: ordinal.unwrap_or(u32::MAX) }
+        EventSource::Timestamp { at: self.state.time(), ordinal: ordinal.unwrap_or(u32::MAX) }
     }
 }
 

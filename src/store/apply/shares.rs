@@ -10,7 +10,8 @@ use sabotage::Bug;
 
 use super::Applied;
 use crate::{
-    ClientSession, Marks, MqttSubscription, Pointer, Queued, ShareGroup, ShareStrategy, State,
+    ClientSession, DeliveryOptions, MessageRef, MqttSubscription, QueueEntry, ShareGroup,
+    ShareStrategy, State,
 };
 
 impl State {
@@ -51,14 +52,14 @@ impl State {
 
     /// Moves queued shared-subscription messages from offline clients to connected subscribers in
     /// the same group.
-    pub(super) fn relieve_absent_members(&mut self, applied: &mut Applied) {
+    pub(super) fn reassign_from_offline_members(&mut self, applied: &mut Applied) {
         if self.index.shares.is_empty() {
             return;
         }
         let waiting = self.client_sessions().filter(|one| !one.queue.is_empty() && one.shares());
         let absent = waiting.filter(|one| !self.is_present(one)).map(|one| one.client_id.clone());
         for client_id in absent.collect::<Vec<_>>() {
-            self.hand_on(&client_id, false, applied);
+            self.reassign(&client_id, false, applied);
         }
     }
 
@@ -68,22 +69,22 @@ impl State {
     /// * `ends`: whether the departing member's session is ending. Normally, the queued messages
     ///   move only to subscribers that are connected. If that member's session is ending and no
     ///   other member is connected, the messages are queued for offline members instead.
-    pub(super) fn hand_on(&mut self, client_id: &str, ends: bool, applied: &mut Applied) {
+    pub(super) fn reassign(&mut self, client_id: &str, ends: bool, applied: &mut Applied) {
         let Some(session) = self.client_sessions.get(client_id).cloned() else { return };
         if session.queue.is_empty() || sabotage::planted(Bug::SharedNotHandedOn) {
             return;
         }
         for share in session.shared_filters() {
-            let heirs = self.heirs(&session, share, ends);
-            let moves = |(_, place): &(&u64, &Queued)| {
-                let of_group = |marks: &Marks| marks.share.as_ref() == Some(share);
-                place.qos == 1 && place.marks.as_deref().is_some_and(of_group)
+            let successors = self.successors(&session, share, ends);
+            let moves = |(_, place): &(&u64, &QueueEntry)| {
+                let of_group = |options: &DeliveryOptions| options.share.as_ref() == Some(share);
+                place.qos == 1 && place.options.as_deref().is_some_and(of_group)
             };
             let places = session.queue.iter().filter(moves);
-            for ((heir, wanted), (sequence, place)) in heirs.iter().cycle().zip(places) {
+            for ((successor, wanted), (sequence, place)) in successors.iter().cycle().zip(places) {
                 self.change_client(client_id, |session| drop(session.queue.remove(sequence)));
                 self.index.queue_bytes.take(client_id, self.weight_of(place.pointer));
-                self.queue_for(heir, shared_place(place.pointer, 1, false, wanted), applied);
+                self.queue_for(successor, shared_place(place.pointer, 1, false, wanted), applied);
             }
         }
     }
@@ -92,7 +93,7 @@ impl State {
     /// Each subscriber must belong to the group `share` and have the same read permissions as
     /// `session`. Queue entries do not record their topics, so the broker cannot check whether a
     /// subscriber is allowed to read a particular message.
-    fn heirs(
+    fn successors(
         &self,
         session: &ClientSession,
         share: &str,
@@ -108,31 +109,31 @@ impl State {
         let members = members.filter_map(|(_, client_id)| self.client_session(client_id));
         let (present, absent): (Vec<_>, Vec<_>) =
             members.filter(fits).partition(|one| self.is_present(one));
-        let mut heirs = if present.is_empty() && ends { absent } else { present };
+        let mut successors = if present.is_empty() && ends { absent } else { present };
         if self.share_strategy() != ShareStrategy::RoundRobin {
             // Give all the messages to a single subscriber, to preserve their order.
-            heirs.sort_by_key(|one| one.fence);
-            heirs.truncate(1);
+            successors.sort_by_key(|one| one.fence);
+            successors.truncate(1);
         }
         let named = |one: &ClientSession| {
             Some((one.client_id.clone(), one.subscriptions.get(share)?.clone()))
         };
-        heirs.into_iter().filter_map(named).collect()
+        successors.into_iter().filter_map(named).collect()
     }
 }
 
 /// Creates the queue entry for a subscriber in a shared subscription group. The `qos` and `retain`
 /// arguments are the values that the publisher set on the message.
 pub(super) fn shared_place(
-    pointer: Pointer,
+    pointer: MessageRef,
     qos: u8,
     retain: bool,
     wanted: &MqttSubscription,
-) -> Queued {
-    let marks = Marks {
+) -> QueueEntry {
+    let options = DeliveryOptions {
         retain: retain && wanted.retain_as_published,
         identifiers: wanted.identifier.into_iter().collect(),
         share: Some(wanted.filter.clone()),
     };
-    Queued { pointer, qos: qos.min(wanted.qos), marks: Some(Box::new(marks)) }
+    QueueEntry { pointer, qos: qos.min(wanted.qos), options: Some(Box::new(options)) }
 }

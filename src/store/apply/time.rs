@@ -9,7 +9,7 @@
 
 use clock::WallTime;
 
-use super::Decision;
+use super::ApplyResult;
 use crate::event_log::Clocks;
 use crate::limits::CLOCKS_LEVEL;
 use crate::model::{Device, ItemState};
@@ -23,9 +23,9 @@ impl State {
         Clocks { wall: self.core.now, ticks: has_ticks.then_some(self.core.ticks) }
     }
 
-    pub(super) fn set_time_back(&mut self, to: WallTime) -> Decision {
+    pub(super) fn set_time_back(&mut self, to: WallTime) -> ApplyResult {
         if self.core.feature_level < CLOCKS_LEVEL {
-            return Err(crate::levels::lacking(CLOCKS_LEVEL));
+            return Err(crate::levels::level_too_low(CLOCKS_LEVEL));
         }
         if to >= self.core.now {
             return Ok(Reply::Done);
@@ -53,12 +53,12 @@ impl Device {
     /// would take too long to time out.
     fn waits_since_after(&self, now: WallTime) -> bool {
         let sessions = [&self.session, &self.pending_session].into_iter().flatten();
-        let mut asked = sessions.filter_map(|session| session.status_requested_at);
+        let mut requested = sessions.filter_map(|session| session.status_requested_at);
         let is_late = |state: ItemState| match state {
             ItemState::AwaitsAck { since, .. } => since > now,
-            ItemState::Queued | ItemState::HandedOut => false,
+            ItemState::Queued | ItemState::Assigned => false,
         };
-        asked.any(|at| at > now) || self.queue.iter().any(|item| is_late(item.state))
+        requested.any(|at| at > now) || self.queue.iter().any(|item| is_late(item.state))
     }
 
     /// Clamps the start times of the device's timers to `now`, so that none lies in the future

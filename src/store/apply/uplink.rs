@@ -9,20 +9,20 @@ use std::sync::Arc;
 
 use clock::WallTime;
 use lorawan::{DevAddr, MacCommand as _, UplinkMacCommand};
-use mac::transition::{self, Confirmation, ItemFate};
+use mac::transition::{self, Confirmation, ItemOutcome};
 use mac::{
     AcceptUplink, EventSource, RECEPTIONS_MAX, Reception, RequestId, SessionEpoch, UplinkReply,
 };
 use sabotage::Bug;
 
-use super::device::end_flights;
+use super::device::drop_in_flight;
 use super::downlink::item_view;
-use super::rows::Rows;
+use super::rows::EventWriter;
 use super::{Applied, Change, late};
 use crate::limits::{ABP_RESTART_LEVEL, RETURN_LEVEL};
 use crate::model::{
-    Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, ItemState, Location, Moment,
-    QueueItem, Tags,
+    Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
+    Location, QueueItem, Tags,
 };
 use crate::{Event, Id, LogCode, LogLevel, Reply, State, UpEvent};
 
@@ -36,7 +36,7 @@ pub(super) struct Accepted {
     session_changed: bool,
     /// True if this uplink made the server stop reserving downlink frame counters in batches. The
     /// server now reserves them one at a time.
-    became_scarce: bool,
+    became_single_f_cnt: bool,
 }
 
 impl Accepted {
@@ -50,7 +50,7 @@ impl Accepted {
             settled: Vec::new(),
             queue_changed: false,
             session_changed: false,
-            became_scarce: false,
+            became_single_f_cnt: false,
         }
     }
 }
@@ -83,21 +83,21 @@ impl State {
         let time = FrameTime {
             now: self.time(),
             ticks: self.frame_ticks(),
-            moment: self.moment().filter(|_| !sabotage::planted(Bug::GapsForgotten)),
-            is_generous: self.core.feature_level >= RETURN_LEVEL,
+            horizon: self.gap_horizon().filter(|_| !sabotage::planted(Bug::GapsForgotten)),
+            eager_ranges: self.core.feature_level >= RETURN_LEVEL,
             follows_restarts: self.core.feature_level >= ABP_RESTART_LEVEL,
         };
         let queue = self.queue_of(uplink.dev_eui);
-        let decided = self.change_device(uplink.dev_eui, |device| {
-            let (reply, accepted) = decide(device, &profile, uplink, &time);
+        let result = self.change_device(uplink.dev_eui, |device| {
+            let (reply, accepted) = apply_uplink(device, &profile, uplink, &time);
             let reply = Reply::Uplink(reply);
             let final_word = accepted.is_some() || reply == Reply::Uplink(UplinkReply::Conflict);
             if final_word {
-                device.answered(request, &reply);
+                device.cache_reply(request, &reply);
             }
             (reply, accepted)
         });
-        let Some((reply, accepted)) = decided else { return gone };
+        let Some((reply, accepted)) = result else { return gone };
         match accepted {
             Some(accepted) => {
                 if accepted.queue_changed {
@@ -124,27 +124,27 @@ impl State {
         let (f_cnt, digest, time) = (uplink.f_cnt, uplink.digest, uplink.received_at);
         let source = EventSource::Uplink { session_epoch: accepted.session_epoch, f_cnt, digest };
         let locations = self.locations_of(&uplink.receptions);
-        let mut rows = Rows::of(self, applied, &device);
-        if accepted.became_scarce {
-            rows.scarce_numbers();
+        let mut events = EventWriter::of(self, applied, &device);
+        if accepted.became_single_f_cnt {
+            events.warn_single_f_cnt_ranges();
         }
         if let Some(status) = accepted.status {
             let (margin_db, battery) = (status.margin_db, status.battery);
-            rows.write(&source, time, Event::Status { margin_db, battery });
+            events.write(&source, time, Event::Status { margin_db, battery });
         }
         let mut ack_source = source;
         for settled in &accepted.settled {
-            let acknowledged = match settled.fate {
-                ItemFate::Acknowledged => true,
-                ItemFate::Lost => false,
-                ItemFate::Finished => continue,
+            let acknowledged = match settled.outcome {
+                ItemOutcome::Acknowledged => true,
+                ItemOutcome::Lost => false,
+                ItemOutcome::Finished => continue,
             };
             let (queue_item_id, f_cnt_down) = (Id(settled.item_id), settled.f_cnt_down);
-            rows.write(&ack_source, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
+            events.write(&ack_source, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
             // A device normally has at most one confirmed downlink awaiting acknowledgement. An
             // imported device can have several unacknowledged downlinks. Give each `ack` event its
             // own `EventSource`, so that the event IDs differ.
-            ack_source = rows.moment();
+            ack_source = events.next_source();
         }
         let up = UpEvent {
             dev_addr: accepted.dev_addr,
@@ -160,14 +160,15 @@ impl State {
             late: uplink.late,
             locations,
         };
-        rows.write(&source, time, Event::Up(Box::new(up)));
+        events.write(&source, time, Event::Up(Box::new(up)));
     }
 
     /// Returns the locations of the gateways that received an uplink. Returns `None` if none of
     /// those gateways is registered. Events include gateway locations only at cluster feature level
     /// 3 or higher, so the result is `None` at lower levels.
     fn locations_of(&self, receptions: &[Reception]) -> Option<Vec<Option<Location>>> {
-        let of = |heard: &Reception| self.gateway(heard.gateway).map(|gateway| gateway.location);
+        let of =
+            |reception: &Reception| self.gateway(reception.gateway).map(|gateway| gateway.location);
         let all: Vec<_> = receptions.iter().take(RECEPTIONS_MAX).map(of).collect();
         let any = all.iter().any(Option::is_some);
         (any && self.feature_level() >= 3).then_some(all)
@@ -177,8 +178,8 @@ impl State {
         let Some(device) = self.devices.get(&uplink.dev_eui).cloned() else { return };
         let text = "Uplink refused: its frame-counter was used before with another content";
         let context = Tags::from([("f_cnt".to_owned(), uplink.f_cnt.to_string())]);
-        let mut rows = Rows::of(self, applied, &device);
-        rows.log(LogLevel::Error, LogCode::UplinkFCntReset, text, context);
+        let mut events = EventWriter::of(self, applied, &device);
+        events.log(LogLevel::Error, LogCode::UplinkFCntReset, text, context);
     }
 }
 
@@ -190,13 +191,13 @@ struct FrameTime {
     ticks: Option<u64>,
     /// If a device's frame counter skips a value, the missing uplink might still arrive later. The
     /// cluster uses these Raft log indexes to work out whether any node might still be buffering a
-    /// late uplink. [`State::moment`] explains the rule.
-    moment: Option<Moment>,
+    /// late uplink. [`State::gap_horizon`] explains the rule.
+    horizon: Option<GapHorizon>,
     /// True if the cluster is at feature level 7 or higher. At feature level 7 or higher, the
     /// cluster reserves downlink frame counters in larger batches. From feature level 7, a
     /// session's first batch of downlink frame counters goes to a node whose gateways can hear the
     /// device.
-    is_generous: bool,
+    eager_ranges: bool,
     /// True from [`ABP_RESTART_LEVEL`] on.
     follows_restarts: bool,
 }
@@ -205,7 +206,7 @@ struct FrameTime {
 ///
 /// * Returns the reply to the proposal. If the uplink was accepted, the result also describes the
 ///   changes to the device.
-fn decide(
+fn apply_uplink(
     device: &mut Device,
     profile: &Arc<DeviceProfile>,
     uplink: &AcceptUplink,
@@ -213,9 +214,9 @@ fn decide(
 ) -> (UplinkReply, Option<Accepted>) {
     let renamed = late::after_reset(device, uplink);
     let uplink = renamed.as_ref().unwrap_or(uplink);
-    let behind = time.moment.filter(|_| uplink.late);
-    match behind.and_then(|moment| late::accept_behind(device, uplink, moment)) {
-        Some(decided) => decided,
+    let behind = time.horizon.filter(|_| uplink.late);
+    match behind.and_then(|horizon| late::accept_behind(device, uplink, horizon)) {
+        Some(result) => result,
         None => accept(device, profile, uplink, time),
     }
 }
@@ -227,7 +228,7 @@ fn accept(
     uplink: &AcceptUplink,
     time: &FrameTime,
 ) -> (UplinkReply, Option<Accepted>) {
-    let FrameTime { now, ticks, moment, is_generous, .. } = *time;
+    let FrameTime { now, ticks, horizon, eager_ranges, .. } = *time;
     let spoke = |session: &mac::DeviceSession| session.epoch == uplink.session_epoch;
     let is_current = device.session.as_ref().is_some_and(spoke);
     let activates = !is_current && device.pending_session.as_ref().is_some_and(spoke);
@@ -236,15 +237,15 @@ fn accept(
     let epoch_before = session.epoch;
     let last = session.uplink.last;
     let skip = device.skip_f_cnt_check;
-    let before = moment.filter(|_| skip).map(|moment| EndedSession::of(session, moment));
-    let was_scarce = is_scarce(session);
+    let before = horizon.filter(|_| skip).map(|horizon| EndedSession::of(session, horizon));
+    let was_scarce = has_single_f_cnt_ranges(session);
     let is_overtaken = transition::is_overtaken(session, uplink.f_cnt);
     if let Some(ticks) = ticks {
         transition::forget_last(session, skip, uplink, now, ticks);
     }
-    let home = device.last_home;
-    let reply = transition::accept_uplink(session, skip, home, uplink, now, is_generous);
-    let UplinkReply::Accepted { grant, .. } = reply else { return (reply, None) };
+    let owner = device.last_owner;
+    let reply = transition::accept_uplink(session, skip, owner, uplink, now, eager_ranges);
+    let UplinkReply::Accepted { range, .. } = reply else { return (reply, None) };
     session.uplink.ticks = ticks;
     // An epoch number identifies each session of a device. A frame counter reset starts a new
     // session, which needs a number that the device has not used before.
@@ -253,7 +254,7 @@ fn accept(
         device.last_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
         session.epoch = device.last_epoch;
         session.gaps = None;
-    } else if let Some(Moment { index, settled }) = moment {
+    } else if let Some(GapHorizon { index, settled }) = horizon {
         transition::note_gap(&mut session.gaps, last, uplink.f_cnt, index, settled);
     }
     if ticks.is_some() {
@@ -263,7 +264,7 @@ fn accept(
         transition::follow_restart(session, &profile.mac, was_reset && !is_overtaken);
     }
     let session_epoch = session.epoch;
-    let became_scarce = !was_scarce && is_scarce(session);
+    let became_single_f_cnt = !was_scarce && has_single_f_cnt_ranges(session);
     let commands: Vec<_> =
         UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
     let outcome = transition::apply_mac_answers(session, &profile.mac, &commands, now);
@@ -271,12 +272,12 @@ fn accept(
     let items_before = device.queue.len();
     let mut settled = if activates {
         let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
-        let ended = replaced.zip(moment).map(|(old, moment)| EndedSession::of(&old, moment));
-        device.remember_ended(ended, moment);
+        let ended = replaced.zip(horizon).map(|(old, horizon)| EndedSession::of(&old, horizon));
+        device.remember_ended(ended, horizon);
         // At feature level 3 or higher, the downlink queue was already flushed when the device's
         // OTAA join was accepted. Below feature level 3, the downlink queue is flushed here, on the
         // first uplink after the join.
-        end_flights(device, profile.flush_queue_on_activate && ticks.is_none())
+        drop_in_flight(device, profile.flush_queue_on_activate && ticks.is_none())
     } else {
         let queue: Vec<_> = device.queue.iter().map(item_view).collect();
         transition::confirm(session, &profile.mac, &queue, uplink.ack, now)
@@ -288,9 +289,9 @@ fn accept(
         device.status = Some(DeviceStatus { battery, margin_db, at: now });
     }
     device.saw(uplink.received_at, now);
-    device.last_home = Some(uplink.home);
+    device.last_owner = Some(uplink.owner);
     if was_reset {
-        device.remember_ended(before, moment);
+        device.remember_ended(before, horizon);
     }
     let accepted = Accepted {
         session_epoch,
@@ -299,16 +300,17 @@ fn accept(
         settled,
         queue_changed,
         session_changed: activates || was_reset,
-        became_scarce,
+        became_single_f_cnt,
     };
-    (UplinkReply::Accepted { session_epoch, grant }, Some(accepted))
+    (UplinkReply::Accepted { session_epoch, range }, Some(accepted))
 }
 
 /// Removes the items listed in `settled` from the device's downlink queue. Each of these downlinks
 /// was acknowledged, was reported as unacknowledged, or needed no acknowledgement.
 fn remove_settled(device: &mut Device, settled: &mut Vec<Confirmation>) {
     if sabotage::planted(Bug::ConfirmedWithoutEnd) {
-        let lost = settled.extract_if(.., |one| one.fate == ItemFate::Lost).collect::<Vec<_>>();
+        let lost =
+            settled.extract_if(.., |one| one.outcome == ItemOutcome::Lost).collect::<Vec<_>>();
         let is_lost = |item: &&mut QueueItem| lost.iter().any(|one| one.item_id == item.id.0);
         device.queue.iter_mut().filter(is_lost).for_each(|item| item.state = ItemState::Queued);
     }
@@ -322,8 +324,8 @@ fn remove_settled(device: &mut Device, settled: &mut Vec<Confirmation>) {
 /// Counter values that are reserved but never used are skipped, so the device sees its downlink
 /// frame counter jump. Reserving one counter at a time leaves fewer values unused, so the device's
 /// frame counter jumps less.
-pub(super) fn is_scarce(session: &mac::DeviceSession) -> bool {
-    session.traffic.is_some_and(|traffic| traffic.scarce)
+pub(super) fn has_single_f_cnt_ranges(session: &mac::DeviceSession) -> bool {
+    session.traffic.is_some_and(|traffic| traffic.single_f_cnt_ranges)
 }
 
 impl Device {
@@ -331,7 +333,7 @@ impl Device {
     /// contains it.
     pub(super) fn reply_to(&self, request: RequestId) -> Option<Reply> {
         match &self.last_reply {
-            Some((asked, reply)) if *asked == request => Some(reply.clone()),
+            Some((requested, reply)) if *requested == request => Some(reply.clone()),
             Some(_) | None => self.earlier_replies.as_ref()?.find(request),
         }
     }
@@ -340,7 +342,7 @@ impl Device {
     /// receives the same reply. The cache for each device holds the latest reply and a few earlier
     /// replies. The cache has a separate quota for `PlanDownlink` replies, so planning downlinks
     /// never evicts an uplink reply or a join reply.
-    pub(super) fn answered(&mut self, request: RequestId, reply: &Reply) {
+    pub(super) fn cache_reply(&mut self, request: RequestId, reply: &Reply) {
         if let Some(before) = self.last_reply.replace((request, reply.clone())) {
             let earlier = self.earlier_replies.take();
             self.earlier_replies = EarlierReplies::with(reply, before, earlier);

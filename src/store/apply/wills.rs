@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clock::Duration;
 use mac::RequestId;
 
-use super::{Applied, Change, Decision, Dropped};
+use super::{Applied, ApplyResult, Change, Dropped};
 use crate::limits::BROKER_LEVEL;
 use crate::{
     MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State, client_id_in,
@@ -29,7 +29,7 @@ impl State {
 
     pub(super) fn need_broker_level(&self) -> Result<(), Refusal> {
         if self.core.feature_level < BROKER_LEVEL {
-            return Err(crate::levels::lacking(BROKER_LEVEL));
+            return Err(crate::levels::level_too_low(BROKER_LEVEL));
         }
         Ok(())
     }
@@ -40,7 +40,7 @@ impl State {
         will: &MqttWill,
         resumes: bool,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         self.need_broker_level()?;
         let client_id = &will.message.publisher;
         if let Some(old) = self.will(client_id) {
@@ -75,7 +75,7 @@ impl State {
         (client_id, stamp): (&str, Stamp),
         publish: bool,
         applied: &mut Applied,
-    ) -> Decision {
+    ) -> ApplyResult {
         let Some(will) = self.wills.get(client_id).filter(|one| one.stamp == stamp).cloned() else {
             return Ok(Reply::Done);
         };

@@ -74,7 +74,7 @@ pub struct Device {
     pub last_reply: Option<(RequestId, Reply)>,
     /// The node that proposed the device's last accepted uplink.
     #[n(18)]
-    pub last_home: Option<mac::NodeId>,
+    pub last_owner: Option<mac::NodeId>,
     /// When the device was created.
     #[n(19)]
     pub created_at: WallTime,
@@ -190,7 +190,7 @@ pub enum ItemState {
     /// be cancelled after it has been selected for transmission. An unconfirmed downlink is never
     /// selected for transmission a second time.
     #[n(1)]
-    HandedOut,
+    Assigned,
     /// The item was selected for transmission as a confirmed downlink, and the device's
     /// acknowledgement is still outstanding.
     #[n(2)]

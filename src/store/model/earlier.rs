@@ -11,7 +11,7 @@ use crate::{Reply, codec};
 /// Uplink, join and other replies share a separate quota of the same size. Because the quotas are
 /// separate, a burst of `PlanDownlink` replies cannot push an uplink reply or a join reply out of
 /// the cache.
-const KEPT_OF_KIND: usize = 2;
+const REPLIES_PER_KIND: usize = 2;
 
 /// The older entries in a device's reply cache. Each reply is stored with its request identifier,
 /// newest first. The replies are stored in encoded form, which uses one twentieth as much memory as
@@ -27,7 +27,7 @@ pub struct EarlierReplies(
 impl EarlierReplies {
     /// Returns the cached reply to `request`.
     pub fn find(&self, request: RequestId) -> Option<Reply> {
-        self.iter().find(|(asked, _)| *asked == request).map(|(_, reply)| reply)
+        self.iter().find(|(requested, _)| *requested == request).map(|(_, reply)| reply)
     }
 
     /// Returns the cached replies with their request identifiers, newest first.
@@ -37,7 +37,7 @@ impl EarlierReplies {
     }
 
     /// Adds a reply (`before`) to the device's cache of older replies. Call this function when
-    /// `newest` replaces `before` in `Device::last_reply`. The cache holds at most `KEPT_OF_KIND`
+    /// `newest` replaces `before` in `Device::last_reply`. The cache holds at most `REPLIES_PER_KIND`
     /// replies to `PlanDownlink` commands, and the same number of other replies. A new
     /// `PlanDownlink` reply can evict only the oldest `PlanDownlink` reply. Other replies likewise
     /// evict only each other, oldest first. The cache's size limits also count the most recent
@@ -54,7 +54,7 @@ impl EarlierReplies {
         let earlier = earlier.unwrap_or_default();
         for (request, reply) in core::iter::once(before).chain(earlier.iter()) {
             let of_kind = &mut kept[usize::from(is_plan(&reply))];
-            if *of_kind < KEPT_OF_KIND {
+            if *of_kind < REPLIES_PER_KIND {
                 *of_kind += 1;
                 codec::write(&(request, reply), &mut bytes);
             }

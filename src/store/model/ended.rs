@@ -16,7 +16,7 @@ const ENDED_MAX: usize = 4;
 /// uplink. If a device's frame counter skips a value, an uplink is missing. The cluster remembers
 /// the skipped frame counter until the missing uplink can no longer arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Moment {
+pub(crate) struct GapHorizon {
     /// Index of the log entry that is currently being applied.
     pub(crate) index: u64,
     /// Every uplink that is still pending arrived after the Raft log entry with this index. A
@@ -48,23 +48,23 @@ pub struct EndedSession {
 }
 
 impl EndedSession {
-    pub(crate) fn of(session: &DeviceSession, moment: Moment) -> Self {
+    pub(crate) fn of(session: &DeviceSession, horizon: GapHorizon) -> Self {
         Self {
             epoch: session.epoch,
             dev_addr: session.dev_addr,
             last: session.uplink.last,
             gaps: session.gaps.clone(),
-            ended: moment.index,
+            ended: horizon.index,
         }
     }
 
     /// Marks the frame counter of a late uplink as used. Returns false if an uplink with this frame
     /// counter has already been accepted.
-    pub(crate) fn accept(&mut self, f_cnt: u32, moment: Moment) -> bool {
+    pub(crate) fn accept(&mut self, f_cnt: u32, horizon: GapHorizon) -> bool {
         if self.last.is_some_and(|last| f_cnt <= last) {
-            return fill_gap(&mut self.gaps, f_cnt, moment.settled);
+            return fill_gap(&mut self.gaps, f_cnt, horizon.settled);
         }
-        note_gap(&mut self.gaps, self.last, f_cnt, moment.index, moment.settled);
+        note_gap(&mut self.gaps, self.last, f_cnt, horizon.index, horizon.settled);
         self.last = Some(f_cnt);
         true
     }
@@ -73,14 +73,18 @@ impl EndedSession {
 impl Device {
     /// Remembers a session that has ended.
     ///
-    /// * `moment`: the log progress reported by `State::moment`. This method also forgets each
-    ///   older session whose buffered uplinks have all been committed. If `moment` is `None`, this
+    /// * `horizon`: the log progress reported by `State::gap_horizon`. This method also forgets each
+    ///   older session whose buffered uplinks have all been committed. If `horizon` is `None`, this
     ///   method does nothing. Pass `None` if the cluster does not support delayed uplinks yet
     ///   (feature level below `LATE_LEVEL`).
-    pub(crate) fn remember_ended(&mut self, ended: Option<EndedSession>, moment: Option<Moment>) {
-        let (Some(ended), Some(moment)) = (ended, moment) else { return };
+    pub(crate) fn remember_ended(
+        &mut self,
+        ended: Option<EndedSession>,
+        horizon: Option<GapHorizon>,
+    ) {
+        let (Some(ended), Some(horizon)) = (ended, horizon) else { return };
         let mut all = self.ended_sessions.take().unwrap_or_default();
-        all.retain(|one| one.ended > moment.settled);
+        all.retain(|one| one.ended > horizon.settled);
         all.push(ended);
         let excess = all.len().saturating_sub(ENDED_MAX);
         all.drain(..excess);
@@ -89,11 +93,11 @@ impl Device {
 
     /// Adds the current session and the pending session to the device's list of ended sessions.
     /// Call this when an operator's command ends all of the device's sessions.
-    pub(crate) fn remember_sessions(&mut self, moment: Option<Moment>) {
-        let Some(now) = moment else { return };
+    pub(crate) fn remember_sessions(&mut self, horizon: Option<GapHorizon>) {
+        let Some(now) = horizon else { return };
         let sessions = [&self.session, &self.pending_session].map(Option::as_ref);
         for ended in sessions.map(|session| session.map(|one| EndedSession::of(one, now))) {
-            self.remember_ended(ended, moment);
+            self.remember_ended(ended, horizon);
         }
     }
 }

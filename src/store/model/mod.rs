@@ -18,9 +18,9 @@ pub use application::Application;
 pub use device::{Device, DeviceKeys, DeviceStatus, ItemState, QueueItem, UsedNonces};
 pub use earlier::EarlierReplies;
 pub use ended::EndedSession;
-pub(crate) use ended::Moment;
+pub(crate) use ended::GapHorizon;
 pub use gateway::{Gateway, Location};
-pub use profile::{DeviceProfile, KeptSettings};
+pub use profile::{DeviceProfile, UnusedSettings};
 pub use tenant::{Tenant, TenantUser};
 
 /// Key-value pairs that users attach to an object.

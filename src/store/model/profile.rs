@@ -49,12 +49,12 @@ pub struct DeviceProfile {
     /// Settings that Tern stores but does not use. This field is `None` until the cluster is
     /// upgraded to feature level 3.
     #[n(11)]
-    pub kept: Option<KeptSettings>,
+    pub unused: Option<UnusedSettings>,
 }
 
 /// ChirpStack-specific settings. Tern stores them and returns them unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct KeptSettings {
+pub struct UnusedSettings {
     /// ChirpStack's setting `regionConfigId`, which names a region configuration. The channels are
     /// in the profile's `mac` settings.
     #[n(0)]

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
-use super::{Piece, record, section};
+use super::{Chunk, record, section};
 use crate::client_session::{ClientSession, SessionRecord};
 use crate::limits::MQTT_LIMITS_LEVEL;
-use crate::{MqttSubscription, Queued, State};
+use crate::{MqttSubscription, QueueEntry, State};
 
 #[derive(Encode, Decode)]
 pub(super) enum Part {
@@ -20,7 +20,7 @@ pub(super) enum Part {
     #[n(1)]
     Subscription(#[n(0)] MqttSubscription),
     #[n(2)]
-    Queued(#[n(0)] u64, #[n(1)] Queued),
+    Queued(#[n(0)] u64, #[n(1)] QueueEntry),
 }
 
 /// The last part that was written.
@@ -48,14 +48,14 @@ pub(super) fn head(state: &State, session: &ClientSession) -> SessionRecord {
 pub(super) fn fill(
     state: &State,
     mut after: Option<Position>,
-    piece: &mut Piece,
+    chunk: &mut Chunk,
 ) -> Option<Position> {
     if !has_parts(state) {
         return None;
     }
     let mut fills = |part: Part| {
-        record(section::SESSION_PART, &part, &mut piece.bytes);
-        piece.is_full()
+        record(section::SESSION_PART, &part, &mut chunk.bytes);
+        chunk.is_full()
     };
     let first = after.as_ref().map(|at| at.client_id.clone()).unwrap_or_default();
     for (client_id, session) in state.client_sessions.range(first..) {

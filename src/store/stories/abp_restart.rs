@@ -11,13 +11,13 @@ const ANSWERS: [u8; 5] = [0x07, 0x03, 0x05, 0x07, 0x08];
 impl Log {
     fn hears(&mut self, f_cnt: u32, answers: &'static [u8]) {
         let (session_epoch, mac_commands) = (self.session().epoch, Bytes::from_static(answers));
-        self.ask(accept(AcceptUplink { session_epoch, mac_commands, ..uplink(f_cnt) }));
+        self.propose(accept(AcceptUplink { session_epoch, mac_commands, ..uplink(f_cnt) }));
         assert_eq!(self.session().uplink.last, Some(f_cnt));
     }
 
     /// Plans a downlink, and returns its MAC requests.
     fn mac_requests(&mut self) -> Bytes {
-        let (reply, _) = self.ask(Command::PlanDownlink(ask(self.session().epoch.0)));
+        let (reply, _) = self.propose(Command::PlanDownlink(plan_request(self.session().epoch.0)));
         let Reply::Plan(PlanReply::Planned { requests, .. }) = reply else { panic!("{reply:?}") };
         requests
     }

@@ -5,7 +5,7 @@
 use super::clients::*;
 use super::*;
 use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_BYTES_MAX, SESSIONS_LEVEL};
-use crate::{Marks, Pointer, Queued};
+use crate::{DeliveryOptions, MessageRef, QueueEntry};
 
 const MIB: usize = 1 << 20;
 
@@ -15,7 +15,7 @@ fn large(topic: &str) -> Command {
 
 /// Opens a persistent session that subscribes to `filter`. The client never acknowledges its
 /// messages.
-fn away(log: &mut Log, client: &str, filter: &str) -> u64 {
+fn offline(log: &mut Log, client: &str, filter: &str) -> u64 {
     let (_, fence) = opened(log, open(client, "all", false, FOREVER, 1));
     log.done(subscribe(client, fence, filter, 1));
     fence
@@ -24,8 +24,8 @@ fn away(log: &mut Log, client: &str, filter: &str) -> u64 {
 #[test]
 fn a_session_that_stays_away_stops_nobody() {
     let mut log = with_accounts();
-    away(&mut log, "away", "#");
-    let fence = away(&mut log, "here", "#");
+    offline(&mut log, "away", "#");
+    let fence = offline(&mut log, "here", "#");
     for number in 1..=100 {
         log.done(large("t"));
         assert_eq!(log.state.client_queue("here", 0).count(), 1);
@@ -40,10 +40,10 @@ fn a_session_that_stays_away_stops_nobody() {
 #[test]
 fn the_session_for_which_most_waits_gives_way_first() {
     let mut log = with_accounts();
-    let small = away(&mut log, "small", "small");
+    let small = offline(&mut log, "small", "small");
     log.done(large("small"));
     for client in ["a", "b", "c", "d", "e"] {
-        away(&mut log, client, client);
+        offline(&mut log, client, client);
         for _ in 0..15 {
             log.done(large(client));
         }
@@ -64,7 +64,7 @@ fn the_session_for_which_most_waits_gives_way_first() {
 fn below_the_level_of_these_bounds_the_common_one_refuses() {
     let mut log = with_accounts();
     log.state.core.feature_level = SESSIONS_LEVEL - 1;
-    away(&mut log, "away", "#");
+    offline(&mut log, "away", "#");
     for _ in 0..63 {
         log.done(large("t"));
     }
@@ -86,16 +86,20 @@ fn a_place_tells_what_mqtt_5_wants_told_of_its_subscriptions() {
         log.done(Command::Subscribe { client_id: "c".into(), fence, add, remove: vec![] });
         log.done(Command::PublishMessage(message("a/b", b"x", 2, true)));
         log.done(Command::PublishMessage(message("a/c", b"x", 2, true)));
-        log.ask(accept(uplink(8)));
+        log.propose(accept(uplink(8)));
         let place = |pointer, qos, retain, identifiers: &[u32]| {
-            let marks = Box::new(Marks { share: None, retain, identifiers: identifiers.to_vec() });
-            Queued { pointer, qos, marks: kept.then_some(marks) }
+            let options = Box::new(DeliveryOptions {
+                share: None,
+                retain,
+                identifiers: identifiers.to_vec(),
+            });
+            QueueEntry { pointer, qos, options: kept.then_some(options) }
         };
         let places: Vec<_> = log.state.client_queue("c", 0).map(|(_, place)| place).collect();
         let expected = [
-            place(Pointer::Message(1), 2, true, &[3, 7]),
-            place(Pointer::Message(2), 1, false, &[7]),
-            place(Pointer::Event(1), 1, false, &[9]),
+            place(MessageRef::Message(1), 2, true, &[3, 7]),
+            place(MessageRef::Message(2), 1, false, &[7]),
+            place(MessageRef::Event(1), 1, false, &[9]),
         ];
         assert_eq!(places, expected);
         let twin = snapshots::restore(&log.state);
@@ -120,13 +124,13 @@ fn a_client_may_change_how_long_its_session_lives_as_it_leaves() {
 
 #[test]
 fn what_is_new_in_the_encoding_is_left_out_where_it_is_not_used() {
-    let place = Queued { pointer: Pointer::Event(5), qos: 1, marks: None };
+    let place = QueueEntry { pointer: MessageRef::Event(5), qos: 1, options: None };
     // If a queue entry has no MQTT 5 properties, it must encode to the same bytes as in older
     // versions of Tern. Older versions encode a queue entry with only two fields, `pointer` and
-    // `qos`. `Pointer::Event` is encoded as variant 0 with a single integer field.
+    // `qos`. `MessageRef::Event` is encoded as variant 0 with a single integer field.
     let bytes = [0x82, 0x82, 0x00, 0x81, 0x05, 0x01];
     assert_eq!(minicbor::to_vec(&place).unwrap(), bytes);
-    assert_eq!(minicbor::decode::<Queued>(&bytes).unwrap(), place);
+    assert_eq!(minicbor::decode::<QueueEntry>(&bytes).unwrap(), place);
     let close = close("c", 1, true);
     // The command `CloseClientSession` is encoded as variant 32 with three fields.
     let bytes = [0x82, 0x18, 32, 0x83, 0x61, b'c', 0x01, 0xF5];

@@ -3,8 +3,8 @@
 use super::*;
 use crate::limits::{FEATURE_LEVEL, RETURN_LEVEL, SESSION_QUEUE_MAX};
 use crate::{
-    Change, ClusterSettings, MemberStatus, MqttMessage, MqttSubscription, Nameplate, Pointer,
-    Queued,
+    Change, ClusterSettings, MemberStatus, MessageRef, MqttMessage, MqttSubscription, NodeIdentity,
+    QueueEntry,
 };
 
 pub(super) const FOREVER: u32 = u32::MAX;
@@ -80,16 +80,16 @@ pub(super) fn with_accounts() -> Log {
 }
 
 pub(super) fn opened(log: &mut Log, command: Command) -> (bool, u64) {
-    let reply = log.ask(command).0;
+    let reply = log.propose(command).0;
     let Reply::ClientSession { present, fence } = reply else { panic!("{reply:?}") };
     (present, fence)
 }
 
-fn queue(log: &Log, client: &str) -> Vec<(u64, Queued)> {
+fn queue(log: &Log, client: &str) -> Vec<(u64, QueueEntry)> {
     log.state.client_queue(client, 0).collect()
 }
 
-fn pointers(log: &Log, client: &str) -> Vec<Pointer> {
+fn pointers(log: &Log, client: &str) -> Vec<MessageRef> {
     queue(log, client).into_iter().map(|(_, place)| place.pointer).collect()
 }
 
@@ -100,21 +100,21 @@ fn events_wait_for_a_client_that_is_away() {
     assert!(!present);
     log.done(subscribe("c", fence, "application/+/device/+/event/up", 1));
     log.done(close("c", fence, false));
-    let applied = log.ask(accept(uplink(8))).1;
+    let applied = log.propose(accept(uplink(8))).1;
     assert_eq!(applied.changes, [], "no client is connected to be told");
-    log.ask(accept(uplink(9)));
+    log.propose(accept(uplink(9)));
     let (present, second) = opened(&mut log, open("c", "app", false, FOREVER, 2));
     assert!(present && second > fence);
     let waiting = [
-        (1, Queued { pointer: Pointer::Event(1), qos: 1, marks: None }),
-        (2, Queued { pointer: Pointer::Event(2), qos: 1, marks: None }),
+        (1, QueueEntry { pointer: MessageRef::Event(1), qos: 1, options: None }),
+        (2, QueueEntry { pointer: MessageRef::Event(2), qos: 1, options: None }),
     ];
     assert_eq!(queue(&log, "c"), waiting);
     log.done(ack("c", second, &[1]));
     assert_eq!(queue(&log, "c"), waiting[1..]);
-    let applied = log.ask(accept(uplink(10))).1;
-    let told = Change::ClientQueued { client_id: "c".into(), node: NodeId(2) };
-    assert_eq!(applied.changes, [told]);
+    let applied = log.propose(accept(uplink(10))).1;
+    let expected = Change::ClientQueued { client_id: "c".into(), node: NodeId(2) };
+    assert_eq!(applied.changes, [expected]);
     assert_eq!(log.state.client_queue("c", 3).count(), 1);
 }
 
@@ -122,7 +122,7 @@ fn events_wait_for_a_client_that_is_away() {
 fn the_newest_connection_owns_the_session() {
     let mut log = with_accounts();
     let (_, first) = opened(&mut log, open("c", "app", false, FOREVER, 1));
-    let (reply, applied) = log.ask(open("c", "app", false, FOREVER, 2));
+    let (reply, applied) = log.propose(open("c", "app", false, FOREVER, 2));
     let Reply::ClientSession { present: true, fence: second } = reply else { panic!("{reply:?}") };
     let taken = Change::ClientTaken { client_id: "c".into(), node: NodeId(1), fence: first };
     let present = true;
@@ -167,17 +167,17 @@ fn a_session_without_an_expiry_ends_with_its_connection() {
 #[test]
 fn the_clients_of_a_member_that_was_given_up_stay_connected_to_it() {
     let mut log = with_accounts();
-    let plate = Nameplate { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
-    let admit = Command::AdmitMember { plate, feature_level: FEATURE_LEVEL, replaces: None };
-    let (Reply::Admitted(node), _) = log.ask(admit) else { panic!("not admitted") };
+    let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
+    let admit = Command::AdmitMember { identity, feature_level: FEATURE_LEVEL, replaces: None };
+    let (Reply::Admitted(node), _) = log.propose(admit) else { panic!("not admitted") };
     for (client, expiry_s) in [("none", 0), ("minute", 60)] {
         let (_, fence) = opened(&mut log, open(client, "app", false, expiry_s, node.0));
         log.done(subscribe(client, fence, "application/#", 1));
     }
     log.done(Command::SetMemberStatus { node, status: MemberStatus::Cleaned });
     log.pass(3_600);
-    let told = |client: &str| Change::ClientQueued { client_id: client.into(), node };
-    assert_eq!(log.ask(accept(uplink(8))).1.changes, [told("minute"), told("none")]);
+    let expected = |client: &str| Change::ClientQueued { client_id: client.into(), node };
+    assert_eq!(log.propose(accept(uplink(8))).1.changes, [expected("minute"), expected("none")]);
     log.done(Command::SetMemberStatus { node, status: MemberStatus::Healing });
     log.pass(30 * 24 * 3_600);
     assert_eq!(log.state.client_sessions().count(), 2, "the member is back");
@@ -190,9 +190,9 @@ fn the_clients_of_a_member_that_was_given_up_stay_connected_to_it() {
 fn below_its_feature_level_a_member_that_was_given_up_changes_nothing_else() {
     let mut log = with_accounts();
     log.state.core.feature_level = RETURN_LEVEL - 1;
-    let plate = Nameplate { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
-    let admit = Command::AdmitMember { plate, feature_level: RETURN_LEVEL, replaces: None };
-    let (Reply::Admitted(node), _) = log.ask(admit) else { panic!("not admitted") };
+    let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
+    let admit = Command::AdmitMember { identity, feature_level: RETURN_LEVEL, replaces: None };
+    let (Reply::Admitted(node), _) = log.propose(admit) else { panic!("not admitted") };
     opened(&mut log, open("c", "app", false, 60, node.0));
     let before = log.state.client_session("c").cloned();
     log.done(Command::SetMemberStatus { node, status: MemberStatus::Cleaned });
@@ -209,7 +209,7 @@ fn the_start_of_a_node_ends_its_connections() {
     opened(&mut log, open("stays", "app", false, 60, 1));
     opened(&mut log, open("goes", "app", false, 0, 1));
     opened(&mut log, open("elsewhere", "app", false, 60, 2));
-    log.done(Command::Boot { node: NODE, boot: 1, feature_level: 1, plate: None });
+    log.done(Command::Boot { node: NODE, boot: 1, feature_level: 1, identity: None });
     assert_eq!(log.state.client_session("stays").unwrap().node, None);
     assert!(log.state.client_session("goes").is_none());
     assert_eq!(log.state.client_session("elsewhere").unwrap().node, Some(NodeId(2)));
@@ -228,11 +228,12 @@ fn an_account_gets_only_what_it_may_see() {
         let (_, fence) = opened(&mut log, open(name, name, false, FOREVER, 1));
         log.done(subscribe(name, fence, "#", 1));
     }
-    log.ask(accept(uplink(8)));
+    log.propose(accept(uplink(8)));
     let command = format!("application/{}/device/{DEVICE}/command/down", id(21));
     log.done(Command::PublishMessage(message(&command, b"x", 1, false)));
     log.done(Command::PublishMessage(message("free/topic", b"x", 1, false)));
-    let (event, down, free) = (Pointer::Event(1), Pointer::Message(1), Pointer::Message(2));
+    let (event, down, free) =
+        (MessageRef::Event(1), MessageRef::Message(1), MessageRef::Message(2));
     assert_eq!(pointers(&log, "all"), [event, down, free]);
     assert_eq!(pointers(&log, "tenant"), [event]);
     assert_eq!(pointers(&log, "app"), [event]);
@@ -274,10 +275,10 @@ fn a_message_is_stored_once_and_goes_with_its_last_place() {
     }
     log.done(Command::PublishMessage(message("a/b", b"x", 2, false)));
     log.done(Command::PublishMessage(message("a/b", b"not kept", 0, false)));
-    let pointer = Pointer::Message(1);
+    let pointer = MessageRef::Message(1);
     assert_eq!(queue(&log, "zero"), []);
-    assert_eq!(queue(&log, "one"), [(1, Queued { pointer, qos: 1, marks: None })]);
-    assert_eq!(queue(&log, "two"), [(1, Queued { pointer, qos: 2, marks: None })]);
+    assert_eq!(queue(&log, "one"), [(1, QueueEntry { pointer, qos: 1, options: None })]);
+    assert_eq!(queue(&log, "two"), [(1, QueueEntry { pointer, qos: 2, options: None })]);
     log.done(ack("one", fences[1], &[1, 1, 99]));
     assert_eq!(log.state.message(1).unwrap().places, 1);
     log.done(ack("two", fences[2], &[1]));
@@ -309,20 +310,20 @@ fn places_of_rows_that_are_gone_go_too() {
     let mut log = with_accounts();
     let (_, fence) = opened(&mut log, open("c", "all", false, FOREVER, 1));
     log.done(subscribe("c", fence, "#", 1));
-    log.state.events.bounds.piece_bytes = 1;
+    log.state.events.bounds.segment_bytes = 1;
     log.state.events.bounds.bytes = 1;
-    log.ask(accept(uplink(8)));
-    let applied = log.ask(accept(uplink(9))).1;
+    log.propose(accept(uplink(8)));
+    let applied = log.propose(accept(uplink(9))).1;
     assert_eq!(applied.drop_below, Some(2));
-    assert_eq!(pointers(&log, "c"), [Pointer::Event(2)]);
-    log.ask(accept(uplink(10)));
-    assert_eq!(pointers(&log, "c"), [Pointer::Event(3)]);
+    assert_eq!(pointers(&log, "c"), [MessageRef::Event(2)]);
+    log.propose(accept(uplink(10)));
+    assert_eq!(pointers(&log, "c"), [MessageRef::Event(3)]);
     assert_eq!(log.state.client_session("c").unwrap().dropped, 1);
 }
 
 #[test]
 fn the_last_value_of_a_topic_is_kept_until_an_empty_one() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.done(Command::PublishMessage(message("a", b"1", 0, true)));
     log.done(Command::PublishMessage(message("a", b"22", 1, true)));
     log.done(Command::PublishMessage(message("a", b"passing", 1, false)));
@@ -336,7 +337,7 @@ fn the_last_value_of_a_topic_is_kept_until_an_empty_one() {
 
 #[test]
 fn retained_messages_are_bounded_in_bytes() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.done(mqtt_limits::limit(crate::MqttLimit::RetainedBytes, 64 << 20));
     let large = vec![0; 7 << 20];
     for number in 0..9 {
@@ -373,7 +374,7 @@ fn subscriptions_are_checked_replaced_and_bounded() {
 
 #[test]
 fn a_scope_reads_one_spelling_of_its_applications_alone() {
-    let log = Log::founded();
+    let log = Log::bootstrapped();
     let (tenant, app) = (MqttScope::Tenant(TENANT), MqttScope::Application(APPLICATION));
     let own = format!("application/{APPLICATION}/device/x/event/up");
     for scope in [MqttScope::All, tenant, app] {

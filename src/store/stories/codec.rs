@@ -7,8 +7,8 @@ use super::*;
 use crate::Qos2Ack::{Pubcomp, Pubrec, Pubrel};
 use crate::limits::ENTRY_BYTES_MAX;
 use crate::{
-    CodecError, ImportedDevice, ImportedKeys, MqttMessage, decode_entry, decode_event_row,
-    encode_entry, encode_event_row,
+    CodecError, ImportedDevice, ImportedKeys, MqttMessage, decode_entry, decode_event_record,
+    encode_entry, encode_event_record,
 };
 
 fn entry(command: Command) -> Entry {
@@ -38,11 +38,11 @@ fn samples() -> Vec<Command> {
     };
     let fenced = Command::PublishMessage(MqttMessage { fence: Some(3), ..down.clone() });
     vec![
-        Command::Boot { node: NODE, boot: 2, feature_level: 3, plate: None },
+        Command::Boot { node: NODE, boot: 2, feature_level: 3, identity: None },
         Command::DeleteDevice(DEVICE),
         accept(uplink(300)),
         Command::AcceptJoin(Box::new(join(7, 8))),
-        Command::PlanDownlink(ask(1)),
+        Command::PlanDownlink(plan_request(1)),
         enqueue(item(1, true, 3)),
         activate(ADDRESS, 5),
         Command::PutTenant(create(tenant(TENANT, "t"))),
@@ -59,7 +59,7 @@ fn samples() -> Vec<Command> {
             guard: None,
         }]),
         Command::SetTimeBack(wall(0)),
-        Command::SkipNumbers(wall(0)),
+        Command::SkipFCnts(wall(0)),
         groups::set_will(1, 5, true),
         groups::publish_will(1),
         dissolve::dissolve(3),
@@ -136,13 +136,13 @@ fn the_bytes_of_the_log_stay_as_they_are() {
 
 #[test]
 fn a_cluster_with_older_nodes_gets_no_field_that_they_do_not_know() {
-    let heard = mac::Reception {
-        untold: Some(mac::Untold { rssi: true, ..mac::Untold::default() }),
+    let received = mac::Reception {
+        missing: Some(mac::MissingMetadata { rssi: true, ..mac::MissingMetadata::default() }),
         ..reception(1)
     };
-    let plain = mac::Reception { untold: None, ..heard.clone() };
-    let uplinks = [(heard, true), (plain, false)].map(|(heard, starts_anew)| {
-        accept(AcceptUplink { receptions: vec![heard], starts_anew, ..uplink(8) })
+    let plain = mac::Reception { missing: None, ..received.clone() };
+    let uplinks = [(received, true), (plain, false)].map(|(received, f_cnt_reset)| {
+        accept(AcceptUplink { receptions: vec![received], f_cnt_reset, ..uplink(8) })
     });
     let closings = [Some(7), None].map(|expiry_s| Command::CloseClientSession {
         client_id: "c".into(),
@@ -150,16 +150,16 @@ fn a_cluster_with_older_nodes_gets_no_field_that_they_do_not_know() {
         end: false,
         expiry_s,
     });
-    let profiles = [Some(crate::model::KeptSettings::default()), None].map(|kept| {
+    let profiles = [Some(crate::model::UnusedSettings::default()), None].map(|unused| {
         let profile = profile(PROFILE, Some(TENANT), "profile");
-        Command::PutDeviceProfile(create(DeviceProfile { kept, ..profile }))
+        Command::PutDeviceProfile(create(DeviceProfile { unused, ..profile }))
     });
     for [newer, older] in [uplinks, closings, profiles] {
-        let mut told = newer.clone();
-        told.keep_to_level(3);
-        assert_eq!(told, newer);
-        told.keep_to_level(2);
-        assert_eq!(told, older);
+        let mut stripped = newer.clone();
+        stripped.keep_to_level(3);
+        assert_eq!(stripped, newer);
+        stripped.keep_to_level(2);
+        assert_eq!(stripped, older);
     }
 }
 
@@ -170,8 +170,8 @@ fn what_is_written_is_read() {
         assert_eq!(decode_entry(&encode_entry(&entry).unwrap()), Ok(entry));
     }
     let mut log = Log::with_session();
-    let row = log.ask(accept(uplink(8))).1.rows.remove(0);
-    assert_eq!(decode_event_row(&encode_event_row(&row)), Ok(row));
+    let record = log.propose(accept(uplink(8))).1.events.remove(0);
+    assert_eq!(decode_event_record(&encode_event_record(&record)), Ok(record));
 }
 
 #[test]
@@ -254,6 +254,6 @@ proptest! {
         if let Ok(read) = decode_entry(&bytes) {
             prop_assert_eq!(encode_entry(&read).unwrap(), bytes);
         }
-        let _ = decode_event_row(&noise);
+        let _ = decode_event_record(&noise);
     }
 }

@@ -44,9 +44,9 @@ fn whatever_a_person_has_made_counts() {
     ] {
         let mut log = Log::unused();
         log.pass(1);
-        assert!(log.state.holdings().is_empty());
+        assert!(log.state.inventory().is_empty());
         commands.into_iter().for_each(|command| drop(log.done(command)));
-        assert_eq!(log.state.holdings().to_string(), holds);
+        assert_eq!(log.state.inventory().to_string(), holds);
         log.refused(dissolve(1));
     }
 }
@@ -56,9 +56,9 @@ fn the_events_of_a_deleted_device_count() {
     let mut log = Log::with_device();
     let (nwk_key, app_key) = (sealed(9), None);
     log.done(Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: None, nwk_key, app_key });
-    log.ask(Command::AcceptJoin(Box::new(join(1, 1))));
+    log.propose(Command::AcceptJoin(Box::new(join(1, 1))));
     log.done(Command::DeleteApplication(APPLICATION));
     log.done(Command::DeleteDeviceProfile(PROFILE));
-    assert_eq!(log.state.holdings().to_string(), "events");
+    assert_eq!(log.state.inventory().to_string(), "events");
     log.refused(dissolve(1));
 }

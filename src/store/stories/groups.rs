@@ -18,7 +18,7 @@ fn waiting<const N: usize>(log: &Log, clients: [&str; N]) -> [usize; N] {
 /// state.
 pub(super) fn through_a_snapshot(log: &mut Log) {
     let mut builder = SnapshotBuilder::new();
-    log.state.snapshot().for_each(|piece| builder.feed(&piece).unwrap());
+    log.state.snapshot().for_each(|chunk| builder.feed(&chunk).unwrap());
     log.state = builder.finish().unwrap();
 }
 
@@ -30,7 +30,7 @@ fn each_tenant_has_its_own_group_and_members_take_turns() {
     let clients = ["app", "tenant", "all", "other"];
     clients.iter().for_each(|name| _ = member(&mut log, name, name));
     for f_cnt in 8..12 {
-        log.ask(accept(uplink(f_cnt)));
+        log.propose(accept(uplink(f_cnt)));
         through_a_snapshot(&mut log);
     }
     assert_eq!(waiting(&log, clients), [2, 2, 4, 0]);
@@ -62,7 +62,7 @@ fn the_other_strategies_keep_a_device_with_one_member() {
         let settings = ClusterSettings { share_strategy: Some(*strategy), ..Default::default() };
         log.done(Command::SetClusterSettings(settings));
         ["a", "b"].iter().for_each(|name| _ = member(&mut log, name, "app"));
-        (8..12).for_each(|f_cnt| drop(log.ask(accept(uplink(f_cnt)))));
+        (8..12).for_each(|f_cnt| drop(log.propose(accept(uplink(f_cnt)))));
         assert!(waiting(&log, ["a", "b"]).contains(&4), "{strategy:?}");
     }
 }

@@ -122,7 +122,7 @@ fn an_import_is_refused_if_its_device_has_changed_since_the_check() {
         let mut log = Log::with_session();
         log.done(Command::ImportDevices(vec![with_keys(change(device(DEVICE)))]));
         let import = guarded(&log);
-        log.ask(between.clone());
+        log.propose(between.clone());
         assert!(matches!(log.refused(import), Refusal::InUse(_)), "{between:?}");
         log.done(guarded(&log));
     }

@@ -3,7 +3,7 @@
 use lorawan::TxStatus;
 use mac::RecordTxAck;
 
-use super::frames::{ask_join, keys, kinds, plan, tx_ack};
+use super::frames::{join_request, keys, kinds, plan, tx_ack};
 use super::*;
 
 fn unsent(item: u8, uplink_f_cnt: u32) -> Command {
@@ -14,7 +14,7 @@ fn unsent(item: u8, uplink_f_cnt: u32) -> Command {
 /// Returns a cluster that has chosen item 1 for the answer to uplink 8. Item 2 waits.
 fn with_item_chosen(confirmed: bool) -> Log {
     let mut log = Log::with_session();
-    log.ask(accept(uplink(8)));
+    log.propose(accept(uplink(8)));
     log.done(enqueue(item(1, confirmed, 3)));
     log.done(enqueue(item(2, false, 3)));
     plan(&mut log);
@@ -25,8 +25,8 @@ fn with_item_chosen(confirmed: bool) -> Log {
 fn an_item_that_reached_no_gateway_goes_with_the_next_uplink_and_only_once() {
     for confirmed in [false, true] {
         let mut log = with_item_chosen(confirmed);
-        assert_eq!(log.done(unsent(1, 8)).rows, []);
-        assert_eq!(kinds(&log.ask(accept(uplink(9))).1), ["up"]);
+        assert_eq!(log.done(unsent(1, 8)).events, []);
+        assert_eq!(kinds(&log.propose(accept(uplink(9))).1), ["up"]);
         assert_eq!(plan(&mut log).0.unwrap().item_id, [1; 16]);
         log.done(unsent(1, 8));
         let is_waiting = |one: &QueueItem| one.id == id(1) && one.state == ItemState::Queued;
@@ -37,7 +37,7 @@ fn an_item_that_reached_no_gateway_goes_with_the_next_uplink_and_only_once() {
 #[test]
 fn an_item_without_a_report_ends_in_a_log_event() {
     let mut log = with_item_chosen(false);
-    assert_eq!(kinds(&log.ask(accept(uplink(9))).1), ["log", "up"]);
+    assert_eq!(kinds(&log.propose(accept(uplink(9))).1), ["log", "up"]);
     plan(&mut log);
     assert_eq!(kinds(&log.done(Command::Deactivate(DEVICE))), ["log"]);
 }
@@ -57,7 +57,7 @@ fn an_item_that_a_join_flushes_ends_in_a_log_event() {
     log.done(Command::PutDeviceProfile(change(flushes)));
     log.done(keys());
     log.done(enqueue(item(1, false, 3)));
-    assert_eq!(kinds(&ask_join(&mut log, 1, 1).1), ["log", "join"]);
+    assert_eq!(kinds(&join_request(&mut log, 1, 1).1), ["log", "join"]);
 }
 
 #[test]

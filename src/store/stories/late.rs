@@ -5,7 +5,7 @@ use mac::{AcceptUplink, SessionEpoch, UplinkReply};
 
 use super::*;
 use crate::limits::{FEATURE_LEVEL, LATE_LEVEL};
-use crate::{Event, MemberStatus, Nameplate};
+use crate::{Event, MemberStatus, NodeIdentity};
 
 fn late(f_cnt: u32) -> AcceptUplink {
     AcceptUplink { late: true, ..uplink(f_cnt) }
@@ -16,13 +16,13 @@ impl Log {
     /// written only for an accepted uplink.
     fn takes(&mut self, frame: AcceptUplink) -> bool {
         let (f_cnt, is_late) = (frame.f_cnt, frame.late);
-        let (reply, applied) = self.ask(accept(frame));
+        let (reply, applied) = self.propose(accept(frame));
         let accepted = matches!(reply, Reply::Uplink(UplinkReply::Accepted { .. }));
         let written: Vec<_> = applied
-            .rows
+            .events
             .iter()
-            .filter_map(|row| {
-                let Event::Up(up) = &row.event else { return None };
+            .filter_map(|record| {
+                let Event::Up(up) = &record.event else { return None };
                 Some((up.f_cnt, up.late))
             })
             .collect();
@@ -39,13 +39,16 @@ impl Log {
 fn a_frame_that_had_to_wait_is_accepted_once_behind_newer_ones() {
     let mut log = Log::with_session();
     assert!(log.takes(uplink(8)) && log.takes(uplink(12)));
-    let granted = log.session().n_f_cnt_down;
+    let reserved = log.session().n_f_cnt_down;
     assert!(!log.takes(uplink(9)), "a live frame must be above the last one");
     assert!(log.takes(late(10)) && log.takes(late(9)));
     assert!(!log.takes(late(10)) && !log.takes(late(9)) && !log.takes(late(8)));
-    assert_eq!(log.ask(accept(late(12))).0, Reply::Uplink(UplinkReply::Duplicate { winner: NODE }));
+    assert_eq!(
+        log.propose(accept(late(12))).0,
+        Reply::Uplink(UplinkReply::Duplicate { winner: NODE })
+    );
     assert_eq!(log.session().uplink.last, Some(12));
-    assert_eq!(log.session().n_f_cnt_down, granted, "a late frame changes no downlink counter");
+    assert_eq!(log.session().n_f_cnt_down, reserved, "a late frame changes no downlink counter");
     // The `late` flag says that the uplink waited in a buffer, not that it is out of order. A
     // buffered uplink can have a higher frame counter than any accepted so far.
     assert!(log.takes(late(14)) && log.takes(late(11)) && log.takes(late(13)));
@@ -77,7 +80,7 @@ fn a_counter_that_started_anew_during_a_cut_goes_on_in_the_new_session() {
     assert!(log.takes(uplink(500)));
     // The device restarts while its gateways can reach only a node that is partitioned from the
     // cluster. The partitioned node knows only about the device's old session.
-    let anew = |f_cnt| AcceptUplink { starts_anew: true, ..late(f_cnt) };
+    let anew = |f_cnt| AcceptUplink { f_cnt_reset: true, ..late(f_cnt) };
     assert!(!log.takes(late(0)), "not marked as a restart");
     assert!(log.takes(anew(0)) && log.takes(anew(1)) && log.takes(anew(2)));
     assert!(!log.takes(anew(1)));
@@ -88,9 +91,9 @@ fn a_counter_that_started_anew_during_a_cut_goes_on_in_the_new_session() {
 #[test]
 fn a_gap_stays_until_every_member_has_settled_it() {
     let mut log = Log::with_session();
-    let plate = Nameplate { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
-    let admit = Command::AdmitMember { plate, feature_level: FEATURE_LEVEL, replaces: None };
-    let (Reply::Admitted(second), _) = log.ask(admit) else { panic!("not admitted") };
+    let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
+    let admit = Command::AdmitMember { identity, feature_level: FEATURE_LEVEL, replaces: None };
+    let (Reply::Admitted(second), _) = log.propose(admit) else { panic!("not admitted") };
     let before = log.index;
     assert!(log.takes(uplink(12)));
     let gap = log.index;
@@ -111,9 +114,9 @@ fn a_gap_stays_until_every_member_has_settled_it() {
 fn the_frames_of_a_member_that_was_given_up_or_removed_count_for_a_week() {
     for status in [MemberStatus::Cleaned, MemberStatus::Revoked] {
         let mut log = Log::with_session();
-        let plate = Nameplate { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
-        let admit = Command::AdmitMember { plate, feature_level: FEATURE_LEVEL, replaces: None };
-        let (Reply::Admitted(node), _) = log.ask(admit) else { panic!("not admitted") };
+        let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
+        let admit = Command::AdmitMember { identity, feature_level: FEATURE_LEVEL, replaces: None };
+        let (Reply::Admitted(node), _) = log.propose(admit) else { panic!("not admitted") };
         log.done(Command::SetMemberStatus { node, status });
         assert!(log.takes(uplink(12)));
         let gap = log.index;
@@ -128,13 +131,13 @@ fn the_frames_of_a_member_that_was_given_up_or_removed_count_for_a_week() {
 #[test]
 fn below_its_feature_level_the_log_takes_no_late_frame() {
     let mut log = Log::default();
-    log.done(Command::Found {
+    log.done(Command::Bootstrap {
         cluster_id: id(9),
         cluster_name: "test".into(),
         node: NODE,
         admin: user(ADMIN, "admin"),
         tenant: tenant(TENANT, "one"),
-        founders: Vec::new(),
+        initial_members: Vec::new(),
         feature_level: Some(LATE_LEVEL - 1),
     });
     log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));

@@ -4,14 +4,14 @@
 use mac::UplinkReply;
 
 use super::*;
-use crate::{Event, EventRow, Renewal, SKIPPED_MIN};
+use crate::{Event, EventRecord, Renewal, SKIPPED_MIN};
 
 /// Returns a cluster with an ABP session and root keys, and a cluster recovered from it.
 fn forked(end_sessions: bool) -> (Log, Log) {
     let mut old = Log::with_session();
     let (nwk_key, app_key) = (sealed(9), None);
     old.done(Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: None, nwk_key, app_key });
-    old.ask(accept(AcceptUplink { confirmed: true, ..uplink(8) }));
+    old.propose(accept(AcceptUplink { confirmed: true, ..uplink(8) }));
     let mut new = old.clone();
     new.state.renew(&Renewal { cluster: id(77), end_sessions, ..Renewal::default() }).unwrap();
     new.pass(10);
@@ -23,12 +23,12 @@ fn devices_of(log: &Log) -> Command {
     Command::MergeDevices(log.state.devices_to_merge().collect())
 }
 
-fn events(merges: u64, rows: &[EventRow]) -> Command {
-    Command::MergeEvents { merges, rows: rows.to_vec() }
+fn events(merges: u64, events: &[EventRecord]) -> Command {
+    Command::MergeEvents { merges, events: events.to_vec() }
 }
 
 fn is_accepted(log: &mut Log, uplink: AcceptUplink) -> bool {
-    matches!(log.ask(accept(uplink)).0, Reply::Uplink(UplinkReply::Accepted { .. }))
+    matches!(log.propose(accept(uplink)).0, Reply::Uplink(UplinkReply::Accepted { .. }))
 }
 
 /// Lets the device join with `dev_nonce`, and returns the epoch of its new session.
@@ -36,7 +36,7 @@ fn rejoin(log: &mut Log, dev_nonce: u16) -> SessionEpoch {
     let next = log.device().keys.as_ref().unwrap().next_join_nonce.0;
     let (dev_addr, received_at) = (DevAddr::from_u32(dev_nonce.into()), wall(log.now));
     let request = AcceptJoin { dev_addr, received_at, ..join(dev_nonce, next) };
-    log.ask(Command::AcceptJoin(Box::new(request)));
+    log.propose(Command::AcceptJoin(Box::new(request)));
     log.device().pending_session.as_ref().unwrap().epoch
 }
 
@@ -46,7 +46,7 @@ fn counters_take_the_higher_value_and_a_second_merge_changes_nothing() {
     assert!(is_accepted(&mut new, uplink(9)));
     old.done(devices_of(&new));
     let counter = old.session().n_f_cnt_down;
-    assert_eq!((counter.next, counter.grant), (new.session().n_f_cnt_down.next, None));
+    assert_eq!((counter.next, counter.range), (new.session().n_f_cnt_down.next, None));
     assert!(counter.next > SKIPPED_MIN);
     assert!(!is_accepted(&mut old, uplink(9)), "no replay of what the other cluster took");
     assert!(is_accepted(&mut old, uplink(10)));
@@ -61,7 +61,7 @@ fn a_range_that_the_other_cluster_may_have_used_is_withdrawn() {
     let twin = old.clone();
     old.done(devices_of(&twin));
     let counter = old.session().n_f_cnt_down;
-    assert_eq!((counter.next, counter.grant), (twin.session().n_f_cnt_down.next, None));
+    assert_eq!((counter.next, counter.range), (twin.session().n_f_cnt_down.next, None));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_session_that_this_cluster_has_ended_or_replaced_stays_so() {
 fn a_device_that_is_registered_later_goes_on_from_the_merged_counters() {
     let (_, mut new) = forked(false);
     rejoin(&mut new, 7);
-    let mut other = Log::founded();
+    let mut other = Log::bootstrapped();
     other.done(devices_of(&new));
     assert_eq!(other.state.device_count(), 0);
     other.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
@@ -130,15 +130,19 @@ fn a_device_that_is_registered_later_goes_on_from_the_merged_counters() {
 #[test]
 fn merged_events_keep_their_ids_and_buffered_frames_become_events_once() {
     let (mut old, mut new) = forked(false);
-    let rows: Vec<_> = [9, 11].iter().flat_map(|n| new.ask(accept(uplink(*n))).1.rows).collect();
+    let records: Vec<_> =
+        [9, 11].iter().flat_map(|n| new.propose(accept(uplink(*n))).1.events).collect();
     old.done(devices_of(&new));
-    let merged = old.done(events(0, &rows)).rows;
+    let merged = old.done(events(0, &records)).events;
     assert!(
-        merged.iter().map(|row| (row.id, row.time)).eq(rows.iter().map(|row| (row.id, row.time)))
+        merged
+            .iter()
+            .map(|record| (record.id, record.time))
+            .eq(records.iter().map(|record| (record.id, record.time)))
     );
-    assert!(merged.iter().all(|row| matches!(&row.event, Event::Up(up) if up.late)));
+    assert!(merged.iter().all(|record| matches!(&record.event, Event::Up(up) if up.late)));
     groups::through_a_snapshot(&mut old);
-    old.refused(events(0, &rows));
+    old.refused(events(0, &records));
     for (f_cnt, is_new) in [(9, false), (10, true), (11, false)] {
         assert_eq!(is_accepted(&mut old, AcceptUplink { late: true, ..uplink(f_cnt) }), is_new);
     }
@@ -149,9 +153,9 @@ fn a_downlink_that_the_other_cluster_has_delivered_leaves_the_queue() {
     let (mut old, mut new) = forked(false);
     old.done(enqueue(item(1, true, 3)));
     old.done(enqueue(item(2, true, 3)));
-    let row = new.ask(accept(uplink(9))).1.rows.remove(0);
+    let record = new.propose(accept(uplink(9))).1.events.remove(0);
     let event = Event::Ack { queue_item_id: id(1), acknowledged: true, f_cnt_down: 5_000 };
-    old.done(events(0, &[EventRow { event, ..row }]));
+    old.done(events(0, &[EventRecord { event, ..record }]));
     assert!(old.device().queue.iter().map(|item| item.id).eq([id(2)]));
 }
 

@@ -72,7 +72,7 @@ fn reception(last: u8) -> mac::Reception {
         antenna: 0,
         tmst: 1,
         crc_ok: true,
-        untold: None,
+        missing: None,
     }
 }
 
@@ -98,20 +98,20 @@ impl Log {
     /// Returns a freshly founded cluster that contains only an administrator and a tenant.
     fn unused() -> Self {
         let mut log = Self::default();
-        log.done(Command::Found {
+        log.done(Command::Bootstrap {
             cluster_id: id(9),
             cluster_name: "test".into(),
             node: NODE,
             admin: user(ADMIN, "admin"),
             tenant: tenant(TENANT, "one"),
-            founders: Vec::new(),
+            initial_members: Vec::new(),
             feature_level: Some(crate::limits::FEATURE_LEVEL),
         });
         log
     }
 
     /// A cluster with a tenant, an application and a device profile.
-    fn founded() -> Self {
+    fn bootstrapped() -> Self {
         let mut log = Self::unused();
         log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
         log.done(Command::PutDeviceProfile(create(profile(PROFILE, Some(TENANT), "profile"))));
@@ -120,7 +120,7 @@ impl Log {
 
     /// A cluster with one device, which is not activated.
     fn with_device() -> Self {
-        let mut log = Self::founded();
+        let mut log = Self::bootstrapped();
         log.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
         log
     }
@@ -166,25 +166,25 @@ impl Log {
         all
     }
 
-    fn ask_as(&mut self, request: RequestId, command: Command) -> (Reply, Applied) {
+    fn propose_as(&mut self, request: RequestId, command: Command) -> (Reply, Applied) {
         let applied = self.entry(vec![Proposal { request, command }]);
         (applied.replies[0].1.clone(), applied)
     }
 
-    fn ask(&mut self, command: Command) -> (Reply, Applied) {
+    fn propose(&mut self, command: Command) -> (Reply, Applied) {
         let request = self.request();
-        self.ask_as(request, command)
+        self.propose_as(request, command)
     }
 
     fn done(&mut self, command: Command) -> Applied {
-        let (reply, applied) = self.ask(command);
+        let (reply, applied) = self.propose(command);
         assert_eq!(reply, Reply::Done);
         applied
     }
 
     fn refused(&mut self, command: Command) -> Refusal {
         let before = self.state.clone();
-        let reply = self.ask(command).0;
+        let reply = self.propose(command).0;
         let Reply::Refused(refusal) = reply else { panic!("not refused: {reply:?}") };
         assert_same_but_for_the_log(&before, &self.state);
         refusal
@@ -262,7 +262,7 @@ fn profile(id: Id, tenant_id: Option<Id>, name: &str) -> DeviceProfile {
         tags: BTreeMap::new(),
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
-        kept: None,
+        unused: None,
     }
 }
 
@@ -287,7 +287,7 @@ fn device(dev_eui: DevEui) -> Device {
         last_seen_at: None,
         last_reply: None,
         earlier_replies: None,
-        last_home: None,
+        last_owner: None,
         last_join_eui: None,
         ended_sessions: None,
         created_at: WallTime::UNIX_EPOCH,
@@ -327,8 +327,8 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         session_epoch: SessionEpoch(1),
         f_cnt,
         digest: Digest([u8::try_from(f_cnt % 251).unwrap(); 16]),
-        home: NODE,
-        cursor: None,
+        owner: NODE,
+        next_f_cnt: None,
         confirmed: false,
         adr: false,
         adr_ack_req: false,
@@ -342,8 +342,8 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         modulation: lora(),
         receptions: vec![],
         received_at: wall(0),
-        heard_by: None,
-        starts_anew: false,
+        received_by: None,
+        f_cnt_reset: false,
         late: false,
     }
 }
@@ -365,7 +365,7 @@ fn join(dev_nonce: u16, expected_join_nonce: u32) -> AcceptJoin {
         rx1_dr_offset: 0,
         rx2_dr: 0,
         extra_channels_hz: vec![],
-        home: NODE,
+        owner: NODE,
         dr: 5,
         frequency_hz: 868_100_000,
         modulation: lora(),
@@ -374,17 +374,17 @@ fn join(dev_nonce: u16, expected_join_nonce: u32) -> AcceptJoin {
     }
 }
 
-fn ask(session_epoch: u32) -> PlanDownlink {
+fn plan_request(session_epoch: u32) -> PlanDownlink {
     PlanDownlink {
         dev_eui: DEVICE,
         session_epoch: SessionEpoch(session_epoch),
-        home: NODE,
-        cursor: None,
-        a_cursor: None,
+        owner: NODE,
+        next_f_cnt: None,
+        next_a_f_cnt: None,
         max_payload: 51,
         answers_len: 0,
         uplink_f_cnt: 0,
-        number_only: false,
+        f_cnt_only: false,
     }
 }
 

@@ -35,9 +35,9 @@ enum Step {
         f_cnt: u32,
         bytes: u8,
         ack: bool,
-        home: u8,
-        cursor: Option<u32>,
-        heard_by: Option<u8>,
+        owner: u8,
+        next_f_cnt: Option<u32>,
+        received_by: Option<u8>,
     },
     Join {
         device: u8,
@@ -47,7 +47,7 @@ enum Step {
     Plan {
         device: u8,
         epoch: u32,
-        cursor: Option<u32>,
+        next_f_cnt: Option<u32>,
     },
     TxAck {
         device: u8,
@@ -84,13 +84,13 @@ fn step() -> impl Strategy<Value = Step> {
             (0_u8..2, any::<bool>(), 1_u8..3),
             (prop::option::of(0_u32..60), prop::option::weighted(0.8, 1_u8..4)),
         )
-            .prop_map(|((device, epoch, f_cnt), (bytes, ack, home), (cursor, heard_by))| {
-                Step::Uplink { device, epoch, f_cnt, bytes, ack, home, cursor, heard_by }
+            .prop_map(|((device, epoch, f_cnt), (bytes, ack, owner), (next_f_cnt, received_by))| {
+                Step::Uplink { device, epoch, f_cnt, bytes, ack, owner, next_f_cnt, received_by }
             }),
         4 => (device.clone(), 0_u16..4, 0_u32..4)
             .prop_map(|(device, nonce, join_nonce)| Step::Join { device, nonce, join_nonce }),
         4 => (device.clone(), 0_u32..5, prop::option::of(0_u32..12))
-            .prop_map(|(device, epoch, cursor)| Step::Plan { device, epoch, cursor }),
+            .prop_map(|(device, epoch, next_f_cnt)| Step::Plan { device, epoch, next_f_cnt }),
         4 => (device.clone(), 0_u8..6, any::<bool>()).prop_map(|(d, i, c)| Step::Enqueue(d, i, c)),
         3 => (device.clone(), 0_u32..5, 0_u32..12, 0_u8..6, status()).prop_map(
             |(device, epoch, f_cnt_down, item, status)| {
@@ -166,7 +166,16 @@ fn command(step: &Step) -> Option<Command> {
         },
         Step::Activate(number, next) => activation(number, next),
         Step::Deactivate(number) => Command::Deactivate(eui(number)),
-        Step::Uplink { device, epoch: number, f_cnt, bytes, ack, home, cursor, heard_by } => {
+        Step::Uplink {
+            device,
+            epoch: number,
+            f_cnt,
+            bytes,
+            ack,
+            owner,
+            next_f_cnt,
+            received_by,
+        } => {
             accept(AcceptUplink {
                 dev_eui: eui(device),
                 session_epoch: epoch(number),
@@ -176,9 +185,9 @@ fn command(step: &Step) -> Option<Command> {
                 // ADR bit, and one at a time otherwise. Device 0 leaves the ADR bit clear and the
                 // other devices set it, so the test covers both cases.
                 adr: device > 0,
-                home: NodeId(home.into()),
-                cursor,
-                heard_by: heard_by.map(|node| NodeId(node.into())),
+                owner: NodeId(owner.into()),
+                next_f_cnt,
+                received_by: received_by.map(|node| NodeId(node.into())),
                 ..uplink(f_cnt)
             })
         }
@@ -187,9 +196,11 @@ fn command(step: &Step) -> Option<Command> {
             dev_addr: address(device),
             ..join(nonce, join_nonce)
         })),
-        Step::Plan { device, epoch: number, cursor } => {
-            Command::PlanDownlink(PlanDownlink { dev_eui: eui(device), cursor, ..ask(number) })
-        }
+        Step::Plan { device, epoch: number, next_f_cnt } => Command::PlanDownlink(PlanDownlink {
+            dev_eui: eui(device),
+            next_f_cnt,
+            ..plan_request(number)
+        }),
         Step::TxAck { device, epoch: number, f_cnt_down, item, status } => {
             Command::RecordTxAck(RecordTxAck {
                 dev_eui: eui(device),
@@ -208,7 +219,7 @@ fn command(step: &Step) -> Option<Command> {
         }
         Step::Flush(number) => Command::FlushQueue(eui(number)),
         Step::Boot(node) => {
-            Command::Boot { node: NodeId(node.into()), boot: 1, feature_level: 1, plate: None }
+            Command::Boot { node: NodeId(node.into()), boot: 1, feature_level: 1, identity: None }
         }
         Step::Open(client, clean_start) => Command::OpenClientSession {
             client_id: format!("client {client}"),
@@ -229,13 +240,13 @@ fn entries(steps: &[Step]) -> Vec<Entry> {
     let mut log = Log::default();
     let mut entries = vec![];
     let mut last: Option<Proposal> = None;
-    let found = Command::Found {
+    let found = Command::Bootstrap {
         cluster_id: id(9),
         cluster_name: "model".into(),
         node: NODE,
         admin: user(ADMIN, "admin"),
         tenant: tenant(TENANT, "one"),
-        founders: Vec::new(),
+        initial_members: Vec::new(),
         feature_level: Some(crate::limits::FEATURE_LEVEL),
     };
     let begin = [
@@ -261,8 +272,8 @@ fn entries(steps: &[Step]) -> Vec<Entry> {
 struct Seen {
     readings: BTreeSet<(DevEui, SessionEpoch, u32)>,
     nonces: BTreeMap<DevEui, u32>,
-    grants: BTreeMap<(DevEui, SessionEpoch, DevAddr, u32), (NodeId, u32)>,
-    rows: BTreeMap<Id, u64>,
+    ranges: BTreeMap<(DevEui, SessionEpoch, DevAddr, u32), (NodeId, u32)>,
+    events: BTreeMap<Id, u64>,
     requests: BTreeMap<RequestId, Reply>,
     out: BTreeSet<(DevEui, Id, u64)>,
     deleted: BTreeSet<DevEui>,
@@ -272,14 +283,14 @@ impl Seen {
     /// Checks that no downlink frame counter is reserved twice under the same session keys. In this
     /// test, ABP sessions with the same DevAddr have the same keys. Every OTAA session has new
     /// keys.
-    fn grant(&mut self, dev_eui: DevEui, state: &State, grant: Option<mac::Grant>) {
-        let Some(grant) = grant else { return };
+    fn range(&mut self, dev_eui: DevEui, state: &State, range: Option<mac::FCntRange>) {
+        let Some(range) = range else { return };
         let session = state.device(dev_eui).unwrap().session.as_ref().unwrap();
         let keys = if session.abp { SessionEpoch(0) } else { session.epoch };
-        for number in grant.lo..grant.hi {
-            let whose = (grant.home, grant.home_epoch);
+        for number in range.lo..range.hi {
+            let whose = (range.owner, range.owner_epoch);
             let key = (dev_eui, keys, session.dev_addr, number);
-            let owner = self.grants.entry(key).or_insert(whose);
+            let owner = self.ranges.entry(key).or_insert(whose);
             assert_eq!(*owner, whose, "number {number} was granted twice");
         }
     }
@@ -289,16 +300,16 @@ impl Seen {
             let before = self.requests.insert(*request, reply.clone());
             let again = before.is_some();
             assert_eq!(before.as_ref().unwrap_or(reply), reply, "a retry gets the first answer");
-            assert!(!again || applied.rows.is_empty(), "a retry writes nothing");
+            assert!(!again || applied.events.is_empty(), "a retry writes nothing");
             match (&proposal.command, reply) {
                 (
                     Command::AcceptUplink(up),
-                    Reply::Uplink(UplinkReply::Accepted { session_epoch, grant }),
+                    Reply::Uplink(UplinkReply::Accepted { session_epoch, range }),
                 ) => {
                     let reading = (up.dev_eui, *session_epoch, up.f_cnt);
                     assert!(self.readings.insert(reading) || again, "{reading:?} twice");
-                    assert!(grant.is_none_or(|grant| grant.home == up.home), "the asker's");
-                    self.grant(up.dev_eui, state, *grant);
+                    assert!(range.is_none_or(|range| range.owner == up.owner), "the asker's");
+                    self.range(up.dev_eui, state, *range);
                 }
                 (Command::DeleteDevice(dev_eui), _) => _ = self.deleted.insert(*dev_eui),
                 (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) => {
@@ -306,30 +317,30 @@ impl Seen {
                     assert!(again || last.is_none_or(|last| last < join.expected_join_nonce.0));
                 }
                 (
-                    Command::PlanDownlink(ask),
-                    Reply::Plan(PlanReply::Planned { item, grant, .. }),
+                    Command::PlanDownlink(proposal),
+                    Reply::Plan(PlanReply::Planned { item, range, .. }),
                 ) => {
-                    self.grant(ask.dev_eui, state, *grant);
-                    let device = state.device(ask.dev_eui).unwrap();
+                    self.range(proposal.dev_eui, state, *range);
+                    let device = state.device(proposal.dev_eui).unwrap();
                     let out = item.as_ref().filter(|item| !again && !item.confirmed);
                     if let Some(handed) = out {
                         let kept = device.queue.iter().find(|item| item.id.0 == handed.item_id);
                         let since = kept.unwrap().created_at.unix_micros().unsigned_abs();
-                        let name = (ask.dev_eui, Id(handed.item_id), since);
+                        let name = (proposal.dev_eui, Id(handed.item_id), since);
                         assert!(self.out.insert(name), "an unconfirmed item twice");
                     }
                 }
                 _ => {}
             }
         }
-        for row in &applied.rows {
+        for record in &applied.events {
             // The identifier of a join event is derived from the join's nonces. A device that is
             // deleted and re-created can reuse its nonces, so two of its join events might have the
             // same identifier.
-            let is_join = matches!(row.event, Event::Join { .. });
-            let may_be_again = is_join && self.deleted.contains(&row.device.dev_eui);
-            let before = self.rows.insert(row.id, row.sequence);
-            assert!(before.is_none() || may_be_again, "one id, two rows: {row:?}");
+            let is_join = matches!(record.event, Event::Join { .. });
+            let may_be_again = is_join && self.deleted.contains(&record.device.dev_eui);
+            let before = self.events.insert(record.id, record.sequence);
+            assert!(before.is_none() || may_be_again, "one id, two rows: {record:?}");
         }
     }
 }
@@ -348,7 +359,7 @@ fn assert_consistent(state: &State) {
         for session in [&device.session, &device.pending_session].into_iter().flatten() {
             assert!(session.epoch <= device.last_epoch);
             for counter in [session.n_f_cnt_down, session.a_f_cnt_down] {
-                assert!(counter.grant.is_none_or(|grant| grant.hi == counter.next));
+                assert!(counter.range.is_none_or(|range| range.hi == counter.next));
             }
         }
     }
@@ -380,8 +391,8 @@ proptest! {
             prop_assert_eq!(&twin, &applied);
             if at == cut {
                 let mut builder = SnapshotBuilder::new();
-                for piece in there.snapshot() {
-                    builder.feed(&piece).unwrap();
+                for chunk in there.snapshot() {
+                    builder.feed(&chunk).unwrap();
                 }
                 there = builder.finish().unwrap();
             }
@@ -394,7 +405,7 @@ proptest! {
     fn registration_is_what_a_plain_map_says(
         steps in prop::collection::vec((0_u8..3, 0_u8..6, prop::option::of(any::<bool>())), 1..80),
     ) {
-        let mut log = Log::founded();
+        let mut log = Log::bootstrapped();
         let mut model: BTreeMap<DevEui, u8> = BTreeMap::new();
         for (at, (what, number, must_exist)) in steps.into_iter().enumerate() {
             let (dev_eui, there) = (eui(number), model.contains_key(&eui(number)));
@@ -406,7 +417,7 @@ proptest! {
                 let put = Command::PutDevice(Box::new(Put { must_exist, value }));
                 (put, must_exist.is_none_or(|must| must == there))
             };
-            let reply = log.ask(command).0;
+            let reply = log.propose(command).0;
             prop_assert_eq!(reply == Reply::Done, fits, "{:?}", reply);
             match (fits, what) {
                 (false, _) => {}
@@ -423,9 +434,9 @@ proptest! {
 fn a_reading_is_in_the_event_log_before_it_is_answered() {
     let mut log = Log::with_session();
     for f_cnt in [8, 9, 9, 10, 4] {
-        let (reply, applied) = log.ask(accept(uplink(f_cnt)));
+        let (reply, applied) = log.propose(accept(uplink(f_cnt)));
         let accepted = matches!(reply, Reply::Uplink(UplinkReply::Accepted { .. }));
-        let ups = applied.rows.iter().filter(|row| matches!(row.event, Event::Up(_)));
+        let ups = applied.events.iter().filter(|record| matches!(record.event, Event::Up(_)));
         assert_eq!(ups.count(), usize::from(accepted));
     }
 }

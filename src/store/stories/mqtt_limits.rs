@@ -3,7 +3,7 @@
 use super::clients::*;
 use super::*;
 use crate::limits::{ENTRY_STEPS, MQTT_LIMITS_LEVEL};
-use crate::{ClusterSettings, MqttLimit, PIECE_BYTES, Pointer, Queued};
+use crate::{CHUNK_BYTES, ClusterSettings, MessageRef, MqttLimit, QueueEntry};
 
 pub(super) fn limit(limit: MqttLimit, value: u64) -> Command {
     let mqtt_limits = Some([(limit, value)].into());
@@ -93,16 +93,17 @@ fn a_large_session_is_spread_over_the_chunks_of_a_snapshot() {
         log.done(subscribe(client, fence, "t", 1));
         log.done(publish("t", 1, false));
     }
-    assert!(log.state.snapshot().all(|piece| piece.len() < PIECE_BYTES + 5_000));
+    assert!(log.state.snapshot().all(|chunk| chunk.len() < CHUNK_BYTES + 5_000));
     assert!(snapshots::restore(&log.state).client_sessions().eq(log.state.client_sessions()));
     let whole: Vec<u8> = log.state.snapshot().flatten().collect();
-    assert!(log.state.snapshot().in_pieces_of(1).flatten().eq(whole));
+    assert!(log.state.snapshot().in_chunks_of(1).flatten().eq(whole));
 }
 
 /// Five sessions of the account `all` that have left, each half of [`ENTRY_STEPS`] in size.
 fn with_long_queues() -> Log {
     let mut log = with_accounts();
-    let queued = |row| (row, Queued { pointer: Pointer::Event(row), qos: 1, marks: None });
+    let queued =
+        |record| (record, QueueEntry { pointer: MessageRef::Event(record), qos: 1, options: None });
     let queue: imbl::OrdMap<_, _> = (1..ENTRY_STEPS as u64 / 2).map(queued).collect();
     for client in ["a", "b", "c", "d", "e"] {
         let (_, fence) = opened(&mut log, open(client, "all", false, 10, 1));

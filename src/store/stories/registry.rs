@@ -5,7 +5,7 @@ use lorawan::{DevEui, GatewayEui};
 
 use super::*;
 use crate::model::{ApiKey, Gateway, Location, TenantUser};
-use crate::{Change, Event, Owner};
+use crate::{Change, Event, OwnerFilter};
 
 fn gateway(last: u8, tenant_id: Id) -> Gateway {
     Gateway {
@@ -47,14 +47,14 @@ fn put_device(device: Device) -> Command {
 
 #[test]
 fn a_cluster_is_founded_once() {
-    let mut log = Log::founded();
-    let again = Command::Found {
+    let mut log = Log::bootstrapped();
+    let again = Command::Bootstrap {
         cluster_id: id(8),
         cluster_name: "other".into(),
         node: NODE,
         admin: user(id(5), "other"),
         tenant: tenant(id(6), "other"),
-        founders: Vec::new(),
+        initial_members: Vec::new(),
         feature_level: Some(crate::limits::FEATURE_LEVEL),
     };
     let refusal = log.refused(again);
@@ -66,7 +66,7 @@ fn a_cluster_is_founded_once() {
 
 #[test]
 fn put_means_create_change_or_either() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.now = 10;
     let not_there = log.refused(Command::PutTenant(change(tenant(id(20), "two"))));
     assert_eq!(not_there, Refusal::NotFound(format!("tenant {}", id(20))));
@@ -84,7 +84,7 @@ fn put_means_create_change_or_either() {
 
 #[test]
 fn names_are_unique_where_they_stand_for_an_identifier() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.done(Command::PutTenant(create(tenant(id(20), "two"))));
     for taken in [
         Command::PutTenant(create(tenant(id(21), "two"))),
@@ -104,7 +104,7 @@ fn names_are_unique_where_they_stand_for_an_identifier() {
 
 #[test]
 fn what_belongs_to_nobody_is_refused() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.done(Command::PutTenant(create(tenant(id(20), "two"))));
     log.done(Command::PutDeviceProfile(create(profile(id(21), Some(id(20)), "foreign"))));
     let foreign = Device { device_profile_id: id(21), ..device(DEVICE) };
@@ -127,7 +127,7 @@ fn what_belongs_to_nobody_is_refused() {
 
 #[test]
 fn a_tenant_owns_no_more_than_it_may() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     let limited = Tenant { max_device_count: 2, max_gateway_count: 1, ..tenant(TENANT, "one") };
     log.done(Command::PutTenant(change(limited.clone())));
     log.done(put_device(device(eui(1))));
@@ -197,7 +197,7 @@ fn a_profile_in_use_stays() {
 
 #[test]
 fn a_new_password_ends_log_ins_and_a_deleted_user_loses_all_rights() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.done(Command::PutUser(create(user(id(30), "eve@example.org"))));
     let password = PasswordHash::Phc("new".into());
     log.done(Command::SetPassword { user_id: id(30), password: password.clone() });
@@ -218,19 +218,19 @@ fn a_new_password_ends_log_ins_and_a_deleted_user_loses_all_rights() {
 
 #[test]
 fn a_retry_gets_the_first_answer_and_changes_nothing() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     let request = log.request();
     let command = Command::PutTenant(create(tenant(id(20), "two")));
-    assert_eq!(log.ask_as(request, command.clone()).0, Reply::Done);
+    assert_eq!(log.propose_as(request, command.clone()).0, Reply::Done);
     log.done(Command::DeleteTenant(id(20)));
-    let (reply, applied) = log.ask_as(request, command);
+    let (reply, applied) = log.propose_as(request, command);
     assert_eq!((reply, applied.changes), (Reply::Done, vec![]));
     assert!(log.state.tenant(id(20)).is_none(), "it is not created again");
 }
 
 #[test]
 fn pages_search_names_and_identifiers() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     for number in 1..=9 {
         let name = if number % 2 == 0 { "Cellar" } else { "Roof" };
         log.done(put_device(Device { name: name.into(), ..device(eui(number)) }));
@@ -240,17 +240,20 @@ fn pages_search_names_and_identifiers() {
         let page = log.state.devices_page(owner, search, offset, limit);
         (page.total, page.items.iter().map(|one| one.dev_eui).collect::<Vec<_>>())
     };
-    assert_eq!(page(Owner::Application(APPLICATION), "cell", 1, 2), (4, vec![eui(4), eui(6)]));
-    assert_eq!(page(Owner::Tenant(TENANT), "", 8, 5), (9, vec![eui(9)]));
-    assert_eq!(page(Owner::All, "0103", 0, 5), (1, vec![eui(3)]));
-    assert_eq!(page(Owner::Application(id(22)), "", 0, 5), (0, vec![]));
+    assert_eq!(
+        page(OwnerFilter::Application(APPLICATION), "cell", 1, 2),
+        (4, vec![eui(4), eui(6)])
+    );
+    assert_eq!(page(OwnerFilter::Tenant(TENANT), "", 8, 5), (9, vec![eui(9)]));
+    assert_eq!(page(OwnerFilter::All, "0103", 0, 5), (1, vec![eui(3)]));
+    assert_eq!(page(OwnerFilter::Application(id(22)), "", 0, 5), (0, vec![]));
     assert_eq!(log.state.tenant_device_count(TENANT), 9);
     assert_eq!(log.state.profile_device_count(PROFILE), 9);
 }
 
 #[test]
 fn time_never_goes_back_and_counts_leader_ticks() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.now = 100;
     log.done(Command::PutTenant(create(tenant(id(20), "late"))));
     log.now = 50;
@@ -264,7 +267,7 @@ fn time_never_goes_back_and_counts_leader_ticks() {
 
 #[test]
 fn what_a_newer_log_demands_stops_the_node() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     let before = log.state.state_hash();
     let level = crate::limits::FEATURE_LEVEL + 1;
     let request = log.request();
@@ -282,26 +285,26 @@ fn the_feature_level_rises_to_what_every_node_knows() {
     let (next, known) = (crate::limits::FEATURE_LEVEL, crate::limits::RELEASED_LEVEL);
     let mut log = Log::default();
     // Create the cluster the way Tern 0.1.0 did, without specifying a feature level.
-    log.done(Command::Found {
+    log.done(Command::Bootstrap {
         cluster_id: id(9),
         cluster_name: "test".into(),
         node: NodeId(1),
         admin: user(ADMIN, "admin"),
         tenant: tenant(TENANT, "one"),
-        founders: Vec::new(),
+        initial_members: Vec::new(),
         feature_level: None,
     });
     assert_eq!(log.state.feature_level(), known);
-    log.done(Command::Boot { node: NodeId(2), boot: 1, feature_level: known, plate: None });
-    log.done(Command::Boot { node: NodeId(1), boot: 1, feature_level: next, plate: None });
+    log.done(Command::Boot { node: NodeId(2), boot: 1, feature_level: known, identity: None });
+    log.done(Command::Boot { node: NodeId(1), boot: 1, feature_level: next, identity: None });
     let refusal = log.refused(Command::RaiseFeatureLevel(next));
     assert!(refusal.to_string().ends_with(&format!("knows feature level {known}, not {next}")));
-    let boot = Command::Boot { node: NodeId(2), boot: 2, feature_level: next, plate: None };
-    let upgraded = log.ask(boot).1.changes;
+    let boot = Command::Boot { node: NodeId(2), boot: 2, feature_level: next, identity: None };
+    let upgraded = log.propose(boot).1.changes;
     assert!(upgraded.contains(&Change::Member(NodeId(2))), "the leader must hear: {upgraded:?}");
     log.done(Command::RaiseFeatureLevel(next));
     assert_eq!(log.state.feature_level(), next);
-    let older = Command::Boot { node: NodeId(2), boot: 1, feature_level: next, plate: None };
+    let older = Command::Boot { node: NodeId(2), boot: 1, feature_level: next, identity: None };
     assert!(matches!(log.refused(older), Refusal::Invalid(_)));
     assert_eq!(log.state.member(NodeId(2)).unwrap().boot, 2);
 }
@@ -315,8 +318,8 @@ fn an_uplink_says_where_its_registered_gateways_stand() {
         log.done(Command::PutGateway(Box::new(create(one))));
         log.state.core.feature_level = level;
         let receptions = vec![reception(1), reception(2)];
-        let rows = log.ask(accept(AcceptUplink { receptions, ..uplink(8) })).1.rows;
-        let Event::Up(up) = &rows[0].event else { panic!("{rows:?}") };
+        let events = log.propose(accept(AcceptUplink { receptions, ..uplink(8) })).1.events;
+        let Event::Up(up) = &events[0].event else { panic!("{events:?}") };
         up.locations.clone()
     };
     assert_eq!(seen(3), Some(vec![Some(location), None]));

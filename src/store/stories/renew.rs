@@ -9,7 +9,7 @@ use mac::{JoinReply, UplinkReply};
 
 use super::snapshots::restore;
 use super::*;
-use crate::{PIECE_BYTES, Renewal, Renewed, SKIPPED_MIN, Usage};
+use crate::{CHUNK_BYTES, Renewal, Renewed, SKIPPED_MIN, Usage};
 
 /// Time between two uplinks, in seconds.
 const EVERY: u64 = 10;
@@ -18,7 +18,7 @@ const EVERY: u64 = 10;
 /// across a restore to detect reuse.
 #[derive(Default)]
 struct Ledger {
-    numbers: BTreeSet<u32>,
+    f_cnts: BTreeSet<u32>,
     join_nonces: BTreeSet<u32>,
 }
 
@@ -31,20 +31,20 @@ impl Ledger {
             log.pass(EVERY);
             let received_at = wall(log.now);
             let frame = AcceptUplink { received_at, session_epoch: epoch, ..uplink(f_cnt) };
-            let (reply, applied) = log.ask(accept(frame));
-            let Reply::Uplink(UplinkReply::Accepted { grant, .. }) = reply else {
+            let (reply, applied) = log.propose(accept(frame));
+            let Reply::Uplink(UplinkReply::Accepted { range, .. }) = reply else {
                 panic!("{f_cnt}: {reply:?}")
             };
-            let grant = grant.expect("there are numbers left");
-            assert_eq!(grant.hi, grant.lo + 1, "a quiet device gets single numbers");
-            assert!(self.numbers.insert(grant.lo), "number {} leaves twice", grant.lo);
-            applied.rows.iter().for_each(|row| usage.note(row));
+            let range = range.expect("there are numbers left");
+            assert_eq!(range.hi, range.lo + 1, "a quiet device gets single numbers");
+            assert!(self.f_cnts.insert(range.lo), "number {} leaves twice", range.lo);
+            applied.events.iter().for_each(|record| usage.note(record));
         }
     }
 
     fn join(&mut self, log: &mut Log, dev_nonce: u16) {
         let next = log.device().keys.as_ref().unwrap().next_join_nonce.0;
-        let reply = log.ask(Command::AcceptJoin(Box::new(join(dev_nonce, next)))).0;
+        let reply = log.propose(Command::AcceptJoin(Box::new(join(dev_nonce, next)))).0;
         assert!(matches!(reply, Reply::Join(JoinReply::Accepted { .. })), "{reply:?}");
         assert!(self.join_nonces.insert(next), "JoinNonce {next} leaves twice");
     }
@@ -76,8 +76,8 @@ fn no_number_and_no_join_nonce_comes_again_after_a_restore() {
     // `SKIPPED_MIN` frame counters after the backup.
     ledger.uplinks(&mut old, 20..20 + SKIPPED_MIN - 10, &mut Usage::default());
     (2..1_000).for_each(|nonce| ledger.join(&mut old, nonce));
-    let (mut new, told) = renewed(&saved, Renewal::default());
-    assert_eq!((told.ended, told.muted, told.far.len()), (0, 0, 0));
+    let (mut new, summary) = renewed(&saved, Renewal::default());
+    assert_eq!((summary.ended, summary.muted, summary.far.len()), (0, 0, 0));
     ledger.uplinks(&mut new, 20 + SKIPPED_MIN..5_000, &mut Usage::default());
     (1_000..1_100).for_each(|nonce| ledger.join(&mut new, nonce));
 }
@@ -91,8 +91,8 @@ fn a_busy_device_skips_twice_what_it_has_probably_used() {
     ledger.uplinks(&mut old, 1_008..11_008, &mut Usage::default());
     let elapsed = Duration::from_secs(10_000 * EVERY);
     let renewal = Renewal { elapsed, usage, ..Renewal::default() };
-    let (mut new, told) = renewed(&saved, renewal);
-    assert_eq!(told.far.len(), 0, "LoRaWAN 1.0.4 has no limit on the gap");
+    let (mut new, summary) = renewed(&saved, renewal);
+    assert_eq!(summary.far.len(), 0, "LoRaWAN 1.0.4 has no limit on the gap");
     assert!(new.session().n_f_cnt_down.next > 20_000);
     ledger.uplinks(&mut new, 11_008..12_000, &mut Usage::default());
 }
@@ -102,7 +102,7 @@ fn confirmed_uplinks_count_where_the_event_log_is_missing() {
     let mut log = Log::with_session();
     for f_cnt in 8..108 {
         log.pass(EVERY);
-        log.ask(accept(AcceptUplink { confirmed: true, ..uplink(f_cnt) }));
+        log.propose(accept(AcceptUplink { confirmed: true, ..uplink(f_cnt) }));
     }
     let before = log.session().n_f_cnt_down.next;
     let elapsed = Duration::from_secs(100 * 3_600);
@@ -124,18 +124,18 @@ fn the_new_cluster_has_one_node_and_names_its_parent() {
             expiry_s,
             node: NodeId(7),
         };
-        old.ask(open);
+        old.propose(open);
     }
-    old.ask(accept(AcceptUplink { adr: true, home: NodeId(7), ..uplink(8) }));
+    old.propose(accept(AcceptUplink { adr: true, owner: NodeId(7), ..uplink(8) }));
     old.done(enqueue(item(1, true, 3)));
-    let (mut new, told) = renewed(&old, Renewal { first_event: 99, ..Renewal::default() });
+    let (mut new, summary) = renewed(&old, Renewal { first_event: 99, ..Renewal::default() });
     let cluster = new.state.cluster().unwrap().clone();
     assert_eq!((cluster.id, cluster.name.as_str()), (id(77), "test"));
     assert_eq!(cluster.parent.map(|parent| (parent.id, parent.nodes.len())), Some((id(9), 1)));
     let node = NodeId(1_001 + new.state.applied_index());
     assert_eq!(new.state.members().map(|(id, _)| id).collect::<Vec<_>>(), [node]);
-    assert_eq!(told.queued, 1);
-    assert_eq!(new.session().n_f_cnt_down.grant, None, "no node holds numbers");
+    assert_eq!(summary.queued, 1);
+    assert_eq!(new.session().n_f_cnt_down.range, None, "no node holds numbers");
     assert_eq!(new.state.first_event(), new.state.next_event(), "no event row is left");
     let sessions: Vec<_> =
         new.state.client_sessions().map(|one| (&*one.client_id, one.node)).collect();
@@ -143,10 +143,14 @@ fn the_new_cluster_has_one_node_and_names_its_parent() {
     assert!(new.state.user_named("admin").is_some() && new.state.mqtt_account("all").is_some());
     // After the restore, the node sends its first `Boot` command. The new cluster must recognise
     // the node as a member.
-    let boot =
-        Command::Boot { node, boot: 1, feature_level: crate::limits::FEATURE_LEVEL, plate: None };
+    let boot = Command::Boot {
+        node,
+        boot: 1,
+        feature_level: crate::limits::FEATURE_LEVEL,
+        identity: None,
+    };
     new.done(boot);
-    assert!(new.state.snapshot().all(|piece| piece.len() < 2 * PIECE_BYTES));
+    assert!(new.state.snapshot().all(|chunk| chunk.len() < 2 * CHUNK_BYTES));
     assert!(State::new().renew(&Renewal::default()).is_none(), "an empty state has no cluster");
 }
 
@@ -154,21 +158,21 @@ fn the_new_cluster_has_one_node_and_names_its_parent() {
 fn after_a_long_time_devices_join_anew_and_personalised_ones_only_send() {
     let mut old = Log::with_session();
     let renewal = || Renewal { end_sessions: true, ..Renewal::default() };
-    let (mut new, told) = renewed(&old, renewal());
-    assert_eq!((told.ended, told.muted), (0, 1));
-    let reply = new.ask(accept(uplink(8))).0;
-    let is_mute = matches!(reply, Reply::Uplink(UplinkReply::Accepted { grant: None, .. }));
+    let (mut new, summary) = renewed(&old, renewal());
+    assert_eq!((summary.ended, summary.muted), (0, 1));
+    let reply = new.propose(accept(uplink(8))).0;
+    let is_mute = matches!(reply, Reply::Uplink(UplinkReply::Accepted { range: None, .. }));
     assert!(is_mute, "{reply:?}");
 
     with_keys(&mut old);
     Ledger::default().join(&mut old, 1);
-    old.ask(accept(AcceptUplink { session_epoch: SessionEpoch(2), ..uplink(0) }));
+    old.propose(accept(AcceptUplink { session_epoch: SessionEpoch(2), ..uplink(0) }));
     assert!(!old.session().abp);
-    let (mut new, told) = renewed(&old, renewal());
-    assert_eq!((told.ended, told.muted), (1, 0));
+    let (mut new, summary) = renewed(&old, renewal());
+    assert_eq!((summary.ended, summary.muted), (1, 0));
     assert_eq!(new.device().session, None);
     let frame = AcceptUplink { session_epoch: SessionEpoch(2), ..uplink(1) };
-    assert_eq!(new.ask(accept(frame)).0, Reply::Uplink(UplinkReply::Gone));
+    assert_eq!(new.propose(accept(frame)).0, Reply::Uplink(UplinkReply::Gone));
     Ledger::default().join(&mut new, 2);
 }
 
@@ -183,7 +187,7 @@ fn the_same_copy_can_be_started_twice() {
         let mut again = copy.clone();
         again.pass(start * 3_600);
         for _ in 0..2 {
-            again.done(Command::SkipNumbers(copied_at));
+            again.done(Command::SkipFCnts(copied_at));
         }
         assert!(again.session().n_f_cnt_down.next < 2 * SKIPPED_MIN, "it skips them once");
         ledger.uplinks(&mut again, f_cnts, &mut Usage::default());

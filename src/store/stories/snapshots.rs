@@ -4,12 +4,12 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::{MqttSubscription, PIECE_BYTES, SnapshotBuilder, SnapshotError};
+use crate::{CHUNK_BYTES, MqttSubscription, SnapshotBuilder, SnapshotError};
 
 pub(super) fn restore(state: &State) -> State {
     let mut builder = SnapshotBuilder::new();
-    for piece in state.snapshot() {
-        builder.feed(&piece).unwrap();
+    for chunk in state.snapshot() {
+        builder.feed(&chunk).unwrap();
     }
     builder.finish().unwrap()
 }
@@ -20,7 +20,7 @@ fn eui(number: u64) -> DevEui {
 
 /// A cluster with `count` devices that have joined over the air and sent one uplink each.
 fn fleet(count: u64) -> Log {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     for number in 1..=count {
         let dev_eui = eui(number);
         let mut born = device(dev_eui);
@@ -31,8 +31,8 @@ fn fleet(count: u64) -> Log {
             dev_nonces: vec![],
         });
         let dev_addr = DevAddr::from_u32(u32::try_from(number).unwrap());
-        let asked = AcceptJoin { dev_eui, dev_addr, ..join(1, 1) };
-        let heard = AcceptUplink {
+        let requested = AcceptJoin { dev_eui, dev_addr, ..join(1, 1) };
+        let received = AcceptUplink {
             dev_eui,
             data: Bytes::from_static(&[0; 20]),
             receptions: vec![reception(0)],
@@ -40,13 +40,13 @@ fn fleet(count: u64) -> Log {
         };
         let commands = [
             Command::PutDevice(Box::new(create(born))),
-            Command::AcceptJoin(Box::new(asked)),
-            accept(heard),
+            Command::AcceptJoin(Box::new(requested)),
+            accept(received),
         ];
         let proposals =
             commands.map(|command| Proposal { request: log.request(), command }).to_vec();
         let applied = log.entry(proposals);
-        assert_eq!(applied.rows.len(), 2);
+        assert_eq!(applied.events.len(), 2);
     }
     log
 }
@@ -56,7 +56,7 @@ fn a_snapshot_becomes_the_same_state() {
     let mut log = fleet(700);
     log.done(Command::PutMqttAccount(create(account("all", MqttScope::All))));
     let client_id = "c".to_owned();
-    let opened = log.ask(Command::OpenClientSession {
+    let opened = log.propose(Command::OpenClientSession {
         client_id: client_id.clone(),
         account: "all".into(),
         clean_start: false,
@@ -73,10 +73,10 @@ fn a_snapshot_becomes_the_same_state() {
         identifier: None,
     }];
     log.done(Command::Subscribe { client_id: client_id.clone(), fence, add, remove: vec![] });
-    log.ask(accept(AcceptUplink { dev_eui: eui(5), ..uplink(1) }));
+    log.propose(accept(AcceptUplink { dev_eui: eui(5), ..uplink(1) }));
     log.done(Command::CloseClientSession { client_id, fence, end: false, expiry_s: None });
-    let pieces: Vec<_> = log.state.snapshot().collect();
-    assert!(pieces.len() > 1 && pieces.iter().all(|piece| piece.len() < 2 * PIECE_BYTES));
+    let chunks: Vec<_> = log.state.snapshot().collect();
+    assert!(chunks.len() > 1 && chunks.iter().all(|chunk| chunk.len() < 2 * CHUNK_BYTES));
     let mut twin = log.clone();
     twin.state = restore(&log.state);
     assert_eq!(twin.state.state_hash(), log.state.state_hash());
@@ -86,10 +86,10 @@ fn a_snapshot_becomes_the_same_state() {
     let again = |log: &mut Log| {
         let found = log.state.sessions_by_addr(DevAddr::from_u32(6)).count();
         let frame = AcceptUplink { dev_eui: eui(6), ..uplink(1) };
-        let rows = log.ask(accept(frame)).1.rows;
+        let events = log.propose(accept(frame)).1.events;
         let waiting = log.state.client_queue("c", 0).count();
         let count = log.state.application_device_count(APPLICATION);
-        (found, rows, waiting, count, log.pass(60).changes, log.state.state_hash())
+        (found, events, waiting, count, log.pass(60).changes, log.state.state_hash())
     };
     let (here, there) = (again(&mut log), again(&mut twin));
     assert_eq!(here, there);
@@ -102,10 +102,10 @@ fn a_snapshot_is_of_the_moment_it_was_taken() {
     let before = log.state.state_hash();
     let mut reader = log.state.snapshot();
     let mut builder = SnapshotBuilder::new();
-    builder.feed(&reader.next_piece().unwrap()).unwrap();
+    builder.feed(&reader.next_chunk().unwrap()).unwrap();
     log.done(Command::DeleteTenant(TENANT));
-    for piece in reader {
-        builder.feed(&piece).unwrap();
+    for chunk in reader {
+        builder.feed(&chunk).unwrap();
     }
     assert_eq!(builder.finish().unwrap().state_hash(), before);
 }
@@ -113,13 +113,13 @@ fn a_snapshot_is_of_the_moment_it_was_taken() {
 #[test]
 fn a_snapshot_that_is_not_whole_is_refused() {
     let log = fleet(700);
-    let pieces: Vec<_> = log.state.snapshot().collect();
-    let feed = |pieces: &[&Vec<u8>]| {
+    let chunks: Vec<_> = log.state.snapshot().collect();
+    let feed = |chunks: &[&Vec<u8>]| {
         let mut builder = SnapshotBuilder::new();
-        pieces.iter().try_for_each(|piece| builder.feed(piece))?;
+        chunks.iter().try_for_each(|chunk| builder.feed(chunk))?;
         builder.finish().map(|_| ())
     };
-    let all: Vec<_> = pieces.iter().collect();
+    let all: Vec<_> = chunks.iter().collect();
     assert_eq!(feed(&all), Ok(()));
     assert_eq!(feed(&[]), Err(SnapshotError::NotWhole));
     assert_eq!(feed(&all[..all.len() - 1]), Err(SnapshotError::NotWhole));
@@ -127,14 +127,14 @@ fn a_snapshot_that_is_not_whole_is_refused() {
     assert!(feed(&doubled).is_err());
     assert!(feed(&all[1..]).is_err(), "the header is missing");
     assert!(feed(&[&all[..], &all[..]].concat()).is_err());
-    for at in [0, 7, pieces[0].len() / 2, pieces[0].len() - 1] {
-        let mut damaged = pieces[0].clone();
+    for at in [0, 7, chunks[0].len() / 2, chunks[0].len() - 1] {
+        let mut damaged = chunks[0].clone();
         damaged[at] ^= 1;
         let mut wrong = all.clone();
         wrong[0] = &damaged;
         assert!(feed(&wrong).is_err(), "{at}");
     }
-    let cut = pieces[0][..pieces[0].len() - 3].to_vec();
+    let cut = chunks[0][..chunks[0].len() - 3].to_vec();
     assert!(feed(&[&cut]).is_err());
 }
 
@@ -146,11 +146,11 @@ proptest! {
         length in any::<prop::sample::Index>(),
     ) {
         let whole = SMALL.with(Clone::clone);
-        let mut piece = whole.clone();
-        let at = at.index(piece.len());
-        piece[at] ^= flip;
+        let mut chunk = whole.clone();
+        let at = at.index(chunk.len());
+        chunk[at] ^= flip;
         let mut builder = SnapshotBuilder::new();
-        prop_assert!(builder.feed(&piece).is_err() || builder.finish().is_err());
+        prop_assert!(builder.feed(&chunk).is_err() || builder.finish().is_err());
         let mut builder = SnapshotBuilder::new();
         let cut = &whole[..length.index(whole.len())];
         prop_assert!(builder.feed(cut).is_err() || builder.finish().is_err());
@@ -158,7 +158,7 @@ proptest! {
 }
 
 thread_local! {
-    static SMALL: Vec<u8> = fleet(3).state.snapshot().next_piece().unwrap();
+    static SMALL: Vec<u8> = fleet(3).state.snapshot().next_chunk().unwrap();
 }
 
 /// How many bytes of memory this process uses.

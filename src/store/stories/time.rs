@@ -15,9 +15,9 @@ const YEARS_S: i64 = 5 * 365 * 24 * 3_600;
 fn first_event_after_a_jump(level: u32) -> u64 {
     let mut log = Log::with_session();
     log.state.core.feature_level = level;
-    log.ask(accept(uplink(8)));
+    log.propose(accept(uplink(8)));
     log.now = YEARS_S;
-    log.ask(accept(uplink(9)));
+    log.propose(accept(uplink(9)));
     log.state.first_event()
 }
 
@@ -32,20 +32,20 @@ fn one_entry_from_the_future_makes_no_event_too_old() {
 fn events_from_before_the_upgrade_stay_for_a_week_of_leader_ticks() {
     let mut log = Log::with_session();
     log.state.core.feature_level = CLOCKS_LEVEL - 1;
-    log.ask(accept(uplink(8)));
+    log.propose(accept(uplink(8)));
     log.now = YEARS_S;
     log.done(Command::RaiseFeatureLevel(FEATURE_LEVEL));
-    log.ask(accept(uplink(9)));
+    log.propose(accept(uplink(9)));
     assert_eq!(log.state.first_event(), 1);
     log.pass(3_600);
-    log.ask(accept(uplink(10)));
+    log.propose(accept(uplink(10)));
     assert_eq!(log.pass(7 * 24 * 3_600 - 3_600).drop_below, None);
     assert_eq!(log.pass(60).drop_below, Some(3));
 }
 
 #[test]
 fn state_time_goes_back_when_an_entry_says_so() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.now = YEARS_S;
     log.pass(1);
     log.now = 10;
@@ -67,16 +67,16 @@ fn no_device_waits_for_a_time_that_was_never_true() {
     log.done(Command::PutDeviceProfile(change(profile)));
     log.done(enqueue(item(1, true, 3)));
     log.now = YEARS_S;
-    log.ask(accept(AcceptUplink { received_at: wall(YEARS_S), ..uplink(8) }));
-    log.ask(Command::PlanDownlink(PlanDownlink { uplink_f_cnt: 8, ..ask(1) }));
+    log.propose(accept(AcceptUplink { received_at: wall(YEARS_S), ..uplink(8) }));
+    log.propose(Command::PlanDownlink(PlanDownlink { uplink_f_cnt: 8, ..plan_request(1) }));
     assert_eq!(log.session().status_requested_at, Some(wall(YEARS_S)));
     log.now = 100;
     log.done(Command::SetTimeBack(wall(100)));
     assert_eq!(log.session().status_requested_at, Some(wall(100)));
-    log.ask(accept(AcceptUplink { received_at: wall(150), ..uplink(9) }));
+    log.propose(accept(AcceptUplink { received_at: wall(150), ..uplink(9) }));
     assert_eq!(log.device().queue.len(), 1, "the device may still acknowledge it");
     assert_eq!(log.device().last_seen_at, Some(wall(100)), "not later than the state time");
     log.now = 160;
-    log.ask(accept(AcceptUplink { received_at: wall(160), ..uplink(10) }));
+    log.propose(accept(AcceptUplink { received_at: wall(160), ..uplink(10) }));
     assert_eq!(log.device().queue, [], "it counts as lost after a minute");
 }

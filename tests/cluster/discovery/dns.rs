@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use tests::directory::Dnsmasq;
 use tests::namespaces::Network;
-use tests::relay::Relay;
+use tests::relay::Proxy;
 
 use super::super::{add_device, devices_are, refused};
 use super::*;
@@ -198,7 +198,7 @@ fn a_node_that_has_left_is_not_found_again_until_discovery_is_enabled() {
 fn one_balanced_address_and_a_foreign_cluster_are_named() {
     let mut nodes = machines(3);
     let (balanced, foreign) = (nodes.pop().unwrap().peers(), records(&nodes[1..]));
-    let _relay = Relay::start(balanced, nodes[0].peers());
+    let _relay = Proxy::start(balanced, nodes[0].peers());
     let mut dns = served(&mut nodes[..1], &[record(balanced.ip())]);
     nodes[1].set("cluster.name", "other");
     nodes.iter_mut().for_each(Tern::spawn);

@@ -7,7 +7,7 @@ use tests::directory::Etcd;
 
 use super::*;
 
-fn told_of(nodes: &mut [Tern], url: &str, prefix: &str) {
+fn with_etcd(nodes: &mut [Tern], url: &str, prefix: &str) {
     let lines = format!(
         "cluster.discovery = etcd
          cluster.etcd.server = {url}
@@ -30,7 +30,7 @@ fn the_guide_with_etcd_gives_one_cluster_at_all_first_starts() {
     let etcd = Etcd::start();
     for round in 0..rounds() {
         let mut nodes = machines(3);
-        told_of(&mut nodes, &etcd.url, &format!("emqcl{round}"));
+        with_etcd(&mut nodes, &etcd.url, &format!("emqcl{round}"));
         start_as_one(&mut nodes);
     }
 }
@@ -41,7 +41,7 @@ fn four_nodes(version: &str) {
     let etcd = Etcd::start();
     for round in 0..std::env::var("TERN_ROUNDS").map_or(0, |_| rounds()) {
         let mut nodes = machines(4);
-        told_of(&mut nodes, &etcd.url, &format!("round{round}"));
+        with_etcd(&mut nodes, &etcd.url, &format!("round{round}"));
         configure(&mut nodes, &format!("cluster.etcd.version = {version}"));
         start_as_one(&mut nodes);
     }
@@ -55,7 +55,7 @@ fn four_nodes(version: &str) {
         etcd.ctl_of(api, &[put, key, &elsewhere]);
     }
     etcd.ctl_of(api, &[put, "emqcl/tern/nodes/rubbish", "no address"]);
-    told_of(&mut nodes, &etcd.url, "emqcl");
+    with_etcd(&mut nodes, &etcd.url, "emqcl");
     configure(&mut nodes, &format!("cluster.etcd.version = {version}\ncluster.etcd.node_ttl = 4s"));
     start_as_one(&mut nodes);
     let key = key_of(&nodes[3]);
@@ -81,7 +81,7 @@ fn etcd_v2() {
 /// Starts only the first node, which acquires the etcd lock for creating the cluster. The node
 /// cannot finish creating the cluster without the other nodes.
 fn first_holds_the_lock(etcd: &Etcd, nodes: &mut [Tern]) {
-    told_of(nodes, &etcd.url, "emqcl");
+    with_etcd(nodes, &etcd.url, "emqcl");
     configure(nodes, "cluster.etcd.node_ttl = 4s\ncluster.expect = 3");
     nodes[0].spawn();
     wait("the lock", nodes, || value(etcd, "emqcl/tern/genesis").starts_with("founding "));
@@ -114,7 +114,7 @@ fn an_etcd_that_dies_with_the_lock_gives_one_cluster() {
 fn etcd_down_after_forming() {
     let (mut etcd, mut nodes) = (Etcd::start(), machines(5));
     let dead = nodes.pop().unwrap().http();
-    told_of(&mut nodes, &format!("http://{dead}, {}", etcd.url), "emqcl");
+    with_etcd(&mut nodes, &format!("http://{dead}, {}", etcd.url), "emqcl");
     let id = start_as_one(&mut nodes[..3]);
     etcd.kill();
     reports(&nodes[0], &format!("etcd at {}", etcd.url));
@@ -161,7 +161,7 @@ fn etcd_with_tls_and_a_user() {
         assert!(!etcd.ctl(&line.split(' ').collect::<Vec<_>>()).is_empty(), "{line}");
     }
     let mut nodes = machines(4);
-    told_of(&mut nodes, &etcd.url, "emqcl");
+    with_etcd(&mut nodes, &etcd.url, "emqcl");
     let files = folder.path().display();
     let lines = format!(
         "cluster.etcd.username = root

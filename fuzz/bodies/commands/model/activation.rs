@@ -91,7 +91,7 @@ impl Model {
         let mut session = given.clone();
         session.traffic = None;
         for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
-            (counter.grant, counter.skipped) = (None, None);
+            (counter.range, counter.skipped) = (None, None);
         }
         for [n, a] in earlier.map(counters).chain([noted]) {
             raise(&mut session.n_f_cnt_down, n);
@@ -196,12 +196,12 @@ fn counters(session: &DeviceSession) -> [DownlinkCounter; 2] {
 }
 
 /// Advances a downlink frame counter so that it continues from where an earlier session left off.
-/// This function never decreases the counter's `next` and `home_epoch` fields. `home_epoch` counts
+/// This function never decreases the counter's `next` and `owner_epoch` fields. `owner_epoch` counts
 /// how often a new node has taken over the device.
 fn raise(counter: &mut DownlinkCounter, reached: DownlinkCounter) {
     skip(counter, reached.next.saturating_sub(counter.next));
     counter.next = counter.next.max(reached.next);
-    counter.home_epoch = counter.home_epoch.max(reached.home_epoch);
+    counter.owner_epoch = counter.owner_epoch.max(reached.owner_epoch);
 }
 
 /// Cleans up the device's downlink queue when its session ends. Unsent downlinks are removed if
@@ -217,7 +217,7 @@ pub(super) fn end_flights(device: &mut Device, flush: bool) -> Vec<(Id, u32)> {
             ItemState::AwaitsAck { f_cnt_down, .. } if item.confirmed => {
                 lost.push((item.id, f_cnt_down));
             }
-            ItemState::HandedOut if item.confirmed => lost.push((item.id, 0)),
+            ItemState::Assigned if item.confirmed => lost.push((item.id, 0)),
             _ => {}
         }
     }

@@ -11,7 +11,9 @@ use store::limits::{
     SESSION_QUEUE_MAX, SUBSCRIPTIONS_MAX,
 };
 use store::model::MqttScope;
-use store::{EventRow, MqttMessage, MqttSubscription, Pointer, Queued, Refusal, Reply, Retained};
+use store::{
+    EventRecord, MessageRef, MqttMessage, MqttSubscription, QueueEntry, Refusal, Reply, Retained,
+};
 
 use super::{DONE, Decision, Model, in_use, invalid, limit_reached, need, not_found};
 
@@ -26,7 +28,7 @@ pub(crate) struct ClientSession {
     /// expiry is scheduled.
     pub(crate) ends_at: Option<u64>,
     pub(crate) subscriptions: BTreeMap<String, MqttSubscription>,
-    pub(crate) queue: BTreeMap<u64, Queued>,
+    pub(crate) queue: BTreeMap<u64, QueueEntry>,
     pub(crate) next: u64,
     pub(crate) dropped: u64,
     pub(crate) created_at: WallTime,
@@ -181,7 +183,10 @@ impl Model {
         let number = u64::try_from(self.messages.len()).expect("few") + 1;
         self.messages.insert(number, (message.clone(), self.now));
         for (client_id, qos) in places {
-            self.queue(&client_id, Queued { pointer: Pointer::Message(number), qos, marks: None });
+            self.queue(
+                &client_id,
+                QueueEntry { pointer: MessageRef::Message(number), qos, options: None },
+            );
         }
         DONE
     }
@@ -206,7 +211,7 @@ impl Model {
 
     /// Queues an event for every session that has a QoS 1 or QoS 2 subscription to the event's
     /// topic.
-    pub(super) fn queue_row(&mut self, row: &EventRow) {
+    pub(super) fn queue_row(&mut self, row: &EventRecord) {
         let topic = TopicName::parse(&row.topic()).expect("a topic of ours");
         let wanting = self.sessions.values().filter(|session| {
             let sees = match self.accounts[&session.account].scope {
@@ -220,7 +225,7 @@ impl Model {
         for client_id in wanting.map(|session| session.client_id.clone()).collect::<Vec<_>>() {
             self.queue(
                 &client_id,
-                Queued { pointer: Pointer::Event(row.sequence), qos: 1, marks: None },
+                QueueEntry { pointer: MessageRef::Event(row.sequence), qos: 1, options: None },
             );
         }
     }
@@ -228,7 +233,7 @@ impl Model {
     /// Adds a message or an event to a session's queue. Afterwards, drops the oldest entries if the
     /// session's queue is too long. Also drops entries from the front of the queue if their events
     /// have been deleted from the event log.
-    fn queue(&mut self, client_id: &str, place: Queued) {
+    fn queue(&mut self, client_id: &str, place: QueueEntry) {
         let first_row = self.first_row;
         // Only the per-session limit is modelled. The real state machine also limits the total size
         // of all queues, but a fuzz run is too short to reach that limit.
@@ -237,7 +242,7 @@ impl Model {
         session.queue.insert(session.next, place);
         session.next += 1;
         while let Some(oldest) = session.queue.first_entry() {
-            let gone = matches!(oldest.get().pointer, Pointer::Event(row) if row < first_row);
+            let gone = matches!(oldest.get().pointer, MessageRef::Event(row) if row < first_row);
             if !gone && session.queue.len() <= most {
                 break;
             }

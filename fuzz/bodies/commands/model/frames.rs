@@ -9,17 +9,17 @@ use clock::{Duration, WallTime};
 use lorawan::{DevEui, DevNonce, JoinNonce, MacCommand as _, TxStatus, UplinkMacCommand};
 use mac::transition::activate_join;
 use mac::{
-    AcceptJoin, AcceptUplink, DeviceSession, HandedOut, JoinReply, PlanDownlink, PlanReply,
+    AcceptJoin, AcceptUplink, AssignedItem, DeviceSession, JoinReply, PlanDownlink, PlanReply,
     RecordTxAck, RequestId, SessionEpoch, UplinkCounter, UplinkReply,
 };
 use store::limits::{ITEM_OUTCOME_LEVEL, RETURN_LEVEL};
 use store::model::{Device, DeviceStatus, ItemState, QueueItem, Tags, UsedNonces};
-use store::{DeviceInfo, Event, EventRow, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent};
+use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent};
 
 use super::Model;
 use super::activation::end_flights;
 use super::grants::{
-    counter_of, grant, grant_with_plan, grant_with_uplink, jump, received, remainder,
+    counter_of, jump, range, range_with_plan, range_with_uplink, received, remainder,
     tells_scarcity, usable,
 };
 
@@ -67,7 +67,7 @@ impl Model {
         let counter = session.uplink;
         let repeats = counter.last == Some(uplink.f_cnt) && counter.digest == Some(uplink.digest);
         if repeats {
-            let winner = device.last_home.unwrap_or(uplink.home);
+            let winner = device.last_owner.unwrap_or(uplink.owner);
             return UplinkReply::Duplicate { winner };
         }
         if session.epoch != uplink.session_epoch {
@@ -122,8 +122,8 @@ impl Model {
         session.uplink = UplinkCounter { last, digest, at, ticks };
         (session.dr, session.adr) = (uplink.dr, uplink.adr);
         let was_scarce = tells_scarcity(session);
-        session.traffic.get_or_insert_default().generous |= self.level >= RETURN_LEVEL;
-        let grant = grant_with_uplink(session, uplink, now);
+        session.traffic.get_or_insert_default().eager_ranges |= self.level >= RETURN_LEVEL;
+        let range = range_with_uplink(session, uplink, now);
         let settled = if activates {
             end_flights(device, flush).into_iter().map(|(id, number)| (id, number, false)).collect()
         } else {
@@ -136,7 +136,7 @@ impl Model {
             device.status = Some(DeviceStatus { battery, margin_db, at: now });
         }
         device.last_seen_at = device.last_seen_at.max(Some(uplink.received_at.min(now)));
-        device.last_home = Some(uplink.home);
+        device.last_owner = Some(uplink.owner);
         let time = uplink.received_at;
         self.tell_dropped(dev_eui, &queue);
         self.tell_scarcity(dev_eui, was_scarce);
@@ -166,7 +166,7 @@ impl Model {
             locations,
         };
         self.tell(dev_eui, time, Event::Up(Box::new(up)));
-        UplinkReply::Accepted { session_epoch, grant }
+        UplinkReply::Accepted { session_epoch, range }
     }
 
     fn confirmed_timeout(&self, dev_eui: DevEui) -> Duration {
@@ -260,18 +260,18 @@ impl Model {
         let counts_apart = session.mac_version.is_1_1() && choice.item.is_some();
         let was_scarce = tells_scarcity(session);
         let (counter, mut cursor) = match counts_apart {
-            true => (&mut session.a_f_cnt_down, ask.a_cursor),
-            false => (&mut session.n_f_cnt_down, ask.cursor),
+            true => (&mut session.a_f_cnt_down, ask.next_a_f_cnt),
+            false => (&mut session.n_f_cnt_down, ask.next_f_cnt),
         };
         let encrypted = choice.item.as_ref().and_then(|item| item.encrypted_f_cnt);
         if let Some(wanted) = encrypted {
-            cursor = jump(counter, ask.home, cursor, wanted);
+            cursor = jump(counter, ask.owner, cursor, wanted);
         }
-        let granted = match counts_apart {
-            true => grant(counter, ask.home, cursor, 1),
-            false => grant_with_plan(session, ask.home, cursor, now),
+        let reserved = match counts_apart {
+            true => range(counter, ask.owner, cursor, 1),
+            false => range_with_plan(session, ask.owner, cursor, now),
         };
-        let number = granted.map(|grant| grant.lo);
+        let number = reserved.map(|range| range.lo);
         if let Some(chosen) = &choice.item {
             session.item_for = Some(ask.uplink_f_cnt);
             let item = queue.iter_mut().find(|item| item.id.0 == chosen.item_id).expect("chosen");
@@ -279,7 +279,7 @@ impl Model {
                 Some(f_cnt_down) if item.confirmed => {
                     ItemState::AwaitsAck { f_cnt_down, since: now }
                 }
-                _ => ItemState::HandedOut,
+                _ => ItemState::Assigned,
             };
         }
         self.remember(ask.dev_eui, request, given);
@@ -291,8 +291,8 @@ impl Model {
             requests,
             item: choice.item,
             f_pending: choice.more,
-            grant: granted.filter(|_| !counts_apart),
-            a_grant: granted.filter(|_| counts_apart),
+            range: reserved.filter(|_| !counts_apart),
+            a_range: reserved.filter(|_| counts_apart),
         })
     }
 
@@ -327,7 +327,7 @@ impl Model {
         let at = device.queue.iter().position(|item| {
             let in_hand = match item.state {
                 ItemState::Queued => false,
-                ItemState::HandedOut => true,
+                ItemState::Assigned => true,
                 ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down == record.f_cnt_down,
             };
             in_hand && Some(item.id.0) == record.item_id && (refused || !item.confirmed)
@@ -359,7 +359,7 @@ impl Model {
     pub(super) fn tell(&mut self, dev_eui: DevEui, time: WallTime, event: Event) {
         self.row_count += 1;
         let device = Arc::new(self.info(&self.devices[&dev_eui]));
-        let row = EventRow { sequence: self.row_count, id: Id::default(), time, device, event };
+        let row = EventRecord { sequence: self.row_count, id: Id::default(), time, device, event };
         self.queue_row(&row);
         self.rows.push(row);
     }
@@ -412,18 +412,18 @@ fn settle(
     timeout: Duration,
     now: WallTime,
 ) -> Vec<(Id, u32, bool)> {
-    // A queue item in the `HandedOut` state does not store the frame counter of its downlink. The
+    // A queue item in the `AssignedItem` state does not store the frame counter of its downlink. The
     // model therefore has to guess which frame counter the item was sent with. The guess is the
     // value just below the currently reserved range of frame counters. If no range is reserved, the
     // model guesses `counter.next - 1`.
     let counter = session.n_f_cnt_down;
-    let before = counter.grant.map_or(counter.next, |grant| grant.lo).saturating_sub(1);
+    let before = counter.range.map_or(counter.next, |range| range.lo).saturating_sub(1);
     let mut told = Vec::new();
     device.queue.retain(|item| {
         let number = match item.state {
             ItemState::Queued => return true,
-            ItemState::HandedOut if !item.confirmed => return false,
-            ItemState::HandedOut => before,
+            ItemState::Assigned if !item.confirmed => return false,
+            ItemState::Assigned => before,
             ItemState::AwaitsAck { since, .. } if !ack && now.since(since) < timeout => {
                 return true;
             }
@@ -444,7 +444,7 @@ fn settle(
 /// The result of [`choose`] for one downlink.
 #[derive(Default)]
 struct Choice {
-    item: Option<HandedOut>,
+    item: Option<AssignedItem>,
     dropped: Vec<(Id, LogCode)>,
     more: bool,
 }
@@ -462,11 +462,11 @@ fn choose(
     let mut choice = Choice::default();
     let in_flight = |item: &QueueItem| match item.state {
         ItemState::Queued => false,
-        ItemState::HandedOut => item.confirmed,
+        ItemState::Assigned => item.confirmed,
         ItemState::AwaitsAck { .. } => true,
     };
     let has_one = session.item_for == Some(ask.uplink_f_cnt);
-    let busy = ask.number_only || has_one || queue.iter().any(in_flight);
+    let busy = ask.f_cnt_only || has_one || queue.iter().any(in_flight);
     let space = usize::from(ask.max_payload);
     let mac_len = usize::from(ask.answers_len) + requests_len;
     for item in queue.iter().filter(|item| item.state == ItemState::Queued) {
@@ -484,7 +484,7 @@ fn choose(
             choice.more = true;
             break;
         } else {
-            choice.item = Some(HandedOut {
+            choice.item = Some(AssignedItem {
                 item_id: item.id.0,
                 f_port: item.f_port,
                 confirmed: item.confirmed,
@@ -503,14 +503,14 @@ fn choose(
 /// counters.
 fn can_number(session: &DeviceSession, ask: &PlanDownlink, wanted: u32) -> bool {
     let (counter, cursor) = match session.mac_version.is_1_1() {
-        true => (&session.a_f_cnt_down, ask.a_cursor),
-        false => (&session.n_f_cnt_down, ask.cursor),
+        true => (&session.a_f_cnt_down, ask.next_a_f_cnt),
+        false => (&session.n_f_cnt_down, ask.next_f_cnt),
     };
     let above = wanted.checked_sub(counter.next);
     let reachable = above.is_some_and(|skipped| skipped <= SKIP_MAX) && wanted < u32::MAX;
-    let own = remainder(counter, ask.home, cursor);
+    let own = remainder(counter, ask.owner, cursor);
     let is_own = own.is_some_and(|own| own.lo <= wanted && wanted < own.hi);
-    reachable || is_own || wanted == usable(counter, ask.home, cursor)
+    reachable || is_own || wanted == usable(counter, ask.owner, cursor)
 }
 
 fn tx_ack_event(record: &RecordTxAck, item_id: [u8; 16]) -> TxAckEvent {

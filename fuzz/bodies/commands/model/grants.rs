@@ -6,7 +6,8 @@
 use clock::WallTime;
 use lorawan::DevEui;
 use mac::{
-    AcceptUplink, DeviceSession, DownlinkCounter, Grant, NodeId, RecordTxAck, RequestId, Traffic,
+    AcceptUplink, DeviceSession, DownlinkCounter, FCntRange, NodeId, RecordTxAck, RequestId,
+    Traffic,
 };
 use store::model::Tags;
 use store::{Event, LogCode, LogLevel, Reply};
@@ -70,7 +71,7 @@ impl Model {
 /// Returns whether too many of the session's reserved downlink frame counters have gone unused. To
 /// limit the waste, the cluster then reserves only one frame counter at a time.
 pub(super) fn tells_scarcity(session: &DeviceSession) -> bool {
-    session.traffic.is_some_and(|traffic| traffic.scarce)
+    session.traffic.is_some_and(|traffic| traffic.single_f_cnt_ranges)
 }
 
 /// Updates the session's traffic statistics after an uplink is accepted. This function also
@@ -79,11 +80,11 @@ pub(super) fn tells_scarcity(session: &DeviceSession) -> bool {
 /// uplinks in a row ([`FAR`]). The device then moves to a node that heard the latest uplink. If no
 /// frame counters are reserved for the device yet, it is reassigned after only one missed uplink.
 /// This shortcut requires feature level 7.
-pub(super) fn grant_with_uplink(
+pub(super) fn range_with_uplink(
     session: &mut DeviceSession,
     uplink: &AcceptUplink,
     now: WallTime,
-) -> Option<Grant> {
+) -> Option<FCntRange> {
     let old = session.traffic.unwrap_or_default();
     let hour = hour_of(now);
     let confirmed = u16::from(uplink.confirmed);
@@ -92,50 +93,50 @@ pub(super) fn grant_with_uplink(
         1 => Traffic { hour, confirmed, confirmed_before: old.confirmed, ..old },
         _ => Traffic { hour, confirmed, confirmed_before: 0, ..old },
     };
-    let holder = session.n_f_cnt_down.grant.map_or(uplink.home, |grant| grant.home);
-    let elsewhere = uplink.heard_by.filter(|node| *node != uplink.home);
-    let before = match session.n_f_cnt_down.grant {
-        None if old.generous => FAR - 1,
-        _ if holder == uplink.home => old.away,
+    let holder = session.n_f_cnt_down.range.map_or(uplink.owner, |range| range.owner);
+    let elsewhere = uplink.received_by.filter(|node| *node != uplink.owner);
+    let before = match session.n_f_cnt_down.range {
+        None if old.eager_ranges => FAR - 1,
+        _ if holder == uplink.owner => old.remote_uplinks,
         _ => 0,
     };
-    traffic.away = elsewhere.map_or(0, |_| before.saturating_add(1));
+    traffic.remote_uplinks = elsewhere.map_or(0, |_| before.saturating_add(1));
     session.traffic = Some(traffic);
-    match elsewhere.filter(|_| traffic.away >= FAR) {
+    match elsewhere.filter(|_| traffic.remote_uplinks >= FAR) {
         Some(node) => {
-            grant_many(session, node, None, now);
+            range_many(session, node, None, now);
             None
         }
-        None => grant_many(session, uplink.home, uplink.cursor, now),
+        None => range_many(session, uplink.owner, uplink.next_f_cnt, now),
     }
 }
 
 /// Reserves frame counters for a planned downlink. A device might have just moved to another node,
 /// while its previous node still has a downlink to send. The cluster then reserves a single frame
 /// counter so that the device's previous node can send its last downlink.
-pub(super) fn grant_with_plan(
+pub(super) fn range_with_plan(
     session: &mut DeviceSession,
-    home: NodeId,
+    owner: NodeId,
     cursor: Option<u32>,
     now: WallTime,
-) -> Option<Grant> {
-    let has_left = session.traffic.is_some_and(|traffic| traffic.away >= FAR);
-    match session.n_f_cnt_down.grant.filter(|grant| has_left && grant.home != home) {
+) -> Option<FCntRange> {
+    let has_left = session.traffic.is_some_and(|traffic| traffic.remote_uplinks >= FAR);
+    match session.n_f_cnt_down.range.filter(|range| has_left && range.owner != owner) {
         Some(elsewhere) => {
-            let one = grant(&mut session.n_f_cnt_down, home, cursor, 1);
-            grant_many(session, elsewhere.home, None, now);
+            let one = range(&mut session.n_f_cnt_down, owner, cursor, 1);
+            range_many(session, elsewhere.owner, None, now);
             one
         }
-        None => grant_many(session, home, cursor, now),
+        None => range_many(session, owner, cursor, now),
     }
 }
 
-fn grant_many(
+fn range_many(
     session: &mut DeviceSession,
-    home: NodeId,
+    owner: NodeId,
     cursor: Option<u32>,
     now: WallTime,
-) -> Option<Grant> {
+) -> Option<FCntRange> {
     let is_scarce = |session: &DeviceSession| session.n_f_cnt_down.skipped.unwrap_or(0) >= SCARCE;
     let traffic = session.traffic.unwrap_or_default();
     let confirmed = match hour_of(now) - traffic.hour {
@@ -144,29 +145,30 @@ fn grant_many(
         _ => 0,
     };
     let length = match session.adr || confirmed > 0 {
-        true if !is_scarce(session) && confirmed > 0 && traffic.generous => 256,
+        true if !is_scarce(session) && confirmed > 0 && traffic.eager_ranges => 256,
         true if !is_scarce(session) => u32::from(confirmed + 1).clamp(16, 256),
         _ => 1,
     };
-    let granted = grant(&mut session.n_f_cnt_down, home, cursor, length);
+    let reserved = range(&mut session.n_f_cnt_down, owner, cursor, length);
     let scarce = is_scarce(session);
-    session.traffic = session.traffic.map(|traffic| Traffic { scarce, ..traffic });
-    granted
+    session.traffic =
+        session.traffic.map(|traffic| Traffic { single_f_cnt_ranges: scarce, ..traffic });
+    reserved
 }
 
-/// Reserves up to `length` consecutive downlink frame counters for the node `home`. If the node has
+/// Reserves up to `length` consecutive downlink frame counters for the node `owner`. If the node has
 /// already reserved frame counters for this device, it keeps the unused ones. The node's
 /// reservation is extended only if fewer than `length / 2` frame counters remain in it. A node that
 /// has no frame counters for this device receives a new range, which does not overlap any earlier
 /// range. A new range replaces the device's previous range, and the frame counters left in the
 /// previous range are recorded as skipped.
-pub(super) fn grant(
+pub(super) fn range(
     counter: &mut DownlinkCounter,
-    home: NodeId,
+    owner: NodeId,
     cursor: Option<u32>,
     length: u32,
-) -> Option<Grant> {
-    let own = remainder(counter, home, cursor);
+) -> Option<FCntRange> {
+    let own = remainder(counter, owner, cursor);
     let lo = own.map_or(counter.next, |own| own.lo);
     let wanted = lo.saturating_add(length);
     let hi = match own {
@@ -177,33 +179,33 @@ pub(super) fn grant(
         return None;
     }
     if own.is_none() {
-        let left = counter.grant.map_or(0, |left| left.hi - left.lo);
+        let left = counter.range.map_or(0, |left| left.hi - left.lo);
         skip(counter, left);
-        counter.home_epoch += 1;
+        counter.owner_epoch += 1;
     }
     counter.next = hi;
-    counter.grant = Some(Grant { home, home_epoch: counter.home_epoch, lo, hi });
-    counter.grant
+    counter.range = Some(FCntRange { owner, owner_epoch: counter.owner_epoch, lo, hi });
+    counter.range
 }
 
 /// Returns the downlink frame counters that a node has reserved but not yet used. Returns `None` if
 /// the node has no frame counters reserved for this device.
 pub(super) fn remainder(
     counter: &DownlinkCounter,
-    home: NodeId,
+    owner: NodeId,
     cursor: Option<u32>,
-) -> Option<Grant> {
-    let held = counter.grant.filter(|held| held.home == home)?;
+) -> Option<FCntRange> {
+    let held = counter.range.filter(|held| held.owner == owner)?;
     let cursor = cursor.filter(|cursor| *cursor <= held.hi)?;
-    Some(Grant { lo: held.lo.max(cursor), ..held })
+    Some(FCntRange { lo: held.lo.max(cursor), ..held })
 }
 
 /// Returns the frame counter for the next downlink that the given node sends to the device. If the
 /// node has a reserved range of frame counters, this is the first unused counter in that range. If
 /// the node has no reserved range, the result is `counter.next`, the lowest counter that has never
 /// been reserved.
-pub(super) fn usable(counter: &DownlinkCounter, home: NodeId, cursor: Option<u32>) -> u32 {
-    remainder(counter, home, cursor).map_or(counter.next, |own| own.lo)
+pub(super) fn usable(counter: &DownlinkCounter, owner: NodeId, cursor: Option<u32>) -> u32 {
+    remainder(counter, owner, cursor).map_or(counter.next, |own| own.lo)
 }
 
 /// Advances the downlink frame counter to `wanted`, the value that the application used to encrypt
@@ -213,18 +215,18 @@ pub(super) fn usable(counter: &DownlinkCounter, home: NodeId, cursor: Option<u32
 ///   reserve a new range of counters.
 pub(super) fn jump(
     counter: &mut DownlinkCounter,
-    home: NodeId,
+    owner: NodeId,
     cursor: Option<u32>,
     wanted: u32,
 ) -> Option<u32> {
-    if usable(counter, home, cursor) == wanted {
+    if usable(counter, owner, cursor) == wanted {
         return cursor;
     }
-    if let Some(own) = remainder(counter, home, cursor).filter(|own| wanted < own.hi) {
+    if let Some(own) = remainder(counter, owner, cursor).filter(|own| wanted < own.hi) {
         skip(counter, wanted - own.lo);
         return Some(wanted);
     }
-    end_grant(counter);
+    end_range(counter);
     skip(counter, wanted - counter.next);
     counter.next = wanted;
     None
@@ -232,9 +234,9 @@ pub(super) fn jump(
 
 /// Cancels a node's current reservation of downlink frame counters. No downlink will ever use the
 /// remaining counters, so they are recorded as skipped.
-pub(super) fn end_grant(counter: &mut DownlinkCounter) {
-    if let Some(grant) = counter.grant.take() {
-        skip(counter, grant.hi - grant.lo);
+pub(super) fn end_range(counter: &mut DownlinkCounter) {
+    if let Some(range) = counter.range.take() {
+        skip(counter, range.hi - range.lo);
     }
 }
 
@@ -248,7 +250,7 @@ pub(super) fn skip(counter: &mut DownlinkCounter, numbers: u32) {
 /// frame counters no longer matters after the device has received a later downlink. Frame counters
 /// below `number` are therefore no longer counted as skipped.
 pub(super) fn received(counter: &mut DownlinkCounter, number: u32) {
-    let first = counter.grant.map_or(counter.next, |grant| grant.lo);
+    let first = counter.range.map_or(counter.next, |range| range.lo);
     let above = first.saturating_sub(number.saturating_add(1));
     let skipped = counter.skipped.unwrap_or(0).min(above);
     counter.skipped = (skipped > 0).then_some(skipped);

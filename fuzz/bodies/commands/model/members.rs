@@ -2,7 +2,7 @@
 
 use mac::NodeId;
 use store::limits::{MEMBERS_MAX, RETURN_LEVEL, REVOKED_MAX};
-use store::{Member, MemberStatus, Nameplate, Reply};
+use store::{Member, MemberStatus, NodeIdentity, Reply};
 
 use super::{
     DONE, Decision, Model, already_exists, in_use, invalid, limit_reached, need, not_found,
@@ -18,7 +18,7 @@ impl Model {
     ///   only checks that the Raft ID has never been used before.
     pub(super) fn admit(
         &mut self,
-        plate: &Nameplate,
+        plate: &NodeIdentity,
         feature_level: u32,
         replaces: Option<NodeId>,
         given: &Reply,
@@ -28,12 +28,12 @@ impl Model {
         let room = MEMBERS_MAX + usize::from(replaces.is_some());
         need(self.live().count() < room, limit_reached())?;
         let others = || self.live().filter(|(id, _)| Some(**id) != replaces);
-        let taken =
-            others().any(|(_, one)| one.plate.name == plate.name && one.plate.key != plate.key);
+        let taken = others()
+            .any(|(_, one)| one.identity.name == plate.name && one.identity.key != plate.key);
         need(!taken, already_exists())?;
         need(!self.admitted_now, in_use())?;
         let earlier =
-            |one: &Member| one.plate.key == plate.key && one.status == MemberStatus::Joining;
+            |one: &Member| one.identity.key == plate.key && one.status == MemberStatus::Joining;
         let unfinished: Vec<NodeId> =
             others().filter(|(_, one)| earlier(one)).map(|(id, _)| *id).collect();
         for id in unfinished {
@@ -45,7 +45,7 @@ impl Model {
             boot: 0,
             feature_level,
             booted_at: self.now,
-            plate: plate.clone(),
+            identity: plate.clone(),
             status: MemberStatus::Joining,
             replaces,
             ..Member::default()

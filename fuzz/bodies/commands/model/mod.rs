@@ -25,7 +25,7 @@ use store::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
 use store::{
-    Command, Entry, EventRow, Id, Member, MqttMessage, Nameplate, Proposal, Refusal, Reply,
+    Command, Entry, EventRecord, Id, Member, MqttMessage, NodeIdentity, Proposal, Refusal, Reply,
     Retained,
 };
 
@@ -69,7 +69,7 @@ pub(crate) struct Model {
     pub(crate) row_count: u64,
     /// The rows that the current Raft log entry has added to the event log. The reference model
     /// leaves the `id` field of each row empty.
-    pub(crate) rows: Vec<EventRow>,
+    pub(crate) rows: Vec<EventRecord>,
     /// The sequence number of the oldest stored event. This field is updated only between Raft log
     /// entries.
     pub(crate) first_row: u64,
@@ -159,7 +159,7 @@ impl Model {
             return first.clone();
         }
         let reply = match command {
-            Command::AdmitMember { plate, feature_level, replaces } => {
+            Command::AdmitMember { identity: plate, feature_level, replaces } => {
                 self.admit(plate, *feature_level, *replaces, given)
             }
             command => self.decide_order(command),
@@ -182,10 +182,10 @@ impl Model {
 
     fn decide_order(&mut self, command: &Command) -> Decision {
         match command {
-            Command::Found { cluster_id, node, admin, tenant, feature_level, .. } => {
+            Command::Bootstrap { cluster_id, node, admin, tenant, feature_level, .. } => {
                 self.found(*cluster_id, *node, admin, tenant, *feature_level)
             }
-            Command::Boot { node, boot, feature_level, plate } => {
+            Command::Boot { node, boot, feature_level, identity: plate } => {
                 self.boot(*node, *boot, *feature_level, plate.as_ref())
             }
             Command::SetMemberStatus { node, status } => self.set_status(*node, *status),
@@ -259,13 +259,14 @@ impl Model {
         node: NodeId,
         boot: u64,
         feature_level: u32,
-        plate: Option<&Nameplate>,
+        plate: Option<&NodeIdentity>,
     ) -> Decision {
         let known = self.members.get(&node).cloned().unwrap_or_default();
         need(boot > known.boot && known.is_live(), invalid())?;
         let booted_at = self.now;
-        let plate = plate.unwrap_or(&known.plate).clone();
-        self.members.insert(node, Member { boot, feature_level, booted_at, plate, ..known });
+        let plate = plate.unwrap_or(&known.identity).clone();
+        self.members
+            .insert(node, Member { boot, feature_level, booted_at, identity: plate, ..known });
         self.void(node);
         self.lose_clients(node);
         DONE
@@ -277,8 +278,8 @@ impl Model {
             for session in [&mut device.session, &mut device.pending_session].into_iter().flatten()
             {
                 for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
-                    if counter.grant.is_some_and(|grant| grant.home == node) {
-                        grants::end_grant(counter);
+                    if counter.range.is_some_and(|range| range.owner == node) {
+                        grants::end_range(counter);
                     }
                 }
             }

@@ -70,11 +70,11 @@ impl<'a> Known<'a> {
     /// `choice`, this function returns `None`, 0, or the lower or upper bound of the node's
     /// reserved frame counters.
     fn cursor(counter: Option<DownlinkCounter>, choice: u8) -> Option<u32> {
-        let grant = counter?.grant;
+        let range = counter?.range;
         match choice {
             0 => None,
-            1 => grant.map(|grant| grant.lo),
-            2 => grant.map(|grant| grant.hi),
+            1 => range.map(|range| range.lo),
+            2 => range.map(|range| range.hi),
             _ => Some(0),
         }
     }
@@ -127,8 +127,8 @@ impl Script<'_> {
             session_epoch,
             f_cnt,
             digest,
-            home: node(u8::from(bit(flags, 4))),
-            cursor: Known::cursor(counter, two(flags, 2)),
+            owner: node(u8::from(bit(flags, 4))),
+            next_f_cnt: Known::cursor(counter, two(flags, 2)),
             confirmed: bit(flags, 6),
             adr: bit(extra, 4),
             adr_ack_req: false,
@@ -142,8 +142,8 @@ impl Script<'_> {
             modulation: lora(),
             receptions: receptions(extra, model.now),
             received_at: moment(model, two(what, 6)),
-            heard_by: heard_by(extra),
-            starts_anew: false,
+            received_by: heard_by(extra),
+            f_cnt_reset: false,
             late: false,
         }))
     }
@@ -189,7 +189,7 @@ impl Script<'_> {
             rx1_dr_offset: 0,
             rx2_dr: 0,
             extra_channels_hz: vec![],
-            home: node(u8::from(bit(flags, 5))),
+            owner: node(u8::from(bit(flags, 5))),
             dr: 5,
             frequency_hz: 868_100_000,
             modulation: lora(),
@@ -213,13 +213,13 @@ impl Script<'_> {
         Command::PlanDownlink(PlanDownlink {
             dev_eui,
             session_epoch: known.epoch(two(flags, 0)),
-            home: node(u8::from(bit(flags, 4))),
-            cursor: Known::cursor(n, two(flags, 2)),
-            a_cursor: Known::cursor(a, two(flags, 6)),
+            owner: node(u8::from(bit(flags, 4))),
+            next_f_cnt: Known::cursor(n, two(flags, 2)),
+            next_a_f_cnt: Known::cursor(a, two(flags, 6)),
             max_payload: [51, 51, 242, 51, 11, 0, 3, 255][usize::from(space % 8)],
             answers_len: [0, 0, 0, 2, 15, 16, 50, 255][usize::from(space / 8 % 8)],
             uplink_f_cnt: 0,
-            number_only: bit(flags, 5),
+            f_cnt_only: bit(flags, 5),
         })
     }
 
@@ -254,7 +254,7 @@ impl Script<'_> {
         let next = counter.map_or(0, |counter| counter.next);
         let awaited = meant.and_then(|item| match item.state {
             ItemState::AwaitsAck { f_cnt_down, .. } => Some(f_cnt_down),
-            ItemState::Queued | ItemState::HandedOut => None,
+            ItemState::Queued | ItemState::Assigned => None,
         });
         let f_cnt_down = match two(flags, 2) {
             0 => awaited.unwrap_or(next.saturating_sub(1)),
@@ -317,7 +317,7 @@ impl Script<'_> {
             // A queue imported from another network server can contain items that were already
             // sent.
             state: match kind >> 4 {
-                14 => ItemState::HandedOut,
+                14 => ItemState::Assigned,
                 15 => ItemState::AwaitsAck { f_cnt_down: next, since: model.now },
                 _ => ItemState::Queued,
             },
@@ -428,7 +428,7 @@ fn receptions(extra: u8, now: WallTime) -> Vec<Reception> {
         antenna: 0,
         tmst: 0,
         crc_ok: true,
-        untold: None,
+        missing: None,
     };
     (0..count).map(one).collect()
 }

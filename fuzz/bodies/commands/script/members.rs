@@ -2,7 +2,7 @@
 
 use mac::NodeId;
 use store::limits::FEATURE_LEVEL;
-use store::{Command, MemberStatus, Nameplate};
+use store::{Command, MemberStatus, NodeIdentity};
 
 use super::super::model::Model;
 use super::super::names::{node, text};
@@ -20,8 +20,8 @@ const STATUSES: [MemberStatus; 7] = [
     MemberStatus::Revoked,
 ];
 
-fn plate(key: u8, name: u8) -> Nameplate {
-    Nameplate { key: [key; 32], name: text("node", name), address: text("host", name) }
+fn plate(key: u8, name: u8) -> NodeIdentity {
+    NodeIdentity { key: [key; 32], name: text("node", name), address: text("host", name) }
 }
 
 impl Script<'_> {
@@ -39,7 +39,12 @@ impl Script<'_> {
             _ => known.saturating_sub(1),
         };
         let plate = bit(flags, 4).then(|| plate(flags % PLATES, two(flags, 3)));
-        Command::Boot { node, boot, feature_level: FEATURE_LEVEL - u32::from(flags >= 224), plate }
+        Command::Boot {
+            node,
+            boot,
+            feature_level: FEATURE_LEVEL - u32::from(flags >= 224),
+            identity: plate,
+        }
     }
 
     /// Decodes two input bytes into a command that adds a node to the cluster. The first byte
@@ -59,7 +64,7 @@ impl Script<'_> {
             _ => Some(self.member(model, key)),
         };
         let feature_level = FEATURE_LEVEL - u32::from(bit(flags, 7));
-        Command::AdmitMember { plate: plate(key, name), feature_level, replaces }
+        Command::AdmitMember { identity: plate(key, name), feature_level, replaces }
     }
 
     /// Decodes the input bytes `[member, status]` into a command that sets a cluster member's

@@ -110,7 +110,7 @@ impl Script<'_> {
                 tags: tags(two(flags, 4)),
                 created_at: WallTime::UNIX_EPOCH,
                 updated_at: WallTime::UNIX_EPOCH,
-                kept: None,
+                unused: None,
             },
         ))
     }
@@ -228,7 +228,7 @@ impl Script<'_> {
             status: None,
             last_seen_at: None,
             last_reply: None,
-            last_home: None,
+            last_owner: None,
             last_join_eui: None,
             ended_sessions: None,
             earlier_replies: None,
@@ -240,15 +240,15 @@ impl Script<'_> {
 }
 
 /// Returns the command that founds a cluster. Every fuzz run begins with this command. A cluster
-/// can be created only once, so the state machine rejects a second `Found` command.
+/// can be created only once, so the state machine rejects a second `Bootstrap` command.
 pub(crate) fn found() -> Command {
-    Command::Found {
+    Command::Bootstrap {
         cluster_id: CLUSTER,
         cluster_name: "fuzz".into(),
         node: node(0),
         admin: new_user(0, 0),
         tenant: new_tenant(0, 0),
-        founders: Vec::new(),
+        initial_members: Vec::new(),
         feature_level: Some(store::limits::FEATURE_LEVEL),
     }
 }

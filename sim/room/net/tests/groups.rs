@@ -36,12 +36,12 @@ fn beacons(
                 }
                 while let Ok((payload, from)) = socket.recv_from().await {
                     assert_eq!(from, address(1, PORT));
-                    held(&got).push(payload[0]);
+                    locked(&got).push(payload[0]);
                 }
             });
         }
         ms(500).await;
-        (heard.iter().map(|got| held(got).clone()).collect(), net.counts())
+        (heard.iter().map(|got| locked(got).clone()).collect(), net.counts())
     })
 }
 
@@ -74,7 +74,7 @@ fn each_member_has_a_link_of_its_own() {
 fn a_socket_leaves_its_groups_by_asking_by_closing_and_by_dying() {
     run(1, async {
         let (net, [one, two]) = hosts();
-        let members = || held(&net.inner).groups.values().map(BTreeSet::len).sum::<usize>();
+        let members = || locked(&net.inner).groups.values().map(BTreeSet::len).sum::<usize>();
         let task = two.spawn(async {
             let socket = UdpSocket::bind(address(2, PORT)).unwrap();
             let kind = |answer: io::Result<()>| answer.unwrap_err().kind();

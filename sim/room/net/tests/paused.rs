@@ -20,17 +20,17 @@ fn datagrams_wait_up_to_the_bound_of_the_queue() {
             volley(&one, 100).await;
             ms(10).await;
         }
-        assert_eq!(held(&got).len(), 0);
+        assert_eq!(locked(&got).len(), 0);
         assert_eq!(net.counts().overflowed, 1_200 - 1_024);
         ms(60_000).await;
         let resumed = virtual_now();
         Handle::current().resume(two.id());
         ms(1).await;
-        assert_eq!(held(&got).len(), 1_024);
-        assert!(held(&got).iter().all(|(at, _)| *at >= resumed));
+        assert_eq!(locked(&got).len(), 1_024);
+        assert!(locked(&got).iter().all(|(at, _)| *at >= resumed));
         volley(&one, 1).await;
         ms(10).await;
-        assert_eq!(held(&got).len(), 1_025, "and goes on as before");
+        assert_eq!(locked(&got).len(), 1_025, "and goes on as before");
     });
 }
 
@@ -48,12 +48,12 @@ fn a_stream_stalls_without_an_error_and_goes_on() {
         one.spawn(async move {
             for _ in 0..100 {
                 writer.write_all(&[7; 1_024]).await.unwrap();
-                *held(&count) += 1_024;
+                *locked(&count) += 1_024;
             }
             writer
         });
         ms(600_000).await;
-        assert_eq!(*held(&written), tcp_end::WINDOW, "its kernel takes in a window");
+        assert_eq!(*locked(&written), tcp_end::WINDOW, "its kernel takes in a window");
         Handle::current().resume(two.id());
         let mut back = 0;
         while back < 102_400 {
@@ -115,13 +115,13 @@ fn a_paused_host_that_is_killed_is_gone_and_its_next_boot_runs() {
         ms(10).await;
         kill(two.id());
         ms(10).await;
-        assert!(held(&net.inner).ports.is_empty());
+        assert!(locked(&net.inner).ports.is_empty());
         Handle::current().restart(two.id());
         let second = collector(&Handle::current().get_node(two.id()).unwrap());
         ms(1).await;
         volley(&one, 3).await;
         ms(10).await;
-        assert_eq!((held(&first).len(), held(&second).len()), (0, 3));
+        assert_eq!((locked(&first).len(), locked(&second).len()), (0, 3));
     });
 }
 

@@ -10,7 +10,7 @@ fn accept_all(host: &NodeHandle) -> Shared<Vec<(IpAddr, TcpStream)>> {
     host.spawn(async move {
         let mut listener = TcpListener::bind(address(2, 1_883)).unwrap();
         while let Ok((stream, peer)) = listener.accept().await {
-            held(&out).push((peer.ip(), stream));
+            locked(&out).push((peer.ip(), stream));
         }
     });
     accepted
@@ -27,7 +27,7 @@ fn reading(host: &NodeHandle, mut reader: TcpReader) -> Shared<Option<(io::Error
     let out = Arc::clone(&ended);
     host.spawn(async move {
         let error = reader.read(10).await.unwrap_err();
-        *held(&out) = Some((error.kind(), virtual_now()));
+        *locked(&out) = Some((error.kind(), virtual_now()));
     });
     ended
 }
@@ -50,7 +50,7 @@ fn a_middlebox_resets_every_stream_of_a_host_at_both_ends_and_no_other() {
         ms(1).await;
         assert_eq!(net.reset_streams(one.id()), 2, "a call under way is one");
         assert_eq!(calling.await.unwrap().unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
-        let ends: Vec<_> = std::mem::take(&mut *held(&accepted));
+        let ends: Vec<_> = std::mem::take(&mut *locked(&accepted));
         let mut readers = vec![from_one.split().0];
         let (ours, others): (Vec<_>, Vec<_>) =
             ends.into_iter().partition(|(peer, _)| *peer == address(1, 0).ip());
@@ -67,7 +67,7 @@ fn a_middlebox_resets_every_stream_of_a_host_at_both_ends_and_no_other() {
             assert_eq!(stream.split().0.read(1).await.unwrap(), b"x".as_slice());
         }
         ms(100_000).await;
-        assert!(held(&net.inner).connections.is_empty(), "all of it is forgotten");
+        assert!(locked(&net.inner).connections.is_empty(), "all of it is forgotten");
         net.mend(one.id(), two.id());
         net.mend(two.id(), one.id());
         call(&one).await.unwrap();
@@ -94,15 +94,15 @@ fn a_black_hole_swallows_streams_and_lets_datagrams_pass() {
                 if let Err(error) = writer.write_all(&[7; 1_024]).await {
                     return (error.kind(), virtual_now());
                 }
-                *held(&count) += 1_024;
+                *locked(&count) += 1_024;
             }
         });
         volley(&one, 5).await;
         ms(1_000).await;
-        assert_eq!(held(&got).len(), 5, "datagrams pass");
-        assert_eq!(*held(&written), tcp_end::WINDOW - 1_024, "the writer sees a full window");
+        assert_eq!(locked(&got).len(), 5, "datagrams pass");
+        assert_eq!(*locked(&written), tcp_end::WINDOW - 1_024, "the writer sees a full window");
         net.unstall(one.id(), two.id());
-        let (mut theirs, mut back) = held(&accepted).pop().unwrap().1.split();
+        let (mut theirs, mut back) = locked(&accepted).pop().unwrap().1.split();
         assert_eq!(theirs.read(100).await.unwrap().len(), 10, "what came before the hole");
         back.write_all(b"y").await.unwrap();
         let silent = reading(&two, theirs);
@@ -112,7 +112,7 @@ fn a_black_hole_swallows_streams_and_lets_datagrams_pass() {
         let took = at - start;
         let patience = tcp_end::PATIENCE;
         assert!(patience <= took && took < patience + Duration::from_secs(1), "{took:?}");
-        assert_eq!(*held(&silent), None, "nothing of it arrives later either");
+        assert_eq!(*locked(&silent), None, "nothing of it arrives later either");
         assert_eq!(net.counts().resent, 0);
         drop((reader, fresh));
     });
@@ -148,16 +148,16 @@ fn an_end_that_only_listens_never_learns_that_its_peer_lost_power() {
         net.announce_death(two.id(), Death::Power);
         Handle::current().kill(two.id());
         ms(600_000).await;
-        assert_eq!(*held(&listening), None, "half-open");
+        assert_eq!(*locked(&listening), None, "half-open");
         Handle::current().restart(two.id());
         ms(600_000).await;
         accept_all(&Handle::current().get_node(two.id()).unwrap());
         ms(600_000).await;
-        assert_eq!(*held(&listening), None, "the next boot knows nothing of it");
+        assert_eq!(*locked(&listening), None, "the next boot knows nothing of it");
         let start = virtual_now();
         writer.write_all(b"still there?").await.unwrap();
         ms(10).await;
-        let (kind, at) = held(&listening).unwrap();
+        let (kind, at) = locked(&listening).unwrap();
         assert_eq!(kind, io::ErrorKind::ConnectionReset);
         assert!(at - start < Duration::from_millis(5), "at the first word");
     });

@@ -12,7 +12,7 @@ fn links(story: impl FnOnce(&Net, [NodeId; 3])) -> Vec<Quality> {
         let ids = [1, 2, 3].map(|number| host(&net, number).id());
         net.change_link(ids[0], ids[1], |link| link.loss = 0.1);
         story(&net, ids);
-        let mut inner = held(&net.inner);
+        let mut inner = locked(&net.inner);
         let mut quality = |from: usize, to: usize| inner.link(ids[from], ids[to]).quality.clone();
         [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (0, 0)].map(|(a, b)| quality(a, b)).to_vec()
     })
@@ -95,12 +95,12 @@ fn a_noise_strikes_while_it_lies_and_shifts_nothing_afterwards() {
             volley(&hosts[0], 100).await;
             ms(100).await;
             id.into_iter().for_each(|id| net.lift(id));
-            let before = held(&got).len();
+            let before = locked(&got).len();
             let lost = net.counts().lost;
             let start = virtual_now();
             volley(&hosts[0], 100).await;
             ms(100).await;
-            let after = held(&got)[before..].to_vec();
+            let after = locked(&got)[before..].to_vec();
             let after: Vec<u8> = after.into_iter().map(|(_, number)| number).collect();
             (before, lost, net.counts().lost - lost, after, start)
         })
@@ -126,13 +126,13 @@ fn bandwidth_that_is_back_is_not_held_up_by_what_waited_for_it() {
         net.lift(id);
         volley(&hosts[0], 1).await;
         ms(10).await;
-        assert_eq!(held(&got).len(), 1);
+        assert_eq!(locked(&got).len(), 1);
         ms(30_000).await;
-        assert_eq!(held(&got).len(), 21, "what was under way keeps its time");
+        assert_eq!(locked(&got).len(), 21, "what was under way keeps its time");
     });
 }
 
-type Line = (u8, SocketAddr, SocketAddr, Vec<u8>);
+type Tapped = (u8, SocketAddr, SocketAddr, Vec<u8>);
 
 #[test]
 fn taps_see_what_is_sent_and_what_is_delivered() {
@@ -141,34 +141,34 @@ fn taps_see_what_is_sent_and_what_is_delivered() {
         net.change_link(one.id(), two.id(), |link| {
             *link = Quality { loss: 0.3, duplicate: 0.3, corrupt: 0.3, ..link.clone() };
         });
-        let lines: [Shared<Vec<Line>>; 2] = Default::default();
+        let lines: [Shared<Vec<Tapped>>; 2] = Default::default();
         let [sent, delivered] = lines.clone();
         let first = one.id();
         let number = move |node| if node == first { 1 } else { 2 };
         net.set_tap(Box::new(move |seen| {
             let line = (number(seen.node), seen.from, seen.to, seen.payload.to_vec());
-            held(&sent).push(line);
+            locked(&sent).push(line);
         }));
         net.set_delivery_tap(Box::new(move |seen| {
             let line = (number(seen.node), seen.from, seen.to, seen.payload.to_vec());
-            held(&delivered).push(line);
+            locked(&delivered).push(line);
         }));
         let got: Shared<Vec<Vec<u8>>> = Shared::default();
         let out = Arc::clone(&got);
         two.spawn(async move {
             let socket = UdpSocket::bind(address(2, 1_700)).unwrap();
             while let Ok((payload, _)) = socket.recv_from().await {
-                held(&out).push(payload.to_vec());
+                locked(&out).push(payload.to_vec());
             }
         });
         ms(1).await;
         volley(&one, 100).await;
         ms(100).await;
-        let [sent, delivered] = lines.each_ref().map(|lines| held(lines).clone());
+        let [sent, delivered] = lines.each_ref().map(|lines| locked(lines).clone());
         assert!(sent.iter().map(|line| line.3[0]).eq(0..100));
         assert!(sent.iter().all(|line| line.0 == 1 && line.2 == address(2, 1_700)));
         let seen: Vec<Vec<u8>> = delivered.iter().map(|line| line.3.clone()).collect();
-        assert_eq!(seen, *held(&got), "after loss, duplication and corruption");
+        assert_eq!(seen, *locked(&got), "after loss, duplication and corruption");
         assert_ne!(seen.len(), 100);
         assert!(delivered.iter().all(|line| (line.0, line.2) == (2, address(2, 1_700))));
         assert_eq!(delivered.len() as u64, net.counts().delivered);
@@ -184,9 +184,9 @@ fn a_stream_tap_sees_each_byte_once_and_in_order_though_segments_are_lost() {
         net.set_stream_tap(Box::new(move |sent| {
             let side = usize::from(sent.from.ip() == address(2, 0).ip());
             assert_eq!(sent.to.ip(), address([2, 1][side], 0).ip());
-            held(&out)[side].extend_from_slice(sent.payload);
+            locked(&out)[side].extend_from_slice(sent.payload);
         }));
     });
     let sent: Vec<u8> = (0..200_000_u32).map(|n| n.to_le_bytes()[0]).collect();
-    assert!(held(&seen).iter().all(|bytes| *bytes == sent), "there and back");
+    assert!(locked(&seen).iter().all(|bytes| *bytes == sent), "there and back");
 }

@@ -13,9 +13,7 @@ use minicbor::{Decode, Encode};
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::{EntryPayload, Membership};
 
-use super::types::{
-    CommittedLeaderId, LogId, Members, Payload, RaftEntry, SnapshotMeta, VoteGiven,
-};
+use super::types::{CommittedLeaderId, LogId, Members, Payload, RaftEntry, RaftVote, SnapshotMeta};
 use crate::storage::StorageError;
 
 /// Version of every encoding in this file.
@@ -43,27 +41,27 @@ impl CodecError {
 }
 
 #[derive(Encode, Decode)]
-struct EntryForm<'a> {
+struct WireEntry<'a> {
     #[n(0)]
     term: u64,
     #[b(1)]
-    body: BodyForm<'a>,
+    body: WireBody<'a>,
 }
 
 #[derive(Encode, Decode)]
-enum BodyForm<'a> {
+enum WireBody<'a> {
     #[n(0)]
     Blank,
     #[n(1)]
     Command(#[b(0)] &'a ByteSlice),
     #[n(2)]
-    Members(#[n(0)] MembersForm),
+    Members(#[n(0)] WireMembership),
 }
 
 /// The serialized form of a Raft membership configuration, used both on disk and in messages to
 /// other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct MembersForm {
+pub(crate) struct WireMembership {
     /// The sets of voters: usually one, but two during a change of the voters (joint consensus).
     #[n(0)]
     voters: Vec<BTreeSet<u64>>,
@@ -74,7 +72,7 @@ pub(crate) struct MembersForm {
 
 /// The serialized form of a Raft vote, used both on disk and in messages to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Ballot {
+pub(crate) struct WireVote {
     #[n(0)]
     term: u64,
     #[n(1)]
@@ -85,7 +83,7 @@ pub(crate) struct Ballot {
 
 /// The serialized form of a log entry's id, used both on disk and in messages to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Position {
+pub(crate) struct WireLogId {
     #[n(0)]
     pub(crate) term: u64,
     #[n(1)]
@@ -93,7 +91,7 @@ pub(crate) struct Position {
 }
 
 #[derive(Encode, Decode)]
-struct SnapshotForm {
+struct WireSnapshot {
     #[n(0)]
     generation: u64,
     #[n(1)]
@@ -101,11 +99,11 @@ struct SnapshotForm {
     #[n(2)]
     bytes: u64,
     #[n(3)]
-    last: Option<Position>,
+    last: Option<WireLogId>,
     #[n(4)]
-    members_at: Option<Position>,
+    members_at: Option<WireLogId>,
     #[n(5)]
-    members: MembersForm,
+    members: WireMembership,
 }
 
 /// The metadata of a stored snapshot: its number of chunks, and the last log entry that it
@@ -122,92 +120,92 @@ pub(crate) struct SnapshotRecord {
 /// Encodes a log entry without its index, because the index is the key of the record.
 pub(crate) fn encode_entry(entry: &RaftEntry) -> Bytes {
     let body = match &entry.payload {
-        EntryPayload::Blank => BodyForm::Blank,
-        EntryPayload::Normal(Payload(bytes)) => BodyForm::Command(bytes[..].into()),
-        EntryPayload::Membership(members) => BodyForm::Members(MembersForm::of(members)),
+        EntryPayload::Blank => WireBody::Blank,
+        EntryPayload::Normal(Payload(bytes)) => WireBody::Command(bytes[..].into()),
+        EntryPayload::Membership(members) => WireBody::Members(WireMembership::of(members)),
     };
-    encode(&EntryForm { term: entry.log_id.committed_leader_id().term, body })
+    encode(&WireEntry { term: entry.log_id.committed_leader_id().term, body })
 }
 
 /// Decodes the log entry that is stored under the key `index`.
 pub(crate) fn decode_entry(index: u64, record: &Bytes) -> Result<RaftEntry, CodecError> {
-    let form: EntryForm<'_> = decode("log entry", record)?;
+    let form: WireEntry<'_> = decode("log entry", record)?;
     let payload = match form.body {
-        BodyForm::Blank => EntryPayload::Blank,
+        WireBody::Blank => EntryPayload::Blank,
         // Avoid a copy: the payload shares the record's buffer.
-        BodyForm::Command(bytes) => EntryPayload::Normal(Payload(record.slice_ref(bytes))),
-        BodyForm::Members(members) => EntryPayload::Membership(members.build()?),
+        WireBody::Command(bytes) => EntryPayload::Normal(Payload(record.slice_ref(bytes))),
+        WireBody::Members(members) => EntryPayload::Membership(members.build()?),
     };
-    Ok(RaftEntry { log_id: Position { term: form.term, index }.build(), payload })
+    Ok(RaftEntry { log_id: WireLogId { term: form.term, index }.build(), payload })
 }
 
 /// Encodes a vote.
-pub(crate) fn encode_vote(vote: &VoteGiven) -> Bytes {
-    encode(&Ballot::of(vote))
+pub(crate) fn encode_vote(vote: &RaftVote) -> Bytes {
+    encode(&WireVote::of(vote))
 }
 
 /// Decodes a vote.
-pub(crate) fn decode_vote(record: &[u8]) -> Result<VoteGiven, CodecError> {
-    decode::<Ballot>("vote", record).map(Ballot::build)
+pub(crate) fn decode_vote(record: &[u8]) -> Result<RaftVote, CodecError> {
+    decode::<WireVote>("vote", record).map(WireVote::build)
 }
 
 /// Encodes the id of a log entry.
 pub(crate) fn encode_log_id(log_id: &LogId) -> Bytes {
-    encode(&Position::of(log_id))
+    encode(&WireLogId::of(log_id))
 }
 
 /// Decodes the id of a log entry.
 pub(crate) fn decode_log_id(record: &[u8]) -> Result<LogId, CodecError> {
-    decode::<Position>("log id", record).map(Position::build)
+    decode::<WireLogId>("log id", record).map(WireLogId::build)
 }
 
 /// Encodes a snapshot's metadata.
 pub(crate) fn encode_snapshot(snapshot: &SnapshotRecord) -> Bytes {
     let members = &snapshot.meta.last_membership;
-    encode(&SnapshotForm {
+    encode(&WireSnapshot {
         generation: snapshot.generation,
         chunks: snapshot.chunks,
         bytes: snapshot.bytes,
-        last: snapshot.meta.last_log_id.as_ref().map(Position::of),
-        members_at: members.log_id().as_ref().map(Position::of),
-        members: MembersForm::of(members.membership()),
+        last: snapshot.meta.last_log_id.as_ref().map(WireLogId::of),
+        members_at: members.log_id().as_ref().map(WireLogId::of),
+        members: WireMembership::of(members.membership()),
     })
 }
 
 /// Decodes a snapshot's metadata.
 pub(crate) fn decode_snapshot(record: &[u8]) -> Result<SnapshotRecord, CodecError> {
-    let form: SnapshotForm = decode("snapshot description", record)?;
-    let members_at = form.members_at.map(Position::build);
+    let form: WireSnapshot = decode("snapshot description", record)?;
+    let members_at = form.members_at.map(WireLogId::build);
     Ok(SnapshotRecord {
         generation: form.generation,
         chunks: form.chunks,
         bytes: form.bytes,
         meta: SnapshotMeta {
-            last_log_id: form.last.map(Position::build),
+            last_log_id: form.last.map(WireLogId::build),
             last_membership: Members::new(members_at, form.members.build()?),
         },
     })
 }
 
-impl Ballot {
+impl WireVote {
     /// Creates the vote that candidate `node` casts for itself in `term`. No quorum has confirmed
     /// the vote yet.
     pub(crate) const fn in_term(term: u64, node: u64) -> Self {
         Self { term, node, committed: false }
     }
 
-    pub(crate) fn of(vote: &VoteGiven) -> Self {
+    pub(crate) fn of(vote: &RaftVote) -> Self {
         let LeaderId { term, voted_for } = vote.leader_id;
         Self { term, node: voted_for, committed: vote.committed }
     }
 
-    pub(crate) fn build(self) -> VoteGiven {
+    pub(crate) fn build(self) -> RaftVote {
         let leader_id = LeaderId { term: self.term, voted_for: self.node };
-        VoteGiven { leader_id, committed: self.committed }
+        RaftVote { leader_id, committed: self.committed }
     }
 }
 
-impl Position {
+impl WireLogId {
     pub(crate) fn of(log_id: &LogId) -> Self {
         Self { term: log_id.committed_leader_id().term, index: log_id.index() }
     }
@@ -217,7 +215,7 @@ impl Position {
     }
 }
 
-impl MembersForm {
+impl WireMembership {
     pub(crate) fn of(members: &Membership<u64, ()>) -> Self {
         Self {
             voters: members.get_joint_config().clone(),
@@ -255,7 +253,7 @@ mod tests {
     use super::*;
 
     fn id(term: u64, index: u64) -> LogId {
-        Position { term, index }.build()
+        WireLogId { term, index }.build()
     }
 
     fn entry(payload: EntryPayload<Payload, u64, ()>) -> RaftEntry {
@@ -278,7 +276,7 @@ mod tests {
         }
         for committed in [false, true] {
             let leader_id = LeaderId { term: u64::MAX, voted_for: 3 };
-            let vote = VoteGiven { leader_id, committed };
+            let vote = RaftVote { leader_id, committed };
             assert_eq!(decode_vote(&encode_vote(&vote)), Ok(vote));
         }
         let record = encode_log_id(&id(3, 9));
@@ -302,7 +300,7 @@ mod tests {
         assert_eq!(&encode_entry(&command)[..], bytes);
         assert_eq!(&encode_log_id(&id(3, 9))[..], [1, 0x82, 3, 9]);
         let leader_id = LeaderId { term: 2, voted_for: 1 };
-        let vote = VoteGiven { leader_id, committed: true };
+        let vote = RaftVote { leader_id, committed: true };
         assert_eq!(&encode_vote(&vote)[..], [1, 0x83, 2, 1, 0xF5]);
     }
 

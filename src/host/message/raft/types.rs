@@ -84,7 +84,7 @@ pub(crate) type CommittedLeaderId = <leader_id_std::LeaderId<u64, u64> as RaftLe
 /// Position of a log entry: its term and its index.
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
 /// A vote that a node has cast in an election.
-pub(crate) type VoteGiven = Vote<leader_id_std::LeaderId<u64, u64>>;
+pub(crate) type RaftVote = Vote<leader_id_std::LeaderId<u64, u64>>;
 /// The membership of the Raft group as of a particular log entry.
 pub(crate) type Members = openraft::StoredMembership<CommittedLeaderId, u64, ()>;
 /// A snapshot's metadata: the last log entry included in the snapshot, and the membership as of
@@ -98,8 +98,8 @@ pub(crate) type RaftEntry = openraft::Entry<CommittedLeaderId, EntryPayload<Payl
 pub struct Responder<R: AsyncRuntime, T: Send>(OnceTx<R, T>);
 
 impl<R: AsyncRuntime, T: Send> Responder<R, T> {
-    pub(crate) fn new(answer: OnceTx<R, T>) -> Self {
-        Self(answer)
+    pub(crate) fn new(response: OnceTx<R, T>) -> Self {
+        Self(response)
     }
 }
 

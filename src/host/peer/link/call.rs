@@ -12,8 +12,8 @@ use std::sync::atomic::Ordering;
 use bytes::BytesMut;
 
 use super::super::noise::{self, Channel, NoiseError};
-use super::{ANOTHER_MEMBER, CONNECT_MAX, Connection, HOST_PLACES_MAX, Shared, Whom};
-use crate::message::peer::{Greeting, Hello, decode, encode};
+use super::{ANOTHER_MEMBER, CONNECT_MAX, Connection, Expected, HOST_IPS_MAX, Shared};
+use crate::message::peer::{Hello, HelloResponse, decode, encode};
 use crate::net::{Stream, Writer};
 use crate::runtime::AsyncRuntime;
 use crate::world::{StreamOf, World};
@@ -30,41 +30,41 @@ const WAITS: &str = "that node runs on a copied or older data folder and does no
 pub(super) enum Failure {
     /// The peer reports that this node has been removed from the cluster.
     Removed,
-    Missed(Miss),
+    Missed(FailedAttempt),
 }
 
 /// The details of a connection attempt that failed to reach the expected node.
-pub(super) struct Miss {
+pub(super) struct FailedAttempt {
     pub(super) address: String,
     pub(super) why: String,
     /// Whether anything accepted the TCP connection, be it a Tern node or another program.
-    pub(super) answered: bool,
+    pub(super) responded: bool,
 }
 
 fn silence(address: &str, why: &dyn core::fmt::Display) -> Failure {
     let (address, why) = (address.to_owned(), why.to_string());
-    Failure::Missed(Miss { address, why, answered: false })
+    Failure::Missed(FailedAttempt { address, why, responded: false })
 }
 
 fn refusal(address: &str, why: &dyn core::fmt::Display) -> Failure {
     let (address, why) = (address.to_owned(), why.to_string());
-    Failure::Missed(Miss { address, why, answered: true })
+    Failure::Missed(FailedAttempt { address, why, responded: true })
 }
 
-impl Whom {
+impl Expected {
     /// Returns whether this connection failure should be logged. An unresponsive member is not
     /// logged here, because the `absence` module logs that case.
-    pub(super) fn is_noted(self, miss: &Miss) -> bool {
+    pub(super) fn is_noted(self, miss: &FailedAttempt) -> bool {
         match self {
-            Self::Anybody | Self::Node(_) => true,
-            Self::Member(..) => miss.answered,
-            Self::Fellow | Self::Guessed => false,
+            Self::Any | Self::Node(_) => true,
+            Self::Member(..) => miss.responded,
+            Self::AnyMember | Self::Guessed => false,
         }
     }
 
     /// Returns whether the link rejects nodes that belong to other clusters.
-    fn is_fellow(self) -> bool {
-        matches!(self, Self::Member(..) | Self::Fellow)
+    fn is_same_cluster(self) -> bool {
+        matches!(self, Self::Member(..) | Self::AnyMember)
     }
 }
 
@@ -77,19 +77,19 @@ impl<W: World> Shared<W> {
         let addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut missed = None;
         for address in addresses {
-            let places = match self.resolve(&address).await {
-                Ok(places) => places,
+            let ips = match self.resolve(&address).await {
+                Ok(ips) => ips,
                 Err(failure) => {
                     missed = missed.or(Some(failure));
                     continue;
                 }
             };
-            for place in &places {
-                let at = if places.len() == 1 { address.clone() } else { place.to_string() };
-                let tried = W::Runtime::timeout(CONNECT_MAX, self.reach(*place, &at)).await;
+            for ip in &ips {
+                let at = if ips.len() == 1 { address.clone() } else { ip.to_string() };
+                let tried = W::Runtime::timeout(CONNECT_MAX, self.connect_to(*ip, &at)).await;
                 let tried = tried.unwrap_or_else(|_| Err(silence(&at, &"no answer in time")));
                 match tried {
-                    Err(Failure::Missed(miss)) if miss.answered || missed.is_none() => {
+                    Err(Failure::Missed(miss)) if miss.responded || missed.is_none() => {
                         missed = Some(Failure::Missed(miss));
                     }
                     Err(Failure::Missed(_)) => {}
@@ -104,9 +104,9 @@ impl<W: World> Shared<W> {
         let found = W::Runtime::timeout(CONNECT_MAX, self.peers.world().resolve(address)).await;
         let found =
             found.map_err(|_| silence(address, &"the host name is not resolved in time"))?;
-        let mut places = found.map_err(|error| silence(address, &error))?;
-        places.truncate(HOST_PLACES_MAX);
-        if places.is_empty() { Err(silence(address, &"no such host")) } else { Ok(places) }
+        let mut ips = found.map_err(|error| silence(address, &error))?;
+        ips.truncate(HOST_IPS_MAX);
+        if ips.is_empty() { Err(silence(address, &"no such host")) } else { Ok(ips) }
     }
 
     /// Connects to an IP address, performs the Noise handshake, and then exchanges `Hello`
@@ -114,13 +114,17 @@ impl<W: World> Shared<W> {
     ///
     /// * `at`: the address as a string. The string appears in error messages, and is recorded as
     ///   the responding node's address.
-    async fn reach(&self, place: SocketAddr, at: &str) -> Result<(Connection<W>, Hello), Failure> {
-        let stream = self.peers.world().connect(place).await;
-        self.greet(stream.map_err(|error| silence(at, &error))?, at).await
+    async fn connect_to(
+        &self,
+        ip: SocketAddr,
+        at: &str,
+    ) -> Result<(Connection<W>, Hello), Failure> {
+        let stream = self.peers.world().connect(ip).await;
+        self.handshake(stream.map_err(|error| silence(at, &error))?, at).await
     }
 
     /// Performs the Noise handshake on a new connection, and then exchanges `Hello` messages.
-    async fn greet(
+    async fn handshake(
         &self,
         stream: StreamOf<W>,
         at: &str,
@@ -136,10 +140,11 @@ impl<W: World> Shared<W> {
         // Exchange `Hello` messages even if the peer's identity key is not the expected key. The
         // dialled address might now belong to a different cluster member. The `Hello` response then
         // tells this node which member has moved to that address.
-        let is_meant = self.whom.key().is_none_or(|expected| expected == peer);
+        let is_meant = self.expected.key().is_none_or(|expected| expected == peer);
         let greeting = self.greetings.fetch_add(1, Ordering::Relaxed);
-        let to = self.whom.raft_id().filter(|_| is_meant);
-        let seeks = self.whom.raft_id().filter(|_| !is_meant).and_then(|id| self.peers.name_of(id));
+        let to = self.expected.raft_id().filter(|_| is_meant);
+        let seeks =
+            self.expected.raft_id().filter(|_| !is_meant).and_then(|id| self.peers.name_of(id));
         let connection = Some((self.number, greeting));
         let ours = Hello { connection, to, seeks, ..self.peers.hello() };
         let mut out = BytesMut::new();
@@ -147,20 +152,24 @@ impl<W: World> Shared<W> {
         writer.write_all(&out).await.map_err(|error| text(&error))?;
         let bytes = opener.next().await.map_err(noise)?;
         let is_stranger = |hello: &Hello| {
-            self.whom.is_fellow() && hello.cluster.is_some() && hello.cluster != ours.cluster
+            self.expected.is_same_cluster()
+                && hello.cluster.is_some()
+                && hello.cluster != ours.cluster
         };
-        match decode::<Greeting>(&bytes) {
-            Some(Greeting::Welcome(hello)) if hello.is_other_than(to) => Err(text(&ANOTHER_MEMBER)),
-            Some(Greeting::Welcome(hello)) if hello.is_sound() => {
-                if hello.doubtful && to.is_some() {
+        match decode::<HelloResponse>(&bytes) {
+            Some(HelloResponse::Welcome(hello)) if hello.is_other_than(to) => {
+                Err(text(&ANOTHER_MEMBER))
+            }
+            Some(HelloResponse::Welcome(hello)) if hello.is_valid() => {
+                if hello.maybe_stale && to.is_some() {
                     return Err(text(&WAITS));
                 }
-                if let Err(Greeting::Refused(why) | Greeting::Forgotten(why)) =
-                    self.peers.note_start(peer, &hello)
+                if let Err(HelloResponse::Refused(why) | HelloResponse::RolledBack(why)) =
+                    self.peers.check_process(peer, &hello)
                 {
                     return Err(text(&why));
                 }
-                self.peers.meet(peer, &hello, Some(at));
+                self.peers.record_address(peer, &hello, Some(at));
                 if !is_meant {
                     return Err(text(&format!("another node answers there: {}", hello.name)));
                 }
@@ -169,15 +178,15 @@ impl<W: World> Shared<W> {
                 }
                 Ok((Connection { sealer, opener, writer, peer }, *hello))
             }
-            Some(Greeting::Removed { raft_id }) if ours.raft_id == Some(raft_id) => {
+            Some(HelloResponse::Removed { raft_id }) if ours.raft_id == Some(raft_id) => {
                 Err(Failure::Removed)
             }
-            Some(Greeting::Refused(why)) => Err(text(&why)),
-            Some(Greeting::Forgotten(why)) => {
-                self.peers.note_forgotten(&why);
+            Some(HelloResponse::Refused(why)) => Err(text(&why)),
+            Some(HelloResponse::RolledBack(why)) => {
+                self.peers.note_rolled_back(&why);
                 Err(text(&why))
             }
-            Some(Greeting::Welcome(_) | Greeting::Removed { .. }) | None => {
+            Some(HelloResponse::Welcome(_) | HelloResponse::Removed { .. }) | None => {
                 Err(text(&"it does not greet as a node does"))
             }
         }

@@ -6,12 +6,12 @@ use std::sync::atomic::AtomicU64;
 
 use openraft::vote::RaftLeaderId;
 
-use super::super::network::{Asking, Members};
+use super::super::network::{ResponseFuture, Transport};
 use super::*;
-use crate::message::peer::{Answer, Ask, Denial};
+use crate::message::peer::{Rejection, Request, Response};
 use crate::message::raft::types::SnapshotMeta;
-use crate::message::raft::{Ballot, SnapshotOpening};
-use crate::peer::link::AskError;
+use crate::message::raft::{SnapshotHeader, WireVote};
+use crate::peer::link::RequestError;
 
 /// An in-process mock network that connects the nodes of a test. The mock network can drop the
 /// acknowledgements of selected snapshot chunks.
@@ -19,39 +19,42 @@ use crate::peer::link::AskError;
 struct Hall {
     nodes: Arc<Mutex<BTreeMap<u64, Tapes>>>,
     lose: Arc<Mutex<Vec<u32>>>,
-    pieces: Arc<AtomicU64>,
+    chunks: Arc<AtomicU64>,
     farthest: Arc<AtomicU64>,
 }
 
-impl Members for Hall {
-    fn ask(&self, target: u64, ask: Ask, _: Duration) -> Asking<'_> {
+impl Transport for Hall {
+    fn request(&self, target: u64, request: Request, _: Duration) -> ResponseFuture<'_> {
         Box::pin(async move {
             let node = self.nodes.lock().unwrap().get(&target).cloned();
-            let node = node.ok_or_else(|| AskError::Unreachable("not there".into()))?;
-            let mut piece = None;
-            if let Ask::SnapshotPiece { piece: number, .. } = &ask {
-                piece = Some(*number);
+            let node = node.ok_or_else(|| RequestError::Unreachable("not there".into()))?;
+            let mut chunk = None;
+            if let Request::SnapshotChunk { chunk: number, .. } = &request {
+                chunk = Some(*number);
             }
-            let answer = node.answer(ask).await.unwrap();
-            if let Some(piece) = piece {
-                self.pieces.fetch_add(1, Ordering::Relaxed);
+            let response = node.handle_request(request).await.unwrap();
+            if let Some(chunk) = chunk {
+                self.chunks.fetch_add(1, Ordering::Relaxed);
                 let shown = node.status().receiving.map_or(0, |transfer| transfer.done);
                 self.farthest.fetch_max(u64::from(shown), Ordering::Relaxed);
                 let mut lose = self.lose.lock().unwrap();
-                if lose.contains(&piece) {
-                    lose.retain(|other| *other != piece);
-                    return Err(AskError::Unknown);
+                if lose.contains(&chunk) {
+                    lose.retain(|other| *other != chunk);
+                    return Err(RequestError::Unknown);
                 }
             }
-            Ok(answer)
+            Ok(response)
         })
     }
 }
 
 impl Hall {
-    async fn start(&self, id: u64, founders: &[u64], settings: Settings) -> (Tapes, Tape) {
-        let settings =
-            Settings { raft_id: id, founders: founders.iter().copied().collect(), ..settings };
+    async fn start(&self, id: u64, initial_voters: &[u64], settings: Settings) -> (Tapes, Tape) {
+        let settings = Settings {
+            raft_id: id,
+            initial_voters: initial_voters.iter().copied().collect(),
+            ..settings
+        };
         let (disk, tape) = (InlineDisk::open(&TornDisk::default()), Tape::default());
         let members = Arc::new(self.clone());
         let node = Tapes::start_among(members, disk, tape.clone(), settings).await.unwrap();
@@ -60,30 +63,30 @@ impl Hall {
     }
 }
 
-fn opening(term: u64, index: u64, pieces: u32) -> SnapshotOpening {
+fn opening(term: u64, index: u64, chunks: u32) -> SnapshotHeader {
     let leader = openraft::vote::leader_id_std::LeaderId::new(term, 9);
-    let vote = VoteGiven::from_leader_id(leader, true);
+    let vote = RaftVote::from_leader_id(leader, true);
     let meta = SnapshotMeta {
         last_log_id: Some(LogId::new(CommittedLeaderId::new(term), index)),
         ..SnapshotMeta::default()
     };
-    SnapshotOpening::of(Ballot::of(&vote), &meta, pieces)
+    SnapshotHeader::of(WireVote::of(&vote), &meta, chunks)
 }
 
-async fn begin(node: &Tapes, opening: SnapshotOpening) -> u64 {
-    match node.answer(Ask::SnapshotBegin(opening)).await {
-        Some(Answer::Transfer(transfer)) => transfer,
+async fn begin(node: &Tapes, opening: SnapshotHeader) -> u64 {
+    match node.handle_request(Request::SnapshotBegin(opening)).await {
+        Some(Response::Transfer(transfer)) => transfer,
         other => panic!("{other:?}"),
     }
 }
 
-async fn piece(node: &Tapes, transfer: u64, piece: u32) -> Answer {
-    let bytes = format!("piece {piece}").into_bytes();
-    node.answer(Ask::SnapshotPiece { transfer, piece, bytes }).await.unwrap()
+async fn chunk(node: &Tapes, transfer: u64, chunk: u32) -> Response {
+    let bytes = format!("piece {chunk}").into_bytes();
+    node.handle_request(Request::SnapshotChunk { transfer, chunk, bytes }).await.unwrap()
 }
 
-fn is_refused(answer: &Answer) -> bool {
-    matches!(answer, Answer::No(Denial::Because(_)))
+fn is_refused(response: &Response) -> bool {
+    matches!(response, Response::No(Rejection::Because(_)))
 }
 
 #[test]
@@ -106,13 +109,13 @@ fn a_member_gets_a_snapshot_in_pieces_although_answers_are_lost() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         assert_eq!(tape.commands(), (0..400).map(command).collect::<Vec<_>>());
-        let sent = hall.pieces.load(Ordering::Relaxed);
+        let sent = hall.chunks.load(Ordering::Relaxed);
         assert!((350..500).contains(&sent), "{sent}: no piece but those lost was sent again");
         assert!(hall.farthest.load(Ordering::Relaxed) > 300, "progress is shown");
         assert_eq!(late.status().receiving, None);
         // The leader might still be waiting for the follower to acknowledge the last snapshot
         // chunk.
-        while !leader.composition().sending.is_empty() {
+        while !leader.membership().sending.is_empty() {
             assert!(Instant::now() < deadline, "the leader never learns that all has arrived");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -141,11 +144,11 @@ fn a_snapshot_built_here_spares_the_pieces_of_one_that_is_coming() {
         let (node, _, disk) = start(&TornDisk::default(), settings()).await;
         propose(&node, 0..20).await;
         let transfer = begin(&node, opening(100, 1_000, 3)).await;
-        assert_eq!(piece(&node, transfer, 0).await, Answer::Yes);
+        assert_eq!(chunk(&node, transfer, 0).await, Response::Yes);
         node.snapshot().await;
         until(&node, |health| health.snapshot.is_some()).await;
         assert!(disk.database().snapshot_chunk(transfer, 0).unwrap().is_some());
-        assert_eq!(node.status().receiving, Some(Transfer { done: 1, pieces: 3 }));
+        assert_eq!(node.status().receiving, Some(Transfer { done: 1, chunks: 3 }));
         // Starting a second snapshot transfer abandons the first transfer. The node must delete the
         // abandoned chunks the next time it takes a snapshot of its own.
         begin(&node, opening(101, 1_000, 3)).await;
@@ -162,17 +165,19 @@ fn of_two_senders_the_newer_leader_s_snapshot_is_taken() {
     run(async {
         let (node, _, _) = start(&TornDisk::default(), settings()).await;
         propose(&node, 0..1).await;
-        let deposed = node.answer(Ask::SnapshotBegin(opening(0, 1_000, 2))).await;
-        assert!(matches!(deposed, Some(Answer::Standing(_))), "{deposed:?}");
+        let deposed = node.handle_request(Request::SnapshotBegin(opening(0, 1_000, 2))).await;
+        assert!(matches!(deposed, Some(Response::Installed(_))), "{deposed:?}");
         let old = begin(&node, opening(50, 1_000, 2)).await;
-        assert_eq!(piece(&node, old, 0).await, Answer::Yes);
+        assert_eq!(chunk(&node, old, 0).await, Response::Yes);
         let new = begin(&node, opening(60, 1_000, 2)).await;
-        assert!(is_refused(&piece(&node, old, 1).await));
-        let again = node.answer(Ask::SnapshotBegin(opening(50, 1_000, 2))).await;
-        assert!(matches!(again, Some(Answer::Standing(_))), "{again:?}");
-        assert_eq!(piece(&node, new, 0).await, Answer::Yes);
-        assert_eq!(piece(&node, new, 1).await, Answer::Yes);
-        assert!(is_refused(&node.answer(Ask::SnapshotEnd { transfer: old }).await.unwrap()));
+        assert!(is_refused(&chunk(&node, old, 1).await));
+        let again = node.handle_request(Request::SnapshotBegin(opening(50, 1_000, 2))).await;
+        assert!(matches!(again, Some(Response::Installed(_))), "{again:?}");
+        assert_eq!(chunk(&node, new, 0).await, Response::Yes);
+        assert_eq!(chunk(&node, new, 1).await, Response::Yes);
+        assert!(is_refused(
+            &node.handle_request(Request::SnapshotEnd { transfer: old }).await.unwrap()
+        ));
     });
 }
 
@@ -183,20 +188,20 @@ fn a_piece_that_comes_twice_counts_once_and_none_is_left_out() {
         propose(&node, 0..1).await;
         let transfer = begin(&node, opening(50, 1_000, 3)).await;
         for _ in 0..2 {
-            assert_eq!(piece(&node, transfer, 0).await, Answer::Yes);
+            assert_eq!(chunk(&node, transfer, 0).await, Response::Yes);
         }
-        assert!(is_refused(&piece(&node, transfer, 2).await));
-        assert!(is_refused(&node.answer(Ask::SnapshotEnd { transfer }).await.unwrap()));
-        assert_eq!(piece(&node, transfer, 1).await, Answer::Yes);
-        assert!(is_refused(&piece(&node, transfer, 0).await), "older than the last");
-        assert_eq!(piece(&node, transfer, 2).await, Answer::Yes);
-        assert!(is_refused(&piece(&node, transfer, 3).await), "there are three");
-        assert_eq!(node.status().receiving, Some(Transfer { done: 3, pieces: 3 }));
+        assert!(is_refused(&chunk(&node, transfer, 2).await));
+        assert!(is_refused(&node.handle_request(Request::SnapshotEnd { transfer }).await.unwrap()));
+        assert_eq!(chunk(&node, transfer, 1).await, Response::Yes);
+        assert!(is_refused(&chunk(&node, transfer, 0).await), "older than the last");
+        assert_eq!(chunk(&node, transfer, 2).await, Response::Yes);
+        assert!(is_refused(&chunk(&node, transfer, 3).await), "there are three");
+        assert_eq!(node.status().receiving, Some(Transfer { done: 3, chunks: 3 }));
         // Simulate data loss by deleting the received chunks just before the transfer completes.
         // The node must then refuse to install the snapshot.
         let keep = Op::DropSnapshotsExcept { keep: vec![] };
         disk.database().commit_one(Batch::new().with(keep)).unwrap();
-        assert!(is_refused(&node.answer(Ask::SnapshotEnd { transfer }).await.unwrap()));
+        assert!(is_refused(&node.handle_request(Request::SnapshotEnd { transfer }).await.unwrap()));
         propose(&node, 1..2).await;
     });
 }
@@ -208,15 +213,15 @@ fn a_full_disk_refuses_a_piece_and_takes_it_later() {
         let (node, _, disk) = start(&torn, settings()).await;
         propose(&node, 0..1).await;
         disk.low.store(true, Ordering::Relaxed);
-        let refused = node.answer(Ask::SnapshotBegin(opening(50, 1_000, 2))).await;
-        assert_eq!(refused, Some(Answer::No(Denial::DiskFull)));
+        let refused = node.handle_request(Request::SnapshotBegin(opening(50, 1_000, 2))).await;
+        assert_eq!(refused, Some(Response::No(Rejection::DiskFull)));
         disk.low.store(false, Ordering::Relaxed);
         let transfer = begin(&node, opening(50, 1_000, 2)).await;
         torn.arm(DiskFault::Full(0));
-        assert_eq!(piece(&node, transfer, 0).await, Answer::No(Denial::DiskFull));
-        torn.make_room();
-        assert_eq!(piece(&node, transfer, 0).await, Answer::Yes);
-        assert_eq!(piece(&node, transfer, 1).await, Answer::Yes);
+        assert_eq!(chunk(&node, transfer, 0).await, Response::No(Rejection::DiskFull));
+        torn.free_space();
+        assert_eq!(chunk(&node, transfer, 0).await, Response::Yes);
+        assert_eq!(chunk(&node, transfer, 1).await, Response::Yes);
     });
 }
 
@@ -228,10 +233,10 @@ fn an_fsync_that_fails_under_a_piece_stops_the_node() {
         propose(&node, 0..1).await;
         let transfer = begin(&node, opening(50, 1_000, 2)).await;
         torn.arm(DiskFault::Sync(0));
-        assert!(is_refused(&piece(&node, transfer, 0).await));
+        assert!(is_refused(&chunk(&node, transfer, 0).await));
         let health =
-            until(&node, |health| matches!(health.standing, Standing::Stopped { .. })).await;
-        let Standing::Stopped { text } = health.standing else { unreachable!() };
+            until(&node, |health| matches!(health.status, RaftStatus::Stopped { .. })).await;
+        let RaftStatus::Stopped { text } = health.status else { unreachable!() };
         assert!(text.contains("fsync failed"), "{text}");
     });
 }
@@ -243,16 +248,16 @@ fn pieces_of_a_snapshot_cut_short_by_a_power_cut_are_swept() {
         let (node, _, disk) = start(&torn, settings()).await;
         propose(&node, 0..10).await;
         let transfer = begin(&node, opening(50, 1_000, 2)).await;
-        assert_eq!(piece(&node, transfer, 0).await, Answer::Yes);
+        assert_eq!(chunk(&node, transfer, 0).await, Response::Yes);
         drop((node, disk));
         tokio::time::sleep(Duration::from_millis(50)).await;
         torn.cut();
-        torn.reboot(&mut Dice(7));
+        torn.reboot(&mut Rng(7));
         let (node, tape, disk) = start(&torn, settings()).await;
         propose(&node, 10..11).await;
         assert_eq!(tape.commands().len(), 11);
         assert!(disk.database().snapshot_chunk(transfer, 0).unwrap().is_none());
-        assert!(is_refused(&piece(&node, transfer, 1).await));
+        assert!(is_refused(&chunk(&node, transfer, 1).await));
     });
 }
 
@@ -261,7 +266,7 @@ fn no_snapshot_is_made_while_one_is_being_sent() {
     run(async {
         let (node, _, _) = start(&TornDisk::default(), settings()).await;
         propose(&node, 0..20).await;
-        let pin = node.inner.shared.pins.hold_for_sending(1);
+        let pin = node.inner.shared.pins.pin_for_sending(1);
         node.snapshot().await;
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert_eq!(node.status().snapshot, None);

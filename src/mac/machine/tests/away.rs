@@ -5,17 +5,17 @@
 use clock::{Duration, Instant};
 use lorawan::Uplink;
 
-use super::super::What;
+use super::super::FrameOutcome;
 use super::world::{GATEWAY, World, confirmed_up, plain_up};
-use crate::fixtures::{DEV_EUI, HOME};
+use crate::fixtures::{DEV_EUI, OWNER};
 use crate::{AcceptUplink, NodeId, SessionEpoch, UplinkReply};
 
 const OTHER: NodeId = NodeId(2);
 
 /// Returns a test fixture in which the node under test forwards every frame to a peer.
-fn away() -> World {
+fn forwarding() -> World {
     let mut world = World::new("EU868");
-    world.state.home = Some(OTHER);
+    world.state.owner = Some(OTHER);
     world.state.within_reach.insert(OTHER);
     world
 }
@@ -26,7 +26,7 @@ fn as_other(world: &mut World, f_cnt: u32) -> AcceptUplink {
     let mut probe = World::new("EU868");
     probe.hear_868(1_000, &confirmed_up(f_cnt));
     probe.run_to(1_250);
-    let accept = AcceptUplink { home: OTHER, ..probe.seen.accepts[0].clone() };
+    let accept = AcceptUplink { owner: OTHER, ..probe.seen.accepts[0].clone() };
     let now = world.now().wall;
     let UplinkReply::Accepted { session_epoch, .. } = world.apply_uplink(&accept, now) else {
         panic!("the log accepts it")
@@ -38,8 +38,8 @@ fn as_other(world: &mut World, f_cnt: u32) -> AcceptUplink {
 /// Returns a test fixture in which this node has received an uplink, but another node is
 /// responsible for the device. The cluster accepts the other node's proposal 250 ms after the
 /// uplink arrives.
-fn decided_by_the_home() -> World {
-    let mut world = away();
+fn committed_by_the_owner() -> World {
+    let mut world = forwarding();
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(1_250);
     let accept = as_other(&mut world, 10);
@@ -56,12 +56,12 @@ fn lose(world: &mut World) {
 
 #[test]
 fn every_reception_goes_to_the_home_and_nothing_to_the_log() {
-    let mut world = away();
+    let mut world = forwarding();
     let frame = confirmed_up(10);
     world.hear_868(1_000, &frame);
     world.hear_868(1_050, &frame);
     world.run_to(2_100);
-    let [(to, first), (_, second)] = &world.seen.handed_over[..] else { panic!("two hearings") };
+    let [(to, first), (_, second)] = &world.seen.forwarded[..] else { panic!("two hearings") };
     assert_eq!((*to, &first.phy_payload), (OTHER, &frame));
     assert_eq!(second.received_at, Instant::from_millis(1_050));
     assert!(world.seen.accepts.is_empty() && world.seen.sent.is_empty());
@@ -69,7 +69,7 @@ fn every_reception_goes_to_the_home_and_nothing_to_the_log() {
 
 #[test]
 fn a_home_that_falls_silent_before_the_log_has_the_frame_is_stood_in_for() {
-    let mut world = away();
+    let mut world = forwarding();
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(1_050);
     lose(&mut world);
@@ -81,7 +81,7 @@ fn a_home_that_falls_silent_before_the_log_has_the_frame_is_stood_in_for() {
 
 #[test]
 fn a_home_that_says_nothing_for_long_is_stood_in_for() {
-    let mut world = away();
+    let mut world = forwarding();
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(2_199);
     assert!(world.seen.accepts.is_empty());
@@ -92,24 +92,24 @@ fn a_home_that_says_nothing_for_long_is_stood_in_for() {
 
 #[test]
 fn what_the_home_has_decided_is_left_to_it() {
-    let mut world = decided_by_the_home();
+    let mut world = committed_by_the_owner();
     world.drain();
     world.run_to(6_000);
     assert!(world.seen.accepts.is_empty() && world.seen.sent.is_empty());
-    assert_eq!(world.mac.frames_in_hand(), 0);
+    assert_eq!(world.mac.frames_in_progress(), 0);
 }
 
 #[test]
 fn a_home_that_dies_between_decision_and_answer_is_answered_for() {
-    let mut world = decided_by_the_home();
+    let mut world = committed_by_the_owner();
     world.run_to(1_400);
     lose(&mut world);
     world.run_to(6_000);
     assert!(world.seen.accepts.is_empty(), "it is accepted");
-    let [(_, answer)] = &world.seen.sent[..] else { panic!("one answer") };
-    assert_eq!(answer.gateway, GATEWAY);
-    let granted = world.session().n_f_cnt_down.grant.unwrap();
-    assert_eq!(granted.home, HOME, "under a number of its own");
+    let [(_, response)] = &world.seen.sent[..] else { panic!("one answer") };
+    assert_eq!(response.gateway, GATEWAY);
+    let reserved = world.session().n_f_cnt_down.range.unwrap();
+    assert_eq!(reserved.owner, OWNER, "under a number of its own");
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn two_homes_at_once_are_one_decision_and_one_answer() {
     as_other(&mut world, 10);
     world.run_to(6_000);
     assert_eq!(world.seen.accepts.len(), 1, "it asks, and is told that the other was first");
-    assert_eq!(world.seen.handed_over.len(), 1, "the winner hears what it has heard");
+    assert_eq!(world.seen.forwarded.len(), 1, "the winner hears what it has heard");
     assert!(world.seen.sent.is_empty());
 }
 
@@ -138,33 +138,33 @@ fn the_loser_answers_when_the_winner_is_out_of_reach() {
 #[test]
 fn what_is_handed_over_is_decided_here_and_says_who_heard_it() {
     let mut world = World::new("EU868");
-    world.state.home = Some(OTHER);
+    world.state.owner = Some(OTHER);
     world.state.within_reach.insert(OTHER);
     let rx = {
-        let mut probe = away();
+        let mut probe = forwarding();
         probe.hear_868(0, &plain_up(10));
-        probe.seen.handed_over[0].1.clone()
+        probe.seen.forwarded[0].1.clone()
     };
     world.run_to(1_000);
     let rx = Uplink { received_at: world.now().instant, ..rx };
-    world.mac.handle_handed_over(world.now(), &world.state, rx, OTHER).unwrap();
+    world.mac.handle_forwarded(world.now(), &world.state, rx, OTHER).unwrap();
     world.run_to(3_000);
     let [accept] = &world.seen.accepts[..] else { panic!("one question") };
-    assert_eq!((accept.home, accept.heard_by), (HOME, Some(OTHER)));
-    assert!(matches!(world.seen.whats[..], [What::Accepted { .. }]));
+    assert_eq!((accept.owner, accept.received_by), (OWNER, Some(OTHER)));
+    assert!(matches!(world.seen.outcomes[..], [FrameOutcome::Accepted { .. }]));
 }
 
 #[test]
 fn a_node_that_is_taken_for_the_home_is_one() {
-    let mut world = away();
+    let mut world = forwarding();
     world.hear_868(1_000, &confirmed_up(10));
-    let (_, rx) = world.seen.handed_over[0].clone();
+    let (_, rx) = world.seen.forwarded[0].clone();
     let rx =
         Uplink { received_at: rx.received_at + Duration::from_millis(20), tmst: Some(7), ..rx };
-    world.mac.handle_handed_over(world.now(), &world.state, rx, OTHER).unwrap();
+    world.mac.handle_forwarded(world.now(), &world.state, rx, OTHER).unwrap();
     world.run_to(6_000);
     let [accept] = &world.seen.accepts[..] else { panic!("one question") };
-    assert_eq!((accept.receptions.len(), accept.heard_by), (2, None));
+    assert_eq!((accept.receptions.len(), accept.received_by), (2, None));
     assert_eq!(accept.session_epoch, SessionEpoch(1));
     assert_eq!(accept.dev_eui, DEV_EUI);
 }
@@ -183,7 +183,7 @@ fn a_node_is_busy_until_each_frame_has_its_answer() {
     // Now another node is responsible for the device. The other node might need this node's gateway
     // to send its response. The test therefore expects `is_busy` to stay true while that response
     // can still arrive.
-    let mut world = decided_by_the_home();
+    let mut world = committed_by_the_owner();
     for (millis, expected) in [(1_400, true), (1_700, false)] {
         world.run_to(millis);
         assert_eq!(is_busy(&world), expected, "{millis}");

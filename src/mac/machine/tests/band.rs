@@ -1,6 +1,6 @@
 //! Tests that nothing is sent outside the band of the device's region.
 
-use super::super::{NotSent, UplinkError, What, WrongPlan};
+use super::super::{FrameOutcome, NotSent, UplinkError, WrongPlan};
 use super::joins::request;
 use super::world::{GATEWAY, SECOND, World, confirmed_up};
 use crate::fixtures::{DEV_EUI, lora};
@@ -23,8 +23,8 @@ fn a_frame_from_another_band_is_delivered_and_not_answered() {
         world.run_to(5_000);
         assert_eq!((world.seen.accepted.len(), world.seen.sent.len()), (1, 0));
         assert_eq!(world.device().queue[0].state, ItemState::Queued);
-        assert!(world.seen.whats.contains(&What::WrongPlan(REPORT)));
-        assert!(world.seen.whats.contains(&What::NotSent(NotSent::OutOfBand)));
+        assert!(world.seen.outcomes.contains(&FrameOutcome::WrongPlan(REPORT)));
+        assert!(world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::OutOfBand)));
     }
 }
 

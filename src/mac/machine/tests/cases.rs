@@ -5,12 +5,12 @@ use lorawan::{DownlinkTiming, TxStatus};
 
 use super::world::{GATEWAY, Item, World};
 use crate::fixtures::{DEV_EUI, bytes, lora, wall};
-use crate::transition::{DiscardReason, ItemFate, ItemState};
+use crate::transition::{DiscardReason, ItemOutcome, ItemState};
 use crate::{MacVersion, SessionKeys, UplinkError};
 use clock::Duration;
 
 /// Passes one uplink to the state machine, and returns the bytes of its downlinks.
-fn answer(world: &mut World, frame: &str) -> Vec<String> {
+fn response(world: &mut World, frame: &str) -> Vec<String> {
     world.hear_868(1_000, &bytes(frame));
     world.run_to(4_000);
     world.downlinks().into_iter().map(|(_, _, hex)| hex).collect()
@@ -26,7 +26,7 @@ fn without_app_key(world: &mut World) {
 #[test]
 fn chirp_004_adr_off_gets_no_answer() {
     let mut world = World::new("EU868");
-    assert!(answer(&mut world, "4004030201000a007a9898dc").is_empty());
+    assert!(response(&mut world, "4004030201000a007a9898dc").is_empty());
     assert_eq!(world.session().uplink.last, Some(10));
     assert!(world.seen.plans.is_empty(), "nothing to decide, nothing asked");
 }
@@ -48,7 +48,7 @@ fn chirp_016_two_items_one_pending() {
     let mut world = World::new("EU868");
     world.enqueue(1, false, &[1, 2, 3, 4]);
     world.enqueue(2, false, &[2, 2, 3, 4]);
-    let sent = answer(&mut world, "4004030201000a0001a0c34408");
+    let sent = response(&mut world, "4004030201000a0001a0c34408");
     assert_eq!(sent, ["60040302019005000a732e49577e888b05"]);
 }
 
@@ -56,7 +56,7 @@ fn chirp_016_two_items_one_pending() {
 fn chirp_018_an_item_too_large_is_dropped_silently_on_the_air() {
     let mut world = World::new("EU868");
     world.enqueue(1, false, &[0; 52]);
-    assert!(answer(&mut world, "4004030201000a0001a0c34408").is_empty());
+    assert!(response(&mut world, "4004030201000a0001a0c34408").is_empty());
     assert_eq!(world.seen.discarded, [DiscardReason::TooLarge]);
     assert!(world.device().queue.is_empty());
 }
@@ -66,10 +66,10 @@ fn chirp_021_and_022_status_by_interval() {
     let mut world = World::new("EU868");
     world.device().profile.status_requests_per_day = 24;
     world.device().session.as_mut().unwrap().status_requested_at = Some(wall(0));
-    assert!(answer(&mut world, "4004030201000a007a9898dc").is_empty());
+    assert!(response(&mut world, "4004030201000a007a9898dc").is_empty());
     let mut world = World::new("EU868");
     world.device().profile.status_requests_per_day = 24;
-    answer(&mut world, "4004030201030a0006800a1d8d369b");
+    response(&mut world, "4004030201030a0006800a1d8d369b");
     let [status] = world.seen.statuses[..] else { panic!("one status") };
     assert_eq!((status.margin_db, status.battery_percent()), (10, Some(50.393_7)));
 }
@@ -78,14 +78,14 @@ fn chirp_021_and_022_status_by_interval() {
 fn chirp_029_and_030_status_is_asked_alone_and_beside_an_item() {
     let mut world = World::new("EU868");
     world.device().profile.status_requests_per_day = 1;
-    let sent = answer(&mut world, "4004030201000a007a9898dc");
+    let sent = response(&mut world, "4004030201000a007a9898dc");
     assert_eq!(sent, ["600403020181050006faf096db"]);
     assert_eq!(world.session().n_f_cnt_down.reported, 6, "a TX_ACK reported 5");
     let mut world = World::new("EU868");
     world.device().profile.status_requests_per_day = 1;
     world.enqueue(1, false, &[1, 2, 3, 4]);
     world.device().queue[0].f_port = 1;
-    let sent = answer(&mut world, "4004030201000a007a9898dc");
+    let sent = response(&mut world, "4004030201000a007a9898dc");
     assert_eq!(sent, ["60040302018105000601732e495715ccd565"]);
 }
 
@@ -95,7 +95,7 @@ fn chirp_035_and_036_counters_start_anew() {
         let mut world = World::new("EU868");
         without_app_key(&mut world);
         world.device().skip_f_cnt_check = true;
-        assert!(answer(&mut world, frame).is_empty());
+        assert!(response(&mut world, frame).is_empty());
         assert_eq!((world.seen.accepted.len(), world.seen.accepted[0].f_cnt), (1, f_cnt));
         assert_eq!(world.session().uplink.last, Some(f_cnt));
         assert_eq!(world.session().n_f_cnt_down.reported, 5);
@@ -105,18 +105,18 @@ fn chirp_035_and_036_counters_start_anew() {
 #[test]
 fn chirp_037_to_040_payload_ack_and_empty_payload() {
     let mut world = World::new("EU868");
-    assert!(answer(&mut world, "4004030201000a00010102030468932379").is_empty());
+    assert!(response(&mut world, "4004030201000a00010102030468932379").is_empty());
     let accepted = &world.seen.accepted[0];
     assert_eq!((&accepted.data[..], accepted.f_port), (&[0xd7, 0xf1, 0x70, 0x34][..], Some(1)));
     let mut world = World::new("EU868");
     let state = ItemState::AwaitsAck { f_cnt_down: 4, since: wall(0) };
     let data = bytes("");
     world.device().queue.push(Item { id: 0, f_port: 1, confirmed: false, data, state });
-    answer(&mut world, "4004030201200a00010102030484fae40a");
+    response(&mut world, "4004030201200a00010102030484fae40a");
     let [settled] = world.seen.confirmations[..] else { panic!("one ack") };
-    assert_eq!((settled.fate, settled.f_cnt_down), (ItemFate::Acknowledged, 4));
+    assert_eq!((settled.outcome, settled.f_cnt_down), (ItemOutcome::Acknowledged, 4));
     let mut world = World::new("EU868");
-    answer(&mut world, "4004030201000a0001a0c34408");
+    response(&mut world, "4004030201000a0001a0c34408");
     assert_eq!(world.seen.accepted[0].f_port, Some(1));
     assert!(world.seen.accepted[0].data.is_empty());
 }
@@ -126,7 +126,7 @@ fn chirp_041_and_042_a_confirmed_uplink_is_acknowledged_in_rx1_else_rx2() {
     for frame in ["8004030201000a000101020304455ac85f", "8004030201000a0001d234345e"] {
         let mut world = World::new("EU868");
         world.acks.push_back(Some(TxStatus::TooLate));
-        let sent = answer(&mut world, frame);
+        let sent = response(&mut world, frame);
         assert_eq!(sent, ["6004030201a00500a1b3da68"; 2], "{frame}");
         let radio: Vec<_> = world
             .seen

@@ -25,13 +25,13 @@ enum Step {
     Wait(u64),
     /// Makes the mock Raft log unavailable (`away: true`) or available again (`away: false`). When
     /// the mock Raft log becomes available again, it replies to all pending proposals.
-    Log { away: bool },
+    Log { down: bool },
     /// Queues the responses that the mock gateways will give to the next downlink requests.
     Acks(Vec<Option<TxStatus>>),
     /// An application queues a downlink.
     Enqueue { confirmed: bool },
     /// The node crashes and restarts.
-    Restart { decided: bool },
+    Restart { committed: bool },
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -47,10 +47,10 @@ fn step() -> impl Strategy<Value = Step> {
         3 => Just(Step::Again),
         1 => Just(Step::Reset),
         8 => (1_u64..4_000).prop_map(Step::Wait),
-        2 => any::<bool>().prop_map(|away| Step::Log { away }),
+        2 => any::<bool>().prop_map(|down| Step::Log { down }),
         2 => prop::collection::vec(status, 1..4).prop_map(Step::Acks),
         3 => any::<bool>().prop_map(|confirmed| Step::Enqueue { confirmed }),
-        1 => any::<bool>().prop_map(|decided| Step::Restart { decided }),
+        1 => any::<bool>().prop_map(|committed| Step::Restart { committed }),
     ]
 }
 
@@ -58,11 +58,11 @@ fn step() -> impl Strategy<Value = Step> {
 /// milliseconds.
 const REPEATS: u64 = 10_000;
 /// Minimum time for which the simulated device stays silent before it restarts, in milliseconds.
-const STARTS_ANEW: u64 = 13_000;
+const F_CNT_RESET: u64 = 13_000;
 
 /// The state of one random test run: the simulated device, the clock, and the fixture that drives
 /// the MAC state machine.
-struct Story {
+struct Script {
     world: World,
     millis: u64,
     fcnt: u32,
@@ -78,7 +78,7 @@ struct Story {
     said: BTreeMap<u16, usize>,
 }
 
-impl Story {
+impl Script {
     fn new() -> Self {
         let mut world = World::new("EU868");
         world.state.gateways.insert(SECOND, true);
@@ -102,7 +102,7 @@ impl Story {
         let (at, confirmed) = self.said_at;
         match self.millis - at {
             age if confirmed || age <= REPEATS => self.hear(false),
-            age if age >= STARTS_ANEW => {
+            age if age >= F_CNT_RESET => {
                 *self.said.entry(self.readings).or_default() += 1;
                 self.said_at = (self.millis, false);
                 self.hear(false);
@@ -140,15 +140,15 @@ impl Story {
                 self.millis += millis;
                 self.world.run_to(self.millis);
             }
-            Step::Log { away: true } => self.world.log_is_away = true,
-            Step::Log { away: false } => self.world.log_returns(),
+            Step::Log { down: true } => self.world.no_quorum = true,
+            Step::Log { down: false } => self.world.restore_quorum(),
             Step::Acks(acks) => self.world.acks.extend(acks),
             Step::Enqueue { confirmed } if self.items < 200 => {
                 self.items += 1;
                 self.world.enqueue(self.items, confirmed, &[self.items; 4]);
             }
             Step::Enqueue { .. } => {}
-            Step::Restart { decided } => self.world.restart(decided, self.items),
+            Step::Restart { committed } => self.world.restart(committed, self.items),
         }
     }
 }
@@ -158,9 +158,9 @@ proptest! {
 
     #[test]
     fn numbers_readings_and_items_are_used_once(steps in prop::collection::vec(step(), 1..60)) {
-        let mut story = Story::new();
+        let mut story = Script::new();
         steps.into_iter().for_each(|step| story.take(step));
-        story.world.log_returns();
+        story.world.restore_quorum();
         story.world.run_to(story.millis + 100_000);
         let seen = &story.world.seen;
         let mut contents = BTreeMap::new();
@@ -177,16 +177,16 @@ proptest! {
         for (number, times) in accepted {
             prop_assert!(times <= story.said[&number], "a repeat of {number} was accepted");
         }
-        let mut numbers = BTreeMap::new();
+        let mut f_cnts = BTreeMap::new();
         for record in seen.records.iter().filter(|record| record.item_id.is_some()) {
-            let number = *numbers.entry(record.item_id).or_insert(record.f_cnt_down);
+            let number = *f_cnts.entry(record.item_id).or_insert(record.f_cnt_down);
             prop_assert_eq!(number, record.f_cnt_down, "an item under two numbers");
         }
         let next = story.world.session().n_f_cnt_down.next;
-        for write in &seen.cursors {
+        for write in &seen.f_cnt_writes {
             prop_assert!(write.next_unused <= next, "a number that was never granted");
         }
-        prop_assert_eq!(story.world.mac.frames_in_hand(), 0);
+        prop_assert_eq!(story.world.mac.frames_in_progress(), 0);
         prop_assert_eq!(story.world.mac.poll_timeout(), None);
     }
 }

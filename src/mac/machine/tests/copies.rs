@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lorawan::{DevEui, GatewayEui, Uplink};
 
-use super::super::{UplinkError, What};
+use super::super::{FrameOutcome, UplinkError};
 use super::hearings::reception;
 use super::joins::request;
 use super::world::{GATEWAY, SECOND, World, confirmed_up, plain_up};
@@ -30,8 +30,8 @@ fn hear(world: &mut World, rx: Uplink) {
 }
 
 fn hear_second(world: &mut World, millis: u64, frame: &Bytes) -> Result<(), &'static str> {
-    let heard = world.hear(millis, SECOND, 0, (868_100_000, lora(12, 125)), frame);
-    heard.map_err(|error| error.reason())
+    let received = world.hear(millis, SECOND, 0, (868_100_000, lora(12, 125)), frame);
+    received.map_err(|error| error.reason())
 }
 
 fn sent(world: &mut World) -> Vec<(GatewayEui, u32)> {
@@ -63,7 +63,7 @@ fn the_strongest_copy_decides_also_from_another_node() {
     let echo = copy(&world, GATEWAY, 868_300_000, -96);
     hear(&mut world, echo);
     let strong = copy(&world, SECOND, 868_500_000, -60);
-    world.mac.handle_handed_over(world.now(), &world.state, strong, NodeId(2)).unwrap();
+    world.mac.handle_forwarded(world.now(), &world.state, strong, NodeId(2)).unwrap();
     assert_eq!(sent(&mut world), [(SECOND, 868_500_000)]);
     assert_eq!(world.seen.accepted[0].receptions.len(), 2);
 }
@@ -91,7 +91,7 @@ fn of_two_transmissions_that_one_gateway_reports_together_the_later_is_answered(
 #[test]
 fn of_many_copies_only_the_strongest_are_kept_and_passed_on() {
     let mut world = world();
-    world.state.home = Some(NodeId(2));
+    world.state.owner = Some(NodeId(2));
     world.state.within_reach.insert(NodeId(2));
     let echo = copy(&world, GATEWAY, 868_300_000, -96);
     for tmst in 0..255 {
@@ -99,7 +99,7 @@ fn of_many_copies_only_the_strongest_are_kept_and_passed_on() {
     }
     let strong = copy(&world, SECOND, 868_500_000, -60);
     hear(&mut world, strong);
-    assert_eq!(world.seen.handed_over.len(), RECEPTIONS_MAX + 1);
+    assert_eq!(world.seen.forwarded.len(), RECEPTIONS_MAX + 1);
     // The other node stays silent, so this node proposes the frame.
     world.run_to(9_000);
     assert_eq!(world.seen.accepted[0].frequency_hz, 868_500_000);
@@ -124,15 +124,15 @@ fn a_late_copy_of_an_earlier_frame_is_neither_a_restart_nor_an_error() {
 
 #[test]
 fn a_node_that_knows_a_frame_only_from_the_log_recognises_its_late_copy() {
-    let mut home = world();
-    home.device().skip_f_cnt_check = true;
-    home.hear_868(1_000, &plain_up(10));
-    home.hear_868(4_000, &plain_up(11));
-    home.run_to(5_000);
+    let mut owner = world();
+    owner.device().skip_f_cnt_check = true;
+    owner.hear_868(1_000, &plain_up(10));
+    owner.hear_868(4_000, &plain_up(11));
+    owner.run_to(5_000);
     let mut other = world();
-    other.state = home.state;
+    other.state = owner.state;
     other.run_to(5_000);
-    for accept in &home.seen.accepted {
+    for accept in &owner.seen.accepted {
         other.mac.handle_accepted_elsewhere(other.now(), &other.state, accept, SessionEpoch(1));
     }
     assert_eq!(hear_second(&mut other, 6_000, &plain_up(10)), Err("late_copy"));
@@ -158,7 +158,7 @@ fn a_late_copy_brings_a_second_answer_only_if_there_was_no_first() {
         hear_second(&mut world, 4_000, &confirmed_up(10)).unwrap();
         assert_eq!(sent(&mut world), [(gateway, 868_100_000)]);
         let late = UplinkError::LateCopy { dev_eui: DEV_EUI, gateway: SECOND, late_ms: 3_000 };
-        assert_eq!(world.seen.whats.contains(&What::Refused(late)), has_path);
+        assert_eq!(world.seen.outcomes.contains(&FrameOutcome::Refused(late)), has_path);
     }
 }
 

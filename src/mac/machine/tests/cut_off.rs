@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use lorawan::{DevAddr, FCtrl, MacCommand as _, UplinkMacCommand};
 
-use super::super::hold::Hold;
-use super::super::{Effect, FrameName, NotSent, UsedBefore, What};
+use super::super::hold::UplinkBuffer;
+use super::super::{Effect, FrameId, FrameOutcome, NotSent, PersistedFCnt};
 use super::world::{GATEWAY, World, confirmed_up, data_up, plain_up};
-use crate::fixtures::{DEV_EUI, HOME};
+use crate::fixtures::{DEV_EUI, OWNER};
 use crate::transition::{accept_uplink, note_gap};
 use crate::{AcceptUplink, NodeId, SessionEpoch};
 
@@ -25,7 +25,7 @@ impl World {
         world.hear_868(1_000, &confirmed_up(10));
         world.run_to(5_000);
         assert_eq!(world.downlinks().len(), 1);
-        world.log_is_away = true;
+        world.no_quorum = true;
         world.mac.handle_quorum(world.now(), false);
         world
     }
@@ -36,12 +36,12 @@ impl World {
     fn heal(&mut self, millis: u64) {
         self.run_to(millis);
         let now = self.now();
-        for effect in core::mem::take(&mut self.unanswered) {
+        for effect in core::mem::take(&mut self.pending) {
             if let Effect::Accept { request, .. } = effect {
                 self.mac.handle_proposal_failed(now, request, true);
             }
         }
-        self.log_is_away = false;
+        self.no_quorum = false;
         self.mac.handle_quorum(now, true);
         self.drain();
     }
@@ -49,7 +49,7 @@ impl World {
     /// Simulates the cluster accepting an uplink that another node proposed.
     fn accept_elsewhere(&mut self, f_cnt: u32) {
         let mut accept = self.seen.accepts[0].clone();
-        (accept.f_cnt, accept.home, accept.digest.0) =
+        (accept.f_cnt, accept.owner, accept.digest.0) =
             (f_cnt, OTHER, [u8::try_from(f_cnt).unwrap(); 16]);
         let (now, session) = (self.now().wall, self.device().session.as_mut().unwrap());
         let last = session.uplink.last;
@@ -77,17 +77,17 @@ fn a_cut_off_node_acknowledges_in_rx1_and_the_log_gets_every_frame_later() {
     }
     world.run_to(20_000);
     assert_eq!(world.answered(), [6_300, 12_300]);
-    assert_eq!(world.mac.frames_in_hand(), 0, "the hold alone has them");
+    assert_eq!(world.mac.frames_in_progress(), 0, "the hold alone has them");
     assert!(!world.mac.is_settled());
-    let figures = world.mac.kept_frames();
-    assert_eq!((figures.frames, figures.promised), (3, 2));
+    let stats = world.mac.buffer_stats();
+    assert_eq!((stats.frames, stats.acked), (3, 2));
     assert_eq!(world.mac.backlog(world.now().instant), 3);
     world.heal(60_000);
     world.run_to(62_000);
     assert_eq!(world.accepted(), [(10, false), (11, true), (12, true), (13, true)]);
     assert_eq!(world.answered().len(), 2, "a late frame gets no answer");
-    let told: Vec<_> = world.seen.waits.iter().map(|name| (*name, Some(true))).collect();
-    assert_eq!((told.len(), &told), (3, &world.seen.forgotten));
+    let expected: Vec<_> = world.seen.announced.iter().map(|name| (*name, Some(true))).collect();
+    assert_eq!((expected.len(), &expected), (3, &world.seen.forgotten));
     assert!(world.mac.is_settled() && world.mac.backlog(world.now().instant) == 0);
     assert_eq!(world.mac.poll_timeout(), None);
 }
@@ -98,7 +98,7 @@ fn a_frame_is_late_also_if_its_only_proposal_has_failed_at_once() {
     world.hear_868(6_000, &confirmed_up(11));
     world.run_to(6_210);
     let now = world.now();
-    for effect in core::mem::take(&mut world.unanswered) {
+    for effect in core::mem::take(&mut world.pending) {
         if let Effect::Accept { request, .. } = effect {
             world.mac.handle_proposal_failed(now, request, true);
         }
@@ -115,11 +115,11 @@ fn a_frame_on_the_disk_is_proposed_although_the_limit_is_lower_now() {
     let mut world = World::cut_off();
     world.hear_868(6_000, &confirmed_up(11));
     world.run_to(8_000);
-    let name = world.seen.kept[0];
-    let frame = world.mac.hold.get(&name).unwrap().frame.clone();
-    world.mac.hold = Hold::new(0);
+    let name = world.seen.buffered[0];
+    let frame = world.mac.buffer.get(&name).unwrap().frame.clone();
+    world.mac.buffer = UplinkBuffer::new(0);
     let now = world.now();
-    world.mac.recall(now.instant, HOME, frame);
+    world.mac.restore_buffered(now.instant, OWNER, frame);
     world.heal(15_000);
     world.run_to(16_000);
     assert_eq!(world.accepted()[1..], [(11, true)]);
@@ -128,11 +128,11 @@ fn a_frame_on_the_disk_is_proposed_although_the_limit_is_lower_now() {
 #[test]
 fn a_frame_that_finds_no_room_is_late_too_when_the_log_returns() {
     let mut world = World::cut_off();
-    world.mac.hold = Hold::new(0);
+    world.mac.buffer = UplinkBuffer::new(0);
     world.hear_868(6_000, &confirmed_up(11));
     world.heal(15_000);
     world.run_to(16_000);
-    assert!(world.seen.kept.is_empty() && world.answered().is_empty());
+    assert!(world.seen.buffered.is_empty() && world.answered().is_empty());
     assert_eq!(world.accepted()[1..], [(11, true)]);
 }
 
@@ -158,9 +158,9 @@ fn a_slow_decision_still_gets_its_planned_answer() {
     world.hear_868(6_000, &confirmed_up(11));
     world.run_to(6_700);
     assert_eq!(world.answered(), [0; 0], "the queue item needs the log");
-    assert_eq!(world.mac.kept_frames().frames, 1);
+    assert_eq!(world.mac.buffer_stats().frames, 1);
     assert_eq!(world.mac.backlog(world.now().instant), 0, "it can still be decided in time");
-    world.log_returns();
+    world.restore_quorum();
     world.run_to(9_000);
     assert_eq!(world.answered(), [6_700]);
     assert_eq!((world.seen.plans.len(), world.seen.forgotten.len()), (1, 1));
@@ -180,17 +180,17 @@ fn what_the_log_must_plan_waits_for_the_last_window_and_then_for_the_next_uplink
 #[test]
 fn no_acknowledgement_leaves_before_the_frame_is_on_the_disks() {
     let mut world = World::cut_off();
-    world.disk_is_away = true;
+    world.disk_stalled = true;
     world.hear_868(6_000, &confirmed_up(11));
     world.run_to(9_000);
     assert_eq!(world.answered(), [0; 0]);
-    world.disk_is_away = false;
-    world.state.second = Some(OTHER);
+    world.disk_stalled = false;
+    world.state.replica = Some(OTHER);
     world.hear_868(10_000, &confirmed_up(12));
     world.run_to(10_500);
     assert_eq!(world.answered(), [0; 0], "the other node has not answered");
-    let name = *world.seen.kept.last().unwrap();
-    world.mac.handle_held_elsewhere(world.now(), &name);
+    let name = *world.seen.buffered.last().unwrap();
+    world.mac.handle_replica_stored(world.now(), &name);
     world.run_to(12_000);
     assert_eq!(world.answered(), [10_500]);
     // The node that was asked to store a backup copy never responds, so it is treated as
@@ -210,7 +210,7 @@ fn a_repeated_frame_gets_the_same_bytes_and_stays_one_frame() {
     let sent = world.downlinks();
     assert_eq!(world.answered(), [6_300, 9_200, 12_200]);
     assert!(sent[1..].iter().all(|(.., hex)| *hex == sent[1].2));
-    assert_eq!(world.seen.kept.len(), 1);
+    assert_eq!(world.seen.buffered.len(), 1);
     world.heal(20_000);
     world.run_to(22_000);
     assert_eq!(world.accepted().len(), 2);
@@ -219,25 +219,25 @@ fn a_repeated_frame_gets_the_same_bytes_and_stays_one_frame() {
 #[test]
 fn a_frame_with_a_lasting_mac_answer_waits_for_the_log() {
     let mut world = World::cut_off();
-    let answer = UplinkMacCommand::encode_all(&[UplinkMacCommand::RxTimingSetupAns]);
-    world.hear_868(6_000, &data_up(true, 11, FCtrl::default(), &answer));
+    let response = UplinkMacCommand::encode_all(&[UplinkMacCommand::RxTimingSetupAns]);
+    world.hear_868(6_000, &data_up(true, 11, FCtrl::default(), &response));
     world.run_to(9_000);
     assert_eq!(world.answered(), [0; 0]);
-    assert_eq!(world.seen.kept.len(), 1);
+    assert_eq!(world.seen.buffered.len(), 1);
 }
 
 #[test]
 fn a_node_without_numbers_for_the_device_keeps_the_frame_and_says_why_it_does_not_answer() {
     let mut world = World::new("EU868");
-    world.log_is_away = true;
+    world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(5_000);
     assert!(world.seen.sent.is_empty());
     assert!(matches!(
-        world.seen.whats[..],
-        [What::Kept { .. }, What::NotSent(NotSent::NotGranted)]
+        world.seen.outcomes[..],
+        [FrameOutcome::Buffered { .. }, FrameOutcome::NotSent(NotSent::NoFCntRange)]
     ));
-    assert_eq!(world.seen.kept.len(), 1);
+    assert_eq!(world.seen.buffered.len(), 1);
 }
 
 #[test]
@@ -246,33 +246,33 @@ fn a_node_that_restarts_while_it_is_cut_off_goes_on_where_it_was() {
     world.hear_868(6_000, &confirmed_up(11));
     world.run_to(8_000);
     let frames: Vec<AcceptUplink> = world
-        .unanswered
+        .pending
         .iter()
         .filter_map(|effect| {
             let Effect::Accept { accept, .. } = effect else { return None };
             Some((**accept).clone())
         })
         .collect();
-    let cursor = *world.seen.cursors.last().unwrap();
+    let next_f_cnt = *world.seen.f_cnt_writes.last().unwrap();
     let session = world.session().clone();
     world.restart(false, 9);
     world.device().session = Some(session);
-    world.log_is_away = true;
+    world.no_quorum = true;
     let now = world.now();
     world.mac.handle_quorum(now, false);
     for accept in &frames {
-        world.mac.recall(now.instant, HOME, minicbor::to_vec(accept).unwrap().into());
+        world.mac.restore_buffered(now.instant, OWNER, minicbor::to_vec(accept).unwrap().into());
     }
-    let used = UsedBefore {
-        session_epoch: cursor.session_epoch,
-        home_epoch: cursor.home_epoch,
-        next_unused: cursor.next_unused,
+    let used = PersistedFCnt {
+        session_epoch: next_f_cnt.session_epoch,
+        owner_epoch: next_f_cnt.owner_epoch,
+        next_unused: next_f_cnt.next_unused,
     };
-    world.mac.recall_used(BTreeMap::from([(DEV_EUI, used)]));
+    world.mac.restore_f_cnt(BTreeMap::from([(DEV_EUI, used)]));
     world.hear_868(10_000, &confirmed_up(12));
     world.run_to(13_000);
     assert_eq!(world.answered(), [6_300, 10_300]);
-    assert_eq!(world.seen.cursors.last().unwrap().next_unused, cursor.next_unused + 1);
+    assert_eq!(world.seen.f_cnt_writes.last().unwrap().next_unused, next_f_cnt.next_unused + 1);
     world.heal(20_000);
     world.run_to(22_000);
     assert_eq!(world.accepted(), [(10, false), (11, true), (12, true)]);
@@ -281,12 +281,12 @@ fn a_node_that_restarts_while_it_is_cut_off_goes_on_where_it_was() {
 #[test]
 fn the_second_copy_is_proposed_if_its_first_node_does_not_come_back() {
     let mut world = World::cut_off();
-    let accept = AcceptUplink { f_cnt: 11, home: OTHER, ..world.seen.accepts[0].clone() };
+    let accept = AcceptUplink { f_cnt: 11, owner: OTHER, ..world.seen.accepts[0].clone() };
     let frame = || minicbor::to_vec(&accept).unwrap().into();
     let now = world.now();
-    assert_eq!(world.mac.handle_copy(now, OTHER, frame()), None, "it is not on the disk yet");
+    assert_eq!(world.mac.handle_replica(now, OTHER, frame()), None, "it is not on the disk yet");
     world.drain();
-    assert!(world.mac.handle_copy(now, OTHER, frame()).is_some());
+    assert!(world.mac.handle_replica(now, OTHER, frame()).is_some());
     world.heal(20_000);
     world.run_to(24_900);
     assert_eq!(world.accepted().len(), 1);
@@ -295,9 +295,9 @@ fn the_second_copy_is_proposed_if_its_first_node_does_not_come_back() {
     // The other node buffers a second uplink and sends this node a backup copy. The other node then
     // commits the second uplink, so this node must not propose it again.
     let accept = AcceptUplink { f_cnt: 12, ..accept };
-    world.mac.handle_copy(world.now(), OTHER, minicbor::to_vec(&accept).unwrap().into());
+    world.mac.handle_replica(world.now(), OTHER, minicbor::to_vec(&accept).unwrap().into());
     world.drain();
-    world.mac.handle_decided(&FrameName::of(&accept), true);
+    world.mac.handle_committed(&FrameId::of(&accept), true);
     world.run_to(40_000);
     assert_eq!((world.accepted().len(), world.mac.is_settled()), (2, true));
 }
@@ -307,13 +307,13 @@ fn a_repeat_of_an_accepted_frame_is_answered_although_a_copy_still_waits() {
     let mut world = World::new("EU868");
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(5_000);
-    let accept = AcceptUplink { home: OTHER, ..world.seen.accepts[0].clone() };
+    let accept = AcceptUplink { owner: OTHER, ..world.seen.accepts[0].clone() };
     let now = world.now();
-    world.mac.handle_copy(now, OTHER, minicbor::to_vec(&accept).unwrap().into());
+    world.mac.handle_replica(now, OTHER, minicbor::to_vec(&accept).unwrap().into());
     world.drain();
     // Make this node forget that it handled the uplink: clear the cached response and the reserved
     // downlink frame counters.
-    (world.mac.answers, world.mac.cursors) = Default::default();
+    (world.mac.downlinks, world.mac.f_cnts) = Default::default();
     world.hear_868(6_000, &confirmed_up(10));
     world.run_to(8_000);
     assert_eq!(world.answered(), [6_200]);
@@ -323,14 +323,14 @@ fn a_repeat_of_an_accepted_frame_is_answered_although_a_copy_still_waits() {
 fn a_frame_of_a_session_from_the_other_side_is_read_when_the_session_is_known() {
     let mut world = World::cut_off();
     let session = world.device().session.take().unwrap();
-    let heard = world.hear(
+    let received = world.hear(
         6_000,
         GATEWAY,
         0,
         (868_100_000, crate::fixtures::lora(12, 125)),
         &confirmed_up(11),
     );
-    assert!(heard.is_err());
+    assert!(received.is_err());
     assert!(!world.mac.is_settled());
     world.run_to(20_000);
     world.device().session = Some(session);

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use lorawan::{DownlinkMacCommand, FCtrl, MacCommand as _, TxStatus, UplinkMacCommand};
 
-use super::super::{LogCode, NotSent, What};
+use super::super::{FrameOutcome, LogCode, NotSent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, data_up, plain_up};
 use crate::fixtures::{bytes, lora};
-use crate::transition::ItemFate;
+use crate::transition::ItemOutcome;
 
 const SF12: lorawan::Modulation = lorawan::Modulation::Lora {
     spreading_factor: 12,
@@ -62,7 +62,7 @@ fn refused_everywhere_is_reported_with_the_last_refusal() {
     world.run_to(5_000);
     assert_eq!(world.seen.records[0].status, Some(TxStatus::TxFreq));
     assert_eq!(world.session().n_f_cnt_down.reported, 5, "nothing was sent");
-    assert!(world.seen.whats.contains(&What::NotSent(NotSent::Refused)));
+    assert!(world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::Refused)));
     assert_eq!(world.seen.logs[0].code, LogCode::DownlinkGateway);
     // The rejected downlink has already used up its frame counter, so no downlink with different
     // contents is allowed to reuse that counter. When the device retransmits the uplink, the node
@@ -76,18 +76,18 @@ fn refused_everywhere_is_reported_with_the_last_refusal() {
 #[test]
 fn an_answer_of_the_log_after_rx1_goes_to_rx2_and_after_rx2_nowhere() {
     let mut world = World::new("EU868");
-    world.log_is_away = true;
+    world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(1_950);
-    world.log_returns();
+    world.restore_quorum();
     world.run_to(5_000);
     let seen: Vec<_> = world.seen.sent.iter().map(|(at, d)| (*at, d.frequency_hz)).collect();
     assert_eq!(seen, [(1_950, 869_525_000)]);
     let mut world = World::new("EU868");
-    world.log_is_away = true;
+    world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(2_950);
-    world.log_returns();
+    world.restore_quorum();
     world.run_to(4_000);
     assert!(world.seen.sent.is_empty());
     assert_eq!(world.seen.accepted.len(), 1, "the reading is kept");
@@ -100,8 +100,8 @@ fn without_a_gateway_path_nothing_is_handed_out() {
     world.state.gateways.insert(GATEWAY, false);
     world.hear_868(1_000, &plain_up(10));
     world.run_to(5_000);
-    let told: Vec<_> = world.seen.whats.iter().map(ToString::to_string).collect();
-    assert!(told.contains(&"no downlink: no gateway path: no PULL_DATA for 12 s".into()));
+    let lines: Vec<_> = world.seen.outcomes.iter().map(ToString::to_string).collect();
+    assert!(lines.contains(&"no downlink: no gateway path: no PULL_DATA for 12 s".into()));
     assert!(world.seen.plans.is_empty());
     world.hear_868(6_000, &plain_up(11));
     world.state.gateways.insert(GATEWAY, true);
@@ -171,8 +171,8 @@ fn a_confirmed_item_is_settled_by_the_next_uplink() {
     world.hear_868(9_000, &plain_up(12));
     world.run_to(12_000);
     let fates: Vec<_> =
-        world.seen.confirmations.iter().map(|c| (c.item_id[0], c.fate, c.f_cnt_down)).collect();
-    assert_eq!(fates, [(1, ItemFate::Acknowledged, 5), (2, ItemFate::Lost, 6)]);
+        world.seen.confirmations.iter().map(|c| (c.item_id[0], c.outcome, c.f_cnt_down)).collect();
+    assert_eq!(fates, [(1, ItemOutcome::Acknowledged, 5), (2, ItemOutcome::Lost, 6)]);
     assert_eq!(&world.downlinks()[2].2[..16], "6004030201800700", "the third went last");
     let items: Vec<_> = world.seen.records.iter().map(|record| record.item_id).collect();
     assert_eq!(items, [Some([1; 16]), Some([2; 16]), Some([3; 16])]);
@@ -206,8 +206,8 @@ fn a_frame_waits_for_its_number_on_the_disk() {
         world.hear_868(u64::from(fcnt) * 3_000, &confirmed_up(fcnt));
     }
     world.run_to(60_000);
-    let numbers: Vec<_> = world.seen.cursors.iter().map(|write| write.next_unused).collect();
-    assert_eq!(numbers, [6, 7, 8, 9], "one number each, none twice");
+    let f_cnts: Vec<_> = world.seen.f_cnt_writes.iter().map(|write| write.next_unused).collect();
+    assert_eq!(f_cnts, [6, 7, 8, 9], "one number each, none twice");
     assert_eq!(world.session().n_f_cnt_down.next, 261, "one grant serves them all");
     assert_eq!(world.session().n_f_cnt_down.reported, 9);
 }
@@ -253,10 +253,10 @@ fn a_gateway_that_is_sending_then_is_asked_for_the_other_window_or_not_at_all() 
     // both RX1 and RX2.
     let seen: Vec<_> = world.seen.sent.iter().map(|(at, d)| (*at, d.frequency_hz)).collect();
     assert_eq!(seen, [(1_300, 868_100_000), (1_800, 869_525_000)]);
-    assert!(world.seen.whats.contains(&What::NotSent(NotSent::Busy)));
+    assert!(world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::Busy)));
     assert_eq!(world.seen.accepted.len(), 3, "every reading is kept");
     assert_eq!(world.session().n_f_cnt_down.next, 261);
-    assert_eq!(world.seen.cursors.len(), 2, "no number was drawn in vain");
+    assert_eq!(world.seen.f_cnt_writes.len(), 2, "no number was drawn in vain");
     // The second gateway has its own radio, so it can transmit while the first gateway is busy.
     world.state.gateways.insert(SECOND, true);
     world.hear_868(6_000, &confirmed_up(13));
@@ -285,9 +285,9 @@ fn an_item_that_the_log_chooses_after_the_windows_is_given_back() {
     world.enqueue(1, false, &[1]);
     world.hear_868(1_000, &plain_up(10));
     world.run_to(1_250);
-    world.log_is_away = true;
+    world.no_quorum = true;
     world.run_to(9_000);
-    world.log_returns();
+    world.restore_quorum();
     assert!(world.seen.sent.is_empty());
     let [record] = &world.seen.records[..] else { panic!("one report") };
     assert_eq!((record.item_id, record.requeue_for), (Some([1; 16]), Some(10)));
@@ -299,10 +299,10 @@ fn an_item_whose_gateway_is_gone_is_given_back_and_not_sent_from_the_cache() {
     world.enqueue(1, false, &[1]);
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(1_250);
-    world.log_is_away = true;
+    world.no_quorum = true;
     world.run_to(1_500);
     world.state.gateways.insert(GATEWAY, false);
-    world.log_returns();
+    world.restore_quorum();
     assert_eq!(world.seen.records[0].requeue_for, Some(10));
     world.state.gateways.insert(GATEWAY, true);
     world.hear_868(6_000, &confirmed_up(10));
@@ -316,5 +316,5 @@ fn a_node_that_must_restart_at_once_buffers_what_it_is_collecting() {
     world.hear_868(1_000, &plain_up(10));
     world.mac.buffer_uncommitted(world.now());
     world.drain();
-    assert_eq!(world.seen.kept.iter().map(|name| name.f_cnt).collect::<Vec<_>>(), [10]);
+    assert_eq!(world.seen.buffered.iter().map(|name| name.f_cnt).collect::<Vec<_>>(), [10]);
 }

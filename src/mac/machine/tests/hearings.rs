@@ -4,17 +4,17 @@
 
 use lorawan::{CodeRate, DownlinkTiming, Modulation, Uplink};
 
-use super::super::{NotSent, What};
+use super::super::{FrameOutcome, NotSent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, plain_up};
-use crate::{NodeId, Untold};
+use crate::{MissingMetadata, NodeId};
 
 /// Returns a sample confirmed uplink as received by `gateway`, with all metadata fields filled in.
 pub(super) fn reception(world: &World, gateway: lorawan::GatewayEui) -> Uplink {
     let mut probe = World::new("EU868");
-    probe.state.home = Some(NodeId(2));
+    probe.state.owner = Some(NodeId(2));
     probe.state.within_reach.insert(NodeId(2));
     probe.hear_868(0, &confirmed_up(10));
-    let (_, rx) = probe.seen.handed_over[0].clone();
+    let (_, rx) = probe.seen.forwarded[0].clone();
     Uplink { received_at: world.now().instant, gateway, ..rx }
 }
 
@@ -26,10 +26,10 @@ fn a_frame_without_its_gateways_counter_is_an_event_without_an_answer() {
     world.mac.handle_uplink(world.now(), &world.state, rx).unwrap();
     world.run_to(6_000);
     let [accepted] = &world.seen.accepted[..] else { panic!("one event") };
-    let untold = Untold { rssi: true, snr: false, tmst: true };
-    assert_eq!(accepted.receptions[0].untold, Some(untold));
+    let missing = MissingMetadata { rssi: true, snr: false, tmst: true };
+    assert_eq!(accepted.receptions[0].missing, Some(missing));
     assert!(world.seen.sent.is_empty());
-    assert!(world.seen.whats.contains(&What::NotSent(NotSent::NoCounter)));
+    assert!(world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::NoCounter)));
 }
 
 #[test]
@@ -43,8 +43,8 @@ fn of_two_gateways_the_one_with_a_counter_answers() {
     world.mac.handle_uplink(world.now(), &world.state, rx).unwrap();
     world.run_to(6_000);
     let [accepted] = &world.seen.accepted[..] else { panic!("one event") };
-    let heard: Vec<_> = accepted.receptions.iter().map(|r| r.gateway).collect();
-    assert_eq!(heard, [GATEWAY, SECOND], "an unknown figure counts as the worst");
+    let received: Vec<_> = accepted.receptions.iter().map(|r| r.gateway).collect();
+    assert_eq!(received, [GATEWAY, SECOND], "an unknown figure counts as the worst");
     let sent: Vec<_> = world.seen.sent.iter().map(|(_, one)| one.gateway).collect();
     assert_eq!(sent, [SECOND]);
 }

@@ -6,7 +6,7 @@ use lorawan::{
     Key, NetId, TxStatus, derive_session_1_0,
 };
 
-use super::super::{Effect, LogCode, NotSent, What};
+use super::super::{Effect, FrameOutcome, LogCode, NotSent};
 use super::world::{GATEWAY, World};
 use crate::fixtures::{DEV_EUI, bytes, lora};
 use crate::{JoinReply, MacVersion, SessionEpoch, SessionKeys, UplinkError};
@@ -108,13 +108,13 @@ fn copies_of_a_join_are_one_and_a_repetition_is_refused() {
 #[test]
 fn a_join_that_lost_a_race_is_built_anew_upon_the_next_nonce() {
     let mut world = World::new("EU868");
-    world.log_is_away = true;
+    world.no_quorum = true;
     hear(&mut world, 1_000, &request(1)).unwrap();
     world.run_to(1_200);
-    let [Effect::Join { request: first, .. }] = world.unanswered[..] else { panic!("one") };
-    world.unanswered.clear();
+    let [Effect::Join { request: first, .. }] = world.pending[..] else { panic!("one") };
+    world.pending.clear();
     world.device().next_join_nonce = JoinNonce(9);
-    world.log_is_away = false;
+    world.no_quorum = false;
     let now = world.now();
     let reply = JoinReply::JoinNonceMoved { next: JoinNonce(9) };
     world.mac.handle_join_reply(now, &world.state, first, reply);
@@ -126,23 +126,23 @@ fn a_join_that_lost_a_race_is_built_anew_upon_the_next_nonce() {
 #[test]
 fn a_join_accept_leaves_only_after_the_log_agreed() {
     let mut world = World::new("EU868");
-    world.log_is_away = true;
+    world.no_quorum = true;
     hear(&mut world, 1_000, &request(1)).unwrap();
     world.run_to(6_800);
     assert!(world.seen.sent.is_empty());
-    world.log_returns();
+    world.restore_quorum();
     world.run_to(9_000);
     assert_eq!(world.seen.sent.len(), 1, "in time for RX2");
     assert_eq!(world.seen.sent[0].1.frequency_hz, 869_525_000);
-    world.log_is_away = true;
+    world.no_quorum = true;
     hear(&mut world, 11_000, &request(2)).unwrap();
     world.run_to(30_000);
-    assert_eq!(world.seen.whats.last(), Some(&What::GivenUp));
+    assert_eq!(world.seen.outcomes.last(), Some(&FrameOutcome::GivenUp));
 }
 
 #[test]
 fn us915_tells_the_sub_band_where_the_version_knows_how() {
-    for (version, told) in [(MacVersion::V1_0_2, false), (MacVersion::V1_0_3, true)] {
+    for (version, has_masks) in [(MacVersion::V1_0_2, false), (MacVersion::V1_0_3, true)] {
         let mut world = World::new("US915");
         let profile = &mut world.device().profile;
         profile.channels = Some("8-15+65".parse().unwrap());
@@ -152,7 +152,7 @@ fn us915_tells_the_sub_band_where_the_version_knows_how() {
         world.run_to(9_000);
         let accept = read(&world.downlinks()[0].2);
         let masks = CfList::ChannelMasks([0xFF00, 0, 0, 0, 0x0002, 0]);
-        assert_eq!(accept.cf_list, told.then_some(masks), "{version}");
+        assert_eq!(accept.cf_list, has_masks.then_some(masks), "{version}");
         let channels = world.session().channels;
         assert_eq!(channels.iter().count(), 72, "until a LinkADRAns proves more");
         assert_eq!(world.seen.sent[0].1.frequency_hz, 923_300_000);
@@ -213,14 +213,14 @@ fn an_exhausted_join_nonce_and_a_lost_path_are_told() {
     world.run_to(2_000);
     let (dev_eui, next) = (DEV_EUI, JoinNonce(1 << 24));
     let exhausted = UplinkError::JoinNonceExhausted { dev_eui, next };
-    assert_eq!(world.seen.whats, [What::Refused(exhausted)]);
+    assert_eq!(world.seen.outcomes, [FrameOutcome::Refused(exhausted)]);
     world.device().next_join_nonce = JoinNonce(5);
     world.state.gateways.insert(GATEWAY, false);
     hear(&mut world, 5_000, &request(2)).unwrap();
     world.run_to(15_000);
     assert_eq!(
-        world.seen.whats.last(),
-        Some(&What::NotSent(NotSent::NoGatewayPath { pull_age_s: Some(12) }))
+        world.seen.outcomes.last(),
+        Some(&FrameOutcome::NotSent(NotSent::NoGatewayPath { pull_age_s: Some(12) }))
     );
     assert!(world.seen.sent.is_empty());
 }

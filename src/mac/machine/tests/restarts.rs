@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lorawan::{Aes, DevNonce, JoinEui, JoinRequest, Key};
 
-use super::super::{NotSent, What};
+use super::super::{FrameOutcome, NotSent};
 use super::world::{GATEWAY, World, confirmed_up};
 use crate::fixtures::{DEV_EUI, lora};
 
@@ -50,7 +50,7 @@ fn a_quick_restart_frees_the_radio_before_its_engagements_are_over() {
     join(&mut world, 5_600, 3);
     world.run_to(12_000);
     assert_eq!(sent(&world).last(), Some(&(5_800, 868_100_000)));
-    assert!(!world.seen.whats.contains(&What::NotSent(NotSent::Busy)));
+    assert!(!world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::Busy)));
 }
 
 #[test]
@@ -61,8 +61,8 @@ fn the_chain_that_heard_a_frame_is_not_the_one_that_answers() {
     let mut data = World::new("EU868");
     data.hear_868(1_000, &confirmed_up(10));
     data.run_to(4_000);
-    let heard = &data.seen.accepted[0].receptions[0];
-    assert_eq!(heard.rf_chain, 1);
+    let received = &data.seen.accepted[0].receptions[0];
+    assert_eq!(received.rf_chain, 1);
     for world in [world, data] {
         assert_eq!(world.seen.sent[0].1.rf_chain, 0);
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clock::Duration;
 use lorawan::{DevAddr, FCtrl, GatewayEui, MType, ParseError};
 
-use super::super::{Effect, LogCode, Step, What};
+use super::super::{Effect, FrameOutcome, LogCode, Milestone};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, data_up, plain_up};
 use crate::fixtures::{DEV_ADDR, DEV_EUI, bytes, lora};
 use crate::{MacVersion, SessionEpoch, UplinkError};
@@ -29,8 +29,8 @@ fn copies_over_two_gateways_are_one_frame_best_first() {
     world.hear(1_201, SECOND, 90, EU, &frame).unwrap();
     world.run_to(5_000);
     let [accepted] = &world.seen.accepted[..] else { panic!("one frame") };
-    let heard: Vec<_> = accepted.receptions.iter().map(|r| (r.gateway, r.snr_ddb)).collect();
-    assert_eq!(heard, [(SECOND, 30), (GATEWAY, -50)], "once each, late copies dropped");
+    let received: Vec<_> = accepted.receptions.iter().map(|r| (r.gateway, r.snr_ddb)).collect();
+    assert_eq!(received, [(SECOND, 30), (GATEWAY, -50)], "once each, late copies dropped");
     assert_eq!(world.downlinks().len(), 1);
     assert_eq!((world.downlinks()[0].0, world.downlinks()[0].1), (1_300, SECOND));
 }
@@ -51,7 +51,7 @@ fn acceptance_and_answer_are_timed_from_the_copies_of_the_frame() {
     // goes through the second gateway, which received the uplink with the better signal. The
     // response latency is therefore measured from the arrival of the second gateway's report.
     let millis = Duration::from_millis;
-    let steps = [(Step::Accepted, millis(200)), (Step::Answered, millis(150))];
+    let steps = [(Milestone::Accepted, millis(200)), (Milestone::Responded, millis(150))];
     assert_eq!(world.seen.steps, steps);
 }
 
@@ -88,7 +88,7 @@ fn a_confirmed_frame_repeated_later_gets_the_same_bytes_and_no_second_event() {
     assert_eq!(times, [1_300, 3_700, 6_200]);
     assert!(sent.iter().all(|(.., hex)| *hex == sent[0].2), "{sent:?}");
     assert_eq!((world.seen.accepts.len(), world.seen.plans.len()), (1, 0), "no log entry");
-    assert_eq!((world.seen.cursors.len(), world.seen.records.len()), (1, 1));
+    assert_eq!((world.seen.f_cnt_writes.len(), world.seen.records.len()), (1, 1));
     assert_eq!(world.seen.logs.len(), 1, "told once in ten seconds");
     assert_eq!(world.seen.logs[0].code, LogCode::UplinkFCntRetransmission);
 }
@@ -103,8 +103,8 @@ fn a_repetition_whose_bytes_are_lost_gets_a_new_number() {
     restarted.hear_868(6_000, &confirmed_up(10));
     restarted.run_to(9_000);
     assert!(restarted.seen.accepts.is_empty());
-    let [ask] = &restarted.seen.plans[..] else { panic!("one question") };
-    assert!(ask.number_only && ask.cursor.is_none());
+    let [proposal] = &restarted.seen.plans[..] else { panic!("one question") };
+    assert!(proposal.f_cnt_only && proposal.next_f_cnt.is_none());
     // Before the restart, the cluster had allocated downlink frame counters 5 to 260 to this node.
     // The restarted node does not know which of the counters 5 to 260 it has used, so it skips them
     // all and continues at 261.
@@ -118,7 +118,7 @@ fn a_repetition_that_asks_for_nothing_gets_nothing() {
     world.hear_868(4_000, &plain_up(10));
     world.run_to(8_000);
     assert!(world.seen.sent.is_empty());
-    assert!(world.seen.whats.contains(&What::Repeated { f_cnt: 10, answered: false }));
+    assert!(world.seen.outcomes.contains(&FrameOutcome::Repeated { f_cnt: 10, responded: false }));
     assert_eq!(world.seen.accepted.len(), 1);
 }
 
@@ -156,7 +156,7 @@ fn a_frame_replayed_for_ever_is_answered_a_few_times() {
     world.run_to(400_000);
     assert_eq!(world.seen.sent.len(), 1 + 15);
     assert_eq!(world.session().n_f_cnt_down.next, 261);
-    assert_eq!(world.seen.cursors.len(), 1);
+    assert_eq!(world.seen.f_cnt_writes.len(), 1);
 }
 
 #[test]
@@ -215,9 +215,10 @@ fn a_device_that_may_start_anew_does_and_others_are_refused() {
     world.hear_868(2_000, &confirmed_up(3));
     world.run_to(5_000);
     assert_eq!(world.session().epoch, SessionEpoch(2));
-    let anew =
-        |what: &What| matches!(what, What::Accepted { f_cnt: 3, gateways: 1, reset: true, .. });
-    assert!(world.seen.whats.iter().any(anew));
+    let anew = |outcome: &FrameOutcome| {
+        matches!(outcome, FrameOutcome::Accepted { f_cnt: 3, gateways: 1, reset: true, .. })
+    };
+    assert!(world.seen.outcomes.iter().any(anew));
     // The device retransmits the frame. The node must resend its cached response. The original
     // transmission began a new session, because the device had reset its frame counter. The test
     // checks that the response cache uses the new session as its key.
@@ -255,8 +256,8 @@ fn the_same_bytes_are_a_reading_of_their_own_once_no_repeat_can_come() {
     assert_eq!((world.seen.accepted.len(), world.session().epoch), (5, SessionEpoch(3)));
     let sent: Vec<_> = world.downlinks().into_iter().map(|(_, _, bytes)| bytes).collect();
     assert!(sent.len() == 4 && sent[0] == sent[1] && sent[1] == sent[2], "{sent:?}");
-    let numbers: Vec<_> = world.seen.cursors.iter().map(|write| write.next_unused).collect();
-    assert!(numbers.len() == 2 && numbers[0] < numbers[1], "no number twice: {numbers:?}");
+    let f_cnts: Vec<_> = world.seen.f_cnt_writes.iter().map(|write| write.next_unused).collect();
+    assert!(f_cnts.len() == 2 && f_cnts[0] < f_cnts[1], "no number twice: {f_cnts:?}");
 }
 
 #[test]
@@ -335,7 +336,7 @@ fn what_concerns_nobody_is_named() {
         refused(&mut world, GATEWAY, EU, &plain_up(11)),
         UplinkError::Version { dev_eui: DEV_EUI }
     );
-    assert_eq!(world.mac.frames_in_hand(), 0);
+    assert_eq!(world.mac.frames_in_progress(), 0);
     world.run_to(9_000);
     assert!(world.seen.accepts.is_empty());
 }
@@ -343,16 +344,16 @@ fn what_concerns_nobody_is_named() {
 #[test]
 fn a_question_the_log_did_not_take_is_put_again_under_the_same_name() {
     let mut world = World::new("EU868");
-    world.log_is_away = true;
+    world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(1_200);
-    let [Effect::Accept { request, accept }] = &world.unanswered[..] else { panic!("one") };
+    let [Effect::Accept { request, accept }] = &world.pending[..] else { panic!("one") };
     let (request, accept) = (*request, accept.clone());
-    world.unanswered.clear();
+    world.pending.clear();
     world.mac.handle_proposal_failed(world.now(), request, true);
     world.run_to(1_300);
-    assert_eq!(world.unanswered, [Effect::Accept { request, accept }]);
-    world.log_returns();
+    assert_eq!(world.pending, [Effect::Accept { request, accept }]);
+    world.restore_quorum();
     world.run_to(4_000);
     assert_eq!(world.seen.accepted.len(), 1);
     assert_eq!(world.seen.sent[0].0, 1_300);
@@ -361,20 +362,20 @@ fn a_question_the_log_did_not_take_is_put_again_under_the_same_name() {
 #[test]
 fn a_refused_question_and_one_never_answered_are_given_up() {
     let mut world = World::new("EU868");
-    world.log_is_away = true;
+    world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(1_200);
-    let [Effect::Accept { request, .. }] = &world.unanswered[..] else { panic!("one") };
+    let [Effect::Accept { request, .. }] = &world.pending[..] else { panic!("one") };
     let request = *request;
     world.mac.handle_proposal_failed(world.now(), request, false);
     world.run_to(1_300);
-    assert_eq!(world.seen.whats, [What::GivenUp]);
+    assert_eq!(world.seen.outcomes, [FrameOutcome::GivenUp]);
     world.hear_868(5_000, &confirmed_up(11));
     world.run_to(60_000);
     let data = Bytes::from_static(&[1, 2, 3]);
-    let kept = What::Kept { f_cnt: 11, f_port: Some(1), data };
-    let unanswered = What::NotSent(crate::NotSent::NotGranted);
-    assert_eq!(world.seen.whats, [What::GivenUp, kept, unanswered]);
-    assert_eq!(world.mac.frames_in_hand(), 0);
+    let buffered = FrameOutcome::Buffered { f_cnt: 11, f_port: Some(1), data };
+    let pending = FrameOutcome::NotSent(crate::NotSent::NoFCntRange);
+    assert_eq!(world.seen.outcomes, [FrameOutcome::GivenUp, buffered, pending]);
+    assert_eq!(world.mac.frames_in_progress(), 0);
     assert_eq!(world.mac.poll_timeout(), None, "nothing is left behind");
 }

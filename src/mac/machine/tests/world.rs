@@ -12,14 +12,14 @@ use lorawan::{
 };
 
 use super::super::{
-    CursorWrite, Devices, Effect, FrameName, GatewayView, Home, JoinView, LogEvent, Mac, MacConfig,
-    SessionView, Step, UplinkError, What,
+    Devices, Effect, FCntWrite, FrameId, FrameOutcome, GatewayView, JoinView, LogEvent, Mac,
+    MacConfig, Milestone, Owner, SessionView, UplinkError,
 };
-use crate::fixtures::{DEV_ADDR, DEV_EUI, HOME, case_keys, lora, profile, sealed, session};
+use crate::fixtures::{DEV_ADDR, DEV_EUI, OWNER, case_keys, lora, profile, sealed, session};
 use crate::transition::{
-    Confirmation, DeviceStatus, DiscardReason, ItemFate, ItemState, QueueItem, accept_uplink,
-    activate_join, apply_mac_answers, confirm, fill_gap, forget_last, hand_out, install, note_gap,
-    plan, record_tx_ack, void_grants,
+    Confirmation, DeviceStatus, DiscardReason, ItemOutcome, ItemState, QueueItem, accept_uplink,
+    activate_join, apply_mac_answers, assign, confirm, fill_gap, forget_last, install, note_gap,
+    plan, record_tx_ack, void_ranges,
 };
 use crate::{
     AcceptJoin, AcceptUplink, DeviceSession, JoinReply, MacProfile, NodeId, PlanDownlink,
@@ -53,7 +53,7 @@ pub(super) struct Device {
     pub(super) next_join_nonce: JoinNonce,
     pub(super) nonces: BTreeSet<(JoinEui, DevNonce)>,
     pub(super) queue: Vec<Item>,
-    pub(super) last_home: Option<NodeId>,
+    pub(super) last_owner: Option<NodeId>,
 }
 
 /// A mock of this node's copy of the replicated state.
@@ -65,11 +65,11 @@ pub(super) struct State {
     pub(super) gateways: BTreeMap<GatewayEui, bool>,
     /// If set, this peer is the home node of every device in the test. If `None`, the node under
     /// test handles all devices itself.
-    pub(super) home: Option<NodeId>,
+    pub(super) owner: Option<NodeId>,
     /// The other nodes that this node can reach.
     pub(super) within_reach: BTreeSet<NodeId>,
     /// The node that stores backup copies of this node's buffered uplinks.
-    pub(super) second: Option<NodeId>,
+    pub(super) replica: Option<NodeId>,
 }
 
 impl Devices for State {
@@ -117,17 +117,17 @@ impl Devices for State {
         self.gateways.get(&gateway).map(|has_path| GatewayView { has_path: *has_path })
     }
 
-    fn home(&self, _: DevEui) -> Home {
-        let home = self.home.filter(|home| self.within_reach.contains(home));
-        home.map_or(Home::Here, Home::There)
+    fn owner(&self, _: DevEui) -> Owner {
+        let owner = self.owner.filter(|owner| self.within_reach.contains(owner));
+        owner.map_or(Owner::Local, Owner::Remote)
     }
 
     fn is_reachable(&self, node: NodeId) -> bool {
         self.within_reach.contains(&node)
     }
 
-    fn second(&self, _: DevEui) -> Option<NodeId> {
-        self.second
+    fn replica(&self, _: DevEui) -> Option<NodeId> {
+        self.replica
     }
 
     fn pull_age(&self, gateway: GatewayEui) -> Option<Duration> {
@@ -170,18 +170,18 @@ pub(super) struct Seen {
     pub(super) joins: Vec<AcceptJoin>,
     pub(super) plans: Vec<PlanDownlink>,
     pub(super) sent: Vec<(u64, Downlink)>,
-    pub(super) cursors: Vec<CursorWrite>,
+    pub(super) f_cnt_writes: Vec<FCntWrite>,
     pub(super) records: Vec<RecordTxAck>,
-    pub(super) whats: Vec<What>,
+    pub(super) outcomes: Vec<FrameOutcome>,
     pub(super) logs: Vec<LogEvent>,
     pub(super) statuses: Vec<DeviceStatus>,
     pub(super) confirmations: Vec<Confirmation>,
     pub(super) discarded: Vec<DiscardReason>,
-    pub(super) handed_over: Vec<(NodeId, Uplink)>,
-    pub(super) steps: Vec<(Step, Duration)>,
-    pub(super) kept: Vec<FrameName>,
-    pub(super) forgotten: Vec<(FrameName, Option<bool>)>,
-    pub(super) waits: Vec<FrameName>,
+    pub(super) forwarded: Vec<(NodeId, Uplink)>,
+    pub(super) steps: Vec<(Milestone, Duration)>,
+    pub(super) buffered: Vec<FrameId>,
+    pub(super) forgotten: Vec<(FrameId, Option<bool>)>,
+    pub(super) announced: Vec<FrameId>,
 }
 
 #[derive(Debug)]
@@ -194,10 +194,10 @@ pub(super) struct World {
     /// gateways accept every downlink by default.
     pub(super) acks: VecDeque<Option<TxStatus>>,
     /// Whether the mock Raft log is currently unavailable, so that new proposals stay pending.
-    pub(super) log_is_away: bool,
+    pub(super) no_quorum: bool,
     /// Whether the mock disk is stalled, so that writes of buffered uplinks never complete.
-    pub(super) disk_is_away: bool,
-    pub(super) unanswered: Vec<Effect>,
+    pub(super) disk_stalled: bool,
+    pub(super) pending: Vec<Effect>,
     now_micros: u64,
     /// Time at which the gateways' `tmst` counters were last reset to 0, in microseconds.
     pub(super) counters_began: u64,
@@ -219,22 +219,22 @@ impl World {
             next_join_nonce: JoinNonce(1),
             nonces: BTreeSet::new(),
             queue: Vec::new(),
-            last_home: None,
+            last_owner: None,
         };
         Self {
             mac: mac(7),
             state: State {
                 devices: BTreeMap::from([(DEV_EUI, device)]),
                 gateways: BTreeMap::from([(GATEWAY, true)]),
-                home: None,
+                owner: None,
                 within_reach: BTreeSet::new(),
-                second: None,
+                replica: None,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
-            log_is_away: false,
-            disk_is_away: false,
-            unanswered: Vec::new(),
+            no_quorum: false,
+            disk_stalled: false,
+            pending: Vec::new(),
             now_micros: 0,
             counters_began: 0,
             pending_acks: Vec::new(),
@@ -333,10 +333,10 @@ impl World {
 
     fn perform(&mut self, effect: Effect) {
         let now = self.now();
-        if self.log_is_away
+        if self.no_quorum
             && matches!(effect, Effect::Accept { .. } | Effect::Join { .. } | Effect::Plan { .. })
         {
-            self.unanswered.push(effect);
+            self.pending.push(effect);
             return;
         }
         match effect {
@@ -361,18 +361,18 @@ impl World {
                 self.seen.records.push(record);
                 self.mac.handle_recorded(request);
             }
-            Effect::PersistCursor(write) => {
-                self.seen.cursors.push(write);
-                self.mac.handle_cursor_persisted(now, write.token);
+            Effect::PersistFCnt(write) => {
+                self.seen.f_cnt_writes.push(write);
+                self.mac.handle_f_cnt_persisted(now, write.token);
             }
-            Effect::Hold(write) => {
-                self.seen.kept.push(write.name);
-                if !self.disk_is_away {
-                    self.mac.handle_held(now, write.token);
+            Effect::Buffer(write) => {
+                self.seen.buffered.push(write.id);
+                if !self.disk_stalled {
+                    self.mac.handle_buffered(now, write.token);
                 }
             }
-            Effect::Forget { name, outcome } => self.seen.forgotten.push((name, outcome)),
-            Effect::Waits(accept) => self.seen.waits.push(FrameName::of(&accept)),
+            Effect::Unbuffer { id: name, outcome } => self.seen.forgotten.push((name, outcome)),
+            Effect::AnnounceBuffered(accept) => self.seen.announced.push(FrameId::of(&accept)),
             Effect::Send(downlink) => {
                 if let Some(status) = self.acks.pop_front().unwrap_or(Some(TxStatus::Ok)) {
                     let Downlink { gateway, downlink_id, .. } = downlink;
@@ -381,8 +381,8 @@ impl World {
                 }
                 self.seen.sent.push((self.now_micros / 1_000, downlink));
             }
-            Effect::HandOver { to, uplink } => self.seen.handed_over.push((to, *uplink)),
-            Effect::Verdict(verdict) => self.seen.whats.push(verdict.what),
+            Effect::ForwardUplink { to, uplink } => self.seen.forwarded.push((to, *uplink)),
+            Effect::Report(verdict) => self.seen.outcomes.push(verdict.outcome),
             Effect::Reached { step, after } => self.seen.steps.push((step, after)),
             Effect::Log(event) => self.seen.logs.push(event),
         }
@@ -391,29 +391,29 @@ impl World {
     /// Simulates a crash and restart of the node. The restarted node has lost all in-memory state,
     /// and the downlink frame counter ranges that were reserved for it are invalidated.
     ///
-    /// * `decided`: if true, the mock Raft log commits the proposals that were pending when the
+    /// * `committed`: if true, the mock Raft log commits the proposals that were pending when the
     ///   node crashed. If false, the proposals that were pending at the crash are never committed.
     ///   The restarted node never receives replies to the proposals that it made before the crash.
-    pub(super) fn restart(&mut self, decided: bool, seed: u8) {
-        for effect in core::mem::take(&mut self.unanswered) {
+    pub(super) fn restart(&mut self, committed: bool, seed: u8) {
+        for effect in core::mem::take(&mut self.pending) {
             let now = self.now().wall;
-            if let (Effect::Accept { accept, .. }, true) = (&effect, decided) {
+            if let (Effect::Accept { accept, .. }, true) = (&effect, committed) {
                 self.apply_uplink(accept, now);
-            } else if let (Effect::Plan { plan, .. }, true) = (&effect, decided) {
+            } else if let (Effect::Plan { plan, .. }, true) = (&effect, committed) {
                 self.apply_plan(plan, now);
             }
         }
-        self.log_is_away = false;
+        self.no_quorum = false;
         self.pending_acks.clear();
         self.mac = mac(seed);
         self.mac.handle_quorum(self.now(), true);
-        void_grants(self.device().session.as_mut().unwrap(), HOME);
+        void_ranges(self.device().session.as_mut().unwrap(), OWNER);
     }
 
     /// Makes the mock Raft log available again, so that it replies to all pending proposals.
-    pub(super) fn log_returns(&mut self) {
-        self.log_is_away = false;
-        for effect in core::mem::take(&mut self.unanswered) {
+    pub(super) fn restore_quorum(&mut self) {
+        self.no_quorum = false;
+        for effect in core::mem::take(&mut self.pending) {
             self.perform(effect);
         }
         self.drain();
@@ -434,9 +434,9 @@ impl World {
                 return UplinkReply::FCntTooLow { last: last.unwrap() };
             }
             self.seen.accepted.push(accept.clone());
-            return UplinkReply::Accepted { session_epoch: session.epoch, grant: None };
+            return UplinkReply::Accepted { session_epoch: session.epoch, range: None };
         }
-        let reply = accept_uplink(session, skip, device.last_home, accept, now, true);
+        let reply = accept_uplink(session, skip, device.last_owner, accept, now, true);
         if matches!(reply, UplinkReply::Accepted { .. }) {
             session.uplink.ticks = Some(self.now_micros);
             note_gap(&mut session.gaps, last, accept.f_cnt, 1, 0);
@@ -444,13 +444,13 @@ impl World {
                 UplinkMacCommand::walk(&accept.mac_commands).map_while(Result::ok).collect();
             let outcome = apply_mac_answers(session, &device.profile, &commands, now);
             self.seen.statuses.extend(outcome.status);
-            device.last_home = Some(accept.home);
+            device.last_owner = Some(accept.owner);
             let mut session = device.session.clone().unwrap();
             let settled = confirm(&mut session, &device.profile, &device.items(), accept.ack, now);
             device.session = Some(session);
             device.queue.retain(|item| settled.iter().all(|c| c.item_id != [item.id; 16]));
-            let told = settled.into_iter().filter(|c| c.fate != ItemFate::Finished);
-            self.seen.confirmations.extend(told);
+            let expected = settled.into_iter().filter(|c| c.outcome != ItemOutcome::Finished);
+            self.seen.confirmations.extend(expected);
             self.seen.accepted.push(accept.clone());
         }
         reply
@@ -473,11 +473,11 @@ impl World {
         JoinReply::Accepted { session_epoch }
     }
 
-    fn apply_plan(&mut self, ask: &PlanDownlink, now: WallTime) -> PlanReply {
-        let device = self.state.devices.get_mut(&ask.dev_eui).unwrap();
+    fn apply_plan(&mut self, proposal: &PlanDownlink, now: WallTime) -> PlanReply {
+        let device = self.state.devices.get_mut(&proposal.dev_eui).unwrap();
         let session = device.session.clone().unwrap();
-        let planned = plan(&session, &device.profile, &device.items(), ask, now);
-        let (reply, number) = hand_out(device.session.as_mut().unwrap(), &planned, ask, now);
+        let planned = plan(&session, &device.profile, &device.items(), proposal, now);
+        let (reply, number) = assign(device.session.as_mut().unwrap(), &planned, proposal, now);
         self.seen.discarded.extend(planned.discarded.iter().map(|(_, why)| *why));
         device.queue.retain(|item| planned.discarded.iter().all(|(id, _)| *id != [item.id; 16]));
         if let Some(handed) = planned.item {
@@ -485,7 +485,7 @@ impl World {
                 let f_cnt_down = number.unwrap();
                 item.state = match item.confirmed {
                     true => ItemState::AwaitsAck { f_cnt_down, since: now },
-                    false => ItemState::HandedOut,
+                    false => ItemState::Assigned,
                 };
             }
         }
@@ -503,7 +503,7 @@ impl World {
 /// Creates the state machine under test. The state machine starts at time 0 and assumes that the
 /// cluster has a quorum.
 fn mac(seed: u8) -> Mac {
-    let config = MacConfig::new(HOME, NetId::from_be_bytes([0, 0, 0]));
+    let config = MacConfig::new(OWNER, NetId::from_be_bytes([0, 0, 0]));
     let mut mac = Mac::new(config, [seed; 32]);
     mac.handle_quorum(Now { instant: Instant::ZERO, wall: WallTime::UNIX_EPOCH }, true);
     mac

@@ -26,7 +26,7 @@ fn item(f_port: u32, data: &str) -> wire::QueueItem {
 
 #[test]
 fn a_device_is_found_by_eui_in_any_form_and_by_name() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "otaa");
     for form in
@@ -47,7 +47,7 @@ fn a_device_is_found_by_eui_in_any_form_and_by_name() {
 
 #[test]
 fn what_stands_in_every_event_is_bounded() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     let device = |description: usize, tags: usize| {
         let tag = |number| (format!("tag {number}"), "x".repeat(100));
@@ -68,7 +68,7 @@ fn what_stands_in_every_event_is_bounded() {
 
 #[test]
 fn root_keys_come_back_to_whom_may_change_the_device() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "otaa");
     let keys = |nwk: &str, app: &str| wire::DeviceKeys {
@@ -98,7 +98,7 @@ fn root_keys_come_back_to_whom_may_change_the_device() {
 
 #[test]
 fn an_activation_shows_next_uplink_and_reported_downlink_counter() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "abp");
     let none = world.ok(Operation::GetActivation(EUI.into()));
@@ -117,7 +117,7 @@ fn an_activation_shows_next_uplink_and_reported_downlink_counter() {
 }
 
 /// Builds the command that a node proposes after verifying a join-request.
-fn join_request(world: &World, join_eui: &str) -> store::Command {
+fn join_request(world: &Fixture, join_eui: &str) -> store::Command {
     let device = world.state.device(EUI.parse().unwrap()).unwrap();
     store::Command::AcceptJoin(Box::new(mac::AcceptJoin {
         dev_eui: device.dev_eui,
@@ -131,7 +131,7 @@ fn join_request(world: &World, join_eui: &str) -> store::Command {
         rx1_dr_offset: 0,
         rx2_dr: 0,
         extra_channels_hz: vec![],
-        home: NodeId(1),
+        owner: NodeId(1),
         dr: 5,
         frequency_hz: 868_100_000,
         modulation: lorawan::EU868.modulation(5).unwrap(),
@@ -142,7 +142,7 @@ fn join_request(world: &World, join_eui: &str) -> store::Command {
 
 #[test]
 fn a_join_is_seen_before_the_first_uplink() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "otaa");
     let keys = wire::DeviceKeys { dev_eui: EUI.into(), nwk_key: KEY.into(), app_key: "".into() };
@@ -164,7 +164,7 @@ fn a_join_is_seen_before_the_first_uplink() {
 
 #[test]
 fn activating_anew_with_the_same_keys_never_lowers_the_downlink_counter() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "abp");
     world.ok(activation(500));
@@ -175,7 +175,7 @@ fn activating_anew_with_the_same_keys_never_lowers_the_downlink_counter() {
 
 #[test]
 fn a_queue_holds_what_was_asked_and_refuses_what_no_frame_carries() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "abp");
     world.ok(activation(0));
@@ -204,7 +204,7 @@ fn a_queue_holds_what_was_asked_and_refuses_what_no_frame_carries() {
 
 #[test]
 fn an_import_brings_the_session_in_as_the_other_server_left_it() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     let import: wire::DeviceImport = serde_json::from_value(json!({
         "device": {"devEui": EUI, "applicationId": "app", "deviceProfileId": "otaa",
@@ -239,7 +239,7 @@ fn an_import_brings_the_session_in_as_the_other_server_left_it() {
 
 #[test]
 fn a_profile_refuses_what_the_server_cannot_do_and_names_sub_bands() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     let profile = |fields: serde_json::Value| -> Operation {
         let mut value = json!({"name": "p", "tenantId": "home", "supportsOtaa": true});
         value.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -277,7 +277,7 @@ fn a_profile_refuses_what_the_server_cannot_do_and_names_sub_bands() {
 
 #[test]
 fn a_profile_comes_back_as_it_was_given_and_says_what_was_taken() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     let mut put = |fields: serde_json::Value| {
         let mut value = json!({"name": "p", "tenantId": "home", "supportsOtaa": true});
         value.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -324,7 +324,7 @@ fn a_profile_comes_back_as_it_was_given_and_says_what_was_taken() {
 
 #[test]
 fn profiles_of_a_tenant_and_those_of_none_are_told_apart() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.ok(Operation::CreateDeviceProfile(Box::new(wire::DeviceProfile {
         name: "shared".into(),
@@ -346,7 +346,7 @@ fn profiles_of_a_tenant_and_those_of_none_are_told_apart() {
 
 #[test]
 fn a_gateway_says_whether_it_is_there() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     for id in ["0000000000000001", "0000000000000002"] {
         world.ok(Operation::CreateGateway(wire::Gateway {
             gateway_id: id.into(),
@@ -374,7 +374,7 @@ fn a_gateway_says_whether_it_is_there() {
 
 #[test]
 fn lists_page_search_and_order() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     for number in 0..25 {
         world.device(&format!("70b3d57ed00012{number:02x}"), "otaa");
@@ -396,7 +396,7 @@ fn lists_page_search_and_order() {
     for order_by in ["", "DEV_EUI", "LAST_SEEN_AT", "DEVICE_PROFILE_NAME"] {
         let order_by = order_by.to_owned();
         let query = ListQuery { limit: 2, offset: 3, order_by, ..ListQuery::default() };
-        let found = |world: &mut World, query: ListQuery| {
+        let found = |world: &mut Fixture, query: ListQuery| {
             let list = world.ok(Operation::ListDevices(query));
             assert_eq!(list["totalCount"], 25);
             let found = list["result"].as_array().unwrap().iter();
@@ -410,24 +410,24 @@ fn lists_page_search_and_order() {
 
 #[test]
 fn a_list_is_answered_beside_the_loop_as_things_were_when_it_was_asked() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "otaa");
     let now = world.now();
-    let view = View { now, state: &world.state, vault: &world.vault, node: &world.node };
+    let view = ApiView { now, state: &world.state, vault: &world.vault, node: &world.node };
     let list = Operation::ListDevices(all());
     world.api.handle_call(&view, CallId(99), &Credentials::Local, list);
-    let Some(Effect::Look { call: CallId(99), question }) = world.api.poll_effect() else {
+    let Some(Effect::RunList { call: CallId(99), request }) = world.api.poll_effect() else {
         panic!("the node would wait for the list")
     };
     world.ok(Operation::DeleteDevice(EUI.into()));
-    assert_eq!(json(question.answer())["totalCount"], 1);
+    assert_eq!(json(request.run())["totalCount"], 1);
     assert_eq!(world.ok(Operation::ListDevices(all()))["totalCount"], 0);
 }
 
 #[test]
 fn random_addresses_belong_to_the_network() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "abp");
     let drawn = world.ok(Operation::GetRandomDevAddr(EUI.into()));
@@ -437,7 +437,7 @@ fn random_addresses_belong_to_the_network() {
 
 #[test]
 fn an_application_with_many_devices_goes_in_parts() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     for number in 0..260 {
         world.device(&format!("70b3d57ed0012{number:03x}"), "otaa");
@@ -450,7 +450,7 @@ fn an_application_with_many_devices_goes_in_parts() {
 
 #[test]
 fn lists_of_devices_and_gateways_know_tags() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     let tags = |floor: &str| -> wire::Tags {
         [("floor", floor), ("kind", "door")].map(|(a, b)| (a.to_owned(), b.to_owned())).into()

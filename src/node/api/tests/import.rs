@@ -12,8 +12,8 @@ fn import(body: serde_json::Value) -> Operation {
     Operation::ImportDevices(serde_json::from_value(body).unwrap())
 }
 
-fn network() -> World {
-    let mut world = World::new();
+fn network() -> Fixture {
+    let mut world = Fixture::new();
     world.network();
     world.device(EUI, "otaa");
     world
@@ -119,7 +119,7 @@ fn session(dev_addr: &str, f_cnt_up: u32) -> serde_json::Value {
 
 /// Imports the device `EUI` with the given fields and options, and returns its result.
 fn again(
-    world: &mut World,
+    world: &mut Fixture,
     mut fields: serde_json::Value,
     mut options: serde_json::Value,
 ) -> serde_json::Value {
@@ -128,7 +128,7 @@ fn again(
     world.ok(import(options))["devices"][0].take()
 }
 
-fn activation(world: &mut World) -> (serde_json::Value, serde_json::Value) {
+fn activation(world: &mut Fixture) -> (serde_json::Value, serde_json::Value) {
     let mut seen = world.ok(Operation::GetActivation(EUI.into()))["deviceActivation"].take();
     (seen["devAddr"].take(), seen["fCntUp"].take())
 }

@@ -8,7 +8,7 @@ fn device_admin() -> wire::UserTenant {
 
 #[test]
 fn nobody_in_particular_may_ask_for_health_and_nothing_else() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     let health = json(world.call(&Credentials::Anonymous, Operation::GetHealth));
     assert_eq!(health, serde_json::json!({"ready": true, "state": "ready", "load": 0}));
     for operation in [
@@ -27,7 +27,7 @@ fn nobody_in_particular_may_ask_for_health_and_nothing_else() {
 
 #[test]
 fn a_login_lasts_a_day_and_ends_with_a_new_password() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     let admin = world.login("admin", ADMIN_PASSWORD).unwrap();
     let profile = json(world.call(&admin, Operation::GetProfile));
     assert_eq!(profile["user"]["email"], "admin");
@@ -45,7 +45,7 @@ fn a_login_lasts_a_day_and_ends_with_a_new_password() {
 
 #[test]
 fn a_reset_password_is_drawn_shown_once_and_works() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     let reset = Operation::SetPassword { user: "admin".into(), password: None };
     let shown = world.ok(reset)["password"].as_str().unwrap().to_owned();
     assert_eq!(shown.len(), 24);
@@ -55,9 +55,9 @@ fn a_reset_password_is_drawn_shown_once_and_works() {
 
 #[test]
 fn wrong_passwords_slow_down_that_login_from_there_and_lock_no_name() {
-    let mut world = World::new();
-    let guesser = Credentials::Stranger("10.0.0.66".parse().unwrap());
-    let admin = Credentials::Stranger("10.0.0.5".parse().unwrap());
+    let mut world = Fixture::new();
+    let guesser = Credentials::AnonymousFrom("10.0.0.66".parse().unwrap());
+    let admin = Credentials::AnonymousFrom("10.0.0.5".parse().unwrap());
     for name in ["admin", "nobody"] {
         for _ in 0..5 {
             let refused = world.login_from(&guesser, name, "guess").unwrap_err();
@@ -74,7 +74,7 @@ fn wrong_passwords_slow_down_that_login_from_there_and_lock_no_name() {
 
 #[test]
 fn a_tenants_people_see_their_tenant_alone() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     world.ok(Operation::CreateTenant(wire::Tenant {
         name: "other".into(),
@@ -105,7 +105,7 @@ fn a_tenants_people_see_their_tenant_alone() {
 
 #[test]
 fn each_role_reaches_its_own_and_no_further() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     let gateways = wire::UserTenant { is_gateway_admin: true, ..wire::UserTenant::default() };
     let reader = world.user("reader@home", wire::UserTenant::default());
@@ -151,7 +151,7 @@ fn each_role_reaches_its_own_and_no_further() {
 
 #[test]
 fn an_api_key_acts_for_its_tenant_until_it_is_deleted() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     let key = |is_read_only| {
         Operation::CreateApiKey(wire::ApiKey {
@@ -189,7 +189,7 @@ fn an_api_key_acts_for_its_tenant_until_it_is_deleted() {
 
 #[test]
 fn a_node_that_cannot_decide_says_so_and_an_unknown_outcome_is_not_a_refusal() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     let tenant =
         || Operation::CreateTenant(wire::Tenant { name: "t".into(), ..wire::Tenant::default() });
     for (why, expected) in [
@@ -211,7 +211,7 @@ fn a_node_that_cannot_decide_says_so_and_an_unknown_outcome_is_not_a_refusal() {
 
 #[test]
 fn an_mqtt_account_needs_one_scope_and_its_password_is_never_shown_again() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     let user = |application_id: &str, all| wire::MqttUser {
         name: "dashboard".into(),
@@ -236,7 +236,7 @@ fn an_mqtt_account_needs_one_scope_and_its_password_is_never_shown_again() {
 
 #[test]
 fn only_a_global_administrator_reaches_beyond_the_topics_of_a_tenant() {
-    let mut world = World::new();
+    let mut world = Fixture::new();
     world.network();
     let user = world.user("devices@home", device_admin());
     let (name, application_id) = ("mine".into(), "app".into());

@@ -25,14 +25,14 @@ fn import(fields: &Value) -> Operation {
     Operation::ImportDevices(serde_json::from_value(body).unwrap())
 }
 
-fn world(fields: &Value) -> World {
-    let mut world = World::new();
+fn world(fields: &Value) -> Fixture {
+    let mut world = Fixture::new();
     world.network();
     world.ok(profile(fields));
     world
 }
 
-fn session(world: &World) -> &DeviceSession {
+fn session(world: &Fixture) -> &DeviceSession {
     world.state.device(EUI.parse().unwrap()).unwrap().session.as_ref().unwrap()
 }
 

@@ -116,12 +116,12 @@ impl<'de> Deserialize<'de> for ImportedItem {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Default, Deserialize)]
         #[serde(rename_all = "camelCase", default)]
-        struct Beside {
+        struct ItemExtras {
             sent_at: Option<WallTime>,
         }
         let fields = serde_json::Value::deserialize(deserializer)?;
         let item = tolerant_json::read(&fields).map_err(de::Error::custom)?;
-        let Beside { sent_at } = tolerant_json::read(&fields).map_err(de::Error::custom)?;
+        let ItemExtras { sent_at } = tolerant_json::read(&fields).map_err(de::Error::custom)?;
         Ok(Self { item, sent_at })
     }
 }

@@ -8,9 +8,9 @@ use core::fmt;
 use serde::de::{Deserializer, Error, Visitor};
 
 /// The names and numbers of an enum's values.
-pub(super) type Names = [(&'static str, u64)];
+pub(super) type EnumValues = [(&'static str, u64)];
 
-const REGIONS: &Names = &[
+const REGIONS: &EnumValues = &[
     ("EU868", 0),
     ("US915", 2),
     ("CN779", 3),
@@ -26,7 +26,7 @@ const REGIONS: &Names = &[
     ("AS923_3", 13),
     ("AS923_4", 14),
 ];
-pub(super) const MAC_VERSIONS: &Names = &[
+pub(super) const MAC_VERSIONS: &EnumValues = &[
     ("LORAWAN_1_0_0", 0),
     ("LORAWAN_1_0_1", 1),
     ("LORAWAN_1_0_2", 2),
@@ -34,7 +34,7 @@ pub(super) const MAC_VERSIONS: &Names = &[
     ("LORAWAN_1_0_4", 4),
     ("LORAWAN_1_1_0", 5),
 ];
-pub(super) const REVISIONS: &Names = &[
+pub(super) const REVISIONS: &EnumValues = &[
     ("A", 0),
     ("B", 1),
     ("RP002_1_0_0", 2),
@@ -44,44 +44,44 @@ pub(super) const REVISIONS: &Names = &[
     ("RP002_1_0_4", 6),
     ("RP002_1_0_5", 7),
 ];
-const CODECS: &Names = &[("NONE", 0), ("CAYENNE_LPP", 1), ("JS", 2)];
-const MEASUREMENT_KINDS: &Names =
+const CODECS: &EnumValues = &[("NONE", 0), ("CAYENNE_LPP", 1), ("JS", 2)];
+const MEASUREMENT_KINDS: &EnumValues =
     &[("UNKNOWN", 0), ("COUNTER", 1), ("ABSOLUTE", 2), ("GAUGE", 3), ("STRING", 4)];
 
 /// Returns the names of an enum's values without their numbers, for the schema of a field.
-pub(super) fn listed(names: &Names) -> Vec<&'static str> {
+pub(super) fn listed(names: &EnumValues) -> Vec<&'static str> {
     names.iter().map(|(name, _)| *name).collect()
 }
 
 pub(super) fn region<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
-    value.deserialize_any(Name(REGIONS))
+    value.deserialize_any(NameVisitor(REGIONS))
 }
 
 pub(super) fn mac_version<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
-    value.deserialize_any(Name(MAC_VERSIONS))
+    value.deserialize_any(NameVisitor(MAC_VERSIONS))
 }
 
 pub(super) fn revision<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
-    value.deserialize_any(Name(REVISIONS))
+    value.deserialize_any(NameVisitor(REVISIONS))
 }
 
 pub(super) fn codec<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
-    value.deserialize_any(Name(CODECS))
+    value.deserialize_any(NameVisitor(CODECS))
 }
 
 pub(super) fn measurement_kind<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
-    value.deserialize_any(Name(MEASUREMENT_KINDS))
+    value.deserialize_any(NameVisitor(MEASUREMENT_KINDS))
 }
 
-struct Name(&'static Names);
+struct NameVisitor(&'static EnumValues);
 
 /// Normalizes a name by keeping only its letters and digits, and converting them to upper case. For
 /// example, `LoRaWAN 1.0.3` and `LORAWAN_1_0_3` both become `LORAWAN103`.
-fn squeezed(text: &str) -> String {
+fn normalized(text: &str) -> String {
     text.chars().filter(char::is_ascii_alphanumeric).map(|one| one.to_ascii_uppercase()).collect()
 }
 
-impl Visitor<'_> for Name {
+impl Visitor<'_> for NameVisitor {
     type Value = String;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -93,8 +93,8 @@ impl Visitor<'_> for Name {
     /// validates the request, it rejects such a string with an error that lists the valid variants.
     fn visit_str<E: Error>(self, text: &str) -> Result<String, E> {
         const TEXT_LEN_MAX: usize = 64;
-        let wanted = if text.len() <= TEXT_LEN_MAX { squeezed(text) } else { String::new() };
-        let known = self.0.iter().find(|(name, _)| squeezed(name) == wanted);
+        let wanted = if text.len() <= TEXT_LEN_MAX { normalized(text) } else { String::new() };
+        let known = self.0.iter().find(|(name, _)| normalized(name) == wanted);
         Ok(known.map_or(text, |(name, _)| name).to_owned())
     }
 

@@ -22,16 +22,16 @@ mod wire;
 use std::collections::BTreeMap;
 
 use clock::{Duration, Instant};
-use mqtt::{RouteTable, Seat, Seats, TopicFilter, TopicIndex, TopicName};
+use mqtt::{NodeSet, NodeSlot, RouteTable, TopicFilter, TopicIndex, TopicName};
 use sabotage::Bug;
 use store::NodeId;
 
-use self::asking::{Doubt, Questions};
-use self::outbox::{Kind, Outbox};
-pub(super) use self::ring::Tally;
-use self::ring::{Share, Tallies};
-use self::wire::Parcel;
-pub(crate) use self::wire::{Forwarded, Item, Letter};
+use self::asking::{RouteLookups, UnroutedMessage};
+use self::outbox::{EntryKind, Outbox};
+pub(super) use self::ring::FilterDigest;
+use self::ring::{FilterDigests, Shard};
+use self::wire::EncodedItem;
+pub(crate) use self::wire::{BrokerMessage, Forwarded, Item};
 
 /// If a peer acknowledges no data for this long, it is treated as unreachable, even if its link
 /// appears to be up.
@@ -66,13 +66,13 @@ pub(super) type Targets = BTreeMap<NodeId, Option<u64>>;
 struct Inbox {
     stream: u64,
     next: u64,
-    seat: Seat,
-    tally: Tally,
-    is_whole: bool,
+    seat: NodeSlot,
+    digest: FilterDigest,
+    is_complete: bool,
     /// This node's part of the sharded route table. The peer sends only the topic filters that this
     /// node is responsible for storing.
-    share: Share,
-    edition: u64,
+    shard: Shard,
+    version: u64,
 }
 
 #[derive(Debug)]
@@ -80,7 +80,7 @@ struct Peer {
     outbox: Outbox,
     /// The part of the sharded route table that the peer is responsible for storing. This node
     /// sends a topic filter to the peer only if the peer is responsible for that filter.
-    share: Share,
+    shard: Shard,
     inbox: Option<Inbox>,
     /// Whether the link to the peer is currently down.
     is_cut: bool,
@@ -107,17 +107,17 @@ pub(super) struct Relay {
     /// divided into slots. A topic filter without wildcards is assigned to a slot by its hash. Each
     /// node stores only some slots of the route table, so its peers send it only the topic filters
     /// in those slots.
-    divides: bool,
-    shares: BTreeMap<NodeId, Share>,
-    questions: Questions,
+    is_sharded: bool,
+    shards: BTreeMap<NodeId, Shard>,
+    lookups: RouteLookups,
     /// The version number of this node's list of topic filters. This counter increases at every
     /// boot and whenever the node adds a topic filter. If the route table is not sharded, the
     /// counter is unused, and adding a topic filter does not increment it.
-    edition: u64,
+    version: u64,
     table: RouteTable,
     peers: BTreeMap<NodeId, Peer>,
     /// Counts and checksums of this node's topic filters.
-    own: Tallies,
+    own: FilterDigests,
     /// A logical clock that determines which of a client's connections is newer. Every client
     /// connection is given a timestamp, and this field holds the highest timestamp that this node
     /// has seen.
@@ -125,27 +125,27 @@ pub(super) struct Relay {
     /// Number of messages dropped while being forwarded to another node.
     pub(super) dropped: u64,
     /// Outgoing protocol messages for other brokers, each with its destination node.
-    pub(super) letters: Vec<(NodeId, Letter)>,
+    pub(super) outgoing: Vec<(NodeId, BrokerMessage)>,
     sweep_at: Option<Instant>,
 }
 
 impl Relay {
     /// * `boot`: this node's boot counter.
-    pub(super) fn new(node: NodeId, boot: u64, divides: bool) -> Self {
-        let mut questions = Questions::default();
-        questions.number = boot << 44;
+    pub(super) fn new(node: NodeId, boot: u64, is_sharded: bool) -> Self {
+        let mut lookups = RouteLookups::default();
+        lookups.number = boot << 44;
         Self {
             node,
-            divides,
-            shares: BTreeMap::new(),
-            questions,
-            edition: boot << 44,
+            is_sharded,
+            shards: BTreeMap::new(),
+            lookups,
+            version: boot << 44,
             table: RouteTable::default(),
             peers: BTreeMap::new(),
-            own: Tallies::default(),
+            own: FilterDigests::default(),
             clock: 0,
             dropped: 0,
-            letters: Vec::new(),
+            outgoing: Vec::new(),
             sweep_at: None,
         }
     }
@@ -164,14 +164,14 @@ impl Relay {
         mut draw: impl FnMut() -> u64,
     ) {
         if !self.peers.keys().eq(all.keys()) {
-            self.shares = Share::divide(all.keys().copied().chain([self.node]).collect());
+            self.shards = Shard::divide(all.keys().copied().chain([self.node]).collect());
         }
         let gone = self.peers.extract_if(.., |node, _| !all.contains_key(node));
         gone.filter_map(|(_, peer)| peer.inbox).for_each(|inbox| self.table.leave(inbox.seat));
         for (&node, &is_down) in all {
             let new = || Peer {
                 outbox: Outbox::new(draw()),
-                share: Share::default(),
+                shard: Shard::default(),
                 inbox: None,
                 is_cut: false,
                 is_down,
@@ -181,21 +181,21 @@ impl Relay {
     }
 
     /// Records that the link to a peer has come up or gone down.
-    pub(super) fn handle_line(&mut self, now: Instant, node: NodeId, up: bool) {
+    pub(super) fn handle_link(&mut self, now: Instant, node: NodeId, up: bool) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         peer.is_cut = !up;
         // Send the peer something that it must acknowledge. Send the value of our logical clock,
         // because it does no harm if the peer receives that value twice. The acknowledgement
         // reveals whether the peer has lost what we sent earlier, for example because it restarted.
-        peer.outbox.push(now, Kind::News, Item::Clock(self.clock).to_bytes());
+        peer.outbox.push(now, EntryKind::Control, Item::Clock(self.clock).to_bytes());
         if up {
             (peer.outbox.silent_since, peer.outbox.probe_at) = (Some(now), Some(now));
         } else if sabotage::planted(Bug::RoutesForgottenAtCut)
             && let Some(inbox) = &mut peer.inbox
-            && let Some(empty) = self.table.take_seat()
+            && let Some(empty) = self.table.take_slot()
         {
             self.table.leave(core::mem::replace(&mut inbox.seat, empty));
-            inbox.tally = Tally::default();
+            inbox.digest = FilterDigest::default();
         }
     }
 
@@ -205,10 +205,10 @@ impl Relay {
     }
 
     /// Sends `item` to all peers, for example to announce that a client has connected.
-    pub(super) fn tell_all(&mut self, now: Instant, item: &Item) {
+    pub(super) fn broadcast(&mut self, now: Instant, item: &Item) {
         let bytes = item.to_bytes();
         for peer in self.peers.values_mut() {
-            peer.outbox.push(now, Kind::News, bytes.clone());
+            peer.outbox.push(now, EntryKind::Control, bytes.clone());
         }
     }
 
@@ -218,21 +218,21 @@ impl Relay {
         self.own.change(filter, is_added);
         let text = filter.to_string();
         let bytes = if is_added { Item::Add(vec![text]) } else { Item::Remove(text) }.to_bytes();
-        for peer in self.peers.values_mut().filter(|peer| peer.share.has_filter(filter)) {
-            peer.outbox.push(now, Kind::News, bytes.clone());
+        for peer in self.peers.values_mut().filter(|peer| peer.shard.has_filter(filter)) {
+            peer.outbox.push(now, EntryKind::Control, bytes.clone());
         }
-        if is_added && self.divides {
-            self.edition += 1;
-            self.tell_all(now, &Item::Edition(self.edition));
+        if is_added && self.is_sharded {
+            self.version += 1;
+            self.broadcast(now, &Item::Version(self.version));
         }
     }
 
     /// Returns the peers that might have a subscriber for a topic.
-    pub(super) fn wanting(&self, now: Instant, topic: &TopicName) -> Targets {
+    pub(super) fn subscribed_peers(&self, now: Instant, topic: &TopicName) -> Targets {
         let seats = self.table.lookup(topic);
-        let wants = |peer: &Peer| match peer.inbox.as_ref().filter(|inbox| inbox.is_whole) {
+        let wants = |peer: &Peer| match peer.inbox.as_ref().filter(|inbox| inbox.is_complete) {
             Some(inbox) if seats.contains(inbox.seat) => Some(None),
-            Some(inbox) => (!inbox.share.has_topic(topic.as_str())).then_some(Some(inbox.edition)),
+            Some(inbox) => (!inbox.shard.has_topic(topic.as_str())).then_some(Some(inbox.version)),
             None => (!(peer.is_down && peer.is_masked(now))).then_some(None),
         };
         self.peers.iter().filter_map(|(node, peer)| Some((*node, wants(peer)?))).collect()
@@ -242,11 +242,11 @@ impl Relay {
     /// peer's send queue. The broker acknowledges the message to its publisher only after the peers
     /// have confirmed receipt.
     pub(super) fn forward(&mut self, now: Instant, to: &Targets, message: Forwarded) -> Tickets {
-        let (topic, mut doubts) = (message.message.topic.clone(), Vec::new());
+        let (topic, mut unrouted) = (message.message.topic.clone(), Vec::new());
         let is_sure = message.message.qos > 0;
         let (bytes, mut tickets) = (Item::Publish(Box::new(message)).to_bytes(), Tickets::new());
         for (node, peer) in &mut self.peers {
-            let Some(edition) = to.get(node) else { continue };
+            let Some(version) = to.get(node) else { continue };
             let room = match (is_sure, peer.is_masked(now)) {
                 (false, true) => 0,
                 (false, false) => QOS0_BYTES_MAX,
@@ -258,11 +258,15 @@ impl Relay {
                 self.dropped += 1;
                 continue;
             }
-            let ticket = peer.outbox.push(now, Kind::Message, bytes.clone());
+            let ticket = peer.outbox.push(now, EntryKind::Message, bytes.clone());
             tickets.extend(is_sure.then_some((*node, ticket)));
-            doubts.extend(edition.map(|edition| Doubt { node: *node, ticket, edition }));
+            unrouted.extend(version.map(|version| UnroutedMessage {
+                node: *node,
+                ticket,
+                version,
+            }));
         }
-        self.ask(now, &topic, doubts);
+        self.look_up(now, &topic, unrouted);
         tickets
     }
 
@@ -286,25 +290,27 @@ impl Relay {
     /// with its age.
     ///
     /// * `own`: the subscriptions of this node's clients.
-    pub(super) fn handle_letter<K: Copy + Ord, V>(
+    pub(super) fn handle_message<K: Copy + Ord, V>(
         &mut self,
         now: Instant,
         from: NodeId,
-        letter: Letter,
+        message: BrokerMessage,
         own: &TopicIndex<K, V>,
     ) -> Vec<(Duration, Item)> {
-        match letter {
-            Letter::Batch { stream, first, items } => {
+        match message {
+            BrokerMessage::Batch { stream, first, items } => {
                 return self.handle_batch(now, from, (stream, first), &items);
             }
-            Letter::Got { stream, next, gap } => {
+            BrokerMessage::Ack { stream, next, gap } => {
                 self.peers
                     .entry(from)
-                    .and_modify(|one| one.outbox.handle_got(now, stream, next, gap));
+                    .and_modify(|one| one.outbox.handle_ack(now, stream, next, gap));
             }
-            Letter::WhoLacks(questions) => self.handle_who_lacks(from, &questions, own),
-            Letter::Lacking(answers) => self.handle_lacking(answers),
-            Letter::Ask(..) | Letter::Report(..) => {}
+            BrokerMessage::LookupRequest(lookups) => {
+                self.handle_lookup_request(from, &lookups, own)
+            }
+            BrokerMessage::LookupResponse(responses) => self.handle_lookup_response(responses),
+            BrokerMessage::Query(..) | BrokerMessage::QueryResponse(..) => {}
         }
         Vec::new()
     }
@@ -314,16 +320,16 @@ impl Relay {
         now: Instant,
         from: NodeId,
         (stream, first): (u64, u64),
-        parcels: &[Parcel],
+        parcels: &[EncodedItem],
     ) -> Vec<(Duration, Item)> {
         let mut items = Vec::new();
         let Some(peer) = self.peers.get_mut(&from) else { return items };
         if let Some(old) = peer.inbox.take_if(|inbox| inbox.stream != stream) {
             self.table.leave(old.seat);
-            peer.outbox.push(now, Kind::News, Item::Clock(self.clock).to_bytes());
+            peer.outbox.push(now, EntryKind::Control, Item::Clock(self.clock).to_bytes());
         }
         if peer.inbox.is_none() {
-            peer.inbox = self.table.take_seat().map(|seat| Inbox::new(stream, seat));
+            peer.inbox = self.table.take_slot().map(|seat| Inbox::new(stream, seat));
         }
         // The route table can track only a limited number of peers. If the route table has no room
         // for this peer, ignore the peer's data and do not acknowledge it. The peer keeps
@@ -331,21 +337,22 @@ impl Relay {
         // periodic cleanup has made room in the route table.
         let Some(inbox) = &mut peer.inbox else { return items };
         let known = inbox.next.checked_sub(first).and_then(|known| usize::try_from(known).ok());
-        for Parcel { age_ms, bytes } in parcels.iter().skip(known.unwrap_or(usize::MAX)) {
+        for EncodedItem { age_ms, bytes } in parcels.iter().skip(known.unwrap_or(usize::MAX)) {
             match minicbor::decode(bytes) {
                 Ok(Item::Begin(share)) => {
-                    if inbox.tally.count > 0 {
-                        let Some(empty) = self.table.take_seat() else { break };
+                    if inbox.digest.count > 0 {
+                        let Some(empty) = self.table.take_slot() else { break };
                         self.table.leave(core::mem::replace(&mut inbox.seat, empty));
                     }
-                    *inbox = Inbox { next: inbox.next, share, ..Inbox::new(stream, inbox.seat) };
+                    *inbox =
+                        Inbox { next: inbox.next, shard: share, ..Inbox::new(stream, inbox.seat) };
                 }
-                Ok(Item::Edition(edition)) => inbox.edition = edition,
+                Ok(Item::Version(version)) => inbox.version = version,
                 Ok(Item::Add(all)) => {
                     all.iter().for_each(|one| inbox.change(&mut self.table, one, true))
                 }
                 Ok(Item::Remove(one)) => inbox.change(&mut self.table, &one, false),
-                Ok(Item::Whole) => inbox.is_whole = true,
+                Ok(Item::End) => inbox.is_complete = true,
                 Ok(Item::Clock(count)) => self.clock = self.clock.max(count),
                 Ok(item) => items.push((Duration::from_millis(*age_ms), item)),
                 Err(_) => {}
@@ -353,35 +360,35 @@ impl Relay {
             inbox.next += 1;
         }
         let gap = parcels.is_empty() && first > inbox.next;
-        self.letters.push((from, Letter::Got { stream, next: inbox.next, gap }));
+        self.outgoing.push((from, BrokerMessage::Ack { stream, next: inbox.next, gap }));
         items
     }
 
     /// Returns the next deadline for calling [`Self::work`].
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let probes = self.peers.values().filter_map(|peer| peer.outbox.probe_at);
-        probes.chain(self.sweep_at).chain(self.questions.poll_timeout()).min()
+        probes.chain(self.sweep_at).chain(self.lookups.poll_timeout()).min()
     }
 
     /// Batches the queued items for sending to the peers, and processes expired timers.
     ///
     /// * `own`: the subscriptions of this node's clients.
     pub(super) fn work<K: Copy + Ord, V>(&mut self, now: Instant, own: &TopicIndex<K, V>) {
-        self.tend_questions(now);
+        self.poll_lookups(now);
         for (node, peer) in &mut self.peers {
             if peer.is_silent_for(now, PURGE_AFTER) {
-                self.dropped += peer.outbox.begin_again(|_| false);
+                self.dropped += peer.outbox.restart(|_| false);
                 peer.outbox.silent_since = Some(now.saturating_sub(MASK_AFTER));
                 peer.inbox.take().inspect(|inbox| self.table.leave(inbox.seat));
             }
             if let Some(share) =
-                self.shares.get(node).filter(|new| self.divides && **new != peer.share)
+                self.shards.get(node).filter(|new| self.is_sharded && **new != peer.shard)
             {
-                (peer.share, peer.outbox.copied) = (*share, Some((String::new(), 0)));
+                (peer.shard, peer.outbox.copied) = (*share, Some((String::new(), 0)));
             }
-            copy_some(now, peer, own, self.edition);
+            copy_some(now, peer, own, self.version);
             while let Some(batch) = peer.outbox.poll_batch(now) {
-                self.letters.push((*node, batch));
+                self.outgoing.push((*node, batch));
             }
         }
         if self.sweep_at.is_none_or(|at| at <= now) {
@@ -392,8 +399,8 @@ impl Relay {
 
     /// Returns the route table entries whose topic filters sort after the given filter. Each entry
     /// lists the nodes that subscribe to its filter.
-    pub(super) fn rows_after(&self, after: &str) -> impl Iterator<Item = (&str, Vec<NodeId>)> {
-        let nodes = |seats: Seats| {
+    pub(super) fn routes_after(&self, after: &str) -> impl Iterator<Item = (&str, Vec<NodeId>)> {
+        let nodes = |seats: NodeSet| {
             self.inboxes()
                 .filter(|(_, one)| seats.contains(one.seat))
                 .map(|(node, _)| node)
@@ -404,22 +411,22 @@ impl Relay {
 
     /// Returns the count and checksum of the topic filters received from each peer. The result
     /// omits any peer that has not yet sent its full list of topic filters.
-    pub(super) fn tallies(&self) -> impl Iterator<Item = (NodeId, Tally)> {
-        self.inboxes().filter(|(_, one)| one.is_whole).map(|(node, one)| (node, one.tally))
+    pub(super) fn digests(&self) -> impl Iterator<Item = (NodeId, FilterDigest)> {
+        self.inboxes().filter(|(_, one)| one.is_complete).map(|(node, one)| (node, one.digest))
     }
 
     /// Every node stores a copy of this node's topic filters. This method returns the expected
     /// filter count and checksum for each node's copy.
-    pub(super) fn due_tallies(&self) -> impl Iterator<Item = (NodeId, Tally)> {
-        let shares = self.peers.iter().map(|(node, peer)| (*node, peer.share));
-        let shares = shares.chain([(self.node, Share::default())]);
-        shares.map(|(node, share)| (node, self.own.within(share)))
+    pub(super) fn expected_digests(&self) -> impl Iterator<Item = (NodeId, FilterDigest)> {
+        let shards = self.peers.iter().map(|(node, peer)| (*node, peer.shard));
+        let shards = shards.chain([(self.node, Shard::default())]);
+        shards.map(|(node, share)| (node, self.own.within(share)))
     }
 
     /// Returns whether this node holds only a shard of the route table, rather than the whole
     /// table.
     pub(super) fn is_partial(&self) -> bool {
-        self.inboxes().any(|(_, one)| one.share != Share::default())
+        self.inboxes().any(|(_, one)| one.shard != Shard::default())
     }
 
     fn inboxes(&self) -> impl Iterator<Item = (NodeId, &Inbox)> {
@@ -428,9 +435,9 @@ impl Relay {
 }
 
 impl Inbox {
-    fn new(stream: u64, seat: Seat) -> Self {
-        let (tally, share) = (Tally::default(), Share::default());
-        Self { stream, next: 0, seat, tally, is_whole: false, share, edition: 0 }
+    fn new(stream: u64, seat: NodeSlot) -> Self {
+        let (tally, share) = (FilterDigest::default(), Shard::default());
+        Self { stream, next: 0, seat, digest: tally, is_complete: false, shard: share, version: 0 }
     }
 
     fn change(&mut self, table: &mut RouteTable, text: &str, adds: bool) {
@@ -440,7 +447,7 @@ impl Inbox {
             false => table.remove(&filter, self.seat),
         };
         if changed {
-            self.tally.change(text, adds);
+            self.digest.change(text, adds);
         }
     }
 }
@@ -451,9 +458,9 @@ fn copy_some<K: Copy + Ord, V>(
     now: Instant,
     peer: &mut Peer,
     own: &TopicIndex<K, V>,
-    edition: u64,
+    version: u64,
 ) {
-    let Peer { outbox, share, .. } = peer;
+    let Peer { outbox, shard: share, .. } = peer;
     let copied = outbox.copied.as_ref();
     let Some((after, _)) = copied.filter(|(_, ticket)| outbox.is_done(*ticket)) else { return };
     let (mut part, mut bytes, mut last) = (Vec::new(), 0, None);
@@ -466,12 +473,12 @@ fn copy_some<K: Copy + Ord, V>(
         }
     }
     if after.is_empty() {
-        outbox.push(now, Kind::Copy, Item::Begin(*share).to_bytes());
+        outbox.push(now, EntryKind::Copy, Item::Begin(*share).to_bytes());
     }
-    let ticket = outbox.push(now, Kind::Copy, Item::Add(part).to_bytes());
+    let ticket = outbox.push(now, EntryKind::Copy, Item::Add(part).to_bytes());
     outbox.copied = last.map(|last| (last, ticket));
     if outbox.copied.is_none() {
-        outbox.push(now, Kind::Copy, Item::Edition(edition).to_bytes());
-        outbox.push(now, Kind::Copy, Item::Whole.to_bytes());
+        outbox.push(now, EntryKind::Copy, Item::Version(version).to_bytes());
+        outbox.push(now, EntryKind::Copy, Item::End.to_bytes());
     }
 }

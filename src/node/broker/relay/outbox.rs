@@ -12,7 +12,7 @@ use bytes::Bytes;
 use clock::{Duration, Instant};
 use sabotage::Bug;
 
-use super::wire::{Letter, Parcel};
+use super::wire::{BrokerMessage, EncodedItem};
 
 /// Maximum number of bytes that have been sent but not yet acknowledged. The limit exists because
 /// Raft traffic shares the same link.
@@ -22,18 +22,18 @@ const ENTRY_BYTES: usize = 64;
 /// Size limit in bytes for queued control data, such as subscription changes. When this limit is
 /// exceeded, the broker discards everything in the send queue except unsent MQTT messages. The
 /// stream to the peer then restarts with the full list of topic filters.
-const NEWS_BYTES_MAX: usize = 16 << 20;
+const CONTROL_BYTES_MAX: usize = 16 << 20;
 /// How long the sender waits for an acknowledgement before it asks the receiver how much data has
 /// arrived.
 const PROBE_AFTER: Duration = Duration::from_millis(250);
 
 /// Distinguishes MQTT messages from the control data that one broker sends to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum EntryKind {
     Message,
     /// A notification that something has changed on this node. For example, this node has added a
     /// topic filter, or a client has connected.
-    News,
+    Control,
     /// One chunk of this node's full list of topic filters. A broker first sends each peer the
     /// complete list of topic filters that its own clients subscribe to.
     Copy,
@@ -43,11 +43,11 @@ pub(super) enum Kind {
 struct Entry {
     ticket: u64,
     at: Instant,
-    kind: Kind,
+    kind: EntryKind,
     bytes: Bytes,
     /// Whether this entry must not be sent yet. Entries are sent in order, so delaying this entry
     /// also delays everything queued behind it.
-    is_held: bool,
+    is_blocked: bool,
 }
 
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ pub(super) struct Outbox {
     sent: (usize, usize),
     /// Total size in bytes of the queued MQTT messages.
     pub(super) message_bytes: usize,
-    news_bytes: usize,
+    control_bytes: usize,
     /// The sequence number of the entry that was most recently added to this send queue. The
     /// sequence numbers keep increasing even when the stream to the peer is restarted.
     pub(super) ticket: u64,
@@ -80,22 +80,22 @@ impl Outbox {
         Self { stream, copied: Some((String::new(), 0)), ..Self::default() }
     }
 
-    fn bytes_of(&mut self, kind: Kind) -> &mut usize {
-        if kind == Kind::Message { &mut self.message_bytes } else { &mut self.news_bytes }
+    fn bytes_of(&mut self, kind: EntryKind) -> &mut usize {
+        if kind == EntryKind::Message { &mut self.message_bytes } else { &mut self.control_bytes }
     }
 
     /// Queues an item, and returns its sequence number (ticket).
-    pub(super) fn push(&mut self, at: Instant, kind: Kind, bytes: Bytes) -> u64 {
-        if kind == Kind::News && self.news_bytes > NEWS_BYTES_MAX {
+    pub(super) fn push(&mut self, at: Instant, kind: EntryKind, bytes: Bytes) -> u64 {
+        if kind == EntryKind::Control && self.control_bytes > CONTROL_BYTES_MAX {
             // The stream is about to restart, so drop the entries that are currently in flight. The
             // peer might still receive the data in flight, so resending it on the new stream could
             // cause duplicates.
             self.entries.drain(..self.sent.0);
-            self.begin_again(|kind| kind == Kind::Message);
+            self.restart(|kind| kind == EntryKind::Message);
         }
         self.ticket += 1;
         *self.bytes_of(kind) += bytes.len() + ENTRY_BYTES;
-        self.entries.push_back(Entry { ticket: self.ticket, at, kind, bytes, is_held: false });
+        self.entries.push_back(Entry { ticket: self.ticket, at, kind, bytes, is_blocked: false });
         self.silent_since.get_or_insert(at);
         self.probe_at.get_or_insert(at + PROBE_AFTER);
         self.ticket
@@ -109,14 +109,14 @@ impl Outbox {
     /// argument is the entry's sequence number. The broker might queue an MQTT message for a peer
     /// before it knows whether that peer has a subscriber. The message stays on hold while the
     /// broker checks for a subscriber.
-    pub(super) fn set_held(&mut self, ticket: u64, is_held: bool) {
+    pub(super) fn set_blocked(&mut self, ticket: u64, is_blocked: bool) {
         if let Some(entry) = self.position(ticket).and_then(|at| self.entries.get_mut(at)) {
-            entry.is_held = is_held;
+            entry.is_blocked = is_blocked;
         }
     }
 
     /// Removes the entry with the sequence number `ticket`. Only an unsent entry can be removed.
-    /// The caller should have put the entry on hold with `set_held` to prevent it from being sent.
+    /// The caller should have put the entry on hold with `set_blocked` to prevent it from being sent.
     pub(super) fn withdraw(&mut self, ticket: u64) {
         let position = self.position(ticket);
         let Some(entry) = position.and_then(|at| self.entries.remove(at)) else { return };
@@ -136,7 +136,7 @@ impl Outbox {
     /// Restarts the stream to the peer under a new ID. The `keeps` predicate selects which kinds of
     /// entry stay in the queue, and all other entries are discarded. Returns the number of dropped
     /// messages.
-    pub(super) fn begin_again(&mut self, keeps: impl Fn(Kind) -> bool) -> u64 {
+    pub(super) fn restart(&mut self, keeps: impl Fn(EntryKind) -> bool) -> u64 {
         let (entries, mut dropped) = (core::mem::take(&mut self.entries), 0);
         *self = Self { ticket: self.ticket, ..Self::new(self.stream.wrapping_add(1)) };
         for entry in entries {
@@ -144,21 +144,21 @@ impl Outbox {
                 *self.bytes_of(entry.kind) += entry.bytes.len() + ENTRY_BYTES;
                 self.entries.push_back(entry);
             } else {
-                dropped += u64::from(entry.kind == Kind::Message);
+                dropped += u64::from(entry.kind == EntryKind::Message);
             }
         }
         dropped
     }
 
-    /// Handles a [`Letter::Got`].
-    pub(super) fn handle_got(&mut self, now: Instant, stream: u64, next: u64, gap: bool) {
+    /// Handles a [`BrokerMessage::Ack`].
+    pub(super) fn handle_ack(&mut self, now: Instant, stream: u64, next: u64, gap: bool) {
         if stream != self.stream {
             return;
         }
         if next < self.base {
             // The peer has forgotten data that it already acknowledged. Usually, the peer has
             // restarted and lost its in-memory state.
-            self.begin_again(|kind| kind != Kind::Copy);
+            self.restart(|kind| kind != EntryKind::Copy);
             self.copied.take_if(|_| sabotage::planted(Bug::RoutesNotCopiedAgain));
             return;
         }
@@ -183,19 +183,19 @@ impl Outbox {
     /// Returns the next batch of items to send. If the peer's acknowledgement is overdue, the
     /// returned batch contains no items and serves only to probe the peer. The peer responds to the
     /// probe by reporting how many items it has received.
-    pub(super) fn poll_batch(&mut self, now: Instant) -> Option<Letter> {
+    pub(super) fn poll_batch(&mut self, now: Instant) -> Option<BrokerMessage> {
         let (first, mut items) = (self.base + self.sent.0 as u64, Vec::new());
         if self.probe_at.is_some_and(|at| at <= now) {
             self.probe_at = Some(now + PROBE_AFTER);
-            return Some(Letter::Batch { stream: self.stream, first, items });
+            return Some(BrokerMessage::Batch { stream: self.stream, first, items });
         }
         while self.sent.1 < WINDOW_BYTES
-            && let Some(Entry { at, bytes, is_held: false, .. }) = self.entries.get(self.sent.0)
+            && let Some(Entry { at, bytes, is_blocked: false, .. }) = self.entries.get(self.sent.0)
         {
             self.sent = (self.sent.0 + 1, self.sent.1 + bytes.len());
             let age_ms = u64::try_from(now.since(*at).as_millis()).unwrap_or(u64::MAX);
-            items.push(Parcel { age_ms, bytes: bytes.clone() });
+            items.push(EncodedItem { age_ms, bytes: bytes.clone() });
         }
-        (!items.is_empty()).then_some(Letter::Batch { stream: self.stream, first, items })
+        (!items.is_empty()).then_some(BrokerMessage::Batch { stream: self.stream, first, items })
     }
 }

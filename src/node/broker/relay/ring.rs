@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use store::NodeId;
 
 /// Each slot of the sharded route table is stored on this many nodes.
-const HOLDERS: usize = 2;
+const REPLICAS: usize = 2;
 
 fn hash(bytes: impl AsRef<[u8]>) -> u64 {
     Sha256::digest(bytes).iter().take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
@@ -30,29 +30,29 @@ pub(super) fn slot_of(topic: &str) -> u8 {
 /// Specifies which part of the MQTT route table a node stores. The table is divided into hash
 /// buckets (*slots*), and each node stores some of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Share {
+pub(crate) struct Shard {
     /// One bit for each of the 256 slots in the route table. A set bit means that the node does not
     /// store that slot. The default value, all zeros, means that the node stores the whole route
     /// table.
     #[n(0)]
-    lacks: [u64; 4],
+    excluded: [u64; 4],
 }
 
-impl Share {
+impl Shard {
     /// Distributes the hash slots among `nodes`, and returns the slots assigned to each node.
     pub(super) fn divide(mut nodes: Vec<NodeId>) -> BTreeMap<NodeId, Self> {
-        let mut shares: BTreeMap<_, _> = nodes.iter().map(|one| (*one, Self::default())).collect();
+        let mut shards: BTreeMap<_, _> = nodes.iter().map(|one| (*one, Self::default())).collect();
         for slot in 0..256_usize {
             nodes.sort_by_cached_key(|node| hash(format!("{}/{slot}", node.0)));
-            for node in nodes.iter().skip(HOLDERS) {
-                shares.entry(*node).or_default().lacks[slot / 64] |= 1 << (slot % 64);
+            for node in nodes.iter().skip(REPLICAS) {
+                shards.entry(*node).or_default().excluded[slot / 64] |= 1 << (slot % 64);
             }
         }
-        shares
+        shards
     }
 
     pub(super) fn has_slot(self, slot: u8) -> bool {
-        self.lacks[usize::from(slot / 64)] >> (slot % 64) & 1 == 0
+        self.excluded[usize::from(slot / 64)] >> (slot % 64) & 1 == 0
     }
 
     pub(super) fn has_topic(self, topic: &str) -> bool {
@@ -67,12 +67,12 @@ impl Share {
 /// A summary of a set of topic filters, used to compare copies: the number of filters and their
 /// checksum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tally {
+pub(crate) struct FilterDigest {
     pub(crate) count: u64,
     sum: u64,
 }
 
-impl Tally {
+impl FilterDigest {
     pub(super) fn change(&mut self, filter: &str, is_added: bool) {
         self.sum ^= hash(filter);
         self.count = if is_added { self.count + 1 } else { self.count.saturating_sub(1) };
@@ -83,9 +83,9 @@ impl Tally {
 /// Each slot has a count and a checksum. Only filters without wildcards are hashed to a slot.
 /// Filters with wildcards are counted together under the key `None`.
 #[derive(Debug, Default)]
-pub(super) struct Tallies(BTreeMap<Option<u8>, Tally>);
+pub(super) struct FilterDigests(BTreeMap<Option<u8>, FilterDigest>);
 
-impl Tallies {
+impl FilterDigests {
     pub(super) fn change(&mut self, filter: &TopicFilter, is_added: bool) {
         let slot = (!filter.has_wildcard()).then(|| slot_of(filter.as_str()));
         self.0.entry(slot).or_default().change(filter.as_str(), is_added);
@@ -93,9 +93,9 @@ impl Tallies {
 
     /// Returns the count and checksum of the topic filters that a peer should have received from
     /// this node. The `share` argument specifies which slots of the route table the peer stores.
-    pub(super) fn within(&self, share: Share) -> Tally {
-        let held = self.0.iter().filter(|(slot, _)| slot.is_none_or(|slot| share.has_slot(slot)));
-        held.fold(Tally::default(), |all, (_, one)| Tally {
+    pub(super) fn within(&self, share: Shard) -> FilterDigest {
+        let queued = self.0.iter().filter(|(slot, _)| slot.is_none_or(|slot| share.has_slot(slot)));
+        queued.fold(FilterDigest::default(), |all, (_, one)| FilterDigest {
             count: all.count + one.count,
             sum: all.sum ^ one.sum,
         })
@@ -108,9 +108,9 @@ mod tests {
 
     #[test]
     fn each_slot_has_two_holders_and_moves_only_to_a_new_member() {
-        let [six, seven] = [6, 7].map(|last| Share::divide((1..=last).map(NodeId).collect()));
+        let [six, seven] = [6, 7].map(|last| Shard::divide((1..=last).map(NodeId).collect()));
         for slot in 0..=255 {
-            assert_eq!(seven.values().filter(|share| share.has_slot(slot)).count(), HOLDERS);
+            assert_eq!(seven.values().filter(|share| share.has_slot(slot)).count(), REPLICAS);
             assert!(
                 six.iter().all(|(node, old)| old.has_slot(slot) || !seven[node].has_slot(slot))
             );

@@ -17,15 +17,15 @@ struct Mesh {
 }
 
 impl Mesh {
-    fn of(count: usize, divides: bool) -> Self {
+    fn of(count: usize, is_sharded: bool) -> Self {
         let mut mesh = Self::default();
-        (0..count).for_each(|_| mesh.add(divides));
+        (0..count).for_each(|_| mesh.add(is_sharded));
         mesh
     }
 
-    fn add(&mut self, divides: bool) {
+    fn add(&mut self, is_sharded: bool) {
         let last = self.relays.len() as u64;
-        self.relays.push(Relay::new(NodeId(last), 1, divides));
+        self.relays.push(Relay::new(NodeId(last), 1, is_sharded));
         self.own.push(TopicIndex::new());
         self.got.push(Vec::new());
         for relay in &mut self.relays {
@@ -47,7 +47,7 @@ impl Mesh {
     fn publish(&mut self, topic: &str, payload: u8) {
         let now = Instant::from_millis(self.millis);
         let message = Message::from_server(topic, vec![payload]).unwrap();
-        let to = self.relays[0].wanting(now, &message.topic);
+        let to = self.relays[0].subscribed_peers(now, &message.topic);
         let message = message.to_stored(false, None);
         let forwarded = Forwarded {
             message,
@@ -67,13 +67,13 @@ impl Mesh {
         let now = Instant::from_millis(self.millis);
         for from in 0..self.relays.len() {
             self.relays[from].work(now, &self.own[from]);
-            for (to, letter) in core::mem::take(&mut self.relays[from].letters) {
+            for (to, message) in core::mem::take(&mut self.relays[from].outgoing) {
                 let to = usize::try_from(to.0).unwrap();
                 if !arrives(from, to) {
                     continue;
                 }
                 let from = NodeId(from as u64);
-                for (_, item) in self.relays[to].handle_letter(now, from, letter, &self.own[to]) {
+                for (_, item) in self.relays[to].handle_message(now, from, message, &self.own[to]) {
                     let Item::Publish(one) = item else { panic!("{item:?}") };
                     self.got[to].push(one.message.payload[0]);
                 }
@@ -88,13 +88,13 @@ impl Mesh {
         while self
             .relays
             .iter()
-            .any(|one| one.poll_timeout().is_some() || one.tallies().count() < one.peers.len())
+            .any(|one| one.poll_timeout().is_some() || one.digests().count() < one.peers.len())
         {
             self.carry(|_, _| true);
         }
         for holder in &self.relays {
-            for (owner, tally) in holder.tallies() {
-                let mut due = self.relays[usize::try_from(owner.0).unwrap()].due_tallies();
+            for (owner, tally) in holder.digests() {
+                let mut due = self.relays[usize::try_from(owner.0).unwrap()].expected_digests();
                 assert!(due.any(|one| one == (holder.node, tally)));
             }
         }
@@ -109,7 +109,7 @@ fn each_node_holds_a_part_and_gets_only_the_messages_that_it_wants() {
     mesh.settle();
     mesh.add(true);
     mesh.settle();
-    assert!(mesh.relays.iter().all(|one| (20..110).contains(&one.rows_after("").count())));
+    assert!(mesh.relays.iter().all(|one| (20..110).contains(&one.routes_after("").count())));
     (0..250).for_each(|number| mesh.publish(&format!("t/{number}"), number));
     mesh.settle();
     let [even, odd] = [0, 1].map(|first| (first..200).step_by(2).collect());

@@ -67,10 +67,10 @@ impl Pair {
         self.millis += 100;
         let (now, from, none) = (self.now(), NODES[side], TopicIndex::new());
         self.relays[side].work(now, if side == 0 { &self.own } else { &none });
-        for (_, letter) in
-            core::mem::take(&mut self.relays[side].letters).into_iter().filter(|_| arrives)
+        for (_, message) in
+            core::mem::take(&mut self.relays[side].outgoing).into_iter().filter(|_| arrives)
         {
-            for (_, item) in self.relays[1 - side].handle_letter(now, from, letter, &none) {
+            for (_, item) in self.relays[1 - side].handle_message(now, from, message, &none) {
                 let Item::Publish(one) = item else { panic!("{item:?}") };
                 self.got.push(one.message.payload.to_vec());
             }
@@ -81,12 +81,12 @@ impl Pair {
     /// an exact copy of the first broker's topic filters.
     fn heal(&mut self) {
         let now = self.now();
-        self.relays[0].handle_line(now, NODES[1], true);
+        self.relays[0].handle_link(now, NODES[1], true);
         (0..400).for_each(|turn| self.carry(turn % 2, true));
-        let copy = self.relays[1].rows_after("").map(|(filter, _)| filter);
+        let copy = self.relays[1].routes_after("").map(|(filter, _)| filter);
         assert!(copy.eq(self.own.filters_after("").map(TopicFilter::as_str)));
         assert!(
-            self.relays[1].tallies().eq([(NODES[0], self.relays[0].own.within(Share::default()))])
+            self.relays[1].digests().eq([(NODES[0], self.relays[0].own.within(Shard::default()))])
         );
         assert!(self.relays.iter().all(|relay| relay.poll_timeout().is_none()));
     }
@@ -135,10 +135,10 @@ fn a_silent_node_is_masked_and_what_waits_for_it_has_a_limit_and_an_end() {
     assert_eq!(pair.relays[0].dropped, 8);
     pair.millis += 15 * 60_000;
     pair.carry(0, false);
-    assert_eq!((pair.relays[0].dropped, pair.relays[0].tallies().count()), (41, 0));
+    assert_eq!((pair.relays[0].dropped, pair.relays[0].digests().count()), (41, 0));
     pair.heal();
     assert!(pair.got.is_empty());
-    assert_eq!(pair.relays[0].tallies().count(), 1);
+    assert_eq!(pair.relays[0].digests().count(), 1);
 }
 
 #[test]

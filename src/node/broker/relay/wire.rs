@@ -6,17 +6,17 @@ use bytes::Bytes;
 use minicbor::{Decode, Encode};
 use store::{MqttMessage, NodeId, RequestId, Stamp};
 
-use super::ring::Share;
+use super::ring::Shard;
 use crate::broker::survey::Query;
 
 /// Lists the nodes that have no subscriber for a topic. The map's key is a node ID, and the value
 /// is the version of that node's topic filter list. The version lets a broker detect an outdated
-/// result (see [`Item::Edition`]).
-pub(crate) type Editions = BTreeMap<NodeId, u64>;
+/// result (see [`Item::Version`]).
+pub(crate) type FilterVersions = BTreeMap<NodeId, u64>;
 
 /// A message from one broker to another. Delivery of these messages is not guaranteed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Letter {
+pub(crate) enum BrokerMessage {
     /// The next batch of data in the ordered stream between two brokers. A batch contains
     /// consecutive items, such as route changes and MQTT messages. An empty batch is a probe that
     /// asks the receiver how many items it has received so far.
@@ -28,11 +28,11 @@ pub(crate) enum Letter {
         #[n(1)]
         first: u64,
         #[n(2)]
-        items: Vec<Parcel>,
+        items: Vec<EncodedItem>,
     },
     /// Confirms the receipt of all stream items before position `next`.
     #[n(1)]
-    Got {
+    Ack {
         #[n(0)]
         stream: u64,
         #[n(1)]
@@ -44,24 +44,24 @@ pub(crate) enum Letter {
     },
     /// An operator's query, which is sent to all nodes.
     #[n(2)]
-    Ask(#[n(0)] u64, #[n(1)] Query),
+    Query(#[n(0)] u64, #[n(1)] Query),
     /// The response to an operator's query: the request ID, and the result as JSON.
     #[n(3)]
-    Report(#[n(0)] u64, #[n(1)] String),
+    QueryResponse(#[n(0)] u64, #[n(1)] String),
     /// A route lookup request. The sending broker wants to know which nodes it can skip when it
     /// forwards a message on a given topic. Each entry consists of a request ID and a topic. The
     /// request is sent to a node that stores the relevant shard of the route table.
     #[n(4)]
-    WhoLacks(#[n(0)] Vec<(u64, String)>),
-    /// The response to [`Self::WhoLacks`]. Each entry contains the ID of a route lookup, and the
+    LookupRequest(#[n(0)] Vec<(u64, String)>),
+    /// The response to [`Self::LookupRequest`]. Each entry contains the ID of a route lookup, and the
     /// nodes that have no subscriber for the requested topic.
     #[n(5)]
-    Lacking(#[n(0)] Vec<(u64, Editions)>),
+    LookupResponse(#[n(0)] Vec<(u64, FilterVersions)>),
 }
 
 /// One encoded [`Item`]. If the receiver does not recognise the kind of an item, it skips the item.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Parcel {
+pub(crate) struct EncodedItem {
     /// How long the item has waited at the sender, in milliseconds.
     #[n(0)]
     pub(super) age_ms: u64,
@@ -82,7 +82,7 @@ pub(crate) enum Item {
     Remove(#[n(0)] String),
     /// Marks the end of the sending node's full list of topic filters.
     #[n(2)]
-    Whole,
+    End,
     /// The sending node's logical clock, which gives each client connection a sequence number. The
     /// field holds the highest connection sequence number ([`Stamp::count`]) that the sending node
     /// has seen.
@@ -111,11 +111,11 @@ pub(crate) enum Item {
     /// topic filters follows. The new list contains only the topic filters in the given shard of
     /// the route table.
     #[n(7)]
-    Begin(#[n(0)] Share),
+    Begin(#[n(0)] Shard),
     /// The version of the sending node's filter list. The sending node increments the version for
     /// every topic filter that it adds, even if it does not send that filter to this peer.
     #[n(8)]
-    Edition(#[n(0)] u64),
+    Version(#[n(0)] u64),
 }
 
 /// A published MQTT message that is being forwarded to another node.

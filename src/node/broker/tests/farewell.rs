@@ -4,26 +4,26 @@ use mqtt::Will;
 
 use super::*;
 
-fn send_away(bench: &mut Bench, all: bool) {
+fn disconnect_for_drain(bench: &mut Fixture, all: bool) {
     bench.broker.set_serving(false);
-    bench.with(|broker, view| broker.send_away(view, all));
+    bench.with(|broker, view| broker.disconnect_for_drain(view, all));
 }
 
 #[test]
 fn each_client_learns_of_the_stop_in_the_way_of_its_version() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, config(Version::V5, "new"));
     bench.connect(2, config(Version::V311, "old"));
     bench.connect(3, lasting("lasting"));
-    send_away(&mut bench, false);
-    let told = Some(ClientClosed::Server(ReasonCode::ServerShuttingDown));
-    assert_eq!(closed(bench.peer(1)), told);
+    disconnect_for_drain(&mut bench, false);
+    let expected = Some(ClientClosed::Server(ReasonCode::ServerShuttingDown));
+    assert_eq!(closed(bench.peer(1)), expected);
     assert_eq!(closed(bench.peer(2)), Some(ClientClosed::StreamEnded));
-    assert_eq!(closed(bench.peer(3)), told);
+    assert_eq!(closed(bench.peer(3)), expected);
     bench.open(4, config(Version::V5, "late"));
     assert_eq!(closed(bench.peer(4)), Some(ClientClosed::StreamEnded), "it tries another node");
     assert!(bench.broker.is_writing(), "the log learns that the lasting session is free");
-    bench.decide();
+    bench.commit();
     assert!(!bench.broker.is_writing());
     assert!(bench.broker.has_connections(), "the host may still have bytes for them");
     for stream in 1..=4 {
@@ -34,25 +34,25 @@ fn each_client_learns_of_the_stop_in_the_way_of_its_version() {
 
 #[test]
 fn a_client_whose_message_is_undecided_stays_for_a_moment() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, lasting("listener"));
     bench.subscribe(1, "plant/#");
-    bench.decide();
+    bench.commit();
     bench.connect(2, config(Version::V5, "publisher"));
     bench.publish(2, "plant/a", "m1");
-    send_away(&mut bench, false);
+    disconnect_for_drain(&mut bench, false);
     assert!(bench.peer(2).is_connected(), "the log has not decided m1");
-    bench.decide();
+    bench.commit();
     assert_eq!(bench.peer(2).unacknowledged(), 0);
-    send_away(&mut bench, false);
+    disconnect_for_drain(&mut bench, false);
     assert!(!bench.peer(2).is_connected());
-    send_away(&mut bench, true);
+    disconnect_for_drain(&mut bench, true);
     assert!(!bench.peer(1).is_connected());
 }
 
 #[test]
 fn a_client_that_is_sent_away_leaves_no_will() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     let mut gone = config(Version::V5, "device");
     gone.connect.will = Some(Will {
         topic: TopicName::parse("device/state").unwrap(),
@@ -63,7 +63,7 @@ fn a_client_that_is_sent_away_leaves_no_will() {
         properties: mqtt::MessageProperties::default(),
     });
     bench.connect(1, gone);
-    send_away(&mut bench, true);
-    bench.decide();
+    disconnect_for_drain(&mut bench, true);
+    bench.commit();
     assert_eq!(bench.state.retained_messages().count(), 0);
 }

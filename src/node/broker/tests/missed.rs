@@ -9,7 +9,7 @@ use mac::{AcceptUplink, Digest as FrameDigest, MacProfile, MacVersion, Sealed, S
 use store::model::{Application, Device, DeviceProfile};
 
 use super::*;
-use crate::lacking::Lacking;
+use crate::lacking::MissingEvents;
 
 const TENANT: Id = Id([2; 16]);
 const THING: Id = Id([4; 16]);
@@ -53,7 +53,7 @@ fn registry() -> Vec<Command> {
         tags: BTreeMap::new(),
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
-        kept: None,
+        unused: None,
     };
     let sensor = Device {
         dev_eui: device(),
@@ -75,7 +75,7 @@ fn registry() -> Vec<Command> {
         last_seen_at: None,
         last_reply: None,
         earlier_replies: None,
-        last_home: None,
+        last_owner: None,
         last_join_eui: None,
         ended_sessions: None,
         created_at: WallTime::UNIX_EPOCH,
@@ -109,8 +109,8 @@ fn uplink(f_cnt: u32) -> Command {
         session_epoch: SessionEpoch(1),
         f_cnt,
         digest: FrameDigest([1; 16]),
-        home: NODE,
-        cursor: None,
+        owner: NODE,
+        next_f_cnt: None,
         confirmed: false,
         adr: false,
         adr_ack_req: false,
@@ -128,14 +128,14 @@ fn uplink(f_cnt: u32) -> Command {
         },
         receptions: vec![],
         received_at: WallTime::UNIX_EPOCH,
-        heard_by: None,
-        starts_anew: false,
+        received_by: None,
+        f_cnt_reset: false,
         late: false,
     }))
 }
 
 /// Applies a command to a state, and returns the new rows of the event log.
-fn decide(state: &mut State, index: u64, command: Command) -> Vec<EventRow> {
+fn commit(state: &mut State, index: u64, command: Command) -> Vec<EventRecord> {
     let mut name = [9; 16];
     name[..8].copy_from_slice(&index.to_be_bytes());
     let proposals = vec![Proposal { request: RequestId(name), command }];
@@ -143,17 +143,17 @@ fn decide(state: &mut State, index: u64, command: Command) -> Vec<EventRow> {
     let applied = state.apply(index, &entry).unwrap();
     let refused = applied.replies.iter().any(|(_, reply)| matches!(reply, Reply::Refused(_)));
     assert!(!refused, "{:?}", applied.replies);
-    applied.rows
+    applied.events
 }
 
-impl Bench {
+impl Fixture {
     /// Commits an uplink from the test's only device, and passes the resulting events to the
     /// broker.
     fn frame(&mut self, f_cnt: u32) {
         self.index += 1;
-        let rows = decide(&mut self.state, self.index, uplink(f_cnt));
-        self.rows.extend(rows.iter().cloned());
-        self.with(|broker, view| broker.handle_rows(view, &rows));
+        let events = commit(&mut self.state, self.index, uplink(f_cnt));
+        self.events.extend(events.iter().cloned());
+        self.with(|broker, view| broker.handle_events(view, &events));
     }
 
     /// Simulates uplinks that the cluster commits while this node is disconnected. The node then
@@ -163,29 +163,29 @@ impl Bench {
     ///   simulated disk yet. To simulate the arrival of the rows from another node, a test passes
     ///   them to the `fetched` method.
     /// * `earlier`: event log rows that are still missing after a previous call to this method.
-    fn jump(&mut self, f_cnts: std::ops::Range<u32>, earlier: &[EventRow]) -> Vec<EventRow> {
+    fn jump(&mut self, f_cnts: std::ops::Range<u32>, earlier: &[EventRecord]) -> Vec<EventRecord> {
         let before = self.state.next_event();
-        let mut rows = Vec::new();
+        let mut events = Vec::new();
         for f_cnt in f_cnts {
             self.index += 1;
-            rows.extend(decide(&mut self.state, self.index, uplink(f_cnt)));
+            events.extend(commit(&mut self.state, self.index, uplink(f_cnt)));
         }
         let gap = (before, self.state.next_event());
         let known = earlier.first().zip(earlier.last());
         let known = known.map(|(first, last)| (first.sequence, last.sequence + 1));
-        let gaps = Lacking::new(known.into_iter().chain([gap]).collect());
-        self.with(|broker, view| broker.handle_lacking(view, gaps));
+        let gaps = MissingEvents::new(known.into_iter().chain([gap]).collect());
+        self.with(|broker, view| broker.handle_missing_events(view, gaps));
         self.with(|broker, view| broker.handle_restored(view, before));
-        rows
+        events
     }
 
     /// Writes missing events to the simulated disk, as if they had been fetched from another node.
     /// `rest` is the range of events that are still missing.
-    fn fetched(&mut self, rows: &[EventRow], rest: Option<(u64, u64)>) {
-        self.rows.extend(rows.iter().cloned());
-        self.rows.sort_by_key(|row| row.sequence);
-        let lacking = Lacking::new(rest.into_iter().collect());
-        self.with(|broker, view| broker.handle_lacking(view, lacking));
+    fn fetched(&mut self, events: &[EventRecord], rest: Option<(u64, u64)>) {
+        self.events.extend(events.iter().cloned());
+        self.events.sort_by_key(|record| record.sequence);
+        let missing = MissingEvents::new(rest.into_iter().collect());
+        self.with(|broker, view| broker.handle_missing_events(view, missing));
     }
 
     /// Returns the frame counters of the events that a client has received.
@@ -194,15 +194,15 @@ impl Bench {
             let json: serde_json::Value = serde_json::from_str(text).unwrap();
             json["fCnt"].as_u64().unwrap_or(0)
         };
-        self.heard(number).iter().map(counter).collect()
+        self.received(number).iter().map(counter).collect()
     }
 }
 
-fn with_listener() -> Bench {
-    let mut bench = Bench::serving();
+fn with_listener() -> Fixture {
+    let mut bench = Fixture::serving();
     for command in registry() {
         bench.index += 1;
-        decide(&mut bench.state, bench.index, command);
+        commit(&mut bench.state, bench.index, command);
     }
     bench.connect(1, config(Version::V5, "listener"));
     bench.subscribe(1, "application/#");
@@ -277,10 +277,10 @@ fn events_that_nobody_has_are_not_waited_for_for_ever() {
 
 #[test]
 fn without_anybody_who_listens_nothing_is_kept_back() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     for command in registry() {
         bench.index += 1;
-        decide(&mut bench.state, bench.index, command);
+        commit(&mut bench.state, bench.index, command);
     }
     bench.jump(0..10, &[]);
     bench.connect(1, config(Version::V5, "listener"));
@@ -294,7 +294,7 @@ fn a_lasting_session_gets_its_queue_when_the_rows_have_come() {
     let mut bench = with_listener();
     bench.connect(2, lasting("lasting"));
     bench.subscribe(2, "application/#");
-    bench.decide();
+    bench.commit();
     bench.frame(0);
     bench.apply(vec![]);
     let missed = bench.jump(1..4, &[]);

@@ -8,8 +8,8 @@ use super::*;
 
 /// Returns a fixture in which the cluster already stores the maximum number of retained messages.
 /// Client 1 is an MQTT 3.1.1 publisher with a persistent session.
-fn full() -> Bench {
-    let mut bench = Bench::serving();
+fn full() -> Fixture {
+    let mut bench = Fixture::serving();
     let message = |number: usize| store::MqttMessage {
         topic: format!("full/{number}"),
         payload: "x".into(),
@@ -36,13 +36,13 @@ fn full() -> Bench {
 }
 
 /// Deletes one retained message, so that the cluster has room to store another.
-fn make_room(bench: &mut Bench) {
+fn make_room(bench: &mut Fixture) {
     bench.connect(90, config(Version::V5, "cleaner"));
     bench.say(90, "full/0", "", Qos::AtMostOnce, true);
-    bench.decide();
+    bench.commit();
 }
 
-fn is_kept(bench: &Bench) -> bool {
+fn is_kept(bench: &Fixture) -> bool {
     bench.state.retained("plant/a").is_some()
 }
 
@@ -51,11 +51,14 @@ fn a_message_without_room_is_said_again_and_taken_when_there_is_some() {
     for qos in [Qos::AtLeastOnce, Qos::ExactlyOnce] {
         let mut bench = full();
         bench.say(1, "plant/a", "m1", qos, true);
-        bench.decide();
+        bench.commit();
         assert!(!bench.peer(1).is_connected(), "3.1.1 has no other word for it");
         assert_eq!(bench.peer(1).unacknowledged(), 1);
-        let notes = bench.broker.take_notes();
-        assert!(notes.iter().any(|note| matches!(note, Note::NoRoom { .. })), "{notes:?}");
+        let incidents = bench.broker.take_incidents();
+        assert!(
+            incidents.iter().any(|note| matches!(note, Incident::QuotaExceeded { .. })),
+            "{incidents:?}"
+        );
         make_room(&mut bench);
         bench.reconnect(1, 2);
         assert!(is_kept(&bench));
@@ -68,15 +71,15 @@ fn a_message_that_never_finds_room_does_not_keep_its_client_away_for_ever() {
     for qos in [Qos::AtLeastOnce, Qos::ExactlyOnce] {
         let mut bench = full();
         bench.say(1, "plant/a", "m1", qos, true);
-        bench.decide();
+        bench.commit();
         bench.connect(3, config(Version::V5, "watcher"));
         bench.subscribe(3, "plant/#");
         bench.reconnect(1, 2);
         assert!(bench.peer(2).is_connected());
         assert_eq!(bench.peer(2).unacknowledged(), 0);
-        assert_eq!(bench.heard(3), ["m1"], "those connected hear what cannot be kept");
+        assert_eq!(bench.received(3), ["m1"], "those connected hear what cannot be kept");
         bench.say(2, "full/1", "m2", qos, true);
-        bench.decide();
+        bench.commit();
         assert_eq!(bench.peer(2).unacknowledged(), 0);
         assert_eq!(bench.state.retained("full/1").unwrap().message.payload, "m2");
     }
@@ -86,11 +89,11 @@ fn a_message_that_never_finds_room_does_not_keep_its_client_away_for_ever() {
 fn a_message_that_comes_again_without_the_dup_flag_costs_only_one_connection() {
     let mut bench = full();
     bench.say(1, "plant/a", "m1", Qos::AtLeastOnce, true);
-    bench.decide();
+    bench.commit();
     assert!(!bench.peer(1).is_connected());
     bench.connect(2, config(Version::V311, "publisher").persistent(1));
     bench.say(2, "plant/a", "m1", Qos::AtLeastOnce, true);
-    bench.decide();
+    bench.commit();
     assert!(bench.peer(2).is_connected());
     assert_eq!(bench.peer(2).unacknowledged(), 0);
 }
@@ -100,7 +103,7 @@ fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_agai
     let mut bench = full();
     bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
     bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));
-    bench.decide();
+    bench.commit();
     make_room(&mut bench);
     bench.reconnect(1, 2);
     assert!(is_kept(&bench));
@@ -108,7 +111,7 @@ fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_agai
 
 #[test]
 fn a_message_that_comes_again_before_it_is_decided_is_answered_with_the_decision() {
-    let mut bench = Bench::serving_at(store::limits::QOS2_LEVEL - 1);
+    let mut bench = Fixture::serving_at(store::limits::QOS2_LEVEL - 1);
     bench.connect(1, lasting("publisher"));
     bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
     bench.fail(ProposalError::NoQuorum);
@@ -116,14 +119,14 @@ fn a_message_that_comes_again_before_it_is_decided_is_answered_with_the_decision
     bench.reconnect(1, 2);
     assert_eq!((is_kept(&bench), bench.peer(2).unacknowledged()), (false, 1));
     bench.pass(200);
-    bench.decide();
+    bench.commit();
     assert_eq!((is_kept(&bench), bench.peer(2).unacknowledged()), (true, 0));
 }
 
 #[test]
 fn thousands_of_messages_at_once_pass_through_a_3_1_1_connection() {
     for qos in [Qos::AtLeastOnce, Qos::ExactlyOnce] {
-        let mut bench = Bench::serving();
+        let mut bench = Fixture::serving();
         let mut publisher = config(Version::V311, "publisher");
         publisher.limits.max_inflight = 5_000;
         publisher.limits.max_queue = 5_000;

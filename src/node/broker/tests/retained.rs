@@ -8,14 +8,14 @@ use super::*;
 
 const QOS1: Qos = Qos::AtLeastOnce;
 
-fn watching(version: Version) -> Bench {
-    let mut bench = Bench::serving();
+fn watching(version: Version) -> Fixture {
+    let mut bench = Fixture::serving();
     bench.connect(1, config(version, "watcher"));
     bench.subscribe(1, "plant/#");
     bench.connect(2, config(Version::V5, "publisher"));
     bench.say(2, "plant/a", "online", QOS1, true);
-    bench.decide();
-    assert_eq!(bench.heard(1), ["online"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["online"]);
     bench
 }
 
@@ -35,9 +35,9 @@ fn who_subscribes_while_a_will_is_on_its_way_ends_with_the_will() {
     bench.connect(4, config(Version::V5, "late"));
     bench.with(|broker, view| broker.handle_closed(view, StreamId(3)));
     bench.subscribe(4, "plant/a");
-    bench.decide();
-    assert_eq!(bench.heard(1), ["offline"]);
-    assert_eq!(bench.heard(4), ["online retained", "offline"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["offline"]);
+    assert_eq!(bench.received(4), ["online retained", "offline"]);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn what_another_node_had_retained_reaches_those_connected_here() {
     (message.payload, message.fence) = ("elsewhere".into(), None);
     let command = Command::PublishMessage(message);
     bench.apply(vec![Proposal { request: RequestId([77; 16]), command }]);
-    assert_eq!(bench.heard(1), ["elsewhere"]);
+    assert_eq!(bench.received(1), ["elsewhere"]);
 }
 
 #[test]
@@ -57,11 +57,11 @@ fn a_topic_stays_in_order_behind_a_message_to_be_retained() {
     bench.say(2, "plant/a", "2", QOS1, false);
     bench.say(2, "plant/b", "3", QOS1, false);
     bench.say(2, "plant/a", "4", QOS1, true);
-    assert_eq!(bench.heard(1), ["3"]);
-    bench.decide();
-    assert_eq!(bench.heard(1), ["1", "2", "4"]);
+    assert_eq!(bench.received(1), ["3"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["1", "2", "4"]);
     bench.say(2, "plant/a", "5", QOS1, false);
-    assert_eq!(bench.heard(1), ["5"]);
+    assert_eq!(bench.received(1), ["5"]);
 }
 
 #[test]
@@ -70,8 +70,8 @@ fn what_a_client_says_as_it_leaves_for_good_is_kept_and_told() {
     bench.connect(3, config(Version::V311, "script"));
     bench.say(3, "plant/a", "done", QOS1, true);
     bench.act(3, |peer, now| peer.disconnect(now));
-    bench.decide();
-    assert_eq!(bench.heard(1), ["done"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["done"]);
 }
 
 #[test]
@@ -81,8 +81,8 @@ fn more_than_may_wait_is_told_in_order() {
     for number in 0..=100 {
         bench.say(2, "plant/a", &number.to_string(), Qos::AtMostOnce, false);
     }
-    let heard = bench.heard(1);
-    assert_eq!(heard, (0..=100).map(|number| number.to_string()).collect::<Vec<_>>());
+    let received = bench.received(1);
+    assert_eq!(received, (0..=100).map(|number| number.to_string()).collect::<Vec<_>>());
 }
 
 #[test]
@@ -90,10 +90,10 @@ fn what_cannot_be_retained_at_qos_0_is_told_to_those_connected() {
     let mut bench = watching(Version::V5);
     bench.say(2, "plant/a", "disk full", Qos::AtMostOnce, true);
     bench.fail(ProposalError::DiskFull);
-    assert_eq!(bench.heard(1), ["disk full"]);
+    assert_eq!(bench.received(1), ["disk full"]);
     bench.broker.set_quorum(false);
     bench.say(2, "plant/a", "alone", Qos::AtMostOnce, true);
-    assert_eq!(bench.heard(1), ["alone"]);
+    assert_eq!(bench.received(1), ["alone"]);
     assert!(bench.proposed.is_empty());
 }
 
@@ -101,8 +101,8 @@ fn what_cannot_be_retained_at_qos_0_is_told_to_those_connected() {
 fn a_jump_of_the_state_brings_what_was_retained_meanwhile() {
     let mut bench = watching(Version::V5);
     bench.say(2, "plant/gone", "x", QOS1, true);
-    bench.decide();
-    assert_eq!(bench.heard(1), ["x"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["x"]);
     let before = bench.state.clone();
     let kept = bench.state.retained("plant/gone").unwrap().message.clone();
     for (number, topic, payload) in [(1, "plant/a", "new"), (2, "plant/gone", "")] {
@@ -117,5 +117,5 @@ fn a_jump_of_the_state_brings_what_was_retained_meanwhile() {
         bench.state.apply(bench.index, &entry).unwrap();
     }
     bench.with(|broker, view| broker.handle_retained_since(view, &before));
-    assert_eq!(bench.heard(1), ["new", ""]);
+    assert_eq!(bench.received(1), ["new", ""]);
 }

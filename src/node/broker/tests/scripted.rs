@@ -41,7 +41,7 @@ fn packet(text: &str) -> Packet {
     }
 }
 
-impl Bench {
+impl Fixture {
     /// Sends the CONNECT of a scripted client.
     pub(super) fn dial(&mut self, number: u64, config: ClientConfig) {
         self.scripted.insert(StreamId(number), Vec::new());
@@ -52,7 +52,7 @@ impl Bench {
     /// Connects a scripted client with a persistent session. Returns what follows the CONNACK.
     pub(super) fn resume(&mut self, number: u64, name: &str) -> Vec<String> {
         self.dial(number, config(Version::V311, name).persistent(3_600));
-        self.decide();
+        self.commit();
         let mut packets = self.read(number);
         assert_eq!(packets.remove(0), "connack");
         packets

@@ -8,7 +8,7 @@ use store::limits::{CLIENT_SESSIONS_MAX, SUBSCRIPTIONS_MAX};
 
 use super::*;
 
-fn answers(bench: &mut Bench, number: u64) -> Vec<ReasonCode> {
+fn reason_codes(bench: &mut Fixture, number: u64) -> Vec<ReasonCode> {
     let mut reasons = Vec::new();
     while let Some(event) = bench.peer(number).poll_event() {
         if let ClientEvent::Subscribed(suback) = event {
@@ -23,7 +23,7 @@ fn one_subscription_too_many_is_refused_alone() {
     for (version, refusal) in
         [(Version::V5, ReasonCode::QuotaExceeded), (Version::V311, ReasonCode::UnspecifiedError)]
     {
-        let mut bench = Bench::serving();
+        let mut bench = Fixture::serving();
         bench.limit(store::MqttLimit::SessionSubscriptions, SUBSCRIPTIONS_MAX as u64);
         bench.connect(1, config(version, "listener").persistent(3_600));
         let filters: Vec<String> = (0..=SUBSCRIPTIONS_MAX).map(|n| format!("plant/{n}")).collect();
@@ -31,10 +31,10 @@ fn one_subscription_too_many_is_refused_alone() {
         bench.act(1, |peer, now| {
             peer.subscribe(now, &wanted).unwrap();
         });
-        bench.decide();
+        bench.commit();
         let mut expected = vec![ReasonCode::GrantedQos1; SUBSCRIPTIONS_MAX];
         expected.push(refusal);
-        assert_eq!(answers(&mut bench, 1), expected);
+        assert_eq!(reason_codes(&mut bench, 1), expected);
         // A client that has reached its subscription limit can still replace an existing
         // subscription. Unsubscribing from one filter makes room for a new subscription.
         bench.subscribe(1, "plant/0");
@@ -42,8 +42,8 @@ fn one_subscription_too_many_is_refused_alone() {
             peer.unsubscribe(now, &["plant/1"]).unwrap();
         });
         bench.subscribe(1, "plant/more");
-        bench.decide();
-        assert_eq!(answers(&mut bench, 1), [ReasonCode::GrantedQos1; 2]);
+        bench.commit();
+        assert_eq!(reason_codes(&mut bench, 1), [ReasonCode::GrantedQos1; 2]);
         assert!(bench.peer(1).is_connected());
     }
 }
@@ -52,7 +52,7 @@ const QOS1: Qos = Qos::AtLeastOnce;
 
 #[test]
 fn one_session_too_many_is_told_so_and_the_operator_too() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     let open = |number: usize| Command::OpenClientSession {
         client_id: format!("{ACCOUNT}/{number}"),
         account: ACCOUNT.to_owned(),
@@ -65,22 +65,25 @@ fn one_session_too_many_is_told_so_and_the_operator_too() {
         Proposal { request: RequestId(name), command: open(number) }
     };
     bench.apply((0..CLIENT_SESSIONS_MAX).map(proposal).collect());
-    for (stream, version, told) in [
+    for (stream, version, expected) in [
         (1, Version::V5, ReasonCode::QuotaExceeded),
         (2, Version::V311, ReasonCode::ServerUnavailable),
     ] {
         bench.open(stream, config(version, "one more").persistent(3_600));
-        bench.decide();
-        assert_eq!(closed(bench.peer(stream)), Some(ClientClosed::Refused(told)));
-        let notes = bench.broker.take_notes();
-        assert!(notes.iter().any(|note| matches!(note, Note::NoSession { .. })), "{notes:?}");
+        bench.commit();
+        assert_eq!(closed(bench.peer(stream)), Some(ClientClosed::Refused(expected)));
+        let incidents = bench.broker.take_incidents();
+        assert!(
+            incidents.iter().any(|note| matches!(note, Incident::NoSession { .. })),
+            "{incidents:?}"
+        );
     }
     assert!(!bench.connect(3, config(Version::V5, "passing")), "others are let in");
 }
 
 #[test]
 fn identifiers_and_the_retain_flag_as_published_come_through_a_kept_session() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, lasting("listener"));
     let client_id = format!("{ACCOUNT}/listener");
     let add = vec![MqttSubscription {
@@ -95,11 +98,11 @@ fn identifiers_and_the_retain_flag_as_published_come_through_a_kept_session() {
     let command = Command::Subscribe { client_id, fence, add, remove: vec![] };
     bench.apply(vec![Proposal { request: RequestId([50; 16]), command }]);
     bench.act(1, Peer::disconnect);
-    bench.decide();
+    bench.commit();
     bench.connect(2, config(Version::V5, "publisher"));
     bench.say(2, "plant/a", "kept", QOS1, true);
     bench.say(2, "plant/a", "passing", QOS1, false);
-    bench.decide();
+    bench.commit();
     bench.reconnect(1, 3);
     let mut came = Vec::new();
     while let Some(event) = bench.peer(3).poll_event() {
@@ -117,14 +120,14 @@ fn the_expiry_that_a_client_gives_as_it_leaves_counts() {
         .into_iter()
         .chain([(Some(u32::MAX), Some(week))])
     {
-        let mut bench = Bench::serving();
+        let mut bench = Fixture::serving();
         bench.connect(1, lasting("device"));
         let mut leaves = Disconnect::new(ReasonCode::Success);
         leaves.session_expiry_secs = given;
         let mut bytes = BytesMut::new();
         encode(Version::V5, &Packet::Disconnect(leaves), &mut bytes).unwrap();
         bench.with(|broker, view| broker.handle_bytes(view, StreamId(1), &bytes));
-        bench.decide();
+        bench.commit();
         let session = bench.state.client_session(&format!("{ACCOUNT}/device"));
         assert_eq!(session.map(|session| session.expiry_s), kept, "{given:?}");
     }
@@ -132,22 +135,25 @@ fn the_expiry_that_a_client_gives_as_it_leaves_counts() {
 
 #[test]
 fn news_of_the_cluster_reach_persistent_sessions_and_others() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, lasting("stays"));
     bench.connect(2, config(Version::V5, "goes"));
     for client in [1, 2] {
         bench.subscribe(client, "$SYS/brokers/+/cluster/#");
     }
-    bench.decide();
+    bench.commit();
     bench.with(|broker, view| {
         broker.handle_notice(view, "$SYS/brokers/n1/cluster/down", b"n2".to_vec());
     });
-    assert_eq!((bench.heard(1), bench.heard(2)), (vec!["n2".to_owned()], vec!["n2".to_owned()]));
+    assert_eq!(
+        (bench.received(1), bench.received(2)),
+        (vec!["n2".to_owned()], vec!["n2".to_owned()])
+    );
 }
 
 #[test]
 fn a_client_that_moves_before_a_pubrel_gets_each_message_once() {
-    let mut bench = Bench::serving_at(store::limits::QOS2_LEVEL - 1);
+    let mut bench = Fixture::serving_at(store::limits::QOS2_LEVEL - 1);
     bench.connect(1, lasting("listener"));
     bench.act(1, |peer, now| assert!(peer.subscribe(now, &[("a", Qos::ExactlyOnce)]).is_ok()));
     bench.connect(2, config(Version::V5, "publisher"));
@@ -156,7 +162,7 @@ fn a_client_that_moves_before_a_pubrel_gets_each_message_once() {
     bench.index += 1;
     let entry = Entry { wall: now.wall, elapsed_micros: 0, proposals };
     let applied = bench.state.apply(bench.index, &entry).unwrap();
-    let Bench { broker, state, peers, .. } = &mut bench;
+    let Fixture { broker, state, peers, .. } = &mut bench;
     let (view, peer) = (BrokerView { now, state }, peers.get_mut(&StreamId(1)).unwrap());
     applied.changes.iter().for_each(|change| broker.handle_change(view, change));
     let Some(Effect::Write { bytes, .. }) = broker.poll_effect() else { panic!("no PUBLISH") };
@@ -165,22 +171,22 @@ fn a_client_that_moves_before_a_pubrel_gets_each_message_once() {
     assert!(matches!(broker.poll_effect(), Some(Effect::Write { .. })), "the PUBREL is lost");
     bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));
     bench.say(2, "a", "m2", Qos::ExactlyOnce, false);
-    bench.decide();
-    assert_eq!(bench.heard(1), ["m1"]);
+    bench.commit();
+    assert_eq!(bench.received(1), ["m1"]);
     bench.broker = Broker::new(BrokerConfig::new(NODE), 2, [8; 32]);
     bench.broker.set_serving(true);
     bench.broker.set_quorum(true);
     bench.reconnect(1, 3);
-    assert_eq!(bench.heard(3), ["m2"]);
+    assert_eq!(bench.received(3), ["m2"]);
 }
 
 #[test]
 fn one_shared_subscription_too_many_is_refused_alone() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.connect(1, config(Version::V5, "member"));
     for number in 0..=SUBSCRIPTIONS_MAX {
         bench.subscribe(1, &format!("$share/group/{number}"));
-        bench.decide();
+        bench.commit();
     }
-    assert_eq!(answers(&mut bench, 1).last(), Some(&ReasonCode::QuotaExceeded));
+    assert_eq!(reason_codes(&mut bench, 1).last(), Some(&ReasonCode::QuotaExceeded));
 }

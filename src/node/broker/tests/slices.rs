@@ -12,7 +12,7 @@ fn retain(number: usize, payload: &str) -> Command {
     Command::PublishMessage(message.to_stored(false, None))
 }
 
-impl Bench {
+impl Fixture {
     /// Applies commands without telling the broker.
     fn store(&mut self, commands: impl Iterator<Item = Command>) {
         self.index += 1;
@@ -34,18 +34,18 @@ impl Bench {
     }
 
     /// What a client hears now, and in each later slice.
-    fn heard_by_slice(&mut self, number: u64) -> Vec<Vec<String>> {
-        let mut slices = vec![self.heard(number)];
+    fn received_by_slice(&mut self, number: u64) -> Vec<Vec<String>> {
+        let mut slices = vec![self.received(number)];
         while self.broker.slices.poll_timeout().is_some() {
             self.pass(1);
-            slices.push(self.heard(number));
+            slices.push(self.received(number));
         }
         slices
     }
 }
 
 fn each_topic_costs_the_same_however_many_are_retained(retained: usize, filters: usize) {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.store((0..retained).map(|number| retain(number, "on")));
     bench.connect(1, lasting("dashboard"));
     let filters: Vec<_> = (0..filters).map(|number| format!("plant/{number:07}/state")).collect();
@@ -53,8 +53,8 @@ fn each_topic_costs_the_same_however_many_are_retained(retained: usize, filters:
         let wanted: Vec<_> = part.iter().map(|one| (one.as_str(), Qos::AtMostOnce)).collect();
         bench.act(1, |peer, now| assert!(peer.subscribe(now, &wanted).is_ok()));
     }
-    bench.decide();
-    let slices = bench.heard_by_slice(1);
+    bench.commit();
+    let slices = bench.received_by_slice(1);
     assert_eq!(slices.concat().len(), filters.len());
     assert!(slices.len() <= 2 * filters.len() / SLICE_STEPS + 1, "{} slices", slices.len());
 }
@@ -65,9 +65,9 @@ fn a_persistent_dashboard_subscribes_to_each_of_its_topics_in_two_steps() {
 }
 
 fn a_wildcard_is_served_in_slices(count: usize) {
-    let mut bench = Bench::holding(count);
+    let mut bench = Fixture::holding(count);
     bench.subscribe(1, "plant/#");
-    let slices = bench.heard_by_slice(1);
+    let slices = bench.received_by_slice(1);
     assert!(slices.iter().all(|slice| slice.len() <= SLICE_STEPS));
     assert!(slices.concat().into_iter().eq((0..count).map(|number| format!("{number} retained"))));
 }
@@ -86,21 +86,21 @@ fn the_default_limits_can_be_reached() {
 
 #[test]
 fn a_long_search_that_finds_nothing_takes_turns_with_other_clients() {
-    let mut bench = Bench::holding(3_000);
+    let mut bench = Fixture::holding(3_000);
     bench.connect(2, config(Version::V5, "other"));
     bench.subscribe(1, "plant/+/absent");
     bench.subscribe(2, "plant/0000007/state");
-    assert_eq!(bench.heard(2), [""; 0], "the slice is spent");
+    assert_eq!(bench.received(2), [""; 0], "the slice is spent");
     bench.pass(1);
     bench.pass(1);
-    assert_eq!(bench.heard(2), ["7 retained"]);
+    assert_eq!(bench.received(2), ["7 retained"]);
     assert!(bench.broker.slices.poll_timeout().is_some(), "the search goes on");
-    assert_eq!(bench.heard_by_slice(1).concat(), [""; 0]);
+    assert_eq!(bench.received_by_slice(1).concat(), [""; 0]);
 }
 
 #[test]
 fn retained_messages_leave_room_for_new_ones_while_a_client_reads_slowly() {
-    let mut bench = Bench::serving();
+    let mut bench = Fixture::serving();
     bench.store((0..100).map(|number| retain(number, &"x".repeat(100_000))));
     bench.connect(1, config(Version::V5, "slow"));
     bench.connect(2, config(Version::V5, "publisher"));
@@ -116,34 +116,34 @@ fn retained_messages_leave_room_for_new_ones_while_a_client_reads_slowly() {
     }
     bench.broker.handle_notice(view, "plant/news", b"new".to_vec());
     bench.pass(100);
-    assert_eq!(bench.heard_by_slice(1).concat().len(), 101);
+    assert_eq!(bench.received_by_slice(1).concat().len(), 101);
 }
 
 #[test]
 fn what_a_snapshot_changed_is_sent_in_slices_and_never_after_a_newer_message() {
-    let mut bench = Bench::holding(0);
+    let mut bench = Fixture::holding(0);
     bench.subscribe(1, "plant/#");
     let before = bench.state.clone();
     bench.store((0..1_500).map(|number| retain(number, "snapshot")));
     bench.with(|broker, view| broker.handle_retained_since(view, &before));
     bench.apply(vec![Proposal { request: RequestId([77; 16]), command: retain(1_499, "newer") }]);
-    let slices = bench.heard_by_slice(1);
+    let slices = bench.received_by_slice(1);
     assert!(slices.iter().all(|slice| slice.len() <= SLICE_STEPS));
-    let heard = slices.concat();
-    assert_eq!((heard.len(), heard.iter().filter(|one| *one == "newer").count()), (1_500, 1));
+    let received = slices.concat();
+    assert_eq!((received.len(), received.iter().filter(|one| *one == "newer").count()), (1_500, 1));
 }
 
 #[test]
 fn a_client_that_outruns_the_log_is_not_read_until_the_log_has_caught_up() {
-    let mut bench = Bench::holding(0);
+    let mut bench = Fixture::holding(0);
     bench.connect(2, config(Version::V5, "other"));
-    let is_paused = |bench: &Bench, number| bench.broker.clients[&StreamId(number)].paused;
+    let is_paused = |bench: &Fixture, number| bench.broker.clients[&StreamId(number)].paused;
     for number in 0..PROPOSALS_MAX {
         assert!(!is_paused(&bench, 1));
         bench.say(1, &format!("plant/{number}"), "on", Qos::AtMostOnce, true);
     }
     bench.say(2, "other", "not stored", Qos::AtMostOnce, false);
     assert!(is_paused(&bench, 1) && !is_paused(&bench, 2));
-    bench.decide();
+    bench.commit();
     assert!(!is_paused(&bench, 1));
 }

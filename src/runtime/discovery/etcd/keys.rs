@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Etcd;
-use crate::discovery::fetch::{Answer, Origin, Question, ask};
+use crate::discovery::fetch::{HttpRequest, HttpResponse, Origin, send};
 
 /// Minimum interval between attempts to log in to etcd.
 const LOGIN_EVERY: Duration = Duration::from_secs(5);
@@ -29,7 +29,7 @@ pub(super) enum Lifetime {
 
 /// A node's client for reading and writing keys in an etcd cluster. Errors are returned as messages
 /// meant for an operator.
-pub(super) struct Keys<'a> {
+pub(super) struct EtcdClient<'a> {
     etcd: &'a Etcd,
     /// A counter that is incremented each time the client fails over to the next etcd server. The
     /// client currently uses the server at index `turn % servers.len()`.
@@ -44,7 +44,7 @@ pub(super) struct Keys<'a> {
     held: Option<(String, String)>,
 }
 
-impl<'a> Keys<'a> {
+impl<'a> EtcdClient<'a> {
     pub(super) fn new(etcd: &'a Etcd, turn: usize) -> Self {
         Self { etcd, turn, token: None, login_at: Instant::now(), lease: None, held: None }
     }
@@ -60,17 +60,17 @@ impl<'a> Keys<'a> {
 
     /// Renews this node's etcd lease, and ensures that `key` is set to `value` until the lease
     /// expires.
-    pub(super) async fn hold(&mut self, key: &str, value: &str) -> Result<(), String> {
+    pub(super) async fn keep_alive(&mut self, key: &str, value: &str) -> Result<(), String> {
         if self.etcd.is_v2 {
             return self.put(key, value, Lifetime::Lease).await;
         }
         if let Some(lease) = self.lease.clone() {
             // If the lease has expired, etcd's keep-alive response has no TTL field.
-            let answer = self.v3("lease/keepalive", &json!({"ID": lease})).await?;
-            if !answer["result"].is_object() {
+            let response = self.v3("lease/keepalive", &json!({"ID": lease})).await?;
+            if !response["result"].is_object() {
                 return Err("the lease was not renewed".to_owned());
             }
-            self.lease = self.lease.take().filter(|_| answer["result"]["TTL"].is_string());
+            self.lease = self.lease.take().filter(|_| response["result"]["TTL"].is_string());
         }
         if self.lease.is_none() {
             let ttl = json!({"TTL": self.etcd.node_ttl.as_secs()});
@@ -119,11 +119,11 @@ impl<'a> Keys<'a> {
             "success": [{"request_put": self.put_request(key, value, Lifetime::Lease)}],
             "failure": [{"request_range": one}],
         });
-        let answer = self.v3("kv/txn", &transaction).await?;
-        if answer["succeeded"] == true {
+        let response = self.v3("kv/txn", &transaction).await?;
+        if response["succeeded"] == true {
             return Ok(value.to_owned());
         }
-        Ok(values(&answer["responses"][0]["response_range"]).pop().unwrap_or_default())
+        Ok(values(&response["responses"][0]["response_range"]).pop().unwrap_or_default())
     }
 
     /// The etcd v2 API has no leases, so a key's owner keeps the key alive by rewriting it.
@@ -137,22 +137,22 @@ impl<'a> Keys<'a> {
             },
         };
         let form = format!("{}&{condition}", self.form(value, Lifetime::Lease));
-        let mut answer = self.v2(Method::PUT, key, Some(form)).await?;
-        if answer.status == StatusCode::PRECONDITION_FAILED {
-            answer = self.v2(Method::GET, key, None).await?;
+        let mut response = self.v2(Method::PUT, key, Some(form)).await?;
+        if response.status == StatusCode::PRECONDITION_FAILED {
+            response = self.v2(Method::GET, key, None).await?;
         }
-        Ok(answer.success()?["node"]["value"].as_str().unwrap_or_default().to_owned())
+        Ok(response.success()?["node"]["value"].as_str().unwrap_or_default().to_owned())
     }
 
     /// Returns the values of all keys under the prefix `folder`. The prefix must end with a slash.
     pub(super) async fn list(&mut self, folder: &str) -> Result<Vec<String>, String> {
         if self.etcd.is_v2 {
-            let answer = self.v2(Method::GET, folder, None).await?;
-            if answer.status == StatusCode::NOT_FOUND {
+            let response = self.v2(Method::GET, folder, None).await?;
+            if response.status == StatusCode::NOT_FOUND {
                 return Ok(Vec::new());
             }
-            let answer = answer.success()?;
-            let all = answer["node"]["nodes"].as_array().into_iter().flatten();
+            let response = response.success()?;
+            let all = response["node"]["nodes"].as_array().into_iter().flatten();
             return Ok(all.filter_map(|one| Some(one["value"].as_str()?.to_owned())).collect());
         }
         // In ASCII, `0` directly follows `/`, so replacing the trailing slash with `0` gives a
@@ -160,11 +160,11 @@ impl<'a> Keys<'a> {
         let end = format!("{}0", folder.trim_end_matches('/'));
         let (key, end) = (STANDARD.encode(folder), STANDARD.encode(end));
         let range = json!({"key": key, "range_end": end, "limit": ADDRESSES_MAX});
-        let answer = self.v3("kv/range", &range).await?;
-        if answer["more"] == true {
+        let response = self.v3("kv/range", &range).await?;
+        if response["more"] == true {
             return Err(format!("there are more than {ADDRESSES_MAX} keys below {folder}"));
         }
-        Ok(values(&answer))
+        Ok(values(&response))
     }
 
     fn put_request(&self, key: &str, value: &str, lifetime: Lifetime) -> Value {
@@ -189,7 +189,7 @@ impl<'a> Keys<'a> {
         };
         if self.token.is_some() {
             match self.post(call, body).await?.success() {
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(_) => self.token = None,
             }
         }
@@ -197,52 +197,57 @@ impl<'a> Keys<'a> {
         tokio::time::sleep_until(self.login_at).await;
         self.login_at = Instant::now() + LOGIN_EVERY;
         let login = json!({"name": name, "password": password.as_str()});
-        let answer = self.post("auth/authenticate", &login).await?.success()?;
-        self.token = answer["token"].as_str().map(str::to_owned);
+        let response = self.post("auth/authenticate", &login).await?.success()?;
+        self.token = response["token"].as_str().map(str::to_owned);
         self.post(call, body).await?.success()
     }
 
-    async fn post(&self, call: &str, body: &Value) -> Result<Answer, String> {
-        let question = Question {
+    async fn post(&self, call: &str, body: &Value) -> Result<HttpResponse, String> {
+        let request = HttpRequest {
             method: Method::POST,
             path: &format!("/v3/{call}"),
             authorization: self.token.as_deref(),
             body: Some(("application/json", body.to_string())),
         };
-        let answer = ask(self.server(), &self.etcd.trust, question).await?;
-        if answer.status == StatusCode::NOT_FOUND && !answer.body.is_object() {
+        let response = send(self.server(), &self.etcd.trust, request).await?;
+        if response.status == StatusCode::NOT_FOUND && !response.body.is_object() {
             return Err("it has no /v3: etcd 3.4 or later with `enable-grpc-gateway` is needed, \
                         or cluster.etcd.version = v2"
                 .to_owned());
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    async fn v2(&self, method: Method, key: &str, form: Option<String>) -> Result<Answer, String> {
+    async fn v2(
+        &self,
+        method: Method,
+        key: &str,
+        form: Option<String>,
+    ) -> Result<HttpResponse, String> {
         let basic = self.etcd.login.as_ref().map(|(name, password)| {
             format!("Basic {}", STANDARD.encode(format!("{name}:{}", password.as_str())))
         });
         let path: Vec<String> = key.split('/').filter(|one| !one.is_empty()).map(part).collect();
-        let question = Question {
+        let request = HttpRequest {
             method,
             path: &format!("/v2/keys/{}?quorum=true", path.join("/")),
             authorization: basic.as_deref(),
             body: form.map(|form| ("application/x-www-form-urlencoded", form)),
         };
-        let answer = ask(self.server(), &self.etcd.trust, question).await?;
-        if answer.status == StatusCode::NOT_FOUND && !answer.body.is_object() {
+        let response = send(self.server(), &self.etcd.trust, request).await?;
+        if response.status == StatusCode::NOT_FOUND && !response.body.is_object() {
             return Err("it has no /v2: use cluster.etcd.version = v3".to_owned());
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
 /// Returns the values in etcd's response to a range request. A missing value is read as an empty
 /// string, because etcd omits empty values.
-fn values(answer: &Value) -> Vec<String> {
+fn values(response: &Value) -> Vec<String> {
     let text = |one: &Value| {
         let bytes = STANDARD.decode(one["value"].as_str().unwrap_or_default()).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     };
-    answer["kvs"].as_array().into_iter().flatten().map(text).collect()
+    response["kvs"].as_array().into_iter().flatten().map(text).collect()
 }
