@@ -76,7 +76,7 @@ with_released() { # name tests
 for released in 4138fc7 a84e781; do # versions 0.2.0 and 0.1.0
   old=$PWD/target/released-$released
   step "released-$released" build_released
-  with_released released-again released::
+  with_released released-again node::released::
   with_released cluster-upgrade cluster::upgrade::
 done
 step broker-limits cargo test --locked -p node --lib the_default_limits -- --ignored

@@ -7,36 +7,14 @@
     reason = "a test fails loudly, and waits for one thing among others"
 )]
 
-mod access;
-mod bridge;
-mod busy;
-mod cases;
-mod clients;
+mod api;
+mod cli;
 mod cluster;
-mod commands;
-mod demo;
 mod deploy;
-mod doctor;
 mod fuzz_replay;
 mod gateway;
-mod guides;
 mod hostile;
-mod import;
-mod kill;
 mod manual;
-mod mqtt_limits;
-mod operator;
-mod page;
-mod person;
-mod receive_windows;
-mod recovery;
-mod released;
-mod signals;
-mod start;
-mod stock;
-mod story;
-mod terminal;
+mod mqtt;
+mod node;
 mod tidy;
-mod tls;
-mod unit_file;
-mod virtual_address;

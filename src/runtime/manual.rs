@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use self::template::{check_page, read};
 use crate::config::{NAMES, RawSettings};
 
-#[path = "../../tests/template.rs"]
+#[path = "../../tests/manual/template.rs"]
 mod template;
 
 /// Returns the name of the environment variable for a setting.

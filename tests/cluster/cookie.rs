@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use serde_json::json;
 use tests::fleet::FleetConfig;
-use tests::insider::{Hello, PeerClient, cookie_key, handshake, portion};
+use tests::peer_client::{Hello, PeerClient, cookie_key, handshake, portion};
 use tests::{Tern, eventually};
 
 use super::kills::Fixture;

@@ -13,7 +13,7 @@ mod mcast;
 use std::net::Ipv4Addr;
 
 use serde_json::Value;
-use tests::directory::own_addresses;
+use tests::discovery::own_addresses;
 use tests::{Tern, eventually};
 
 use super::{COOKIE, SOON, set_aside};

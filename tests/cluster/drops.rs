@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use mqtt::{ClientConfig, Publish, Qos, Version};
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 use tests::traffic::{self, GATEWAY, TrafficConfig};
 use tests::{Tern, eventually};
 

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tests::relay::{Direction, Proxy, Tamper};
+use tests::proxy::{Direction, Proxy, Tamper};
 use tests::{Tern, eventually};
 
 use super::{

@@ -1,7 +1,7 @@
 //! Tests how nodes leave a cluster, and how running or dead nodes are removed from it.
 
 use serde_json::json;
-use tests::relay::Conditions;
+use tests::proxy::Conditions;
 use tests::{Tern, eventually};
 
 use super::wire::behind;

@@ -16,7 +16,7 @@ use lorawan::Frame;
 use serde_json::Value;
 use tests::balancer::{Balancer, Forwarded, Target};
 use tests::namespaces::Network;
-use tests::relay::{Conditions, Proxy};
+use tests::proxy::{Conditions, Proxy};
 use tests::traffic::{self, Sent, Traffic, TrafficConfig, TrafficLog};
 use tests::{Tern, eventually};
 

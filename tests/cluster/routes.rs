@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use mqtt::Qos::{AtLeastOnce, AtMostOnce};
 use mqtt::{ClientConfig, Publish, ReasonCode, Version};
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 use tests::{Tern, eventually};
 
 use super::{SOON, joined, members_are, prepared, refused};

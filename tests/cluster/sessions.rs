@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use mqtt::Qos::{AtLeastOnce, AtMostOnce, ExactlyOnce};
 use mqtt::{ClientConfig, MessageProperties, ReasonCode, Will};
 use tests::eventually;
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 
 use super::routes::{Brokers, rounds};
 use super::{SOON, name, refused};

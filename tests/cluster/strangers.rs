@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
-use tests::insider::{Hello, PeerClient, cookie_key, handshake, portion};
-use tests::relay::Direction;
+use tests::peer_client::{Hello, PeerClient, cookie_key, handshake, portion};
+use tests::proxy::Direction;
 use tests::traffic::{self, Traffic, TrafficConfig};
 use tests::{Tern, eventually};
 

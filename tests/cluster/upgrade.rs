@@ -25,12 +25,12 @@ use serde_json::{Value, json};
 use store::limits::{BROKER_LEVEL, FEATURE_LEVEL, RELEASED_LEVEL};
 use tests::balancer::{Balancer, Target};
 use tests::fleet::{FleetConfig, Uplink};
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 use tests::{Tern, eventually};
 
 use super::kills::{Fixture, identity, number};
 use super::{SOON, members_are, name, prepared, refused, reproduce};
-use crate::released::released_program;
+use crate::node::released::released_program;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leader {

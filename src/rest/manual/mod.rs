@@ -7,7 +7,7 @@ mod examples;
 mod fields;
 mod pretty_json;
 mod tables;
-#[path = "../../../tests/template.rs"]
+#[path = "../../../tests/manual/template.rs"]
 mod template;
 
 use std::collections::BTreeSet;

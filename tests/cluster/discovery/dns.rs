@@ -3,9 +3,9 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use tests::directory::Dnsmasq;
+use tests::discovery::Dnsmasq;
 use tests::namespaces::Network;
-use tests::relay::Proxy;
+use tests::proxy::Proxy;
 
 use super::super::{add_device, devices_are, refused};
 use super::*;

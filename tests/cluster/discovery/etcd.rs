@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use tests::directory::Etcd;
+use tests::discovery::Etcd;
 
 use super::*;
 

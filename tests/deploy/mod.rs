@@ -15,6 +15,7 @@ mod manifests;
 mod package;
 mod pod;
 mod rollout;
+mod unit_file;
 
 use std::path::Path;
 use std::process::Command;

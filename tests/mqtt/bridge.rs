@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use mqtt::Qos::AtLeastOnce;
 use mqtt::{ClientConfig, Publish, Version};
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 use tests::{Tern, eventually};
 
 const PATIENCE: Duration = Duration::from_secs(30);

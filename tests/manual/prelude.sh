@@ -1,4 +1,4 @@
-# Stands before the commands of a page when tests/commands.rs runs them. Its functions do what a
+# Stands before the commands of a page when commands.rs runs them. Its functions do what a
 # reader does beside typing, and give the page's server free ports.
 #   PROGRAM  the binary that stands in for `tern`
 #   FRESH    not empty: the page registers an application itself

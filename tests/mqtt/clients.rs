@@ -8,7 +8,7 @@ use std::time::Duration;
 use lorawan::{EU868, Region, US915};
 use radio::{AppUplink, Concentrator};
 use serde_json::{Value, json};
-use tests::foreign::LoraRsDevice;
+use tests::lora_rs::LoraRsDevice;
 use tests::site::{Site, gateway, otaa};
 use tests::{Tern, eventually};
 
@@ -159,7 +159,7 @@ fn paho_keeps_its_session_over_a_restart_of_the_server() {
     let mut place = Fixture::start(&EU868);
     let dev_eui = DEVICE.parse().unwrap();
     let mut python = Command::new("/usr/bin/python3");
-    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/paho_client.py"));
+    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/mqtt/paho_client.py"));
     let port = place.tern.mqtt().port().to_string();
     python.args([&port, "backend", &place.password, &place.topic("event/up")]);
     let mut paho = ClientProcess::start(python);
@@ -200,7 +200,7 @@ fn paho_keeps_its_session_over_a_restart_of_the_server() {
 fn paho_has_more_qos_2_messages_under_way_than_a_window() {
     let place = Fixture::start(&EU868);
     let mut python = Command::new("/usr/bin/python3");
-    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/paho_client.py"));
+    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/mqtt/paho_client.py"));
     let port = place.tern.mqtt().port().to_string();
     python.args([&port, "backend", &place.password, &place.topic("event/up")]);
     let mut paho = ClientProcess::start(python);

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::page::assert_current;
+use super::page::assert_current;
 
-const COMMAND: &str = "cargo test -p tests --test main manual";
+const COMMAND: &str = "cargo test -p tests --test main manual::invariants";
 
 const HEAD: &str = "\
 # Invariants

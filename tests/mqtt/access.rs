@@ -8,7 +8,7 @@ use mqtt::Qos::AtLeastOnce;
 use mqtt::ReasonCode::{NotAuthorized, Success};
 use mqtt::{ClientConfig, Version};
 use tests::Tern;
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 
 fn start(settings: &[(&str, &str)]) -> Tern {
     let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
@@ -79,7 +79,7 @@ fn an_anonymous_client_has_only_what_its_rules_allow_and_no_session() {
 #[test]
 fn clients_keep_their_passwords_from_other_brokers() {
     let tern = start(&[]);
-    for line in include_str!("data/mqtt-passwords.txt").lines() {
+    for line in include_str!("../data/mqtt-passwords.txt").lines() {
         let (name, hash) = line.split_once(':').unwrap();
         let config = account(&tern, name, &["--all", "--password-hash", hash]);
         for (password, answer) in [("", None), (hash, None), ("pw", Some(Success))] {

@@ -1,8 +1,8 @@
 //! Tests that no command lets the text of a user or a client act on a terminal.
 
 use mqtt::{ClientConfig, Qos, Version};
+use tests::mqtt_client::Talker;
 use tests::process::Tern;
-use tests::talker::MqttClient;
 
 /// Reverses the text behind it.
 const OVERRIDE: char = '\u{202e}';

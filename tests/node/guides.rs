@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use mqtt::{ClientConfig, Qos, Version};
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 use tests::{Tern, eventually};
 
 const ERLANG_COOKIE: &str = "TLKQWZNHBDXRUMAEYVGS";

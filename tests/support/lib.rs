@@ -4,17 +4,17 @@
 
 pub mod audit;
 pub mod balancer;
-pub mod directory;
+pub mod discovery;
 pub mod fleet;
-pub mod foreign;
-pub mod insider;
 pub mod loopback;
+pub mod lora_rs;
+pub mod mqtt_client;
 pub mod namespaces;
+pub mod peer_client;
 pub mod process;
-pub mod relay;
+pub mod proxy;
 pub mod site;
 pub mod subscriber;
-pub mod talker;
 pub mod traffic;
 pub mod wall_clock;
 

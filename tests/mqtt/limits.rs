@@ -2,7 +2,7 @@
 
 use mqtt::{ClientConfig, Publish, Qos, ReasonCode, Version};
 use tests::Tern;
-use tests::talker::MqttClient;
+use tests::mqtt_client::MqttClient;
 
 #[test]
 fn the_limits_of_the_broker_are_settings_of_the_cluster() {

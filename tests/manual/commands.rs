@@ -20,7 +20,7 @@ use tests::process::plain;
 const ELSEWHERE: [&str; 4] =
     ["As root", "On three machines", "From another machine", "On the survivor"];
 /// Placeholders in the manual, and the texts that replace them in this test. `new_key` and
-/// `password` are shell functions that are defined in `tests/reader.sh`.
+/// `password` are shell functions that are defined in `tests/manual/prelude.sh`.
 const FILLED: [(&str, &str); 5] = [
     ("TOKEN=..", "TOKEN=$(new_key)"),
     ("KEY=..", "KEY=$(new_key)"),
@@ -160,8 +160,7 @@ fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
         || text_of("src/sabotage/lib.rs").contains(&format!(": \"{word}\", ["))
 }
 
-/// Runs the shell script `script` in an empty folder, with the contents of `tests/reader.sh`
-/// prepended.
+/// Runs the shell script `script` in an empty folder, with the contents of `prelude.sh` prepended.
 fn run(page: &str, script: &str) {
     let binary: PathBuf = env!("CARGO_BIN_EXE_tern-under-test").into();
     // The script needs a range of free ports, and `Tern::prepare` finds one. Keep only the port
@@ -169,7 +168,7 @@ fn run(page: &str, script: &str) {
     let ports = Tern::prepare(&binary, "EU868", &[]).port_offset();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("page.sh");
-    fs::write(&file, format!("{}{script}", text_of("tests/reader.sh"))).unwrap();
+    fs::write(&file, format!("{}{script}", text_of("tests/manual/prelude.sh"))).unwrap();
     let output = plain("timeout".as_ref())
         .args([PAGE_S_MAX, "bash"])
         .arg(&file)

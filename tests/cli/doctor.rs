@@ -14,7 +14,7 @@ use tests::process::plain;
 use tests::wall_clock::WallClock;
 use tests::{Tern, eventually};
 
-use crate::tls::Files;
+use crate::api::tls::Files;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
 const COOKIE: &str = "hT7qLm2xW9cRv4Kd8sNb3ZfY6gJp5uEa";

@@ -1,0 +1,4 @@
+//! Tests the HTTP API of a real node: under load, and over TLS.
+
+mod load;
+pub(crate) mod tls;

@@ -1,0 +1,8 @@
+//! Tests the commands of `tern` against real nodes.
+
+mod cases;
+mod confirmation;
+mod demo;
+mod doctor;
+mod escaping;
+mod import;

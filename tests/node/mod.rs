@@ -1,0 +1,9 @@
+//! Tests the life cycle of a node: start, signals, crashes, recovery and released data folders.
+
+mod guides;
+mod kill;
+mod operations;
+mod recovery;
+pub(crate) mod released;
+mod signals;
+mod start;
