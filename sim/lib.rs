@@ -1,8 +1,7 @@
 //! The simulator runs complete Tern nodes on simulated machines in a simulated network. The same
 //! seed always produces the same simulation, with the same failures.
 //!
-//! * The crate `room` simulates the nodes' environment: the network, disks, clocks and random
-//!   number generators.
+//! * The crate `environment` simulates the network, disks, clocks and random number generators.
 //! * The crate `scenario` reads scenario files. The module [`plan`] uses the seed to choose the
 //!   faults of a simulation. The module [`partition`] computes which network links a partition
 //!   cuts.
@@ -50,4 +49,4 @@ pub mod trace;
 pub mod world;
 
 #[cfg(madsim)]
-pub use room::{clocks, dice, disk, net, outside, running, runtime};
+pub use environment::{clocks, disk, handle, net, node_world, rng, runtime};

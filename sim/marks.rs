@@ -9,7 +9,7 @@
 //! Every run of a scenario must then trigger all the edge cases that the scenario lists. Together,
 //! the long simulation runs must trigger every tracked edge case at least once.
 
-mod waited;
+mod buffered;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use node::api::wire::Metric;
 use store::Command;
 
 use crate::oracle::{CallOutcome, Fact, Observation, Reading};
-use waited::BufferedUplinks;
+use buffered::BufferedUplinks;
 
 /// Records one occurrence of a rare situation (a `Mark`) if the condition is true. The macro
 /// `sometimes!` always evaluates its condition.

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use scenario::{Fault, FaultKind, Numbers, Scenario, Shape, SpanRange};
 
-use crate::dice::{Rng, Seed};
 use crate::partition;
+use crate::rng::{Dice, Seed};
 
 /// A fault can be triggered by a node's message, such as an acknowledgement. By default, the
 /// simulator injects the fault this long after the node sends the message.

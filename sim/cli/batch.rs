@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Mutex;
 
-use super::apart::{self, RunOptions};
+use super::subprocess::{self, RunOptions};
 use super::tally::Tally;
 use super::{ExitStatus, complain, meta, print_line};
 use crate::runtime::locked;
@@ -47,11 +47,11 @@ pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> ExitSt
     // which would inflate the reported total. `cargo run` starts this program with `exec`, so the
     // program inherits cargo's CPU time statistics. Cargo's statistics already include the CPU time
     // that the compiler used. Read the initial value now, so that it can be subtracted later.
-    let before = apart::cpu_of_children();
+    let before = subprocess::cpu_of_children();
     let waiting: Mutex<VecDeque<u64>> = Mutex::new(seeds.clone().collect());
     let tally = Mutex::new(Tally::new(path, seeds));
     std::thread::scope(|scope| {
-        for _ in 0..apart::workers() {
+        for _ in 0..subprocess::workers() {
             scope.spawn(|| {
                 while let Some(seed) = next(&waiting) {
                     let run = run_one(path, seed, options);
@@ -64,7 +64,7 @@ pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> ExitSt
         }
     });
     let mut tally = locked(&tally);
-    tally.cpu_s = apart::cpu_of_children() - before;
+    tally.cpu_s = subprocess::cpu_of_children() - before;
     if let Some(file) = &options.tally
         && let Err(error) = tally.write(file)
     {
@@ -85,7 +85,7 @@ fn next(waiting: &Mutex<VecDeque<u64>>) -> Option<u64> {
 fn run_one(path: &Path, seed: u64, options: &Options) -> Run {
     let doubled = options.double.is_some_and(|every| seed.is_multiple_of(every.max(1)));
     if !doubled {
-        let result = apart::run(path, seed, &options.extras).map(|(_, report)| report);
+        let result = subprocess::run(path, seed, &options.extras).map(|(_, report)| report);
         return Run { seed, result, twin: None };
     }
     match meta::compare(path, seed, &options.extras) {

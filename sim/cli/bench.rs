@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::apart::{self, RunOptions};
+use super::subprocess::{self, RunOptions};
 use super::{ExitStatus, complain, load, print_line};
 
 /// The name and file of each benchmark scenario. Every benchmark scenario is simulated with seed 1.
@@ -38,10 +38,10 @@ pub(super) fn run(runs: u32) -> ExitStatus {
         };
         let mut measured = Vec::new();
         for _ in 0..runs {
-            let before = apart::cpu_of_children();
-            match apart::run(path, 1, &RunOptions::default()) {
+            let before = subprocess::cpu_of_children();
+            match subprocess::run(path, 1, &RunOptions::default()) {
                 Ok((_, report)) if report.exit_code() == 0 => {
-                    measured.push((apart::cpu_of_children() - before, report));
+                    measured.push((subprocess::cpu_of_children() - before, report));
                 }
                 Ok((_, report)) => {
                     let wrong = report.violations.iter().map(|(_, text)| text);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
 
-use super::apart::{self, RunOptions};
+use super::subprocess::{self, RunOptions};
 use super::{ExitStatus, complain, print_line};
 use crate::world::Report;
 
@@ -44,8 +44,8 @@ pub(super) fn compare(
 ) -> Result<(Report, Result<(), String>), String> {
     let extras = RunOptions { log: true, ..extras.clone() };
     let (first, second) = std::thread::scope(|scope| {
-        let first = scope.spawn(|| apart::run(path, seed, &extras));
-        let second = apart::run(path, seed, &extras);
+        let first = scope.spawn(|| subprocess::run(path, seed, &extras));
+        let second = subprocess::run(path, seed, &extras);
         (first.join().unwrap_or_else(|_| Err("the first run panicked".to_owned())), second)
     });
     let ((first, report), (second, other)) = (first?, second?);

@@ -10,7 +10,6 @@
 //! Each seed is simulated in a separate process, because some libraries keep state in static
 //! variables.
 
-mod apart;
 mod batch;
 mod bench;
 mod load;
@@ -19,6 +18,7 @@ mod once;
 mod pool;
 mod sabotage;
 mod shrink;
+mod subprocess;
 mod tally;
 
 use std::io::{self, Write as _};
@@ -30,7 +30,7 @@ use ::sabotage::Bug;
 use clap::{Args, Parser, Subcommand};
 
 use crate::marks::Mark;
-use apart::RunOptions;
+use subprocess::RunOptions;
 
 /// Runs complete Tern nodes in a simulated environment. The same scenario and seed always produce
 /// the same run, so every failure can be reproduced.

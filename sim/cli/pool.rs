@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use scenario::Scenario;
 
-use super::apart::{self, RunOptions};
+use super::subprocess::{self, RunOptions};
 use super::{ExitStatus, complain, load, print_line};
 use crate::runtime::locked;
 
@@ -58,7 +58,7 @@ pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> ExitStatu
     let fresh = Outcome { code: ExitStatus::Fine, done: 0, failed: 0, took: Vec::new() };
     let outcome = Mutex::new(fresh);
     std::thread::scope(|scope| {
-        for _ in 0..apart::workers() {
+        for _ in 0..subprocess::workers() {
             scope.spawn(|| {
                 loop {
                     let Some(job) = locked(&waiting).pop() else { break };
@@ -100,7 +100,7 @@ fn jobs_of(path: &Path, scenario: &Scenario, seeds: Option<Range<u64>>) -> Vec<J
 /// Simulates one seed. Returns the run's exit code, and a message for each invariant violation and
 /// each unmet expectation.
 fn judge(job: &Job) -> (ExitStatus, Vec<String>) {
-    match apart::run(&job.path, job.seed, &RunOptions::default()) {
+    match subprocess::run(&job.path, job.seed, &RunOptions::default()) {
         Err(why) => (ExitStatus::Unusable, vec![why]),
         Ok((_, report)) => {
             let code = match report.exit_code() {

@@ -23,8 +23,8 @@ use ::sabotage::Bug;
 use clap::Args;
 use serde::Serialize;
 
-use super::apart::{self, RunOptions};
 use super::meta;
+use super::subprocess::{self, Extras};
 use super::{ExitStatus, complain, parse_bug, print_line};
 use crate::runtime::locked;
 use crate::world::Report;
@@ -172,7 +172,7 @@ fn violated_checkers(bug: Bug, seed: u64) -> Result<BTreeSet<String>, String> {
         let (_, compared) = meta::compare(&path, seed, &extras)?;
         return Ok(if compared.is_ok() { [].into() } else { [DETERMINISM.to_owned()].into() });
     }
-    apart::run(&path, seed, &extras).map(|(_, report)| checkers_of(&report))
+    subprocess::run(&path, seed, &extras).map(|(_, report)| checkers_of(&report))
 }
 
 /// Returns the names of all checkers that reported a failure in a run, such as `S7` or `V1`. An
@@ -248,7 +248,7 @@ pub(super) fn run(args: &SabotageArgs) -> ExitStatus {
     let next = Mutex::new(bugs.iter().enumerate());
     let detections = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for _ in 0..apart::workers() {
+        for _ in 0..subprocess::workers() {
             scope.spawn(|| {
                 while let Some((place, bug)) = { locked(&next).next() } {
                     let result = detect(*bug, tries, known.get(bug.name()).copied());

@@ -16,10 +16,10 @@ use std::path::{Path, PathBuf};
 use sabotage::Bug;
 use scenario::Scenario;
 
-use super::apart::{self, RunOptions};
+use super::subprocess::{self, RunOptions};
 use super::{ExitStatus, complain, load, print_line};
-use crate::dice::Seed;
 use crate::plan;
+use crate::rng::Seed;
 use crate::world::Report;
 
 /// The options of `cargo sim shrink`.
@@ -144,7 +144,7 @@ impl Search {
         let text = scenario.to_toml().map_err(|error| error.to_string())?;
         fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))?;
         let extras = RunOptions { bug: self.bug.clone(), log: false };
-        apart::run(&path, self.seed, &extras).map(|(_, report)| report)
+        subprocess::run(&path, self.seed, &extras).map(|(_, report)| report)
     }
 
     /// Simulates a simplified scenario and returns whether it still reproduces the failure. A

@@ -9,7 +9,7 @@ use proptest::test_runner::RngSeed;
 
 use super::linear::{OPERATIONS_MAX, check, check_within};
 use super::*;
-use crate::dice::Seed;
+use crate::rng::Seed;
 
 /// A fake server that always responds correctly. The fake server stores just one resource, such as
 /// a downlink queue. The tests generate correct histories by executing operations on this

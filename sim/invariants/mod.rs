@@ -7,42 +7,42 @@
 //! invariants.
 
 mod air;
+mod buffered;
+mod f_cnt_ranges;
 #[cfg(test)]
 pub(crate) mod history;
-mod kept;
 mod lateness;
-mod numbers;
-mod roster;
+mod membership;
 mod s10_one_log;
-mod s11_one_home;
+mod s11_one_owner;
 mod s12_permitted;
 mod s13_no_unauthenticated_write;
 mod s14_secrets;
 mod s15_stranger;
 mod s16_autoclean;
 mod s17_autoheal;
+mod s18_one_radio;
 mod s19_mqtt;
 mod s1_keystream;
-mod s20_one_radio;
-mod s20_outside_plan;
+mod s20_channel_plan;
 mod s21_bounded;
-mod s2_granted_once;
+mod s2_f_cnt_once;
 mod s3_downlink_order;
 mod s4_dev_nonce;
 mod s5_join_nonce;
 mod s6_accept_once;
 mod s7_no_loss_after_ack;
 mod s8_downlink_queue;
-mod v4_waiting_uplinks;
+mod v4_buffered_uplinks;
 mod v5_windows;
 mod v6_members;
 
 use std::fmt;
 use std::time::Duration;
 
-pub(crate) use roster::MembershipView;
+pub(crate) use membership::MembershipView;
 pub use s1_keystream::Keystream;
-pub use s2_granted_once::FCntOnce;
+pub use s2_f_cnt_once::FCntOnce;
 pub use s3_downlink_order::DownlinkOrder;
 pub use s4_dev_nonce::DevNonceOnce;
 pub use s5_join_nonce::JoinNonceRises;
@@ -50,18 +50,18 @@ pub use s6_accept_once::AcceptOnce;
 pub use s7_no_loss_after_ack::NoLossAfterAck;
 pub use s8_downlink_queue::DownlinkQueue;
 pub use s10_one_log::OneLog;
-pub use s11_one_home::OneOwner;
+pub use s11_one_owner::OneOwner;
 pub use s12_permitted::Permitted;
 pub use s13_no_unauthenticated_write::NoUnauthenticatedWrite;
 pub use s14_secrets::Secrets;
 pub use s15_stranger::UnauthenticatedPeer;
 pub use s16_autoclean::Autoclean;
 pub use s17_autoheal::Autoheal;
+pub use s18_one_radio::OneRadio;
 pub use s19_mqtt::Mqtt;
-pub use s20_one_radio::OneRadio;
-pub use s20_outside_plan::ChannelPlan;
+pub use s20_channel_plan::ChannelPlan;
 pub use s21_bounded::Bounded;
-pub use v4_waiting_uplinks::BufferedUplinksCommit;
+pub use v4_buffered_uplinks::BufferedUplinksCommit;
 pub use v5_windows::Windows;
 pub use v6_members::Members;
 

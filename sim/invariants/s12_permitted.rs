@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use lorawan::{DevAddr, DevEui, DevNonce, JoinEui, JoinNonce};
 
-use super::kept::BufferedUplinks;
+use super::buffered::BufferedUplinks;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Event, Fact, Observation, Permits, Reading};
 

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use store::MemberStatus;
 
-use super::roster::{MembershipView, StatusChange};
+use super::membership::{MembershipView, StatusChange};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, MemberStep, Observation, RaftStep};
 
@@ -141,7 +141,7 @@ mod tests {
     use MemberStatus::{Down, Healing, Up};
 
     use super::super::history::judge;
-    use super::super::roster::facts::{applied, listed};
+    use super::super::membership::facts::{applied, listed};
     use super::*;
 
     /// Runs the checker on the given simulation events, and returns the reported violations. Every

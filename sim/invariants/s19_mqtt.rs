@@ -23,7 +23,7 @@
 //! clears their faults. Only the clients in that subset are checked for missing messages. The
 //! scenario key `clients.rounds` enables extra tests with additional clients. These tests cover QoS
 //! 2, wills, shared subscriptions and the propagation of new subscriptions between nodes (see
-//! `sim/world/rounds/mod.rs`).
+//! `sim/world/mqtt_rounds/mod.rs`).
 //!
 //! In a cluster with several nodes, the following deviations from the MQTT standard are allowed:
 //!
@@ -51,7 +51,7 @@
 //! Source: MQTT 5.0 §3.1.2.4, §3.3.1, §4.3, §4.4, §4.6, and the same sections of MQTT 3.1.1.
 
 mod delivery;
-mod flood;
+mod published;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -64,7 +64,7 @@ use mqtt::TopicFilter;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Event, Fact, Message, Observation, Reading};
 use delivery::{dup, is_wanted, may_see, repeats};
-use flood::{Publication, Publications};
+use published::{Publication, Publications};
 use session::{Client, Connection, Item, OwedRetained, SessionStored, Subscription};
 
 /// The QoS with which the server publishes its events.

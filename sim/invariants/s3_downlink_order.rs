@@ -28,7 +28,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lorawan::{DevEui, GatewayEui};
 
-use super::numbers::{FCntRanges, SessionId, owner_of};
+use super::f_cnt_ranges::{FCntRanges, SessionId, owner_of};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, FramePart, Judgement, Observation};
 

@@ -39,7 +39,7 @@ use scenario::FaultKind;
 use store::{Command, Proposal};
 
 use self::received::ReceivedUplinks;
-use super::kept::BufferedUplinks;
+use super::buffered::BufferedUplinks;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, FrameStep, Observation, Reading};
 

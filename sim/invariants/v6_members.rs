@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use store::MemberStatus;
 
-use super::roster::MembershipView;
+use super::membership::MembershipView;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Observation};
 
@@ -144,7 +144,7 @@ mod tests {
     use MemberStatus::{Cleaned, Down, Up};
 
     use super::super::history::{SETTING, judge};
-    use super::super::roster::facts::{applied, listed};
+    use super::super::membership::facts::{applied, listed};
     use super::*;
     use crate::oracle::{MemberStep, Setting};
 

@@ -27,7 +27,7 @@
 //! `PictureBuilder` cannot influence the simulation, because it uses no randomness, reads no clock
 //! and never returns an error. `PictureBuilder` stores only a limited number of trace events,
 //! messages, time intervals and violations. If there are too many trace events or messages,
-//! `PictureBuilder` discards those that are far in time from any fault (see `thin.rs`).
+//! `PictureBuilder` discards those that are far in time from any fault (see `downsample.rs`).
 //! `PictureBuilder` keeps the first `SPANS_MAX` time intervals and the first `VIOLATIONS_MAX`
 //! violations, and discards the rest. The timeline page reports how many trace events, messages,
 //! time intervals and violations were discarded.
@@ -35,11 +35,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::downsample::{Landmarks, Moment, Sample};
 use super::model::{
     Arrow, Event, EventKind, Header, Lane, LaneId, LaneKind, Span, SpanKind, Verdict, Violation,
     bounded,
 };
-use super::thin::{Landmarks, Moment, Sample};
 use super::{Overflow, Picture};
 
 /// The maximum number of trace events on a timeline page. While the simulation is running, up to

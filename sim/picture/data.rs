@@ -13,8 +13,8 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter};
 
+use super::downsample::Stretch;
 use super::model::{EventKind, LaneKind, SpanKind, Verdict};
-use super::thin::Gap;
 use super::{Arrow, Event, LaneId, Picture};
 
 /// A JSON formatter whose output is safe to embed in an HTML `<script>` element. The formatter

@@ -12,13 +12,13 @@
 
 mod builder;
 mod data;
+mod downsample;
 mod model;
 mod page;
 #[cfg(test)]
 mod synthetic;
 #[cfg(test)]
 mod tests;
-mod thin;
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -30,8 +30,8 @@ pub use model::{
     Arrow, EventKind, Header, LaneId, LaneKind, Outcome, SpanKind, TEXT_LEN_MAX, Verdict,
 };
 
+use downsample::Sample;
 use model::{Event, Lane, Span, Violation};
-use thin::Sample;
 
 /// Counts the rows, time intervals and violations that did not fit on the HTML timeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

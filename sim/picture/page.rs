@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
 
-use super::thin::{Moment, Sample};
+use super::downsample::{Moment, Sample};
 use super::{LaneId, Outcome, Picture, data};
 
 /// The HTML template of the page, without the data of the simulation.

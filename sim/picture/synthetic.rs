@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::model::{Arrow, EventKind, Header, LaneId, LaneKind, Outcome, SpanKind, Verdict};
 use super::{Picture, PictureBuilder};
-use crate::dice::{Rng, Seed};
+use crate::rng::{Rng, Seed};
 
 /// Parameters for generating a fake simulation run as test data.
 #[derive(Clone, Copy, Debug)]

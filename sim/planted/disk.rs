@@ -5,8 +5,8 @@ use bytes::Bytes;
 use host::storage::{Batch, Database, Op, StorageError};
 
 use super::*;
-use crate::dice::Seed;
 use crate::disk::{Disk, Speed};
+use crate::rng::Seed;
 use crate::runtime::new_runtime;
 
 fn put(index: u64) -> Batch {

@@ -11,11 +11,11 @@ use madsim::runtime::Handle;
 use madsim::task::NodeId;
 
 use super::*;
-use crate::dice::Seed;
 use crate::disk::{Disk, Speed};
+use crate::handle::Running;
 use crate::net::{Net, TcpStream};
-use crate::outside::{NodeWorld, Store};
-use crate::running::Running;
+use crate::node_world::{NodeWorld, Store};
+use crate::rng::Seed;
 use crate::runtime::{new_runtime, sleep_virtual};
 
 fn host(name: &str, last: u8) -> (NodeId, IpAddr) {

@@ -16,51 +16,20 @@
 //!    the *core* nodes, which form a majority of the cluster. The simulator then compares the
 //!    nodes' event log with its own observations from the run.
 
-mod accord;
 mod adversary;
-mod air;
-mod audit;
 mod caller;
-mod census;
-mod client;
-mod counts;
-mod directory;
-mod ear;
-mod field;
-mod gate;
-mod histories;
-mod item_outcomes;
-mod kit;
-mod ledger;
-mod line;
-mod log;
+mod checks;
+mod faults;
+mod fleet;
 mod machine;
-#[cfg(test)]
-mod many_tests;
-mod meadow;
-mod mote;
+mod mqtt_client;
+mod mqtt_rounds;
+mod observers;
 mod operator;
-mod painter;
-mod places;
-#[cfg(test)]
-mod radio_tests;
 mod record;
-mod recovered;
 mod report;
-mod rest;
-mod rift;
-mod roll;
-mod rounds;
-mod scribe;
-mod settings;
-mod stranger;
-mod strike;
 #[cfg(test)]
 mod tests;
-mod timers;
-mod witness;
-#[cfg(test)]
-mod witness_tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -75,32 +44,33 @@ use openraft_rt::AsyncRuntime;
 use sabotage::Bug;
 use scenario::{Fault, Network, Scenario};
 
-pub use counts::Counts;
+pub use observers::decoder::{Carried, Personal, Root, Witness};
 pub use record::Record;
+pub use record::counts::Counts;
 pub use report::Report;
-pub use witness::{AbpSession, Decoder, FrameContent, RegisteredKeys};
 
 use crate::clocks::virtual_now;
-use crate::dice::Seed;
 use crate::invariants::Bounded;
 use crate::net::{Net, Quality, UdpSocket};
 use crate::oracle::{Fact, Setting};
 use crate::plan;
+use crate::rng::Seed;
 use crate::runtime::{MadsimRuntime, locked, new_runtime, sleep_virtual, sleep_virtual_until};
 use adversary::Adversary;
-use caller::{ApiHandle, Caller, Sizes, TestObjects, any_of, api_of};
-use client::{AppClient, ClientHandle, ClientRole, NodePicker};
-use ear::LogScanner;
-use field::world_now;
-use gate::SimGateway;
-use line::Backhaul;
+use adversary::stranger::Stranger;
+use caller::{Caller, ApiHandle, TestObjects, Sizes, any_of, api_of};
+use faults::network::Laid;
+use fleet::Meadow;
+use fleet::backhaul::Backhaul;
+use fleet::device::Mote;
+use fleet::gateway::SimGateway;
+use fleet::state::world_now;
+use machine::addresses::Places;
 use machine::{Machine, PORT_GATEWAYS, PORT_MQTT};
-use meadow::Fleet;
-use mote::SimDevice;
+use mqtt_client::{AppClient, Doors, Part, Standing};
+use observers::log_lines::Ear;
+use observers::{event_log, resources};
 use operator::Operator;
-use places::Addresses;
-use rift::LinkChanges;
-use stranger::Stranger;
 
 /// Time limit for the setup phase of a run.
 const SETUP_MAX: Duration = Duration::from_secs(60);
@@ -206,12 +176,12 @@ async fn run_in_runtime(scenario: Scenario, seed: Seed, record: Record) {
     let world = Arc::new(world);
     if let Some(host) = rounds.and_then(|id| Handle::current().get_node(id)) {
         match world.operator.account("rounds", ClientRole::Publisher { wide: true }).await {
-            Ok(account) => drop(host.spawn(rounds::play(Arc::clone(&world), account))),
+            Ok(account) => drop(host.spawn(mqtt_rounds::play(Arc::clone(&world), account))),
             Err(why) => return record.unmet(format!("the setup failed: {why}")),
         }
     }
     for machine in &world.machines {
-        locked(&world.bounded).set_up(machine.name(), census::tasks_of(machine));
+        locked(&world.bounded).set_up(machine.name(), resources::tasks_of(machine));
     }
     world.suffer().await;
     let core = world.come_to_rest().await;
@@ -230,7 +200,7 @@ fn setting(scenario: &Scenario) -> Setting {
         || network.bandwidth.is_some()
         || !scenario.link.is_empty();
     Setting {
-        region: kit::region(scenario),
+        region: fleet::device_setup::region(scenario),
         nonces_rise: scenario.devices.version == scenario::DeviceVersion::V1_0_4,
         resets: scenario.devices.skip_fcnt_check,
         rough,
@@ -373,13 +343,17 @@ impl World {
         for machine in &self.machines {
             madsim::task::spawn(machine.clone().supervise());
             let (machine, operator) = (machine.clone(), self.operator.of(machine));
-            let count = census::count_datagrams(machine, operator, self.record.clone());
+            let count = resources::count_datagrams(machine, operator, self.record.clone());
             madsim::task::spawn(count);
         }
         for machine in &self.machines {
             let (machine, operator) = (machine.clone(), self.operator.of(machine));
-            madsim::task::spawn(log::audit(machine.clone(), operator.clone(), self.record.clone()));
-            madsim::task::spawn(roll::watch(machine, operator));
+            madsim::task::spawn(event_log::audit(
+                machine.clone(),
+                operator.clone(),
+                self.record.clone(),
+            ));
+            madsim::task::spawn(faults::membership::watch(machine, operator));
         }
         Ok(())
     }
@@ -474,7 +448,8 @@ impl World {
             return Ok(());
         }
         let (id, _) = self.host("stranger", 8, 0);
-        let peer = |one: &Machine| (one.name().to_owned(), one.socket(settings::PORT_PEERS));
+        let peer =
+            |one: &Machine| (one.name().to_owned(), one.socket(machine::settings::PORT_PEERS));
         let peers = self.machines.iter().map(peer).collect();
         let host = Handle::current().get_node(id).ok_or("a host that was built is there")?;
         host.spawn(self.stranger.clone().run(self.seed, peers, self.record.clone()));

@@ -22,17 +22,17 @@ use node::api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavaila
 use openraft_rt::AsyncRuntime;
 use scenario::DeviceVersion;
 
-use super::client::ClientRole;
 use super::machine::Machine;
+use super::mqtt_client::Part;
+use super::observers::decoder::{Personal, Root};
 use super::record::Record;
-use super::witness::{AbpSession, RegisteredKeys};
 use crate::clocks::virtual_now;
-use crate::dice::Rng;
 use crate::oracle::{CallOutcome, Fact};
+use crate::rng::Rng;
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 
 /// Name of the tenant that every new cluster starts with.
-pub(super) const TENANT: &str = "home";
+pub(crate) const TENANT: &str = "home";
 /// Name of the application to which all devices of the scenario belong.
 const APPLICATION: &str = "meters";
 /// Name of a second application, which has no devices.
@@ -58,14 +58,14 @@ const CANCELS_AFTER: std::ops::Range<Duration> = Duration::ZERO..Duration::from_
 
 /// The credentials and permissions of an MQTT client.
 #[derive(Clone, Debug)]
-pub(super) struct Account {
-    pub(super) user: String,
-    pub(super) password: String,
+pub(crate) struct Account {
+    pub(crate) user: String,
+    pub(crate) password: String,
     /// The topic filter that the server suggests for the account. The filter matches the events of
     /// one application.
-    pub(super) filter: String,
+    pub(crate) filter: String,
     /// A topic filter that covers all topics readable by this account.
-    pub(super) sees: String,
+    pub(crate) sees: String,
 }
 
 /// The list of nodes that the simulated operator can call. The field `first` is the index of the
@@ -78,7 +78,7 @@ struct Nodes {
 /// An API client that plays the role of the network's operator. All clones of an `Operator` share
 /// the same state.
 #[derive(Clone)]
-pub(super) struct Operator {
+pub(crate) struct Operator {
     nodes: Arc<Mutex<Nodes>>,
     record: Record,
 }
@@ -86,18 +86,18 @@ pub(super) struct Operator {
 impl Operator {
     /// Creates a simulated operator that sends its API calls to the given nodes. The list must not
     /// be empty.
-    pub(super) fn new(machines: &[Machine], record: &Record) -> Self {
+    pub(crate) fn new(machines: &[Machine], record: &Record) -> Self {
         let nodes = Nodes { machines: machines.to_vec(), first: 0 };
         Self { nodes: Arc::new(Mutex::new(nodes)), record: record.clone() }
     }
 
     /// Returns a simulated operator that sends its API calls only to the given node.
-    pub(super) fn of(&self, machine: &Machine) -> Self {
+    pub(crate) fn of(&self, machine: &Machine) -> Self {
         Self::new(std::slice::from_ref(machine), &self.record)
     }
 
     /// Restricts the simulated operator's future API calls to the given nodes.
-    pub(super) fn stay_with(&self, machines: Vec<Machine>) {
+    pub(crate) fn stay_with(&self, machines: Vec<Machine>) {
         *locked(&self.nodes) = Nodes { machines, first: 0 };
     }
 
@@ -132,7 +132,7 @@ impl Operator {
     ///
     /// Errors: the text of the API error. If the call timed out, the node might still have executed
     /// it.
-    pub(super) async fn call(&self, operation: Operation) -> Result<Outcome, String> {
+    pub(crate) async fn call(&self, operation: Operation) -> Result<Outcome, String> {
         self.try_call(operation).await.map_err(|error| error.to_string())
     }
 
@@ -140,7 +140,7 @@ impl Operator {
     ///
     /// Errors: the API error of the node. The error is `Starting` if no node is running, and
     /// `UnknownOutcome` if the call timed out.
-    pub(super) async fn try_call(&self, operation: Operation) -> Result<Outcome, ApiError> {
+    pub(crate) async fn try_call(&self, operation: Operation) -> Result<Outcome, ApiError> {
         let mut refused = ApiError::Unavailable(Unavailable::Starting);
         for machine in self.order() {
             let Some(node) = machine.node() else { continue };
@@ -184,7 +184,7 @@ impl Operator {
     }
 
     /// Waits until a node is ready, and returns `false` if no node is ready within `limit`.
-    pub(super) async fn ready_within(&self, limit: Duration) -> bool {
+    pub(crate) async fn ready_within(&self, limit: Duration) -> bool {
         let ready = async {
             while !self.is_served().await {
                 sleep_virtual(Duration::from_millis(20)).await;
@@ -209,7 +209,7 @@ impl Operator {
     /// Returns the identifier of the cluster.
     ///
     /// Errors: the text of the API error.
-    pub(super) async fn cluster(&self) -> Result<[u8; 16], String> {
+    pub(crate) async fn cluster(&self) -> Result<[u8; 16], String> {
         let Outcome::Node(info) = self.call(Operation::GetNode).await? else {
             return Err("the node was asked for, and something else came".to_owned());
         };
@@ -221,7 +221,7 @@ impl Operator {
     /// once.
     ///
     /// Errors: the text of the first API error.
-    pub(super) async fn provision(
+    pub(crate) async fn provision(
         &self,
         gateways: &[(String, GatewayEui)],
         devices: &[(String, DevEui, RegisteredKeys)],
@@ -322,7 +322,7 @@ impl Operator {
     /// Creates an MQTT account with the permissions that a client in the given role needs.
     ///
     /// Errors: the text of the API error.
-    pub(super) async fn account(&self, name: &str, part: ClientRole) -> Result<Account, String> {
+    pub(crate) async fn account(&self, name: &str, part: ClientRole) -> Result<Account, String> {
         let (application, all) = match part {
             ClientRole::Listener
             | ClientRole::CleanListener { foreign: false }
@@ -377,7 +377,7 @@ impl Operator {
     /// the downlink.
     ///
     /// * `cancel`: the probability that the simulated operator later tries to cancel the downlink.
-    pub(super) async fn enqueue(&self, dev_eui: DevEui, number: u32, cancel: f64, rng: &mut Rng) {
+    pub(crate) async fn enqueue(&self, dev_eui: DevEui, number: u32, cancel: f64, rng: &mut Rng) {
         let (confirmed, repents) = (rng.chance(CONFIRMED), rng.chance(cancel));
         let pause = rng.between(&CANCELS_AFTER);
         let payload = Bytes::from([&dev_eui.to_be_bytes()[6..], &number.to_be_bytes()].concat());
@@ -385,7 +385,7 @@ impl Operator {
         let item = wire::QueueItem {
             dev_eui: dev_eui.to_string(),
             confirmed,
-            f_port: super::mote::PORT.into(),
+            f_port: super::fleet::device::PORT.into(),
             data: STANDARD.encode(&payload),
             ..wire::QueueItem::default()
         };
@@ -415,7 +415,7 @@ impl Operator {
     /// Returns, in order, all event log rows whose sequence number is greater than `after`.
     ///
     /// Errors: the text of the API error.
-    pub(super) async fn events(&self, after: u64) -> Result<Vec<EventItem>, String> {
+    pub(crate) async fn events(&self, after: u64) -> Result<Vec<EventItem>, String> {
         let mut events = Vec::new();
         let mut from = after;
         loop {
@@ -447,7 +447,7 @@ const fn mac_version(version: DeviceVersion) -> &'static str {
 
 /// Converts the result of an API call into an [`CallOutcome`], which says whether the call succeeded,
 /// was rejected or has an unknown outcome.
-pub(super) fn outcome_of(result: &Result<Outcome, ApiError>) -> CallOutcome {
+pub(crate) fn outcome_of(result: &Result<Outcome, ApiError>) -> CallOutcome {
     match result {
         Ok(_) => CallOutcome::Done,
         Err(ApiError::UnknownOutcome) => CallOutcome::Unknown,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::counts::Counts;
+use super::record::counts::Counts;
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -37,15 +37,19 @@ const ELSEWHERE: [(&str, &str, &str); 6] = [
          respects time (linearizability)",
         "sim/history/mod.rs",
     ),
-    ("S22", "no node panics, and no node stops without a reason", "sim/world/machine.rs"),
+    ("S22", "no node panics, and no node stops without a reason", "sim/world/machine/mod.rs"),
     ("S23", "the same seed writes the same bytes in two processes", "sim/cli/meta.rs"),
-    ("V1", "a node that was started serves within a bound", "sim/world/rest.rs"),
+    ("V1", "a node that was started serves within a bound", "sim/world/checks/liveness.rs"),
     (
         "V2",
         "the MQTT route tables of all nodes are equal 5 s after the faults",
-        "sim/world/accord.rs",
+        "sim/world/checks/convergence.rs",
     ),
-    ("V7", "a new device joins, is acknowledged and gets a downlink", "sim/world/rest.rs"),
+    (
+        "V7",
+        "a new device joins, is acknowledged and gets a downlink",
+        "sim/world/checks/liveness.rs",
+    ),
 ];
 
 /// One section of the page, which describes one invariant.

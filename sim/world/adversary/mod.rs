@@ -6,7 +6,7 @@
 //!
 //! The attacker can replay a genuine uplink, and a node might respond with a downlink. The
 //! simulator must be able to match every downlink to the uplink that triggered it. Every replayed
-//! uplink is therefore recorded ([`super::witness`]).
+//! uplink is therefore recorded ([`super::observers::decoder`]).
 //!
 //! All invariants must hold during an attack. An intercepted downlink is not a violation, because
 //! the server cannot prevent the interception. The gateway protocol has no authentication, so the
@@ -14,9 +14,10 @@
 //! devices receive no downlinks through that gateway until the real gateway sends its next
 //! PULL_DATA.
 
-mod arms;
-mod loot;
-mod rubbish;
+mod capture;
+mod generator;
+mod malformed;
+pub(super) mod stranger;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -30,11 +31,11 @@ use scenario::{Fault, FaultKind, Scenario};
 
 use super::record::Record;
 use crate::clocks::virtual_now;
-use crate::dice::{Rng, Seed};
 use crate::net::{Sent, UdpSocket};
+use crate::rng::{Dice, Seed};
 use crate::runtime::{locked, sleep_virtual_until};
-use arms::Generator;
-use loot::Capture;
+use capture::Capture;
+use generator::Generator;
 
 /// Maximum number of registered gateways that the attacker impersonates. The attacker needs a
 /// separate host for each impersonated gateway.
@@ -87,10 +88,10 @@ struct Shared {
 
 /// The simulated attacker. All clones of an `Adversary` share the same state.
 #[derive(Clone)]
-pub(super) struct Adversary(Arc<Shared>);
+pub(crate) struct Adversary(Arc<Shared>);
 
 impl Adversary {
-    pub(super) fn new(
+    pub(crate) fn new(
         scenario: &Scenario,
         seed: Seed,
         servers: Vec<SocketAddr>,
@@ -110,7 +111,7 @@ impl Adversary {
 
     /// Returns the EUIs of the gateways that the attacker impersonates. The list is empty if the
     /// scenario contains no attack.
-    pub(super) fn spoofed_euis(&self, gateways: &[(String, GatewayEui)]) -> Vec<GatewayEui> {
+    pub(crate) fn spoofed_euis(&self, gateways: &[(String, GatewayEui)]) -> Vec<GatewayEui> {
         if !self.0.listens {
             return Vec::new();
         }
@@ -128,7 +129,7 @@ impl Adversary {
     /// attacker has redirected with a forged PULL_DATA.
     ///
     /// * `spoofed_eui`: the gateway EUI that the attacker uses when it sends from this host.
-    pub(super) fn add_host(
+    pub(crate) fn add_host(
         &self,
         spoofed_eui: GatewayEui,
         address: IpAddr,
@@ -144,7 +145,7 @@ impl Adversary {
 
     /// Lets the attacker read a datagram. The simulated network calls this function for every
     /// datagram whose sender is not a node.
-    pub(super) fn intercept(&self, sent: &Sent<'_>) {
+    pub(crate) fn intercept(&self, sent: &Sent<'_>) {
         let shared = &self.0;
         if shared.listens
             && shared.servers.contains(&sent.to)
@@ -157,7 +158,7 @@ impl Adversary {
     /// Starts an attack. Scenarios describe attacks as faults, so the parameters come from a
     /// `Fault`. The parameters are the kind of attack and the attacker's send rate in datagrams per
     /// second.
-    pub(super) fn attack(&self, fault: &Fault) {
+    pub(crate) fn attack(&self, fault: &Fault) {
         let name = fault.name.clone().unwrap_or_default();
         let per_s = u64::from(fault.per_s.unwrap_or(1).max(1));
         let begun = locked(&self.0.running).insert((name.clone(), fault.kind));
@@ -169,7 +170,7 @@ impl Adversary {
     }
 
     /// Stops the attack that was started for the scenario entry `fault`.
-    pub(super) fn cease(&self, fault: &Fault) {
+    pub(crate) fn cease(&self, fault: &Fault) {
         let name = fault.name.clone().unwrap_or_default();
         locked(&self.0.running).remove(&(name, fault.kind));
     }
@@ -222,7 +223,7 @@ impl Adversary {
         let [_, down] = &host.sockets;
         while let Ok((bytes, from)) = down.recv_from().await {
             let Ok(Downstream::PullResp { token, .. }) = parse_downstream(&bytes) else { continue };
-            let (answers, status) = (rng.chance(ANSWERS), arms::status(&mut rng));
+            let (answers, status) = (rng.chance(ANSWERS), generator::status(&mut rng));
             let forging = |(_, kind): &(String, FaultKind)| *kind == FaultKind::ForgedGateways;
             if answers && locked(&self.0.running).iter().any(forging) {
                 let head = Header { version: Version::V2, token, gateway: host.spoofed_eui };

@@ -96,7 +96,7 @@ fn few_bits_are_turned() {
     let mut turned = 0;
     for _ in 0..200 {
         let Some(attack) = generator.datagram(&capture) else { continue };
-        let apart = |heard: &loot::CapturedFrame| {
+        let apart = |heard: &capture::CapturedFrame| {
             let datagram = bits_apart(&heard.datagram, &attack.bytes);
             let frame = frames(&attack).into_iter().flatten().next();
             let frame = frame

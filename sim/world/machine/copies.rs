@@ -6,7 +6,7 @@ use crate::runtime::locked;
 impl Machine {
     /// Simulates replacing the machine: cuts the power, and copies the old disk's content to a new
     /// disk.
-    pub(in crate::world) fn replace(&self) {
+    pub(crate) fn replace(&self) {
         self.power_cut();
         self.0.record.note(&self.0.name, "another machine, with a copy of the disk");
         let image = self.0.disk.image();
@@ -17,7 +17,7 @@ impl Machine {
     }
 
     /// Stops the node, copies its data folder, and starts the node again.
-    pub(in crate::world) async fn back_up(&self) {
+    pub(crate) async fn back_up(&self) {
         self.stop().await;
         self.kill();
         locked(&self.0.boot).backup = Some(self.0.disk.image());
@@ -29,7 +29,7 @@ impl Machine {
     /// The node loses all data written since the copy was made.
     ///
     /// * `may_restore`: asked when the node has stopped. If it says no, the folder stays as it is.
-    pub(in crate::world) async fn restore_backup(&self, may_restore: impl Fn() -> bool) {
+    pub(crate) async fn restore_backup(&self, may_restore: impl Fn() -> bool) {
         let Some(backup) = locked(&self.0.boot).backup.take() else { return };
         self.stop().await;
         self.kill();

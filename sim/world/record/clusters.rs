@@ -26,13 +26,13 @@ impl Record {
 
     /// Records the replicated state with which a node boots. After a disaster recovery, the node
     /// boots into a new cluster that was created from the old cluster's data.
-    pub(in crate::world) fn start_with(&self, node: &str, state: &State) {
+    pub(crate) fn start_with(&self, node: &str, state: &State) {
         locked(&self.0).logs.start(node, state);
         self.note_cluster(state);
     }
 
     /// Records the ID of the cluster that `state` belongs to.
-    pub(in crate::world) fn note_cluster(&self, state: &State) {
+    pub(crate) fn note_cluster(&self, state: &State) {
         let mut inner = locked(&self.0);
         if let Some(cluster) = state.cluster()
             && !inner.clusters.contains(&cluster.id.0)

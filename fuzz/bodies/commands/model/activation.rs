@@ -7,7 +7,7 @@ use store::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX, ITEM_OUTCOME_LEVEL};
 use store::model::{Device, DeviceKeys, ItemState, QueueItem};
 use store::{Command, Event, Id, LogCode, Refusal};
 
-use super::grants::skip;
+use super::f_cnt_ranges::skip;
 use super::{
     DONE, Decision, Model, already_exists, expect, in_use, invalid, limit_reached, need, not_found,
 };

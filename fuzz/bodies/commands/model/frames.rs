@@ -18,7 +18,7 @@ use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, Reply, TxAckE
 
 use super::Model;
 use super::activation::end_flights;
-use super::grants::{
+use super::f_cnt_ranges::{
     counter_of, jump, range, range_with_plan, range_with_uplink, received, remainder,
     tells_scarcity, usable,
 };

@@ -7,13 +7,13 @@
 //! MAC requests. The `mac` crate tests how MAC answers affect a session. The deletion of old rows
 //! from the event log is not modelled.
 
+mod accounts;
 mod activation;
 mod clients;
+mod f_cnt_ranges;
 mod frames;
-mod grants;
 mod members;
-mod people;
-mod things;
+mod registry;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -279,7 +279,7 @@ impl Model {
             {
                 for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
                     if counter.range.is_some_and(|range| range.owner == node) {
-                        grants::end_range(counter);
+                        f_cnt_ranges::end_range(counter);
                     }
                 }
             }

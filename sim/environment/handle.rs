@@ -1,0 +1,89 @@
+//! A type-erased handle to a running node. The handle is not generic, so a crate that uses it does
+//! not have to instantiate and compile the node's generic code again.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use host::service::{self, CallReply, Handle, Settings, StartError, StopReason};
+use node::api::{Credentials, Operation};
+
+use crate::node_world::{NodeWorld, Store};
+
+/// A boxed future that returns the result of a call to a node.
+pub type Soon<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A handle to a running simulated node, with the methods of [`Handle`]. All clones refer to the
+/// same node.
+#[derive(Clone)]
+pub struct Running(Arc<dyn Node>);
+
+impl Running {
+    /// Starts a simulated node, as [`service::start`] does.
+    pub fn start(
+        outside: NodeWorld,
+        disk: Store,
+        settings: Settings,
+    ) -> Soon<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let handle = service::start(outside, disk, settings).await?;
+            Ok(Self(Arc::new(handle)))
+        })
+    }
+
+    /// Calls an operation of the node's API, as [`Handle::call`] does.
+    pub fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply> {
+        self.0.call(credentials, operation)
+    }
+
+    /// Waits until the node stops on its own. See [`Handle::ended`].
+    pub fn ended(&self) -> Soon<'_, StopReason> {
+        self.0.ended()
+    }
+
+    /// Waits until the node stops unexpectedly. Returns the reason as a string (see
+    /// [`Handle::failed`]).
+    pub fn failed(&self) -> Soon<'_, String> {
+        self.0.failed()
+    }
+
+    /// Returns whether the node is the current Raft leader, as [`Handle::leads`] does.
+    pub fn leads(&self) -> bool {
+        self.0.leads()
+    }
+
+    /// Shuts the node down gracefully, like [`Handle::stop`].
+    pub fn stop(&self) -> Soon<'_, ()> {
+        self.0.stop()
+    }
+}
+
+trait Node: Send + Sync {
+    fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply>;
+    fn ended(&self) -> Soon<'_, StopReason>;
+    fn failed(&self) -> Soon<'_, String>;
+    fn leads(&self) -> bool;
+    fn stop(&self) -> Soon<'_, ()>;
+}
+
+impl Node for Handle<NodeWorld> {
+    fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply> {
+        Box::pin(self.call(credentials, operation))
+    }
+
+    fn ended(&self) -> Soon<'_, StopReason> {
+        Box::pin(self.ended())
+    }
+
+    fn failed(&self) -> Soon<'_, String> {
+        Box::pin(self.failed())
+    }
+
+    fn leads(&self) -> bool {
+        self.leads()
+    }
+
+    fn stop(&self) -> Soon<'_, ()> {
+        Box::pin(self.stop())
+    }
+}

@@ -1,0 +1,6 @@
+//! The checks that need more than the recorded facts. Most of them run at the end of a simulation.
+
+pub(super) mod audit;
+mod convergence;
+pub(super) mod histories;
+mod liveness;

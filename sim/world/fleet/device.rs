@@ -1,0 +1,457 @@
+//! Simulates a device. The device sends join-requests until it is activated, and then sends
+//! uplinks. Occasionally, the device joins again or reboots.
+//!
+//! Uplinks normally have unique payloads, so that the checkers can distinguish any two uplinks. The
+//! payload consists of the device's index, a sequence number and a few random bytes. Some devices
+//! deliberately repeat their payloads. Some ABP devices are allowed to reset their frame counter.
+//! After each reset, half of these ABP devices send their old payloads again in the original order.
+//!
+//! Each device has separate random number generators for different purposes, such as creating
+//! uplinks and receiving downlinks.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use clock::Instant;
+use lorawan::DevEui;
+use radio::{AppUplink, Device, DeviceEffect, OnAir, Sent, Verdict};
+use scenario::{Scenario, SpanRange};
+
+use super::device_setup::DeviceSetup;
+use super::gateway::draw_signal;
+use crate::oracle::{Fact, Judgement, Reading};
+use crate::rng::{Dice, Seed};
+use crate::world::observers::decoder::{Carried, Root};
+use crate::world::record::Record;
+
+/// FPort of all application payloads.
+pub(crate) const PORT: u8 = 10;
+/// Delay before a device retries a failed join.
+const JOIN_AGAIN: std::ops::Range<Duration> = Duration::from_secs(2)..Duration::from_secs(8);
+/// Time that a device needs to restart.
+const BOOT: std::ops::Range<Duration> = Duration::from_millis(500)..Duration::from_secs(3);
+/// Maximum number of random bytes at the end of a payload. The limit is low because the payload and
+/// the MAC commands together must fit into 11 bytes at the slowest data rate.
+const FILLING_LEN_MAX: usize = 4;
+/// Probability that a device adds a DeviceTimeReq to an uplink. A LinkCheckReq is just as likely as
+/// a DeviceTimeReq, and the device decides on each request independently.
+const ASKS: f64 = 0.1;
+
+/// An action that the simulator can order a device to perform.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DeviceAction {
+    /// Send a join-request.
+    Join,
+    /// Send a confirmed uplink.
+    Uplink,
+}
+
+/// The behaviour of a simulated device.
+#[derive(Clone, Debug)]
+struct DeviceBehaviour {
+    /// Interval between uplinks, or `None` if the device sends only when the simulator tells it to.
+    every: Option<SpanRange>,
+    /// Interval at which an activated device sends a new join-request, or `None` if the device does
+    /// not rejoin periodically.
+    rejoin_every: Option<SpanRange>,
+    confirmed: f64,
+}
+
+/// Counts a device's joins, received acknowledgements and received downlinks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outcomes {
+    pub(crate) joined: u32,
+    pub(crate) acknowledged: u32,
+    pub(crate) downlinks: u32,
+}
+
+/// The random number generators of a device.
+struct Streams {
+    workload: Rng,
+    /// Random number generator that decides which downlinks the device receives.
+    reception: Rng,
+    /// Random number generator for the intervals between the device's periodic rejoins.
+    rejoins: Rng,
+    /// Random number generator that decides how long each reboot takes. When the simulator makes
+    /// all devices rejoin, this generator also decides how long the device waits before its
+    /// join-request.
+    reboots: Rng,
+}
+
+/// A simulated device.
+pub(crate) struct SimDevice {
+    pub(crate) name: String,
+    pub(crate) outcomes: Outcomes,
+    device: Device,
+    root: RegisteredKeys,
+    behaviour: DeviceBehaviour,
+    streams: Streams,
+    record: Record,
+    /// The time at which the device next sends an uplink or tries to join.
+    next: Option<Instant>,
+    /// The time at which the device will send a new join-request, even though it already has a
+    /// session.
+    rejoins_at: Option<Instant>,
+    /// True while the device tries to join. A device does not use its old session while it is
+    /// trying to join.
+    joining: bool,
+    /// True if the device has already sent a frame.
+    begun: bool,
+    numbers: u32,
+    place: u32,
+    /// The uplinks that the device has sent so far. After a reset, the device sends the uplinks in
+    /// this list again. `None` if the device never resends old uplinks.
+    script: Option<Vec<AppUplink>>,
+    sending: Option<AppUplink>,
+    /// The frame that the device is receiving.
+    receiving: Option<Bytes>,
+    /// True if this device is the probe, which the simulator uses at the end of a run to check that
+    /// the server still works.
+    is_probe: bool,
+}
+
+impl SimDevice {
+    /// Creates a simulated device. `place` is the device's index among all devices.
+    pub(crate) fn new(scenario: &Scenario, seed: Seed, place: u32, record: &Record) -> Self {
+        let workload = &scenario.workload;
+        let behaviour = DeviceBehaviour {
+            every: Some(workload.uplink_every.clone()),
+            rejoin_every: workload.rejoin_every.clone(),
+            confirmed: workload.confirmed.0,
+        };
+        Self::build(scenario, seed, (place, format!("dev{}", place + 1)), behaviour, record)
+    }
+
+    /// Creates the probe device. The simulator uses this device at the end of a run to check that
+    /// the server still works. This device sends no periodic uplinks, and transmits only when the
+    /// simulator tells it to.
+    pub(crate) fn probe(scenario: &Scenario, seed: Seed, record: &Record) -> Self {
+        let behaviour = DeviceBehaviour { every: None, rejoin_every: None, confirmed: 1.0 };
+        let who = (scenario.devices.count, "probe".to_owned());
+        Self::build(scenario, seed, who, behaviour, record)
+    }
+
+    fn build(
+        scenario: &Scenario,
+        seed: Seed,
+        (place, name): (u32, String),
+        behaviour: DeviceBehaviour,
+        record: &Record,
+    ) -> Self {
+        let is_probe = behaviour.every.is_none();
+        let DeviceSetup { root, config } =
+            DeviceSetup::draw(scenario, seed, (place, &name), is_probe);
+        let stream = |what: &str| seed.stream(&format!("{what} {name}"));
+        let streams = Streams {
+            workload: stream("workload"),
+            reception: stream("ears"),
+            rejoins: stream("rejoins"),
+            reboots: stream("moods"),
+        };
+        // Some ABP devices are allowed to reset their frame counter. Half of these ABP devices then
+        // send their old payloads again. All other devices send unique payloads, which lets the
+        // checkers detect every lost or duplicated uplink.
+        let is_forgetful = place.is_multiple_of(2)
+            && root.personal.as_ref().is_some_and(|personal| personal.may_reset);
+        Self {
+            outcomes: Outcomes::default(),
+            device: Device::new(config),
+            script: is_forgetful.then(Vec::new),
+            root,
+            behaviour,
+            streams,
+            record: record.clone(),
+            next: None,
+            rejoins_at: None,
+            joining: false,
+            begun: false,
+            numbers: 0,
+            place,
+            sending: None,
+            receiving: None,
+            is_probe,
+            name,
+        }
+    }
+
+    pub(crate) fn dev_eui(&self) -> DevEui {
+        self.device.dev_eui()
+    }
+
+    /// Returns the keys and the session that the simulated operator registers for the device.
+    pub(crate) fn root(&self) -> RegisteredKeys {
+        self.root.clone()
+    }
+
+    /// Schedules the device's first transmission after a random delay. The delay before the first
+    /// transmission is chosen from the range `joins_at`.
+    pub(crate) fn wake_up(&mut self, now: Instant, joins_at: &SpanRange) {
+        let delay = self.streams.workload.between(&joins_at.0);
+        if self.behaviour.every.is_some() {
+            self.next = Some(now + delay);
+        }
+    }
+
+    /// Stops the device from scheduling any more uplinks or joins. The device still completes an
+    /// uplink or a join that is in progress.
+    pub(crate) fn rest(&mut self) {
+        self.next = None;
+        self.rejoins_at = None;
+        self.behaviour.every = None;
+    }
+
+    /// Returns whether the device is transmitting a frame or waiting for a downlink.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.device.is_busy()
+    }
+
+    /// Returns the times at which the device opens its two receive windows. Outside its receive
+    /// windows, a device receives nothing.
+    pub(crate) fn windows_open_at(&self) -> [Option<Instant>; 2] {
+        self.device.windows_open_at()
+    }
+
+    /// Returns the time of the device's next action.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        let exchange = self.device.poll_timeout().map(|(at, _)| at);
+        // A device starts no new action while it is transmitting or waiting for a downlink.
+        exchange.or_else(|| [self.next, self.rejoins_at].into_iter().flatten().min())
+    }
+
+    /// Executes the device's next action, if the action is due.
+    pub(crate) fn handle_timeout(&mut self, now: Instant) {
+        if self.device.is_busy() {
+            self.device.handle_timeout(now);
+        } else if self.rejoins_at.is_some_and(|at| at <= now) {
+            self.act(now, Some(DeviceAction::Join));
+        } else if self.next.is_some_and(|at| at <= now) {
+            let has_session = self.device.is_activated() && !self.joining;
+            self.act(now, if has_session { None } else { Some(DeviceAction::Join) });
+        }
+    }
+
+    /// Makes the device send a frame, unless the device is busy.
+    pub(crate) fn obey(&mut self, now: Instant, order: DeviceAction) {
+        if !self.device.is_busy() {
+            self.act(now, Some(order));
+        }
+    }
+
+    /// Restarts the device.
+    pub(crate) fn reboot(&mut self, now: Instant, memory_lost: bool) {
+        let pause = self.streams.reboots.between(&BOOT);
+        self.device.reboot(memory_lost);
+        (self.sending, self.receiving) = (None, None);
+        (self.joining, self.rejoins_at) = (false, None);
+        if memory_lost && self.script.is_some() {
+            self.numbers = 0;
+        }
+        if self.begun && self.behaviour.every.is_some() {
+            self.next = Some(now + pause);
+        }
+        let text = if memory_lost { "restarts, its memory is lost" } else { "restarts" };
+        let fact = Fact::Rebooted { device: self.dev_eui(), memory_lost };
+        self.record.fact(&self.name, text, fact);
+    }
+
+    /// Makes the device send a new join-request after a random delay of at most `within`. Does
+    /// nothing if the device uses ABP or has not sent anything yet.
+    pub(crate) fn storm(&mut self, now: Instant, within: Duration) {
+        let delay = self.streams.reboots.between(&(Duration::ZERO..within));
+        if self.begun && self.root.personal.is_none() && self.behaviour.every.is_some() {
+            self.rejoins_at = Some(now + delay);
+        }
+    }
+
+    fn act(&mut self, now: Instant, order: Option<DeviceAction>) {
+        (self.next, self.begun) = (None, true);
+        let begun = match order {
+            Some(DeviceAction::Join) => {
+                (self.joining, self.rejoins_at) = (true, None);
+                self.device.join(now)
+            }
+            Some(DeviceAction::Uplink) => {
+                let uplink = self.reading(1.0);
+                self.send(now, uplink)
+            }
+            None => {
+                let uplink = self.reading(self.behaviour.confirmed);
+                self.send(now, uplink)
+            }
+        };
+        if let Err(error) = begun {
+            self.record.note(&self.name, &format!("does not send: {error}"));
+            self.plan_next(now);
+        }
+    }
+
+    fn send(&mut self, now: Instant, uplink: AppUplink) -> Result<(), radio::SendError> {
+        self.device.send(now, uplink.clone())?;
+        self.record.count(|counts| counts.uplinks += 1);
+        self.sending = Some(uplink);
+        Ok(())
+    }
+
+    /// Returns the device's next uplink with a random payload. Some devices resend their old
+    /// uplinks in order after a frame counter reset. While a device is resending old uplinks, the
+    /// function returns them instead of new ones. The function generates a random payload even if
+    /// it returns an old uplink, so that resending does not shift the sequence of random numbers.
+    ///
+    /// * `confirmed`: the probability that the uplink is a confirmed uplink.
+    fn reading(&mut self, confirmed: f64) -> AppUplink {
+        self.numbers += 1;
+        let [_, _, place @ ..] = self.place.to_be_bytes();
+        let [_, _, number @ ..] = self.numbers.to_be_bytes();
+        let mut payload = [place, number].concat();
+        let rng = &mut self.streams.workload;
+        let mut filling = [0; FILLING_LEN_MAX];
+        rng.fill(&mut filling);
+        payload.extend(&filling[..rng.index(FILLING_LEN_MAX + 1)]);
+        let drawn = AppUplink {
+            f_port: Some(PORT),
+            payload: payload.into(),
+            confirmed: rng.chance(confirmed),
+            link_check: rng.chance(ASKS),
+            device_time: rng.chance(ASKS),
+        };
+        let Some(script) = &mut self.script else { return drawn };
+        let number = usize::try_from(self.numbers).unwrap_or(usize::MAX);
+        if script.len() < number {
+            script.push(drawn);
+        }
+        script[number - 1].clone()
+    }
+
+    fn plan_next(&mut self, now: Instant) {
+        let Some(every) = &self.behaviour.every else { return };
+        let has_session = self.device.is_activated() && !self.joining;
+        let pause = if has_session { &every.0 } else { &JOIN_AGAIN };
+        self.next = Some(now + self.streams.workload.between(pause));
+    }
+
+    fn plan_rejoin(&mut self, now: Instant) {
+        let Some(every) = &self.behaviour.rejoin_every else { return };
+        let pause = self.streams.rejoins.between(&every.0);
+        if self.behaviour.every.is_some() {
+            self.rejoins_at = Some(now + pause);
+        }
+    }
+
+    /// Delivers a downlink to a device that has just opened a receive window. Each call draws a
+    /// fixed number of random values, whether or not the device receives the frame.
+    ///
+    /// * `chance`: the probability that the device receives the frame.
+    pub(crate) fn hear(&mut self, frame: &OnAir, chance: f64) {
+        let heard = self.streams.reception.chance(chance);
+        let signal = draw_signal(&mut self.streams.reception);
+        if heard && self.device.handle_frame(frame, signal).is_ok() {
+            self.receiving = Some(frame.phy_payload.clone());
+        }
+    }
+
+    /// Returns the next frame that the device wants to send, if any. Also records any other events
+    /// that the device reports, such as a received downlink.
+    pub(crate) fn poll_frame(&mut self, now: Instant) -> Option<(OnAir, FrameContent)> {
+        while let Some(effect) = self.device.poll_effect() {
+            match effect {
+                DeviceEffect::Transmit { frame, sent } => {
+                    let carried = self.carried(sent)?;
+                    self.report_sent(sent, &carried);
+                    return Some((frame, carried));
+                }
+                DeviceEffect::Judged(verdict) => self.judged(verdict),
+                DeviceEffect::Joined { dev_addr, .. } => {
+                    self.outcomes.joined += 1;
+                    self.joining = false;
+                    self.record.note(&self.name, &format!("joined as {dev_addr}"));
+                    if !self.is_probe {
+                        self.record.joined(self.device.dev_eui());
+                    }
+                    self.plan_next(now);
+                    self.plan_rejoin(now);
+                }
+                DeviceEffect::JoinFailed => {
+                    self.record.note(&self.name, "join failed");
+                    self.plan_next(now);
+                }
+                DeviceEffect::Delivered(down) => {
+                    self.outcomes.downlinks += 1;
+                    let text = format!("took down {}", down.fcnt);
+                    self.record.arrived(&self.name, &text, self.device.dev_eui(), down.payload);
+                }
+                DeviceEffect::Done { fcnt, acked, got_downlink: heard } => {
+                    self.outcomes.acknowledged += u32::from(acked);
+                    self.record.count(|counts| counts.acknowledged += u32::from(acked));
+                    let text = format!("done with up {fcnt}: acked {acked}, heard {heard}");
+                    self.record.note(&self.name, &text);
+                    self.plan_next(now);
+                }
+                other @ (DeviceEffect::LinkCheck { .. } | DeviceEffect::Time { .. }) => {
+                    self.record.note(&self.name, &format!("{other:?}"));
+                }
+            }
+        }
+        None
+    }
+
+    fn judged(&mut self, verdict: Verdict) {
+        let judgement = match verdict {
+            Verdict::Accepted { .. } => Judgement::Taken,
+            Verdict::Replayed { .. } | Verdict::FCntGap { .. } => Judgement::Counter,
+            Verdict::Malformed(_)
+            | Verdict::Unexpected
+            | Verdict::OtherAddress(_)
+            | Verdict::Mic
+            | Verdict::JoinMic
+            | Verdict::JoinNonce { .. }
+            | Verdict::JoinSettings => Judgement::Other,
+        };
+        let phy_payload = self.receiving.take().unwrap_or_default();
+        let fact = Fact::Judged { device: self.device.dev_eui(), phy_payload, judgement };
+        self.record.fact(&self.name, &format!("judges a frame: {verdict:?}"), fact);
+    }
+
+    fn carried(&self, sent: Sent) -> Option<FrameContent> {
+        match sent {
+            Sent::Join { dev_nonce } => {
+                Some(FrameContent::Join { dev_eui: self.device.dev_eui(), dev_nonce })
+            }
+            Sent::Data { fcnt, .. } => {
+                let uplink = self.sending.as_ref()?;
+                let reading = Reading {
+                    device: self.device.dev_eui(),
+                    dev_addr: self.device.dev_addr()?,
+                    f_cnt: fcnt,
+                    f_port: uplink.f_port,
+                    payload: Bytes::clone(&uplink.payload),
+                };
+                Some(FrameContent::Data { reading, confirmed: uplink.confirmed })
+            }
+        }
+    }
+
+    fn report_sent(&self, sent: Sent, carried: &FrameContent) {
+        let attempt = match sent {
+            Sent::Join { .. } => 1,
+            Sent::Data { attempt, .. } => attempt,
+        };
+        match carried {
+            FrameContent::Join { dev_eui, dev_nonce } => {
+                let (join_eui, dev_eui, dev_nonce) = (self.root.join_eui, *dev_eui, *dev_nonce);
+                let text = format!("asks to join, nonce {}", dev_nonce.0);
+                let fact = Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce };
+                self.record.fact(&self.name, &text, fact);
+            }
+            FrameContent::Data { reading, confirmed } => {
+                self.record.count(|counts| counts.transmissions += 1);
+                if attempt == 1 {
+                    self.record.count_built(reading);
+                }
+                let kind = if *confirmed { "confirmed" } else { "unconfirmed" };
+                let text = format!("up {} {kind}, attempt {attempt}", reading.f_cnt);
+                let fact = Fact::UplinkSent { reading: reading.clone(), confirmed: *confirmed };
+                self.record.fact(&self.name, &text, fact);
+            }
+        }
+    }
+}

@@ -1,0 +1,357 @@
+//! Simulates a gateway, including its power supply, radio reception, timestamp counter and defects.
+//!
+//! [`radio::Forwarder`] implements the gateway protocol. The gateway's network connection
+//! ([`Backhaul`]) determines which nodes receive its datagrams. Each gateway has separate random number
+//! generators for its radio reception, its backhaul and its timestamp counter. Each frame consumes
+//! a fixed number of random values, so a gateway fault does not change the random choices for later
+//! frames.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clock::Instant;
+use lorawan::GatewayEui;
+use madsim::task::NodeId;
+use radio::{Faults, Forwarder, ForwarderConfig, GlobalConf, OnAir, Signal, Socket};
+use scenario::{Gateways, Scenario};
+
+use super::air::AirFrame;
+use super::backhaul::{Backhaul, Moved};
+use super::device_setup::region;
+use crate::net::UdpSocket;
+use crate::oracle::Fact;
+use crate::rng::{Dice, Seed};
+use crate::world::record::Record;
+
+/// Upper limit for the airtime of a frame. Even a 255-byte frame at SF12 needs less airtime than
+/// this.
+const AIRTIME_MAX: Duration = Duration::from_secs(10);
+/// Maximum number of recent transmissions that a gateway remembers. The simulator tracks
+/// transmissions because a gateway cannot receive while it is transmitting.
+const RADIATED_MAX: usize = 256;
+/// Maximum delay of a PULL_ACK. If a PULL_ACK does not arrive within this time, the gateway's
+/// PULL_DATA might have been lost. The simulator then assumes that no node can send downlinks to
+/// the gateway.
+const PULL_ACK_LATE: Duration = Duration::from_millis(500);
+/// Number of distinct values of a gateway's 32-bit timestamp counter.
+const COUNTER_VALUES: u64 = 1 << 32;
+
+/// The simulated defects of a gateway.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Defects {
+    /// True if the gateway has no power.
+    pub(crate) off: bool,
+    /// Fraction of frames that the gateway forwards a second time.
+    pub(crate) late_share: f64,
+    /// Delay before the gateway forwards a frame for the second time.
+    pub(crate) late_by: Range<Duration>,
+    /// Fraction of the gateway's TX_ACKs that get lost.
+    pub(crate) ack_lost: f64,
+    /// The delay of the gateway's TX_ACKs.
+    pub(crate) ack_late: Range<Duration>,
+    /// Fraction of downlinks that the gateway refuses to transmit.
+    pub(crate) refused: f64,
+}
+
+impl Defects {
+    /// Reads the scenario's gateway settings, such as the fraction of TX_ACKs that get lost. These
+    /// settings apply to every gateway for the whole run, except while an injected fault overrides
+    /// them.
+    pub(crate) fn of(gateways: &Gateways) -> Self {
+        let late = gateways.tx_ack_late.0;
+        Self {
+            off: false,
+            late_share: gateways.late_share.0,
+            late_by: gateways.late_by.0.clone(),
+            ack_lost: gateways.tx_ack_lost.0,
+            ack_late: late..late,
+            refused: gateways.tx_refused.0,
+        }
+    }
+
+    fn faults(&self) -> Faults {
+        Faults {
+            lose_ack: self.ack_lost,
+            fail: self.refused,
+            ack_delay: self.ack_late.clone(),
+            ..Faults::default()
+        }
+    }
+}
+
+/// A simulated gateway.
+pub(crate) struct SimGateway {
+    name: String,
+    pub(crate) forwarder: Forwarder,
+    backhaul: Backhaul,
+    radiated: Vec<(Instant, Instant)>,
+    usual: Defects,
+    trouble: Defects,
+    /// `has_twin` is true if another gateway uses the same EUI. `is_twin` is true if this gateway
+    /// was deliberately misconfigured with the EUI of `gw1`.
+    has_twin: bool,
+    is_twin: bool,
+    wraps_after: Option<Duration>,
+    reception: Rng,
+    late_copies: Rng,
+}
+
+impl SimGateway {
+    /// Creates a gateway and switches it on. `place` is the gateway's index among all gateways.
+    pub(crate) fn new(
+        scenario: &Scenario,
+        seed: Seed,
+        (place, name, eui): (u32, String, GatewayEui),
+        backhaul: Backhaul,
+        now: Instant,
+    ) -> Self {
+        let gateways = &scenario.gateways;
+        let mut counters = seed.stream(&format!("counter {name}"));
+        let wraps = gateways.counter_wraps.as_ref();
+        let wraps_after =
+            counters.between(wraps.map_or(&(Duration::ZERO..Duration::ZERO), |w| &w.0));
+        // The gateways alternate between two kinds of concentrator, and the seed selects the kind
+        // of the first gateway.
+        let number = seed.stream("concentrators").index(2) + place as usize;
+        let conf = GlobalConf::mixed(region(scenario), number);
+        let mut config = ForwarderConfig::new(eui, conf, seed.bytes(&format!("forwarder {name}")));
+        config.counter_at_zero = draw_counter(&mut counters);
+        let mut forwarder = Forwarder::new(config);
+        let usual = Defects::of(gateways);
+        forwarder.set_faults(usual.faults());
+        forwarder.start(now);
+        Self {
+            forwarder,
+            backhaul,
+            radiated: Vec::new(),
+            trouble: usual.clone(),
+            usual,
+            has_twin: gateways.twins > 0 && (place == 0 || place >= gateways.count),
+            is_twin: place >= gateways.count,
+            wraps_after: wraps.map(|_| wraps_after),
+            reception: seed.stream(&format!("ears {name}")),
+            late_copies: seed.stream(&format!("backhaul {name}")),
+            name,
+        }
+    }
+
+    /// Returns the gateway's name in the scenario.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn sockets(&self) -> [Arc<UdpSocket>; 2] {
+        self.backhaul.sockets()
+    }
+
+    /// Returns the name of the node from which the gateway accepts downlinks.
+    pub(crate) fn node_name(&self) -> &str {
+        self.backhaul.node_name()
+    }
+
+    fn address(&self) -> IpAddr {
+        self.backhaul.address()
+    }
+
+    /// Returns the time of the gateway's next scheduled action.
+    pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
+        let forwarder = self.forwarder.poll_timeout(now).map(|(at, _)| at);
+        forwarder.into_iter().chain(self.backhaul.due()).min()
+    }
+
+    /// Runs the gateway's scheduled actions that are due.
+    pub(crate) fn handle_timeout(&mut self, now: Instant, record: &Record) {
+        self.forwarder.handle_timeout(now);
+        let moved = self.backhaul.handle_timeout(now);
+        self.report_moved(moved, record);
+    }
+
+    /// Picks a new node for the gateway's uplinks and, independently, a new node for its downlinks.
+    pub(crate) fn hop(&mut self, record: &Record) {
+        let moved = [Socket::Up, Socket::Down].map(|socket| self.backhaul.hop(socket));
+        self.report_moved(moved.into_iter().flatten(), record);
+    }
+
+    fn report_moved(&self, moved: impl IntoIterator<Item = Moved>, record: &Record) {
+        for Moved { socket, text } in moved {
+            match socket {
+                Socket::Up => record.note(&self.name, &text),
+                Socket::Down => {
+                    let gateway = self.forwarder.gateway();
+                    record.fact(&self.name, &text, Fact::Hopped { gateway });
+                }
+            }
+        }
+    }
+
+    /// Prepares the gateway for the start of the workload. Sets the gateway's timestamp counter so
+    /// that it wraps around at the time that the scenario specifies.
+    pub(crate) fn begin(&mut self, now: Instant) {
+        self.backhaul.begin(now);
+        if let Some(after) = self.wraps_after {
+            let micros = u64::try_from(after.as_micros()).unwrap_or(u64::MAX) % COUNTER_VALUES;
+            let ahead = u32::try_from(micros).unwrap_or(u32::MAX);
+            self.forwarder.reset_counter(now, 0_u32.wrapping_sub(ahead));
+        }
+    }
+
+    /// Sends a datagram on the gateway's uplink socket or downlink socket. The datagram goes to
+    /// whichever node currently handles that socket's traffic.
+    pub(crate) fn send(&self, socket: Socket, bytes: &[u8]) {
+        self.backhaul.send(socket, bytes);
+    }
+
+    /// Handles a received datagram. The datagram is discarded unless it comes from the node that
+    /// the socket currently sends to.
+    pub(crate) fn receive(
+        &mut self,
+        now: Instant,
+        (socket, from): (Socket, SocketAddr),
+        bytes: &[u8],
+        record: &Record,
+    ) {
+        if !self.backhaul.takes(socket, from) {
+            return record.note(&self.name, &format!("does not take a datagram from {from}"));
+        }
+        let before = self.forwarder.pull_acked_at();
+        self.forwarder.handle_datagram(now, socket, bytes);
+        if self.forwarder.pull_acked_at() != before {
+            self.backhaul.acknowledged(now);
+        }
+    }
+
+    /// Delivers an uplink to the gateway when the uplink's transmission ends.
+    ///
+    /// The gateway misses a frame if a collision has corrupted it, or if the gateway does not
+    /// listen on the frame's channel. The gateway also misses every frame while it is off or
+    /// transmitting, and misses some frames at random. Each call draws a fixed number of random
+    /// values, whether or not the gateway receives the frame.
+    ///
+    /// * `chance`: the probability that the gateway receives the frame, provided that nothing else
+    ///   prevents reception.
+    pub(crate) fn hear(&mut self, now: Instant, flying: &AirFrame, chance: f64, record: &Record) {
+        let AirFrame { frame, carried, text, broken, .. } = flying;
+        let heard = self.reception.chance(chance);
+        let signal = draw_signal(&mut self.reception);
+        let twice = self.late_copies.chance(self.trouble.late_share);
+        let late_by = self.late_copies.between(&self.trouble.late_by);
+        let hears = self.forwarder.is_on() && self.forwarder.can_hear(frame);
+        if *broken || !heard || !hears || self.was_sending(frame) {
+            return;
+        }
+        let tmst = self.forwarder.counter(frame.ends_at());
+        let live = self.is_live(now);
+        record.heard((&self.name, text), self.address(), carried, tmst, live);
+        self.forwarder.handle_frame(now, frame, signal);
+        if twice {
+            record.note(&self.name, &format!("forwards {text} again in {late_by:?}"));
+            self.forwarder.forward_again(frame, signal, now + late_by);
+        }
+    }
+
+    /// Records the period in which the gateway transmits a frame, because the gateway cannot
+    /// receive during that period.
+    pub(crate) fn radiates(&mut self, frame: &OnAir) {
+        let over = frame.starts_at.saturating_sub(AIRTIME_MAX);
+        self.radiated.retain(|(_, to)| *to > over);
+        if self.radiated.len() < RADIATED_MAX {
+            self.radiated.push((frame.starts_at, frame.ends_at()));
+        }
+    }
+
+    fn was_sending(&self, frame: &OnAir) -> bool {
+        let overlaps =
+            |(from, to): &(Instant, Instant)| *from < frame.ends_at() && frame.starts_at < *to;
+        self.radiated.iter().any(overlaps)
+    }
+
+    /// Returns whether a node can currently send a downlink through this gateway. A downlink is
+    /// possible only if a running node knows the gateway's address and can reach it over the
+    /// network.
+    fn is_live(&self, now: Instant) -> bool {
+        let fresh = self.forwarder.keepalive() + PULL_ACK_LATE;
+        let acked = self.forwarder.pull_acked_at();
+        !self.has_twin
+            && acked.is_some_and(|at| now.since(at) <= fresh)
+            && self.backhaul.is_live(now)
+    }
+
+    /// Replaces the simulated defects of the gateway.
+    pub(crate) fn set_trouble(&mut self, now: Instant, trouble: Defects, record: &Record) {
+        self.forwarder.set_faults(trouble.faults());
+        let was_off = std::mem::replace(&mut self.trouble, trouble).off;
+        match (was_off, self.trouble.off) {
+            (false, true) => {
+                record.note(&self.name, "no power");
+                self.forwarder.stop();
+                self.backhaul.forget();
+            }
+            (true, false) => {
+                record.note(&self.name, "power is back");
+                self.restart(now, record);
+            }
+            (false, false) | (true, true) => {}
+        }
+    }
+
+    /// Returns the current defects of the gateway.
+    pub(crate) fn trouble(&self) -> Defects {
+        self.trouble.clone()
+    }
+
+    /// Restarts the packet forwarder and the concentrator. The restart resets the concentrator's
+    /// timestamp counter to 0.
+    pub(crate) fn restart(&mut self, now: Instant, record: &Record) {
+        if self.trouble.off {
+            return;
+        }
+        self.forwarder.stop();
+        self.backhaul.forget();
+        self.forwarder.reset_counter(now, 0);
+        self.forwarder.start(now);
+        let gateway = self.forwarder.gateway();
+        record.fact(&self.name, "its counter starts anew", Fact::CounterReset { gateway });
+    }
+
+    /// Makes the gateway reliable, in preparation for the checks at the end of the run.
+    ///
+    /// Turns off the scenario's baseline error rates, such as the share of lost TX_ACKs. Error
+    /// rates that were set by an injected fault stay as they are. If this gateway is a deliberately
+    /// misconfigured "twin" that uses another gateway's EUI, it is powered off. After this call,
+    /// the gateway sends datagrams only to the given nodes. The simulator has healed the faults on
+    /// these nodes.
+    pub(crate) fn rest(&mut self, now: Instant, core: &BTreeSet<NodeId>, record: &Record) {
+        let moved = self.backhaul.rest(core);
+        self.report_moved(moved, record);
+        let mut trouble = self.trouble.clone();
+        let (usual, none) = (&self.usual, Duration::ZERO..Duration::ZERO);
+        let calm = |now: &mut f64, usual: f64| {
+            if *now == usual {
+                *now = 0.0;
+            }
+        };
+        calm(&mut trouble.late_share, usual.late_share);
+        calm(&mut trouble.ack_lost, usual.ack_lost);
+        calm(&mut trouble.refused, usual.refused);
+        if trouble.ack_late == usual.ack_late {
+            trouble.ack_late = none;
+        }
+        trouble.off |= self.is_twin;
+        self.set_trouble(now, trouble, record);
+    }
+}
+
+fn draw_counter(rng: &mut Rng) -> u32 {
+    u32::try_from(rng.below(COUNTER_VALUES)).unwrap_or(0)
+}
+
+/// Returns a random signal strength and a random signal-to-noise ratio for a received frame. Each
+/// call draws exactly two random numbers.
+pub(crate) fn draw_signal(rng: &mut Rng) -> Signal {
+    let within =
+        |rng: &mut Rng, low: i16, width: u64| low + i16::try_from(rng.below(width)).unwrap_or(0);
+    Signal { rssi_dbm: within(rng, -115, 60), snr_ddb: within(rng, -60, 160) }
+}

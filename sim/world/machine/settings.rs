@@ -1,0 +1,167 @@
+//! Builds the settings that a simulated node boots with. Apart from network addresses, a node gets
+//! the same settings at every boot.
+
+use std::net::{IpAddr, SocketAddr};
+
+use cluster::autoclean;
+use host::discovery::DiscoveryHandle;
+use host::forming::BootstrapMode;
+use host::peer::CookieKey;
+use host::service::{Membership, PeerSettings, Settings};
+use lorawan::NetId;
+use mac::MacConfig;
+use node::api::ApiSettings;
+use node::api::wire::{Listen, NodeInfo};
+use node::broker::BrokerConfig;
+use node::rules::{HealMode, MemberSettings};
+use node::vault::Vault;
+use node::{BootstrapConfig, Config};
+use scenario::Scenario;
+use store::model::{PasswordHash, Tenant, User};
+use store::{Id, NodeId};
+
+use super::discovery;
+use super::{Inner, PORT_GATEWAYS, PORT_MQTT};
+use crate::clocks::virtual_now;
+use crate::oracle::{Fact, RaftStep};
+use crate::rng::Seed;
+use crate::world::fleet::device_setup::region;
+use crate::world::record::Record;
+
+/// The TCP port on which a node accepts connections from other nodes.
+pub(crate) const PORT_PEERS: u16 = 6_369;
+/// Number of Raft log entries that a node retains even though its snapshot already covers them.
+const KEEP_ENTRIES: u64 = 20;
+/// Size of a snapshot chunk in bytes. The chunks are small, so that a fault can interrupt the
+/// transfer of even a small snapshot.
+const CHUNK_BYTES: usize = 2 << 10;
+
+/// Returns the settings for the node on this machine.
+pub(crate) fn of(machine: &Inner) -> Settings {
+    let Inner { scenario, seed, address, record, name, .. } = machine;
+    let (own, seed, record, node) = (scenario.clone(), *seed, record.clone(), name.clone());
+    let socket = |port| SocketAddr::new(*address, port);
+    let peers = SocketAddr::new(machine.places.of(machine.place), PORT_PEERS);
+    let board = DiscoveryHandle::default();
+    Settings {
+        gateways: vec![socket(PORT_GATEWAYS)],
+        mqtt: vec![socket(PORT_MQTT)],
+        connections_max: 1_000,
+        peers: PeerSettings {
+            listen: vec![peers],
+            name: format!("{name}@{address}"),
+            address: peers.to_string(),
+            cookie: CookieKey::new(seed.bytes("cookie")),
+            bootstrap_mode: beginning(machine, &board),
+            discovery: board,
+            region: String::new(),
+        },
+        node: Box::new(move |membership| {
+            let step = RaftStep::Started(membership.raft_id);
+            record.observe(Fact::Raft { node: node.clone(), step });
+            config(&own, seed, membership, &record)
+        }),
+        raft: host::raft::Settings {
+            snapshot_entries: scenario.nodes.snapshot_every,
+            keep_entries: KEEP_ENTRIES,
+            chunk_bytes: CHUNK_BYTES,
+            ..host::raft::Settings::default()
+        },
+    }
+}
+
+/// Returns the method by which a node finds its cluster. If the scenario uses discovery, this
+/// function also spawns a task that simulates address lookups. The task writes its results to
+/// `board`, which holds the node's discovery state.
+fn beginning(machine: &Inner, board: &DiscoveryHandle) -> BootstrapMode {
+    let address = |address: &IpAddr| {
+        format!("{address}:{PORT_PEERS}").parse().expect("an address and a port")
+    };
+    let nodes = machine.places.all();
+    if machine.scenario.nodes.discovery {
+        let rng = machine.seed.stream(&format!("directory {} {:?}", machine.name, virtual_now()));
+        madsim::task::spawn(discovery::answer(board.clone(), machine.places.clone(), rng, address));
+        return BootstrapMode::Discover { expect: nodes.len() };
+    }
+    match &nodes[..] {
+        [] | [_] => BootstrapMode::Alone,
+        _ if machine.scenario.nodes.join_first && machine.place == 0 => BootstrapMode::Alone,
+        [first, ..] if machine.scenario.nodes.join_first => {
+            BootstrapMode::Join(vec![address(first)])
+        }
+        several => BootstrapMode::Seeds(several.iter().map(address).collect()),
+    }
+}
+
+fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Record) -> Config {
+    record.guard("the vault's key", &*membership.data_key);
+    let net_id = NetId::default();
+    let raft_id = NodeId(membership.raft_id);
+    let region = region(scenario).name.to_owned();
+    let mut mac = MacConfig::new(raft_id, net_id);
+    mac.dedup = scenario.nodes.deduplication.0;
+    mac.buffer_bytes = (scenario.nodes.hold_kib as usize) << 10;
+    let info = NodeInfo {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        node_id: raft_id.0,
+        region: region.clone(),
+        listen: Listen { mqtt_port: PORT_MQTT, ..Listen::default() },
+        ..NodeInfo::default()
+    };
+    Config {
+        node: raft_id,
+        vault: Vault::new(1, &membership.data_key),
+        listeners: 1,
+        mac,
+        broker: BrokerConfig { shards_routes: scenario.nodes.ring, ..BrokerConfig::new(raft_id) },
+        api: ApiSettings { region, channels: None, net_id, mqtt_port: PORT_MQTT },
+        identity: membership.identity.clone(),
+        bootstrap: membership.bootstraps.map(|cluster_id| bootstrap(seed, cluster_id, membership)),
+        info,
+        ticktime: cluster::detector::TICKTIME_DEFAULT,
+        rules: MemberSettings {
+            autoclean: autoclean::Rules {
+                after: scenario.nodes.autoclean.0,
+                min_members: scenario.nodes.min_members as usize,
+            },
+            heal_mode: if scenario.nodes.heal_by_reboot {
+                HealMode::Reboot
+            } else {
+                HealMode::Merge
+            },
+            ..MemberSettings::default()
+        },
+    }
+}
+
+fn bootstrap(seed: Seed, cluster_id: Id, membership: &Membership) -> BootstrapConfig {
+    let id = |name: &str| {
+        let mut bytes = [0; 16];
+        bytes.copy_from_slice(&seed.bytes(name)[..16]);
+        Id::from_random(bytes)
+    };
+    let admin = User {
+        id: id("admin"),
+        email: "admin".to_owned(),
+        note: String::new(),
+        is_admin: true,
+        is_active: true,
+        password: PasswordHash::Sha256(seed.bytes("admin password")),
+        generation: 0,
+        created_at: clock::WallTime::UNIX_EPOCH,
+        updated_at: clock::WallTime::UNIX_EPOCH,
+    };
+    let tenant = Tenant {
+        id: id("tenant"),
+        name: crate::world::operator::TENANT.to_owned(),
+        can_have_gateways: true,
+        ..Tenant::default()
+    };
+    BootstrapConfig {
+        cluster_id: Some(cluster_id),
+        founders: membership.initial_voters.clone(),
+        cluster_name: "sim".to_owned(),
+        admin,
+        tenant,
+    }
+}

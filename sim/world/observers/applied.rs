@@ -1,0 +1,240 @@
+//! Observes which entries of the replicated log a node stores and applies.
+//!
+//! The simulator observes the node's state machine (through the trait [`ApplyObserver`]) and the node's
+//! storage. The simulator's observers do not change the node's behaviour.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use host::autopsy;
+use host::raft::{Content, Entry};
+use host::storage::{Meta, Op, StorageError};
+use lorawan::DevEui;
+use mac::{AcceptUplink, DeviceSession, FCntRange, FrameId, PlanReply, SessionEpoch, UplinkReply};
+use store::model::Device;
+use store::{Command, Reply, RequestId, State};
+
+use crate::node_world::ApplyObserver;
+use crate::oracle::{Acceptance, Fact, FrameStep, ListedMember, MemberStep, RaftStep, UplinkId};
+use crate::world::record::Record;
+
+/// Interval, in log entries, at which the simulator hashes a node's replicated state. Hashing reads
+/// the whole state, so doing it after every log entry would be too slow.
+const STATE_EVERY: u64 = 64;
+
+/// Watches a node as it applies log entries. The same observer is used across restarts of the node.
+#[derive(Clone, Debug)]
+pub(crate) struct ApplyRecorder {
+    node: String,
+    record: Record,
+}
+
+impl ApplyRecorder {
+    pub(crate) fn new(node: &str, record: &Record) -> Self {
+        Self { node: node.to_owned(), record: record.clone() }
+    }
+
+    fn report(&self, step: RaftStep) {
+        self.record.observe(Fact::Raft { node: self.node.clone(), step });
+    }
+
+    fn report_state(&self, index: u64, state: &State) {
+        self.report(RaftStep::State { index, hash: state.state_hash() });
+    }
+
+    fn report_members(&self, index: u64, state: &State) {
+        let members = state.live_members().map(|(id, member)| {
+            let node = member.identity.name.split('@').next().unwrap_or_default().to_owned();
+            (id.0, ListedMember { node, status: member.status, boot: member.boot })
+        });
+        self.record
+            .observe(Fact::Members(MemberStep::ListedMember { index, members: members.collect() }));
+    }
+
+    /// Notifies the invariant checkers if the state machine accepted an uplink when it applied
+    /// `command`.
+    pub(crate) fn report_accepted(&self, command: &Command, reply: &Reply, state: &State) {
+        let (
+            Command::AcceptUplink(uplink),
+            Reply::Uplink(UplinkReply::Accepted { session_epoch, .. }),
+        ) = (command, reply)
+        else {
+            return;
+        };
+        let Some(device) = state.device(uplink.dev_eui) else { return };
+        let mut sessions = device.session.iter().chain(&device.pending_session);
+        let session = sessions.find(|session| session.epoch == *session_epoch);
+        let is_abp = device.session.as_ref().is_some_and(|session| session.abp);
+        let newest = |session: &DeviceSession| session.uplink.last;
+        let decision = Acceptance {
+            uplink: id_of(uplink),
+            proposer: uplink.owner.0,
+            late: uplink.late,
+            is_behind: session.and_then(newest) > Some(uplink.f_cnt),
+            has_ended: session.is_none() && !is_abp,
+        };
+        let (node, step) = (self.node.clone(), FrameStep::Accepted(decision));
+        self.record.observe(Fact::Frame { node, step });
+    }
+
+    /// Notifies the invariant checkers of any downlink frame counters that were reserved when
+    /// `command` was applied.
+    pub(crate) fn report_ranges(
+        &self,
+        index: u64,
+        command: &Command,
+        reply: &Reply,
+        state: &State,
+    ) {
+        let (dev_eui, epoch, given) = match (command, reply) {
+            (
+                Command::AcceptUplink(uplink),
+                Reply::Uplink(UplinkReply::Accepted { session_epoch, range }),
+            ) => (uplink.dev_eui, *session_epoch, *range),
+            (Command::PlanDownlink(plan), Reply::Plan(PlanReply::Planned { range, .. })) => {
+                (plan.dev_eui, plan.session_epoch, *range)
+            }
+            _ => return,
+        };
+        let Some(device) = state.device(dev_eui) else { return };
+        self.report_range(index, (dev_eui, device), epoch, given);
+    }
+
+    /// Tells the invariant checkers that a node has been granted a range of downlink frame
+    /// counters. `given` is the range of frame counters that the cluster has reserved for the node.
+    /// The same log entry can also make another node responsible for the device's downlinks. The
+    /// new node then gets its own range of frame counters. If a log entry reserves two ranges of
+    /// frame counters, the function reports both.
+    fn report_range(
+        &self,
+        index: u64,
+        (dev_eui, known): (DevEui, &Device),
+        epoch: SessionEpoch,
+        given: Option<FCntRange>,
+    ) {
+        let mut sessions = known.session.iter().chain(&known.pending_session);
+        let Some(session) = sessions.find(|session| session.epoch == epoch) else { return };
+        let stands = session.n_f_cnt_down.range.filter(|stands| Some(*stands) != given);
+        for range in [given, stands].into_iter().flatten() {
+            let (node, dev_addr) = (self.node.clone(), session.dev_addr);
+            self.record.observe(Fact::FCntsReserved {
+                node,
+                index,
+                device: dev_eui,
+                dev_addr,
+                range,
+            });
+        }
+    }
+}
+
+impl ApplyObserver for ApplyRecorder {
+    fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State) {
+        let Entry { index, term, content } = entry;
+        let mut hasher = DefaultHasher::new();
+        let command = match content {
+            Content::Command(bytes) => Some(bytes.clone()),
+            Content::Blank | Content::Members { .. } => None,
+        };
+        self.record.logs(|all| all.decide(*index, command));
+        let decoded = match content {
+            Content::Blank => None,
+            Content::Command(bytes) => {
+                bytes.hash(&mut hasher);
+                store::decode_entry(bytes).ok()
+            }
+            Content::Members { voters, learners } => {
+                let sets: [&BTreeSet<u64>; 2] = [voters, learners];
+                sets.hash(&mut hasher);
+                let (index, voters) = (*index, voters.clone());
+                self.record.observe(Fact::Members(MemberStep::Voters { index, voters }));
+                None
+            }
+        };
+        self.report(RaftStep::Applied { index: *index, term: *term, hash: hasher.finish() });
+        let proposals = decoded.iter().flat_map(|entry| &entry.proposals);
+        for (proposal, (_, reply)) in proposals.zip(replies) {
+            self.report_accepted(&proposal.command, reply, state);
+            self.report_ranges(*index, &proposal.command, reply, state);
+            if let Command::Boot { .. } | Command::SetMemberStatus { .. } = proposal.command {
+                self.report_members(*index, state);
+            }
+        }
+        if decoded.is_some() && index.is_multiple_of(STATE_EVERY) {
+            self.report_state(*index, state);
+        }
+    }
+
+    fn restored(&self, state: &State) {
+        self.record.start_with(&self.node, state);
+        self.report(RaftStep::Restored(state.applied_index()));
+        self.report_state(state.applied_index(), state);
+    }
+}
+
+fn id_of(uplink: &AcceptUplink) -> UplinkId {
+    UplinkId { device: uplink.dev_eui, f_cnt: uplink.f_cnt, payload: uplink.data.clone() }
+}
+
+/// Notifies the invariant checkers when a node buffers an uncommitted uplink on its disk, or
+/// deletes a buffered uplink.
+pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
+    let (text, step) = if let Op::PutLocalRecord { key, value } = op
+        && let Some((primary, uplink)) = ::node::buffered_uplink(key, value)
+    {
+        let (name, primary) = (FrameId::of(&uplink), primary.0);
+        let text = format!("keeps up {} of {}", uplink.f_cnt, uplink.dev_eui);
+        (text, FrameStep::Buffered { name, uplink: id_of(&uplink), primary })
+    } else if let Op::DropLocalRecord { key } = op
+        && let Some(name) = ::node::buffered_name(key)
+    {
+        (
+            format!("no longer keeps up {} of {}", name.f_cnt, name.dev_eui),
+            FrameStep::Forgotten(name),
+        )
+    } else {
+        return;
+    };
+    record.fact(node, &text, Fact::Frame { node: node.to_owned(), step });
+}
+
+/// Notifies the invariant checkers of a node's disk write. Only writes of the Raft log, the Raft
+/// vote, snapshots and buffered uplinks are reported.
+pub(crate) fn written(node: &str, record: &Record, op: &Op) {
+    written_frame(node, record, op);
+    match step_of(op) {
+        Ok(Some(step)) => record.observe(Fact::Raft { node: node.to_owned(), step }),
+        Ok(None) => {}
+        Err(error) => record.violate("audit", format!("{node}: unreadable write: {error}")),
+    }
+}
+
+/// Reports that a node could not persist its Raft vote, because the disk rejected the write.
+pub(crate) fn refused(node: &str, record: &Record, op: &Op) {
+    if let Op::PutMeta { key: Meta::Vote, .. } = op {
+        record.observe(Fact::Raft { node: node.to_owned(), step: RaftStep::Unvoted });
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the rest is not about the log")]
+fn step_of(op: &Op) -> Result<Option<RaftStep>, StorageError> {
+    Ok(Some(match op {
+        Op::PutLog { index, record, .. } => {
+            let mut hasher = DefaultHasher::new();
+            record.hash(&mut hasher);
+            let (index, term) = (*index, autopsy::term_of(*index, record)?);
+            RaftStep::Stored { index, term, hash: hasher.finish() }
+        }
+        Op::TruncateLogFrom { index } => RaftStep::Cut(*index),
+        Op::PurgeLogThrough { index, .. } => RaftStep::Purged(*index),
+        Op::PutMeta { key: Meta::Vote, value } => {
+            let autopsy::Vote { term, leader, elected } = autopsy::vote_of(value)?;
+            RaftStep::Voted { term, leader, elected }
+        }
+        Op::PutMeta { key: Meta::Snapshot, value } => match autopsy::snapshot_index_of(value)? {
+            Some(reach) => RaftStep::Snapshot(reach),
+            None => return Ok(None),
+        },
+        _ => return Ok(None),
+    }))
+}
