@@ -13,13 +13,10 @@ SECONDS ?= 600
 FILE ?= tests/data/cases/network_server_cases.json
 FUZZ_TARGETS := phy_payload mac_commands semtech_udp mqtt_packet commands device_file scenario \
   peer_frames peer_messages beacon config_file
-# These tests start many nodes and mostly wait for them. They run side by side, and apart from the
-# tests that measure receive windows.
-WAITING := cluster::discovery:: cluster::drops:: deploy::
 # `sim-test` builds this program. `cargo sim` would compile its largest crate once more.
 SIM := target/madsim/sim/sim
 
-.PHONY: help demo deb test explore soak lint bench fuzz cases setup sim-test sim-bench unit busy ahead doc
+.PHONY: help demo deb test quick explore soak lint bench fuzz cases setup sim-test sim-bench unit busy doc
 
 help: ## these lines
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
@@ -32,44 +29,41 @@ deb: ## the Debian package, in target/debian
 	cargo build --locked --release -p tern
 	@deploy/deb.sh $(or $(CARGO_TARGET_DIR),target)/release/tern target/debian
 
-# The linter compiles the programs that the tests run, so no crate is compiled for the linter alone.
-test: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
-test: export CLIPPY_ARGS := -Dwarnings__CLIPPY_HACKERY__
-test: busy setup ahead doc unit sim-test ## everything that must pass (installs what it needs)
+test: busy setup ## everything that must pass (installs what it needs)
+	@deploy/test.sh
+
+quick: busy setup ## format, lint, and the tests of what has changed (since SINCE, or the upstream)
+	@deploy/quick.sh $(SINCE)
 
 # `make explore` halts while the process of this make runs.
 busy:
 	@mkdir -p target/busy && touch target/busy/$$PPID
 
-setup: ## Debian packages and crates that the tests use
+setup: ## Debian packages, cargo-nextest and the crates that the tests use
 	@deploy/setup.sh
 	@cargo fetch --locked --quiet
 
-# The simulator is compiled in the background, because the other steps do not use both cores all the
-# time. `sim-test` waits for it, and shows its errors.
-ahead:
-	@nice -n 19 cargo sim-build --locked > target/sim-build.log 2>&1 &
-
+# Clippy is the compiler of these builds (.cargo/rustc-wrapper), and the tests reuse them.
 lint: doc ## formatting, clippy, documentation
-	cargo clippy --all-targets --locked -- -D warnings
-	cargo sim-lint
-
-doc: ## formatting and links of the code's documentation
 	cargo fmt --check
-	RUSTDOCFLAGS="-D warnings" env -u RUSTC_WORKSPACE_WRAPPER cargo doc --no-deps --locked --quiet
+	deploy/lint.sh test --all-targets --no-run
+	deploy/lint.sh sim-build
+
+doc: ## links of the code's documentation
+	RUSTDOCFLAGS="-D warnings" RUSTC_WORKSPACE_WRAPPER= cargo doc --no-deps --locked --quiet
 
 unit: ## unit, property, process and client tests; corpus replay; tidiness and purity of the tree
-	cargo test --locked -- $(addprefix --skip ,$(WAITING))
-	cargo test --locked --test main -- --test-threads 6 $(WAITING)
+	cargo nextest run --locked
+	@deploy/slowest.sh
 
-sim-test: ## the simulator's own tests, every scenario on fixed seeds, planted bugs until caught
-	cargo sim-build --locked
-	cargo sim-test --locked --quiet
+sim-test: ## every scenario on fixed seeds, planted bugs until caught, the simulator's own tests
+	deploy/lint.sh sim-build
 	$(SIM) canary
 	$(SIM) pinned scenarios/*.toml --seeds $(SEEDS)
 	$(SIM) meta scenarios/first_light.toml --seed 1
 	$(SIM) meta scenarios/swarm.toml --seed 1
 	$(SIM) sabotage --until-caught
+	cargo sim-test --locked --quiet
 
 explore: ## fresh seeds for SECONDS=600, on one core at the lowest priority; keeps what fails
 	@deploy/explore.sh $(SECONDS)

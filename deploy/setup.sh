@@ -1,6 +1,12 @@
 #!/usr/bin/env bash
-# Installs the Debian packages that the tests use, unless they are there.
+# Installs cargo-nextest and the Debian packages that the tests use, unless they are there.
 set -euo pipefail
+cd "$(dirname "$0")/.."
+# This fails also if the installed version is older than .config/nextest.toml asks for.
+if ! cargo nextest show-config version >/dev/null 2>&1; then
+  version=$(sed -n 's/^nextest-version = "\(.*\)"/\1/p' .config/nextest.toml)
+  cargo install --locked --version "$version" cargo-nextest
+fi
 declare -A needed=(
   [ps]=procps
   [curl]=curl
