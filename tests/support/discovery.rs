@@ -3,10 +3,10 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::eventually;
+use crate::reservation::reserve;
 
 /// Maximum time to wait for a newly started server to accept connections.
 const START_MAX: Duration = Duration::from_secs(40);
@@ -14,9 +14,8 @@ const START_MAX: Duration = Duration::from_secs(40);
 /// Allocates a block of 250 loopback addresses that no other test uses, and returns the block's
 /// base address. The last octet of the returned address is 0.
 pub fn own_addresses() -> Ipv4Addr {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let process = 100 + std::process::id() % 150;
-    Ipv4Addr::from(127 << 24 | process << 16 | (NEXT.fetch_add(1, Ordering::Relaxed) % 256) << 8)
+    let [high, low] = reserve("addresses", 150 << 8, |_| true).to_be_bytes();
+    Ipv4Addr::new(127, 100 + high, low, 0)
 }
 
 /// Returns an address that no other test uses, with a port that is free for TCP and UDP.

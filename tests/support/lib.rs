@@ -13,6 +13,7 @@ pub mod namespaces;
 pub mod peer_client;
 pub mod process;
 pub mod proxy;
+mod reservation;
 pub mod site;
 pub mod subscriber;
 pub mod traffic;

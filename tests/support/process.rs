@@ -5,9 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::reservation::reserve;
 use crate::wall_clock::WallClock;
 
 /// Maximum time to wait for a newly started process to become ready. Startup normally takes half a
@@ -316,16 +316,13 @@ pub fn plain(program: &Path) -> Command {
 /// from 32,768 upwards for outgoing connections. If a server used such a high port, another process
 /// might take the port while the server restarts.
 fn free_offset() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = u16::try_from(std::process::id() % 104).expect("small") * 100;
-    loop {
-        let offset = 10_000 + (start + NEXT.fetch_add(1, Ordering::Relaxed) * 3) % 10_400;
-        let udp = UDP.iter().all(|port| UdpSocket::bind(("127.0.0.1", port + offset)).is_ok());
-        let tcp = TCP.iter().all(|port| TcpListener::bind(("127.0.0.1", port + offset)).is_ok());
-        if udp && tcp {
-            return offset;
-        }
-    }
+    // In steps of three, no two of the default ports meet.
+    let offset = |number: u16| 10_000 + number * 3;
+    offset(reserve("ports", 3_400, |number| {
+        let address = |port: &u16| ("127.0.0.1", port + offset(number));
+        UDP.iter().all(|port| UdpSocket::bind(address(port)).is_ok())
+            && TCP.iter().all(|port| TcpListener::bind(address(port)).is_ok())
+    }))
 }
 
 /// Polls `condition` until it returns `Some`, and returns the value. Panics with the message in
