@@ -129,7 +129,7 @@ impl Trace {
     /// Returns the hash over all events of the trace so far, in hexadecimal.
     pub fn digest(&self) -> String {
         let digest = self.hash.clone().finalize();
-        digest.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(digest)
     }
 }
 

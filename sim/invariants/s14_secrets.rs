@@ -222,7 +222,7 @@ fn forms_of(secret: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     let reversed: Vec<u8> = secret.iter().rev().copied().collect();
     let mut forms = vec![("as it is", secret.to_vec()), ("reversed", reversed.clone())];
     for (name, bytes) in [("in hexadecimal", secret), ("reversed in hexadecimal", &reversed[..])] {
-        let lower: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let lower: String = hex::encode(bytes);
         forms.push((name, lower.to_uppercase().into_bytes()));
         forms.push((name, lower.into_bytes()));
     }
@@ -268,7 +268,7 @@ mod tests {
     #[test]
     fn every_form_is_found_wherever_it_lies() {
         let reversed: Vec<u8> = KEY.iter().rev().copied().collect();
-        let hex: String = KEY.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex: String = hex::encode(KEY);
         let mut forms = vec![KEY.to_vec(), reversed, hex.to_uppercase().into(), hex.into()];
         for before in 0..3 {
             let message = [&vec![b'x'; before][..], &KEY, b"and more"].concat();

@@ -48,10 +48,6 @@ fn address(place: u8) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 1, place + 1)), 40_000)
 }
 
-fn hex(key: &Key) -> String {
-    key.expose().iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// A test bench that drives a single node.
 pub(super) struct Bench {
     pub(super) node: Node,
@@ -123,7 +119,7 @@ impl Bench {
         }
         let device = device();
         self.ok(Operation::CreateDevice(device));
-        let (dev_eui, nwk_key) = (DEVICE.to_string(), hex(&APP_KEY));
+        let (dev_eui, nwk_key) = (DEVICE.to_string(), hex::encode(APP_KEY.expose()));
         self.ok(Operation::CreateDeviceKeys(wire::DeviceKeys {
             dev_eui,
             nwk_key,
@@ -137,8 +133,8 @@ impl Bench {
         self.ok(Operation::ActivateDevice(wire::DeviceActivation {
             dev_eui: DEVICE.to_string(),
             dev_addr: ADDRESS.to_string(),
-            f_nwk_s_int_key: hex(&NWK_S_KEY),
-            app_s_key: hex(&APP_S_KEY),
+            f_nwk_s_int_key: hex::encode(NWK_S_KEY.expose()),
+            app_s_key: hex::encode(APP_S_KEY.expose()),
             f_cnt_up,
             ..Default::default()
         }));

@@ -58,7 +58,7 @@ use crate::rng::Seed;
 use crate::runtime::{MadsimRuntime, locked, new_runtime, sleep_virtual, sleep_virtual_until};
 use adversary::Adversary;
 use adversary::stranger::Stranger;
-use caller::{Caller, ApiHandle, TestObjects, Sizes, any_of, api_of};
+use caller::{ApiHandle, Caller, Sizes, TestObjects, any_of, api_of};
 use faults::network::Laid;
 use fleet::Meadow;
 use fleet::backhaul::Backhaul;

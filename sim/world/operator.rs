@@ -290,7 +290,7 @@ impl Operator {
             // For a device with LoRaWAN 1.0.x, the API field `nwk_key` contains the AppKey.
             None => Operation::CreateDeviceKeys(DeviceKeys {
                 dev_eui: dev_eui_text,
-                nwk_key: hex(&root.app_key),
+                nwk_key: hex::encode(root.app_key.expose()),
                 ..DeviceKeys::default()
             }),
         };
@@ -311,8 +311,8 @@ impl Operator {
         DeviceActivation {
             dev_eui: dev_eui.to_string(),
             dev_addr: personal.dev_addr.to_string(),
-            app_s_key: hex(application),
-            nwk_s_enc_key: hex(network),
+            app_s_key: hex::encode(application.expose()),
+            nwk_s_enc_key: hex::encode(network.expose()),
             f_cnt_up: personal.first_fcnt,
             n_f_cnt_down: self.record.next_down(dev_eui),
             ..DeviceActivation::default()
@@ -431,10 +431,6 @@ impl Operator {
             }
         }
     }
-}
-
-fn hex(key: &Key) -> String {
-    key.expose().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns the API's name for a LoRaWAN version.

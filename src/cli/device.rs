@@ -411,14 +411,8 @@ pub(super) fn queue(command: QueueCommand, client: &Client, out: &Printer) -> Re
 
 /// Reads bytes from hexadecimal digits; ignores dashes, colons and spaces.
 pub(super) fn from_hex(text: &str) -> Result<Vec<u8>, CliError> {
-    let wrong = || CliError::Usage(format!("`{text}` is not hexadecimal, like 0102"));
-    let digits: Vec<u32> = text
-        .chars()
-        .filter(|letter| !matches!(letter, '-' | ':' | ' '))
-        .map(|letter| letter.to_digit(16).ok_or_else(wrong))
-        .collect::<Result<_, _>>()?;
-    let (pairs, []) = digits.as_chunks::<2>() else { return Err(wrong()) };
-    pairs.iter().map(|[high, low]| u8::try_from(high << 4 | low).map_err(|_| wrong())).collect()
+    hex::decode(text.replace(['-', ':', ' '], ""))
+        .map_err(|_| CliError::Usage(format!("`{text}` is not hexadecimal, like 0102")))
 }
 
 #[cfg(test)]

@@ -1,46 +1,12 @@
 //! Measures the display width of strings, and fits tables to the width of the terminal.
-//!
-//! Source: Unicode Standard Annex #11, East Asian Width. The tables below list character ranges
-//! rather than individual characters.
 
-/// Characters that are two columns wide on a terminal.
-const WIDE: [(char, char); 14] = [
-    ('\u{1100}', '\u{115F}'),
-    ('\u{2E80}', '\u{303E}'),
-    ('\u{3041}', '\u{33FF}'),
-    ('\u{3400}', '\u{4DBF}'),
-    ('\u{4E00}', '\u{9FFF}'),
-    ('\u{A000}', '\u{A4CF}'),
-    ('\u{AC00}', '\u{D7A3}'),
-    ('\u{F900}', '\u{FAFF}'),
-    ('\u{FE30}', '\u{FE6F}'),
-    ('\u{FF00}', '\u{FF60}'),
-    ('\u{FFE0}', '\u{FFE6}'),
-    ('\u{1F300}', '\u{1F64F}'),
-    ('\u{1F680}', '\u{1F9FF}'),
-    ('\u{20000}', '\u{3FFFD}'),
-];
-/// Characters that have zero width on a terminal.
-const NARROW: [(char, char); 5] = [
-    ('\u{0300}', '\u{036F}'),
-    ('\u{200B}', '\u{200F}'),
-    ('\u{20D0}', '\u{20FF}'),
-    ('\u{FE00}', '\u{FE0F}'),
-    ('\u{FE20}', '\u{FE2F}'),
-];
+use unicode_width::UnicodeWidthChar as _;
+
 /// Minimum width to which a table column can be truncated, in characters.
 const CUT_MIN: usize = 12;
 
 fn width_of_letter(letter: char) -> usize {
-    let within = |blocks: &[(char, char)]| {
-        blocks.iter().any(|(first, last)| (*first..=*last).contains(&letter))
-    };
-    match letter {
-        letter if letter.is_ascii() => 1,
-        _ if within(&NARROW) => 0,
-        _ if within(&WIDE) => 2,
-        _ => 1,
-    }
+    letter.width().unwrap_or(1)
 }
 
 /// Returns the number of terminal columns that `text` occupies.

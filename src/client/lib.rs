@@ -1,29 +1,23 @@
-//! The HTTP client with which the commands talk to a server. The connection uses the Unix socket in
-//! the server's data folder, or TCP with or without TLS.
-//!
-//! Each request opens a new connection. The HTTP client is `hyper`, because small blocking clients
-//! do not support Unix sockets.
+//! The client with which the commands talk to a server's API: over the Unix socket in the server's
+//! data folder, or over TCP with or without TLS.
 
 #[macro_use]
 extern crate terminal;
 
+pub mod http;
 mod remote;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full};
-use hyper::body::{Bytes, Incoming};
-use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::{Method, Response, StatusCode};
 use node::api::wire::STALE_HEADER;
 use serde_json::{Value, json};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
-use tokio_rustls::rustls::ClientConfig;
 
+use self::http::{HttpClient, HttpError, HttpRequest, Transport};
 pub use self::remote::Remote;
 
 /// File name of the server's Unix socket in its data folder.
@@ -133,8 +127,7 @@ impl Endpoint {
 pub struct Client {
     endpoint: Endpoint,
     runtime: Runtime,
-    /// The TLS configuration, if the server uses HTTPS.
-    tls: Option<Arc<ClientConfig>>,
+    http: HttpClient,
     /// Timeout for receiving a response. The timeout applies once to the response headers, and then
     /// again to the body.
     timeout: Duration,
@@ -145,14 +138,18 @@ impl Client {
     pub fn new(endpoint: Endpoint) -> Result<Self, CliError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| CliError::Serve(error.to_string()))?;
-        let tls = match &endpoint {
-            Endpoint::Tcp { remote, ca_file, .. } if remote.is_https => {
-                let config = tls::client_config(ca_file.as_deref(), None);
-                Some(config.map_err(|why| distrusted(remote, ca_file.as_deref(), why))?)
+        let http = match &endpoint {
+            Endpoint::Socket(path) => HttpClient::new(Transport::Unix(path.clone()), "tern".into()),
+            Endpoint::Tcp { remote, ca_file, .. } => {
+                let ca_file = ca_file.as_deref();
+                let tls = remote.is_https.then(|| tls::client_config(ca_file, None)).transpose();
+                let tls = tls.map_err(|why| distrusted(remote, ca_file, why))?;
+                let transport =
+                    Transport::Tcp { host: remote.host().into(), port: remote.port, tls };
+                HttpClient::new(transport, remote.authority())
             }
-            Endpoint::Tcp { .. } | Endpoint::Socket(_) => None,
         };
-        Ok(Self { endpoint, runtime, tls, timeout: CALL_TIME_MAX })
+        Ok(Self { endpoint, runtime, http, timeout: CALL_TIME_MAX })
     }
 
     /// Overrides the timeout for the server's responses.
@@ -268,60 +265,39 @@ impl Client {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Response<Incoming>, CliError> {
-        let bytes = body.map_or_else(Bytes::new, |body| Bytes::from(body.to_string()));
-        let host = match &self.endpoint {
-            Endpoint::Socket(_) => "tern".to_owned(),
-            Endpoint::Tcp { remote, .. } => remote.authority(),
+        let bearer = match &self.endpoint {
+            Endpoint::Tcp { token: Some(token), .. } => Some(format!("Bearer {token}")),
+            Endpoint::Tcp { .. } | Endpoint::Socket(_) => None,
         };
-        let mut request = Request::builder().method(method).uri(path).header("host", host);
-        if body.is_some() {
-            request = request.header("content-type", "application/json");
-        }
-        if let Endpoint::Tcp { token: Some(token), .. } = &self.endpoint {
-            request = request.header("authorization", format!("Bearer {token}"));
-        }
-        let request = request.body(Full::new(bytes));
-        let request = request.map_err(|error| CliError::Usage(error.to_string()))?;
-        let sent = async {
-            match &self.endpoint {
-                Endpoint::Socket(path) => {
-                    let stream = UnixStream::connect(path).await;
-                    exchange(stream.map_err(|error| self.unreachable(path, &error))?, request).await
-                }
-                Endpoint::Tcp { remote, ca_file, .. } => {
-                    let stream = remote.connect().await;
-                    let stream = stream.map_err(|error| self.silent(&error.to_string()))?;
-                    match &self.tls {
-                        Some(config) => {
-                            let failed = |error| {
-                                distrusted(remote, ca_file.as_deref(), tls::explain(&error))
-                            };
-                            exchange(remote.secure(stream, config).await.map_err(failed)?, request)
-                                .await
-                        }
-                        None => exchange(stream, request).await,
-                    }
-                }
+        let body = body.map(|body| ("application/json", body.to_string()));
+        let request = HttpRequest { method, path, authorization: bearer.as_deref(), body };
+        let sent = tokio::time::timeout(self.timeout, self.http.send(request)).await;
+        let sent = sent.map_err(|_| self.silent("it does not answer"))?;
+        sent.map_err(|error| match (error, &self.endpoint) {
+            (HttpError::Request(why), _) => CliError::Usage(why),
+            (HttpError::Connect(kind, why), Endpoint::Socket(path)) => {
+                self.unreachable(path, kind, &why)
             }
-            .map_err(|error| self.silent(&error.to_string()))
-        };
-        let in_time = tokio::time::timeout(self.timeout, sent).await;
-        in_time.unwrap_or_else(|_| Err(self.silent("it does not answer")))
+            (HttpError::Handshake(why), Endpoint::Tcp { remote, ca_file, .. }) => {
+                distrusted(remote, ca_file.as_deref(), why)
+            }
+            (error, _) => self.silent(&error.to_string()),
+        })
     }
 
     fn silent(&self, why: &str) -> CliError {
         CliError::NoResponse { endpoint: self.endpoint.name(), why: why.to_owned() }
     }
 
-    fn unreachable(&self, path: &Path, error: &std::io::Error) -> CliError {
-        if error.kind() == std::io::ErrorKind::PermissionDenied {
+    fn unreachable(&self, path: &Path, kind: std::io::ErrorKind, why: &str) -> CliError {
+        if kind == std::io::ErrorKind::PermissionDenied {
             let text = format!("{}: only the server's own user may use it (sudo?)", path.display());
             return CliError::Usage(text);
         }
         let nobody = [std::io::ErrorKind::NotFound, std::io::ErrorKind::ConnectionRefused];
-        match path.parent().filter(|_| nobody.contains(&error.kind())) {
+        match path.parent().filter(|_| nobody.contains(&kind)) {
             Some(folder) => CliError::NotRunning(folder.to_owned()),
-            None => self.silent(&error.to_string()),
+            None => self.silent(why),
         }
     }
 
@@ -369,19 +345,6 @@ fn distrusted(remote: &Remote, ca_file: Option<&str>, mut why: String) -> CliErr
         ));
     }
     CliError::Tls { endpoint: remote.to_string(), why }
-}
-
-async fn exchange<S>(
-    stream: S,
-    request: Request<Full<Bytes>>,
-) -> Result<Response<Incoming>, hyper::Error>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    sender.send_request(request).await
 }
 
 /// Adds `"stale": true` to a JSON response, and warns on standard error that the data might be out

@@ -1,14 +1,4 @@
-//! Parses the URL of a remote server, and connects the CLI to that server over TCP, with or without
-//! TLS. Source: RFC 9110 §4.2 (URLs) and §7.2 (the `Host` header).
-
-use std::io;
-use std::sync::Arc;
-
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::pki_types::ServerName;
+//! Parses the URL of a remote server. Source: RFC 9110 §4.2 (URLs) and §7.2 (the `Host` header).
 
 use super::CliError;
 
@@ -19,7 +9,7 @@ pub struct Remote {
     pub is_https: bool,
     /// The host name or IP address, in lower case. An IPv6 address includes the enclosing brackets.
     host: String,
-    port: u16,
+    pub(crate) port: u16,
 }
 
 impl Remote {
@@ -59,21 +49,6 @@ impl Remote {
             (true, 443) => self.host.clone(),
             (_, port) => format!("{}:{port}", self.host),
         }
-    }
-
-    pub(crate) async fn connect(&self) -> io::Result<TcpStream> {
-        TcpStream::connect((self.host(), self.port)).await
-    }
-
-    /// Performs the TLS handshake, verifying that the server's certificate is valid for the host in
-    /// the URL.
-    pub(crate) async fn secure(
-        &self,
-        stream: TcpStream,
-        config: &Arc<ClientConfig>,
-    ) -> io::Result<TlsStream<TcpStream>> {
-        let name = ServerName::try_from(self.host().to_owned()).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::clone(config)).connect(name, stream).await
     }
 }
 

@@ -11,16 +11,16 @@
 //!   use this time scale.
 //! * [`Duration`] is the duration type of the standard library.
 
-mod calendar;
 mod gps;
 mod instant;
+mod rfc3339;
 mod wall;
 
 pub use core::time::Duration;
 
-pub use calendar::ParseTimeError;
 pub use gps::GpsTime;
 pub use instant::Instant;
+pub use rfc3339::ParseTimeError;
 pub use wall::WallTime;
 
 /// The current time according to a node's monotonic clock and its wall clock. The I/O layer reads

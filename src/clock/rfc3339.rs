@@ -1,130 +1,25 @@
-//! Converts between RFC 3339 timestamps and microseconds since the Unix epoch, using the proleptic
-//! Gregorian calendar.
-//!
-//! The Gregorian calendar repeats every 400 years. In the code, a period of 400 years is called an
-//! era. The calculations treat 1 March as the first day of the year, so that a leap day falls at
-//! the very end of a year.
+//! Converts between RFC 3339 timestamps and microseconds since the Unix epoch.
 
 use core::fmt;
 
-const MICROS_PER_SEC: i64 = 1_000_000;
-const SECS_PER_DAY: i64 = 86_400;
-const DAYS_PER_ERA: i64 = 146_097;
-/// Days from 1 March of the year 0 to the Unix epoch.
-const DAYS_TO_UNIX: i64 = 719_468;
+use chrono::{DateTime, SecondsFormat, Utc};
 
 /// The text is not a valid RFC 3339 time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not an RFC 3339 time like 2026-11-20T17:52:06Z")]
 pub struct ParseTimeError;
 
-fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let month_from_march = (month + 9) % 12;
-    let day_of_year = (153 * month_from_march + 2) / 5 + day - 1;
-    era * DAYS_PER_ERA + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year
-        - DAYS_TO_UNIX
+/// A time beyond the year ±262,000 is written as the last one that the calendar has.
+pub(crate) fn format(unix_micros: i64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let limit = if unix_micros < 0 { DateTime::<Utc>::MIN_UTC } else { DateTime::<Utc>::MAX_UTC };
+    let time = DateTime::from_timestamp_micros(unix_micros).unwrap_or(limit);
+    f.write_str(&time.to_rfc3339_opts(SecondsFormat::AutoSi, true))
 }
 
-fn civil_from_days(days: i64) -> (i64, i64, i64) {
-    let shifted = days + DAYS_TO_UNIX;
-    let era = shifted.div_euclid(DAYS_PER_ERA);
-    let day_of_era = shifted.rem_euclid(DAYS_PER_ERA);
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    (year, month, day)
-}
-
-pub(crate) fn format_rfc3339(unix_micros: i64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let secs = unix_micros.div_euclid(MICROS_PER_SEC);
-    let micros = unix_micros.rem_euclid(MICROS_PER_SEC);
-    let (year, month, day) = civil_from_days(secs.div_euclid(SECS_PER_DAY));
-    let of_day = secs.rem_euclid(SECS_PER_DAY);
-    let (hour, minute, second) = (of_day / 3_600, of_day / 60 % 60, of_day % 60);
-    write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")?;
-    if micros != 0 {
-        if micros % 1_000 == 0 {
-            write!(f, ".{:03}", micros / 1_000)?;
-        } else {
-            write!(f, ".{micros:06}")?;
-        }
-    }
-    f.write_str("Z")
-}
-
-fn number(text: &[u8], digits: usize) -> Result<(i64, &[u8]), ParseTimeError> {
-    let (head, rest) = text.split_at_checked(digits).ok_or(ParseTimeError)?;
-    let mut value = 0;
-    for byte in head {
-        if !byte.is_ascii_digit() {
-            return Err(ParseTimeError);
-        }
-        value = value * 10 + i64::from(byte - b'0');
-    }
-    Ok((value, rest))
-}
-
-fn expect<'a>(text: &'a [u8], allowed: &[u8]) -> Result<&'a [u8], ParseTimeError> {
-    match text.split_first() {
-        Some((first, rest)) if allowed.contains(first) => Ok(rest),
-        _ => Err(ParseTimeError),
-    }
-}
-
-fn fraction(text: &[u8]) -> Result<(i64, &[u8]), ParseTimeError> {
-    let Some(digits) = text.strip_prefix(b".") else { return Ok((0, text)) };
-    let count = digits.iter().take_while(|b| b.is_ascii_digit()).count();
-    if count == 0 || count > 18 {
-        return Err(ParseTimeError);
-    }
-    let (head, rest) = digits.split_at(count);
-    let mut micros = 0;
-    for position in 0..6 {
-        micros = micros * 10 + head.get(position).map_or(0, |b| i64::from(b - b'0'));
-    }
-    Ok((micros, rest))
-}
-
-fn offset_secs(text: &[u8]) -> Result<i64, ParseTimeError> {
-    if text == b"Z" || text == b"z" {
-        return Ok(0);
-    }
-    let sign = match text.first() {
-        Some(b'+') => 1,
-        Some(b'-') => -1,
-        _ => return Err(ParseTimeError),
-    };
-    let (hours, rest) = number(&text[1..], 2)?;
-    let (minutes, rest) = number(expect(rest, b":")?, 2)?;
-    if !rest.is_empty() || hours > 23 || minutes > 59 {
-        return Err(ParseTimeError);
-    }
-    Ok(sign * (hours * 3_600 + minutes * 60))
-}
-
-pub(crate) fn parse_rfc3339(text: &str) -> Result<i64, ParseTimeError> {
-    let (year, rest) = number(text.as_bytes(), 4)?;
-    let (month, rest) = number(expect(rest, b"-")?, 2)?;
-    let (day, rest) = number(expect(rest, b"-")?, 2)?;
-    let (hour, rest) = number(expect(rest, b"Tt ")?, 2)?;
-    let (minute, rest) = number(expect(rest, b":")?, 2)?;
-    let (second, rest) = number(expect(rest, b":")?, 2)?;
-    let (micros, rest) = fraction(rest)?;
-    let offset = offset_secs(rest)?;
-    let days = days_from_civil(year, month, day);
-    // A leap second (`:60`) is treated as the first second of the next minute.
-    if hour > 23 || minute > 59 || second > 60 || civil_from_days(days) != (year, month, day) {
-        return Err(ParseTimeError);
-    }
-    let secs = days * SECS_PER_DAY + hour * 3_600 + minute * 60 + second - offset;
-    Ok(secs * MICROS_PER_SEC + micros)
+/// A leap second (`:60`) counts as the first second of the next minute.
+pub(crate) fn parse(text: &str) -> Result<i64, ParseTimeError> {
+    let time = DateTime::parse_from_rfc3339(text).map_err(|_| ParseTimeError)?;
+    Ok(time.timestamp_micros())
 }
 
 #[cfg(test)]
@@ -149,6 +44,23 @@ mod tests {
             "2026-11-20T18:52:06+01:00".parse(),
             Ok(WallTime::from_unix_secs(1_795_197_126))
         );
+    }
+
+    #[test]
+    fn leap_seconds_and_other_spellings_are_read() {
+        for (text, meant) in [
+            ("2016-12-31T23:59:60.5Z", "2017-01-01T00:00:00.500Z"),
+            ("2026-11-20 17:52:06z", "2026-11-20T17:52:06Z"),
+            ("2026-11-20t17:52:06.123456789-00:30", "2026-11-20T18:22:06.123456Z"),
+        ] {
+            assert_eq!(text.parse::<WallTime>().unwrap().to_string(), meant);
+        }
+    }
+
+    #[test]
+    fn times_beyond_the_calendar_are_printed() {
+        assert!(WallTime::from_unix_micros(i64::MAX).to_string().starts_with("+262142-12-31T"));
+        assert!(WallTime::from_unix_micros(i64::MIN).to_string().starts_with("-262143-01-01T"));
     }
 
     #[test]

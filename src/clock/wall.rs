@@ -6,7 +6,7 @@ use core::str::FromStr;
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::calendar::{self, ParseTimeError};
+use crate::rfc3339::{self, ParseTimeError};
 use crate::{Duration, GpsTime};
 
 /// A UTC time in microseconds since 1970-01-01T00:00:00Z, without leap seconds. A time before 1970
@@ -63,7 +63,7 @@ impl WallTime {
 
 impl fmt::Display for WallTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        calendar::format_rfc3339(self.micros, f)
+        rfc3339::format(self.micros, f)
     }
 }
 
@@ -73,7 +73,7 @@ impl FromStr for WallTime {
     /// Reads an RFC 3339 time with any offset from UTC. The parser ignores decimals beyond
     /// microseconds.
     fn from_str(text: &str) -> Result<Self, ParseTimeError> {
-        calendar::parse_rfc3339(text).map(|micros| Self { micros })
+        rfc3339::parse(text).map(|micros| Self { micros })
     }
 }
 

@@ -6,8 +6,6 @@
 //! names the command that generates a strong cookie. The one exception is a cookie that Erlang has
 //! made: it is accepted with a warning, so that an existing `.erlang.cookie` keeps working.
 
-use core::fmt::Write as _;
-
 /// Minimum entropy that a cluster cookie must have, in bits, as estimated by `strength_bits`.
 pub const COOKIE_BITS_MIN: u32 = 128;
 /// Maximum length of a cluster cookie, in bytes.
@@ -137,12 +135,7 @@ pub fn is_from_erlang(text: &str) -> bool {
 
 /// Generates a cluster cookie of 64 hexadecimal digits from 32 random bytes.
 pub fn cookie_from_random(random: [u8; 32]) -> String {
-    let mut text = String::with_capacity(64);
-    for byte in random {
-        // Writing into a String does not fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
+    hex::encode(random)
 }
 
 /// Estimates how hard a text is to guess, in bits of entropy.

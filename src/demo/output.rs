@@ -229,7 +229,7 @@ pub(super) fn time_of_day(wall: WallTime) -> String {
 pub(super) fn readable(data: &[u8]) -> String {
     match std::str::from_utf8(data) {
         Ok(text) if !text.is_empty() && !text.contains(char::is_control) => format!("\"{text}\""),
-        _ => data.iter().map(|byte| format!("{byte:02x}")).collect(),
+        _ => hex::encode(data),
     }
 }
 

@@ -159,7 +159,7 @@ fn register(
         ..Device::default()
     };
     node.post("/api/devices", &json!({"device": device}))?;
-    let nwk_key = key.iter().map(|byte| format!("{byte:02x}")).collect();
+    let nwk_key = hex::encode(key);
     let keys = DeviceKeys { dev_eui: dev_eui.to_string(), nwk_key, ..DeviceKeys::default() };
     node.post(&format!("/api/devices/{dev_eui}/keys"), &json!({"deviceKeys": keys}))?;
     let join_eui = JoinEui::from_be_bytes([0; 8]);

@@ -240,7 +240,7 @@ fn a_cf_list_is_what_the_plan_has() {
     let all = CfList::ChannelMasks([0xFFFF, 0xFFFF, 0xFFFF, 0xFFFF, 0x00FF, 0]);
     assert_eq!(US915.cf_list(&five, 0..72), Some(all));
     let lrwn = load("regions_lrwn.json")["US915"]["cflist_default_1_0_4"].clone();
-    let bytes: String = all.encode().iter().map(|byte| format!("{byte:02x}")).collect();
+    let bytes: String = hex::encode(all.encode());
     assert_eq!(lrwn, bytes);
 }
 

@@ -15,8 +15,7 @@ pub(crate) const DEV_EUI: DevEui = DevEui::from_be_bytes([2, 2, 3, 4, 5, 6, 7, 8
 pub(crate) const DEV_ADDR: DevAddr = DevAddr::from_u32(0x0102_0304);
 
 pub(crate) fn bytes(text: &str) -> Bytes {
-    let digit = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(digit).collect()
+    hex::decode(text).unwrap().into()
 }
 
 pub(crate) fn wall(secs: i64) -> WallTime {

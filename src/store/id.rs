@@ -32,13 +32,9 @@ impl Id {
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (position, byte) in self.0.iter().enumerate() {
-            if matches!(position, 4 | 6 | 8 | 10) {
-                f.write_str("-")?;
-            }
-            write!(f, "{byte:02x}")?;
-        }
-        Ok(())
+        let digits = hex::encode(self.0);
+        let [a, b, c, d, e] = [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &digits[group]);
+        write!(f, "{a}-{b}-{c}-{d}-{e}")
     }
 }
 
@@ -52,16 +48,8 @@ impl FromStr for Id {
     type Err = ParseIdError;
 
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        let error = || ParseIdError(text.chars().take(48).collect());
-        let mut bytes = [0; 16];
-        let mut seen = 0;
-        for character in text.chars().filter(|character| *character != '-') {
-            let digit = character.to_digit(16).ok_or_else(error)?;
-            let byte = bytes.get_mut(seen / 2).ok_or_else(error)?;
-            *byte = *byte << 4 | u8::try_from(digit).map_err(|_| error())?;
-            seen += 1;
-        }
-        if seen == 32 { Ok(Self(bytes)) } else { Err(error()) }
+        let bytes = hex::FromHex::from_hex(text.replace('-', ""));
+        bytes.map(Self).map_err(|_| ParseIdError(text.chars().take(48).collect()))
     }
 }
 

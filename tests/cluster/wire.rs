@@ -53,15 +53,6 @@ fn wired<const N: usize>() -> ([Tern; N], [Proxy; N]) {
     (nodes, proxies)
 }
 
-fn unhex(text: &str) -> Vec<u8> {
-    let digit = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(digit).collect()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn is_within(needle: &[u8], hay: &[u8]) -> bool {
     hay.windows(needle.len()).any(|window| window == needle)
 }
@@ -74,8 +65,8 @@ fn forms(name: &str, bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
     let forms = [
         ("", bytes.to_vec()),
         (" reversed", reversed),
-        (" in hexadecimal", hex(bytes).into_bytes()),
-        (" in capitals", hex(bytes).to_uppercase().into_bytes()),
+        (" in hexadecimal", hex::encode(bytes).into_bytes()),
+        (" in capitals", hex::encode(bytes).to_uppercase().into_bytes()),
         (" in base64", base64.into_bytes()),
     ];
     forms.into_iter().map(|(form, bytes)| (format!("{name}{form}"), bytes)).collect()
@@ -86,9 +77,9 @@ fn secrets(nodes: &[Tern]) -> Vec<(String, Vec<u8>)> {
     let mut secrets: Vec<(String, Vec<u8>)> = [
         ("the cookie", COOKIE.as_bytes().to_vec()),
         ("the key of the cookie", cookie_key(COOKIE, "tern").to_vec()),
-        ("the AppKey", unhex(APP_KEY)),
-        ("the DevEUI", unhex(DEVICE)),
-        ("the gateway's EUI", unhex(GATEWAY)),
+        ("the AppKey", hex::decode(APP_KEY).unwrap()),
+        ("the DevEUI", hex::decode(DEVICE).unwrap()),
+        ("the gateway's EUI", hex::decode(GATEWAY).unwrap()),
         ("an uplink's payload", UPLINK.to_vec()),
         ("a downlink's payload", DOWNLINK.to_vec()),
         ("an application's name", APPLICATION.as_bytes().to_vec()),
@@ -106,7 +97,7 @@ fn secrets(nodes: &[Tern]) -> Vec<(String, Vec<u8>)> {
             secrets.extend(forms(file, &key));
         }
         let id = node.json(&["cluster", "status"])["clusterId"].as_str().unwrap().replace('-', "");
-        secrets.extend(forms("the cluster's id", &unhex(&id)));
+        secrets.extend(forms("the cluster's id", &hex::decode(&id).unwrap()));
     }
     secrets
 }
@@ -151,7 +142,7 @@ fn live_a_day(entrance: &Tern, listening: &Tern) {
     let site = Site::start(entrance.udp(), GATEWAY, vec![otaa(&EU868, DEVICE, APP_KEY)]);
     let dev_eui = DEVICE.parse().unwrap();
     site.join(dev_eui);
-    entrance.ok(&["queue", "push", DEVICE, "--fport", "10", "--hex", &hex(DOWNLINK)]);
+    entrance.ok(&["queue", "push", DEVICE, "--fport", "10", "--hex", &hex::encode(DOWNLINK)]);
     site.fleet.send(dev_eui, AppUplink::confirmed(2, UPLINK)).unwrap();
     assert_eq!(&site.delivered().payload[..], DOWNLINK);
     assert!(site.done(), "acknowledged");

@@ -30,8 +30,7 @@ impl Site {
         tern.ok(&["gateway", "add", GATEWAY]);
         tern.ok(&["application", "add", "office"]);
         tern.ok(&["profile", "add", "sensor", "--rx1-delay", "5"]);
-        let key: String =
-            traffic::key(0).expose().iter().map(|byte| format!("{byte:02x}")).collect();
+        let key: String = hex::encode(traffic::key(0).expose());
         let (dev_eui, dev_addr) = (traffic::dev_eui(0), traffic::dev_addr(0));
         let file = tern.data().with_file_name("devices.csv");
         let rows = format!(

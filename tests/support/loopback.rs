@@ -111,11 +111,11 @@ impl Loopback {
             device_profile_id: self.profile.clone(),
             ..Device::default()
         }));
-        let nwk = hex(abp.nwk.expose());
+        let nwk = hex::encode(abp.nwk.expose());
         self.done(Operation::ActivateDevice(DeviceActivation {
             dev_eui: abp.dev_eui(),
             dev_addr: abp.dev_addr.to_string(),
-            app_s_key: hex(abp.app.expose()),
+            app_s_key: hex::encode(abp.app.expose()),
             nwk_s_enc_key: nwk.clone(),
             s_nwk_s_int_key: nwk.clone(),
             f_nwk_s_int_key: nwk,
@@ -280,10 +280,6 @@ pub fn push_data(phy_payload: &[u8], tmst: u32) -> Vec<u8> {
         .as_bytes(),
     );
     datagram
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn config() -> Config {

@@ -133,10 +133,6 @@ pub fn dev_addr(device: u32) -> DevAddr {
     DevAddr::from_u32(0x0042_0000 + device)
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// An MQTT account that can read the events of the simulated devices.
 #[derive(Clone, Debug)]
 pub struct Account {
@@ -175,7 +171,7 @@ pub fn provision(tern: &Tern, gateways: &[String], config: TrafficConfig) -> Acc
 pub fn import_file(config: TrafficConfig, application: &str, profile: &str) -> String {
     let mut lines = String::new();
     for device in 0..config.devices + config.joiners {
-        let key = hex(key(device).expose());
+        let key = hex::encode(key(device).expose());
         let mut one = json!({"device": {
             "devEui": dev_eui(device).to_string(),
             "name": format!("device-{device}"),

@@ -31,7 +31,7 @@ use openraft_rt::AsyncRuntime;
 
 use crate::clocks::virtual_now;
 use crate::handle::Running;
-use crate::history::{CallId, HistoryEvent, ApiRequest, QueueInput, RegisterInput};
+use crate::history::{ApiRequest, CallId, HistoryEvent, QueueInput, RegisterInput};
 use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 use api_call::TestObject;

@@ -25,8 +25,8 @@ use radio::{ForwarderEffect, OnAir, Socket, WINDOW_TOLERANCE};
 use scenario::SpanRange;
 
 use super::air::Air;
-use super::device::{SimDevice, DeviceAction, Outcomes};
-use super::gateway::{SimGateway, Defects};
+use super::device::{DeviceAction, Outcomes, SimDevice};
+use super::gateway::{Defects, SimGateway};
 use super::timers::Timers;
 use crate::clocks::virtual_now;
 use crate::oracle::Fact;

@@ -23,7 +23,7 @@ use openraft_rt::AsyncRuntime;
 use sabotage::Bug;
 use scenario::Scenario;
 
-use self::membership::{Standalone, Membership};
+use self::membership::{Membership, Standalone};
 use super::observers::applied::Scribe;
 use super::observers::raft_log::WriteRecorder;
 use super::record::Record;

@@ -16,7 +16,7 @@ use openraft_rt::{AsyncRuntime, Select3, WatchReceiver as _};
 use scenario::Scenario;
 
 use super::abandoned::{ABANDONED_MAX, Abandoned};
-use super::behaviour::{ClientBehaviour, PATIENCE, Disconnect};
+use super::behaviour::{ClientBehaviour, Disconnect, PATIENCE};
 use super::node_picker::NodePicker;
 use super::publisher::{self, Publisher};
 use super::{ClientHandle, ClientMode, ClientRole};

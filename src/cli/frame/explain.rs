@@ -4,7 +4,6 @@ use lorawan::{Direction, DownlinkMacCommand, MacCommand, UplinkMacCommand};
 use serde_json::Value;
 
 use super::mac_json;
-use super::vector_json::hex;
 
 /// One row of the table that describes a decoded frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +19,7 @@ pub struct Row {
 
 impl Row {
     pub(super) fn new(field: &str, bytes: &[u8], meaning: impl Into<String>) -> Self {
-        Self { field: field.into(), hex: hex(bytes), meaning: meaning.into() }
+        Self { field: field.into(), hex: hex::encode(bytes), meaning: meaning.into() }
     }
 }
 
@@ -101,7 +100,7 @@ fn list_words(list: &[Value]) -> String {
         list.iter().filter_map(|value| u8::try_from(value.as_u64()?).ok()).collect();
     match (set.is_empty(), bytes.is_empty()) {
         (true, true) => "none".into(),
-        (true, false) => hex(&bytes),
+        (true, false) => hex::encode(&bytes),
         (false, _) => set.join("+"),
     }
 }

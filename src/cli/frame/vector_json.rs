@@ -69,7 +69,7 @@ pub(super) fn frame(
             "join_eui": request.fields.join_eui.to_string(),
             "dev_eui": request.fields.dev_eui.to_string(),
             "dev_nonce": request.fields.dev_nonce.0,
-            "mic": hex(&request.mic()),
+            "mic": hex::encode(request.mic()),
             "mic_ok": request.verify(&Aes::new(&key("nwk_key", keys.nwk_key.as_ref())?)),
         })),
         Ok(Frame::JoinAccept(accept)) => join_accept(new, &accept, keys, context),
@@ -93,12 +93,12 @@ pub(super) fn frame(
                 "join_eui": join_eui,
                 "dev_eui": request.fields.dev_eui().to_string(),
                 "rj_count": request.fields.rj_count(),
-                "mic": hex(&request.mic()),
+                "mic": hex::encode(request.mic()),
                 "mic_ok": mic_ok,
             }))
         }
         Ok(Frame::Data(data)) => data_frame(&data, &session_keys(new, keys)?, context),
-        Ok(Frame::Proprietary(payload)) => Ok(json!({"payload": hex(payload)})),
+        Ok(Frame::Proprietary(payload)) => Ok(json!({"payload": hex::encode(payload)})),
     }
 }
 
@@ -150,8 +150,8 @@ fn join_accept(
         derive_session_1_0(&nwk_key, fields.join_nonce, fields.net_id, dev_nonce)
     };
     Ok(json!({
-        "plain": hex(plain.plain()),
-        "mic": hex(&plain.mic()),
+        "plain": hex::encode(plain.plain()),
+        "mic": hex::encode(plain.mic()),
         "mic_ok": mic_ok,
         "join_nonce": fields.join_nonce.0,
         "net_id": fields.net_id.to_string(),
@@ -168,7 +168,7 @@ fn join_accept(
 /// Converts session keys into JSON. Printing these keys is safe, because they come from the public
 /// test vector files. No other function is allowed to print keys.
 fn session_json(session: &SessionKeys, js_int_key: &Key, js_enc_key: &Key) -> Value {
-    let text = |key: &Key| hex(key.expose());
+    let text = |key: &Key| hex::encode(key.expose());
     match session {
         SessionKeys::V1_0 { nwk_s_key, app_s_key } => {
             json!({"nwk_s_key": text(nwk_s_key), "app_s_key": text(app_s_key)})
@@ -195,7 +195,7 @@ fn cf_list(list: Option<CfList>) -> Value {
         Some(CfList::ChannelMasks(masks)) => {
             let used = masks.iter().rposition(|mask| *mask != 0).map_or(0, |last| last + 1);
             let masks: Vec<String> =
-                masks[..used].iter().map(|mask| hex(&mask.to_le_bytes())).collect();
+                masks[..used].iter().map(|mask| hex::encode(mask.to_le_bytes())).collect();
             json!({"type": 1, "masks": masks})
         }
     }
@@ -223,12 +223,12 @@ fn data_frame(
             "bit4": fctrl.class_b || fctrl.f_pending,
         },
         "f_cnt16": frame.fcnt,
-        "f_opts": hex(&opened.f_opts),
+        "f_opts": hex::encode(&opened.f_opts),
         "f_opts_macs": commands(frame.direction, &opened.f_opts),
         "f_port": frame.f_port,
-        "payload": frame.f_port.map(|_| hex(&opened.payload)),
+        "payload": frame.f_port.map(|_| hex::encode(&opened.payload)),
         "payload_macs": payload_macs,
-        "mic": hex(&frame.mic()),
+        "mic": hex::encode(frame.mic()),
         "mic_ok": ciphers.verify(frame, context.f_cnt, mic),
     }))
 }
@@ -252,7 +252,7 @@ fn walk<C: MacCommand>(block: &[u8], fields: impl Fn(&C) -> Value) -> Value {
         match item {
             Ok(command) => walked.push(json!({
                 "cid": command.cid(),
-                "payload": hex(&block[from + 1..to]),
+                "payload": hex::encode(&block[from + 1..to]),
                 "lrwn": fields(&command),
             })),
             Err(error) => walked.push(json!({"error": error.to_string()})),
@@ -262,26 +262,17 @@ fn walk<C: MacCommand>(block: &[u8], fields: impl Fn(&C) -> Value) -> Value {
     Value::Array(walked)
 }
 
-/// Converts bytes into lower-case hexadecimal digits.
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Converts hexadecimal digits into bytes. Spaces, dashes and colons between the digits are
 /// ignored.
 ///
 /// * `max`: the maximum length of the result, in bytes.
 pub(super) fn unhex(text: &str, max: usize) -> Result<Vec<u8>, VectorError> {
-    let mut bytes = Vec::new();
-    let mut high = None;
-    for character in text.chars().filter(|c| !matches!(c, ' ' | '-' | ':')) {
-        let digit = character.to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-        let digit = digit.ok_or_else(|| format!("`{character}` is not a hexadecimal digit"))?;
-        match high.take() {
-            None => high = Some(digit),
-            Some(_) if bytes.len() == max => return Err(format!("more than {max} bytes")),
-            Some(high) => bytes.push(high << 4 | digit),
-        }
+    let digits = text.replace([' ', '-', ':'], "");
+    if let Some(character) = digits.chars().find(|one| !one.is_ascii_hexdigit()) {
+        return Err(format!("`{character}` is not a hexadecimal digit"));
     }
-    if high.is_some() { Err("an odd number of hexadecimal digits".into()) } else { Ok(bytes) }
+    if digits.len() / 2 > max {
+        return Err(format!("more than {max} bytes"));
+    }
+    hex::decode(digits).map_err(|_| "an odd number of hexadecimal digits".into())
 }

@@ -1,7 +1,9 @@
-//! A CSV parser for files from spreadsheets and scripts. It follows RFC 4180, but accepts any of
-//! the common separators.
+//! Reads the rows of CSV files from spreadsheets and scripts. `csv-core` parses the values (RFC
+//! 4180). This file adds limits, line numbers, blanks before a quote, and the error for an open one.
 //!
 //! The import treats every value as text and evaluates no formulas.
+
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
 use super::file::FileError;
 use super::values::CellType;
@@ -36,11 +38,15 @@ pub(super) struct CsvRecords<'a> {
     rest: &'a str,
     separator: char,
     line: usize,
+    reader: Reader,
+    value: Vec<u8>,
 }
 
 impl<'a> CsvRecords<'a> {
-    pub(super) const fn new(text: &'a str, separator: char) -> Self {
-        Self { rest: text, separator, line: 1 }
+    pub(super) fn new(text: &'a str, separator: char) -> Self {
+        let delimiter = u8::try_from(separator).expect("one of SEPARATORS");
+        let reader = ReaderBuilder::new().delimiter(delimiter).build();
+        Self { rest: text, separator, line: 1, reader, value: vec![0; ROW_BYTES_MAX + 2] }
     }
 
     /// Reads the next row of the table. A line break (LF, CR LF or CR) ends the row, unless the
@@ -52,49 +58,57 @@ impl<'a> CsvRecords<'a> {
             return Ok(None);
         }
         let line = self.line;
-        let mut values = Vec::new();
-        let mut value = String::new();
-        let mut quoted = false;
-        let mut letters = self.rest.char_indices().peekable();
-        let mut end = self.rest.len();
-        while let Some((at, letter)) = letters.next() {
-            if at > ROW_BYTES_MAX {
-                return Err(FileError::LongRow { line, bytes_max: ROW_BYTES_MAX, quoted });
+        // The reader would skip an empty line, which counts among the title rows.
+        let (values, mut end) = match self.rest.starts_with(['\n', '\r']) {
+            true => (vec![String::new()], 1),
+            false => self.read_values()?,
+        };
+        end += usize::from(self.rest.as_bytes()[end - 1..].starts_with(b"\r\n"));
+        let (row, rest) = self.rest.split_at(end);
+        self.line += row.matches(['\n', '\r']).count() - row.matches("\r\n").count();
+        self.rest = rest;
+        Ok(Some(CsvRecord { line, values, kinds: Vec::new() }))
+    }
+
+    /// Returns the values of the next row, and its length in bytes.
+    fn read_values(&mut self) -> Result<(Vec<String>, usize), FileError> {
+        let Self { rest, separator, line, .. } = *self;
+        let text = &rest[..rest.floor_char_boundary(ROW_BYTES_MAX + 1)];
+        let is_blank = |one: char| one.is_whitespace() && !['\n', '\r', separator].contains(&one);
+        let (mut values, mut at) = (Vec::new(), 0);
+        self.reader.reset();
+        loop {
+            let trimmed = text[at..].trim_start_matches(is_blank);
+            if trimmed.starts_with('"') {
+                at = text.len() - trimmed.len();
             }
-            let next = letters.peek().map(|(_, next)| *next);
-            let ends = letter == '\n' || (letter == '\r' && next != Some('\n'));
-            self.line += usize::from(ends);
-            match letter {
-                '"' if quoted && next == Some('"') => {
-                    letters.next();
-                    value.push('"');
+            // An empty input would tell the reader that the file has ended, even within a quote.
+            let (result, read, written) = match &text.as_bytes()[at..] {
+                [] => (ReadFieldResult::InputEmpty, 0, 0),
+                input => self.reader.read_field(input, &mut self.value),
+            };
+            at += read;
+            values.push(String::from_utf8_lossy(&self.value[..written]).into_owned());
+            match result {
+                ReadFieldResult::Field { record_end: true } => return Ok((values, at)),
+                ReadFieldResult::Field { .. } if values.len() > VALUES_MAX => {
+                    return Err(FileError::ManyValues { line, values_max: VALUES_MAX });
                 }
-                '"' if quoted => quoted = false,
-                '"' if value.trim().is_empty() => {
-                    value.clear();
-                    quoted = true;
-                }
-                letter if quoted => value.push(letter),
-                letter if letter == self.separator => {
-                    if values.len() == VALUES_MAX {
-                        return Err(FileError::ManyValues { line, values_max: VALUES_MAX });
-                    }
-                    values.push(core::mem::take(&mut value));
-                }
-                '\r' if !ends => {}
-                _ if ends => {
-                    end = at + 1;
+                ReadFieldResult::Field { .. } => {}
+                ReadFieldResult::InputEmpty
+                | ReadFieldResult::OutputFull
+                | ReadFieldResult::End => {
                     break;
                 }
-                letter => value.push(letter),
             }
         }
-        if quoted {
-            return Err(FileError::OpenQuote { line });
+        // A line break becomes part of a value only within a quote.
+        let quoted = self.reader.read_field(b"\n", &mut self.value).2 > 0;
+        match (text.len() < rest.len(), quoted) {
+            (true, _) => Err(FileError::LongRow { line, bytes_max: ROW_BYTES_MAX, quoted }),
+            (false, true) => Err(FileError::OpenQuote { line }),
+            (false, false) => Ok((values, at)),
         }
-        values.push(value);
-        self.rest = &self.rest[end..];
-        Ok(Some(CsvRecord { line, values, kinds: Vec::new() }))
     }
 }
 
@@ -121,6 +135,18 @@ mod tests {
         ];
         assert_eq!(rows(text, ';'), wanted);
         assert_eq!(rows("", ','), []);
+    }
+
+    #[test]
+    fn blanks_before_a_quote_empty_lines_and_an_empty_last_value_are_read() {
+        let wanted: Vec<(usize, Vec<String>)> = vec![
+            (1, vec!["a".into(), "b,ü".into()]),
+            (2, vec![String::new()]),
+            (3, vec![String::new()]),
+            (4, vec![" c".into(), String::new()]),
+        ];
+        assert_eq!(rows("a, \"b,ü\"\n\r\n\n c,", ','), wanted);
+        assert_eq!(rows("\t\"a\"", '\t'), [(1, vec![String::new(), "a".into()])]);
     }
 
     #[test]

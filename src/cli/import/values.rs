@@ -134,7 +134,7 @@ pub(super) fn key(name: &str, text: &str) -> Result<String, String> {
     // The error message does not show the value, because a key is secret.
     let key: Key =
         text.parse().map_err(|error| format!("{name}: {error}{}", lost_zeros(text, 32)))?;
-    Ok(key.expose().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(key.expose()))
 }
 
 /// Reads a DevAddr, and returns it as 8 hexadecimal digits.

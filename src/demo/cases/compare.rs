@@ -20,7 +20,7 @@ pub(super) fn differences(expect: &Expect, observed: &Observed) -> Vec<String> {
         None => {}
         Some(None) => {
             for (gateway, txpk) in &observed.downlinks {
-                found.push(format!("a downlink to {gateway}: {}", hex(&txpk.phy_payload)));
+                found.push(format!("a downlink to {gateway}: {}", hex::encode(&txpk.phy_payload)));
             }
         }
         Some(Some(wanted)) => downlinks(wanted, &observed.downlinks, &mut found),
@@ -131,14 +131,14 @@ fn downlinks(wanted: &Downlink, seen: &[(String, Txpk)], found: &mut Vec<String>
         if wanted.gateway_id.as_ref().is_some_and(|wanted| wanted != gateway) {
             found.push(format!("RX{window} through gateway {gateway}"));
         }
-        if hex(&txpk.phy_payload) != alternative.hex {
-            let (wanted, seen) = (&alternative.hex, hex(&txpk.phy_payload));
+        if hex::encode(&txpk.phy_payload) != alternative.hex {
+            let (wanted, seen) = (&alternative.hex, hex::encode(&txpk.phy_payload));
             found.push(format!("RX{window}: wanted {wanted}, seen {seen}"));
         }
         transmission(window, alternative, txpk, found);
     }
     for (gateway, txpk) in seen.iter().skip(wanted.alternatives.len()) {
-        let bytes = hex(&txpk.phy_payload);
+        let bytes = hex::encode(&txpk.phy_payload);
         found.push(format!("one downlink too many, to {gateway}: {bytes}"));
     }
 }
@@ -162,10 +162,6 @@ fn transmission(window: usize, wanted: &Alternative, seen: &Txpk, found: &mut Ve
             found.push(format!("RX{window}: wanted {at:?}, seen {:?}", seen.timing));
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -360,12 +360,7 @@ pub(super) fn revision(text: &str) -> String {
 ///
 /// * Errors: the string is not valid hexadecimal.
 pub(super) fn unhex(text: &str) -> Result<Vec<u8>, String> {
-    let error = || format!("{text:?} is not hexadecimal");
-    if !text.is_ascii() || !text.len().is_multiple_of(2) {
-        return Err(error());
-    }
-    let pair = |position| u8::from_str_radix(&text[position..position + 2], 16);
-    (0..text.len()).step_by(2).map(|position| pair(position).map_err(|_| error())).collect()
+    hex::decode(text).map_err(|_| format!("{text:?} is not hexadecimal"))
 }
 
 #[cfg(test)]

@@ -364,8 +364,7 @@ const PAYLOAD_SHOWN_MAX: usize = 48;
 
 fn payload_text(f_port: Option<u8>, data: &[u8]) -> String {
     let Some(f_port) = f_port else { return " without payload".into() };
-    let shown = data.iter().take(PAYLOAD_SHOWN_MAX).map(|byte| format!("{byte:02x}"));
-    let shown: String = shown.collect();
+    let shown = hex::encode(&data[..data.len().min(PAYLOAD_SHOWN_MAX)]);
     let more = if data.len() > PAYLOAD_SHOWN_MAX { ".." } else { "" };
     format!(" on port {f_port}: {shown}{more}")
 }

@@ -216,7 +216,7 @@ impl RequestContext<'_> {
             .ok_or_else(|| ApiError::NotFound(format!("device {dev_eui} has no root keys")))?;
         let open = |sealed: &Sealed| {
             let opened = self.view.vault.open(&aad_root(dev_eui), sealed);
-            opened.map_or_else(String::new, |bytes| hex(&bytes))
+            opened.map_or_else(String::new, |bytes| hex::encode(&bytes))
         };
         Ok(Action::Respond(Outcome::DeviceKeys(wire::DeviceKeysDetails {
             device_keys: wire::DeviceKeys {
@@ -301,7 +301,8 @@ impl<'a> RequestContext<'a> {
         let opened = self.view.vault.open(&aad_session(dev_eui), &session.keys);
         let keys = opened.and_then(|bytes| SessionKeys::from_bytes(&bytes).ok());
         let keys = keys.filter(|_| with_keys);
-        let text = |key: Option<&Key>| key.map_or_else(String::new, |key| hex(key.expose()));
+        let text =
+            |key: Option<&Key>| key.map_or_else(String::new, |key| hex::encode(key.expose()));
         let keys = keys.as_ref();
         wire::DeviceActivation {
             dev_eui: dev_eui.to_string(),
@@ -411,8 +412,4 @@ pub(super) fn status_to_wire(status: DeviceStatus) -> wire::DeviceStatus {
             battery => f64::from(crate::event_json::battery_percent(battery)),
         },
     }
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -10,7 +10,7 @@ use store::model::Device;
 use super::desk::{Action, PAGE_MAX, RequestContext, denied, parse_eui};
 use super::error::ApiError;
 use super::operation::Outcome;
-use super::ops_device::{hex, newest_session};
+use super::ops_device::newest_session;
 use super::wire::{
     DeviceKeys, DeviceToImport, DevicesExport, ExportQuery, GivenDevice, ImportedSession,
 };
@@ -79,7 +79,7 @@ impl RequestContext<'_> {
         let keys = one.keys.as_ref()?;
         let open = |sealed: &Sealed| {
             let opened = self.view.vault.open(&aad_root(one.dev_eui), sealed);
-            opened.map_or_else(String::new, |bytes| hex(&bytes))
+            opened.map_or_else(String::new, |bytes| hex::encode(&bytes))
         };
         let app_key = keys.app_key.as_ref().filter(|_| profile.mac_version.is_1_1());
         Some(DeviceKeys {

@@ -42,10 +42,7 @@ impl Search {
     fn is_in_eui(&self, eui: [u8; 8]) -> bool {
         let Some(digits) = &self.digits else { return false };
         let mut text = [0; 16];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(eui) {
-            let digit = |half: u8| b"0123456789abcdef"[usize::from(half & 0xF)];
-            pair.copy_from_slice(&[digit(byte >> 4), digit(byte)]);
-        }
+        hex::encode_to_slice(eui, &mut text).expect("two digits for each byte");
         text.windows(digits.len()).any(|part| part == digits.as_bytes())
     }
 }

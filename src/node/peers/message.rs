@@ -469,16 +469,15 @@ mod tests {
 
     #[test]
     fn messages_without_a_context_are_those_of_nodes_that_know_none() {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let bytes = handed_over(&uplink(0));
         let former = "8200818e00424001480101010101010101f6f61a33be27a0820083071a0001e84800384f184b\
                       020100184d00";
-        assert_eq!(hex(&bytes), former);
+        assert_eq!(hex::encode(&bytes), former);
         assert_eq!(heard(&bytes), uplink(0));
         let bytes = request(&downlink(0));
         let former = "8201818905480101010101010101426009820182184d1a000f42401a33be27a0820083071a00\
                       01e848000e0000";
-        assert_eq!(hex(&bytes), former);
+        assert_eq!(hex::encode(&bytes), former);
         assert_eq!(ordered(&bytes), downlink(0));
     }
 

@@ -54,7 +54,11 @@ impl Secrets {
     pub fn seal(&self, passphrase: &Secret, salt: [u8; 16], nonce: [u8; 24]) -> SealedSecrets {
         let plain = Zeroizing::new([&self.data_key[..], self.cookie.as_bytes()].concat());
         let sealed = vault(passphrase, &salt).seal(PURPOSE, nonce, &plain);
-        SealedSecrets { salt: hex(&salt), nonce: hex(&nonce), bytes: hex(&sealed.bytes) }
+        SealedSecrets {
+            salt: hex::encode(salt),
+            nonce: hex::encode(nonce),
+            bytes: hex::encode(&sealed.bytes),
+        }
     }
 }
 
@@ -65,9 +69,10 @@ impl SealedSecrets {
     /// * Errors: [`BackupError::Passphrase`].
     pub fn open(&self, passphrase: &Secret) -> Result<Secrets, BackupError> {
         let read = || {
-            let salt: [u8; 16] = bytes(&self.salt)?.try_into().ok()?;
-            let nonce: [u8; 24] = bytes(&self.nonce)?.try_into().ok()?;
-            let sealed = mac::Sealed { key_id: KEY, nonce, bytes: bytes(&self.bytes)?.into() };
+            let salt: [u8; 16] = hex::decode(&self.salt).ok()?.try_into().ok()?;
+            let nonce: [u8; 24] = hex::decode(&self.nonce).ok()?.try_into().ok()?;
+            let sealed =
+                mac::Sealed { key_id: KEY, nonce, bytes: hex::decode(&self.bytes).ok()?.into() };
             let plain = vault(passphrase, &salt).open(PURPOSE, &sealed)?;
             let (data_key, cookie) = plain.split_first_chunk::<32>()?;
             let cookie = Zeroizing::new(core::str::from_utf8(cookie).ok()?.to_owned());
@@ -80,17 +85,6 @@ impl SealedSecrets {
 fn vault(passphrase: &Secret, salt: &[u8; 16]) -> Vault {
     let key = Zeroizing::new(derive(passphrase.expose().as_bytes(), salt));
     Vault::new(KEY, &key)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn bytes(hex: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> =
-        hex.chars().map(|digit| u8::try_from(digit.to_digit(16)?).ok()).collect();
-    let digits = digits.filter(|digits| digits.len() % 2 == 0)?;
-    Some(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
 }
 
 #[cfg(test)]

@@ -3,17 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::http::{HttpClient, HttpError, HttpRequest, Transport};
 use cluster::identity::PeerAddress;
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
-use hyper::body::Bytes;
-use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use hyper::StatusCode;
 use serde_json::Value;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::pki_types::ServerName;
 
 /// Timeout for one request, including connecting and reading the whole response.
 const REQUEST_MAX: Duration = Duration::from_secs(4);
@@ -70,17 +65,6 @@ impl Trust {
     }
 }
 
-/// One HTTP request.
-pub(super) struct HttpRequest<'a> {
-    pub(super) method: Method,
-    /// The path and query string of the URL.
-    pub(super) path: &'a str,
-    /// Value of the `Authorization` header.
-    pub(super) authorization: Option<&'a str>,
-    /// The request's `Content-Type` header and body, if the request has a body.
-    pub(super) body: Option<(&'static str, String)>,
-}
-
 /// The status and the JSON body of an HTTP response. If the body is not valid JSON, its raw text is
 /// stored as a JSON string.
 pub(super) struct HttpResponse {
@@ -109,61 +93,32 @@ impl HttpResponse {
 pub(super) async fn send(
     origin: &Origin,
     trust: &Trust,
-    wanted: HttpRequest<'_>,
+    request: HttpRequest<'_>,
 ) -> Result<HttpResponse, String> {
-    let HttpRequest { method, path, authorization, body } = wanted;
-    let mut request = Request::builder().method(method).uri(path);
-    request = request.header("host", origin.address.to_string());
-    if let Some(authorization) = authorization {
-        request = request.header("authorization", authorization);
-    }
-    if let Some((content_type, _)) = &body {
-        request = request.header("content-type", *content_type);
-    }
-    let body = Full::new(body.map_or_else(Bytes::new, |(_, text)| text.into()));
-    let request = request.body(body).map_err(|error| error.to_string())?;
-    let pending = async {
-        let (host, port) = (origin.address.host(), origin.address.port());
-        let config = origin.is_tls.then(|| trust.config()).transpose()?;
-        let stream = TcpStream::connect((host, port)).await.map_err(|error| error.to_string())?;
-        let Some(config) = config else { return exchange(stream, request).await };
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
-        let stream = TlsConnector::from(config).connect(name, stream).await;
-        exchange(stream.map_err(|error| tls::explain(&error))?, request).await
-    };
-    let in_time = tokio::time::timeout(REQUEST_MAX, pending).await;
+    let tls = origin.is_tls.then(|| trust.config()).transpose()?;
+    let address = &origin.address;
+    let transport = Transport::Tcp { host: address.host().to_owned(), port: address.port(), tls };
+    let client = HttpClient::new(transport, address.to_string());
+    let in_time = tokio::time::timeout(REQUEST_MAX, exchange(&client, request)).await;
     in_time.unwrap_or_else(|_| Err("no answer in time".to_owned()))
 }
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<Full<Bytes>>,
-) -> Result<HttpResponse, String> {
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-    let (mut sender, connection) = handshake.map_err(|error| explain(&error))?;
-    let response_future = async move {
-        let response = sender.send_request(request).await.map_err(|error| explain(&error))?;
-        let status = response.status();
-        let bytes = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
-        let bytes = bytes.map_err(|error| match error.is::<LengthLimitError>() {
-            true => format!("the answer has more than {RESPONSE_BYTES_MAX} bytes"),
-            false => error.to_string(),
-        })?;
-        let bytes = bytes.to_bytes();
-        let text = |_| Value::from(String::from_utf8_lossy(&bytes));
-        Ok(HttpResponse { status, body: serde_json::from_slice(&bytes).unwrap_or_else(text) })
-    };
-    // The `response_future` future drops `sender` after it has read the response. Dropping `sender` lets
-    // the `connection` future complete too.
-    tokio::join!(response_future, connection).0
-}
-
-/// Converts the error from a failed HTTP request into a message for an operator. TLS errors can
-/// occur at this stage too, because a TLS 1.3 server rejects a client certificate only after the
-/// handshake.
-fn explain(error: &hyper::Error) -> String {
-    let cause = std::error::Error::source(error).and_then(|cause| cause.downcast_ref());
-    cause.map_or_else(|| format!("{error}; is it http or https?"), tls::explain)
+async fn exchange(client: &HttpClient, request: HttpRequest<'_>) -> Result<HttpResponse, String> {
+    let response = client.send(request).await.map_err(|error| match error {
+        HttpError::Exchange { message, cause } => {
+            cause.unwrap_or_else(|| format!("{message}; is it http or https?"))
+        }
+        HttpError::Request(why) | HttpError::Connect(_, why) | HttpError::Handshake(why) => why,
+    })?;
+    let status = response.status();
+    let bytes = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
+    let bytes = bytes.map_err(|error| match error.is::<LengthLimitError>() {
+        true => format!("the answer has more than {RESPONSE_BYTES_MAX} bytes"),
+        false => error.to_string(),
+    })?;
+    let bytes = bytes.to_bytes();
+    let text = |_| Value::from(String::from_utf8_lossy(&bytes));
+    Ok(HttpResponse { status, body: serde_json::from_slice(&bytes).unwrap_or_else(text) })
 }
 
 #[cfg(test)]

@@ -9,12 +9,13 @@
 
 use std::time::Duration;
 
+use client::http::HttpRequest;
 use cluster::discovery::Lookup;
 use host::discovery::DiscoveryHandle;
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 
-use super::fetch::{HttpRequest, HttpResponse, Origin, Trust, send};
+use super::fetch::{HttpResponse, Origin, Trust, send};
 use super::{addresses_of, pause};
 
 /// The folder in which Kubernetes mounts the service account token, the name of the pod's

@@ -16,10 +16,6 @@ fn entry(command: Command) -> Entry {
     Entry { wall: wall(1), elapsed_micros: 2, proposals }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn samples() -> Vec<Command> {
     let down = MqttMessage {
         topic: "a/b".into(),
@@ -130,7 +126,7 @@ fn the_bytes_of_the_log_stay_as_they_are() {
     assert_eq!(samples().len(), golden.len());
     for (command, wanted) in samples().into_iter().zip(golden) {
         let bytes = encode_entry(&entry(command.clone())).unwrap();
-        assert_eq!(hex(&bytes), wanted, "{command:?}");
+        assert_eq!(hex::encode(&bytes), wanted, "{command:?}");
     }
 }
 
@@ -211,7 +207,7 @@ fn lengths_that_are_only_told_are_not_believed() {
         &[1],
     ];
     for bytes in table {
-        assert!(decode_entry(bytes).is_err(), "{}", hex(bytes));
+        assert!(decode_entry(bytes).is_err(), "{}", hex::encode(bytes));
     }
     let nested = [&[1_u8][..], &[0x81; 100_000]].concat();
     assert!(decode_entry(&nested).is_err());

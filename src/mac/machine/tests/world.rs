@@ -494,9 +494,8 @@ impl World {
 
     /// The downlinks sent so far: time in milliseconds, gateway, and bytes in hexadecimal.
     pub(super) fn downlinks(&self) -> Vec<(u64, GatewayEui, String)> {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let sent = self.seen.sent.iter();
-        sent.map(|(at, d)| (*at, d.gateway, hex(&d.phy_payload))).collect()
+        sent.map(|(at, d)| (*at, d.gateway, hex::encode(&d.phy_payload))).collect()
     }
 }
 

@@ -1,0 +1,162 @@
+//! The program's HTTP client: hyper-util's, over a Unix socket, or over TCP with or without TLS.
+//! The commands and discovery both use it, and each sets its own time limits.
+
+use std::error::Error;
+use std::io;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use http_body_util::Full;
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::{Method, Request, Response, Uri};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::{Connected, Connection};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, UnixStream};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+/// Where a server listens.
+#[derive(Clone, Debug)]
+pub enum Transport {
+    /// The path of a Unix socket.
+    Unix(PathBuf),
+    /// A TCP port.
+    Tcp {
+        /// A host name, or an IP address without brackets. The certificate must be valid for it.
+        host: String,
+        /// The port.
+        port: u16,
+        /// `None` for plain HTTP.
+        tls: Option<Arc<ClientConfig>>,
+    },
+}
+
+/// One HTTP request.
+#[derive(Debug)]
+pub struct HttpRequest<'a> {
+    /// The method.
+    pub method: Method,
+    /// The path and query string of the URL.
+    pub path: &'a str,
+    /// Value of the `Authorization` header.
+    pub authorization: Option<&'a str>,
+    /// The `Content-Type` header and the body.
+    pub body: Option<(&'static str, String)>,
+}
+
+/// Why a request got no response.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum HttpError {
+    /// The path or a header has characters that HTTP does not allow.
+    #[error("{0}")]
+    Request(String),
+    /// No connection was made.
+    #[error("{1}")]
+    Connect(io::ErrorKind, String),
+    /// The TLS handshake failed.
+    #[error("{0}")]
+    Handshake(String),
+    /// The connection broke, or the server does not speak HTTP.
+    #[error("{message}")]
+    Exchange {
+        /// What the HTTP layer saw.
+        message: String,
+        /// The error of the socket or of TLS, if there was one. A TLS 1.3 server refuses a client's
+        /// certificate only after the handshake.
+        cause: Option<String>,
+    },
+}
+
+/// A client of one server. It follows no redirect, so credentials go nowhere else.
+#[derive(Debug)]
+pub struct HttpClient {
+    client: Client<Connector, Full<Bytes>>,
+    authority: String,
+}
+
+impl HttpClient {
+    /// Creates a client that sends `authority` as the `Host` header. It does not connect yet.
+    pub fn new(transport: Transport, authority: String) -> Self {
+        // A server may close an idle connection just as a request is written to it, and a POST
+        // cannot be repeated.
+        let mut builder = Client::builder(TokioExecutor::new());
+        let client = builder.pool_max_idle_per_host(0).build(Connector(transport));
+        Self { client, authority }
+    }
+
+    /// Sends a request over a new connection, and returns when the response's head has arrived.
+    pub async fn send(&self, request: HttpRequest<'_>) -> Result<Response<Incoming>, HttpError> {
+        let HttpRequest { method, path, authorization, body } = request;
+        // The connector ignores scheme and authority, but the client insists on them.
+        let mut request = Request::builder().method(method).uri(format!("http://server{path}"));
+        request = request.header(HOST, &self.authority);
+        if let Some(authorization) = authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        if let Some((content_type, _)) = &body {
+            request = request.header(CONTENT_TYPE, *content_type);
+        }
+        let body = Full::new(body.map_or_else(Bytes::new, |(_, text)| text.into()));
+        let request = request.body(body).map_err(|error| HttpError::Request(error.to_string()))?;
+        self.client.request(request).await.map_err(|error| {
+            find::<HttpError>(&error).cloned().unwrap_or_else(|| HttpError::Exchange {
+                message: error.source().unwrap_or(&error).to_string(),
+                cause: find::<io::Error>(&error).map(tls::explain),
+            })
+        })
+    }
+}
+
+/// Returns the first error of type `E` in the chain of causes.
+fn find<'a, E: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a E> {
+    std::iter::successors(Some(error), |&error| error.source()).find_map(<dyn Error>::downcast_ref)
+}
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+impl Connection for Box<dyn Stream> {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Connector(Transport);
+
+impl tower_service::Service<Uri> for Connector {
+    type Response = TokioIo<Box<dyn Stream>>;
+    type Error = HttpError;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, HttpError>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), HttpError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        let transport = self.0.clone();
+        Box::pin(async { connect(transport).await.map(TokioIo::new) })
+    }
+}
+
+async fn connect(transport: Transport) -> Result<Box<dyn Stream>, HttpError> {
+    let failed = |error: io::Error| HttpError::Connect(error.kind(), error.to_string());
+    match transport {
+        Transport::Unix(path) => Ok(Box::new(UnixStream::connect(path).await.map_err(failed)?)),
+        Transport::Tcp { host, port, tls } => {
+            let stream = TcpStream::connect((host.as_str(), port)).await.map_err(failed)?;
+            let Some(config) = tls else { return Ok(Box::new(stream)) };
+            let name = ServerName::try_from(host);
+            let name = name.map_err(|error| HttpError::Handshake(error.to_string()))?;
+            let stream = TlsConnector::from(config).connect(name, stream).await;
+            Ok(Box::new(stream.map_err(|error| HttpError::Handshake(tls::explain(&error)))?))
+        }
+    }
+}
