@@ -15,13 +15,15 @@ const COLUMNS_MAX: usize = 100;
 /// The crates that must not depend on an async runtime or on sockets. The list covers every crate
 /// up to and including `host` in the crate hierarchy (see docs/architecture.md).
 const RUNTIME_FREE: [&str; 11] = [
-    "clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "radio", "cluster", "node",
-    "host",
+    "clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "emulator", "cluster",
+    "node", "host",
 ];
 /// The crates that must not depend on a source of randomness. The list contains the `node` crate
 /// and all the lower-level server crates (see docs/architecture.md).
-const RANDOM_FREE: [&str; 10] =
-    ["clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "radio", "cluster", "node"];
+const RANDOM_FREE: [&str; 10] = [
+    "clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "emulator", "cluster",
+    "node",
+];
 /// The maximum number of places in the code where one deliberate bug can be planted with
 /// `sabotage::planted`. A planted bug normally appears in exactly one place in the code. The test
 /// permits a single exception to this rule.

@@ -1,5 +1,5 @@
 //! Runs simulated gateways and devices on real UDP sockets and a real clock, for `tern demo` and
-//! the integration tests. The crate `radio` contains the state machines of the gateways and
+//! the integration tests. The crate `emulator` contains the state machines of the gateways and
 //! devices.
 //!
 //! One thread runs all simulated gateways and devices, and simulates the radio links between them.
@@ -19,12 +19,12 @@ use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use gateway::semtech::{Downstream, Upstream, parse_downstream, parse_upstream};
-use lorawan::{DevEui, GatewayEui, TxStatus};
-use radio::{
+use emulator::{
     AppUplink, Device, DeviceConfig, DeviceEffect, Forwarder, ForwarderConfig, ForwarderEffect,
     OnAir, SendError, Signal, Socket,
 };
+use gateway::semtech::{Downstream, Upstream, parse_downstream, parse_upstream};
+use lorawan::{DevEui, GatewayEui, TxStatus};
 use runtime::SystemClock;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;

@@ -2,9 +2,9 @@
 //! API.
 
 use clock::Instant;
+use emulator::{DeviceConfig, Signal};
 use lorawan::{DevEui, GatewayEui, JoinEui, Key, Region};
 use node::api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, MqttUser};
-use radio::{DeviceConfig, Signal};
 use runtime::world::random_bytes;
 use serde_json::{Value, json};
 

@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use clock::Instant;
 use lorawan::{Downlink, GatewayEui, TxAck};
 
+use crate::semtech::schedule::{JitSchedule, start_of};
 use crate::semtech::{self, DatagramStats, SeenGateway, Server, Version};
-use crate::semtech_schedule::{JitSchedule, start_of};
 use crate::values::{
     Acknowledging, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, SendError,
 };

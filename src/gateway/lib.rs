@@ -11,32 +11,9 @@
 pub mod semtech;
 
 mod gateways;
-mod semtech_context;
-mod semtech_fields;
-mod semtech_flight;
-mod semtech_head;
-mod semtech_power;
-mod semtech_push;
-mod semtech_radio;
-mod semtech_refusal;
-mod semtech_rxpk;
-mod semtech_schedule;
-mod semtech_seen;
-mod semtech_server;
-mod semtech_stat;
-mod semtech_txack;
-mod semtech_txpk;
-mod semtech_ways;
 mod values;
 
 pub use gateways::Gateways;
 pub use values::{
     Acknowledging, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, Refusal, SendError,
 };
-
-#[cfg(test)]
-mod semtech_codec_tests;
-#[cfg(test)]
-mod semtech_downlink_tests;
-#[cfg(test)]
-mod semtech_server_tests;

@@ -6,8 +6,6 @@
 mod airtime;
 mod channel_mask;
 mod command;
-mod command_down;
-mod command_up;
 mod counter;
 mod crypto;
 mod data;
@@ -20,17 +18,10 @@ mod join;
 mod keys;
 mod radio;
 mod region;
-mod region_eu868;
-mod region_rate;
-mod region_us915;
 mod rejoin;
 mod relay;
 mod session;
 
-#[cfg(test)]
-mod command_tests;
-#[cfg(test)]
-mod region_tests;
 #[cfg(test)]
 mod roundtrip;
 
@@ -38,9 +29,9 @@ pub use airtime::airtime;
 pub use channel_mask::{
     CHANNEL_COUNT_MAX, ChannelMask, ChannelTextError, ReservedChMaskCntl, parse_channels,
 };
+pub use command::down::{DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq};
+pub use command::up::UplinkMacCommand;
 pub use command::{DeviceMode, MacCommand, MacCommandError, MacCommands};
-pub use command_down::{DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq};
-pub use command_up::UplinkMacCommand;
 pub use counter::CounterSample;
 pub use crypto::{
     Aes, Direction, FCntKind, Mic, MicContext, apply_f_opts_cipher, apply_payload_cipher,
@@ -62,13 +53,13 @@ pub use radio::{
     CONTEXT_LEN_MAX, CodeRate, CrcStatus, Downlink, DownlinkTiming, LrFhssCodeRate, Modulation,
     TxAck, TxStatus, Uplink,
 };
+pub use region::eu868::EU868;
+pub use region::us915::US915;
 pub use region::{
     CfListKind, ChMaskCntl, Channel, ChannelBlock, ClassB, DataRate, JOIN_ACCEPT_DELAY1,
     MAX_FCNT_GAP, MaxPayload, RECEIVE_DELAY1, REGIONS, RX2_AFTER_RX1, Region, Rx1Frequency,
     SubBand, UnknownRegion, is_one_channel, same_rate,
 };
-pub use region_eu868::EU868;
-pub use region_us915::US915;
 pub use rejoin::RejoinRequest;
 pub use relay::{
     EndDeviceConf, FILTER_EUI_LEN_MAX, FilterAction, FilterRule, ForwardLimit, ForwardLimits,

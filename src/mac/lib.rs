@@ -21,23 +21,19 @@
 pub mod cbor_bytes;
 mod cbor_flag;
 mod channels;
-mod decision;
 mod event_id;
 #[cfg(test)]
 mod fixtures;
 mod keys;
 mod machine;
 mod profile;
+mod proposal;
 mod region;
 mod sealed;
 mod session;
 pub mod transition;
 mod version;
 
-pub use decision::{
-    AcceptJoin, AcceptUplink, AssignedItem, JoinReply, MissingMetadata, PlanDownlink, PlanReply,
-    Reception, RecordTxAck, RequestId, UplinkReply,
-};
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
 pub use machine::{
@@ -47,6 +43,10 @@ pub use machine::{
     MacConfig, Milestone, NotSent, Owner, PersistedFCnt, SessionView, UplinkError, WrongPlan,
 };
 pub use profile::MacProfile;
+pub use proposal::{
+    AcceptJoin, AcceptUplink, AssignedItem, JoinReply, MissingMetadata, PlanDownlink, PlanReply,
+    Reception, RecordTxAck, RequestId, UplinkReply,
+};
 pub use region::EXTRA_CHANNELS_MAX;
 pub use sealed::Sealed;
 pub use session::{

@@ -17,7 +17,7 @@ use clock::{Duration, Instant};
 use crate::alias::Aliases;
 use crate::connection_event::*;
 use crate::packet::*;
-use crate::{Decoder, MAX_CONTROL_BYTES, PacketError, ReasonCode, encode, filters, wire_out};
+use crate::{Decoder, MAX_CONTROL_BYTES, PacketError, ReasonCode, encode, filters, wire};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -339,7 +339,7 @@ impl Connection {
         let limit = self.peer.maximum_packet_size;
         if let Packet::Publish(publish) = packet
             && let Some(alias) = self.aliases.choose(&publish.topic)
-            && wire_out::aliased(packet, alias, limit as usize, &mut self.out)
+            && wire::encode::aliased(packet, alias, limit as usize, &mut self.out)
         {
             self.aliases.set(alias.number, &publish.topic);
         } else {

@@ -9,8 +9,8 @@
 use bytes::{Buf, BytesMut};
 
 use crate::alias::Aliases;
-use crate::wire_v31::Protocol;
-use crate::{Packet, PacketError, PacketKind, Version, wire_in};
+use crate::wire::v31::Protocol;
+use crate::{Packet, PacketError, PacketKind, Version, wire};
 
 /// Maximum size of a CONNECT that a server reads, in bytes including the fixed header.
 pub const MAX_CONNECT_BYTES: u32 = 16 * 1024;
@@ -122,7 +122,8 @@ impl Decoder {
             None => Protocol::read(body)?.0.version,
         };
         self.version = Some(version);
-        let packet = wire_in::decode(version, header.kind, header.flags, body, &mut self.aliases)?;
+        let packet =
+            wire::decode::decode(version, header.kind, header.flags, body, &mut self.aliases)?;
         self.buffer.advance(whole);
         if self.buffer.is_empty() && self.held_bytes > IDLE_BYTES {
             // Release the memory that a large packet needed. Otherwise an idle connection would

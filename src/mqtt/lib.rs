@@ -10,10 +10,10 @@
 //! | what does the client still have to get? | [`Session`] |
 //! | how does a client behave? | [`Client`] |
 //!
-//! A codec library parses and writes the packets. Only the modules `wire_in`, `wire_out` and
-//! `wire_properties` use the codec library. The `wire_*` modules add their own checks, because the
-//! codec library accepts some invalid packets. The broker, which uses this crate, is responsible
-//! for accounts, routes, retained messages, wills and the storage of sessions.
+//! A codec library parses and writes the packets. Only the module `wire` uses the codec library.
+//! That module adds its own checks, because the codec library accepts some invalid packets. The
+//! broker, which uses this crate, is responsible for accounts, routes, retained messages, wills and
+//! the storage of sessions.
 //!
 //! # A connection and its session
 //!
@@ -105,11 +105,7 @@ mod reason;
 mod routes;
 mod session;
 mod topic;
-mod wire_fault;
-mod wire_in;
-mod wire_out;
-mod wire_properties;
-mod wire_v31;
+mod wire;
 
 pub use acl::{Coverage, coverage, covers};
 pub use client::{Client, ClientClosed, ClientConfig, ClientError, ClientEvent};
@@ -123,19 +119,7 @@ pub use reason::ReasonCode;
 pub use routes::{NodeSet, NodeSlot, RouteTable};
 pub use session::*;
 pub use topic::*;
-pub use wire_out::encode;
+pub use wire::encode::encode;
 
 #[cfg(test)]
-mod client_test;
-#[cfg(test)]
-mod codec_test;
-#[cfg(test)]
-mod connection_test;
-#[cfg(test)]
-mod hostile_test;
-#[cfg(test)]
-mod session_test;
-#[cfg(test)]
-mod strategies;
-#[cfg(test)]
-mod versions_test;
+mod tests;

@@ -2,9 +2,9 @@
 //! filter.
 //!
 //! The table holds a copy of each remote node's set of topic filters. The table stores sets of
-//! nodes as bitmasks, and a [`NodeSlot`] is the bit that stands for one remote node. The table has one
-//! row per topic filter, with a bitmask of the nodes that subscribe to that filter. Dropping all of
-//! a node's routes takes constant time, because they are only marked as stale.
+//! nodes as bitmasks, and a [`NodeSlot`] is the bit that stands for one remote node. The table has
+//! one row per topic filter, with a bitmask of the nodes that subscribe to that filter. Dropping
+//! all of a node's routes takes constant time, because they are only marked as stale.
 //! [`RouteTable::sweep`] later removes the stale routes in small batches. Every table operation
 //! therefore stays fast, even with millions of rows.
 

@@ -6,10 +6,10 @@
 //!
 //! * [`encode_entry`] and [`decode_entry`] are strict: a node shuts down if it reads a log entry
 //!   that it does not understand.
-//! * [`State::apply`] returns replies ([`Reply`]), event log rows ([`EventRecord`]), and the changes
-//!   that the node must act on ([`Change`]). The event rows must be stored together with the index
-//!   of the log entry. A retried request receives the same reply as the first attempt. If the
-//!   command handles a device's uplink, join-request or downlink, the reply is cached in that
+//! * [`State::apply`] returns replies ([`Reply`]), event log rows ([`EventRecord`]), and the
+//!   changes that the node must act on ([`Change`]). The event rows must be stored together with
+//!   the index of the log entry. A retried request receives the same reply as the first attempt. If
+//!   the command handles a device's uplink, join-request or downlink, the reply is cached in that
 //!   device's record. Replies to all other commands, such as creating a user, are cached in a
 //!   single list of limited length.
 //! * `read.rs` contains the queries on the state: single objects, lists, pagination, sessions by
@@ -24,6 +24,7 @@
 //! [`limits`] defines a limit for every growable list, queue and map. The indexes in `index.rs` are
 //! derived from the state and are never sent to other nodes.
 
+mod acl;
 mod apply;
 mod cbor_arc;
 mod client;
@@ -33,9 +34,9 @@ mod command;
 mod event;
 mod event_log;
 mod full_disk;
-mod holdings;
 mod id;
 mod index;
+mod inventory;
 pub mod levels;
 pub mod limits;
 mod member;
@@ -48,13 +49,13 @@ mod read;
 mod replies;
 mod reply;
 mod retained;
-mod rights;
 mod shares;
 mod snapshot;
 mod state;
 mod subscriptions;
 mod work;
 
+pub use acl::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
 pub use apply::{
     Applied, ApplyError, Change, Dropped, IMPORT_LEVEL, ImportGuard, ImportedDevice, ImportedKeys,
     Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
@@ -68,9 +69,9 @@ pub use codec::{
 };
 pub use command::{Command, Entry, Proposal, Put};
 pub use event::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent};
-pub use holdings::Inventory;
 pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
+pub use inventory::Inventory;
 pub use mac::{NodeId, RequestId};
 pub use member::{ClusterSettings, Member, MemberStatus, NodeIdentity};
 pub use merge::MergedDevice;
@@ -79,10 +80,9 @@ pub use qos2::{Qos2Ack, Qos2Publish, Qos2State};
 pub use read::{OwnerFilter, Page};
 pub use reply::{Refusal, Reply};
 pub use retained::{RetainedDiff, RetainedScan, ScanStep};
-pub use rights::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
 pub use shares::{ShareGroup, ShareStrategy};
 pub use snapshot::{CHUNK_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
 pub use state::{Cluster, Parent, State};
 
 #[cfg(test)]
-mod stories;
+mod tests;

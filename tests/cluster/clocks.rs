@@ -2,8 +2,8 @@
 
 use std::process::{Command, Output};
 
+use emulator::AppUplink;
 use lorawan::EU868;
-use radio::AppUplink;
 use serde_json::Value;
 use tests::eventually;
 use tests::site::{Site, otaa};

@@ -4,9 +4,9 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use emulator::AppUplink;
 use lorawan::EU868;
 use mqtt::{ClientConfig, Version};
-use radio::AppUplink;
 use serde_json::Value;
 use tests::site::{Site, otaa};
 use tests::subscriber::Subscriber;

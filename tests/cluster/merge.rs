@@ -2,8 +2,8 @@
 //! devices. The simulated devices ignore downlinks whose frame counter does not rise, so an
 //! acknowledgement proves that session and counters have come along.
 
+use emulator::AppUplink;
 use lorawan::{DevEui, EU868};
-use radio::AppUplink;
 use serde_json::{Value, json};
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually};

@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use emulator::AppUplink;
 use lorawan::{DevEui, EU868};
-use radio::AppUplink;
 use serde_json::Value;
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually};

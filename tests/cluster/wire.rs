@@ -7,9 +7,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
+use emulator::AppUplink;
 use lorawan::EU868;
 use mqtt::{ClientConfig, Version};
-use radio::AppUplink;
 use serde_json::{Value, json};
 use tests::peer_client::{PeerClient, cookie_key, portion};
 use tests::proxy::{Direction, Proxy, Recording, Tamper};

@@ -2,8 +2,8 @@
 //! tests cover EU868 and a sub-band of US915, with the concentrators SX1301 and SX1302.
 
 use demo::fleet::FleetEvent;
+use emulator::{AppUplink, Concentrator, DeviceEffect};
 use lorawan::{EU868, Region, US915};
-use radio::{AppUplink, Concentrator, DeviceEffect};
 use tests::Tern;
 use tests::site::{Site, gateway, otaa};
 

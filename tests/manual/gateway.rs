@@ -4,8 +4,8 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use emulator::AppUplink;
 use lorawan::EU868;
-use radio::AppUplink;
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually};
 

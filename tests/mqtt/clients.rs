@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
+use emulator::{AppUplink, Concentrator};
 use lorawan::{EU868, Region, US915};
-use radio::{AppUplink, Concentrator};
 use serde_json::{Value, json};
 use tests::lora_rs::LoraRsDevice;
 use tests::site::{Site, gateway, otaa};

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use demo::fleet::FleetEvent;
+use emulator::{AppUplink, DeviceEffect};
 use lorawan::{DevEui, EU868};
-use radio::{AppUplink, DeviceEffect};
 use serde_json::json;
 use tests::audit::DownlinkFCnts;
 use tests::site::{Site, otaa};

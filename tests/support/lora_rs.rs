@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use demo::fleet::FleetEvent;
+use emulator::{OnAir, airtime};
 use lorawan::{CodeRate, Modulation, Region};
 use lorawan_device::nb_device::radio::{Event as RadioEvent, PhyRxTx, Response as RadioResponse};
 use lorawan_device::nb_device::radio::{RfConfig, RxQuality};
 use lorawan_device::nb_device::{Device, Event, Response};
 use lorawan_device::region::{Configuration, DR, Subband};
 use lorawan_device::{AppEui, AppKey, DevEui, JoinMode, RngCore, Timings, default_crypto};
-use radio::{OnAir, airtime};
 
 use crate::site::Site;
 

@@ -8,10 +8,10 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use demo::fleet::{Fleet, FleetConfig, FleetDevice, FleetEvent};
-use lorawan::{DevEui, EU868, GatewayEui, JoinEui, Key, Region};
-use radio::{
+use emulator::{
     AppDownlink, Concentrator, DeviceConfig, DeviceEffect, ForwarderConfig, GlobalConf, Signal,
 };
+use lorawan::{DevEui, EU868, GatewayEui, JoinEui, Key, Region};
 
 /// Longest time from an uplink to the end of both receive windows, with a margin for a busy
 /// machine.

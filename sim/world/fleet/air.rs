@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clock::Instant;
-use radio::OnAir;
+use emulator::OnAir;
 
 use crate::world::observers::decoder::FrameContent;
 

@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Instant;
+use emulator::Socket;
 use madsim::task::NodeId;
-use radio::Socket;
 use scenario::{Gateways, Scenario};
 
 use crate::net::{Net, UdpSocket};

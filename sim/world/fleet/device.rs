@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Instant;
+use emulator::{AppUplink, Device, DeviceEffect, OnAir, Sent, Verdict};
 use lorawan::DevEui;
-use radio::{AppUplink, Device, DeviceEffect, OnAir, Sent, Verdict};
 use scenario::{Scenario, SpanRange};
 
 use super::device_setup::DeviceSetup;
@@ -285,7 +285,7 @@ impl SimDevice {
         }
     }
 
-    fn send(&mut self, now: Instant, uplink: AppUplink) -> Result<(), radio::SendError> {
+    fn send(&mut self, now: Instant, uplink: AppUplink) -> Result<(), emulator::SendError> {
         self.device.send(now, uplink.clone())?;
         self.record.count(|counts| counts.uplinks += 1);
         self.sending = Some(uplink);

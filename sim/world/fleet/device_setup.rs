@@ -1,8 +1,8 @@
 //! Creates the keys and settings of each simulated device from the run's seed. A device gets the
 //! same random keys and data rate whether it uses OTAA or ABP.
 
+use emulator::{Activation, DeviceConfig, DeviceVersion};
 use lorawan::{DevAddr, DevEui, JoinEui, Key, Region, SessionKeys};
-use radio::{Activation, DeviceConfig, DeviceVersion};
 use scenario::Scenario;
 
 use crate::rng::{Rng, Seed};

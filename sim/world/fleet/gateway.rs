@@ -1,6 +1,6 @@
 //! Simulates a gateway, including its power supply, radio reception, timestamp counter and defects.
 //!
-//! [`radio::Forwarder`] implements the gateway protocol. The gateway's network connection
+//! [`emulator::Forwarder`] implements the gateway protocol. The gateway's network connection
 //! ([`Backhaul`]) determines which nodes receive its datagrams. Each gateway has separate random number
 //! generators for its radio reception, its backhaul and its timestamp counter. Each frame consumes
 //! a fixed number of random values, so a gateway fault does not change the random choices for later
@@ -13,9 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Instant;
+use emulator::{Faults, Forwarder, ForwarderConfig, GlobalConf, OnAir, Signal, Socket};
 use lorawan::GatewayEui;
 use madsim::task::NodeId;
-use radio::{Faults, Forwarder, ForwarderConfig, GlobalConf, OnAir, Signal, Socket};
 use scenario::{Gateways, Scenario};
 
 use super::air::AirFrame;

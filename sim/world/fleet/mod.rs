@@ -17,9 +17,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clock::Instant;
+use emulator::Socket;
 use madsim::task::NodeId;
 use openraft_rt::{AsyncRuntime, Watch as _, WatchReceiver as _, WatchSender as _};
-use radio::Socket;
 use scenario::{Scenario, SpanRange};
 
 use super::record::Record;

@@ -20,8 +20,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clock::Instant;
+use emulator::{ForwarderEffect, OnAir, Socket, WINDOW_TOLERANCE};
 use madsim::task::NodeId;
-use radio::{ForwarderEffect, OnAir, Socket, WINDOW_TOLERANCE};
 use scenario::SpanRange;
 
 use super::air::Air;

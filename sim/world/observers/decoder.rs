@@ -473,6 +473,6 @@ fn how(gateway: GatewayEui, (node, token): (&str, u16), txpk: &Txpk) -> Transmis
         frequency_hz: txpk.frequency_hz,
         power_dbm: txpk.power_dbm,
         modulation: txpk.modulation,
-        airtime: radio::airtime(txpk.modulation, len, !txpk.no_crc),
+        airtime: emulator::airtime(txpk.modulation, len, !txpk.no_crc),
     }
 }

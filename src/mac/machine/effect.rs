@@ -6,7 +6,7 @@ use clock::{Duration, WallTime};
 use lorawan::{DevAddr, DevEui, Downlink, GatewayEui, TxStatus, Uplink};
 
 use super::error::{LogCode, UplinkError, WrongPlan};
-use super::hold::FrameId;
+use super::uplink_buffer::FrameId;
 use crate::{AcceptJoin, AcceptUplink, NodeId, PlanDownlink, RecordTxAck, RequestId, SessionEpoch};
 
 /// An action that the MAC state machine asks its caller to perform. The caller must perform the
@@ -47,9 +47,9 @@ pub enum Effect {
     /// `handle_f_cnt_persisted`. The MAC state machine holds back the downlink until the caller
     /// confirms this disk write.
     PersistFCnt(FCntWrite),
-    /// Buffer this uncommitted uplink on disk. After the fsync, call `handle_buffered` to notify the
-    /// MAC state machine that the uplink is on disk. If [`BufferWrite::replica`] is set, the caller
-    /// must also send a backup copy of the frame to the node in that field.
+    /// Buffer this uncommitted uplink on disk. After the fsync, call `handle_buffered` to notify
+    /// the MAC state machine that the uplink is on disk. If [`BufferWrite::replica`] is set, the
+    /// caller must also send a backup copy of the frame to the node in that field.
     Buffer(BufferWrite),
     /// Delete this buffered frame from disk, either because the cluster has accepted or rejected it
     /// or because the buffer is full.

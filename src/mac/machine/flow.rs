@@ -1,8 +1,8 @@
 //! Stores the frames that this node is handling. Each frame's processing state is stored in a
 //! record called a `Flow`. The node creates a `Flow` when a frame first arrives, and removes it
 //! when no more duplicates are expected. When a Raft proposal or a downlink transmission completes,
-//! the node uses a [`Pending`] to find the frame that the result belongs to. This module only stores
-//! and indexes the records; it contains no protocol logic.
+//! the node uses a [`Pending`] to find the frame that the result belongs to. This module only
+//! stores and indexes the records; it contains no protocol logic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use lorawan::{CounterSample, DevEui, DevNonce, JoinEui, Modulation, Region};
 use sabotage::Bug;
 
 use super::downlink::Window;
-use super::sending::TransmissionId;
+use super::transmit::TransmissionId;
 use crate::{
     AcceptJoin, AcceptUplink, Digest, FCntRange, NodeId, PlanDownlink, Reception, RequestId,
     SessionEpoch,
@@ -169,9 +169,9 @@ pub(super) enum Stage {
     /// buffers the frame on disk when `Flow::deadline` passes without a reply from the cluster.
     Committing { request: RequestId, again: bool, until: Instant, may_buffer: bool },
     /// The cluster did not commit the uplink in time, so the node has buffered the uplink; see
-    /// [`super::hold::Hold`]. When `Flow::deadline` passes, the node tries to send the device an
-    /// ACK, even though the uplink is not committed yet. MAC requests and queued downlinks must
-    /// wait for a Raft commit.
+    /// [`super::uplink_buffer::Hold`]. When `Flow::deadline` passes, the node tries to send the
+    /// device an ACK, even though the uplink is not committed yet. MAC requests and queued
+    /// downlinks must wait for a Raft commit.
     Buffered { request: RequestId, is_last_call: bool },
     /// The cluster has accepted the frame. The node delays its response briefly, to give
     /// applications time to queue a downlink. If the application queues a downlink during the
@@ -181,7 +181,7 @@ pub(super) enum Stage {
     /// result. `again`: if true, the node resubmits its Raft proposal when `Flow::deadline` passes.
     /// `until`: the time at which the node stops waiting for the reply.
     Planning { request: RequestId, plan: PlanDownlink, again: bool, until: Instant },
-    /// The node is sending the downlink in response to the frame; see [`super::sending`].
+    /// The node is sending the downlink in response to the frame; see [`super::transmit`].
     Sending,
     /// The frame is fully handled. The node remembers the frame for a while in order to recognise
     /// duplicates.
@@ -249,9 +249,9 @@ impl Flows {
         self.by_id.get_mut(self.by_key.get(key)?)
     }
 
-    /// Removes and returns the `Flow` that `pending` refers to. A `Pending` identifies a Raft proposal or
-    /// a downlink transmission. The caller must either reinsert the record with [`Self::put`] or
-    /// discard it with [`Self::close`].
+    /// Removes and returns the `Flow` that `pending` refers to. A `Pending` identifies a Raft
+    /// proposal or a downlink transmission. The caller must either reinsert the record with
+    /// [`Self::put`] or discard it with [`Self::close`].
     pub(super) fn take(&mut self, pending: Pending) -> Option<(FlowId, Flow)> {
         self.take_id(*self.by_pending.get(&pending)?)
     }

@@ -13,12 +13,12 @@ use rand_chacha::rand_core::Rng as _;
 use sabotage::Bug;
 
 use super::Mac;
+use super::candidates::candidates;
 use super::downlink::join_windows;
 use super::effect::{Effect, FrameOutcome};
 use super::error::UplinkError;
 use super::flow::{Body, Flow, FlowKey, Pending, Stage};
-use super::paths::candidates;
-use super::sending::Outgoing;
+use super::transmit::Outgoing;
 use super::verify::region_of;
 use super::views::{Devices, JoinView};
 use crate::{

@@ -13,29 +13,29 @@
 //! poll until no effects are left before it makes another call. `docs/architecture.md` describes
 //! the path of a frame through the whole cluster.
 
-mod answer;
-mod away;
-mod calendar;
-mod copies;
-mod cursors;
+mod buffering;
+mod caches;
+mod candidates;
+mod dedup;
 mod dev_addr;
 mod downlink;
+mod drain;
 mod effect;
 mod error;
+mod f_cnt_allocator;
 mod flow;
-mod hold;
-mod holding;
+mod forward;
 mod join;
 mod late_copies;
-mod memory;
 mod mic_budget;
 mod overtaken;
-mod paths;
 mod requeue;
-mod rest;
-mod sending;
-mod unread;
+mod respond;
+mod transmit;
+mod tx_schedule;
+mod unverified;
 mod uplink;
+mod uplink_buffer;
 mod verify;
 mod views;
 
@@ -49,29 +49,29 @@ use lorawan::{DevEui, GatewayEui, NetId};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-pub use away::Owner;
-pub use cursors::PersistedFCnt;
 pub use dev_addr::DevAddrPrefix;
 pub use effect::{
     BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
     Milestone, NotSent,
 };
 pub use error::{LogCode, UplinkError, WrongPlan};
-pub use hold::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
+pub use f_cnt_allocator::PersistedFCnt;
+pub use forward::Owner;
+pub use uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use views::{Devices, GatewayView, JoinView, SessionView};
 
 use crate::{NodeId, RequestId};
-use calendar::TxSchedule;
-use cursors::FCntAllocator;
+use buffering::LATE_AFTER;
+use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
+use f_cnt_allocator::FCntAllocator;
 use flow::{Body, Flow, Flows, Pending, Stage};
-use hold::UplinkBuffer;
-use holding::LATE_AFTER;
 use late_copies::RecentFrames;
-use memory::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
 use mic_budget::MicBudget;
 use requeue::OverduePlans;
-use sending::Transmissions;
-use unread::UnverifiedUplinks;
+use transmit::Transmissions;
+use tx_schedule::TxSchedule;
+use unverified::UnverifiedUplinks;
+use uplink_buffer::UplinkBuffer;
 
 /// Maximum time that a node waits for the cluster to accept or reject a proposed frame. If a
 /// confirmed uplink is not acknowledged, the device retransmits it.

@@ -10,12 +10,12 @@ use clock::{Duration, Instant, Now};
 use lorawan::{CrcStatus, Direction, Frame, Signed, Uplink};
 use rand_chacha::rand_core::Rng as _;
 
+use super::buffering::BUFFER_AFTER;
 use super::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, Milestone};
 use super::error::UplinkError;
 use super::flow::{Body, DataBody, FLOWS_MAX, Flow, FlowKey, JoinBody, Pending, RxInfo, Stage};
-use super::hold::FrameId;
-use super::holding::BUFFER_AFTER;
+use super::uplink_buffer::FrameId;
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, verify_join};
 use super::views::Devices;
 use super::{Mac, PROPOSAL_TIMEOUT};

@@ -5,7 +5,7 @@
 use clock::Duration;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
 
-use super::away::Owner;
+use super::forward::Owner;
 use crate::transition::QueueItem;
 use crate::{DeviceSession, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
 

@@ -2,7 +2,7 @@
 
 use lorawan::{DevAddr, Region, UnknownRegion};
 
-use super::grant::raise_next;
+use super::f_cnt_range::raise_next;
 use crate::region::{default_channels, extra_channels};
 use crate::{
     AcceptJoin, ChannelSet, DeviceSession, DownlinkCounter, MacProfile, MacVersion, Sealed,

@@ -12,7 +12,7 @@
 use clock::{Duration, WallTime};
 use lorawan::TxStatus;
 
-use super::grant::note_received;
+use super::f_cnt_range::note_received;
 use super::plan::{ItemState, QueueItem};
 use crate::{DeviceSession, MacProfile, RecordTxAck};
 

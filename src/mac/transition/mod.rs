@@ -12,28 +12,24 @@
 //! gateway's TX_ACK arrives.
 
 mod activate;
-mod answers;
 mod channel_plan;
 mod confirm;
+mod f_cnt_range;
 mod gaps;
-mod grant;
+mod mac_answers;
 mod plan;
 mod requests;
 mod restart;
 mod uplink;
 
 #[cfg(test)]
-mod grant_model;
-#[cfg(test)]
-mod grant_tests;
-#[cfg(test)]
 mod tests;
 
 pub use activate::{AbpActivation, activate_abp, activate_join, install};
-pub use answers::{DeviceStatus, MacOutcome, apply_mac_answers};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
+pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{fill_gap, note_gap};
-pub use grant::{raise_next, reserve_range, void_ranges};
+pub use mac_answers::{DeviceStatus, MacOutcome, apply_mac_answers};
 pub use plan::{DiscardReason, ItemState, Plan, QueueItem, assign, plan};
 pub use restart::{follow_restart, is_overtaken};
 pub(crate) use uplink::CONFIRMED_REPEATS;

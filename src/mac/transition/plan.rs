@@ -11,7 +11,7 @@
 use bytes::Bytes;
 use clock::WallTime;
 
-use super::grant::{own_part, raise_next, reserve_range, reserve_with_plan, skip};
+use super::f_cnt_range::{own_part, raise_next, reserve_range, reserve_with_plan, skip};
 use super::requests::wanted;
 use crate::{
     AssignedItem, DeviceSession, DownlinkCounter, MacProfile, NodeId, PendingRequest, PlanDownlink,

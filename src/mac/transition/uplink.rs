@@ -6,7 +6,7 @@
 use clock::{Duration, WallTime};
 use sabotage::Bug;
 
-use super::grant::reserve_with_uplink;
+use super::f_cnt_range::reserve_with_uplink;
 use crate::region::default_channels;
 use crate::{
     AcceptUplink, DeviceSession, Digest, DownlinkCounter, MacProfile, NodeId, SessionEpoch,

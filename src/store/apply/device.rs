@@ -6,7 +6,7 @@ use lorawan::{DevEui, JoinNonce};
 use mac::transition::{Confirmation, ItemOutcome};
 use mac::{DeviceSession, Sealed, SessionEpoch, transition};
 
-use super::rows::EventWriter;
+use super::event_writer::EventWriter;
 use super::{Applied, ApplyResult, Change, check_put};
 use crate::index::IndexedFields;
 use crate::limits::RETIRED_MAX;

@@ -13,7 +13,7 @@ use mac::transition::{self, DiscardReason, Plan};
 use mac::{EventSource, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 use sabotage::Bug;
 
-use super::rows::EventWriter;
+use super::event_writer::EventWriter;
 use super::uplink::has_single_f_cnt_ranges;
 use super::{Applied, Change};
 use crate::limits::ITEM_OUTCOME_LEVEL;

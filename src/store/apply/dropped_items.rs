@@ -5,7 +5,7 @@ use lorawan::DevEui;
 use sabotage::Bug;
 
 use super::Applied;
-use super::rows::EventWriter;
+use super::event_writer::EventWriter;
 use crate::limits::ITEM_OUTCOME_LEVEL;
 use crate::model::{ItemState, QueueItem, Tags};
 use crate::{LogCode, LogLevel, State};

@@ -8,7 +8,7 @@ use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
 use mac::{AcceptJoin, EventSource, JoinReply, RequestId, SessionEpoch, transition};
 use sabotage::Bug;
 
-use super::rows::EventWriter;
+use super::event_writer::EventWriter;
 use super::{Applied, Change};
 use crate::model::{Device, DeviceProfile, EndedSession, ItemState};
 use crate::{Event, Reply, State};

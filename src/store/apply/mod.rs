@@ -12,24 +12,24 @@
 //! rewording requires a new feature level. A log entry raises the feature level, so all nodes
 //! switch to the reworded message at the same point in the log.
 
+mod accounts;
+mod bootstrap;
 mod client_queue;
 mod clients;
 mod device;
 mod dissolve;
 mod downlink;
 mod dropped_items;
-mod found;
+mod event_writer;
 mod import;
 mod join;
-mod late;
+mod late_uplink;
 mod members;
 mod merge;
 mod network;
-mod people;
 mod qos2;
 mod queue;
 mod renew;
-mod rows;
 mod shares;
 mod time;
 mod uplink;
@@ -37,9 +37,9 @@ mod wills;
 
 use std::sync::Arc;
 
+use bootstrap::BootstrapParams;
 use clients::SessionRequest;
 use clock::WallTime;
-use found::BootstrapParams;
 pub use import::{IMPORT_LEVEL, ImportGuard, ImportedDevice, ImportedKeys};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};

@@ -17,8 +17,8 @@ use sabotage::Bug;
 
 use super::device::drop_in_flight;
 use super::downlink::item_view;
-use super::rows::EventWriter;
-use super::{Applied, Change, late};
+use super::event_writer::EventWriter;
+use super::{Applied, Change, late_uplink};
 use crate::limits::{ABP_RESTART_LEVEL, RETURN_LEVEL};
 use crate::model::{
     Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
@@ -212,10 +212,10 @@ fn apply_uplink(
     uplink: &AcceptUplink,
     time: &FrameTime,
 ) -> (UplinkReply, Option<Accepted>) {
-    let renamed = late::after_reset(device, uplink);
+    let renamed = late_uplink::after_reset(device, uplink);
     let uplink = renamed.as_ref().unwrap_or(uplink);
     let behind = time.horizon.filter(|_| uplink.late);
-    match behind.and_then(|horizon| late::accept_behind(device, uplink, horizon)) {
+    match behind.and_then(|horizon| late_uplink::accept_behind(device, uplink, horizon)) {
         Some(result) => result,
         None => accept(device, profile, uplink, time),
     }

@@ -2,15 +2,15 @@
 //! machine, and checks the resulting downlinks and Raft proposals. The [`world`] module provides a
 //! mock Raft log, which updates device sessions with the same functions that production code uses.
 
-mod away;
 mod band;
 mod cases;
 mod chaos;
-mod copies;
-mod cut_off;
+mod dedup;
 mod downlinks;
-mod hearings;
+mod forward;
 mod joins;
+mod missing_metadata;
+mod no_quorum;
 mod restarts;
 mod uplinks;
 mod world;

@@ -1,0 +1,463 @@
+//! A simulated class A end device, which activates itself, sends uplinks, opens receive windows and
+//! answers MAC commands.
+//!
+//! [`Device::join`] and [`Device::send`] each start an *exchange*, which is the complete process of
+//! sending one frame and listening for a reply. Call [`Device::handle_frame`] when a downlink
+//! transmission *begins*. Call [`Device::handle_timeout`] at the time returned by
+//! [`Device::poll_timeout`]. After calling any of the device's methods, drain its output with
+//! [`Device::poll_effect`]. If a downlink begins at the same instant as a timer expires, call
+//! [`Device::handle_frame`] before `handle_timeout`.
+//!
+//! A device must finish sending one frame before it can start on the next. An exchange covers every
+//! transmission of one frame, the receive windows after each transmission, and the delays between
+//! retransmissions. Source: LoRaWAN 1.0.4 §3.3, §4, §6; 1.0.3 for older devices.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use clock::{Duration, Instant};
+use lorawan::{
+    Aes, DataMessage, DevAddr, DevEui, DevNonce, Direction, FCtrl, JOIN_ACCEPT_DELAY1, JoinNonce,
+    JoinRequest, MicContext, RX2_AFTER_RX1, SessionKeys, UplinkMacCommand,
+};
+
+use crate::air::{OnAir, Signal, airtime};
+use crate::channel_plan::{ChannelPlan, TxChannel};
+use crate::config::{Activation, AppUplink, DeviceConfig, DeviceVersion, SendError};
+use crate::effect::{DeviceEffect, Missed, Sent};
+use crate::exchange::{Exchange, Message, PendingFrame, Phase, Window};
+use crate::rng::Rng;
+use crate::session::{BackOff, Session, SessionStart};
+
+/// The overhead of a data frame's MACPayload in bytes: 7 for the FHDR (without FOpts) plus 1 for
+/// FPort.
+const MAC_HEADER_LEN: usize = 8;
+
+/// A simulated end device. See the `device` module for usage.
+#[derive(Clone, Debug)]
+pub struct Device {
+    pub(crate) config: DeviceConfig,
+    pub(crate) rng: Rng,
+    pub(crate) plan: ChannelPlan,
+    pub(crate) session: Option<Session>,
+    pub(crate) exchange: Option<Exchange>,
+    pub(crate) last_join_nonce: Option<JoinNonce>,
+    pub(crate) effects: VecDeque<DeviceEffect>,
+    /// The next DevNonce, for a device that uses a counter as its DevNonce. `None` if the counter
+    /// is exhausted.
+    next_dev_nonce: Option<u16>,
+    /// The device must not transmit before this time, because of the duty cycle limit that the
+    /// network has set.
+    silent_until: Instant,
+}
+
+impl Device {
+    /// Creates a device. An ABP device has a session from the start.
+    pub fn new(config: DeviceConfig) -> Self {
+        let mut device = Self {
+            rng: Rng::new(config.seed),
+            plan: ChannelPlan::new(config.region, config.channels.as_deref()),
+            session: None,
+            exchange: None,
+            last_join_nonce: None,
+            effects: VecDeque::new(),
+            next_dev_nonce: Some(0),
+            silent_until: Instant::ZERO,
+            config,
+        };
+        device.personalise();
+        device
+    }
+
+    /// Turns the device off and on again. An OTAA device always loses its session when it restarts.
+    ///
+    /// * `memory_lost`: whether the device forgets which DevNonces it has used. An ABP device that
+    ///   loses its memory also restarts its frame counters. If `memory_lost` is false, an ABP
+    ///   device continues its existing session after rebooting.
+    pub fn reboot(&mut self, memory_lost: bool) {
+        self.exchange = None;
+        match (&self.config.activation, memory_lost) {
+            (Activation::Abp { .. }, false) => {}
+            (Activation::Abp { .. } | Activation::Otaa { .. }, _) => {
+                self.session = None;
+                self.plan = ChannelPlan::new(self.config.region, self.config.channels.as_deref());
+            }
+        }
+        if memory_lost {
+            self.next_dev_nonce = Some(0);
+            self.last_join_nonce = None;
+        }
+        if self.session.is_none() {
+            self.personalise();
+        }
+    }
+
+    /// Begins an over-the-air activation.
+    pub fn join(&mut self, now: Instant) -> Result<(), SendError> {
+        if self.exchange.is_some() {
+            return Err(SendError::Busy);
+        }
+        if !matches!(self.config.activation, Activation::Otaa { .. }) {
+            return Err(SendError::Activation);
+        }
+        let dev_nonce = self.draw_nonce()?;
+        self.plan = ChannelPlan::new(self.config.region, self.config.channels.as_deref());
+        self.begin(now, PendingFrame::Join { dev_nonce }, 1)
+    }
+
+    /// Starts sending an uplink.
+    pub fn send(&mut self, now: Instant, uplink: AppUplink) -> Result<(), SendError> {
+        if self.exchange.is_some() {
+            return Err(SendError::Busy);
+        }
+        if now < self.silent_until {
+            return Err(SendError::DutyCycle { until: self.silent_until });
+        }
+        let message = self.compose(&uplink)?;
+        let session = self.session.as_mut().ok_or(SendError::Activation)?;
+        let attempts_max = if uplink.confirmed {
+            session.nb_trans.max(self.config.confirmed_tries)
+        } else {
+            session.nb_trans
+        };
+        session.next_fcnt_up = message.fcnt.checked_add(1);
+        session.ack_due = None;
+        session.answers.clear();
+        if self.config.adr && session.count_uplink() == BackOff::Step {
+            self.back_off();
+        }
+        self.begin(now, PendingFrame::Data(message), attempts_max)
+    }
+
+    /// Starts receiving a downlink. The frame's start time ([`OnAir::starts_at`]), not the time of
+    /// this call, determines whether the frame hits a receive window. The device therefore receives
+    /// the downlink even if this method is called slightly late.
+    ///
+    /// * Errors: the reason why the device misses the frame. An error leaves the device unchanged.
+    pub fn handle_frame(&mut self, frame: &OnAir, signal: Signal) -> Result<(), Missed> {
+        let exchange = self.exchange.as_mut().ok_or(Missed::NotListening)?;
+        exchange.begin_reception(frame, signal)
+    }
+
+    /// Returns the device's next output event, or `None` if no event is pending.
+    pub fn poll_effect(&mut self) -> Option<DeviceEffect> {
+        self.effects.pop_front()
+    }
+
+    /// Returns the time at which to call [`Self::handle_timeout`] next, together with the name of
+    /// that deadline.
+    pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        self.exchange.as_ref().map(Exchange::due)
+    }
+
+    /// Advances the device's state if its timer has expired, for example by closing a receive
+    /// window or retransmitting a frame.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.due().0 <= now)
+        else {
+            return;
+        };
+        match &mut exchange.phase {
+            Phase::Pausing { .. } => {
+                // If the network has disabled every channel, the retransmission fails and the
+                // device gives up on the frame.
+                if self.transmit(now).is_err() {
+                    self.finish(now, false);
+                }
+            }
+            Phase::Listening { reception, .. } => match reception.take() {
+                Some(reception) => {
+                    let received = self.receive(reception);
+                    let over =
+                        self.exchange.as_ref().is_none_or(|exchange| exchange.due().0 <= now);
+                    // RX2 still opens if the frame received in RX1 was meant for another device.
+                    if received || over {
+                        self.finish(now, received);
+                    }
+                }
+                None => self.finish(now, false),
+            },
+        }
+    }
+
+    /// Whether the device has a session.
+    pub fn is_activated(&self) -> bool {
+        self.session.is_some()
+    }
+
+    /// Whether the device is still transmitting a frame, waiting for a reply, or waiting to
+    /// retransmit.
+    pub fn is_busy(&self) -> bool {
+        self.exchange.is_some()
+    }
+
+    /// Returns the opening times of the two receive windows that follow the latest transmission.
+    /// These times can be in the past. The device receives a frame only if the frame begins at most
+    /// [`WINDOW_TOLERANCE`](crate::WINDOW_TOLERANCE) before or after a window opens. If the device
+    /// expects no downlink, the function returns `None` for both windows.
+    pub fn windows_open_at(&self) -> [Option<Instant>; 2] {
+        self.exchange.as_ref().map_or([None; 2], Exchange::windows_open_at)
+    }
+
+    /// DevEUI.
+    pub fn dev_eui(&self) -> DevEui {
+        self.config.dev_eui
+    }
+
+    /// The device's DevAddr; `None` without a session.
+    pub fn dev_addr(&self) -> Option<DevAddr> {
+        self.session.as_ref().map(|session| session.dev_addr)
+    }
+
+    /// The keys of the device's session, for checks in the simulator and in tests.
+    pub fn session_keys(&self) -> Option<&SessionKeys> {
+        self.session.as_ref().map(|session| &session.keys)
+    }
+
+    /// The frame counter of the next uplink.
+    pub fn next_fcnt_up(&self) -> Option<u32> {
+        self.session.as_ref().and_then(|session| session.next_fcnt_up)
+    }
+
+    /// The highest frame counter of a downlink that the device has accepted.
+    pub fn last_fcnt_down(&self) -> Option<u32> {
+        self.session.as_ref().and_then(|session| session.last_fcnt_down)
+    }
+
+    /// Data rate index, TXPower index and NbTrans of the device's uplinks.
+    pub fn link_settings(&self) -> Option<(u8, u8, u8)> {
+        self.session.as_ref().map(|session| (session.data_rate, session.tx_power, session.nb_trans))
+    }
+
+    /// The uplink channels that are enabled.
+    pub fn enabled_channels(&self) -> Vec<u8> {
+        self.plan.enabled().collect()
+    }
+
+    /// Whether the next uplink will contain an acknowledgement or answers to MAC commands.
+    pub fn has_answers(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| {
+            session.ack_due.is_some() || !session.answers.is_empty() || !session.sticky.is_empty()
+        })
+    }
+
+    fn personalise(&mut self) {
+        if let Activation::Abp { dev_addr, keys } = &self.config.activation {
+            self.session = Some(Session::new(SessionStart {
+                dev_addr: *dev_addr,
+                keys: keys.clone(),
+                first_fcnt: self.config.first_fcnt,
+                rx1_dr_offset: 0,
+                rx2_dr: self.config.region.rx2_dr,
+                rx2_hz: self.config.region.rx2_frequency_hz,
+                rx_delay: 1,
+                data_rate: self.config.data_rate,
+            }));
+        }
+    }
+
+    fn draw_nonce(&mut self) -> Result<DevNonce, SendError> {
+        if self.config.version < DeviceVersion::V1_0_4 {
+            return Ok(DevNonce(self.rng.u16()));
+        }
+        let nonce = self.next_dev_nonce.ok_or(SendError::DevNonceExhausted)?;
+        self.next_dev_nonce = nonce.checked_add(1);
+        Ok(DevNonce(nonce))
+    }
+
+    /// Builds the data frame for `uplink`, without changing the device.
+    fn compose(&self, uplink: &AppUplink) -> Result<Message, SendError> {
+        let session = self.session.as_ref().ok_or(SendError::Activation)?;
+        if uplink.f_port == Some(0) || uplink.f_port.is_none() && !uplink.payload.is_empty() {
+            return Err(SendError::Port);
+        }
+        let requests: Vec<UplinkMacCommand> = [
+            (uplink.link_check, UplinkMacCommand::LinkCheckReq),
+            (uplink.device_time, UplinkMacCommand::DeviceTimeReq),
+        ]
+        .into_iter()
+        .filter_map(|(wanted, request)| wanted.then_some(request))
+        .collect();
+        let f_opts = session.f_opts(&requests);
+        let len = uplink.payload.len();
+        let room = self.config.region.max_payload(session.data_rate, false);
+        let max = room.map_or(0, |room| usize::from(room.frm_payload)).saturating_sub(f_opts.len());
+        if len > max {
+            return Err(SendError::TooLong { len, max });
+        }
+        Ok(Message {
+            confirmed: uplink.confirmed,
+            fctrl: FCtrl {
+                adr: self.config.adr,
+                adr_ack_req: self.config.adr && session.adr_ack_req(),
+                ack: session.ack_due.is_some(),
+                ..FCtrl::default()
+            },
+            fcnt: session.next_fcnt_up.ok_or(SendError::FCntExhausted)?,
+            f_opts,
+            f_port: uplink.f_port,
+            payload: uplink.payload.to_vec(),
+            conf_fcnt: session.ack_due.unwrap_or(0),
+        })
+    }
+
+    /// Sets up the state for sending a new join-request or data frame, then transmits the frame for
+    /// the first time.
+    fn begin(
+        &mut self,
+        now: Instant,
+        pending: PendingFrame,
+        attempts_max: u8,
+    ) -> Result<(), SendError> {
+        self.exchange = Some(Exchange {
+            pending,
+            phase: Phase::Pausing { until: now },
+            attempts: 0,
+            attempts_max,
+            sent_at: now,
+            acked: false,
+            got_downlink: false,
+        });
+        self.transmit(now).inspect_err(|_| self.exchange = None)
+    }
+
+    /// Transmits the pending frame on a random channel, and schedules the receive windows.
+    fn transmit(&mut self, now: Instant) -> Result<(), SendError> {
+        let Some(exchange) = &self.exchange else { return Err(SendError::NoChannel) };
+        let joining = matches!(exchange.pending, PendingFrame::Join { .. });
+        let attempt = exchange.attempts.saturating_add(1);
+        let session = self.session.as_ref().filter(|_| !joining);
+        let data_rate = session.map_or(self.config.data_rate, |session| session.data_rate);
+        let tx_power = session.map_or(0, |session| session.tx_power);
+        let choice = self.plan.choose(data_rate, &mut self.rng).ok_or(SendError::NoChannel)?;
+        let (sent, phy_payload) = match &exchange.pending {
+            PendingFrame::Join { dev_nonce } => {
+                (Sent::Join { dev_nonce: *dev_nonce }, self.join_request(*dev_nonce))
+            }
+            PendingFrame::Data(message) => {
+                (Sent::Data { fcnt: message.fcnt, attempt }, self.seal(message, choice)?)
+            }
+        };
+        let len = u8::try_from(phy_payload.len()).unwrap_or(u8::MAX);
+        let frame = OnAir {
+            phy_payload,
+            frequency_hz: choice.uplink_hz,
+            modulation: choice.modulation,
+            inverted_polarity: false,
+            eirp_dbm: self.config.region.uplink_eirp_dbm(tx_power).unwrap_or(0),
+            starts_at: now,
+            airtime: airtime(choice.modulation, len, true),
+        };
+        let ended = frame.ends_at();
+        self.keep_duty_cycle(ended, frame.airtime);
+        let windows = self.windows(ended, choice, joining);
+        if let Some(exchange) = self.exchange.as_mut() {
+            exchange.attempts = attempt;
+            exchange.sent_at = ended;
+            exchange.phase = Phase::Listening { windows, reception: None };
+        }
+        self.effects.push_back(DeviceEffect::Transmit { frame, sent });
+        Ok(())
+    }
+
+    fn join_request(&self, dev_nonce: DevNonce) -> Bytes {
+        let Activation::Otaa { app_key } = &self.config.activation else { return Bytes::new() };
+        let (join_eui, dev_eui) = (self.config.join_eui, self.config.dev_eui);
+        JoinRequest { join_eui, dev_eui, dev_nonce }.encode(&Aes::new(app_key)).into()
+    }
+
+    fn seal(&self, message: &Message, choice: TxChannel) -> Result<Bytes, SendError> {
+        let session = self.session.as_ref().ok_or(SendError::Activation)?;
+        let data = DataMessage {
+            direction: Direction::Up,
+            confirmed: message.confirmed,
+            dev_addr: session.dev_addr,
+            fctrl: message.fctrl,
+            fcnt: message.fcnt,
+            f_opts: &message.f_opts,
+            f_port: message.f_port,
+            payload: &message.payload,
+        };
+        let context = MicContext {
+            conf_fcnt: message.conf_fcnt,
+            tx_dr: choice.data_rate,
+            tx_ch: choice.index,
+        };
+        let max = usize::from(u8::MAX) - MAC_HEADER_LEN;
+        let too_long = SendError::TooLong { len: message.payload.len(), max };
+        session.ciphers.seal(&data, context).map(Bytes::from).map_err(|_| too_long)
+    }
+
+    /// Computes the two receive windows that follow a transmission. The `ended` argument is the
+    /// time at which the transmission ends.
+    fn windows(&self, ended: Instant, choice: TxChannel, joining: bool) -> [Option<Window>; 2] {
+        let region = self.config.region;
+        let (delay, offset, rx2_hz, rx2_dr) = match self.session.as_ref().filter(|_| !joining) {
+            Some(session) => (
+                Duration::from_secs(u64::from(session.rx_delay)),
+                session.rx1_dr_offset,
+                session.rx2_hz,
+                session.rx2_dr,
+            ),
+            None => (JOIN_ACCEPT_DELAY1, 0, region.rx2_frequency_hz, region.rx2_dr),
+        };
+        let rx1 = self.plan.rx1(choice, offset);
+        let rx2 = self.plan.rx2(rx2_hz, rx2_dr);
+        [
+            rx1.map(|tuning| Window { opens: ended + delay, tuning }),
+            rx2.map(|tuning| Window { opens: ended + delay + RX2_AFTER_RX1, tuning }),
+        ]
+    }
+
+    fn keep_duty_cycle(&mut self, ended: Instant, airtime: Duration) {
+        let exponent = self.session.as_ref().map_or(0, |session| session.max_duty_cycle);
+        let share = 1_u32.checked_shl(u32::from(exponent)).unwrap_or(u32::MAX);
+        self.silent_until = ended + airtime.saturating_mul(share - 1);
+    }
+
+    /// Schedules a retransmission of the current frame, or completes the exchange if no
+    /// retransmission is due. This function is called when the device has stopped listening for a
+    /// reply to a transmission.
+    fn finish(&mut self, now: Instant, received: bool) {
+        let Some(mut exchange) = self.exchange.take() else { return };
+        let PendingFrame::Data(message) = &exchange.pending else {
+            // A successful join needs no event here, because the device emitted `Joined` when it
+            // processed the join-accept.
+            if !received {
+                self.effects.push_back(DeviceEffect::JoinFailed);
+            }
+            return;
+        };
+        exchange.got_downlink |= received;
+        let satisfied = if message.confirmed { exchange.acked } else { received };
+        if satisfied || exchange.attempts >= exchange.attempts_max {
+            let (fcnt, acked, received) = (message.fcnt, exchange.acked, exchange.got_downlink);
+            self.effects.push_back(DeviceEffect::Done { fcnt, acked, got_downlink: received });
+            return;
+        }
+        // RETRANSMIT_TIMEOUT is 1 to 3 s. An unconfirmed frame can be retransmitted without any
+        // delay.
+        let least = if message.confirmed { 1_000_000 } else { 0 };
+        let pause = least + u64::from(self.rng.below(2_000_000));
+        let until = (now + Duration::from_micros(pause)).max(self.silent_until);
+        exchange.phase = Phase::Pausing { until };
+        self.exchange = Some(exchange);
+    }
+
+    /// Takes one ADR backoff step to restore connectivity. Successive backoff steps first restore
+    /// the maximum transmit power, then lower the data rate, and finally enable all channels.
+    /// Source: LoRaWAN 1.0.4 §4.3.1.1.
+    fn back_off(&mut self) {
+        let Some(session) = self.session.as_mut() else { return };
+        let mask = self.plan.mask();
+        let lower = session.data_rate.checked_sub(1).filter(|dr| self.plan.carries(&mask, *dr));
+        match lower {
+            _ if session.tx_power > 0 => session.tx_power = 0,
+            Some(data_rate) => session.data_rate = data_rate,
+            None => {
+                session.nb_trans = 1;
+                self.plan.switch_all_on();
+            }
+        }
+    }
+}

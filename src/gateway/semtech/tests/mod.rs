@@ -1,0 +1,5 @@
+//! Tests the codec and the listener of Semtech's UDP protocol.
+
+mod codec;
+mod downlink;
+mod server;

@@ -1,0 +1,525 @@
+//! Builds and sends the downlinks that respond to data uplinks. Not every uplink needs a response.
+//! A response is a bare acknowledgement, a repeat of an earlier downlink, or a new downlink with
+//! contents chosen by the replicated state machine. A bare acknowledgement is an ACK without a
+//! payload or MAC requests. The node takes the ACK's frame counter from a range reserved in
+//! advance, so it need not wait for a Raft commit.
+//!
+//! LoRaWAN uses the frame counter as an input to a downlink's encryption. To keep the encryption
+//! secure, two different downlinks must never share a frame counter. The node builds the response
+//! to each uplink only once. If the device retransmits the uplink, the node resends the same
+//! response. Before sending just an ACK, the node checks whether any downlinks or MAC requests are
+//! waiting for the device. The check reads the node's own copy of the replicated state. Without
+//! this check, a device that sends only confirmed uplinks would receive only ACKs, and never its
+//! queued downlinks or MAC requests.
+
+use bytes::Bytes;
+use clock::{Duration, Instant, Now, WallTime};
+use sabotage::Bug;
+
+use super::Mac;
+use super::buffering::RESPONSE_MARGIN;
+use super::caches::{CachedDownlink, REPEATS_MAX, RepeatAction};
+use super::candidates::{candidates, latest, no_path, reachable, window_slot};
+use super::downlink::{
+    BuildError, DownlinkContent, MacAnswers, Window, answers, build, data_windows,
+};
+use super::effect::{Effect, FrameOutcome, LogLevel, NotSent};
+use super::error::LogCode;
+use super::flow::{Body, DataBody, Flow, FlowKey, Pending, RxInfo, Stage};
+use super::requeue::{unsent_report, with_item};
+use super::transmit::{FCntDown, Outgoing, TransmissionId};
+use super::uplink_buffer::FrameId;
+use super::views::{Devices, SessionView};
+use crate::transition::{ItemState, Plan, QueueItem, plan};
+use crate::{AssignedItem, DeviceSession, PlanDownlink, PlanReply, Reception, RequestId};
+
+/// Maximum length of the MAC answers in a downlink, in bytes. A LinkCheckAns and a DeviceTimeAns
+/// together need 9 bytes.
+const ANSWERS_LEN_MAX: usize = lorawan::F_OPTS_LEN_MAX;
+
+/// Length of a data frame without port and payload, in bytes: header, address, counter and MIC.
+const EMPTY_FRAME_LEN: usize = 12;
+
+/// A duplicate that arrives within this time after a frame was accepted is treated as a delayed
+/// copy of the same transmission. If a duplicate arrives after `COPY_WINDOW` has elapsed, the node
+/// assumes that the device has retransmitted the frame.
+const COPY_WINDOW: Duration = Duration::from_secs(1);
+/// How long the node waits to learn whether a downlink was sent. The timeout starts at the deadline
+/// for passing the downlink to a gateway. This timeout is long enough for the node to try the next
+/// gateway if one gateway does not respond.
+const SEND_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The data that this node needs to answer an uplink.
+pub(super) struct DownlinkContext<'a> {
+    view: SessionView<'a>,
+    windows: Vec<Window>,
+    pub(super) answers: MacAnswers,
+    /// Whether the uplink requires a downlink even if there are no MAC requests or queued items to
+    /// send.
+    pub(super) due: bool,
+    pub(super) latest: Instant,
+}
+
+impl DownlinkContext<'_> {
+    /// The session of the device that sent the uplink.
+    pub(super) const fn session(&self) -> &DeviceSession {
+        self.view.session
+    }
+}
+
+impl Mac {
+    /// Responds to an uplink that the cluster has accepted. If the downlink would change the
+    /// replicated state, the node first proposes a `PlanDownlink` and waits until the cluster
+    /// commits it.
+    pub(super) fn respond(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
+        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let proposal = self.plan_of(&context, body, false);
+        let dev_eui = body.accept.dev_eui;
+        let mut planned = expected_plan(now, devices, &context, &proposal);
+        if sabotage::planted(Bug::AckStarvesQueue) && body.accept.confirmed {
+            planned = Plan::default();
+        }
+        if planned.is_empty() && !context.due {
+            return self.done(now, flow);
+        }
+        if let Some(why) = self.cannot_send(now, devices, flow, &context) {
+            self.not_sent(now, dev_eui, why);
+            return self.done(now, flow);
+        }
+        if planned.is_empty() {
+            let content = DownlinkContent {
+                mac_commands: context.answers.bytes.clone(),
+                item: None,
+                f_pending: planned.f_pending,
+                ack: body.accept.confirmed,
+            };
+            let is_newest = self.owns_newest_range(&proposal, &context);
+            if is_newest && self.compose(now, devices, flow, &context, &content) {
+                return;
+            }
+        }
+        self.propose_plan(flow, proposal, context.latest);
+    }
+
+    /// Responds to a retransmission of an uplink that the cluster has already accepted. The node
+    /// resends its cached response byte for byte. If the response is no longer cached, the node
+    /// builds a new downlink without a payload.
+    pub(super) fn respond_to_repeat(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let Some(context) = self.repeat_context(devices, flow) else { return self.done(now, flow) };
+        let Body::Data(body) = &mut flow.body else { return self.done(now, flow) };
+        body.accepted_at = Some(now.instant);
+        let accept = &body.accept;
+        let (dev_eui, f_cnt, name) = (accept.dev_eui, accept.f_cnt, FrameId::of(accept));
+        let is_accepted = context.view.session.uplink.digest == Some(accept.digest);
+        let newest = context.view.session.n_f_cnt_down.owner_epoch;
+        let repeat = self
+            .downlinks
+            .repeat(now.instant, dev_eui, accept.session_epoch, f_cnt, accept.digest)
+            .filter(|repeat| !repeat.is_overtaken(newest));
+        let responded = match repeat {
+            Some(RepeatAction::Resend(_)) => true,
+            Some(RepeatAction::TooOften) => false,
+            None => context.due,
+        };
+        let proposal = self.plan_of(&context, body, true);
+        let content = bare(devices, &context, body);
+        // Two gateways that send the same answer at the same moment drown each other out.
+        let is_settled =
+            !responded || matches!(&repeat, Some(RepeatAction::Resend(one)) if one.sent);
+        if is_settled && let Some(late) = self.recent.check_repeat(flow, context.session()) {
+            return self.refuse(now, flow, late);
+        }
+        let best = flow.copies.first().map(|copy| copy.reception.gateway);
+        let text = format!("uplink {f_cnt} received again");
+        self.report_frame(now, dev_eui, best, FrameOutcome::Repeated { f_cnt, responded });
+        self.log(now, dev_eui, LogLevel::Info, LogCode::UplinkFCntRetransmission, text);
+        if !responded {
+            return self.done(now, flow);
+        }
+        // Check `is_accepted` too, because a frame can remain in this node's disk buffer after the
+        // cluster has accepted it.
+        if repeat.is_none() && !is_accepted && self.buffer.get(&name).is_some() {
+            let request = self.draw_request();
+            return self.respond_to_buffered(now, devices, flow, request, false);
+        }
+        if let Some(why) = self.cannot_send(now, devices, flow, &context) {
+            self.not_sent(now, dev_eui, why);
+            return self.done(now, flow);
+        }
+        if let Some(RepeatAction::Resend(cached)) = repeat {
+            let counter = FCntDown {
+                epoch: cached.epoch,
+                owner_epoch: cached.owner_epoch,
+                f_cnt_down: cached.f_cnt_down,
+                item_id: cached.item_id,
+                requeue_for: None,
+                is_repeat: true,
+                reported: cached.sent,
+            };
+            let mut bytes = cached.bytes;
+            if sabotage::planted(Bug::RepeatBuiltAnew) {
+                let session = context.view.session;
+                let keys = devices.keys(dev_eui, session);
+                let anew = keys.and_then(|k| build(&k, session, cached.f_cnt_down, &content).ok());
+                bytes = anew.unwrap_or(bytes);
+            }
+            return self.send_data(now, devices, flow, &context, (bytes, counter));
+        }
+        let is_newest = self.owns_newest_range(&proposal, &context);
+        if !is_newest || !self.compose(now, devices, flow, &context, &content) {
+            self.propose_plan(flow, proposal, context.latest);
+        }
+    }
+
+    /// Continues processing an uplink after the cluster has replied to this node's `PlanDownlink`
+    /// proposal. The reply specifies what the downlink should contain.
+    pub fn handle_plan_reply(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        request: RequestId,
+        reply: PlanReply,
+    ) {
+        self.requeue_overdue(now, request, &reply);
+        let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
+        let proposed = match &flow.stage {
+            Stage::Planning { request: proposed, plan, .. } if *proposed == request => {
+                Some(plan.next_f_cnt)
+            }
+            Stage::Planning { .. }
+            | Stage::Forwarded { .. }
+            | Stage::Standby { .. }
+            | Stage::Collecting
+            | Stage::Committing { .. }
+            | Stage::Buffered { .. }
+            | Stage::Waiting
+            | Stage::Sending
+            | Stage::Done => None,
+        };
+        if let Some(next_f_cnt) = proposed {
+            let unsent = unsent_report(&flow).and_then(|report| with_item(report, &reply));
+            match reply {
+                PlanReply::Planned { requests, item, f_pending, range, .. } => {
+                    if let (Body::Data(body), Some(range)) = (&flow.body, range) {
+                        let epoch = body.accept.session_epoch;
+                        let dev_eui = body.accept.dev_eui;
+                        self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, epoch, range);
+                    }
+                    self.planned(now, devices, &mut flow, &requests, item, f_pending);
+                }
+                PlanReply::Gone => self.done(now, &mut flow),
+            }
+            if let Some(report) = unsent.filter(|_| !matches!(flow.stage, Stage::Sending)) {
+                self.report(now, report);
+            }
+        }
+        self.flows.put(id, flow);
+    }
+
+    /// Builds and sends a downlink with the contents that the replicated state machine chose.
+    fn planned(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        requests: &[u8],
+        item: Option<AssignedItem>,
+        f_pending: bool,
+    ) {
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
+        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        if requests.is_empty() && item.is_none() && !context.due {
+            return self.done(now, flow);
+        }
+        let mut mac_commands = context.answers.bytes.clone();
+        mac_commands.extend_from_slice(requests);
+        let ack = body.accept.confirmed;
+        let dev_eui = body.accept.dev_eui;
+        let content = DownlinkContent { mac_commands, item, f_pending, ack };
+        if !self.compose(now, devices, flow, &context, &content) {
+            self.not_sent(now, dev_eui, NotSent::FCntExhausted);
+            self.done(now, flow);
+        }
+    }
+
+    /// Builds a downlink with the next unused frame counter, and sends it. Before sending, the node
+    /// writes to disk that the frame counter has been used.
+    ///
+    /// * Returns false if this node has no reserved downlink frame counters left for the device.
+    pub(super) fn compose(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        context: &DownlinkContext<'_>,
+        content: &DownlinkContent,
+    ) -> bool {
+        let Body::Data(body) = &flow.body else { return false };
+        let (dev_eui, epoch) = (body.accept.dev_eui, body.accept.session_epoch);
+        let session = context.view.session;
+        let Some(keys) = devices.keys(dev_eui, session) else {
+            self.not_sent(now, dev_eui, NotSent::NoKey);
+            self.done(now, flow);
+            return true;
+        };
+        let Some((f_cnt_down, range)) = self.f_cnts.allocate(dev_eui, epoch) else { return false };
+        let bytes = match build(&keys, session, f_cnt_down, content) {
+            Ok(bytes) => bytes,
+            Err(error) => {
+                let why = match error {
+                    BuildError::NoAppKey => NotSent::NoKey,
+                    BuildError::WrongFCnt => NotSent::FCntExhausted,
+                    BuildError::Encode(_) => NotSent::TooLarge,
+                };
+                self.not_sent(now, dev_eui, why);
+                self.done(now, flow);
+                return true;
+            }
+        };
+        let item_id = content.item.as_ref().map(|item| item.item_id);
+        let owner_epoch = range.owner_epoch;
+        let (is_repeat, reported) = (false, false);
+        let requeue_for = item_id.map(|_| body.accept.f_cnt);
+        let counter =
+            FCntDown { epoch, owner_epoch, f_cnt_down, item_id, requeue_for, is_repeat, reported };
+        self.cache_downlink(now, &flow.key, &bytes, &counter);
+        self.send_data(now, devices, flow, context, (bytes, counter));
+        true
+    }
+
+    /// Sends a data downlink in one of the receive windows that follow the device's uplink.
+    fn send_data(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        context: &DownlinkContext<'_>,
+        (bytes, counter): (Bytes, FCntDown),
+    ) {
+        let delay = self.config.gateway_delay;
+        let outgoing = candidates(devices, &flow.copies, &context.windows, delay, &bytes);
+        let outgoing = outgoing.map(|candidates| Outgoing {
+            dev_eui: flow.key.dev_eui(),
+            dev_addr: Some(context.view.session.dev_addr),
+            bytes,
+            counter: Some(counter),
+            candidates,
+        });
+        self.send_response(now, flow, outgoing);
+    }
+
+    /// Sends the response to an uplink. Processing of the uplink ends when one gateway accepts the
+    /// downlink or all gateways have rejected it.
+    ///
+    /// * `outgoing`: the downlink to send, or the reason why no downlink can be sent.
+    pub(super) fn send_response(
+        &mut self,
+        now: Now,
+        flow: &mut Flow,
+        outgoing: Result<Outgoing, NotSent>,
+    ) {
+        let latest = outgoing.as_ref().map_or(now.instant, Outgoing::latest);
+        let underway = match outgoing {
+            Ok(outgoing) => self.send(now, outgoing),
+            Err(why) => {
+                self.not_sent(now, flow.key.dev_eui(), why);
+                None
+            }
+        };
+        let Some(id) = underway else { return self.done(now, flow) };
+        flow.pending.push(Pending::Sending(id));
+        flow.stage = Stage::Sending;
+        flow.deadline = latest.max(now.instant) + SEND_TIMEOUT;
+    }
+
+    /// Marks an uplink as fully processed after the node has either sent its response or given up
+    /// on sending it.
+    pub(super) fn response_ended(&mut self, now: Now, id: TransmissionId) {
+        if let Some((id, mut flow)) = self.flows.take(Pending::Sending(id)) {
+            self.done(now, &mut flow);
+            self.flows.put(id, flow);
+        }
+    }
+
+    /// Marks a frame as fully handled. The node briefly remembers the frame in order to recognise
+    /// duplicates that arrive late.
+    pub(super) fn done(&mut self, now: Now, flow: &mut Flow) {
+        let accepted_at = match &flow.body {
+            Body::Data(body) => body.accepted_at,
+            Body::Join(_) => None,
+        };
+        flow.stage = Stage::Done;
+        flow.deadline = (accepted_at.unwrap_or(now.instant) + COPY_WINDOW).max(now.instant);
+    }
+
+    /// Caches the downlink that responds to a data uplink. If the device retransmits the uplink,
+    /// the node resends the cached bytes.
+    fn cache_downlink(&mut self, now: Now, key: &FlowKey, bytes: &Bytes, counter: &FCntDown) {
+        let FlowKey::Data { dev_eui, epoch, f_cnt, digest } = *key else { return };
+        let FCntDown { owner_epoch, f_cnt_down, item_id, .. } = *counter;
+        let answer = CachedDownlink {
+            epoch,
+            owner_epoch,
+            f_cnt,
+            digest,
+            bytes: bytes.clone(),
+            f_cnt_down,
+            item_id,
+            sent: false,
+            repeats_left: REPEATS_MAX,
+        };
+        self.downlinks.insert(now.instant, dev_eui, answer);
+    }
+
+    /// Returns true if this node owns the newest reserved range of downlink frame counters for the
+    /// device. The result is based on this node's copy of the replicated state. Counters reserved
+    /// earlier are lower, so a device rejects them after it has received a counter that was
+    /// reserved later.
+    pub(super) fn owns_newest_range(
+        &self,
+        proposal: &PlanDownlink,
+        context: &DownlinkContext<'_>,
+    ) -> bool {
+        let owned = self.f_cnts.owner_epoch(proposal.dev_eui, proposal.session_epoch);
+        owned >= Some(context.view.session.n_f_cnt_down.owner_epoch)
+    }
+
+    fn propose_plan(&mut self, flow: &mut Flow, plan: PlanDownlink, latest: Instant) {
+        let until = latest.saturating_sub(RESPONSE_MARGIN);
+        let request = self.draw_request();
+        flow.pending.push(Pending::Request(request));
+        self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
+        flow.stage = Stage::Planning { request, plan, again: false, until };
+        flow.deadline = until;
+    }
+
+    /// Gathers the data needed to respond to an uplink, including the receive windows and the
+    /// answers to the device's MAC commands. Returns `None` if the uplink's session no longer
+    /// exists.
+    pub(super) fn downlink_context<'a>(
+        &self,
+        devices: &'a impl Devices,
+        flow: &Flow,
+    ) -> Option<DownlinkContext<'a>> {
+        let Body::Data(body) = &flow.body else { return None };
+        let accept = &body.accept;
+        let view = devices.session(accept.dev_eui, accept.session_epoch)?;
+        let region = view.profile.region_table().ok()?;
+        let windows = data_windows(region, view.session, accept.frequency_hz, accept.dr);
+        let end = end_of_uplink(&flow.copies, flow.received_wall);
+        let answers = answers(&accept.mac_commands, &flow.copies, accept.modulation, end);
+        let due =
+            accept.confirmed || accept.adr_ack_req || answers.sticky || !answers.bytes.is_empty();
+        let latest = latest(&flow.copies, &windows, self.config.gateway_delay);
+        Some(DownlinkContext { view, windows, answers, due, latest })
+    }
+
+    /// Gathers the data needed to respond to a retransmitted uplink. Returns `None` if the device
+    /// has already sent a newer uplink. After sending a newer uplink, the device no longer listens
+    /// for a response to the older uplink. Responding to an outdated uplink could also make the
+    /// device lose a downlink. For example, the unneeded response might use frame counter 8 and
+    /// overtake a downlink with counter 7. The device would then reject downlink 7, because it has
+    /// already seen a higher counter.
+    fn repeat_context<'a>(
+        &self,
+        devices: &'a impl Devices,
+        flow: &Flow,
+    ) -> Option<DownlinkContext<'a>> {
+        let Body::Data(body) = &flow.body else { return None };
+        let context = self.downlink_context(devices, flow)?;
+        let is_last = context.view.session.uplink.digest == Some(body.accept.digest);
+        let name = FrameId::of(&body.accept);
+        let is_buffered = self.buffer.get(&name).is_some() && self.buffer.is_newest(&name);
+        (is_last || is_buffered).then_some(context)
+    }
+
+    pub(super) fn plan_of(
+        &self,
+        context: &DownlinkContext<'_>,
+        body: &DataBody,
+        f_cnt_only: bool,
+    ) -> PlanDownlink {
+        let accept = &body.accept;
+        let answers_len = context.answers.bytes.len().min(ANSWERS_LEN_MAX);
+        PlanDownlink {
+            dev_eui: accept.dev_eui,
+            session_epoch: accept.session_epoch,
+            owner: self.config.owner,
+            next_f_cnt: self.f_cnts.next(accept.dev_eui, accept.session_epoch),
+            next_a_f_cnt: None,
+            max_payload: context.windows.iter().map(|w| w.payload_max).max().unwrap_or(0),
+            answers_len: u8::try_from(answers_len).unwrap_or(u8::MAX),
+            uplink_f_cnt: accept.f_cnt,
+            f_cnt_only,
+        }
+    }
+
+    /// Returns the reason why a downlink cannot be sent to the device now, or `None` if sending is
+    /// possible. Call this function before proposing a `PlanDownlink`. Without this check, the
+    /// cluster might assign a queued payload to a downlink that no gateway can transmit.
+    pub(super) fn cannot_send(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &Flow,
+        context: &DownlinkContext<'_>,
+    ) -> Option<NotSent> {
+        let gateways = reachable(devices, &flow.copies);
+        if gateways.is_empty() {
+            return Some(no_path(devices, &flow.copies));
+        }
+        if context.windows.is_empty() {
+            return Some(NotSent::NoWindow);
+        }
+        if now.instant > context.latest {
+            return Some(NotSent::TooLate);
+        }
+        let free = gateways.iter().any(|copy| {
+            let Reception { gateway, .. } = copy.reception;
+            let slot = |window| window_slot(copy.counter(), window, EMPTY_FRAME_LEN);
+            let mut windows = context.windows.iter().filter(|window| copy.precedes(window));
+            windows.any(|window| self.schedule.is_free(now.instant, gateway, slot(window), &[]))
+        });
+        (!free).then_some(NotSent::Busy)
+    }
+}
+
+/// Predicts the reply to a `PlanDownlink` proposal, using this node's copy of the replicated state.
+pub(super) fn expected_plan(
+    now: Now,
+    devices: &impl Devices,
+    context: &DownlinkContext<'_>,
+    proposal: &PlanDownlink,
+) -> Plan {
+    let SessionView { session, profile, .. } = context.view;
+    plan(session, profile, &devices.queue(proposal.dev_eui), proposal, now.wall)
+}
+
+/// Returns the contents of a minimal downlink: just the flags and the answers to the device's MAC
+/// commands. A downlink that contains only flags and MAC answers can be sent without waiting for a
+/// Raft commit.
+pub(super) fn bare(
+    devices: &impl Devices,
+    context: &DownlinkContext<'_>,
+    body: &DataBody,
+) -> DownlinkContent {
+    let is_queued = |item: &QueueItem<'_>| item.state == ItemState::Queued;
+    DownlinkContent {
+        mac_commands: context.answers.bytes.clone(),
+        item: None,
+        f_pending: devices.queue(body.accept.dev_eui).iter().any(is_queued),
+        ack: body.accept.confirmed,
+    }
+}
+
+/// Returns the GPS time at which the uplink ended, as reported by a gateway. If no gateway reported
+/// a GPS time, the function falls back to the time at which this node received the uplink.
+fn end_of_uplink(copies: &[RxInfo], received: WallTime) -> clock::GpsTime {
+    let gps = copies.iter().find_map(|copy| copy.reception.gps_micros);
+    gps.map_or_else(|| received.to_gps(), clock::GpsTime::from_micros)
+}

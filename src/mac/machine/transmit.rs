@@ -1,0 +1,376 @@
+//! Sends downlinks to devices: responses to data uplinks, and join-accepts.
+//!
+//! The caller provides the fully encoded downlink, together with the gateways and receive windows
+//! that can be used to send it ([`Candidate`]). Every downlink that this node builds is sent by
+//! [`Mac::send`]. Before sending a data downlink, the node records on disk that the downlink's
+//! frame counter has been used. The node offers the same encoded downlink to one gateway after
+//! another. The node stops trying when a gateway accepts the downlink, or when it is too late to
+//! send.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use clock::{Duration, Instant, Now};
+use lorawan::{
+    CounterSample, DevAddr, DevEui, Downlink, DownlinkTiming, GatewayEui, TxAck, TxStatus,
+};
+use sabotage::Bug;
+
+use super::Mac;
+use super::candidates::Candidate;
+use super::effect::{CounterKind, Effect, FCntWrite, FrameOutcome, LogLevel, Milestone, NotSent};
+use super::error::LogCode;
+use super::tx_schedule::Slot;
+use crate::SessionEpoch;
+
+/// Timeout for a gateway's response (TX_ACK) to a downlink request. If a gateway does not respond
+/// in time, the node tries the next receive window or gateway.
+const TX_ACK_TIMEOUT: Duration = Duration::from_millis(300);
+/// The node has a deadline for passing each downlink to a gateway. This is the maximum delay
+/// between that deadline and the start of the radio transmission. This time must be longer than
+/// [`super::MacConfig::gateway_delay`].
+const TX_START_MAX: Duration = Duration::from_secs(1);
+
+/// Identifies the transmission of one frame. A [`Mac`] never reuses an identifier.
+pub(super) type TransmissionId = u64;
+
+/// Identifies a data downlink by its session and frame counter, so that its outcome can be recorded
+/// in the Raft log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FCntDown {
+    pub(super) epoch: SessionEpoch,
+    /// The cluster reserves downlink frame counters for a node in ranges. This field identifies the
+    /// range that contains `f_cnt_down`.
+    pub(super) owner_epoch: u32,
+    pub(super) f_cnt_down: u32,
+    pub(super) item_id: Option<[u8; 16]>,
+    /// See [`crate::RecordTxAck::requeue_for`]. `None` without an item, and for a resend, whose
+    /// item might have left before.
+    pub(super) requeue_for: Option<u32>,
+    /// Whether this downlink is a resend of one that this node sent earlier. A resent downlink
+    /// needs no disk write, because its frame counter was recorded the first time.
+    pub(super) is_repeat: bool,
+    /// Whether the successful transmission of this downlink has already been reported to the
+    /// cluster.
+    pub(super) reported: bool,
+}
+
+/// A frame that is ready to be sent. The bytes of the frame never change.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub(super) dev_eui: DevEui,
+    /// The device address in the frame; `None` for a join-accept.
+    pub(super) dev_addr: Option<DevAddr>,
+    pub(super) bytes: Bytes,
+    /// The downlink's frame counter and related details; `None` for a join-accept.
+    pub(super) counter: Option<FCntDown>,
+    /// The gateways and receive windows that can carry the frame, best first.
+    pub(super) candidates: VecDeque<Candidate>,
+}
+
+impl Outgoing {
+    /// The latest time at which this node can ask any gateway to send the downlink.
+    pub(super) fn latest(&self) -> Instant {
+        self.candidates.iter().map(|one| one.latest).max().unwrap_or_default()
+    }
+}
+
+/// A frame that the node is sending.
+#[derive(Debug)]
+struct Transmission {
+    frame: Outgoing,
+    /// The transmit requests sent to gateways so far, oldest first, each with its request ID.
+    attempts: Vec<(u32, Candidate)>,
+    /// The status returned by the most recently tried gateway; `None` if that gateway has not
+    /// responded.
+    status: Option<TxStatus>,
+    /// The time at which the current step of sending this downlink times out. The node waits first
+    /// for the frame counter to be written to disk, and then for a gateway's TX_ACK.
+    deadline: Instant,
+}
+
+impl Transmission {
+    const fn reason(&self) -> &'static str {
+        if self.attempts.is_empty() { "cursor" } else { "TX_ACK" }
+    }
+}
+
+/// All frames that the node is sending. This collection needs no size limit, because every downlink
+/// responds to an uplink and the number of uplinks in progress is limited.
+#[derive(Debug, Default)]
+pub(super) struct Transmissions {
+    by_id: BTreeMap<TransmissionId, Transmission>,
+    by_request: BTreeMap<(GatewayEui, u32), TransmissionId>,
+    deadlines: BTreeSet<(Instant, TransmissionId)>,
+    last_id: TransmissionId,
+}
+
+impl Transmissions {
+    /// Returns the next time at which a pending downlink times out. Also returns a label that says
+    /// whether the downlink is waiting for a disk write or for a TX_ACK.
+    pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
+        let (deadline, id) = *self.deadlines.first()?;
+        Some((deadline, self.by_id.get(&id).map_or("downlink", Transmission::reason)))
+    }
+
+    /// Removes and returns a transmission. The caller must either reinsert the transmission with
+    /// [`Self::put`] or discard it with [`Self::close`].
+    fn take(&mut self, id: TransmissionId) -> Option<Transmission> {
+        let sending = self.by_id.remove(&id)?;
+        self.deadlines.remove(&(sending.deadline, id));
+        Some(sending)
+    }
+
+    fn put(&mut self, id: TransmissionId, sending: Transmission) {
+        self.deadlines.insert((sending.deadline, id));
+        if let Some((downlink_id, attempt)) = sending.attempts.last() {
+            self.by_request.insert((attempt.gateway, *downlink_id), id);
+        }
+        self.by_id.insert(id, sending);
+    }
+
+    /// Removes a finished transmission's entries from the TX_ACK lookup table.
+    fn close(&mut self, sending: &Transmission) {
+        for (downlink_id, attempt) in &sending.attempts {
+            self.by_request.remove(&(attempt.gateway, *downlink_id));
+        }
+    }
+}
+
+impl Mac {
+    /// Sends a frame to a device. If the downlink uses a new frame counter, the node first records
+    /// that counter on disk.
+    ///
+    /// * Returns the identifier of the transmission; `None` if the transmission has already ended.
+    ///   After the downlink has been sent or abandoned, the node calls [`Mac::response_ended`] to
+    ///   finish processing the uplink.
+    pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Option<TransmissionId> {
+        self.transmissions.last_id += 1;
+        let id = self.transmissions.last_id;
+        let deadline = frame.latest().max(now.instant);
+        let write = frame.counter.filter(|counter| !counter.is_repeat).map(|counter| {
+            Effect::PersistFCnt(FCntWrite {
+                dev_eui: frame.dev_eui,
+                session_epoch: counter.epoch,
+                counter: CounterKind::Network,
+                owner_epoch: counter.owner_epoch,
+                next_unused: counter.f_cnt_down + 1,
+                token: id,
+            })
+        });
+        let sending = Transmission { frame, attempts: Vec::new(), status: None, deadline };
+        match write {
+            Some(write) => {
+                self.effects.push_back(write);
+                self.transmissions.put(id, sending);
+            }
+            None => self.try_next(now, id, sending),
+        }
+        self.transmissions.by_id.contains_key(&id).then_some(id)
+    }
+
+    /// Call this when a downlink's frame counter has been durably written to disk. The `token`
+    /// argument identifies the disk write. The node then sends the downlink that was waiting for
+    /// this write.
+    pub fn handle_f_cnt_persisted(&mut self, now: Now, token: u64) {
+        if let Some(sending) = self.transmissions.take(token) {
+            if sending.attempts.is_empty() {
+                self.try_next(now, token, sending);
+            } else {
+                self.transmissions.put(token, sending);
+            }
+        }
+    }
+
+    /// Handles a gateway's response (TX_ACK) to a downlink request. A TX_ACK that matches no
+    /// transmission in progress is ignored.
+    pub fn handle_tx_ack(&mut self, now: Now, ack: TxAck) {
+        let request = (ack.gateway, ack.downlink_id);
+        let Some(id) = self.transmissions.by_request.get(&request).copied() else { return };
+        let Some(mut sending) = self.transmissions.take(id) else { return };
+        let is_last = sending.attempts.last().is_some_and(|(id, _)| *id == ack.downlink_id);
+        let attempt = sending.attempts.iter().find(|(id, _)| *id == ack.downlink_id).cloned();
+        if ack.status != TxStatus::Ok {
+            self.schedule.cancel(ack.gateway, ack.downlink_id);
+        }
+        match attempt {
+            Some(attempt) if ack.status == TxStatus::Ok => {
+                self.end(now, id, &sending, Some(TxStatus::Ok), Some(attempt));
+            }
+            Some((_, attempt)) if is_last => {
+                sending.status = Some(ack.status);
+                self.show_refusal(now, &sending, attempt);
+                self.try_next(now, id, sending);
+            }
+            Some(_) | None => self.transmissions.put(id, sending),
+        }
+    }
+
+    /// Handles the transmissions whose deadline has passed. If a gateway has not responded in time,
+    /// the node tries the next receive window or gateway. If a downlink's frame counter has not
+    /// been written to disk in time, the node abandons the downlink.
+    pub(super) fn handle_transmissions_due(&mut self, now: Now) {
+        while let Some((deadline, id)) = self.transmissions.deadlines.first().copied()
+            && deadline <= now.instant
+        {
+            let Some(mut sending) = self.transmissions.take(id) else { return };
+            if let Some((_, attempt)) = sending.attempts.last().cloned() {
+                sending.status = None;
+                self.show_refusal(now, &sending, attempt);
+                self.try_next(now, id, sending);
+            } else {
+                self.report_frame(now, sending.frame.dev_eui, None, FrameOutcome::GivenUp);
+                let has_item = sending.frame.counter.is_some_and(|one| one.item_id.is_some());
+                let best = sending.frame.candidates.pop_front().filter(|_| has_item);
+                self.end(now, id, &sending, Some(TxStatus::TooLate), best.map(|best| (0, best)));
+            }
+        }
+    }
+
+    fn show_refusal(&mut self, now: Now, sending: &Transmission, attempt: Candidate) {
+        let outcome =
+            FrameOutcome::GatewayRefused { window: attempt.window.number, status: sending.status };
+        self.report_frame(now, sending.frame.dev_eui, Some(attempt.gateway), outcome);
+    }
+
+    /// Sends the downlink request to the next gateway that can transmit in time and is not busy
+    /// with another downlink. If no gateway is left to try, the node gives up on the downlink.
+    fn try_next(&mut self, now: Now, id: TransmissionId, mut sending: Transmission) {
+        let (mut missed, mut busy) = (None, None);
+        let frame = &mut sending.frame;
+        if let Some(FCntDown { epoch, f_cnt_down, .. }) = frame.counter
+            && !self.f_cnts.may_send(frame.dev_eui, epoch, f_cnt_down)
+        {
+            // This node has already sent a downlink with a higher frame counter, so the device
+            // would reject this downlink.
+            missed = frame.candidates.pop_front();
+            frame.candidates.clear();
+        }
+        while let Some(next) = frame.candidates.pop_front() {
+            if now.instant > next.latest && !sabotage::planted(Bug::LateWindow) {
+                missed = Some(next);
+                continue;
+            }
+            let slot = next.slot(frame.bytes.len());
+            if !self.schedule.is_free(now.instant, next.gateway, slot, &frame.bytes) {
+                busy = Some(next);
+                continue;
+            }
+            let downlink_id = self.next_downlink_id;
+            self.next_downlink_id = downlink_id.wrapping_add(1);
+            let over = next.latest + TX_START_MAX + slot.airtime();
+            let frame_slot = (&frame.bytes, slot);
+            self.schedule.reserve(now.instant, over, next.gateway, downlink_id, frame_slot);
+            self.effects.push_back(Effect::Send(next.downlink(downlink_id, frame)));
+            if sending.attempts.is_empty() {
+                let after = next.age(now.instant);
+                self.effects.push_back(Effect::Reached { step: Milestone::Responded, after });
+            }
+            sending.attempts.push((downlink_id, next));
+            sending.deadline = now.instant + TX_ACK_TIMEOUT;
+            return self.transmissions.put(id, sending);
+        }
+        let (why, status, last) = match (sending.attempts.last().cloned(), busy) {
+            (Some(attempt), _) => (NotSent::Refused, sending.status, Some(attempt)),
+            (None, Some(busy)) => (NotSent::Busy, Some(TxStatus::CollisionPacket), Some((0, busy))),
+            (None, None) => (NotSent::TooLate, Some(TxStatus::TooLate), missed.map(|m| (0, m))),
+        };
+        let dev_eui = sending.frame.dev_eui;
+        if sending.frame.counter.is_some_and(|counter| counter.item_id.is_some()) {
+            // The item either returns to the queue, or ends in a replicated `log` event. A local
+            // one would notify the application twice.
+            self.report_frame(now, dev_eui, None, FrameOutcome::NotSent(why));
+        } else {
+            self.not_sent(now, dev_eui, why);
+        }
+        self.end(now, id, &sending, status, last);
+    }
+
+    /// Ends a transmission and reports its outcome.
+    ///
+    /// * `last`: the gateway to name in the report. This is normally the last gateway that the node
+    ///   asked to send the downlink. If the node could not ask any gateway, the report names one of
+    ///   the gateways that the node considered. This happens, for example, when all gateways are
+    ///   busy.
+    fn end(
+        &mut self,
+        now: Now,
+        id: TransmissionId,
+        sending: &Transmission,
+        status: Option<TxStatus>,
+        last: Option<(u32, Candidate)>,
+    ) {
+        self.transmissions.close(sending);
+        let Outgoing { dev_eui, counter, .. } = sending.frame;
+        if let Some((downlink_id, candidate)) = last {
+            if status == Some(TxStatus::Ok) {
+                let f_cnt_down = counter.map(|counter| counter.f_cnt_down);
+                let outcome = FrameOutcome::Sent { window: candidate.window.number, f_cnt_down };
+                self.report_frame(now, dev_eui, Some(candidate.gateway), outcome);
+            }
+            if let Some(counter) = counter.filter(|counter| !counter.reported) {
+                if status == Some(TxStatus::Ok) {
+                    self.downlinks.mark_sent(dev_eui, counter.f_cnt_down);
+                }
+                let mut record = candidate.record(dev_eui, counter, status, downlink_id);
+                record.requeue_for = counter.requeue_for.filter(|_| sending.attempts.is_empty());
+                self.report(now, record);
+            }
+        }
+        self.response_ended(now, id);
+    }
+
+    /// Reports that the node could not send a downlink in response to a device's uplink.
+    pub(super) fn not_sent(&mut self, now: Now, dev_eui: DevEui, why: NotSent) {
+        let code = match why {
+            NotSent::FCntExhausted => LogCode::FCntDown,
+            NotSent::NoGatewayPath { .. }
+            | NotSent::NoCounter
+            | NotSent::TooLate
+            | NotSent::Refused
+            | NotSent::Busy
+            | NotSent::NoWindow
+            | NotSent::OutOfBand
+            | NotSent::TooLarge
+            | NotSent::NoFCntRange
+            | NotSent::NoKey => LogCode::DownlinkGateway,
+        };
+        self.log(now, dev_eui, LogLevel::Error, code, why.to_string());
+        self.report_frame(now, dev_eui, None, FrameOutcome::NotSent(why));
+    }
+
+    /// Handles another node's request to send a downlink through a gateway that is connected to
+    /// this node.
+    ///
+    /// * Returns false if the gateway already has another downlink scheduled at that time. If the
+    ///   gateway is busy, the caller must not forward the request to the gateway. A gateway might
+    ///   accept two overlapping downlinks even though it can transmit only one of them.
+    pub fn handle_peer_downlink(&mut self, now: Now, downlink: &Downlink) -> bool {
+        let DownlinkTiming::Delay { tmst, delay } = downlink.timing else { return true };
+        let len = u8::try_from(downlink.phy_payload.len()).unwrap_or(u8::MAX);
+        let airtime = lorawan::airtime(downlink.modulation, len, false);
+        // The downlink is scheduled relative to an uplink, but the peer does not tell this node
+        // when that uplink was received. Use the current time as an approximation, because the
+        // uplink can only be a few seconds old.
+        let slot = Slot::new(CounterSample { tmst, at: now.instant }, delay, airtime);
+        if !self.schedule.is_free(now.instant, downlink.gateway, slot, &downlink.phy_payload) {
+            return false;
+        }
+        let over = now.instant + delay + TX_START_MAX + airtime;
+        let frame_slot = (&downlink.phy_payload, slot);
+        self.schedule.reserve(
+            now.instant,
+            over,
+            downlink.gateway,
+            downlink.downlink_id,
+            frame_slot,
+        );
+        true
+    }
+
+    /// Call this when a gateway has rejected a downlink that this node forwarded on behalf of
+    /// another node.
+    pub fn handle_peer_downlink_refused(&mut self, gateway: GatewayEui, downlink_id: u32) {
+        self.schedule.cancel(gateway, downlink_id);
+    }
+}

@@ -1,0 +1,125 @@
+//! During a network partition, a node can receive uplinks from sessions that it does not know. This
+//! module saves such uplinks until the node can verify them. The node does not learn of a session
+//! that is created by an OTAA join on the other side of the partition. After the partition heals,
+//! the node catches up on the Raft log and learns about new sessions. The node then checks the MIC
+//! of each saved uplink again.
+
+use std::collections::VecDeque;
+
+use clock::{Duration, Instant, Now, WallTime};
+use lorawan::{DataFrame, Direction, Frame, Uplink};
+
+use super::Mac;
+use super::dedup::strength;
+use super::error::UplinkError;
+use super::verify::{FCntPolicy, authenticate};
+use super::views::Devices;
+
+/// Maximum number of uplinks from unknown sessions that the node saves for a retry. When this limit
+/// is reached, a new uplink evicts the oldest one.
+const FRAMES_MAX: usize = 1_024;
+/// The retry schedule for uplinks from unknown sessions. Each delay is measured from the moment
+/// when the node regains contact with a quorum. An uplink that still matches no session after the
+/// longest delay is discarded.
+const RETRY_DELAYS: [Duration; 3] =
+    [Duration::from_secs(1), Duration::from_secs(4), Duration::from_secs(10)];
+
+#[derive(Debug, Default)]
+pub(super) struct UnverifiedUplinks {
+    frames: VecDeque<(WallTime, Uplink)>,
+    /// The state of the retry schedule. The tuple contains the time at which the node regained
+    /// contact with a quorum, and the number of completed retries.
+    returned: Option<(Instant, usize)>,
+}
+
+impl UnverifiedUplinks {
+    pub(super) fn is_empty(&self) -> bool {
+        self.frames.is_empty()
+    }
+
+    /// * `since`: the time at which the node regained contact with a quorum; `None` while it has no
+    ///   such contact.
+    pub(super) fn handle_quorum(&mut self, since: Option<Instant>) {
+        self.returned = since.map(|since| (since, 0));
+    }
+
+    fn note(&mut self, received_at: WallTime, rx: &Uplink) {
+        let mut copies = self.frames.iter_mut().map(|(_, known)| known);
+        if let Some(known) = copies.find(|known| known.phy_payload == rx.phy_payload) {
+            if strength(rx.rssi_dbm, rx.snr_ddb) > strength(known.rssi_dbm, known.snr_ddb) {
+                known.clone_from(rx);
+            }
+            return;
+        }
+        if self.frames.len() >= FRAMES_MAX {
+            self.frames.pop_front();
+        }
+        self.frames.push_back((received_at, rx.clone()));
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
+        let (at, times) = self.returned.filter(|_| !self.frames.is_empty())?;
+        Some((at + *RETRY_DELAYS.get(times)?, "unread frames"))
+    }
+}
+
+impl Mac {
+    /// Saves an uplink that failed verification, if the uplink might belong to a session that this
+    /// node does not know yet. The node keeps unverified uplinks only if they arrive during a
+    /// network partition or shortly afterwards.
+    pub(super) fn save_unverified(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
+        let may_be_new = matches!(
+            error,
+            UplinkError::UnknownDevAddr { ours: true, .. } | UplinkError::Mic { .. }
+        );
+        // After a network partition heals, the node can take a few seconds to learn about device
+        // sessions that were created in the meantime.
+        let [.., last] = RETRY_DELAYS;
+        let is_behind = self.buffer.quorum_since.is_none_or(|at| now.instant.since(at) < last);
+        if may_be_new && is_behind {
+            self.unverified.note(now.wall, rx);
+        }
+    }
+
+    /// Retries the MIC check for each saved uplink. Does nothing until the next retry is due.
+    pub(super) fn retry_unverified(&mut self, now: Now, devices: &impl Devices) {
+        if self.unverified.next_deadline().is_none_or(|(at, _)| at > now.instant) {
+            return;
+        }
+        let Some((_, times)) = &mut self.unverified.returned else { return };
+        *times += 1;
+        let is_last = *times >= RETRY_DELAYS.len();
+        for (received_at, rx) in core::mem::take(&mut self.unverified.frames) {
+            let was_read = match Frame::parse(&rx.phy_payload) {
+                Ok(Frame::Data(frame)) if frame.direction == Direction::Up => {
+                    self.verify_late(now, devices, &frame, &rx, received_at)
+                }
+                Ok(_) | Err(_) => true,
+            };
+            if !was_read && !is_last {
+                self.unverified.frames.push_back((received_at, rx));
+            }
+        }
+    }
+
+    /// Tries again to authenticate a saved uplink, and proposes the uplink to the Raft log if it
+    /// now matches a session. Returns false if the uplink matches no session.
+    fn verify_late(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        frame: &DataFrame<'_>,
+        rx: &Uplink,
+        received_at: WallTime,
+    ) -> bool {
+        let own = &self.config.dev_addr_prefixes;
+        let Ok(verified) = authenticate(devices, own, frame, rx, FCntPolicy::Any) else {
+            return false;
+        };
+        let then = Now { wall: received_at, ..now };
+        let mut accept = self.data_body(then, frame, rx, verified).accept;
+        accept.receptions = vec![self.rx_info(then, rx, None).reception];
+        self.propose_late(now, &accept);
+        true
+    }
+}

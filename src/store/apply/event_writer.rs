@@ -1,0 +1,109 @@
+//! Appends rows to the event log, and queues the events for the persistent MQTT sessions that
+//! subscribe to them.
+
+use std::sync::Arc;
+
+use clock::WallTime;
+use mac::{EventKind, EventSource, event_id};
+
+use super::Applied;
+use crate::model::{Device, Tags};
+use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, State, codec};
+
+/// A helper that appends rows to the event log. A `EventWriter` value is used for one device while
+/// one Raft proposal is applied.
+pub(super) struct EventWriter<'a> {
+    state: &'a mut State,
+    applied: &'a mut Applied,
+    device: Arc<DeviceInfo>,
+}
+
+impl<'a> EventWriter<'a> {
+    /// Creates a writer for event log rows about `device`. Each row includes the device's current
+    /// names and tags.
+    pub(super) fn of(state: &'a mut State, applied: &'a mut Applied, device: &Device) -> Self {
+        let device = Arc::new(state.device_info(device));
+        Self { state, applied, device }
+    }
+
+    /// Appends a row to the event log.
+    ///
+    /// * `source`: identifies the cause of the event. The event's unique ID is derived from
+    ///   `source`, the DevEUI and the kind of event.
+    pub(super) fn write(&mut self, source: &EventSource, time: WallTime, event: Event) {
+        let kind = match &event {
+            Event::Up(_) => EventKind::Up,
+            Event::Join { .. } => EventKind::Join,
+            Event::Status { .. } => EventKind::Status,
+            Event::Ack { .. } => EventKind::Ack,
+            Event::TxAck(_) => EventKind::TxAck,
+            Event::Log { .. } => EventKind::Log,
+        };
+        let cluster = self.state.core.cluster.as_ref().map_or([0; 16], |cluster| cluster.id.0);
+        let id = Id(event_id(cluster, self.device.dev_eui, kind, source));
+        let device = Arc::clone(&self.device);
+        let record = EventRecord { sequence: self.state.events.next, id, time, device, event };
+        let now = self.state.clocks();
+        self.state.events.append(&codec::encode_event_record(&record), now);
+        self.state.queue_event(&record, self.applied);
+        self.applied.events.push(record);
+    }
+
+    /// Appends a `log` event to the event log. The event ID is derived from the timestamp and the
+    /// sequence number, so two `log` events with the same text still have different IDs.
+    pub(super) fn log(&mut self, level: LogLevel, code: LogCode, text: &str, context: Tags) {
+        let description = text.to_owned();
+        let (source, time) = (self.next_source(), self.state.time());
+        self.write(&source, time, Event::Log { level, code, description, context });
+    }
+
+    /// Logs a warning that the server now reserves only one downlink frame counter at a time for
+    /// this device. The server normally reserves downlink frame counters in batches. Any unused
+    /// counters in a batch are skipped, so the device sees its frame counter jump. If too many
+    /// counters are skipped, the device might reject the next downlink because its frame counter is
+    /// too far ahead.
+    pub(super) fn warn_single_f_cnt_ranges(&mut self) {
+        let text = "Downlink frame-counters are granted one by one: too many were skipped since \
+                    the device was last known to receive one";
+        self.log(LogLevel::Warning, LogCode::FCntDown, text, Tags::new());
+    }
+
+    /// Returns the cluster's replicated wall-clock time, which is the latest timestamp that a
+    /// leader has written into a log entry. This time never goes backwards, except through a
+    /// [`crate::Command::SetTimeBack`] command.
+    pub(super) const fn now(&self) -> WallTime {
+        self.state.time()
+    }
+
+    /// Returns the values that identify the next event in the event log. The `EventSource` holds
+    /// the cluster's current time and the event's sequence number.
+    pub(super) fn next_source(&self) -> EventSource {
+        let ordinal = u32::try_from(self.state.events.next & u64::from(u32::MAX));
+        EventSource::Timestamp { at: self.state.time(), ordinal: ordinal.unwrap_or(u32::MAX) }
+    }
+}
+
+impl State {
+    /// Returns a device's current names and tags, along with its application and tenant.
+    pub fn device_info(&self, device: &Device) -> DeviceInfo {
+        let application = self.application(device.application_id);
+        let profile = self.device_profile(device.device_profile_id);
+        let tenant = application.and_then(|application| self.tenant(application.tenant_id));
+        let mut tags = application.map_or_else(Tags::new, |application| application.tags.clone());
+        for own in profile.map(|profile| &profile.tags).into_iter().chain([&device.tags]) {
+            tags.extend(own.iter().map(|(name, value)| (name.clone(), value.clone())));
+        }
+        DeviceInfo {
+            tenant_id: tenant.map(|tenant| tenant.id).unwrap_or_default(),
+            tenant_name: tenant.map(|tenant| tenant.name.clone()).unwrap_or_default(),
+            application_id: device.application_id,
+            application_name: application.map(|one| one.name.clone()).unwrap_or_default(),
+            device_profile_id: device.device_profile_id,
+            device_profile_name: profile.map(|profile| profile.name.clone()).unwrap_or_default(),
+            device_name: device.name.clone(),
+            dev_eui: device.dev_eui,
+            tags,
+            region: profile.map(|p| p.mac.region.to_ascii_lowercase()).unwrap_or_default(),
+        }
+    }
+}
