@@ -16,7 +16,7 @@ use std::time::Duration;
 use scenario::{Fault, FaultKind, Numbers, Scenario, Shape, SpanRange};
 
 use crate::partition;
-use crate::rng::{Dice, Seed};
+use crate::rng::{Rng, Seed};
 
 /// A fault can be triggered by a node's message, such as an acknowledgement. By default, the
 /// simulator injects the fault this long after the node sends the message.

@@ -24,7 +24,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::meta;
-use super::subprocess::{self, Extras};
+use super::subprocess::{self, RunOptions};
 use super::{ExitStatus, complain, parse_bug, print_line};
 use crate::runtime::locked;
 use crate::world::Report;

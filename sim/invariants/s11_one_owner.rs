@@ -29,7 +29,7 @@ use std::time::Duration;
 use lorawan::{DevAddr, DevEui};
 use mac::FCntRange;
 
-use super::f_cnt_ranges::{Counter, Home, Ranges, home_of};
+use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
 use super::lateness::Lateness;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Observation, RaftStep};

@@ -13,7 +13,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter};
 
-use super::downsample::Stretch;
+use super::downsample::Gap;
 use super::model::{EventKind, LaneKind, SpanKind, Verdict};
 use super::{Arrow, Event, LaneId, Picture};
 

@@ -44,7 +44,7 @@ use openraft_rt::AsyncRuntime;
 use sabotage::Bug;
 use scenario::{Fault, Network, Scenario};
 
-pub use observers::decoder::{Carried, Personal, Root, Witness};
+pub use observers::decoder::{AbpSession, Decoder, FrameContent, RegisteredKeys};
 pub use record::Record;
 pub use record::counts::Counts;
 pub use report::Report;
@@ -59,16 +59,16 @@ use crate::runtime::{MadsimRuntime, locked, new_runtime, sleep_virtual, sleep_vi
 use adversary::Adversary;
 use adversary::stranger::Stranger;
 use caller::{ApiHandle, Caller, Sizes, TestObjects, any_of, api_of};
-use faults::network::Laid;
-use fleet::Meadow;
+use faults::network::LinkChanges;
+use fleet::Fleet;
 use fleet::backhaul::Backhaul;
-use fleet::device::Mote;
+use fleet::device::SimDevice;
 use fleet::gateway::SimGateway;
 use fleet::state::world_now;
-use machine::addresses::Places;
+use machine::addresses::Addresses;
 use machine::{Machine, PORT_GATEWAYS, PORT_MQTT};
-use mqtt_client::{AppClient, Doors, Part, Standing};
-use observers::log_lines::Ear;
+use mqtt_client::{AppClient, ClientHandle, ClientRole, NodePicker};
+use observers::log_lines::LogScanner;
 use observers::{event_log, resources};
 use operator::Operator;
 

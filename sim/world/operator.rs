@@ -23,8 +23,8 @@ use openraft_rt::AsyncRuntime;
 use scenario::DeviceVersion;
 
 use super::machine::Machine;
-use super::mqtt_client::Part;
-use super::observers::decoder::{Personal, Root};
+use super::mqtt_client::ClientRole;
+use super::observers::decoder::{AbpSession, RegisteredKeys};
 use super::record::Record;
 use crate::clocks::virtual_now;
 use crate::oracle::{CallOutcome, Fact};

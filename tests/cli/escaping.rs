@@ -1,7 +1,7 @@
 //! Tests that no command lets the text of a user or a client act on a terminal.
 
 use mqtt::{ClientConfig, Qos, Version};
-use tests::mqtt_client::Talker;
+use tests::mqtt_client::MqttClient;
 use tests::process::Tern;
 
 /// Reverses the text behind it.

@@ -18,7 +18,7 @@ use lorawan::{Aes, DataMessage, Direction, FCtrl, Frame, Key};
 use mqtt::{Client, ClientConfig, ClientEvent, Qos, Version};
 use serde_json::{Value, json};
 use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
-use tests::mqtt_client::Talker;
+use tests::mqtt_client::MqttClient;
 use tests::process::plain;
 use tests::traffic::{self, Traffic, TrafficConfig};
 use tests::wall_clock::WallClock;

@@ -44,7 +44,7 @@ use crate::rng::Seed;
 use crate::runtime::{locked, sleep_virtual_until};
 use link::Link;
 use noise::Noises;
-use queue::{Flight, Flights};
+use queue::{EventQueue, Scheduled};
 use tap::Taps;
 
 /// Largest payload of a UDP datagram over IPv4, in bytes.

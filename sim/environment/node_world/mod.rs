@@ -27,7 +27,7 @@ pub use store::{Store, WriteObserver};
 
 use crate::clocks::Clocks;
 use crate::net::{TcpListener, TcpStream, UdpSocket};
-use crate::rng::{Dice, Seed};
+use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, Sleep, locked};
 
 /// Observes the log entries that a node applies to its state. An observer must not call back into

@@ -30,7 +30,7 @@ pub use watch::{Watch, WatchReceiver, WatchRef, WatchSender};
 
 use crate::clocks::Clocks;
 use crate::net::Net;
-use crate::rng::{RuntimeDice, RuntimeRng};
+use crate::rng::{RuntimeRng, RuntimeRngs};
 
 /// Locks a mutex, ignoring poisoning. The guard is meant to be held only briefly, typically within
 /// a single statement. The call never has to wait for another thread, because the simulator is

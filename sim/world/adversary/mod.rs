@@ -32,7 +32,7 @@ use scenario::{Fault, FaultKind, Scenario};
 use super::record::Record;
 use crate::clocks::virtual_now;
 use crate::net::{Sent, UdpSocket};
-use crate::rng::{Dice, Seed};
+use crate::rng::{Rng, Seed};
 use crate::runtime::{locked, sleep_virtual_until};
 use capture::Capture;
 use generator::Generator;

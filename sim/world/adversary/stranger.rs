@@ -12,7 +12,7 @@ use openraft_rt::AsyncRuntime;
 
 use crate::net::{Sent, TcpStream};
 use crate::oracle::Fact;
-use crate::rng::{Dice, Seed};
+use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 use crate::world::machine::settings::PORT_PEERS;
 use crate::world::record::Record;

@@ -21,7 +21,7 @@ use store::{EventRecord, State};
 use crate::disk::{Disk, Image, Speed};
 use crate::oracle::Permits;
 use crate::rng::Seed;
-use crate::world::observers::raft_log::{Ledger, Replay};
+use crate::world::observers::raft_log::{LogCopy, Replay};
 
 /// The data that was successfully read from a node's disk.
 struct DiskContent {

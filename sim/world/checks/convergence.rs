@@ -25,7 +25,7 @@ use crate::oracle::Fact;
 use crate::runtime::sleep_virtual;
 use crate::world::World;
 use crate::world::machine::Machine;
-use crate::world::observers::raft_log::Ledger;
+use crate::world::observers::raft_log::LogCopy;
 
 /// Interval between two comparisons of the nodes' event logs.
 const LOOKS: Duration = Duration::from_millis(500);

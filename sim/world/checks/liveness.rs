@@ -17,10 +17,10 @@ use crate::oracle::{Event, Fact};
 use crate::runtime::{locked, sleep_virtual};
 use crate::sometimes;
 use crate::world::World;
-use crate::world::fleet::device::{Order, Outcomes};
+use crate::world::fleet::device::{DeviceAction, Outcomes};
 use crate::world::machine::{Machine, PORT_MQTT};
-use crate::world::mqtt_client::Part;
-use crate::world::observers::event_log::{self, Auditor};
+use crate::world::mqtt_client::ClientRole;
+use crate::world::observers::event_log::{self, EventReader};
 use crate::world::observers::resources;
 
 /// The probability that a gateway or client is picked to have its faults healed at the end of a

@@ -14,9 +14,9 @@ use crate::oracle::Fact;
 use crate::partition;
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual, sleep_virtual_until};
 use crate::world::World;
-use crate::world::fleet::gateway::Trouble;
+use crate::world::fleet::gateway::Defects;
 use crate::world::machine::Machine;
-use crate::world::mqtt_client::Mood;
+use crate::world::mqtt_client::ClientMode;
 
 /// Some faults wait for a trigger event, such as a node acknowledging an uplink. If the trigger
 /// event does not occur within this time, the simulator injects the fault anyway.

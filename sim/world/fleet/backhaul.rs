@@ -22,7 +22,7 @@ use madsim::task::NodeId;
 use scenario::{Gateways, Scenario};
 
 use crate::net::{Net, UdpSocket};
-use crate::rng::{Dice, Seed};
+use crate::rng::{Rng, Seed};
 use crate::world::machine::{Machine, PORT_GATEWAYS};
 
 /// A gateway's two sockets: first PUSH, then PULL. Every per-socket array also stores PUSH first

@@ -20,8 +20,8 @@ use scenario::{Scenario, SpanRange};
 use super::device_setup::DeviceSetup;
 use super::gateway::draw_signal;
 use crate::oracle::{Fact, Judgement, Reading};
-use crate::rng::{Dice, Seed};
-use crate::world::observers::decoder::{Carried, Root};
+use crate::rng::{Rng, Seed};
+use crate::world::observers::decoder::{FrameContent, RegisteredKeys};
 use crate::world::record::Record;
 
 /// FPort of all application payloads.

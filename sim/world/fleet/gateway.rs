@@ -23,7 +23,7 @@ use super::backhaul::{Backhaul, Moved};
 use super::device_setup::region;
 use crate::net::UdpSocket;
 use crate::oracle::Fact;
-use crate::rng::{Dice, Seed};
+use crate::rng::{Rng, Seed};
 use crate::world::record::Record;
 
 /// Upper limit for the airtime of a frame. Even a 255-byte frame at SF12 needs less airtime than

@@ -26,9 +26,9 @@ use super::record::Record;
 use crate::runtime::{
     MadsimRuntime, Watch, WatchReceiver, WatchSender, locked, sleep_virtual_until,
 };
-use device::{Mote, Order, Outcomes};
-use gateway::{Gate, Trouble};
-use state::{Field, world_now};
+use device::{DeviceAction, Outcomes, SimDevice};
+use gateway::{Defects, SimGateway};
+use state::{FleetState, world_now};
 
 /// The simulated devices and gateways, and the next wake-up time of the task that drives them.
 struct Shared {

@@ -15,7 +15,7 @@ use super::{CLOSES_FILES, Machine, STOP_PATIENCE, settings};
 use crate::handle::Running;
 use crate::marks::Mark;
 use crate::net::{Death, Net};
-use crate::node_world::{Onlooker, Store};
+use crate::node_world::{Store, WriteObserver};
 use crate::oracle::{Fact, MemberStep, RaftStep};
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 use crate::sometimes;

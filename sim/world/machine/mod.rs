@@ -24,7 +24,7 @@ use sabotage::Bug;
 use scenario::Scenario;
 
 use self::membership::{Membership, Standalone};
-use super::observers::applied::Scribe;
+use super::observers::applied::ApplyRecorder;
 use super::observers::raft_log::WriteRecorder;
 use super::record::Record;
 use crate::clocks::Clocks;
@@ -32,12 +32,12 @@ use crate::disk::{Disk, Image, Speed};
 use crate::handle::Running;
 use crate::marks::Mark;
 use crate::net::{Death, Net};
-use crate::node_world::{Outside, Store};
+use crate::node_world::{NodeWorld, Store};
 use crate::oracle::{Fact, FrameStep, RaftStep};
 use crate::rng::Seed;
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 use crate::sometimes;
-use addresses::Places;
+use addresses::Addresses;
 
 /// The UDP port on which every node receives datagrams from gateways.
 pub(crate) const PORT_GATEWAYS: u16 = 1_700;

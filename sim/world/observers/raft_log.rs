@@ -20,7 +20,7 @@ use super::applied;
 use super::item_outcomes::ItemOutcomes;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
-use crate::node_world::Onlooker;
+use crate::node_world::WriteObserver;
 use crate::oracle::{Fact, Permits, Reading};
 use crate::world::record::Record;
 use host::storage::Op;

@@ -11,7 +11,7 @@ use host::storage::Op;
 use store::{Reply, RequestId, State};
 
 use super::applied::{ApplyRecorder, written_frame};
-use crate::node_world::{Onlooker, Overseer};
+use crate::node_world::{ApplyObserver, WriteObserver};
 use crate::oracle::{Acceptance, Fact, FrameStep};
 use crate::world::record::Record;
 

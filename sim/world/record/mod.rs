@@ -26,7 +26,7 @@ use store::Id;
 
 use self::{counts::Counts, painter::Painter};
 use super::checks::histories::Histories;
-use super::observers::decoder::{Carried, Root, Witness};
+use super::observers::decoder::{Decoder, FrameContent, RegisteredKeys};
 use super::observers::raft_log::LogCopies;
 use super::report::Report;
 use crate::clocks::virtual_now;
