@@ -48,8 +48,12 @@ install -D -m 644 "$own/tern.toml" "$root/etc/tern/tern.toml"
 "$binary" completions zsh >"$share/zsh/vendor-completions/_tern"
 "$binary" completions fish >"$share/fish/vendor_completions.d/tern.fish"
 "$binary" man --dir "$share/man/man1" >/dev/null
-install -m 644 "$tree/README.md" debian/changelog "$doc"
-install -m 644 "$tree"/docs/*.md "$doc/docs"
+# Operators get the README without the part for contributors, and the pages of its table.
+sed '/^## For contributors/,$d' "$tree/README.md" >README.md
+install -m 644 README.md debian/changelog "$doc"
+sed -n 's/^| \[\(docs[^]]*\)\].*/\1/p' README.md | while read -r page; do
+  install -m 644 "$tree/$page" "$doc/docs"
+done
 install -D -m 644 -t "$doc/examples" "$tree"/deploy/{keepalived,nginx}.conf
 gzip -9n "$share"/man/man1/* "$doc/changelog"
 {

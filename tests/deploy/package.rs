@@ -10,6 +10,18 @@ use tests::process::plain;
 
 use super::{BINARY, output_of, root};
 
+/// Checks that the pages in `folder` link only to files that the package has.
+fn assert_links_resolve(folder: &Path) {
+    let pages = fs::read_dir(folder.join("docs")).unwrap().map(|page| page.unwrap().path());
+    for page in pages.chain([folder.join("README.md")]) {
+        for link in fs::read_to_string(&page).unwrap().split("](").skip(1) {
+            let file = link.split(['#', ')']).next().unwrap();
+            let is_there = file.contains("://") || page.parent().unwrap().join(file).exists();
+            assert!(is_there, "{} links to {file}", page.display());
+        }
+    }
+}
+
 #[test]
 fn the_package_has_all_that_a_server_needs() {
     if Command::new("dpkg-shlibdeps").arg("--version").output().is_err() {
@@ -41,6 +53,8 @@ fn the_package_has_all_that_a_server_needs() {
     ] {
         assert!(fs::metadata(files.join(file)).is_ok_and(|file| file.len() > 100), "{file}");
     }
+    assert_links_resolve(&files.join("usr/share/doc/tern"));
+    assert!(!listed.contains("architecture.md"), "pages for contributors stay out");
     for script in ["preinst", "postinst", "prerm", "postrm"] {
         output_of(Command::new("sh").arg("-n").arg(files.join("DEBIAN").join(script)));
     }
