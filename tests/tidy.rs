@@ -368,22 +368,36 @@ fn every_danger_is_shown_by_something_in_the_tree() {
     assert!(wrong.is_empty(), "docs/dangers.md\n{}\n", wrong.join("\n"));
 }
 
-/// Returns a map from each module in `src/host` to the sibling modules that it imports. Imports in
+/// Returns the module of `src/host` to which a path such as `env::net::Stream` belongs. The files
+/// that implement `Peers`, `Consensus` or `Database` together count as one module with their
+/// folder.
+fn host_module(path: &str) -> String {
+    let mut names = path.split("::").map(|rest| {
+        rest.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
+    });
+    let (first, second) = (names.next().unwrap_or_default(), names.next().unwrap_or_default());
+    let separate: &[&str] = match first {
+        "peer" => &["address_gossip", "cookie_key", "log_limit", "message", "outages", "rpc"],
+        "raft" => &["codec", "early_election", "proposer", "quorum", "types", "wire"],
+        "storage" => &["backfill", "inspect", "log_state"],
+        "lib" | "password" | "service" => &[],
+        _ => &[second],
+    };
+    if separate.contains(&second) { format!("{first}::{second}") } else { first.to_owned() }
+}
+
+/// Returns a map from each module in `src/host` to the other modules that it imports. Imports in
 /// test code are ignored.
 fn imports_within_the_host() -> BTreeMap<String, BTreeSet<String>> {
-    let first_name = |path: &str| {
-        let end = path.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(path.len());
-        path[..end].to_owned()
-    };
     let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     check("src/host/*.rs", |file, text| {
-        let module = first_name(file.trim_start_matches("src/host/"));
+        let module = host_module(&file.trim_start_matches("src/host/").replace('/', "::"));
         if module == "lib" || file.contains("/tests") {
             return Ok(());
         }
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         let code = code.lines().filter_map(|line| line.split("//").next());
-        let imported = code.flat_map(|line| line.split("crate::").skip(1)).map(first_name);
+        let imported = code.flat_map(|line| line.split("crate::").skip(1)).map(host_module);
         let others = imported.filter(|other| *other != module);
         imports.entry(module.clone()).or_default().extend(others);
         Ok(())
@@ -394,7 +408,8 @@ fn imports_within_the_host() -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn the_modules_of_the_host_form_no_ring() {
     let mut imports = imports_within_the_host();
-    assert!(imports["turns"].contains("node_loop"), "the check itself must be able to see imports");
+    let sees_imports = imports["event_loop::scheduler"].contains("event_loop::driver");
+    assert!(sees_imports, "the check itself must be able to see imports");
     // Look for import cycles by repeatedly removing the leaves (modules with no remaining imports)
     // from the import graph. If there are no import cycles, the loop eventually removes every
     // module. A module that cannot be removed is either part of an import cycle or depends on one.

@@ -7,8 +7,8 @@
 //! Every decoded message must survive an encode/decode round trip unchanged. A peer that does not
 //! know the cluster's shared secret must receive no response.
 
-use cluster::founding::{Hello, Message};
-use host::peer::probe::{self, Part};
+use cluster::bootstrap::{Hello, Message};
+use host::peer::fuzzing::{self, Part};
 use minicbor::{Decode, Encode};
 use openraft_rt_tokio::TokioRuntime;
 
@@ -40,13 +40,13 @@ pub fn run(data: &[u8]) {
         }
         DOOR => {
             let [piece, said @ ..] = rest else { return };
-            let (answer, let_in) = probe::feed_handshake(said, usize::from(*piece));
+            let (answer, let_in) = fuzzing::feed_handshake(said, usize::from(*piece));
             assert!(answer.is_empty() && !let_in, "an answer without the cookie");
         }
         part => {
             let part = PARTS[usize::from(part)];
-            let Some(written) = probe::read::<TokioRuntime>(part, rest) else { return };
-            let again = probe::read::<TokioRuntime>(part, &written).expect("our own bytes");
+            let Some(written) = fuzzing::read::<TokioRuntime>(part, rest) else { return };
+            let again = fuzzing::read::<TokioRuntime>(part, &written).expect("our own bytes");
             assert_eq!(again, written, "{part:?}");
         }
     }
@@ -145,7 +145,7 @@ fn ask_files() -> Vec<(&'static str, Vec<u8>)> {
 /// Returns corpus files containing valid examples of the messages that nodes exchange to create a
 /// new cluster.
 fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
-    use cluster::founding::{Ballot, BootstrapRecord, Vote, Voter};
+    use cluster::bootstrap::{Ballot, BootstrapRecord, Vote, Voter};
     use cluster::identity::NodeKey;
     let ballot = Ballot { round: 3, by: NodeKey([2; 32]) };
     let voter = |raft_id: u8| Voter {

@@ -4,7 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use host::forming::BootstrapMode;
+use host::membership::bootstrap::BootstrapMode;
 use host::peer::CookieKey;
 use host::service::{PeerSettings, Settings};
 use madsim::runtime::Handle;
@@ -44,7 +44,7 @@ async fn before_and_after() -> (usize, usize) {
                 address: "10.0.0.1:6369".to_owned(),
                 cookie: CookieKey::new([0; 32]),
                 bootstrap_mode: BootstrapMode::Alone,
-                discovery: host::discovery::DiscoveryHandle::default(),
+                discovery: host::membership::discovery::DiscoveryHandle::default(),
                 region: String::new(),
             },
             node: Box::new(|_| bench::config()),

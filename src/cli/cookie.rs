@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use client::{CliError, Client};
 use cluster::cookie::{check_given_cookie, cookie_from_random};
-use cluster::rotation::Cookie;
+use cluster::cookie_rotation::Cookie;
 use runtime::data_folder::DataFolder;
 use runtime::world::random_bytes;
 use serde_json::{Value, json};

@@ -6,33 +6,33 @@
 //!
 //! * [`identity`]: keys, names and addresses of nodes.
 //! * [`autoclean`]: decides when a member has been unreachable for too long.
-//! * [`book`]: remembers the addresses of the members.
+//! * [`address_book`]: remembers the addresses of the members.
 //! * [`cookie`]: checks the secret that all nodes of a cluster share.
 //! * [`discovery`]: processes the peer addresses that automatic discovery finds.
-//! * [`rotation`]: changes the cluster's shared secret while the members keep running.
+//! * [`cookie_rotation`]: changes the cluster's shared secret while the members keep running.
 //! * [`upgrade`]: decides whether a cluster upgrade can be finalised.
-//! * [`founding`]: ensures that new nodes that start together form exactly one cluster.
+//! * [`bootstrap`]: ensures that new nodes that start together form exactly one cluster.
 //! * [`join`]: implements the rules for the `cluster join` command.
-//! * [`detector`]: detects which members are alive.
-//! * [`clocks`]: determines which members have a correct wall clock.
+//! * [`failure_detector`]: detects which members are alive.
+//! * [`clock_skew`]: determines which members have a correct wall clock.
 //! * [`partition`]: determines which members can communicate with each other.
-//! * [`steward`]: decides which Raft configuration change the leader makes next, such as adding a
-//!   learner or promoting it to voter.
-//! * [`fitness`]: ranks the voters by their suitability as leader.
+//! * [`reconciler`]: decides which Raft configuration change the leader makes next, such as adding
+//!   a learner or promoting it to voter.
+//! * [`leader_ranking`]: ranks the voters by their suitability as leader.
 
+pub mod address_book;
 pub mod autoclean;
-pub mod book;
-pub mod clocks;
+pub mod bootstrap;
+pub mod clock_skew;
 pub mod cookie;
-pub mod detector;
+pub mod cookie_rotation;
 pub mod discovery;
-pub mod fitness;
-pub mod founding;
+pub mod failure_detector;
 pub mod identity;
 pub mod join;
+pub mod leader_ranking;
 pub mod partition;
-pub mod rotation;
-pub mod steward;
+pub mod reconciler;
 pub mod upgrade;
 
 /// The Raft id of a node. The initial members are numbered consecutively from 1, and the replicated

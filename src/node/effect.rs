@@ -177,7 +177,7 @@ pub enum ClusterRequest {
         finish: bool,
     },
     /// Change the cluster cookie (the shared secret) on all members.
-    RotateCookie(cluster::rotation::RotationRequest),
+    RotateCookie(cluster::cookie_rotation::RotationRequest),
     /// Leave the cluster.
     Leave,
     /// Create a new cluster on a node that has left its old cluster.

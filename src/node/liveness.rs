@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use clock::{Duration, Instant, Now};
-use cluster::detector::{Effect, FailureDetector, PeerState};
+use cluster::failure_detector::{Effect, FailureDetector, PeerState};
 use mac::NodeId;
 use sabotage::Bug;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use host::forming::BootstrapMode;
+use host::membership::bootstrap::BootstrapMode;
 use node::api::wire::DiscoveryAttempt;
 
 use crate::config::ClusterSettings;

@@ -13,8 +13,8 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError, RwLock};
 
 use cluster::cookie::{ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, check_cookie, is_from_erlang};
-use cluster::rotation::{Cookie, KeyRing, Report, Stage, Step};
-use host::forming::BootstrapMode;
+use cluster::cookie_rotation::{Cookie, KeyRing, Report, Stage, Step};
+use host::membership::bootstrap::BootstrapMode;
 use host::peer::CookieKeys;
 use zeroize::Zeroizing;
 
@@ -72,7 +72,7 @@ impl Cookies {
         Zeroizing::new(ring.current().expose().to_owned())
     }
 
-    /// See [`host::world::World::cookie_keys`].
+    /// See [`host::env::world::World::cookie_keys`].
     pub fn keys(&self) -> Option<CookieKeys> {
         self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
     }

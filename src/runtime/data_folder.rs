@@ -23,7 +23,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsE
 use std::path::{Path, PathBuf};
 
 use cluster::cookie::{CookieError, check_given_cookie, cookie_from_random};
-use host::world::StateFile;
+use host::env::world::StateFile;
 use rustix::fs::Access;
 use rustix::io::Errno;
 use zeroize::Zeroizing;

@@ -20,7 +20,7 @@ use std::task::{Context, Poll};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use host::disk::Disk;
+use host::env::disk::Disk;
 use host::raft::LOW_SPACE_BYTES;
 use host::storage::{Batch, Database, Folder, FolderLock, StorageError};
 use tokio::sync::oneshot;
@@ -90,8 +90,8 @@ struct PendingBatch {
 impl FileDisk {
     /// Opens the storage in a folder. Creates the folder and the storage if they do not exist.
     ///
-    /// * `reserve_bytes`: disk space to reserve ([`host::disk::RESERVE_BYTES`] in production, 0 for
-    ///   none).
+    /// * `reserve_bytes`: disk space to reserve ([`host::env::disk::RESERVE_BYTES`] in production,
+    ///   0 for none).
     /// * Errors: any error from [`Database::open_folder`], or [`StorageError::Io`] if the writer
     ///   thread cannot be started.
     pub fn open(folder: &Path, reserve_bytes: u64) -> Result<Self, StorageError> {
@@ -336,7 +336,7 @@ fn remedy(free: u64) -> String {
     match (free.saturating_sub(LOW_SPACE_BYTES) / 2) >> 20 {
         0 => "Free some space, or choose another data folder".to_owned(),
         fits => {
-            let fits = fits.min(host::disk::RESERVE_BYTES >> 20);
+            let fits = fits.min(host::env::disk::RESERVE_BYTES >> 20);
             format!("Free some space, or hold back less: --set storage.reserve={fits}MiB")
         }
     }

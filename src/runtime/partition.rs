@@ -76,8 +76,8 @@ mod tests {
     use std::time::Duration;
 
     use bytes::BytesMut;
-    use host::net::{Listener, Reader, Stream, Writer};
-    use host::world::World;
+    use host::env::net::{Listener, Reader, Stream, Writer};
+    use host::env::world::World;
     use tokio::time::timeout;
 
     use super::*;

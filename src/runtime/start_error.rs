@@ -4,7 +4,7 @@
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
-use host::forming::BootstrapError;
+use host::membership::bootstrap::BootstrapError;
 use host::raft::ConsensusError;
 use host::service::StartError;
 use host::storage::StorageError;

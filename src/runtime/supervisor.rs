@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
-use host::readiness;
+use host::health::readiness;
 use host::service::{self, Handle, StartError, StopReason};
 use node::Secret;
 use node::api::wire::{Health, MembershipAnswer, NodeState};

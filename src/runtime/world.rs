@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use clock::{Instant, Now};
-use cluster::rotation::{Report, Step};
+use cluster::cookie_rotation::{Report, Step};
+use host::env::world::{StateFile, World};
 use host::peer::CookieKeys;
-use host::world::{StateFile, World};
 use openraft_rt_tokio::TokioRuntime;
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;

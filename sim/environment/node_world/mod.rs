@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clock::{Instant, Now};
-use host::world::{StateFile, World};
+use host::env::world::{StateFile, World};
 use madsim::task::NodeId;
 use zeroize::Zeroizing;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
-use host::net::{Datagrams, Listener, Reader, Stream, Writer};
+use host::env::net::{Datagrams, Listener, Reader, Stream, Writer};
 
 use crate::net::{TcpListener, TcpReader, TcpStream, TcpWriter, UdpSocket};
 

@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use host::disk::Disk as HostDisk;
+use host::env::disk::Disk as HostDisk;
 use host::storage::{Batch, Database, FileStamp, Medium, Meta, Op, StorageError};
 use openraft_rt::{Oneshot as _, OneshotSender as _};
 use redb::StorageBackend;

@@ -13,8 +13,8 @@
 
 use std::collections::BTreeMap;
 
-use host::autopsy;
 use host::storage::Database;
+use host::storage::inspect;
 use node::api::wire::EventItem;
 use store::{EventRecord, State};
 
@@ -84,8 +84,8 @@ pub(crate) fn audit(
 pub(crate) fn last_entry(image: &Image, seed: Seed) -> Result<u64, String> {
     let database = open(image, seed)?;
     let text = |error: host::storage::StorageError| error.to_string();
-    let through = autopsy::snapshot_of(&database).map_err(text)?.through;
-    let log = autopsy::log_of(&database).map_err(text)?;
+    let through = inspect::snapshot_of(&database).map_err(text)?.through;
+    let log = inspect::log_of(&database).map_err(text)?;
     Ok(log.last().map(|(index, _)| *index).max(through).unwrap_or(0))
 }
 
@@ -108,12 +108,12 @@ impl DiskContent {
         for (sequence, event) in database.events(0, usize::MAX).map_err(text)? {
             events.insert(sequence, event.to_vec());
         }
-        let stored = autopsy::snapshot_of(database).map_err(text)?;
+        let stored = inspect::snapshot_of(database).map_err(text)?;
         let mut state = stored.state;
         let mut last = stored.through.unwrap_or(0);
-        for (index, record) in autopsy::log_of(database).map_err(text)? {
+        for (index, record) in inspect::log_of(database).map_err(text)? {
             let covered = stored.through.is_some_and(|through| index <= through);
-            let command = autopsy::command_of(index, &record).map_err(text)?;
+            let command = inspect::command_of(index, &record).map_err(text)?;
             let alien = |log: &LogCopy| !covered && !log.has(index, command.as_ref());
             if common.is_some_and(alien) {
                 break;

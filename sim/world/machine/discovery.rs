@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cluster::discovery::Lookup;
 use cluster::identity::PeerAddress;
-use host::discovery::DiscoveryHandle;
+use host::membership::discovery::DiscoveryHandle;
 
 use super::addresses::Addresses;
 use crate::rng::Rng;

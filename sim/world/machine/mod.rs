@@ -15,7 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use host::disk::Disk as _;
+use host::env::disk::Disk as _;
 use host::service::{StartError, StopReason};
 use madsim::runtime::Handle;
 use madsim::task::NodeId;

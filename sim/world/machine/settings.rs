@@ -4,8 +4,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use cluster::autoclean;
-use host::discovery::DiscoveryHandle;
-use host::forming::BootstrapMode;
+use host::membership::bootstrap::BootstrapMode;
+use host::membership::discovery::DiscoveryHandle;
 use host::peer::CookieKey;
 use host::service::{Membership, PeerSettings, Settings};
 use lorawan::NetId;
@@ -118,7 +118,7 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
         identity: membership.identity.clone(),
         bootstrap: membership.bootstraps.map(|cluster_id| bootstrap(seed, cluster_id, membership)),
         info,
-        ticktime: cluster::detector::TICKTIME_DEFAULT,
+        ticktime: cluster::failure_detector::TICKTIME_DEFAULT,
         rules: MemberSettings {
             autoclean: autoclean::Rules {
                 after: scenario.nodes.autoclean.0,

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use host::autopsy;
 use host::raft::{Content, Entry};
+use host::storage::inspect;
 use host::storage::{Meta, Op, StorageError};
 use lorawan::DevEui;
 use mac::{AcceptUplink, DeviceSession, FCntRange, FrameId, PlanReply, SessionEpoch, UplinkReply};
@@ -222,16 +222,16 @@ fn step_of(op: &Op) -> Result<Option<RaftStep>, StorageError> {
         Op::PutLog { index, record, .. } => {
             let mut hasher = DefaultHasher::new();
             record.hash(&mut hasher);
-            let (index, term) = (*index, autopsy::term_of(*index, record)?);
+            let (index, term) = (*index, inspect::term_of(*index, record)?);
             RaftStep::Stored { index, term, hash: hasher.finish() }
         }
         Op::TruncateLogFrom { index } => RaftStep::Cut(*index),
         Op::PurgeLogThrough { index, .. } => RaftStep::Purged(*index),
         Op::PutMeta { key: Meta::Vote, value } => {
-            let autopsy::Vote { term, leader, elected } = autopsy::vote_of(value)?;
+            let inspect::Vote { term, leader, elected } = inspect::vote_of(value)?;
             RaftStep::Voted { term, leader, elected }
         }
-        Op::PutMeta { key: Meta::Snapshot, value } => match autopsy::snapshot_index_of(value)? {
+        Op::PutMeta { key: Meta::Snapshot, value } => match inspect::snapshot_index_of(value)? {
             Some(reach) => RaftStep::Snapshot(reach),
             None => return Ok(None),
         },

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use host::autopsy;
+use host::storage::inspect;
 use lorawan::{DevAddr, DevEui};
 use mac::{FCntRange, JoinReply, PlanReply, SessionEpoch, UplinkReply};
 use store::{Command, Event, EventRecord, Id, Proposal, Reply, State};
@@ -344,7 +344,7 @@ impl WriteObserver for WriteRecorder {
             let text = format!("entry {index} of {} cannot be read: {why}", self.node);
             self.record.violate("audit", text);
         };
-        let command = match autopsy::command_of(index, record) {
+        let command = match inspect::command_of(index, record) {
             Ok(command) => command,
             Err(error) => return wrong(error.to_string()),
         };

@@ -4,7 +4,7 @@
 //! knows the cluster cookie. That node then sends its status. A member is never removed from the
 //! cluster because of a discovery result.
 //!
-//! [`crate::founding`] forms one cluster out of the nodes that have discovered each other. If two
+//! [`crate::bootstrap`] forms one cluster out of the nodes that have discovered each other. If two
 //! groups of nodes do not discover each other in time, each group might create its own cluster.
 //! [`decide_merge`] decides what happens when two separately created clusters discover each other.
 //!

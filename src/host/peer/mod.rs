@@ -1,25 +1,30 @@
 //! The links between the nodes of a cluster.
 //!
-//! * The `noise` module is the encrypted channel between two nodes, which carries the messages of
-//!   `message::peer`.
-//! * The `link` module opens outgoing connections to other nodes.
-//! * The `door` module accepts incoming connections from other nodes.
-//! * The module `processes` detects and rejects nodes whose storage was cloned or rolled back.
-//! * The `places` module updates the peer links when a member's address changes.
-//! * The `probe` module is a test helper that decodes bytes exactly as a node does.
+//! * `noise` is the encrypted channel, `cookie_key` its pre-shared key, `message` what it carries.
+//! * `link` opens outgoing connections, `acceptor` accepts incoming ones, `rpc` serves requests.
+//! * `processes` rejects nodes whose storage was cloned or rolled back.
+//! * `addresses` and `address_gossip` follow members whose addresses change.
+//! * `outages` logs unreachable members, and `log_limit` limits the rate of such lines.
+//! * [`fuzzing`] lets tests decode bytes exactly as a node does.
 //!
-//! All modules in this folder share the `Peers` type. `Peers` holds this node's identity and the
+//! Links and acceptor share the `Peers` type. `Peers` holds this node's identity and the
 //! member list, and decides which nodes are allowed to connect. There are two connections between
 //! any two nodes, one in each direction. Each node sends its requests over its own outgoing
 //! connection. A response travels back over the same connection as its request.
 
-pub(crate) mod door;
-mod latest;
+pub(crate) mod acceptor;
+pub(crate) mod address_gossip;
+mod addresses;
+pub(crate) mod cookie_key;
+pub mod fuzzing;
+mod latest_connection;
 pub(crate) mod link;
-mod lives;
+pub(crate) mod log_limit;
+pub(crate) mod message;
 pub(crate) mod noise;
-mod places;
-pub mod probe;
+pub(crate) mod outages;
+mod processes;
+pub(crate) mod rpc;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -27,26 +32,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use clock::{Duration, Instant};
-use cluster::book::{AddressBook, AddressEntry};
-use cluster::clocks::ClockReading;
+use cluster::address_book::{AddressBook, AddressEntry};
+use cluster::clock_skew::ClockReading;
+use cluster::cookie_rotation::Step;
 use cluster::discovery::AnnouncedAddresses;
 use cluster::identity::NodeKey;
-use cluster::rotation::Step;
 use store::State;
 
-use door::Caller;
+use acceptor::Caller;
 use link::{Expected, Link, LinkState};
-pub(crate) use lives::TWO_PROCESSES;
-use lives::{ProcessRegistry, ProcessRejection};
 use noise::{Credentials, KeyPair};
+pub(crate) use processes::TWO_PROCESSES;
+use processes::{ProcessRegistry, ProcessRejection};
 
-pub use crate::cookie_key::{CookieKey, CookieKeys};
-pub use crate::message::peer::Contact;
-use crate::message::peer::{Hello, HelloResponse, NodeStatus, Rejection, Response};
-use crate::message::recall::LogState;
-use crate::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
-use crate::seldom::LogLimiter;
-use crate::world::World;
+use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
+use crate::env::world::World;
+pub use crate::peer::cookie_key::{CookieKey, CookieKeys};
+use crate::peer::log_limit::LogLimiter;
+pub use crate::peer::message::Contact;
+use crate::peer::message::log_state::LogState;
+use crate::peer::message::{Hello, HelloResponse, NodeStatus, Rejection, Response};
 
 /// The node remembers recent failures to avoid logging them repeatedly. If the table of recent
 /// failures is full, the node evicts the entries that have been idle for this long.

@@ -25,8 +25,8 @@ use snow::types::{Cipher, Dh, Hash, Random};
 use snow::{Builder, HandshakeState, StatelessTransportState};
 use zeroize::Zeroizing;
 
-use crate::cookie_key::CookieKey;
-use crate::net::{Reader, Writer};
+use crate::env::net::{Reader, Writer};
+use crate::peer::cookie_key::CookieKey;
 
 const PATTERN: &str = "Noise_XXpsk0_25519_ChaChaPoly_BLAKE2s";
 /// The Noise prologue, a fixed string that is mixed into every handshake to distinguish this
@@ -140,7 +140,7 @@ impl CryptoResolver for Resolver {
 pub(crate) struct Credentials<'a> {
     pub(crate) identity: &'a KeyPair,
     pub(crate) cookie: CookieKey,
-    /// See [`crate::cookie_key::CookieKeys::other`].
+    /// See [`crate::peer::cookie_key::CookieKeys::other`].
     pub(crate) other: Option<CookieKey>,
     /// 32 random bytes, new for each handshake.
     pub(crate) seed: [u8; 32],

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use openraft::EntryPayload;
 
-use crate::message::raft::types::RaftEntry;
+use crate::raft::types::RaftEntry;
 
 /// Memory that a log entry needs in addition to its command, in bytes.
 const ENTRY_BYTES: usize = 96;
@@ -103,7 +103,7 @@ pub(crate) fn cost(entry: &RaftEntry) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::raft::types::{CommittedLeaderId, LogId, Payload};
+    use crate::raft::types::{CommittedLeaderId, LogId, Payload};
     use bytes::Bytes;
 
     fn entry(index: u64) -> RaftEntry {

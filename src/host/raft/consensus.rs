@@ -23,15 +23,15 @@ use openraft_rt::{AsyncRuntime, Select2, Select3, WatchReceiver, WatchSender};
 use super::health::{ConsensusError, Health, ProposeError, RaftStatus};
 use super::log::{Fault, LogStore};
 use super::machine::Machine;
-use super::marks::Watermarks;
 use super::network::{NoPeers, PeerNetwork, Transport};
-use super::serve::Incoming;
+use super::rpc::Incoming;
 use super::settings::{COMMAND_MAX_BYTES, LOW_SPACE_BYTES, Settings};
 use super::state_machine::{Shared, StateMachine};
 use super::transfer::Transfer;
-use crate::disk::Disk;
-use crate::message::raft::types::{Payload, Responder, TypeConfig};
-use crate::runtime::{OnceRx, WatchRx, WatchTx, once, watched};
+use super::watermarks::Watermarks;
+use crate::env::disk::Disk;
+use crate::env::runtime::{OnceRx, WatchRx, WatchTx, once, watched};
+use crate::raft::types::{Payload, Responder, TypeConfig};
 use crate::storage::{Batch, Op, StorageError};
 
 /// How often the task that supervises openraft checks for a fatal storage error. The supervising

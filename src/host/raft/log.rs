@@ -17,12 +17,12 @@ use openraft_rt::{AsyncRuntime, MpscReceiver, MpscSender};
 use sabotage::Bug;
 
 use super::cache::{Cache, cost};
-use crate::disk::Disk;
-use crate::message::raft::codec::{
+use crate::env::disk::Disk;
+use crate::env::runtime::{Rx, Tx, queue};
+use crate::raft::codec::{
     decode_entry, decode_log_id, decode_vote, encode_entry, encode_log_id, encode_vote,
 };
-use crate::message::raft::types::{LogId, RaftEntry, RaftVote, TypeConfig};
-use crate::runtime::{Rx, Tx, queue};
+use crate::raft::types::{LogId, RaftEntry, RaftVote, TypeConfig};
 use crate::storage::{Batch, Meta, Op, StorageError};
 
 /// Maximum number of log appends that can be waiting for an fsync. When the limit is reached, the

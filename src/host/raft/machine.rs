@@ -10,8 +10,8 @@ use std::future::Future;
 use bytes::Bytes;
 use openraft_rt::{AsyncRuntime, MpscSender, OneshotSender};
 
-use crate::message::local::Entry;
-use crate::runtime::{OnceTx, Rx, Tx, once, queue};
+use crate::env::runtime::{OnceTx, Rx, Tx, once, queue};
+use crate::event_loop::message::Entry;
 use crate::storage::{Batch, StorageError};
 
 /// The result of applying log entries.

@@ -24,17 +24,17 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
 use super::snapshot::StoredSnapshot;
 use super::transfer::Pins;
-use crate::disk::Disk;
-use crate::message::peer::{NodeStatus, Rejection, Request, Response};
-use crate::message::raft::types::{RaftVote, TypeConfig};
-use crate::message::raft::{
-    SnapshotHeader, WireAppend, WireAppendResponse, WireTransfer, WireVote, WireVoteRequest,
-};
-use crate::message::recall::{LogState, log_position};
+use crate::env::disk::Disk;
+use crate::env::runtime::{AsyncRuntime, Select2};
+use crate::env::world::World;
 use crate::peer::Peers;
 use crate::peer::link::RequestError;
-use crate::runtime::{AsyncRuntime, Select2};
-use crate::world::World;
+use crate::peer::message::log_state::{LogState, log_position};
+use crate::peer::message::{NodeStatus, Rejection, Request, Response};
+use crate::raft::types::{RaftVote, TypeConfig};
+use crate::raft::wire::{
+    SnapshotHeader, WireAppend, WireAppendResponse, WireTransfer, WireVote, WireVoteRequest,
+};
 
 /// Timeout for an AppendEntries request that contains log entries. A follower responds to
 /// AppendEntries only after it has written the entries to disk.

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use crate::disk::Disk;
+use crate::env::disk::Disk;
 use crate::storage::StorageError;
 
 use super::machine::StoredChunks;

@@ -22,10 +22,10 @@ use super::machine::{Chunks, Machine, MachineError};
 use super::settings::{APPLY_ENTRIES, LOW_SPACE_BYTES};
 use super::snapshot::StoredSnapshot;
 use super::transfer::{Pin, Pins};
-use crate::disk::Disk;
-use crate::message::local::{Content, Entry};
-use crate::message::raft::codec::{SnapshotRecord, decode_snapshot, encode_snapshot};
-use crate::message::raft::types::{LogId, Members, Payload, RaftEntry, SnapshotMeta, TypeConfig};
+use crate::env::disk::Disk;
+use crate::event_loop::message::{Content, Entry};
+use crate::raft::codec::{SnapshotRecord, decode_snapshot, encode_snapshot};
+use crate::raft::types::{LogId, Members, Payload, RaftEntry, SnapshotMeta, TypeConfig};
 use crate::storage::{Batch, Meta, Op, StorageError};
 
 /// A node postpones new snapshots while it is sending a snapshot to a follower, but for no longer

@@ -19,9 +19,9 @@ use super::log::{Fault, LogStore};
 use super::machine::StoredChunks;
 use super::state_machine::Shared;
 use super::*;
-use crate::disk::Disk;
-use crate::message::raft::types::{CommittedLeaderId, LogId, RaftEntry, RaftVote};
-use crate::storage::torn::{Fault as DiskFault, Rng, TornDisk};
+use crate::env::disk::Disk;
+use crate::raft::types::{CommittedLeaderId, LogId, RaftEntry, RaftVote};
+use crate::storage::faulty_disk::{Fault as DiskFault, Rng, TornDisk};
 use crate::storage::{Batch, Database, Op, StorageError};
 
 type C = TypeConfig<TokioRuntime>;

@@ -1,19 +1,19 @@
-//! Collects what a node knows about the voters of its cluster. [`cluster::fitness`] uses the
+//! Collects what a node knows about the voters of its cluster. [`cluster::leader_ranking`] uses the
 //! collected information to decide which voter should lead, and whether the cluster accepts new
 //! commands.
 
-use cluster::clocks;
-use cluster::fitness::{self, Voter};
+use cluster::clock_skew;
+use cluster::leader_ranking::{self, Voter};
 use openraft_rt::AsyncRuntime;
 use sabotage::Bug;
 
 use super::consensus::Consensus;
 use super::health::RaftStatus;
 use super::machine::Machine;
-use super::serve::MembershipView;
+use super::rpc::MembershipView;
 use super::settings::LOW_SPACE_BYTES;
-use crate::disk::Disk;
-use crate::message::peer::NodeStatus;
+use crate::env::disk::Disk;
+use crate::peer::message::NodeStatus;
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Returns whether this node's disk has enough free space for new commands. Reserved disk space
@@ -60,7 +60,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         let is_clock_right = |id: u64| {
             let others = ahead.iter().filter(|(other, _)| **other != id);
             let others: Vec<_> = others.map(|(_, by)| *by).collect();
-            ahead.get(&id).copied().flatten().map(|own| clocks::is_clock_right(own, &others))
+            ahead.get(&id).copied().flatten().map(|own| clock_skew::is_clock_right(own, &others))
         };
         let ignored = sabotage::planted(Bug::BrokenLinkIgnored);
         let voter = |id| {
@@ -87,21 +87,21 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Returns the Raft ids of the voters. The voter that is best suited to be leader comes first.
     pub(crate) fn ranking(&self) -> Vec<u64> {
         let mut voters = self.voters();
-        fitness::rank(&mut voters);
+        leader_ranking::rank(&mut voters);
         voters.iter().map(|one| one.id).collect()
     }
 
     /// Returns the voter that should take over when this node has to step down as leader. Returns
     /// `None` if no other voter has responded recently.
     pub(crate) fn transfer_target(&self) -> Option<u64> {
-        fitness::transfer_target(self.status().id, self.voters())
+        leader_ranking::transfer_target(self.status().id, self.voters())
     }
 
     /// Returns the voter to which this node should hand over the leadership. For example, a leader
     /// gives up the leadership if its disk is full, or if another voter can reach more members.
     /// Returns `None` if this node should continue to lead.
     pub(crate) fn better_leader(&self) -> Option<u64> {
-        fitness::better_leader(self.status().id, &self.voters())
+        leader_ranking::better_leader(self.status().id, &self.voters())
     }
 
     /// Returns whether the cluster rejects new commands because too few live voters have free disk
@@ -110,7 +110,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     pub(crate) fn lacks_disk_space(&self) -> bool {
         let status = self.status();
         if status.leader == Some(status.id) {
-            return fitness::lacks_disk_space(&self.voters());
+            return leader_ranking::lacks_disk_space(&self.voters());
         }
         let alive = self.inner.members.alive();
         status.leader.and_then(|leader| alive.get(&leader)).is_some_and(|leader| leader.refuses)

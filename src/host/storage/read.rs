@@ -8,7 +8,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
 
-use super::guard::guarded;
+use super::panic_guard::guarded;
 use super::record::open;
 use super::tables::{
     EVENTS, FORMAT_KEY, LOCAL_RECORDS, LOG, META, PURGED_KEY, SERIAL_KEY, SNAPSHOT, snapshot_key,

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::torn::{Fault, Rng, TornDisk};
+use super::faulty_disk::{Fault, Rng, TornDisk};
 use super::{Batch, Database, Folder, Medium, Meta, Op, StorageError};
 
 /// Builds test batch number `n`. The batch writes two log records and one event. The batch also

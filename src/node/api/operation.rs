@@ -365,7 +365,7 @@ pub enum Operation {
     /// Raise the cluster's feature level to the highest level that all members support.
     FinishUpgrade,
     /// Change the cluster cookie (the shared secret) on all members.
-    RotateCookie(cluster::rotation::RotationRequest),
+    RotateCookie(cluster::cookie_rotation::RotationRequest),
     /// List the MQTT clients of all nodes.
     ListMqttClients(ListQuery),
     /// Disconnect the MQTT client with this user name and this client identifier.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use clock::{Instant, Now, WallTime};
-use host::gauges::Stats;
+use host::event_loop::metrics::Stats;
 use mac::{MacConfig, NodeId};
 use node::api::wire::{Metric, NodeInfo};
 use node::api::{ApiError, ApiSettings, Credentials, Operation, Outcome, Unavailable};

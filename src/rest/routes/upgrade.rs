@@ -2,7 +2,7 @@
 //! cookie (the shared secret).
 
 use cluster::cookie::check_cookie;
-use cluster::rotation::{Cookie, RotationRequest};
+use cluster::cookie_rotation::{Cookie, RotationRequest};
 use node::api::wire::{CookieRotation, Empty, RotationPhase, UpgradeInfo};
 use node::api::{ApiError, Operation as O};
 use schemars::JsonSchema;

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use host::kin::{FoundNode, find_member};
-use host::renewal::NewClusterBatches;
+use host::env::world::StateFile;
+use host::recovery::new_cluster::NewClusterBatches;
+use host::recovery::parent_cluster::{FoundNode, find_member};
 use host::storage::{Batch, Database, Folder, Op, StorageError};
-use host::world::StateFile;
 use node::Secret;
 use store::{Id, Renewal, Renewed, SAVED_AGE_MAX, SnapshotBuilder, State, Usage};
 

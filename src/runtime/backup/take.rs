@@ -5,8 +5,8 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use host::disk::Disk as _;
-use host::frozen::BackupSource;
+use host::env::disk::Disk as _;
+use host::recovery::backup::BackupSource;
 use host::storage::StorageError;
 use node::Secret;
 use tokio::sync::mpsc::{Receiver, Sender, channel};

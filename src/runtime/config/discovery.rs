@@ -5,12 +5,12 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
+use cluster::bootstrap::{SEEDS_MAX, SeedList};
 use cluster::discovery::Lookup;
-use cluster::founding::{SEEDS_MAX, SeedList};
 use cluster::identity::PeerAddress;
 use hickory_resolver::proto::rr::{Name, RecordType};
-use host::discovery::DiscoveryHandle;
-use host::forming::BootstrapMode;
+use host::membership::bootstrap::BootstrapMode;
+use host::membership::discovery::DiscoveryHandle;
 use node::reading::{duration, yes_or_no};
 use zeroize::Zeroizing;
 

@@ -6,7 +6,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use cluster::detector::TICKTIME_MIN;
+use cluster::failure_detector::TICKTIME_MIN;
 use lorawan::Region;
 use mac::ChannelSet;
 use node::reading::{self, duration};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::cookie::check_given_cookie;
 use cluster::identity::{NodeName, PEER_PORT_DEFAULT};
-use host::forming::BootstrapMode;
+use host::membership::bootstrap::BootstrapMode;
 use zeroize::Zeroizing;
 
 use super::discovery::PeerPorts;

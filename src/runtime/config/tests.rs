@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use host::forming::BootstrapMode;
+use host::membership::bootstrap::BootstrapMode;
 
 use super::*;
 

@@ -12,7 +12,7 @@ use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
-use host::discovery::DiscoveryHandle;
+use host::membership::discovery::DiscoveryHandle;
 
 use super::{addresses_of, pause};
 

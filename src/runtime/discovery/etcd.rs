@@ -13,7 +13,7 @@ mod keys;
 use std::time::Duration;
 
 use cluster::discovery::{DiscoveryState, Lookup};
-use host::discovery::{Announcement, DiscoveryHandle};
+use host::membership::discovery::{Announcement, DiscoveryHandle};
 use zeroize::Zeroizing;
 
 use super::fetch::{Origin, Trust};
@@ -23,7 +23,7 @@ use keys::{EtcdClient, Lifetime};
 
 /// Interval at which a cluster member refreshes its etcd keys and reads the list of nodes. A new
 /// node waits a while for existing members to appear before it creates a cluster (see
-/// [`cluster::founding::DISCOVERY_WAIT`]). Members must refresh their etcd keys at a shorter interval
+/// [`cluster::bootstrap::DISCOVERY_WAIT`]). Members must refresh their etcd keys at a shorter interval
 /// than a new node waits. Even if etcd loses its data, the members then recreate their keys in time
 /// for a new node to find them. The new node therefore joins the existing cluster instead of
 /// creating a second one.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use client::http::HttpRequest;
 use cluster::discovery::Lookup;
-use host::discovery::DiscoveryHandle;
+use host::membership::discovery::DiscoveryHandle;
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cluster::discovery::beacon::BEACON_BYTES_MAX;
 use cluster::discovery::{AnnouncedAddresses, DiscoveryState, Lookup};
-use host::discovery::DiscoveryHandle;
+use host::membership::discovery::DiscoveryHandle;
 use socket2::{Domain, Socket, Type};
 use tokio::net::UdpSocket;
 use tokio::time::Instant;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cluster::discovery::DiscoveryState;
 use cluster::identity::PeerAddress;
-use host::discovery::{Announcement, DiscoveryHandle};
+use host::membership::discovery::{Announcement, DiscoveryHandle};
 
 /// Interval between discovery queries while the node is not yet in a cluster. A node cannot serve
 /// devices until it is in a cluster, so it polls frequently in order to discover its peers quickly.

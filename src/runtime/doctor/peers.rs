@@ -5,14 +5,14 @@
 use std::collections::BTreeSet;
 use std::io::Read as _;
 
-use cluster::clocks::{SKEW_MAX, seconds};
+use cluster::clock_skew::{SKEW_MAX, seconds};
 use cluster::cookie::{
     ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, check_given_cookie, is_from_erlang,
 };
 use cluster::identity::PeerAddress;
 use futures_util::future::join_all;
-use host::forming::BootstrapMode;
-use host::kin::{HandshakeError, HandshakeInfo};
+use host::membership::bootstrap::BootstrapMode;
+use host::recovery::parent_cluster::{HandshakeError, HandshakeInfo};
 use zeroize::Zeroizing;
 
 use super::node::Node;

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use host::kin::{self, HandshakeError, HandshakeInfo};
+use host::env::world::World as _;
 use host::peer::CookieKey;
-use host::world::World as _;
+use host::recovery::parent_cluster::{self, HandshakeError, HandshakeInfo};
 use tokio::time::timeout;
 
 use crate::world::RealWorld;
@@ -93,7 +93,7 @@ async fn probe_address(
         Err(_) => return ProbeResult::Silent(None),
     };
     let Some(cookie) = cookie else { return ProbeResult::Open };
-    match timeout(STEP_MAX, kin::handshake(world, cookie, stream)).await {
+    match timeout(STEP_MAX, parent_cluster::handshake(world, cookie, stream)).await {
         Ok(Ok(greeted)) => ProbeResult::Connected(greeted),
         Ok(Err(rebuff)) => ProbeResult::HandshakeFailed(rebuff),
         Err(_) => ProbeResult::HandshakeFailed(HandshakeError::Other("it says nothing".to_owned())),

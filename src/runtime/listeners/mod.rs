@@ -11,7 +11,7 @@ mod websocket;
 use std::io;
 use std::net::SocketAddr;
 
-use host::net::Listener;
+use host::env::net::Listener;
 use tls::{Failures, HANDSHAKE_MAX, Tls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;

@@ -8,10 +8,10 @@ use openraft::vote::RaftLeaderId;
 
 use super::super::network::{ResponseFuture, Transport};
 use super::*;
-use crate::message::peer::{Rejection, Request, Response};
-use crate::message::raft::types::SnapshotMeta;
-use crate::message::raft::{SnapshotHeader, WireVote};
 use crate::peer::link::RequestError;
+use crate::peer::message::{Rejection, Request, Response};
+use crate::raft::types::SnapshotMeta;
+use crate::raft::wire::{SnapshotHeader, WireVote};
 
 /// An in-process mock network that connects the nodes of a test. The mock network can drop the
 /// acknowledgements of selected snapshot chunks.

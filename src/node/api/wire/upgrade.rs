@@ -1,7 +1,7 @@
 //! The API's data types for cluster upgrades and for rotating the cluster cookie (the shared
 //! secret).
 
-use cluster::rotation::Phase;
+use cluster::cookie_rotation::Phase;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -1,0 +1,141 @@
+//! An unbounded queue, so senders never block. A node's main loop and its tasks communicate through
+//! these queues in both directions.
+//!
+//! Each module that uses a queue is responsible for limiting the number of queued items. The
+//! receiver removes all queued items in one step, so it can write, propose or apply them as a
+//! batch.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
+
+/// The sending end of the queue. Clones of a `Mailbox` all share one receiver.
+pub(crate) struct Mailbox<R: AsyncRuntime, T: Send> {
+    /// The queued items, or `None` if the `Inbox` has been dropped.
+    waiting: Arc<Mutex<Option<Vec<T>>>>,
+    // The mutex is needed because `AsyncRuntime` does not guarantee that a `WatchTx` can be shared
+    // between threads.
+    signal: Arc<Mutex<WatchTx<R, u64>>>,
+}
+
+impl<R: AsyncRuntime, T: Send> Clone for Mailbox<R, T> {
+    fn clone(&self) -> Self {
+        Self { waiting: Arc::clone(&self.waiting), signal: Arc::clone(&self.signal) }
+    }
+}
+
+/// The receiving end of the queue.
+pub(crate) struct Inbox<R: AsyncRuntime, T: Send> {
+    waiting: Arc<Mutex<Option<Vec<T>>>>,
+    signal: WatchRx<R, u64>,
+}
+
+/// Creates a queue and returns both ends.
+pub(crate) fn mailbox<R: AsyncRuntime, T: Send>() -> (Mailbox<R, T>, Inbox<R, T>) {
+    let waiting = Arc::new(Mutex::new(Some(Vec::new())));
+    let (sender, receiver) = watched::<R, u64>(0);
+    let signal = Arc::new(Mutex::new(sender));
+    (Mailbox { waiting: Arc::clone(&waiting), signal }, Inbox { waiting, signal: receiver })
+}
+
+impl<R: AsyncRuntime, T: Send> Mailbox<R, T> {
+    /// Adds an item to the end of the queue. If the receiver no longer exists, the item is dropped.
+    pub(crate) fn push(&self, item: T) {
+        let first = {
+            let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+            let Some(waiting) = &mut *waiting else { return };
+            waiting.push(item);
+            waiting.len() == 1
+        };
+        if first {
+            let signal = self.signal.lock().unwrap_or_else(PoisonError::into_inner);
+            signal.send_if_modified(|count| {
+                *count += 1;
+                true
+            });
+        }
+    }
+}
+
+impl<R: AsyncRuntime, T: Send> Inbox<R, T> {
+    /// Waits until the queue contains items, then removes and returns all of them. Returns `None`
+    /// if every sender was dropped and no item is left. This function is cancel-safe.
+    pub(crate) async fn take(&mut self) -> Option<Vec<T>> {
+        loop {
+            if let Some(items) = self.try_take() {
+                return Some(items);
+            }
+            if self.signal.changed().await.is_err() {
+                return self.try_take();
+            }
+        }
+    }
+
+    /// Removes and returns all queued items. Returns `None` if the queue is empty.
+    pub(crate) fn try_take(&mut self) -> Option<Vec<T>> {
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        waiting.as_mut().map(std::mem::take).filter(|items| !items.is_empty())
+    }
+}
+
+/// Drops all queued items when the receiver is dropped. Any caller that is waiting for the response
+/// to a queued request then gets an error.
+impl<R: AsyncRuntime, T: Send> Drop for Inbox<R, T> {
+    fn drop(&mut self) {
+        let left = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+        drop(left);
+    }
+}
+
+/// An inbox that returns one item at a time, so that its owner can do other work between two items.
+pub(crate) struct ItemInbox<R: AsyncRuntime, T: Send> {
+    inbox: Inbox<R, T>,
+    taken: VecDeque<T>,
+}
+
+impl<R: AsyncRuntime, T: Send> ItemInbox<R, T> {
+    pub(crate) const fn new(inbox: Inbox<R, T>) -> Self {
+        Self { inbox, taken: VecDeque::new() }
+    }
+
+    /// Waits until an item is available. Returns false if every sender was dropped and no item is
+    /// left. This function is cancel-safe.
+    pub(crate) async fn ready(&mut self) -> bool {
+        if self.taken.is_empty() {
+            self.taken.extend(self.inbox.take().await.into_iter().flatten());
+        }
+        !self.taken.is_empty()
+    }
+
+    /// Returns whether the receiver has buffered items that it has not returned yet.
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.taken.is_empty()
+    }
+
+    /// Returns the next item, if there is one.
+    pub(crate) fn next(&mut self) -> Option<T> {
+        if self.taken.is_empty() {
+            self.taken.extend(self.inbox.try_take().into_iter().flatten());
+        }
+        self.taken.pop_front()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft_rt_tokio::TokioRuntime;
+
+    use super::*;
+
+    #[test]
+    fn what_waits_for_a_receiver_that_goes_is_dropped() {
+        let (sender, inbox) = mailbox::<TokioRuntime, Arc<()>>();
+        let item = Arc::new(());
+        sender.push(Arc::clone(&item));
+        assert_eq!(Arc::strong_count(&item), 2);
+        drop(inbox);
+        sender.push(Arc::clone(&item));
+        assert_eq!(Arc::strong_count(&item), 1);
+    }
+}

@@ -1,0 +1,479 @@
+//! The node's main loop, which passes inputs to [`Node`] and executes the resulting effects in
+//! order. The main loop only performs I/O, and leaves all protocol decisions to [`Node`]. The
+//! module [`crate::event_loop::scheduler`] decides which input the main loop handles next.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+
+use bytes::Bytes;
+use node::api::Scan;
+use node::{CallId, ClusterRequest, Effect, Input, Node, StreamId, Token};
+use store::{Command, EventRecord, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
+
+use crate::env::disk::Disk;
+use crate::env::mailbox::{ItemInbox, Mailbox};
+use crate::env::net::Datagrams;
+use crate::env::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach, once};
+use crate::env::world::{StateFile, World};
+use crate::event_loop::api_queue::{ApiQueue, Caller};
+use crate::event_loop::load::Load;
+use crate::event_loop::message::{
+    CallReply, Event, Fatal, Local, Outgoing, ProposerMessage, StopReason, StreamControl,
+};
+use crate::event_loop::mqtt_inputs::StreamInputs;
+use crate::membership::commands::MembershipApi;
+use crate::membership::identity::PendingChange;
+use crate::peer::Peers;
+use crate::peer::message::Notification;
+use crate::peer::rpc::{PeerRpc, contacts};
+use crate::raft::machine::{Call, StoredChunks, response};
+use crate::raft::{self, Chunks, Content, MachineError, Outcome};
+use crate::storage::backfill::Backfill;
+use crate::storage::{Batch, Op, StorageError};
+
+/// Delay before retrying an event log read that failed because of a full disk.
+const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
+
+pub(crate) struct EventLoop<W: World> {
+    pub(crate) world: W,
+    pub(crate) disk: W::Disk,
+    pub(crate) node: Node,
+    pub(crate) sockets: Vec<Arc<W::Datagrams>>,
+    pub(crate) raft_calls: Rx<W::Runtime, Call<W::Runtime>>,
+    pub(crate) locals: ItemInbox<W::Runtime, Local<W::Runtime>>,
+    /// The state for serving API calls. The field holds the queue of incoming API calls, and a
+    /// handle to the background task that runs slow read requests.
+    pub(crate) api: ApiQueue<W::Runtime>,
+    pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
+    pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
+    pub(crate) streams: StreamInputs<OnceTx<W::Runtime, ()>>,
+    /// Where the log waits while another thread decodes a snapshot. Its next call waits, too.
+    pub(crate) restoring: Option<OnceTx<W::Runtime, Result<(), MachineError>>>,
+    pub(crate) proposer: Mailbox<W::Runtime, ProposerMessage<W::Runtime>>,
+    /// Reply channels for pending membership commands, keyed by request id.
+    pub(crate) commit_replies: BTreeMap<RequestId, OnceTx<W::Runtime, Reply>>,
+    /// Reply channels for pending drain requests. A reply is sent when this node has finished its
+    /// outstanding work and is ready to shut down.
+    pub(crate) drains: Vec<OnceTx<W::Runtime, ()>>,
+    pub(crate) peers: Peers<W>,
+    pub(crate) raft_id: u64,
+    /// Size of one snapshot chunk, in bytes.
+    pub(crate) chunk_bytes: usize,
+    /// How many messages from other nodes are waiting in the main loop's queue. Each is a
+    /// [`Local::PeerMessage`].
+    pub(crate) queued_messages: Arc<AtomicUsize>,
+    /// Tracks the gaps in this node's copy of the event log. Installing a snapshot can leave a gap,
+    /// because snapshots do not contain events.
+    pub(crate) backfill: Arc<Backfill<W::Runtime, W::Disk>>,
+    pub(crate) fatal: Fatal<W::Runtime>,
+    pub(crate) controls: BTreeMap<StreamId, StreamControl<W::Runtime>>,
+    pub(crate) calls: BTreeMap<CallId, Caller<W::Runtime>>,
+    pub(crate) rpc: Arc<PeerRpc<W>>,
+    /// What this node most recently announced to other nodes as its cluster's content.
+    pub(crate) holdings: Option<store::Inventory>,
+    pub(crate) load: Arc<Load>,
+}
+
+impl<W: World> EventLoop<W> {
+    pub(crate) fn commit(&mut self, call: Call<W::Runtime>) -> bool {
+        match call {
+            Call::Apply { entries, response: to } => {
+                let outcome = self.apply(entries);
+                let failed = outcome.is_err();
+                response::<W::Runtime, _>(to, outcome);
+                !failed
+            }
+            Call::Snapshot { response: to } => {
+                let reader = self.node.state().snapshot().in_chunks_of(self.chunk_bytes);
+                let frozen: Box<dyn Chunks> = Box::new(SnapshotChunks(reader));
+                response::<W::Runtime, _>(to, Ok(frozen));
+                true
+            }
+            Call::Restore { chunks, response: to } => {
+                // Decoding a large state takes seconds, in which the node goes on with the old one.
+                self.restoring = Some(to);
+                let local = self.local.clone();
+                detach::<W::Runtime>(async move {
+                    let read = W::Runtime::spawn_blocking(move || read_state(chunks)).await;
+                    let read = read.unwrap_or_else(|error| Err(error.to_string()));
+                    local.push(Local::Restored(read.map(Box::new)));
+                });
+                true
+            }
+        }
+    }
+
+    /// Installs a snapshot that has been decoded, and lets the log go on.
+    pub(crate) fn install(&mut self, read: Result<Box<State>, String>) {
+        let Some(to) = self.restoring.take() else { return };
+        let read = read.map_err(|text| MachineError { text });
+        let old = self.node.state().clone();
+        response::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
+        // Freeing a large state takes long, too.
+        self.api.readers.read(move || drop(old));
+    }
+
+    /// Replaces the replicated state with the state from a snapshot. Snapshots do not contain
+    /// events, so restoring a snapshot can leave a gap in this node's event log. Report the gap in
+    /// the event log to [`Node`] first, and only then install the snapshot's state. If `Node` did
+    /// not know about the gap, it would skip the missing events instead of waiting for them to be
+    /// fetched.
+    fn restore(&mut self, state: State) -> Result<(), MachineError> {
+        let before = self.node.state().next_event();
+        let jumped = self.backfill.jump(before, &state);
+        jumped.map_err(|error| MachineError { text: error.to_string() })?;
+        self.report_missing_events();
+        self.node.restore(self.world.now(), state);
+        self.world.restored(self.node.state());
+        self.announce_holdings();
+        Ok(())
+    }
+
+    pub(crate) fn report_missing_events(&mut self) {
+        let missing = self.backfill.ranges();
+        self.node.handle(self.world.now(), Input::EventsMissing { missing });
+    }
+
+    fn apply(&mut self, entries: Vec<raft::Entry>) -> Result<Outcome, MachineError> {
+        let mut outcome = Outcome::default();
+        let mut looked = self.world.now().instant;
+        for entry in entries {
+            self.serve_between_batches(&mut looked);
+            outcome.replies.push(Bytes::new());
+            let Content::Command(bytes) = &entry.content else {
+                self.world.applied(&entry, &[], self.node.state());
+                continue;
+            };
+            let wrong = |text: String| MachineError { text };
+            let decoded = store::decode_entry(bytes).map_err(|error| wrong(error.to_string()))?;
+            let records = self
+                .node
+                .apply(self.world.now(), entry.index, &decoded)
+                .map_err(|error| wrong(error.to_string()))?;
+            self.world.applied(&entry, &records.replies, self.node.state());
+            for (request, reply) in &records.replies {
+                if let Some(to) = self.commit_replies.remove(request) {
+                    response::<W::Runtime, _>(to, reply.clone());
+                }
+            }
+            let committed = records.replies.iter().map(|(request, _)| *request).collect();
+            self.proposer.push(ProposerMessage::Committed(committed));
+            if decoded.proposals.iter().any(|one| matches!(one.command, Command::Boot { .. })) {
+                self.peers.record_boots(self.node.state());
+            }
+            for record in &records.events {
+                let bytes = store::encode_event_record(record).into();
+                outcome.batch.push(Op::PutEvent { sequence: record.sequence, record: bytes });
+            }
+            if let Some(sequence) = records.drop_below {
+                outcome.batch.push(Op::DropEventsBelow { sequence });
+            }
+        }
+        self.announce_holdings();
+        Ok(outcome)
+    }
+
+    pub(crate) fn handle(&mut self, input: Input) {
+        if let Input::StreamClosed { stream } = &input {
+            self.controls.remove(stream);
+        }
+        if let Input::CallDropped { call } = &input {
+            self.calls.remove(call);
+        }
+        self.node.handle(self.world.now(), input);
+    }
+
+    pub(crate) fn do_effects(&mut self) {
+        while let Some(effect) = self.node.poll_effect() {
+            match effect {
+                Effect::SendDatagram { listener, to, bytes } => {
+                    if let Some(socket) = self.sockets.get(usize::from(listener))
+                        && socket.try_send(to, &bytes).is_err()
+                    {
+                        self.node.count_datagram_not_sent(self.world.now());
+                    }
+                }
+                Effect::Write { stream, bytes } => {
+                    if let Some(control) = self.controls.get(&stream) {
+                        control.outbox.push(Outgoing::Bytes(bytes));
+                    }
+                }
+                Effect::PauseReading { stream, pause } => {
+                    if let Some(control) = self.controls.get(&stream) {
+                        control.pause.send_if_different(pause);
+                    }
+                }
+                Effect::Close { stream } => {
+                    if let Some(control) = self.controls.remove(&stream) {
+                        control.outbox.push(Outgoing::Close);
+                    }
+                }
+                Effect::Reply { call, result } => self.reply(call, result),
+                Effect::RunList { call, request: question } => {
+                    if let Some(to) = self.calls.remove(&call) {
+                        self.api.readers.queue_call(question, to);
+                    }
+                }
+                Effect::Cluster { call, request } => self.handle_cluster_call(call, request),
+                Effect::TransferLeadership => self.hand_over(),
+                Effect::Drained => {
+                    for waiting in self.drains.drain(..) {
+                        response::<W::Runtime, _>(waiting, ());
+                    }
+                }
+                Effect::Propose(proposal) => self.propose(proposal),
+                Effect::Withdraw(request) => {
+                    self.proposer.push(ProposerMessage::Withdrawn(request))
+                }
+                Effect::SendPeer { to, bytes } => {
+                    if let Some(link) = self.peers.link(to) {
+                        link.notify(&Notification::Node(bytes.into()));
+                    }
+                }
+                Effect::MembersChanged => self.follow_members(),
+                Effect::Fatal(text) => self.fatal.raise(StopReason::Failed(text)),
+                Effect::Restart => self.fatal.raise(StopReason::Again),
+                Effect::PersistRecord { token, key, value } => self.persist(token, key, value),
+                Effect::DeleteRecord { key } => {
+                    let op = Op::DropLocalRecord { key: key.into() };
+                    drop(self.disk.commit(Batch::new().with(op).lazily()));
+                }
+                // Defer reading the event log until a later iteration of the main loop. The
+                // requested event rows might not be stored yet, because rows are only written after
+                // the whole batch of log entries has been applied.
+                Effect::ReadEvents { token, from, limit } => {
+                    self.local.push(Local::ReadEvents(token, from, limit));
+                }
+                Effect::ScanEvents { token, scan } => self.scan_events(token, scan),
+                Effect::CheckPassword { token, password, phc } => {
+                    self.work(move || Input::PasswordChecked {
+                        token,
+                        is_correct: crate::password::verify(&password, &phc),
+                    });
+                }
+                Effect::HashPassword { token, password, salt } => {
+                    self.work(move || Input::PasswordHashed {
+                        token,
+                        phc: crate::password::hash(&password, &salt),
+                    });
+                }
+            }
+        }
+    }
+
+    fn propose(&self, proposal: store::Proposal) {
+        let steps = self.node.state().steps_of(&proposal.command);
+        self.proposer.push(ProposerMessage::Propose(Box::new(proposal), steps));
+    }
+
+    pub(crate) fn reply(&mut self, call: CallId, result: CallReply) {
+        // If the API caller has stopped waiting, `calls` has no entry for it, and the response is
+        // discarded.
+        if let Some(to) = self.calls.remove(&call) {
+            response::<W::Runtime, _>(to.response, result);
+        }
+    }
+
+    fn handle_cluster_call(&self, call: CallId, request: ClusterRequest) {
+        let registrar = MembershipApi { world: self.world.clone(), rpc: Arc::clone(&self.rpc) };
+        let serving = registrar.serve(call, request, self.local.clone());
+        detach::<W::Runtime>(self.peers.clone().while_open(serving));
+    }
+
+    fn hand_over(&self) {
+        let Some(context) = self.rpc.context.get().map(Arc::clone) else { return };
+        detach::<W::Runtime>(async move {
+            let status = context.consensus.status();
+            if status.leader == Some(status.id)
+                && let Some(transfer_target) = context.consensus.transfer_target()
+            {
+                context.consensus.transfer_leadership(transfer_target).await;
+            }
+        });
+    }
+
+    /// Updates what this node's `Hello` says about the content of its cluster.
+    fn announce_holdings(&mut self) {
+        let state = self.node.state();
+        let Some(cluster) = state.cluster() else { return };
+        let holdings = state.inventory();
+        if self.holdings.as_ref() != Some(&holdings) {
+            self.peers.update_hello(|hello| {
+                hello.devices = u64::try_from(state.device_count()).unwrap_or(u64::MAX);
+                hello.holds = Some(holdings.to_string());
+                hello.origin = cluster.parent.as_ref().map(|parent| parent.id);
+            });
+            self.holdings = Some(holdings);
+        }
+    }
+
+    /// Opens and closes peer links to match the current member list, so that this node has one link
+    /// to each member.
+    fn follow_members(&mut self) {
+        let state = self.node.state();
+        if state.cluster().is_none() {
+            return;
+        }
+        let gone = state.members().filter(|(_, member)| !member.is_live());
+        let gone: Vec<u64> = gone.map(|(id, _)| id.0).collect();
+        if gone.contains(&self.raft_id) {
+            self.fatal.raise(StopReason::Removed);
+        }
+        self.peers.record_boots(state);
+        let contacts = contacts(state);
+        let members = u32::try_from(contacts.len()).unwrap_or(u32::MAX);
+        self.peers.update_hello(|hello| hello.members = members);
+        // While this node is catching up with the Raft log, its replicated state might not list it
+        // as a member yet. Until the replicated state lists this node as a member, the node keeps
+        // the peer list that it received when it joined.
+        if contacts.iter().any(|one| one.raft_id == self.raft_id) {
+            self.peers.set_members(&contacts, gone);
+        }
+    }
+
+    /// Records on disk that this node is about to join another cluster, and then restarts the node.
+    /// A node that holds data first finishes its frames, and after the restart merges its data into
+    /// the other cluster.
+    pub(crate) fn leave_for(&self, target: String, to: Option<Id>, discard_local: bool) {
+        let state = self.node.state();
+        // The cluster might have gained data or a member since the join was decided.
+        let is_empty = state.inventory().is_empty();
+        if !discard_local && (state.live_members().count() > 1 || !is_empty) {
+            tracing::warn!(%target, "not joining: this node has data or other members by now");
+            return self.peers.update_hello(|hello| hello.joining = false);
+        }
+        let intent = match (state.cluster().map(|cluster| cluster.id), to) {
+            (Some(from), Some(to)) if !is_empty => PendingChange::Merge { target, from, to },
+            (from, to) => PendingChange::Join { target, from, to, admission: None },
+        };
+        if let Err(error) = self.world.write_state_file(StateFile::Intent, Some(&intent.encode())) {
+            tracing::error!(%error, "cannot store the intent to join");
+            return self.peers.update_hello(|hello| hello.joining = false);
+        }
+        if !matches!(intent, PendingChange::Merge { .. }) {
+            return self.fatal.raise(StopReason::Rejoin);
+        }
+        let ((done, drained), fatal) = (once::<W::Runtime, _>(), self.fatal.clone());
+        self.local.push(Local::Drain(done));
+        detach::<W::Runtime>(async move {
+            if drained.await.is_ok() {
+                fatal.raise(StopReason::Merge);
+            }
+        });
+    }
+
+    pub(crate) fn buffer_frames(&mut self, done: OnceTx<W::Runtime, ()>) {
+        self.handle(Input::BufferFrames);
+        self.do_effects();
+        // Batches become durable in order, so this one completes after the frames.
+        let written = self.disk.commit(Batch::new());
+        detach::<W::Runtime>(async move {
+            if let Err(error) = written.await {
+                tracing::error!(%error, "the frames that were just received are not stored");
+            }
+            response::<W::Runtime, _>(done, ());
+        });
+    }
+
+    fn persist(&self, token: Token, key: Vec<u8>, value: Vec<u8>) {
+        let op = Op::PutLocalRecord { key: key.into(), value: value.into() };
+        let commit = self.disk.commit(Batch::new().with(op));
+        let (local, fatal) = (self.local.clone(), self.fatal.clone());
+        detach::<W::Runtime>(async move {
+            match commit.await {
+                Ok(()) => local.push(Local::Input(Input::RecordPersisted { token })),
+                // The disk is full, so the write failed. Do not send `RecordPersisted`, because
+                // nothing was saved. A failed write is safe, because `Node` uses a downlink frame
+                // counter only after `RecordPersisted` confirms that it is on disk.
+                Err(StorageError::Full) => {}
+                Err(error) => fatal.raise(StopReason::Failed(error.to_string())),
+            }
+        });
+    }
+
+    pub(crate) fn read_events(&mut self, token: Token, from: u64, limit: usize) {
+        match read_records(self.disk.database().events(from, limit)) {
+            Ok(records) => {
+                self.node.handle(self.world.now(), Input::EventsRead { token, events: records })
+            }
+            // A disk-full error temporarily closes the storage file, which makes reads fail too.
+            // Retry the read later.
+            Err(StorageError::Full) => {
+                let local = self.local.clone();
+                detach::<W::Runtime>(async move {
+                    W::Runtime::sleep(READ_AGAIN).await;
+                    local.push(Local::ReadEvents(token, from, limit));
+                });
+            }
+            Err(error) => self.fatal.raise(StopReason::Failed(error.to_string())),
+        }
+    }
+
+    /// Searches the event log on behalf of an API call, outside the node's main loop.
+    pub(crate) fn scan_events(&self, token: Token, mut scan: Box<Scan>) {
+        let (disk, local, fatal) = (self.disk.clone(), self.local.clone(), self.fatal.clone());
+        self.api.readers.read(move || {
+            while let Some((from, limit)) = scan.next() {
+                match read_records(disk.database().events(from, limit)) {
+                    Ok(records) => scan.take(&records),
+                    Err(StorageError::Full) => return local.push(Local::ScanAgain(token, scan)),
+                    Err(error) => return fatal.raise(StopReason::Failed(error.to_string())),
+                }
+            }
+            local.push(Local::Input(Input::EventsScanned { token, scan }));
+        });
+    }
+
+    /// Schedules a retry of an event log search. The search failed because a disk-full error has
+    /// temporarily closed the storage file.
+    pub(crate) fn scan_later(&self, token: Token, scan: Box<Scan>) {
+        let local = self.local.clone();
+        detach::<W::Runtime>(async move {
+            W::Runtime::sleep(READ_AGAIN).await;
+            local.push(Local::Scan(token, scan));
+        });
+    }
+
+    /// Runs slow work outside the node's main loop, and sends the result back to the loop.
+    fn work(&self, run: impl FnOnce() -> Input + Send + 'static) {
+        let local = self.local.clone();
+        detach::<W::Runtime>(async move {
+            if let Ok(input) = W::Runtime::spawn_blocking(run).await {
+                local.push(Local::Input(input));
+            }
+        });
+    }
+}
+
+pub(crate) fn read_records(
+    records: Result<Vec<(u64, Bytes)>, StorageError>,
+) -> Result<Vec<EventRecord>, StorageError> {
+    let unreadable = |(sequence, bytes): &(u64, Bytes)| {
+        store::decode_event_record(bytes).map_err(|error| StorageError::Unreadable {
+            table: "events",
+            key: sequence.to_string(),
+            text: error.to_string(),
+        })
+    };
+    records?.iter().map(unreadable).collect()
+}
+
+/// A point-in-time snapshot of the replicated state. The snapshot is encoded one chunk at a time.
+/// Log entries that are applied later do not affect the snapshot.
+struct SnapshotChunks(SnapshotReader);
+
+impl Chunks for SnapshotChunks {
+    fn next_chunk(&mut self) -> Option<Bytes> {
+        self.0.next_chunk().map(Bytes::from)
+    }
+}
+
+fn read_state(chunks: StoredChunks) -> Result<State, String> {
+    let mut builder = SnapshotBuilder::default();
+    for chunk in chunks {
+        let chunk = chunk.map_err(|error| error.to_string())?;
+        builder.feed(&chunk).map_err(|error| error.to_string())?;
+    }
+    builder.finish().map_err(|error| error.to_string())
+}

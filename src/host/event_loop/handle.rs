@@ -1,0 +1,336 @@
+//! A node's settings, its startup errors, and the handle that other code uses to call a running
+//! node.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use clock::Duration;
+use node::api::wire::Health;
+use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
+use node::{CallId, Input};
+use sabotage::Bug;
+use store::{Id, NodeId, NodeIdentity};
+use zeroize::Zeroizing;
+
+use crate::env::disk::Disk as _;
+use crate::env::mailbox::Mailbox;
+use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, once};
+use crate::env::world::World;
+use crate::event_loop::api_queue::{ApiSender, Caller};
+use crate::event_loop::load::Load;
+use crate::event_loop::message::{CallReply, Local, StopReason};
+use crate::event_loop::metrics::Stats;
+use crate::health::disk_space::DiskStatus;
+use crate::membership::bootstrap::{BootstrapError, BootstrapMode};
+use crate::membership::discovery::DiscoveryHandle;
+use crate::peer::rpc::MemberContext;
+use crate::peer::{CookieKey, Peers};
+use crate::raft::{ConsensusError, ConsensusOf};
+use crate::storage::StorageError;
+
+/// How long a leader that is shutting down waits for another node to take over.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for draining a node before it shuts down. Draining a healthy node takes at most 23 s.
+const DRAIN_MAX: Duration = Duration::from_secs(25);
+
+/// The settings of a node.
+pub struct Settings {
+    /// UDP addresses on which the node receives datagrams from gateways.
+    pub gateways: Vec<SocketAddr>,
+    /// TCP addresses on which the node accepts MQTT clients.
+    pub mqtt: Vec<SocketAddr>,
+    /// Maximum number of concurrent MQTT connections. When the connection limit has been reached,
+    /// the node closes new MQTT connections immediately.
+    pub connections_max: usize,
+    /// How the node finds and reaches other nodes.
+    pub peers: PeerSettings,
+    /// Builds the settings of [`node::Node`]. The closure is called as soon as the node knows its
+    /// cluster and its raft id.
+    pub node: Box<dyn FnOnce(&Membership) -> node::Config + Send>,
+    /// Settings of the replicated log.
+    pub raft: crate::raft::Settings,
+}
+
+/// How a node finds and reaches other nodes.
+#[derive(Clone, Debug)]
+pub struct PeerSettings {
+    /// Candidate addresses to listen on for connections from other nodes, in order of preference.
+    /// The node listens on the first listed address whose port is free.
+    pub listen: Vec<SocketAddr>,
+    /// Name of this node, in the form `tern@host`.
+    pub name: String,
+    /// Address at which other nodes reach this node. If the address has port 0, the node
+    /// substitutes the port that it actually listens on.
+    pub address: String,
+    /// The handshake key, which is derived from the cluster cookie.
+    pub cookie: CookieKey,
+    /// Determines how the node creates or joins a cluster if its storage is empty.
+    pub bootstrap_mode: BootstrapMode,
+    /// The shared state that contains the peer addresses found by discovery. At startup, the node
+    /// adds its statically configured peer addresses to the discovered addresses.
+    pub discovery: DiscoveryHandle,
+    /// Default region for device profiles that are created on this node without a region. An empty
+    /// string means that there is no default region.
+    pub region: String,
+}
+
+/// Identifies a node as a member of a cluster.
+#[derive(Clone, Debug)]
+pub struct Membership {
+    /// The node's raft id in its cluster.
+    pub raft_id: u64,
+    /// The cluster id, if this node helped to create the cluster. `None` if this node joined an
+    /// existing cluster.
+    pub bootstraps: Option<Id>,
+    /// All founders of the cluster, this node included.
+    pub initial_voters: Vec<(NodeId, NodeIdentity)>,
+    /// The node's identity key, its name, and the address at which other nodes reach it.
+    pub identity: NodeIdentity,
+    /// The data encryption key, shared by all members. It encrypts the secrets in the node's
+    /// storage.
+    pub data_key: Zeroizing<[u8; 32]>,
+}
+
+/// The reason why a node failed to start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A socket could not be bound to its address.
+    #[error("cannot listen on {what} {address}: {source}")]
+    Bind {
+        /// Protocol of the socket: `udp` or `tcp`.
+        what: &'static str,
+        /// The address to which the socket could not be bound.
+        address: SocketAddr,
+        /// The I/O error that occurred when the socket was bound.
+        source: io::Error,
+    },
+    /// The node cannot listen for peer connections, because every port in the allowed range is in
+    /// use.
+    #[error("port range exhausted: none of the ports {first} to {last} is free for peer links")]
+    PortRange {
+        /// The lowest port that the node tried to listen on.
+        first: u16,
+        /// The highest port that the node tried to listen on.
+        last: u16,
+    },
+    /// The address that this node is configured to advertise to other nodes is unusable.
+    #[error("{text}: {why}")]
+    Address {
+        /// The unusable address, as written in the settings.
+        text: String,
+        /// The reason why the address cannot be used.
+        why: String,
+    },
+    /// Reading or writing the storage failed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The node did not become a member of a cluster.
+    #[error(transparent)]
+    Bootstrap(#[from] BootstrapError),
+    /// The replicated log could not be opened.
+    #[error(transparent)]
+    Log(#[from] ConsensusError),
+    /// The node stopped during startup, for the given reason.
+    #[error("the node has ended before it ran: {0:?}")]
+    Ended(StopReason),
+}
+
+/// A handle to a running node. Clones of a handle refer to the same node.
+pub struct Handle<W: World> {
+    pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
+    pub(crate) callers: ApiSender<W::Runtime>,
+    pub(crate) fatal: WatchRx<W::Runtime, Option<StopReason>>,
+    pub(crate) context: Arc<MemberContext<W>>,
+    pub(crate) peers: Peers<W>,
+    pub(crate) consensus: ConsensusOf<W>,
+    pub(crate) addresses: Arc<Addresses>,
+    pub(crate) load: Arc<Load>,
+    pub(crate) world: W,
+}
+
+impl<W: World> Clone for Handle<W> {
+    fn clone(&self) -> Self {
+        Self {
+            local: self.local.clone(),
+            callers: self.callers.clone(),
+            fatal: self.fatal.clone(),
+            consensus: self.consensus.clone(),
+            context: Arc::clone(&self.context),
+            peers: self.peers.clone(),
+            addresses: Arc::clone(&self.addresses),
+            load: Arc::clone(&self.load),
+            world: self.world.clone(),
+        }
+    }
+}
+
+/// The addresses on which a node listens, with the actual port numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Addresses {
+    /// UDP addresses on which the node listens for gateways.
+    pub gateways: Vec<SocketAddr>,
+    /// TCP addresses on which the node listens for MQTT clients.
+    pub mqtt: Vec<SocketAddr>,
+    /// TCP address on which the node listens for its peers.
+    pub peers: Option<SocketAddr>,
+}
+
+/// A drop guard for an API call. If the caller stops waiting for the response, the guard notifies
+/// the node's main loop.
+struct CancelGuard<W: World> {
+    call: CallId,
+    /// The reference count of this `Arc` shows whether the caller is still waiting for the
+    /// response. The node's main loop holds a weak reference, and skips the API call if this `Arc`
+    /// has been dropped.
+    caller: Option<Arc<()>>,
+    local: Mailbox<W::Runtime, Local<W::Runtime>>,
+}
+
+impl<W: World> Drop for CancelGuard<W> {
+    fn drop(&mut self) {
+        self.caller = None;
+        self.local.push(Local::Input(Input::CallDropped { call: self.call }));
+    }
+}
+
+impl<W: World> Handle<W> {
+    /// Returns this node's current measurements, from which the metrics are built.
+    pub(crate) fn stats(&self) -> Stats {
+        Stats {
+            load: self.load.percent(self.world.now().instant),
+            free_bytes: self.context.disk.free_bytes(),
+            full: DiskStatus::collect::<W>(&self.consensus, &self.peers).full,
+            messages: self.context.queued_messages.load(Ordering::Relaxed),
+            lags: self.consensus.membership().lag,
+            clocks: self.peers.clocks(),
+            proposals: Arc::clone(&self.context.proposals),
+        }
+    }
+
+    /// Calls an API operation and waits for the response. Dropping the returned future cancels the
+    /// API call. The cluster might commit the operation even after the caller has dropped the
+    /// future.
+    pub async fn call(&self, credentials: Credentials, operation: Operation) -> CallReply {
+        // Wait until this node has applied all log entries that were committed before the call.
+        // This way a caller sees every previously committed change, whichever node it queries.
+        let of_cluster = !operation.is_of_this_node() && !self.consensus.is_alone();
+        let is_bound = of_cluster && !sabotage::planted(Bug::ReadWithoutBarrier);
+        if is_bound && !self.context.read_barrier(&self.peers).await {
+            return Err(ApiError::Unavailable(Unavailable::NoQuorum));
+        }
+        let (response, reply) = once::<W::Runtime, _>();
+        let caller = Arc::new(());
+        let to = Caller { response, caller: Arc::downgrade(&caller) };
+        let call = self.callers.send(credentials, operation, to);
+        let _dropped = CancelGuard::<W> { call, caller: Some(caller), local: self.local.clone() };
+        // If the node stops before it responds, the operation might have been committed anyway.
+        let response = reply.await.unwrap_or(Err(ApiError::UnknownOutcome));
+        match response {
+            Ok(Outcome::Health(health)) => {
+                let load = self.load.percent(self.world.now().instant);
+                let health = Outcome::Health(Health { load, ..health });
+                Ok(self.context.corrected(&self.peers, health).await)
+            }
+            Ok(Outcome::Metrics(mut metrics)) => {
+                metrics.extend(self.stats().metrics());
+                Ok(self.context.corrected(&self.peers, Outcome::Metrics(metrics)).await)
+            }
+            Ok(outcome) => Ok(self.context.corrected(&self.peers, outcome).await),
+            Err(ApiError::Unavailable(Unavailable::Starting)) if !self.consensus.has_space() => {
+                Err(ApiError::Unavailable(Unavailable::DiskFull))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns whether a user with this id exists in the cluster.
+    pub async fn knows_user(&self, id: Id) -> bool {
+        self.context.with_state(move |state| state.user(id).is_some()).await.unwrap_or(false)
+    }
+
+    /// Returns the addresses on which the node listens.
+    pub fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    /// Waits until the node stops without being asked to, and returns the reason.
+    pub async fn ended(&self) -> StopReason {
+        let mut fatal = self.fatal.clone();
+        let first = fatal.wait_until(Option::is_some).await;
+        let gone = || StopReason::Failed("the node's loop has ended".to_owned());
+        first.ok().flatten().unwrap_or_else(gone)
+    }
+
+    /// Waits until the node stops without being asked to, and returns the reason as a message for
+    /// the operator.
+    pub async fn failed(&self) -> String {
+        match self.ended().await {
+            StopReason::Failed(text) => text,
+            StopReason::Removed => "this node was removed from its cluster".to_owned(),
+            StopReason::Rejoin | StopReason::Merge => "this node joins another cluster".to_owned(),
+            StopReason::Again => "this node has forgotten something and starts again".to_owned(),
+            StopReason::Recover => "this node goes on without its lost cluster".to_owned(),
+        }
+    }
+
+    /// Returns whether this node is the current leader.
+    pub fn leads(&self) -> bool {
+        let status = self.consensus.status();
+        status.leader == Some(status.id)
+    }
+
+    /// Prepares the node for shutdown, and waits until the node has finished processing everything
+    /// that it has acknowledged. While the node drains, its gateways and MQTT clients switch to
+    /// other nodes, if there are any. A drained node accepts no new work and must be stopped.
+    ///
+    /// A node that has already ended cannot drain. Unless it has failed, it writes its uncommitted
+    /// frames to disk instead.
+    pub async fn drain(&self) {
+        let ended = self.fatal.borrow_watched().clone();
+        let (done, drained) = once::<W::Runtime, _>();
+        let drained = W::Runtime::timeout(DRAIN_MAX, drained);
+        match ended {
+            Some(StopReason::Failed(_)) => {}
+            Some(
+                StopReason::Removed
+                | StopReason::Rejoin
+                | StopReason::Again
+                | StopReason::Recover
+                | StopReason::Merge,
+            ) => {
+                self.local.push(Local::BufferFrames(done));
+                let _ = drained.await;
+            }
+            None => {
+                self.local.push(Local::Drain(done));
+                W::Runtime::select2(drained, self.ended()).await;
+            }
+        }
+    }
+
+    /// Drains the node, and then stops it. If the node is the leader, it first transfers the
+    /// leadership to another node. The node also completes its pending writes before it stops.
+    pub async fn stop(&self) {
+        self.drain().await;
+        self.transfer_leadership().await;
+        self.consensus.shutdown().await;
+        self.peers.close();
+        self.local.push(Local::Stop);
+    }
+
+    /// If this node is the leader, transfers the leadership to the voter with the longest log.
+    /// Waits up to [`TRANSFER_TIMEOUT`] for another node to become the leader.
+    async fn transfer_leadership(&self) {
+        let Some(transfer_target) = self.consensus.transfer_target().filter(|_| self.leads())
+        else {
+            return;
+        };
+        self.consensus.transfer_leadership(transfer_target).await;
+        let mut health = self.consensus.health();
+        let own = self.consensus.status().id;
+        let moved = health.wait_until(|now| now.leader.is_some_and(|leader| leader != own));
+        let _ = W::Runtime::timeout(TRANSFER_TIMEOUT, moved).await;
+    }
+}

@@ -1,0 +1,229 @@
+//! Messages between the parts of one node: the main loop, the Raft log, the task that submits
+//! proposals, the socket tasks, and API callers.
+//!
+//! See [`crate::raft::machine`] for the requests that the Raft layer sends to the node's main loop.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use node::api::wire::MembershipAnswer;
+use node::api::{ApiError, Outcome, Scan};
+use node::{CallId, Input, ProposalError, StreamId, Token};
+use store::{Id, Proposal, Reply, RequestId, State};
+
+use crate::env::mailbox::Mailbox;
+use crate::env::runtime::{AsyncRuntime, OnceTx, WatchSender, WatchTx};
+use crate::peer::message::Response;
+
+/// A committed log entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// Index of the log entry. The index grows by one with each entry.
+    pub index: u64,
+    /// Term of the leader that appended the entry. The term never decreases from one entry to the
+    /// next.
+    pub term: u64,
+    /// The content of the log entry.
+    pub content: Content,
+}
+
+/// The content of a log entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Content {
+    /// An empty entry, which a new leader appends at the beginning of its term.
+    Blank,
+    /// A command in its encoded form.
+    Command(Bytes),
+    /// A membership change, which lists the new voters and learners.
+    Members {
+        /// Raft ids of the voters. During a membership change (joint consensus), the set contains
+        /// both the old and the new voters.
+        voters: BTreeSet<u64>,
+        /// Raft ids of the learners, which receive the log but have no vote.
+        learners: BTreeSet<u64>,
+    },
+}
+
+/// An input that one of this node's tasks sends to the node's main loop. Sending an input to the
+/// main loop never blocks the sending task.
+pub(crate) enum Local<R: AsyncRuntime> {
+    /// An input to pass on to [`node::Node`]. Most inputs report the result of an operation that
+    /// the node requested earlier.
+    Input(Input),
+    /// Read rows from the event log. The `u64` is the sequence number of the first row to read, and
+    /// the `usize` is the maximum number of rows.
+    ReadEvents(Token, u64, usize),
+    /// A request to search the event log on behalf of an API call.
+    Scan(Token, Box<Scan>),
+    /// Retry an event log search after a delay. The search failed because the storage file is
+    /// temporarily closed after a disk-full error.
+    ScanAgain(Token, Box<Scan>),
+    /// Propose a membership command, and send the state machine's reply to the given channel.
+    Commit(Proposal, OnceTx<R, Reply>),
+    /// A message from another node.
+    PeerMessage {
+        /// Raft id of the node that sent the message.
+        from: u64,
+        /// The message, in an encoding that only [`node::Node`] reads.
+        bytes: Bytes,
+    },
+    /// A snapshot has been decoded. An error says why it is unreadable.
+    Restored(Result<Box<State>, String>),
+    /// Call this function with the current replicated state.
+    WithState(Box<dyn FnOnce(&State) + Send>),
+    /// Archive this node's current data, and then join another cluster.
+    Join {
+        /// Address of the node to ask for admission.
+        target: String,
+        /// The id of the cluster to join, as reported by the node at address `target`.
+        cluster: Option<Id>,
+        /// Whether the operator has allowed this node to give up what it holds.
+        discard_local: bool,
+    },
+    /// Report how many frames the node has refused because their gateway is not registered.
+    CountRefused(OnceTx<R, u64>),
+    /// Stop the node for the given reason.
+    End(StopReason),
+    /// The response to an API call. This variant is for calls that this crate handles itself,
+    /// without involving [`node::Node`].
+    Response(CallId, CallReply),
+    /// Drain the node before shutdown: stop accepting new work, and finish processing the uplinks
+    /// and messages that the node has already acknowledged. The channel is notified when the node
+    /// has finished draining.
+    Drain(OnceTx<R, ()>),
+    /// Write the uncommitted frames to disk. The channel is notified when they are durable.
+    BufferFrames(OnceTx<R, ()>),
+    /// Stop the node's main loop.
+    Stop,
+}
+
+/// A message to the proposer, the task that submits this node's proposals to the Raft leader.
+pub(crate) enum ProposerMessage<R: AsyncRuntime> {
+    /// The main loop asks the proposer task to submit this proposal to the Raft leader. The number
+    /// is the work of applying it: see [`State::steps_of`].
+    Propose(Box<Proposal>, usize),
+    /// The cluster has committed the proposals with these request ids.
+    Committed(Vec<RequestId>),
+    /// The node has withdrawn the proposal with this request id.
+    Withdrawn(RequestId),
+    /// Another node has forwarded these proposals, because it believes that this node is the
+    /// leader.
+    Forwarded(Vec<Proposal>, OnceTx<R, Response>),
+    /// The result of sending a batch of proposals to the leader. The batch covers the sequence
+    /// numbers from `first` to `last`.
+    StopReason { first: u64, last: u64, result: Result<(), ForwardError> },
+}
+
+/// The reason why proposals could not be sent to the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ForwardError {
+    /// The leader appended none of the proposals to the Raft log, so the proposer must resend all
+    /// of them.
+    Again,
+    /// The proposals might or might not be in the Raft log, so the proposer must resend them with
+    /// the same request ids.
+    Unknown,
+    /// The proposals failed with a permanent error, so a retry would not help.
+    For(ProposalError),
+}
+
+/// An input that a network task sends to the node's main loop.
+pub(crate) enum Event<R: AsyncRuntime> {
+    /// An input for [`node::Node`].
+    Input(Input),
+    /// An input from an MQTT connection. The main loop drops the sender when it has handled the
+    /// input.
+    Stream(Input, Option<OnceTx<R, ()>>),
+    /// The node has accepted a new MQTT connection.
+    StreamOpened {
+        /// Id of the new MQTT connection.
+        stream: StreamId,
+        /// Where the connection comes from.
+        origin: node::Origin,
+        /// The channels through which the node's main loop controls the connection.
+        control: StreamControl<R>,
+    },
+    /// The node has closed a new MQTT connection, because too many connections were open.
+    ConnectionRefused {
+        /// Address of the MQTT client.
+        peer: SocketAddr,
+    },
+}
+
+/// The channels through which the node's main loop controls one MQTT connection.
+pub(crate) struct StreamControl<R: AsyncRuntime> {
+    /// The queue for the task that writes to the connection.
+    pub(crate) outbox: Mailbox<R, Outgoing>,
+    /// True while the task that reads from the connection must pause.
+    pub(crate) pause: WatchTx<R, bool>,
+}
+
+/// An instruction from the node's main loop to the task that writes to a connection.
+pub(crate) enum Outgoing {
+    /// Send these bytes to the client.
+    Bytes(Bytes),
+    /// Close the connection after all queued bytes have been sent.
+    Close,
+}
+
+/// The response to an API call.
+pub type CallReply = Result<Outcome, ApiError>;
+
+/// Builds the response to an API call that changes the cluster's membership.
+pub(crate) fn membership_reply(state: &str, message: &str, node: &str) -> CallReply {
+    Ok(Outcome::Membership(MembershipAnswer {
+        state: state.to_owned(),
+        message: message.to_owned(),
+        node: node.to_owned(),
+    }))
+}
+
+/// The reason why a running node has stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StopReason {
+    /// The node has failed; the text describes the error.
+    Failed(String),
+    /// The node was removed from its cluster.
+    Removed,
+    /// The node must restart with empty storage in order to join another cluster.
+    Rejoin,
+    /// The node has lost data that it acknowledged earlier. The node must restart with the same
+    /// storage, and ask the other members about their logs before it takes part in Raft again.
+    Again,
+    /// The node's cluster has permanently lost its quorum, so the node must restart and form a new
+    /// cluster from its existing data.
+    Recover,
+    /// The node must restart with the same storage, and merge its data into the cluster that it
+    /// then joins.
+    Merge,
+}
+
+/// A handle through which any task can stop the node and report the reason. If several tasks report
+/// a reason, only the first reason is kept.
+pub(crate) struct Fatal<R: AsyncRuntime>(Arc<Mutex<WatchTx<R, Option<StopReason>>>>);
+
+impl<R: AsyncRuntime> Clone for Fatal<R> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<R: AsyncRuntime> Fatal<R> {
+    pub(crate) fn new(first: Mutex<WatchTx<R, Option<StopReason>>>) -> Self {
+        Self(Arc::new(first))
+    }
+
+    /// Stops the node, and records the given reason. Only the first call has any effect.
+    pub(crate) fn raise(&self, ended: StopReason) {
+        let first = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        first.send_if_modified(|first| {
+            let is_first = first.is_none();
+            if is_first {
+                *first = Some(ended);
+            }
+            is_first
+        });
+    }
+}

@@ -1,0 +1,264 @@
+//! Chooses the order in which the node's event loop handles its inputs. In each iteration, the
+//! event loop handles a few inputs from every source, and gives LoRaWAN frames priority over API
+//! calls. The event loop first handles the timers that have expired. The event loop then applies
+//! committed Raft log entries. Applying the log has high priority, because the node cannot answer
+//! an uplink until it has applied the uplink's log entry. Next, the event loop handles inputs from
+//! background tasks and from other nodes. After that, the event loop handles inputs from gateways,
+//! and then those from MQTT clients. The event loop handles API calls last. The number of inputs
+//! per iteration is limited, so that the event loop does not miss its next deadline.
+
+use std::future::{pending, poll_fn};
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+use clock::{Duration, Instant};
+use node::Input;
+
+use crate::env::runtime::{AsyncRuntime, MpscReceiver, Select2, Select4};
+use crate::env::world::World;
+use crate::event_loop::api_queue::QueuedCall;
+use crate::event_loop::driver::EventLoop;
+use crate::event_loop::message::{Event, Local, ProposerMessage};
+use crate::raft::machine::Call;
+
+/// Maximum number of network inputs that the event loop handles per iteration. Inputs from
+/// background tasks are counted separately, and are also limited to this many per iteration.
+const INPUTS_PER_TURN: usize = 256;
+/// Time budget for network inputs in one iteration. One datagram can hold 255 frames, so their
+/// number alone would not keep a flood from delaying the answers that are due.
+const EVENTS_TIME: Duration = Duration::from_millis(10);
+/// Maximum number of API calls that the event loop handles per iteration.
+const CALLS_PER_TURN: usize = 16;
+/// Total time budget for API calls in one iteration of the event loop. An API call that has started
+/// always runs to completion, even if it exceeds the time budget.
+const CALLS_TIME: Duration = Duration::from_millis(1);
+/// Maximum time that the event loop spends applying log entries before it handles LoRaWAN frames
+/// again.
+const APPLY_TIME: Duration = Duration::from_millis(2);
+/// How long one iteration of the event loop can spend on inputs from background tasks and other
+/// nodes. The limit keeps these inputs from delaying LoRaWAN frames.
+const LOCALS_TIME: Duration = Duration::from_millis(5);
+/// How long one iteration of the event loop can spend on inputs from MQTT clients.
+const STREAMS_TIME: Duration = Duration::from_millis(2);
+/// A time that is later than any deadline.
+const NO_DEADLINE: Instant = Instant::from_secs(u64::MAX / 4_000_000);
+
+impl<W: World> EventLoop<W> {
+    pub(crate) async fn run(mut self) {
+        self.report_missing_events();
+        loop {
+            self.do_effects();
+            self.load.rest(self.world.now().instant);
+            if self.locals.is_waiting() || self.api.inbox.is_waiting() || !self.streams.is_empty() {
+                yield_now().await;
+                self.load.work(self.world.now().instant);
+            } else if !self.wait().await {
+                return;
+            }
+            if !self.turn() {
+                return;
+            }
+        }
+    }
+
+    /// Waits until an input arrives or the node's next timer expires. Returns false if the node has
+    /// shut down.
+    async fn wait(&mut self) -> bool {
+        let deadline = self.node.poll_timeout().map_or(NO_DEADLINE, |(at, _)| at);
+        let (calls, is_restoring) = (&mut self.raft_calls, self.restoring.is_some());
+        let next = W::Runtime::select4(
+            async move { if is_restoring { pending().await } else { calls.recv().await } },
+            self.events.recv(),
+            W::Runtime::select2(self.locals.ready(), self.api.inbox.ready()),
+            self.world.sleep_until(deadline),
+        );
+        let next = next.await;
+        self.load.work(self.world.now().instant);
+        match next {
+            Select4::First(Some(call)) => self.commit(call),
+            Select4::Second(Some(event)) => {
+                self.handle_event(event);
+                true
+            }
+            Select4::First(None) | Select4::Second(None) => false,
+            Select4::Third(Select2::First(there) | Select2::Second(there)) => there,
+            Select4::Fourth(()) => true,
+        }
+    }
+
+    /// Runs one iteration of the event loop, which handles a limited number of inputs from each
+    /// source. Returns false if the node has shut down.
+    fn turn(&mut self) -> bool {
+        self.do_effects();
+        self.do_what_is_due();
+        if !self.take_raft_calls() || !self.take_locals() {
+            return false;
+        }
+        self.take_events();
+        self.take_streams();
+        self.take_calls();
+        true
+    }
+
+    fn do_what_is_due(&mut self) {
+        let now = self.world.now();
+        if self.node.poll_timeout().is_some_and(|(at, _)| at <= now.instant) {
+            self.node.handle_timeout(now);
+            self.do_effects();
+        }
+    }
+
+    fn take_raft_calls(&mut self) -> bool {
+        while self.restoring.is_none()
+            && let Ok(call) = self.raft_calls.try_recv()
+        {
+            let is_apply = matches!(call, Call::Apply { .. });
+            if !self.commit(call) {
+                return false;
+            }
+            self.do_effects();
+            if is_apply {
+                break;
+            }
+        }
+        true
+    }
+
+    /// Keeps the node responsive while it applies a long batch of Raft log entries. The event loop
+    /// calls this method before applying each entry. This method handles expired timers and pending
+    /// network inputs. The method does this work at most once per `APPLY_TIME` interval.
+    pub(crate) fn serve_between_batches(&mut self, looked: &mut Instant) {
+        if self.world.now().instant.since(*looked) >= APPLY_TIME {
+            self.do_what_is_due();
+            self.take_events();
+            self.take_streams();
+            *looked = self.world.now().instant;
+        }
+    }
+
+    fn take_locals(&mut self) -> bool {
+        let begun = self.world.now().instant;
+        for _ in 0..INPUTS_PER_TURN {
+            let Some(local) = self.locals.next() else { break };
+            match local {
+                Local::Input(input) => self.handle(input),
+                Local::ReadEvents(token, from, limit) => self.read_events(token, from, limit),
+                Local::Scan(token, scan) => self.scan_events(token, scan),
+                Local::ScanAgain(token, scan) => self.scan_later(token, scan),
+                Local::Commit(proposal, to) => {
+                    self.commit_replies.insert(proposal.request, to);
+                    self.proposer.push(ProposerMessage::Propose(Box::new(proposal), 1));
+                }
+                Local::PeerMessage { from, bytes } => {
+                    self.queued_messages.fetch_sub(1, Ordering::Relaxed);
+                    self.handle(Input::Peer { from, bytes });
+                }
+                Local::Restored(read) => self.install(read),
+                Local::WithState(look) => look(self.node.state()),
+                Local::Join { target, cluster, discard_local } => {
+                    self.leave_for(target, cluster, discard_local);
+                }
+                Local::CountRefused(to) => {
+                    crate::raft::machine::response::<W::Runtime, _>(
+                        to,
+                        self.node.unregistered_frames(),
+                    );
+                }
+                Local::End(ended) => self.fatal.raise(ended),
+                Local::Response(call, reply) => {
+                    let reply = reply.map(|outcome| self.node.completed(outcome));
+                    self.reply(call, reply);
+                }
+                Local::Drain(done) => {
+                    self.drains.push(done);
+                    self.handle(Input::Stop);
+                }
+                Local::BufferFrames(done) => self.buffer_frames(done),
+                Local::Stop => return false,
+            }
+            self.do_effects();
+            // Check the time budget after every input, because a single input can be slow, for
+            // example if it reads event rows from disk.
+            if self.world.now().instant.since(begun) >= LOCALS_TIME {
+                break;
+            }
+        }
+        true
+    }
+
+    /// Handles at most `INPUTS_PER_TURN` inputs from the network. Inputs that arrive together are
+    /// proposed to Raft and written to disk as one batch.
+    fn take_events(&mut self) {
+        let begun = self.world.now().instant;
+        for _ in 0..INPUTS_PER_TURN {
+            let Ok(event) = self.events.try_recv() else { break };
+            self.handle_event(event);
+            if self.world.now().instant.since(begun) >= EVENTS_TIME {
+                break;
+            }
+        }
+    }
+
+    fn take_streams(&mut self) {
+        let begun = self.world.now().instant;
+        let mut last = begun;
+        for _ in 0..INPUTS_PER_TURN {
+            let Some((input, rest)) = self.streams.pop() else { break };
+            self.handle(input);
+            self.do_effects();
+            let now = self.world.now().instant;
+            if let Some(rest) = rest {
+                self.streams.put_back(rest, now.since(last));
+            }
+            last = now;
+            if now.since(begun) >= STREAMS_TIME {
+                break;
+            }
+        }
+    }
+
+    fn handle_event(&mut self, event: Event<W::Runtime>) {
+        match event {
+            Event::Input(input) => self.handle(input),
+            Event::Stream(input, guard) => self.streams.push(input, guard),
+            Event::StreamOpened { stream, origin, control } => {
+                self.controls.insert(stream, control);
+                self.handle(Input::StreamOpened { stream, origin });
+            }
+            Event::ConnectionRefused { peer } => {
+                self.node.handle_refused_connection(self.world.now(), peer);
+            }
+        }
+        self.do_effects();
+    }
+
+    fn take_calls(&mut self) {
+        let begun = self.world.now().instant;
+        for _ in 0..CALLS_PER_TURN {
+            let Some(QueuedCall { call, input, to }) = self.api.inbox.next() else { break };
+            if to.has_left() {
+                continue;
+            }
+            self.calls.insert(call, to);
+            self.handle(input);
+            self.do_effects();
+            if self.world.now().instant.since(begun) >= CALLS_TIME {
+                break;
+            }
+        }
+    }
+}
+
+/// Yields to the other tasks on this thread.
+async fn yield_now() {
+    let mut gave = false;
+    poll_fn(|context| {
+        if gave {
+            return Poll::Ready(());
+        }
+        gave = true;
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

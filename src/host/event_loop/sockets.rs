@@ -1,0 +1,120 @@
+//! Binds the sockets of a node when the node starts. The sockets are closed when the node ends.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cluster::identity::PeerAddress;
+use node::Input;
+
+use crate::env::net::Datagrams;
+use crate::env::runtime::{AsyncRuntime, MpscSender, Tx};
+use crate::env::world::World;
+use crate::event_loop::handle::StartError;
+use crate::event_loop::message::Event;
+
+/// Maximum size of a UDP datagram in bytes.
+const DATAGRAM_MAX: usize = 65_535;
+
+/// Returns the address at which other nodes reach this node. If the text has no port, or port 0,
+/// the address gets the port on which the node listens.
+pub(crate) fn advertised(text: &str, bound: Option<SocketAddr>) -> Result<PeerAddress, StartError> {
+    let error = |why: String| StartError::Address { text: text.to_owned(), why };
+    let port = bound.map_or(0, |bound| bound.port());
+    let has_port = text.rsplit_once(']').map_or(text, |(_, rest)| rest).contains(':');
+    let host = if has_port { text.strip_suffix(":0") } else { Some(text) };
+    let text = match host.filter(|_| port != 0) {
+        Some(host) => format!("{host}:{port}"),
+        None => text.to_owned(),
+    };
+    text.parse().map_err(|why: cluster::identity::PeerAddressError| error(why.to_string()))
+}
+
+/// Opens the listener for peer connections. The candidate addresses are tried in order until a free
+/// port is found.
+pub(crate) async fn bind_peers<W: World>(
+    world: &W,
+    candidates: &[SocketAddr],
+) -> Result<Option<W::Listener>, StartError> {
+    for address in candidates {
+        match world.bind_listener(*address).await {
+            Ok(listener) => return Ok(Some(listener)),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            Err(source) => {
+                return Err(StartError::Bind { what: "tcp", address: *address, source });
+            }
+        }
+    }
+    match (candidates.first(), candidates.last()) {
+        (Some(first), Some(last)) => {
+            Err(StartError::PortRange { first: first.port(), last: last.port() })
+        }
+        _ => Ok(None),
+    }
+}
+
+pub(crate) async fn bind_gateways<W: World>(
+    world: &W,
+    addresses: &[SocketAddr],
+) -> Result<Vec<Arc<W::Datagrams>>, StartError> {
+    let mut sockets = Vec::new();
+    for address in addresses {
+        let bound = world.bind_datagrams(*address).await;
+        let error = |source| StartError::Bind { what: "udp", address: *address, source };
+        sockets.push(Arc::new(bound.map_err(error)?));
+    }
+    Ok(sockets)
+}
+
+pub(crate) async fn bind_mqtt<W: World>(
+    world: &W,
+    addresses: &[SocketAddr],
+) -> Result<Vec<W::Listener>, StartError> {
+    let mut listeners = Vec::new();
+    for address in addresses {
+        let bound = world.bind_mqtt(listeners.len(), *address).await;
+        let error = |source| StartError::Bind { what: "tcp", address: *address, source };
+        listeners.push(bound.map_err(error)?);
+    }
+    Ok(listeners)
+}
+
+pub(crate) async fn receive<W: World>(
+    listener: u8,
+    socket: Arc<W::Datagrams>,
+    events: Tx<W::Runtime, Event<W::Runtime>>,
+) {
+    let mut buffer = vec![0; DATAGRAM_MAX];
+    loop {
+        let Ok((length, from)) = socket.recv(&mut buffer).await else {
+            W::Runtime::sleep(clock::Duration::from_millis(1)).await;
+            continue;
+        };
+        let bytes = Bytes::copy_from_slice(&buffer[..length]);
+        let input = Input::Datagram { listener, from, bytes };
+        if events.send(Event::Input(input)).await.is_err() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn others_are_told_the_port_that_is_listened_on_unless_another_was_given() {
+        let bound: SocketAddr = "0.0.0.0:6469".parse().unwrap();
+        for (given, expected) in [
+            ("h1:0", "h1:6469"),
+            ("h1", "h1:6469"),
+            ("[::1]", "[::1]:6469"),
+            ("[::1]:0", "[::1]:6469"),
+            ("h1:6369", "h1:6369"),
+        ] {
+            assert_eq!(advertised(given, Some(bound)).unwrap().to_string(), expected);
+        }
+        assert_eq!(advertised("h1", None).unwrap().to_string(), "h1:6369");
+    }
+}

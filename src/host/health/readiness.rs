@@ -1,0 +1,202 @@
+//! Reports whether a node is ready. If a node is not ready, the report includes the reason and
+//! advice for the operator.
+//!
+//! A node that has left its cluster, or was removed from it, keeps running as a single node with
+//! empty storage. A node that has left its cluster still responds to API calls, but has no
+//! registered gateways or devices. The node would discard every uplink as coming from an unknown
+//! device, so a load balancer must not send it traffic. Until it joins a cluster again, a node that
+//! has left reports that it is not ready. The node also becomes ready if the operator decides to
+//! use it as a single-node cluster. The operator makes the node ready by running
+//! `tern cluster standalone`, or by registering a gateway or a device.
+
+use std::sync::atomic::Ordering;
+
+use node::api::wire::{Health, NodeInfo, NodeState};
+use node::api::{ApiError, Outcome};
+use node::metrics::READY;
+
+use crate::env::world::{StateFile, World};
+use crate::event_loop::message::{CallReply, membership_reply};
+use crate::health::disk_space::DiskStatus;
+use crate::membership::identity::PendingChange;
+use crate::membership::rejoin;
+use crate::peer::Peers;
+use crate::peer::link::LinkState;
+use crate::peer::rpc::MemberContext;
+
+/// The "not ready" message of a node that has left its cluster or has been removed.
+pub(crate) const LEFT: &str = "this node has left its cluster, or was removed from it, and has no \
+     gateways or devices. Let it join a cluster with `tern cluster join NAME@HOST` or `tern \
+     discovery enable`, or make it a cluster of its own with `tern cluster standalone`";
+/// The response to a successful `tern cluster standalone` command.
+pub(crate) const STANDALONE: &str = "This node is a cluster of its own now and ready.";
+/// The response to `tern cluster standalone` on a node that is still in its cluster. The command
+/// only affects nodes that have left.
+pub(crate) const IS_MEMBER: &str = "This node has not left its cluster: nothing to do.";
+
+/// Returns the reason why a node in this state is not ready, and advice for the operator. The text
+/// is empty if the node is ready.
+pub const fn reason(state: NodeState) -> &'static str {
+    match state {
+        NodeState::Ready => "",
+        NodeState::Left => LEFT,
+        NodeState::Forming => {
+            "this node has no cluster yet: it waits for the nodes that cluster.join or \
+             cluster.static.seeds names; its log says who does not answer"
+        }
+        NodeState::Starting => {
+            "this node is starting: it reads its log and waits for a majority of its cluster; \
+             `tern cluster status` shows who is missing"
+        }
+        NodeState::NoQuorum => {
+            "no majority of the cluster's nodes answers: devices are served and their frames kept, \
+             but nothing can be changed; bring the missing nodes back: `tern cluster status` shows \
+             them"
+        }
+        NodeState::Witness => {
+            "this node is a witness: it only votes, and serves no gateway and no client"
+        }
+        NodeState::DiskFull => {
+            "the disk under the data folder has less free space than storage.reserve and 16 MiB: \
+             free some, or set a smaller storage.reserve"
+        }
+        NodeState::Draining => {
+            "this node drains: its gateways and clients turn to other nodes; after `tern drain`, \
+             `tern drain --undo` lets it serve again"
+        }
+        NodeState::Stopping => "this node is stopping",
+    }
+}
+
+/// Names the members to which this node has no link, as the end of a [`reason`].
+fn unreached<W: World>(peers: &Peers<W>) -> String {
+    let own = peers.hello().raft_id;
+    let others = peers.contacts().into_iter().filter(|one| Some(one.raft_id) != own);
+    let named: Vec<String> = others
+        .filter_map(|one| match peers.link(one.raft_id)?.state() {
+            LinkState::Down(why) => Some(format!("{} ({why})", one.name)),
+            LinkState::Up { .. } | LinkState::Removed => None,
+        })
+        .collect();
+    if named.is_empty() {
+        return String::new();
+    }
+    format!(
+        ". Not reached: {}. Start these nodes, or open the way to them; if they are lost for good, \
+         see `tern cluster recover`",
+        named.join(", ")
+    )
+}
+
+impl<W: World> MemberContext<W> {
+    /// Returns whether this node is out of service after leaving its cluster. After leaving its
+    /// cluster, a node becomes ready again as soon as it is back in use. It is in use if it has a
+    /// registered gateway or device, or has formed a cluster with other nodes. Running
+    /// `tern cluster standalone` also makes the node ready.
+    async fn is_left(&self) -> bool {
+        if !self.has_left() {
+            return false;
+        }
+        let is_idle = self.with_state(|state| {
+            let has_gateways = state.gateways().next().is_some();
+            state.live_members().count() <= 1 && state.device_count() == 0 && !has_gateways
+        });
+        let is_idle = is_idle.await.unwrap_or(true);
+        if !is_idle {
+            self.left.store(false, Ordering::Relaxed);
+        }
+        is_idle
+    }
+
+    /// Returns the reason why this node is not ready: see [`reason`]. If the node is not ready
+    /// because disks are full, the text names the members with full disks. If a second cluster is
+    /// serving the same devices, a warning about that cluster takes priority over any other reason.
+    /// The warning names a node of the second cluster.
+    fn reason(&self, peers: &Peers<W>, state: NodeState) -> String {
+        if let Some(warning) = self.parent.warning() {
+            return warning;
+        }
+        if let Some(seeker) = peers.seeker().filter(|_| state == NodeState::Left) {
+            return rejoin::advice(&seeker);
+        }
+        let full = (state == NodeState::DiskFull)
+            .then(|| DiskStatus::collect::<W>(&self.consensus, peers));
+        let named = full.and_then(|disks| disks.advice());
+        let waits = matches!(state, NodeState::Starting | NodeState::NoQuorum);
+        let missing = if waits { unreached(peers) } else { String::new() };
+        named.unwrap_or_else(|| format!("{}{missing}", reason(state)))
+    }
+
+    /// Updates the readiness status in an API response with facts that only the I/O layer knows.
+    /// For example, [`node::Node`] reports "ready" even after the node has left its cluster. This
+    /// method corrects the status to "not ready".
+    #[expect(clippy::wildcard_enum_match_arm, reason = "four answers tell how the node is")]
+    pub(crate) async fn corrected(&self, peers: &Peers<W>, outcome: Outcome) -> Outcome {
+        match outcome {
+            Outcome::Health(mut health) => {
+                // Every boot of a node must be recorded in the Raft log. A node with a full disk
+                // therefore cannot finish booting.
+                if health.state == NodeState::Starting && !self.consensus.has_space() {
+                    health.state = NodeState::DiskFull;
+                }
+                if health.ready && self.is_left().await {
+                    health = Health { ready: false, state: NodeState::Left, ..health };
+                }
+                health.reason = self.reason(peers, health.state);
+                Outcome::Health(health)
+            }
+            Outcome::Node(mut info) => {
+                let NodeInfo { state, reason: why, .. } = &mut *info;
+                if *state == NodeState::Ready && self.is_left().await {
+                    *state = NodeState::Left;
+                }
+                *why = self.reason(peers, *state);
+                Outcome::Node(info)
+            }
+            Outcome::Cluster(mut info) => {
+                if let Some(seeker) = peers.seeker() {
+                    info.advice.insert(0, rejoin::advice(&seeker));
+                } else if self.is_left().await {
+                    info.advice.insert(0, LEFT.to_owned());
+                }
+                info.advice.extend(self.parent.warning());
+                Outcome::Cluster(info)
+            }
+            Outcome::Metrics(mut metrics) => {
+                let ready = metrics.iter_mut().find(|metric| metric.name == READY);
+                if let Some(ready) = ready
+                    && self.is_left().await
+                {
+                    ready.samples = vec![(Vec::new(), 0.0)];
+                }
+                Outcome::Metrics(metrics)
+            }
+            other => other,
+        }
+    }
+
+    /// Whether this node has left its cluster, or was removed from it.
+    pub(crate) fn has_left(&self) -> bool {
+        self.left.load(Ordering::Relaxed)
+    }
+
+    /// Handles `tern cluster standalone`, which makes this node an independent single-node cluster.
+    pub(crate) fn stand_alone(&self, peers: &Peers<W>) -> CallReply {
+        let name = peers.hello().name;
+        if peers.hello().joining {
+            let why = "this node is joining a cluster at this moment: see `tern cluster status`";
+            return Err(ApiError::Conflict(why.to_owned()));
+        }
+        if !self.has_left() {
+            return membership_reply("ignored", IS_MEMBER, &name);
+        }
+        let stored = peers
+            .world()
+            .write_state_file(StateFile::Intent, Some(&PendingChange::Standalone.encode()));
+        stored
+            .map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
+        self.left.store(false, Ordering::Relaxed);
+        tracing::info!("this node is a cluster of its own now, as its operator says");
+        membership_reply("done", STANDALONE, &name)
+    }
+}

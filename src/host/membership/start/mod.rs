@@ -1,0 +1,596 @@
+//! Boots a node: binds its sockets, makes it a member of a cluster, and starts its event loop and
+//! its Raft log.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex};
+
+use clock::Duration;
+use cluster::discovery::{DiscoveryState, Lookup};
+use cluster::identity::PeerAddress;
+use futures_util::FutureExt as _;
+use node::{Input, Node};
+use store::{NodeId, NodeIdentity};
+use zeroize::Zeroizing;
+
+use crate::env::disk::Disk;
+use crate::env::mailbox::{Inbox, ItemInbox, Mailbox, mailbox};
+use crate::env::net::{Datagrams, Listener};
+use crate::env::runtime::{AsyncRuntime, Tx, detach, queue, watched};
+use crate::env::world::{StateFile, World};
+use crate::event_loop::api_queue::ApiSender;
+use crate::event_loop::driver::EventLoop;
+use crate::event_loop::handle::{
+    Addresses, Handle, Membership, PeerSettings, Settings, StartError,
+};
+use crate::event_loop::load::Load;
+use crate::event_loop::message::{Event, Fatal, Local, ProposerMessage, StopReason};
+use crate::event_loop::mqtt_streams::Connections;
+use crate::event_loop::sockets::{advertised, bind_gateways, bind_mqtt, bind_peers, receive};
+use crate::health::clock_skew;
+use crate::health::regions;
+use crate::membership::bootstrap::{
+    BootstrapError, BootstrapMessage, BootstrapMode, Bootstrapped, Bootstrapper, intent_of,
+};
+use crate::membership::commands::{MembershipApi, keep_leaving};
+use crate::membership::discovery::DiscoveryHandle;
+use crate::membership::discovery_probe;
+use crate::membership::identity::{Identity, PendingChange};
+use crate::membership::reconciler;
+use crate::membership::rejoin;
+use crate::peer::Peers;
+use crate::peer::acceptor::Acceptor;
+use crate::peer::address_gossip;
+use crate::peer::message::{Contact, Hello, VERSIONS};
+use crate::peer::outages;
+use crate::peer::rpc::{MemberContext, PeerRpc};
+use crate::raft::Consensus;
+use crate::raft::early_election;
+use crate::raft::machine::link;
+use crate::raft::proposer::Proposer;
+use crate::raft::quorum;
+use crate::recovery::data_folder::{FolderState, check_keys, copied_at, examine, floor_of};
+use crate::recovery::lost_quorum;
+use crate::recovery::merge;
+use crate::recovery::parent_check;
+use crate::recovery::parent_cluster::ParentCluster;
+use crate::recovery::rollback_check::{self, RollbackCheck};
+use crate::recovery::saved_uplinks;
+use crate::storage::StorageError;
+use crate::storage::backfill::{Backfill, Fetcher};
+use crate::storage::log_state::log_state_of;
+
+/// Maximum number of network inputs that can be queued for the node's event loop. When the queue is
+/// full, further inputs wait in the operating system's buffers.
+const EVENTS_MAX: usize = 4_096;
+/// How often the node checks the state of its links to the members.
+const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// If a peer connection stays silent for this many consecutive checks, the node assumes that the
+/// network is partitioned or the peer has lost power. A process crash is different: the peer's
+/// operating system keeps running and closes the connection immediately.
+const SILENT_CHECKS: u32 = 30;
+/// Smallest change in a peer link's latency that is reported to the node's event loop.
+const TRANSIT_CHANGE_MIN: Duration = Duration::from_millis(5);
+
+/// Returns whether the old storage must be moved to another folder before booting, because the node
+/// is switching to another cluster.
+///
+/// * Errors: reading the storage fails, or reading the node's pending membership change fails.
+pub fn must_be_set_aside<W: World>(world: &W, disk: &W::Disk) -> Result<bool, BootstrapError> {
+    let identity = Identity::read(disk.database())?;
+    let intent = intent_of(world)?;
+    Ok(intent.is_some_and(|intent| intent.sets_aside(identity.as_ref())))
+}
+
+/// Whether the storage belongs to a member of a cluster.
+///
+/// * Errors: if the storage cannot be read.
+pub fn has_cluster(disk: &impl Disk) -> Result<bool, StorageError> {
+    Ok(Identity::read(disk.database())?.is_some())
+}
+
+/// Records on disk that this node was removed from its cluster. The removed node does not join any
+/// cluster until an operator tells it to.
+///
+/// * Returns true if the node was already leaving the cluster. If the node was already leaving, the
+///   function changes nothing.
+/// * Errors: if the file that records the node's pending membership change cannot be read or
+///   written.
+pub fn note_removal<W: World>(world: &W) -> Result<bool, BootstrapError> {
+    if matches!(intent_of(world)?, Some(PendingChange::Leave { .. })) {
+        return Ok(true);
+    }
+    world.write_state_file(StateFile::Intent, Some(&PendingChange::Alone.encode()))?;
+    Ok(false)
+}
+
+/// Decides how a node with empty storage becomes a member of a cluster. The argument `told` comes
+/// from the settings, and says whether to create a new cluster or join an existing one. If a
+/// pending membership change is recorded on disk, that change overrides the settings.
+fn bootstrap_mode_of<W: World>(
+    world: &W,
+    configured: BootstrapMode,
+) -> Result<BootstrapMode, BootstrapError> {
+    Ok(match intent_of(world)? {
+        Some(PendingChange::Join { target, .. } | PendingChange::Merge { target, .. }) => {
+            match target.parse() {
+                Ok(target) => BootstrapMode::Join(vec![target]),
+                Err(_) => configured,
+            }
+        }
+        Some(
+            PendingChange::Leave { .. }
+            | PendingChange::Alone
+            | PendingChange::Standalone
+            | PendingChange::Recover { .. },
+        ) => BootstrapMode::Alone,
+        None => configured,
+    })
+}
+
+/// Starts a node on an opened disk. The function does not return successfully until the node has
+/// become a member of a cluster.
+///
+/// * Errors: the boot has failed. Possible causes include a port that is in use, an unreadable
+///   disk, and a Raft log that cannot be opened. After an error, none of the node's tasks are left
+///   running, and its sockets are closed.
+pub async fn start<W: World>(
+    world: W,
+    disk: W::Disk,
+    settings: Settings,
+) -> Result<Handle<W>, StartError> {
+    let Settings { gateways, mqtt, connections_max, peers: config, node: make, raft } = settings;
+    let bound = BoundSockets::bind(&world, &gateways, &mqtt, &config.listen).await?;
+    lost_quorum::run_pending(&world, &disk).await?;
+    let found = examine(&disk).await?;
+    let address = advertised(&config.address, bound.addresses.peers)?;
+    let peers = create_peers(&world, &config, &address, &found)?;
+    let (bootstrap_tx, inbox) = mailbox();
+    let rpc = PeerRpc::new(peers.clone(), config.discovery.clone(), bootstrap_tx);
+    match &config.bootstrap_mode {
+        BootstrapMode::Alone => {}
+        BootstrapMode::Seeds(all) | BootstrapMode::Join(all) => {
+            config.discovery.record_lookup(Ok(Lookup { addresses: all.clone(), blocker: None }));
+        }
+        BootstrapMode::Discover { .. } => {
+            detach::<W::Runtime>(
+                peers.clone().while_open(discovery_probe::watch(Arc::clone(&rpc))),
+            );
+        }
+    }
+    let BoundSockets { sockets, mqtt, peer_listener, addresses } = bound;
+    if let Some(listener) = peer_listener {
+        let door = Acceptor::new(peers.clone(), Arc::clone(&rpc));
+        detach::<W::Runtime>(peers.clone().while_open(door.serve(listener)));
+    }
+    let listeners = Listeners { sockets, mqtt, addresses, connections_max };
+    let booting = BootingNode { world, disk, peers: peers.clone(), config, address, inbox };
+    let started = match booting.enter(make, &rpc, &found).await {
+        Ok((member, next)) => member.run(raft, listeners, rpc, next).await,
+        Err(error) => Err(error),
+    };
+    // Other nodes can connect while this node is still booting. If the boot fails, close the
+    // listener and any peer connections, so that nothing stays open.
+    started.inspect_err(|_| peers.close())
+}
+
+/// A node that is still booting. At this stage, the node accepts peer connections but might not be
+/// a cluster member yet.
+struct BootingNode<W: World> {
+    world: W,
+    disk: W::Disk,
+    peers: Peers<W>,
+    config: PeerSettings,
+    address: PeerAddress,
+    inbox: Inbox<W::Runtime, BootstrapMessage>,
+}
+
+impl<W: World> BootingNode<W> {
+    /// Makes the node a member of a cluster, if it does not belong to a cluster yet. If the node
+    /// has an unfinished membership change, such as leaving the cluster, that change is returned as
+    /// well.
+    async fn enter(
+        self,
+        make: Box<dyn FnOnce(&Membership) -> node::Config + Send>,
+        rpc: &PeerRpc<W>,
+        found: &FolderState,
+    ) -> Result<(Member<W>, Option<PendingChange>), StartError> {
+        let Self { world, disk, peers, config, address, inbox } = self;
+        let PeerSettings { name, bootstrap_mode, discovery, .. } = config;
+        let is_listed = matches!(bootstrap_mode, BootstrapMode::Seeds(_) | BootstrapMode::Join(_));
+        let listed = is_listed.then(|| discovery.clone());
+        let bootstrap_mode = bootstrap_mode_of(&world, bootstrap_mode)?;
+        let (wanted, admission) = match intent_of(&world)? {
+            Some(PendingChange::Join { to, admission, .. }) => (to, admission),
+            Some(_) | None => (None, None),
+        };
+        let mut forming = Bootstrapper {
+            world: world.clone(),
+            disk: disk.clone(),
+            peers: peers.clone(),
+            name: name.clone(),
+            address: address.clone(),
+            discovery,
+            wanted,
+            admission,
+            inbox,
+        };
+        let bootstrapped = forming.run(&bootstrap_mode).await?;
+        check_keys(&disk, peers.key(), &bootstrapped).await?;
+        merge::run_pending(&disk, rpc, &bootstrapped).await?;
+        let boot = if found.is_maybe_stale {
+            let identity = &bootstrapped.identity;
+            let maybe_stale = RollbackCheck { world: &world, disk: &disk, rpc, identity };
+            maybe_stale.run(found.boot).await?
+        } else {
+            found.boot
+        };
+        let log_state = log_state_of(disk.database())?;
+        let next = intent_of(&world)?.and_then(|intent| intent.then(&bootstrapped.identity));
+        let kept = next.as_ref().map(PendingChange::encode);
+        world
+            .write_state_file(StateFile::Intent, kept.as_deref())
+            .map_err(BootstrapError::StateFile)?;
+        peers.update_hello(|hello| {
+            hello.cluster = Some(bootstrapped.identity.cluster);
+            (hello.joining, hello.seeds) = (false, None);
+            hello.raft_id = Some(bootstrapped.identity.raft_id);
+            hello.members = hello.members.max(1);
+            (hello.boot, hello.log_state, hello.maybe_stale) = (boot, Some(log_state), false);
+        });
+        let plates = membership_of(&bootstrapped, &peers, &address, &name);
+        let mut node = Node::new(make(&plates), boot, world.seed());
+        node.set_copied_at(copied_at(disk.database())?);
+        saved_uplinks::import_uplinks(&world, &disk).await?;
+        let keys = Node::local_record_prefixes(bootstrapped.identity.cluster);
+        let [used, kept] = keys.map(|key| disk.database().local_records(&key));
+        let cluster = bootstrapped.identity.cluster;
+        let unknown =
+            node.restore_local_records(world.now(), cluster, used?.into_iter().chain(kept?));
+        if unknown > 0 {
+            tracing::error!(
+                unknown,
+                "a newer version of Tern has left frames or counters that this one cannot read: \
+                 upgrade this node"
+            );
+        }
+        node.set_left(next == Some(PendingChange::Alone));
+        Ok((Member { world, disk, peers, address, listed, bootstrapped, node }, next))
+    }
+}
+
+/// All sockets on which a node listens.
+struct BoundSockets<W: World> {
+    sockets: Vec<Arc<W::Datagrams>>,
+    mqtt: Vec<W::Listener>,
+    peer_listener: Option<W::Listener>,
+    addresses: Addresses,
+}
+
+impl<W: World> BoundSockets<W> {
+    async fn bind(
+        world: &W,
+        gateways: &[SocketAddr],
+        mqtt: &[SocketAddr],
+        peers: &[SocketAddr],
+    ) -> Result<Self, StartError> {
+        let sockets = bind_gateways(world, gateways).await?;
+        let mqtt = bind_mqtt(world, mqtt).await?;
+        let peer_listener = bind_peers(world, peers).await?;
+        let addresses = Addresses {
+            gateways: sockets.iter().filter_map(|socket| socket.local_addr().ok()).collect(),
+            mqtt: mqtt.iter().filter_map(|listener| listener.local_addr().ok()).collect(),
+            peers: peer_listener.as_ref().and_then(|one| one.local_addr().ok()),
+        };
+        Ok(Self { sockets, mqtt, peer_listener, addresses })
+    }
+}
+
+/// The sockets for gateways and MQTT clients.
+struct Listeners<W: World> {
+    sockets: Vec<Arc<W::Datagrams>>,
+    mqtt: Vec<W::Listener>,
+    addresses: Addresses,
+    connections_max: usize,
+}
+
+/// A node that is a member of a cluster but is not running yet.
+struct Member<W: World> {
+    world: W,
+    disk: W::Disk,
+    peers: Peers<W>,
+    address: PeerAddress,
+    /// The addresses of other nodes, if this node's settings list some.
+    listed: Option<DiscoveryHandle>,
+    bootstrapped: Bootstrapped,
+    node: Node,
+}
+
+impl<W: World> Member<W> {
+    /// Starts the node's event loop, the Raft log and their background tasks, and then accepts
+    /// gateways and MQTT clients.
+    async fn run(
+        self,
+        raft: crate::raft::Settings,
+        listeners: Listeners<W>,
+        rpc: Arc<PeerRpc<W>>,
+        next: Option<PendingChange>,
+    ) -> Result<Handle<W>, StartError> {
+        let Self { world, disk, peers, address, listed, bootstrapped, node } = self;
+        let Bootstrapped { identity, data_key } = bootstrapped;
+        let ((machine, calls_of_log), (callers, people)) =
+            (link::<W::Runtime>(), ApiSender::open());
+        let (events_in, events) = queue::<W::Runtime, _>(EVENTS_MAX);
+        let ((local, locals), (proposer_tx, proposer_rx)) = (mailbox(), mailbox());
+        let (first_failure, fatal) = watched::<W::Runtime, Option<StopReason>>(None);
+        let first_failure = Fatal::new(Mutex::new(first_failure));
+        peers.set_members(&identity.contacts, []);
+        let (load, queued_messages) = (Arc::new(Load::default()), Arc::new(AtomicUsize::new(0)));
+        let (ledger, missing_events) = Backfill::load(disk.clone())?;
+        let (members, ledger) = (Arc::new(peers.clone()), Arc::new(ledger));
+        let node_loop = EventLoop {
+            world: world.clone(),
+            disk: disk.clone(),
+            node,
+            sockets: listeners.sockets.clone(),
+            raft_calls: calls_of_log,
+            locals: ItemInbox::new(locals),
+            api: people,
+            local: local.clone(),
+            events,
+            streams: crate::event_loop::mqtt_inputs::StreamInputs::new(),
+            restoring: None,
+            proposer: proposer_tx.clone(),
+            commit_replies: BTreeMap::new(),
+            drains: Vec::new(),
+            peers: peers.clone(),
+            raft_id: identity.raft_id,
+            chunk_bytes: raft.chunk_bytes,
+            queued_messages: Arc::clone(&queued_messages),
+            backfill: Arc::clone(&ledger),
+            fatal: first_failure.clone(),
+            controls: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            rpc: Arc::clone(&rpc),
+            holdings: None,
+            load: Arc::clone(&load),
+        };
+        detach::<W::Runtime>(node_loop.run());
+        let raft = of_member(raft, &identity, &disk)?;
+        let consensus = Consensus::start_among(members, disk.clone(), machine, raft).await?;
+        let context = Arc::new(MemberContext {
+            consensus: consensus.clone(),
+            identity,
+            data_key,
+            address,
+            disk,
+            local: local.clone(),
+            announced: Mutex::default(),
+            inviting: AtomicBool::new(false),
+            left: AtomicBool::new(next == Some(PendingChange::Alone)),
+            proposer: proposer_tx,
+            queued_messages,
+            proposals: Arc::default(),
+            parent: ParentCluster::default(),
+        });
+        rpc.context.set(Arc::clone(&context)).ok();
+        address_gossip::spawn(&peers, listed, first_failure.clone());
+        spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
+        let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
+        let fetcher = Fetcher {
+            peers: peers.clone(),
+            context: Arc::clone(&context),
+            backfill: ledger,
+            source: None,
+        };
+        open(fetcher.run(missing_events).boxed());
+        if matches!(next, Some(PendingChange::Leave { .. })) {
+            open(keep_leaving(MembershipApi { world: world.clone(), rpc }).boxed());
+        }
+        let addresses = listeners.open(events_in, &peers);
+        Ok(Handle { local, callers, fatal, consensus, context, peers, addresses, load, world })
+    }
+}
+
+/// Fills in the Raft settings that are read from storage, such as the node's Raft id and the
+/// cluster's initial voters.
+fn of_member(
+    raft: crate::raft::Settings,
+    identity: &Identity,
+    disk: &impl Disk,
+) -> Result<crate::raft::Settings, StorageError> {
+    Ok(crate::raft::Settings {
+        raft_id: identity.raft_id,
+        initial_voters: identity.initial_voters.clone(),
+        floor: floor_of(disk.database())?,
+        ..raft
+    })
+}
+
+/// Starts the background tasks that connect the Raft log to the node's event loop and to other
+/// nodes.
+fn spawn_tasks<W: World>(
+    world: &W,
+    rpc: &Arc<PeerRpc<W>>,
+    context: &Arc<MemberContext<W>>,
+    proposer_rx: Inbox<W::Runtime, ProposerMessage<W::Runtime>>,
+    failure: Fatal<W::Runtime>,
+) {
+    let (peers, consensus, local) = (&rpc.peers, context.consensus.clone(), context.local.clone());
+    let proposer = Proposer {
+        world: world.clone(),
+        peers: peers.clone(),
+        consensus: consensus.clone(),
+        inbox: proposer_rx,
+        own: context.proposer.clone(),
+        local: local.clone(),
+        measured: Arc::clone(&context.proposals),
+    };
+    proposer.spawn();
+    let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
+    open(early_election::watch::<W>(consensus.clone(), peers.clone()).boxed());
+    quorum::spawn::<W>(consensus, peers.clone(), local.clone(), failure.clone());
+    open(
+        rollback_check::stop_if_rolled_back(peers.clone(), Arc::clone(context), failure.clone())
+            .boxed(),
+    );
+    open(parent_check::watch(peers.clone(), Arc::clone(context)).boxed());
+    open(rejoin::watch(Arc::clone(rpc), Arc::clone(context)).boxed());
+    open(reconciler::run(world.clone(), peers.clone(), Arc::clone(context)).boxed());
+    open(clock_skew::watch(world.clone(), peers.clone(), Arc::clone(context)).boxed());
+    open(outages::watch(peers.clone()).boxed());
+    open(watch_links(peers.clone(), local, failure).boxed());
+}
+
+impl<W: World> Listeners<W> {
+    fn open(self, events: Tx<W::Runtime, Event<W::Runtime>>, peers: &Peers<W>) -> Arc<Addresses> {
+        let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
+        for (number, socket) in self.sockets.into_iter().enumerate() {
+            let listener = u8::try_from(number).unwrap_or(u8::MAX);
+            open(receive::<W>(listener, socket, events.clone()).boxed());
+        }
+        let connections = Connections::<W>::new(events, self.connections_max);
+        for (number, socket) in self.mqtt.into_iter().enumerate() {
+            let listener = u8::try_from(number).unwrap_or(u8::MAX);
+            open(Arc::clone(&connections).serve(listener, socket).boxed());
+        }
+        Arc::new(self.addresses)
+    }
+}
+
+/// Sets up this node's peer links, with its identity key and its handshake message (`Hello`). At
+/// this point, the node does not know of any other members.
+fn create_peers<W: World>(
+    world: &W,
+    settings: &PeerSettings,
+    address: &PeerAddress,
+    found: &FolderState,
+) -> Result<Peers<W>, BootstrapError> {
+    let secret = match world.read_state_file(StateFile::NodeKey)? {
+        Some(kept) => {
+            kept.as_slice().try_into().map_err(|_| BootstrapError::NodeKey(kept.len()))?
+        }
+        None => {
+            let drawn = world.seed();
+            world.write_state_file(StateFile::NodeKey, Some(&drawn))?;
+            drawn
+        }
+    };
+    // Fill in all fields of the `Hello` message before this node accepts its first connection. A
+    // peer reads the `Hello` message only once per connection, so it would not see fields that are
+    // set later.
+    let bootstrap_mode = bootstrap_mode_of(world, settings.bootstrap_mode.clone())?;
+    let hello = Hello {
+        versions: VERSIONS,
+        cluster: found.identity.as_ref().map(|identity| identity.cluster),
+        raft_id: found.identity.as_ref().map(|identity| identity.raft_id),
+        boot: found.boot,
+        name: settings.name.clone(),
+        address: address.to_string(),
+        feature_level: store::limits::FEATURE_LEVEL,
+        seeds: bootstrap_mode.seeds_hash().filter(|_| found.identity.is_none()),
+        members: 0,
+        devices: 0,
+        joining: matches!(bootstrap_mode, BootstrapMode::Join(_)),
+        region: Some(settings.region.clone()).filter(|region| !region.is_empty()),
+        started: world.now().wall.unix_micros(),
+        connection: None,
+        to: None,
+        log_state: Some(found.log_state),
+        maybe_stale: found.is_maybe_stale,
+        parent: None,
+        holds: None,
+        origin: None,
+        seeks: None,
+        discovery_state: matches!(settings.bootstrap_mode, BootstrapMode::Discover { .. }).then(
+            || {
+                if discovery_probe::is_apart(world) {
+                    DiscoveryState::Apart
+                } else {
+                    DiscoveryState::Seeking
+                }
+            },
+        ),
+    };
+    let identity = crate::peer::noise::KeyPair::new(Zeroizing::new(secret));
+    Ok(Peers::new(world.clone(), identity, settings.cookie.clone(), hello))
+}
+
+fn membership_of<W: World>(
+    Bootstrapped { identity, data_key }: &Bootstrapped,
+    peers: &Peers<W>,
+    address: &PeerAddress,
+    name: &str,
+) -> Membership {
+    let node_identity = |contact: &Contact| NodeIdentity {
+        key: contact.key.0,
+        name: contact.name.clone(),
+        address: contact.address.clone(),
+    };
+    let initial_voters =
+        identity.contacts.iter().filter(|one| identity.initial_voters.contains(&one.raft_id));
+    let (name, address) = (name.to_owned(), address.to_string());
+    Membership {
+        raft_id: identity.raft_id,
+        bootstraps: (!identity.initial_voters.is_empty()).then_some(identity.cluster),
+        initial_voters: initial_voters
+            .map(|one| (NodeId(one.raft_id), node_identity(one)))
+            .collect(),
+        identity: NodeIdentity { key: peers.key().0, name, address },
+        data_key: data_key.clone(),
+    }
+}
+
+/// Tells the node's event loop which other nodes are reachable, and shuts the node down if it has
+/// been removed from the cluster.
+async fn watch_links<W: World>(
+    peers: Peers<W>,
+    local: Mailbox<W::Runtime, Local<W::Runtime>>,
+    fatal: Fatal<W::Runtime>,
+) {
+    let mut reported: BTreeMap<u64, (Option<u64>, Duration)> = BTreeMap::new();
+    let mut silences: BTreeMap<u64, u32> = BTreeMap::new();
+    loop {
+        let states = peers.statuses();
+        silences.retain(|id, _| states.get(id).is_some_and(|state| state.silent));
+        for (id, _) in states.iter().filter(|(_, state)| state.silent) {
+            let looks = silences.entry(*id).or_default();
+            *looks += 1;
+            if *looks == SILENT_CHECKS {
+                local.push(Local::Input(Input::PeerSilent { node: *id }));
+            }
+        }
+        for (id, state) in &states {
+            if state.removed {
+                fatal.raise(StopReason::Removed);
+            }
+            let (node, transit) = (*id, state.transit);
+            let tell = |up| local.push(Local::Input(Input::PeerLink { node, up, transit }));
+            let before = reported.get(id).copied();
+            let is_as_before = |(responsive, reported): (Option<u64>, Duration)| {
+                responsive == state.responsive && transit.abs_diff(reported) <= TRANSIT_CHANGE_MIN
+            };
+            if before.is_some_and(is_as_before) {
+                continue;
+            }
+            reported.insert(node, (state.responsive, transit));
+            // A new connection implies that the previous connection broke, so report the link as
+            // down before reporting it as up.
+            let last = before.and_then(|(responsive, _)| responsive);
+            if state.responsive.is_none() || last.is_some_and(|last| Some(last) != state.responsive)
+            {
+                tell(false);
+            }
+            if state.responsive.is_some() {
+                tell(true);
+                regions::note(&peers, *id);
+            }
+        }
+        reported.retain(|id, _| states.contains_key(id));
+        W::Runtime::sleep(LINK_CHECK_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

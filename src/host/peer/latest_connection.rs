@@ -1,0 +1,143 @@
+//! Closes a peer's previous TCP connection when the peer reconnects.
+//!
+//! A peer can replace a connection and send newer messages over the new connection. Meanwhile, the
+//! network might deliver delayed messages on the old connection. Closing the old connection
+//! discards the delayed messages. Otherwise, an old proposal could arrive late and be committed
+//! after newer proposals.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use cluster::identity::NodeKey;
+
+use super::acceptor::Caller;
+use crate::env::runtime::{AsyncRuntime, OnceRx, OnceTx, OneshotSender, once};
+
+/// Identifies a peer link by the peer's identity key, the start time of the peer's process, and the
+/// link's id within that process.
+type LinkId = (NodeKey, i64, u64);
+
+/// For each peer link, the sequence number of its latest TCP connection and a channel for closing
+/// that connection.
+type Connections<R> = BTreeMap<LinkId, (u64, OnceTx<R, ()>)>;
+
+/// Tracks the newest incoming TCP connection for each peer link. A peer link is a peer's long-lived
+/// channel to this node, and outlives any single TCP connection. Whenever the TCP connection fails,
+/// the peer opens a new one.
+pub(super) struct LatestConnections<R: AsyncRuntime>(Arc<Mutex<Connections<R>>>);
+
+impl<R: AsyncRuntime> LatestConnections<R> {
+    pub(super) fn new() -> Self {
+        Self(Arc::default())
+    }
+
+    fn all(&self) -> MutexGuard<'_, Connections<R>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Registers a peer's new TCP connection, and closes the older connection that it replaces.
+    ///
+    /// * Returns a channel that signals when the connection must be closed, and a guard that keeps
+    ///   the connection registered. The caller must hold the guard for as long as the connection is
+    ///   open. Returns `None` if the peer has already replaced this connection with a newer
+    ///   connection.
+    pub(super) fn enter(&self, caller: &Caller) -> Option<(OnceRx<R, ()>, Registration<R>)> {
+        let (end, ending) = once::<R, ()>();
+        let Some((link, number)) = caller.hello.connection else {
+            return Some((ending, Registration::Untracked { _end: end }));
+        };
+        let name = (caller.key, caller.hello.started, link);
+        let mut all = self.all();
+        if all.get(&name).is_some_and(|(newest, _)| *newest >= number) {
+            return None;
+        }
+        if let Some((_, before)) = all.insert(name, (number, end)) {
+            before.send(()).ok();
+        }
+        drop(all);
+        let latest = Self(Arc::clone(&self.0));
+        Some((ending, Registration::Tracked { latest, name, number }))
+    }
+}
+
+/// A guard for an entry in the table of open connections. Dropping the guard removes the entry.
+pub(super) enum Registration<R: AsyncRuntime> {
+    /// The peer runs an older Tern version, which does not number its connections. Without sequence
+    /// numbers, this node cannot tell which of a peer's connections is the newest, so it leaves
+    /// them all open.
+    Untracked {
+        _end: OnceTx<R, ()>,
+    },
+    Tracked {
+        latest: LatestConnections<R>,
+        name: LinkId,
+        number: u64,
+    },
+}
+
+impl<R: AsyncRuntime> Drop for Registration<R> {
+    fn drop(&mut self) {
+        if let Self::Tracked { latest, name, number } = self {
+            let mut all = latest.all();
+            if all.get(name).is_some_and(|(newest, _)| newest == number) {
+                all.remove(name);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft_rt_tokio::TokioRuntime;
+
+    use super::*;
+    use crate::peer::message::{Hello, VERSIONS};
+
+    fn caller(started: i64, connection: Option<(u64, u64)>) -> Caller {
+        let hello = Hello {
+            versions: VERSIONS,
+            cluster: None,
+            raft_id: None,
+            boot: 1,
+            name: "n2@h".to_owned(),
+            address: "h:6369".to_owned(),
+            feature_level: 1,
+            seeds: None,
+            members: 0,
+            devices: 0,
+            joining: false,
+            started,
+            connection,
+            to: None,
+            region: None,
+            log_state: None,
+            maybe_stale: false,
+            parent: None,
+            discovery_state: None,
+            holds: None,
+            origin: None,
+            seeks: None,
+        };
+        Caller { key: NodeKey([2; 32]), hello: Arc::new(hello) }
+    }
+
+    #[tokio::test]
+    async fn a_newer_connection_of_a_link_ends_the_one_before_and_no_other() {
+        let latest = LatestConnections::<TokioRuntime>::new();
+        let (ended, first) = latest.enter(&caller(5, Some((0, 0)))).unwrap();
+        let (mut other_link, _other) = latest.enter(&caller(5, Some((1, 0)))).unwrap();
+        let (mut other_process, _process) = latest.enter(&caller(6, Some((0, 0)))).unwrap();
+        let (mut unnumbered, _unnumbered) = latest.enter(&caller(5, None)).unwrap();
+        let (mut newest, second) = latest.enter(&caller(5, Some((0, 1)))).unwrap();
+        assert_eq!(ended.await, Ok(()));
+        for open in [&mut other_link, &mut other_process, &mut unnumbered, &mut newest] {
+            assert!(open.try_recv().is_err(), "it goes on");
+        }
+        // When the guard of the older connection is dropped, the newer connection must stay
+        // registered.
+        drop(first);
+        assert!(latest.enter(&caller(5, Some((0, 0)))).is_none(), "it comes too late");
+        drop(second);
+        assert_eq!(latest.all().len(), 2);
+    }
+}

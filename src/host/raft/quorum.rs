@@ -1,0 +1,103 @@
+//! Finds out whether the cluster has a quorum, and reports the result to the node.
+//!
+//! A node might believe that there is a leader even though the cluster has no quorum. A leader that
+//! has lost its quorum still sends heartbeats for a while. A follower that is isolated by a network
+//! partition still remembers its last leader. To find out whether there is a quorum, the node sends
+//! a ReadIndex request to the leader. The leader answers only after a majority has confirmed its
+//! leadership.
+
+use clock::Duration;
+use node::Input;
+
+use crate::env::mailbox::Mailbox;
+use crate::env::runtime::{AsyncRuntime, Select2, WatchReceiver, detach};
+use crate::env::world::World;
+use crate::event_loop::message::{Fatal, Local, StopReason};
+use crate::health::disk_space::DiskStatus;
+use crate::peer::Peers;
+use crate::peer::message::{Rejection, Request, Response};
+use crate::raft::{ConsensusOf, RaftStatus};
+
+/// Time limit for the leader and a quorum to answer a ReadIndex request.
+const QUORUM_MAX: Duration = Duration::from_secs(2);
+/// Interval between two routine quorum checks. A change of leader, or of the Raft log's status,
+/// triggers a check immediately.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Delay before a node retries a quorum check that got no response.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// Returns the log index for a consistent read (Raft's ReadIndex). Every entry that was committed
+/// before this call has an index at or below the returned index. The read index comes from the
+/// leader, which can be this node or another node. Returns `None` if there is no quorum.
+pub(crate) async fn read_index<W: World>(
+    consensus: &ConsensusOf<W>,
+    peers: &Peers<W>,
+) -> Option<u64> {
+    let asked = async {
+        match consensus.read_index().await {
+            Err(Rejection::NotLeader(Some(leader))) => {
+                let response = peers.link(leader)?.request(&Request::ReadIndex, QUORUM_MAX).await;
+                match response {
+                    Ok(Response::Index(index)) => Some(index),
+                    Ok(_) | Err(_) => None,
+                }
+            }
+            other => other.ok(),
+        }
+    };
+    W::Runtime::timeout(QUORUM_MAX, asked).await.ok().flatten()
+}
+
+/// Notifies the node of changes in quorum availability and in the leader. The node is also notified
+/// when the cluster starts or stops rejecting writes for lack of disk space. Shuts the node down
+/// with an error if its Raft log has stopped permanently.
+pub(crate) async fn watch<W: World>(
+    consensus: ConsensusOf<W>,
+    peers: Peers<W>,
+    local: Mailbox<W::Runtime, Local<W::Runtime>>,
+    fatal: Fatal<W::Runtime>,
+) {
+    let mut health = consensus.health();
+    let (mut reported, mut disks) = (None, DiskStatus::default());
+    loop {
+        let now = health.borrow_and_update().clone();
+        if let RaftStatus::Stopped { text } = &now.status {
+            fatal.raise(StopReason::Failed(text.clone()));
+            return;
+        }
+        let before = core::mem::replace(&mut disks, DiskStatus::collect::<W>(&consensus, &peers));
+        disks.note_change(&before, &peers);
+        let disk_full = consensus.is_full() || disks.block_commits;
+        let quorum = match now.leader {
+            None => false,
+            Some(_) if consensus.is_alone() => true,
+            Some(_) => read_index::<W>(&consensus, &peers).await.is_some(),
+        };
+        let status = (quorum && !disk_full, disk_full, now.leader.filter(|_| quorum));
+        if reported != Some(status) {
+            reported = Some(status);
+            let (available, disk_full, leader) = status;
+            local.push(Local::Input(Input::Quorum { available, disk_full, leader }));
+        }
+        // No event signals a lost quorum or a change in disk space, so check for these conditions
+        // periodically.
+        let pause = if quorum || now.leader.is_none() { CHECK_INTERVAL } else { RETRY_DELAY };
+        let (leader, status) = (now.leader, now.status);
+        let changed = health.wait_until(move |now| now.leader != leader || now.status != status);
+        let waited = W::Runtime::select2(changed, W::Runtime::sleep(pause)).await;
+        if let Select2::First(Err(_)) = waited {
+            return;
+        }
+    }
+}
+
+/// Starts [`watch`] as a task.
+pub(crate) fn spawn<W: World>(
+    consensus: ConsensusOf<W>,
+    peers: Peers<W>,
+    local: Mailbox<W::Runtime, Local<W::Runtime>>,
+    fatal: Fatal<W::Runtime>,
+) {
+    let watching = watch::<W>(consensus, peers.clone(), local, fatal);
+    detach::<W::Runtime>(peers.while_open(watching));
+}

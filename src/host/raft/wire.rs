@@ -1,0 +1,244 @@
+//! The wire format of the Raft requests and responses that nodes exchange.
+//!
+//! Each type in this module corresponds to an openraft message, and is encoded with numbered
+//! fields. Log entries have the same encoding in messages as on disk. Log entries are sent without
+//! their indexes. The entries in a request are consecutive, so the receiver calculates their
+//! indexes from the index of the preceding entry.
+
+use bytes::Bytes;
+use minicbor::{Decode, Encode};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
+use openraft_rt::AsyncRuntime;
+
+pub(crate) use crate::raft::codec::WireVote;
+use crate::raft::codec::{CodecError, WireLogId, WireMembership, decode_entry, encode_entry};
+use crate::raft::types::{Members, SnapshotMeta, TypeConfig};
+
+/// A request that asks a follower to append log entries. A request without log entries is a
+/// heartbeat.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct WireAppend {
+    #[n(0)]
+    ballot: WireVote,
+    #[n(1)]
+    previous: Option<WireLogId>,
+    #[n(2)]
+    committed: Option<WireLogId>,
+    #[n(3)]
+    records: Vec<Record>,
+}
+
+/// A log entry, encoded as on disk.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+struct Record(
+    #[n(0)]
+    #[cbor(with = "minicbor::bytes")]
+    Vec<u8>,
+);
+
+impl WireAppend {
+    pub(crate) fn of<R: AsyncRuntime>(request: &AppendEntriesRequest<TypeConfig<R>>) -> Self {
+        Self {
+            ballot: WireVote::of(&request.vote),
+            previous: request.prev_log_id.as_ref().map(WireLogId::of),
+            committed: request.leader_commit.as_ref().map(WireLogId::of),
+            records: request.entries.iter().map(|one| Record(encode_entry(one).into())).collect(),
+        }
+    }
+
+    /// * Errors: a log entry has an encoding that this version of Tern does not recognise.
+    pub(crate) fn build<R: AsyncRuntime>(
+        self,
+    ) -> Result<AppendEntriesRequest<TypeConfig<R>>, CodecError> {
+        let first = self.previous.map_or(0, |previous| previous.index.saturating_add(1));
+        let records = (first..).zip(self.records);
+        let entries = records.map(|(index, record)| decode_entry(index, &Bytes::from(record.0)));
+        Ok(AppendEntriesRequest {
+            vote: self.ballot.build(),
+            prev_log_id: self.previous.map(WireLogId::build),
+            entries: entries.collect::<Result<_, _>>()?,
+            leader_commit: self.committed.map(WireLogId::build),
+        })
+    }
+}
+
+/// The response to an [`WireAppend`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum WireAppendResponse {
+    #[n(0)]
+    Success,
+    #[n(1)]
+    Partial(#[n(0)] Option<WireLogId>),
+    #[n(2)]
+    Conflict,
+    #[n(3)]
+    HigherVote(#[n(0)] WireVote),
+}
+
+impl WireAppendResponse {
+    pub(crate) fn of<R: AsyncRuntime>(response: &AppendEntriesResponse<TypeConfig<R>>) -> Self {
+        match response {
+            AppendEntriesResponse::Success => Self::Success,
+            AppendEntriesResponse::PartialSuccess(upto) => {
+                Self::Partial(upto.as_ref().map(WireLogId::of))
+            }
+            AppendEntriesResponse::Conflict => Self::Conflict,
+            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(WireVote::of(vote)),
+        }
+    }
+
+    pub(crate) fn build<R: AsyncRuntime>(self) -> AppendEntriesResponse<TypeConfig<R>> {
+        match self {
+            Self::Success => AppendEntriesResponse::Success,
+            Self::Partial(upto) => {
+                AppendEntriesResponse::PartialSuccess(upto.map(WireLogId::build))
+            }
+            Self::Conflict => AppendEntriesResponse::Conflict,
+            Self::HigherVote(ballot) => AppendEntriesResponse::HigherVote(ballot.build()),
+        }
+    }
+}
+
+/// A request for a vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct WireVoteRequest {
+    #[n(0)]
+    ballot: WireVote,
+    #[n(1)]
+    last: Option<WireLogId>,
+    #[n(2)]
+    transfer: bool,
+}
+
+impl WireVoteRequest {
+    /// Creates a dummy vote request. A node sends a dummy vote request to learn a peer's last log
+    /// position, which is part of every vote response.
+    ///
+    /// * `term`, `node`: the term and the raft id of the requesting node.
+    pub(crate) fn about_log(term: u64, node: u64) -> Self {
+        Self { ballot: WireVote::in_term(term, node), last: None, transfer: false }
+    }
+
+    pub(crate) fn of<R: AsyncRuntime>(request: &VoteRequest<TypeConfig<R>>) -> Self {
+        Self {
+            ballot: WireVote::of(&request.vote),
+            last: request.last_log_id.as_ref().map(WireLogId::of),
+            transfer: request.leadership_transfer,
+        }
+    }
+
+    pub(crate) fn build<R: AsyncRuntime>(self) -> VoteRequest<TypeConfig<R>> {
+        VoteRequest {
+            vote: self.ballot.build(),
+            last_log_id: self.last.map(WireLogId::build),
+            leadership_transfer: self.transfer,
+        }
+    }
+
+    /// Returns whether the candidate's log has reached at least the position `floor`. A log
+    /// position is a `(term, index)` pair.
+    pub(crate) fn reaches(&self, floor: Option<(u64, u64)>) -> bool {
+        self.last.map(|last| (last.term, last.index)) >= floor
+    }
+}
+
+/// The response to a [`WireVoteRequest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct WireVoteResponse {
+    #[n(0)]
+    ballot: WireVote,
+    #[n(1)]
+    last: Option<WireLogId>,
+    #[n(2)]
+    granted: bool,
+}
+
+impl WireVoteResponse {
+    /// Returns the term and index of the responding node's last log entry, or `None` if that node's
+    /// log is empty.
+    pub(crate) fn last_entry(&self) -> Option<(u64, u64)> {
+        self.last.map(|last| (last.term, last.index))
+    }
+
+    pub(crate) fn of<R: AsyncRuntime>(response: &VoteResponse<TypeConfig<R>>) -> Self {
+        Self {
+            ballot: WireVote::of(&response.vote),
+            last: response.last_log_id.as_ref().map(WireLogId::of),
+            granted: response.vote_granted,
+        }
+    }
+
+    pub(crate) fn build<R: AsyncRuntime>(self) -> VoteResponse<TypeConfig<R>> {
+        VoteResponse {
+            vote: self.ballot.build(),
+            vote_granted: self.granted,
+            last_log_id: self.last.map(WireLogId::build),
+        }
+    }
+}
+
+/// A request in which the current leader asks another voter to take over as leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct WireTransfer {
+    #[n(0)]
+    from: WireVote,
+    #[n(1)]
+    to: u64,
+    #[n(2)]
+    last: Option<WireLogId>,
+}
+
+impl WireTransfer {
+    pub(crate) fn of<R: AsyncRuntime>(request: &TransferLeaderRequest<TypeConfig<R>>) -> Self {
+        Self {
+            from: WireVote::of(request.from_leader()),
+            to: *request.to_node_id(),
+            last: request.last_log_id().map(WireLogId::of),
+        }
+    }
+
+    pub(crate) fn build<R: AsyncRuntime>(self) -> TransferLeaderRequest<TypeConfig<R>> {
+        let last = self.last.map(WireLogId::build);
+        TransferLeaderRequest::new(self.from.build(), self.to, last)
+    }
+}
+
+/// Announces a snapshot, whose data is then sent in chunks.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct SnapshotHeader {
+    #[n(0)]
+    pub(crate) ballot: WireVote,
+    #[n(1)]
+    last: Option<WireLogId>,
+    #[n(2)]
+    members_at: Option<WireLogId>,
+    #[n(3)]
+    members: WireMembership,
+    /// The number of chunks in the snapshot.
+    #[n(4)]
+    pub(crate) chunks: u32,
+}
+
+impl SnapshotHeader {
+    pub(crate) fn of(ballot: WireVote, meta: &SnapshotMeta, chunks: u32) -> Self {
+        Self {
+            ballot,
+            last: meta.last_log_id.as_ref().map(WireLogId::of),
+            members_at: meta.last_membership.log_id().as_ref().map(WireLogId::of),
+            members: WireMembership::of(meta.last_membership.membership()),
+            chunks,
+        }
+    }
+
+    /// * Errors: if the list of members in the announcement is invalid.
+    pub(crate) fn meta(&self) -> Result<SnapshotMeta, CodecError> {
+        let members_at = self.members_at.map(WireLogId::build);
+        Ok(SnapshotMeta {
+            last_log_id: self.last.map(WireLogId::build),
+            last_membership: Members::new(members_at, self.members.clone().build()?),
+        })
+    }
+}

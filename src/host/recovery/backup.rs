@@ -1,0 +1,35 @@
+//! Copies a running node's state, so that a backup can be written while the node keeps running.
+
+use store::State;
+use zeroize::Zeroizing;
+
+use crate::env::world::World;
+use crate::event_loop::handle::Handle;
+
+/// A copy of a node's state at one position in the Raft log, taken for a backup.
+pub struct BackupSource<W: World> {
+    /// A clone of the replicated state. Cloning the state is cheap.
+    pub state: State,
+    /// The node's storage. The event log is read from this storage when the backup is written.
+    pub disk: W::Disk,
+    /// The key that encrypts the device keys in the state.
+    pub data_key: Zeroizing<[u8; 32]>,
+    /// Whether this node could reach a quorum when it took this snapshot of the replicated state. A
+    /// snapshot taken without a quorum might lack entries that other nodes have committed.
+    pub has_quorum: bool,
+}
+
+impl<W: World> Handle<W> {
+    /// Copies the node's replicated state for a backup. If this node can reach a quorum, the copy
+    /// includes all log entries that were committed before the call.
+    ///
+    /// * Returns `None` if the node has stopped or does not know its cluster yet.
+    pub async fn backup_source(&self) -> Option<BackupSource<W>> {
+        let is_alone = self.consensus.is_alone();
+        let has_quorum = is_alone || self.context.read_barrier(&self.peers).await;
+        let state = self.context.with_state(State::clone).await?;
+        state.cluster()?;
+        let (disk, data_key) = (self.context.disk.clone(), self.context.data_key.clone());
+        Some(BackupSource { state, disk, data_key, has_quorum })
+    }
+}

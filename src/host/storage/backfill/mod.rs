@@ -1,0 +1,424 @@
+//! Fills gaps in this node's copy of the event log by fetching the missing events from other
+//! members. Installing a Raft snapshot leaves a gap in the event log, because snapshots do not
+//! contain events. The node needs the missing events in order to deliver them to its MQTT clients.
+//!
+//! After the node installs a snapshot, it calls [`Backfill::jump`] to record the gap. A background
+//! task fetches the missing events from other members in chunks, skipping events that have already
+//! expired.
+//!
+//! The node records on disk which events are missing, but does not fsync that record. A crash might
+//! lose the record of missing events, but the node can still work out what to fetch. Suppose that
+//! events 10 to 19 are missing, and the node records this fact before it stores event 20. Writes
+//! reach the disk in order, so a crash that loses the record also loses event 20 and all later
+//! events. The restarted node then fetches everything after its last stored event.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use clock::{Duration, Instant};
+use store::State;
+
+use crate::env::disk::Disk;
+use crate::env::mailbox::{Inbox, Mailbox, mailbox};
+use crate::env::runtime::AsyncRuntime;
+use crate::env::world::World;
+use crate::event_loop::message::Local;
+use crate::peer::Peers;
+use crate::peer::message::{EventRecord, Request, Response};
+use crate::peer::rpc::MemberContext;
+use crate::storage::{Batch, Database, Meta, Op, StorageError};
+
+/// Timeout for a member to send one chunk of the event log.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+/// Delay between two requests for missing events. The delay keeps the transfer from slowing down
+/// Raft, which uses the same peer links and the same disk.
+const CHUNK_PAUSE: Duration = Duration::from_millis(5);
+/// Delay before retrying when no member could supply the requested part of the event log.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How long the node keeps retrying when all other members report that they lack an event. After
+/// this time, the event is considered lost.
+const LOST_AFTER: Duration = Duration::from_secs(60);
+/// Initial interval between the progress messages that the node logs while it fetches missing
+/// events.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of events to read from the local disk at a time.
+const SCAN_EVENTS: usize = 512;
+/// Encoding version of the [`Meta::MissingEvents`] record.
+const VERSION: u8 = 1;
+
+/// The gaps in this node's event log, in the order in which they will be filled. Each gap is a
+/// half-open range of sequence numbers: the start is inclusive and the end is exclusive.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct MissingEvents(Vec<(u64, u64)>);
+
+impl MissingEvents {
+    /// Records that the events with sequence numbers `from..to` are missing. The most recent range
+    /// of missing events is fetched first, because connected MQTT clients are waiting for those
+    /// events.
+    fn add(&mut self, from: u64, to: u64) {
+        match self.0.first_mut() {
+            Some((_, end)) if *end == from => *end = to,
+            Some(_) | None => self.0.insert(0, (from, to)),
+        }
+    }
+
+    /// Records that the events with sequence numbers `from..to` no longer need to be fetched.
+    fn remove(&mut self, from: u64, to: u64) {
+        let rest = |(begin, end): (u64, u64)| {
+            [(begin, end.min(from.max(begin))), (begin.max(to.min(end)), end)]
+        };
+        let rests = core::mem::take(&mut self.0).into_iter().flat_map(rest);
+        self.0 = rests.filter(|(begin, end)| begin < end).collect();
+    }
+
+    fn cover(&self) -> Option<(u64, u64)> {
+        let first = self.0.iter().map(|(from, _)| *from).min();
+        first.zip(self.0.iter().map(|(_, to)| *to).max())
+    }
+
+    fn encode(&self) -> Bytes {
+        let (from, to) = self.cover().unwrap_or((0, 0));
+        let mut bytes = vec![VERSION];
+        bytes.extend_from_slice(&from.to_le_bytes());
+        bytes.extend_from_slice(&to.to_le_bytes());
+        bytes.into()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
+        let unreadable = || StorageError::Unreadable {
+            table: "meta",
+            key: "rows".to_owned(),
+            text: "of another version: upgrade this node".to_owned(),
+        };
+        let (head, rest) = bytes.split_first_chunk::<9>().ok_or_else(unreadable)?;
+        let number = |bytes: &[u8]| Some(u64::from_le_bytes(bytes.try_into().ok()?));
+        let range = number(&head[1..]).zip(number(rest)).filter(|_| head[0] == VERSION);
+        let (from, to) = range.ok_or_else(unreadable)?;
+        Ok(Self(if from < to { vec![(from, to)] } else { Vec::new() }))
+    }
+
+    fn note(&self) -> Op {
+        Op::PutMeta { key: Meta::MissingEvents, value: self.encode() }
+    }
+}
+
+/// Returns a write operation that saves an empty list of missing events, meaning that this node's
+/// event log is complete.
+pub(crate) fn note_whole() -> Op {
+    MissingEvents::default().note()
+}
+
+/// Returns whether this node still has events to fetch from other members.
+///
+/// * Errors: the disk cannot be read.
+pub(crate) fn is_fetching(database: &Database) -> Result<bool, StorageError> {
+    let noted = database
+        .meta(Meta::MissingEvents)?
+        .map(|bytes| MissingEvents::decode(&bytes))
+        .transpose()?;
+    Ok(noted.is_some_and(|missing| missing.cover().is_some()))
+}
+
+/// Returns the lowest sequence number `n` such that event `n` and all later events are on this
+/// node's disk. The latest event is the last one that `state` has produced. If even the latest
+/// event is missing, no stored event qualifies, so the function returns `state.next_event()`.
+///
+/// * Errors: the disk cannot be read.
+pub(crate) fn whole_from(database: &Database, state: &State) -> Result<u64, StorageError> {
+    let next = state.next_event();
+    let noted = database.meta(Meta::MissingEvents)?;
+    let missing =
+        noted.map_or(Ok(MissingEvents::default()), |bytes| MissingEvents::decode(&bytes))?;
+    let behind = missing.cover().map_or(0, |(_, to)| to);
+    Ok(match database.event_bounds()? {
+        Some((first, last)) if last + 1 >= next => first.max(behind).min(next),
+        Some(_) | None => next,
+    })
+}
+
+/// Tracks the gaps in this node's copy of the event log. The node's main loop records which events
+/// are missing. A background task fetches the missing events, and removes each gap that it has
+/// filled.
+pub(crate) struct Backfill<R: AsyncRuntime, D> {
+    disk: D,
+    missing: Mutex<MissingEvents>,
+    wake: Mailbox<R, ()>,
+}
+
+impl<R: AsyncRuntime, D: Disk> Backfill<R, D> {
+    /// Loads the saved list of gaps in the event log.
+    pub(crate) fn load(disk: D) -> Result<(Self, Inbox<R, ()>), StorageError> {
+        let noted = disk.database().meta(Meta::MissingEvents)?;
+        let missing =
+            noted.map_or(Ok(MissingEvents::default()), |bytes| MissingEvents::decode(&bytes))?;
+        let (wake, woken) = mailbox();
+        Ok((Self { disk, missing: Mutex::new(missing), wake }, woken))
+    }
+
+    fn missing(&self) -> MutexGuard<'_, MissingEvents> {
+        self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the gaps in this node's event log as ranges of sequence numbers.
+    pub(crate) fn ranges(&self) -> Vec<(u64, u64)> {
+        self.missing().0.clone()
+    }
+
+    /// Records the gap that installing a snapshot has left in the event log. The events in the gap
+    /// must be fetched separately, because snapshots do not contain them. `state` is the replicated
+    /// state from the snapshot.
+    ///
+    /// * `before`: the value of `next_event()` before the snapshot was installed. At boot, the
+    ///   caller passes 1, which is the first sequence number of the event log. The recorded gap
+    ///   excludes events that are already on disk.
+    pub(crate) fn jump(&self, before: u64, state: &State) -> Result<(), StorageError> {
+        self.jump_to(before, state.first_event(), state.next_event())
+    }
+
+    fn jump_to(&self, before: u64, first: u64, to: u64) -> Result<(), StorageError> {
+        let last = match self.disk.database().event_bounds() {
+            Ok(bounds) => bounds.map_or(0, |(_, last)| last),
+            // While the disk is full, the storage file is closed and cannot be read. Proceed as if
+            // no events were stored on disk. Some stored events might then be wrongly marked as
+            // missing. Wrongly marking an event as missing is harmless, because the node checks its
+            // own disk before it asks another member for the event.
+            Err(StorageError::Full) => 0,
+            Err(error) => return Err(error),
+        };
+        let from = before.max(last.saturating_add(1)).max(first);
+        let mut missing = self.missing();
+        let known = missing.clone();
+        missing.remove(0, first);
+        if from < to {
+            missing.add(from, to);
+            tracing::info!(from, to, "event rows are missing here and are fetched from members");
+        }
+        if *missing != known {
+            // Save the list of missing events without an fsync. Writes reach the disk in order, so
+            // the next fsync of new events also makes this write durable.
+            drop(self.disk.commit(Batch::new().with(missing.note()).lazily()));
+            self.wake.push(());
+        }
+        Ok(())
+    }
+
+    /// Stops tracking missing events with sequence numbers below `first`, because those events have
+    /// expired from the event log.
+    fn trim(&self, first: u64) {
+        self.missing().remove(0, first);
+    }
+
+    fn next(&self) -> Option<(u64, u64)> {
+        self.missing().0.first().copied()
+    }
+
+    /// Writes consecutive events to this node's event log. Returns false if the events have not
+    /// reached the storage file yet. After a disk-full error, the storage might buffer writes in
+    /// memory.
+    async fn store(&self, records: Vec<EventRecord>) -> Result<bool, StorageError> {
+        let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(false) };
+        let (from, to) = (first.sequence, last.sequence + 1);
+        let commit = {
+            // This batch replaces the list of gaps on disk. Hold the lock until the batch is
+            // submitted. Without the lock, another task could save a newer list first, and this
+            // batch would replace it with a stale one.
+            let missing = self.missing();
+            let mut rest = missing.clone();
+            rest.remove(from, to);
+            let put = |record: EventRecord| Op::PutEvent {
+                sequence: record.sequence,
+                record: record.record.into(),
+            };
+            let batch: Batch = records.into_iter().map(put).chain([rest.note()]).collect();
+            self.disk.commit(batch.lazily())
+        };
+        commit.await?;
+        // After a disk-full error, the storage might accept new events but only buffer them in
+        // memory. Reads see only the storage file, not the memory buffer. Try to read the last
+        // event, to confirm that the write has reached the file.
+        let found = self.disk.database().events(to - 1, 1)?;
+        let there = found.first().is_some_and(|(sequence, _)| *sequence == to - 1);
+        if there {
+            self.missing().remove(from, to);
+        }
+        Ok(there)
+    }
+
+    /// Some events that are marked as missing might already be on disk. This method scans the range
+    /// `from..to` in order and marks each event as present, stopping at the first event that is not
+    /// on disk. Returns true if at least one event was found on disk.
+    fn skip_present(&self, from: u64, to: u64) -> Result<bool, StorageError> {
+        let records = self.disk.database().events(from, SCAN_EVENTS)?;
+        let present = (from..to).zip(records).take_while(|(wanted, (found, _))| wanted == found);
+        let end = from + u64::try_from(present.count()).unwrap_or(0);
+        self.missing().remove(from, end);
+        Ok(end > from)
+    }
+
+    fn give_up(&self, from: u64, to: u64) {
+        tracing::error!(from, to, "event rows are lost: no member has them");
+        let mut missing = self.missing();
+        missing.remove(from, to);
+        drop(self.disk.commit(Batch::new().with(missing.note()).lazily()));
+    }
+}
+
+/// Validates the events that a member has sent in response to a request for the range `from..to`.
+/// Returns the events that precede the first gap or invalid event.
+fn validate(records: Vec<EventRecord>, from: u64, to: u64) -> Vec<EventRecord> {
+    let fits = |(wanted, record): &(u64, EventRecord)| {
+        let decoded = store::decode_event_record(&record.record);
+        record.sequence == *wanted && decoded.is_ok_and(|decoded| decoded.sequence == *wanted)
+    };
+    (from..to).zip(records).take_while(fits).map(|(_, record)| record).collect()
+}
+
+/// The result of asking the other members for one chunk of the event log.
+enum FetchOutcome {
+    Events(Vec<EventRecord>),
+    /// All other members have responded that they lack the event at the start of the requested
+    /// range. The field is the sequence number of the next event that at least one member can
+    /// supply. It is `None` if no member has a later event.
+    Nobody(Option<u64>),
+    /// The fetch failed temporarily, for example because a member did not respond. The node must
+    /// retry later.
+    Later,
+}
+
+/// A background task that fetches missing events from the other members. The task runs for the
+/// lifetime of the node.
+pub(crate) struct Fetcher<W: World> {
+    pub(crate) peers: Peers<W>,
+    pub(crate) context: Arc<MemberContext<W>>,
+    pub(crate) backfill: Arc<Backfill<W::Runtime, W::Disk>>,
+    /// Raft id of the member from which this node last fetched events. The node asks this member
+    /// first when it needs the next chunk.
+    pub(crate) source: Option<u64>,
+}
+
+impl<W: World> Fetcher<W> {
+    pub(crate) async fn run(mut self, mut woken: Inbox<W::Runtime, ()>) {
+        let mut logged: Option<(Instant, Duration)> = None;
+        let mut barren: Option<(u64, Instant)> = None;
+        loop {
+            let Some(look) =
+                self.context.with_state(|state| (state.first_event(), live(state))).await
+            else {
+                return;
+            };
+            let (first, members) = look;
+            self.backfill.trim(first);
+            let Some((from, to)) = self.backfill.next() else {
+                if logged.take().is_some() {
+                    tracing::info!("no event rows are missing any more");
+                }
+                self.notify_loop();
+                if woken.take().await.is_none() {
+                    return;
+                }
+                continue;
+            };
+            self.log_progress(&mut logged, to - from);
+            let pause = match self.step(from, to, &members).await {
+                Ok(FetchOutcome::Events(_)) => CHUNK_PAUSE,
+                Ok(FetchOutcome::Nobody(next)) => {
+                    let now = self.peers.now();
+                    let known = barren.filter(|(at, _)| *at == from);
+                    let (_, since) = *barren.insert(known.unwrap_or((from, now)));
+                    if now.since(since) >= LOST_AFTER {
+                        self.backfill.give_up(from, next.unwrap_or(to).clamp(from + 1, to));
+                    }
+                    RETRY_DELAY
+                }
+                Ok(FetchOutcome::Later) => {
+                    barren = None;
+                    RETRY_DELAY
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "event rows are not fetched now");
+                    RETRY_DELAY
+                }
+            };
+            self.notify_loop();
+            W::Runtime::sleep(pause).await;
+        }
+    }
+
+    async fn step(
+        &mut self,
+        from: u64,
+        to: u64,
+        members: &BTreeSet<u64>,
+    ) -> Result<FetchOutcome, StorageError> {
+        if self.backfill.skip_present(from, to)? {
+            return Ok(FetchOutcome::Events(Vec::new()));
+        }
+        // Stop fetching old events while the disk is nearly full, because the remaining space is
+        // reserved for essential writes.
+        if self.context.consensus.is_full() {
+            return Ok(FetchOutcome::Later);
+        }
+        Ok(match self.fetch(from, to, members).await {
+            FetchOutcome::Events(records) => match self.backfill.store(records).await? {
+                true => FetchOutcome::Events(Vec::new()),
+                false => FetchOutcome::Later,
+            },
+            other @ (FetchOutcome::Nobody(_) | FetchOutcome::Later) => other,
+        })
+    }
+
+    async fn fetch(&mut self, from: u64, to: u64, members: &BTreeSet<u64>) -> FetchOutcome {
+        let own = self.context.consensus.status().id;
+        let others = members.iter().copied().filter(|id| *id != own);
+        let (mut all, mut nearest) = (true, None::<u64>);
+        let first = self.source.filter(|id| members.contains(id));
+        for id in first.into_iter().chain(others.filter(|id| Some(*id) != first)) {
+            let response = match self.peers.link(id) {
+                Some(link) => link.request(&Request::Events { from, to }, CHUNK_TIMEOUT).await.ok(),
+                None => None,
+            };
+            match response {
+                Some(Response::Events(records)) => {
+                    let records = validate(records, from, to);
+                    if !records.is_empty() {
+                        self.source = Some(id);
+                        return FetchOutcome::Events(records);
+                    }
+                    all = false;
+                }
+                Some(Response::EventsMissing { next }) => {
+                    nearest = nearest.into_iter().chain(next).min();
+                }
+                Some(_) | None => all = false,
+            }
+        }
+        if all { FetchOutcome::Nobody(nearest) } else { FetchOutcome::Later }
+    }
+
+    fn notify_loop(&self) {
+        let missing = self.backfill.ranges();
+        self.context.local.push(Local::Input(node::Input::EventsMissing { missing }));
+    }
+
+    /// Logs how many events are missing from this node's event log. Fetching the events can take a
+    /// long time, so the interval between these progress messages doubles each time to avoid
+    /// flooding the output.
+    ///
+    /// * `logged`: the rate limiter's state. It holds the time of the last progress message and the
+    ///   delay before the next message.
+    fn log_progress(&self, logged: &mut Option<(Instant, Duration)>, records: u64) {
+        let now = self.peers.now();
+        if logged.is_none_or(|(at, pause)| now.since(at) >= pause) {
+            *logged = Some((now, logged.map_or(LOG_INTERVAL, |(_, pause)| pause * 2)));
+            tracing::info!(records, "event rows still missing");
+        }
+    }
+}
+
+fn live(state: &State) -> BTreeSet<u64> {
+    state.live_members().map(|(id, _)| id.0).collect()
+}
+
+#[cfg(test)]
+mod tests;

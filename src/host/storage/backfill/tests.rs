@@ -1,0 +1,172 @@
+//! Tests how a node tracks the gaps in its event log. The tests cover snapshot installation, the
+//! fetching of missing events, crashes and full disks.
+
+use std::future::{Ready, ready};
+use std::sync::Arc;
+
+use openraft_rt::AsyncRuntime;
+use openraft_rt_tokio::TokioRuntime;
+
+use super::*;
+use crate::storage::Database;
+use crate::storage::faulty_disk::{Fault as DiskFault, Rng, TornDisk};
+
+type OnDisk = Backfill<TokioRuntime, Inline>;
+
+#[derive(Clone)]
+struct Inline(Arc<Database>);
+
+impl Inline {
+    fn open(torn: &TornDisk) -> Self {
+        Self(Arc::new(Database::open(torn.clone()).unwrap()))
+    }
+
+    fn put(&self, records: std::ops::Range<u64>) {
+        let put = |sequence| Op::PutEvent { sequence, record: Bytes::from_static(b"row") };
+        self.0.commit_one(records.map(put).collect::<Batch>().lazily()).unwrap();
+    }
+}
+
+impl Disk for Inline {
+    type Commit = Ready<Result<(), StorageError>>;
+
+    fn commit(&self, batch: Batch) -> Self::Commit {
+        ready(self.0.commit_one(batch))
+    }
+
+    fn database(&self) -> &Database {
+        &self.0
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
+}
+
+fn backfill(disk: &Inline) -> OnDisk {
+    OnDisk::load(disk.clone()).unwrap().0
+}
+
+fn records(range: std::ops::Range<u64>) -> Vec<EventRecord> {
+    range.map(|sequence| EventRecord { sequence, record: b"row".to_vec() }).collect()
+}
+
+/// Calls [`Backfill::jump_to`] with the given event sequence numbers.
+fn jump(backfill: &OnDisk, before: u64, first: u64, next: u64) {
+    backfill.jump_to(before, first, next).unwrap();
+}
+
+#[test]
+fn ranges_are_added_merged_and_taken_away() {
+    let mut missing = MissingEvents::default();
+    missing.add(5, 10);
+    missing.add(10, 12);
+    assert_eq!(missing.0, [(5, 12)], "one jump after the other");
+    missing.add(20, 30);
+    assert_eq!(missing.0, [(20, 30), (5, 12)], "connected clients wait for the later");
+    assert_eq!(missing.cover(), Some((5, 30)));
+    assert_eq!(MissingEvents::decode(&missing.encode()).unwrap().0, [(5, 30)]);
+    missing.remove(22, 24);
+    missing.remove(0, 6);
+    assert_eq!(missing.0, [(20, 22), (24, 30), (6, 12)]);
+    missing.remove(6, 12);
+    missing.remove(1, 100);
+    assert_eq!(missing.cover(), None);
+    assert_eq!(MissingEvents::decode(&missing.encode()).unwrap(), missing);
+    assert!(MissingEvents::decode(&[2; 17]).is_err() && MissingEvents::decode(&[1; 3]).is_err());
+}
+
+#[test]
+fn a_node_that_has_all_its_rows_misses_none() {
+    let disk = Inline::open(&TornDisk::default());
+    disk.put(1..100);
+    let backfill = backfill(&disk);
+    jump(&backfill, 1, 1, 100);
+    jump(&backfill, 1, 1, 60);
+    assert_eq!(backfill.ranges(), []);
+    assert_eq!(disk.0.meta(Meta::MissingEvents).unwrap(), None, "nothing is written for it");
+}
+
+#[test]
+fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
+    for cut_after in 0..4 {
+        let torn = TornDisk::default();
+        let disk = Inline::open(&torn);
+        disk.put(1..10);
+        disk.0.commit_one(Batch::new()).unwrap();
+        let before = backfill(&disk);
+        jump(&before, 10, 1, 50);
+        if cut_after > 0 {
+            disk.put(50..60);
+        }
+        if cut_after > 1 {
+            disk.0.commit_one(Batch::new()).unwrap();
+        }
+        if cut_after > 2 {
+            assert!(TokioRuntime::run(before.store(records(10..20))).unwrap());
+        }
+        torn.cut();
+        drop((before, disk));
+        torn.reboot(&mut Rng(cut_after));
+        let disk = Inline::open(&torn);
+        let after = backfill(&disk);
+        // The snapshot covers the events with sequence numbers below 50. Replaying the Raft log
+        // recreates the events with sequence numbers 50 and above.
+        jump(&after, 1, 1, 50);
+        disk.put(50..60);
+        let known = disk.0.events(1, 100).unwrap();
+        let known: Vec<u64> = known.into_iter().map(|(sequence, _)| sequence).collect();
+        let missing = after.ranges();
+        for sequence in 1..60 {
+            let is_missing = missing.iter().any(|(from, to)| (*from..*to).contains(&sequence));
+            assert!(is_missing || known.contains(&sequence), "{cut_after}: {sequence} {missing:?}");
+        }
+        while let Some((from, to)) = after.next() {
+            if !after.skip_present(from, to).unwrap() {
+                assert!(TokioRuntime::run(after.store(records(from..to.min(from + 7)))).unwrap());
+            }
+        }
+        assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..60));
+    }
+}
+
+#[test]
+fn rows_that_a_full_disk_keeps_for_later_are_still_missing() {
+    let torn = TornDisk::default();
+    let disk = Inline::open(&torn);
+    let backfill = backfill(&disk);
+    jump(&backfill, 1, 1, 20);
+    torn.arm(DiskFault::Full(0));
+    let large = Op::PutLocalRecord { key: "x".into(), value: vec![7; 1 << 20].into() };
+    assert_eq!(disk.0.commit_one(Batch::new().with(large)), Err(StorageError::Full));
+    let stored = TokioRuntime::run(backfill.store(records(1..10)));
+    assert!(!matches!(stored, Ok(true)), "{stored:?}");
+    assert_eq!(backfill.ranges(), [(1, 20)]);
+    torn.free_space();
+    disk.0.commit_one(Batch::new()).unwrap();
+    while let Some((from, to)) = backfill.next() {
+        if !backfill.skip_present(from, to).unwrap() {
+            assert!(TokioRuntime::run(backfill.store(records(from..to.min(from + 5)))).unwrap());
+        }
+    }
+    assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..20));
+}
+
+#[test]
+fn what_the_log_keeps_no_more_is_not_wanted() {
+    let disk = Inline::open(&TornDisk::default());
+    let backfill = backfill(&disk);
+    jump(&backfill, 1, 30, 50);
+    assert_eq!(backfill.ranges(), [(30, 50)]);
+    backfill.trim(40);
+    assert_eq!(backfill.ranges(), [(40, 50)]);
+    backfill.give_up(40, 45);
+    assert_eq!(backfill.ranges(), [(45, 50)]);
+}
+
+#[test]
+fn an_answer_counts_up_to_its_first_gap_or_lie() {
+    // These test rows do not contain validly encoded events, so all of them must be rejected.
+    assert!(validate(records(5..9), 5, 9).is_empty());
+    assert!(validate(records(6..9), 5, 9).is_empty());
+}
