@@ -32,7 +32,7 @@ fn a_full_disk_takes_what_it_does_not_hold() {
             (refused.is_some(), last < 200)
         })
     };
-    assert_eq!(both(Bug::FullDiskAnswered, stored), ((true, true), (false, true)));
+    assert_eq!(both(Bug::FullDiskIgnored, stored), ((true, true), (false, true)));
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn a_start_grants_again_what_was_used() {
         let after = state.device(DEVICE).unwrap().session.clone().unwrap().n_f_cnt_down.next;
         (before, after)
     };
-    assert_eq!(both(Bug::GrantGivenBack, numbers), ((256, 256), (256, 0)));
+    assert_eq!(both(Bug::CounterReuseAfterRestart, numbers), ((256, 256), (256, 0)));
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn a_retransmission_is_answered_with_other_bytes_under_the_same_number() {
         (bench.f_cnts_down(), frames[0] == frames[1])
     };
     let same = (vec![0, 0], true);
-    assert_eq!(both(Bug::RepeatBuiltAnew, answers), (same, (vec![0, 0], false)));
+    assert_eq!(both(Bug::RepeatRebuilt, answers), (same, (vec![0, 0], false)));
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn an_item_is_handed_out_again_and_again() {
         ports(&mut bench, false)
     };
     let (once, thrice) = (vec![Some(PORT)], vec![Some(PORT); 3]);
-    assert_eq!(both(Bug::ItemHandedOutTwice, sent), (once, thrice));
+    assert_eq!(both(Bug::ItemSentTwice, sent), (once, thrice));
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn a_queued_downlink_is_answered_before_the_log_has_it() {
         bench.hold = true;
         bench.enqueue("AQI=", false)
     };
-    assert_eq!(both(Bug::AnswerBeforeCommit, answered), (false, true));
+    assert_eq!(both(Bug::ResponseBeforeCommit, answered), (false, true));
 }
 
 #[test]

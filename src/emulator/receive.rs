@@ -83,9 +83,9 @@ impl Device {
         let last = session.last_fcnt_down;
         let Ok(candidates) = fcnt_candidates(last, data.fcnt) else { return Verdict::Mic };
         let context = self.mic_context();
-        let spoken =
+        let verified =
             candidates.into_iter().find(|fcnt| session.ciphers.verify(data, *fcnt, context));
-        match (spoken, last) {
+        match (verified, last) {
             (None, _) => Verdict::Mic,
             (Some(fcnt), Some(last)) if fcnt <= last => Verdict::Replayed { fcnt, last },
             (Some(fcnt), Some(last))

@@ -3,10 +3,10 @@
 //!
 //! [`Gateways`] owns all listeners of a node. Each listener speaks one gateway protocol, but every
 //! listener produces the same [`Output`] type. Each protocol has its own module. The [`semtech`]
-//! module implements the UDP protocol of Semtech's packet forwarder. To support another protocol,
-//! such as Basics Station, add a module for it and a variant to the `Listener` enum in
-//! `gateways.rs`. This crate opens no socket and reads no clock: its callers pass datagrams and
-//! times as arguments.
+//! module implements the UDP protocol of Semtech's packet forwarder. Another protocol over UDP
+//! needs a module and a variant of the `Listener` enum in `gateways.rs`. Basics Station needs more:
+//! it runs over a WebSocket, and [`Gateways`] has no inputs or outputs for connections. This crate
+//! opens no socket and reads no clock: its callers pass datagrams and times as arguments.
 
 pub mod semtech;
 

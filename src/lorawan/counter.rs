@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_that_began_again_is_told_from_one_that_wrapped_and_from_a_late_uplink() {
+    fn a_counter_restart_differs_from_a_wrap_and_from_a_late_uplink() {
         let hour = 3_600_000_000_u32;
         let before = sample(100_000, hour);
         let table = [

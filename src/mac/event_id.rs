@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_tells_no_port_from_port_zero_and_from_other_types() {
+    fn a_digest_distinguishes_no_port_from_port_zero_and_from_other_types() {
         let up = MType::UnconfirmedDataUp;
         let none = Digest::of(up, None, &[]);
         assert_ne!(none, Digest::of(up, Some(0), &[]));

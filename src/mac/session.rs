@@ -41,7 +41,7 @@ pub enum MacVersion {
 #[cbor(transparent)]
 pub struct SessionEpoch(#[n(0)] pub u32);
 
-/// The Raft id of a node. The founding members of the cluster have the ids 1, 2 and so on. A node
+/// The Raft id of a node. The initial members of the cluster have the ids 1, 2 and so on. A node
 /// that joins an existing cluster is admitted by a Raft log entry, and its id is 1,000 plus the
 /// index of that entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -136,8 +136,8 @@ pub struct Traffic {
     /// Number of confirmed uplinks during the previous clock hour (`hour - 1`).
     #[n(2)]
     pub confirmed_before: u16,
-    /// How many uplinks in a row were missed by the gateways of the device's home node. These
-    /// uplinks arrived only through other nodes.
+    /// How many uplinks in a row were missed by the gateways of the device's owner. These uplinks
+    /// arrived only through other nodes.
     #[n(3)]
     pub remote_uplinks: u8,
     /// True if too many downlink frame counters have been skipped. A device can reject a downlink

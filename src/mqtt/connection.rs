@@ -194,8 +194,8 @@ impl Connection {
     /// Returns the keep-alive that applies to the client, in seconds (0: no limit).
     pub fn keep_alive_secs(&self) -> u16 {
         match (self.peer.version, self.config.max_keep_alive_secs, self.peer.keep_alive_secs) {
-            (Version::V5, Some(max), asked) if asked == 0 || asked > max => max,
-            (_, _, asked) => asked,
+            (Version::V5, Some(max), requested) if requested == 0 || requested > max => max,
+            (_, _, requested) => requested,
         }
     }
 

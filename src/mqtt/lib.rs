@@ -45,7 +45,7 @@
 //! connection.accept(now, Accept::default()).unwrap();
 //! session.connected(connection.receive_maximum());
 //!
-//! // Event 42 was decided, and the client has subscribed to it with QoS 1.
+//! // Event 42 was committed, and the client has subscribed to it with QoS 1.
 //! assert_eq!(session.enqueue(42, Qos::AtLeastOnce), None);
 //! while connection.is_writable()
 //!     && let Some(outgoing) = session.poll_outgoing()

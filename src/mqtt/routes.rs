@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seat_is_free_again_only_after_all_its_rows_are_gone() {
+    fn a_slot_is_free_again_only_after_all_its_rows_are_gone() {
         let mut table = RouteTable::default();
         let slots: Vec<NodeSlot> = core::iter::from_fn(|| table.take_slot()).collect();
         for number in 0..2_000 {

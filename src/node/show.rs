@@ -131,7 +131,7 @@ const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
         }
         NotSent::TooLate => Some("the way to the gateway is too slow: look at its network"),
         NotSent::Busy => Some("add gateways, or use faster data rates, to free air-time"),
-        NotSent::FCntExhausted => Some("let the device join anew"),
+        NotSent::FCntExhausted => Some("let the device join again"),
         NotSent::NoFCntRange => Some("bring the missing nodes back: see `tern cluster status`"),
         NotSent::NoKey => Some("this node lacks the key file of the data folder"),
         NotSent::OutOfBand => Some("check the gateway's frequency plan and the profile's region"),

@@ -83,7 +83,7 @@ bugs! {
     /// A node ignores a failed fsync and keeps running instead of stopping.
     FsyncErrorIgnored: "fsync-error-ignored", ["expect"], "fsync_error_stops";
     /// A write fails on a full disk, but the storage reports success.
-    FullDiskAnswered: "full-disk-answered", ["V1"], "disk_full_each_site";
+    FullDiskIgnored: "full-disk-ignored", ["V1"], "disk_full_each_site";
     /// A node does not verify record checksums, so it returns corrupt data.
     ChecksumUnchecked: "checksum-unchecked", ["audit"], "rot_at_rest";
     /// A node wrongly tells Raft that a log entry is on disk before the write has finished.
@@ -109,13 +109,13 @@ bugs! {
     /// The cluster does not record gaps in a device's uplink frame counters.
     GapsForgotten: "gaps-forgotten", ["S7"], "netsplit_rejoin";
     /// A partitioned node acknowledges an uplink before saving it to disk.
-    AckBeforeHold: "ack-before-hold", ["S7"], "netsplit_2_1";
+    AckBeforeBuffer: "ack-before-buffer", ["S7"], "netsplit_2_1";
     /// After a restart, a node forgets the uplinks that it had buffered on disk.
-    HoldNotRecalled: "hold-not-recalled", ["S7"], "netsplit_restart";
+    BufferNotRestored: "buffer-not-restored", ["S7"], "netsplit_restart";
     /// A partitioned node wrongly reuses downlink frame counters after a restart.
-    CursorNotRecalled: "cursor-not-recalled", ["S1"], "netsplit_restart";
+    FCntNotRestored: "fcnt-not-restored", ["S1"], "netsplit_restart";
     /// When a node's uplink buffer is full, even acknowledged uplinks are dropped.
-    FullHoldDropsAll: "full-hold-drops-all", ["S7"], "netsplit_full_hold";
+    FullBufferDropsAll: "full-buffer-drops-all", ["S7"], "netsplit_full_hold";
     /// A node falsely reports that all its buffered uplinks have been committed.
     SettledTooEarly: "settled-too-early", ["S7"], "netsplit_settled";
 
@@ -146,15 +146,15 @@ bugs! {
 
     // Planted bugs in the handling of downlinks.
     /// When a node restarts, its reserved downlink frame counters are wrongly issued again.
-    GrantGivenBack: "counter-reuse-after-restart", ["S1"], "first_light";
+    CounterReuseAfterRestart: "counter-reuse-after-restart", ["S1"], "first_light";
     /// The reply to a retransmitted uplink has new content but the same FCnt.
-    RepeatBuiltAnew: "repeat-built-anew", ["S1"], "rough_weather";
+    RepeatRebuilt: "repeat-rebuilt", ["S1"], "rough_weather";
     /// The downlink FCnt restarts along with the uplink FCnt, under the same keys.
     ResetRestartsDownlinks: "reset-restarts-downlinks", ["S1"], "abp_reset";
     /// A node wrongly sends downlink FCnts out of order (1, 0, 3, 2), even unreserved FCnts.
     CounterOutOfOrder: "counter-out-of-order", ["S3"], "first_light";
     /// An unconfirmed downlink stays queued and is sent a second time.
-    ItemHandedOutTwice: "item-handed-out-twice", ["S8"], "first_light";
+    ItemSentTwice: "item-sent-twice", ["S8"], "first_light";
     /// An unconfirmed downlink is wrongly queued again if no TX_ACK arrives.
     RequeuedAfterSilence: "requeued-after-silence", ["S8"], "rough_weather";
     /// A queue item that a join flushes or that no gateway confirms leaves no event.
@@ -190,15 +190,15 @@ bugs! {
     /// With `routing.mode = ring`, a node tells its peers it has no subscribers.
     HolderForgetsItself: "holder-forgets-itself", ["S19"], "ring_rounds";
     /// A clean-session MQTT client can be connected to two nodes at the same time.
-    TakeOverUnheard: "take-over-unheard", ["S19"], "broker_rounds";
+    TakeOverIgnored: "take-over-ignored", ["S19"], "broker_rounds";
     /// An MQTT will is published twice, once locally and once through the Raft log.
     WillTwice: "will-twice", ["S19"], "broker_rounds";
     /// When a node dies, no other node publishes the wills of its MQTT clients.
     WillDiesWithNode: "will-dies-with-node", ["S19"], "node_kill_routes";
     /// Messages queued for a departed shared subscriber are not redistributed.
-    SharedNotHandedOn: "shared-not-handed-on", ["S19"], "broker_rounds";
+    SharedNotReassigned: "shared-not-reassigned", ["S19"], "broker_rounds";
     /// The API reports a downlink as queued before the cluster has committed it.
-    AnswerBeforeCommit: "answer-before-commit", ["S9"], "api_histories";
+    ResponseBeforeCommit: "response-before-commit", ["S9"], "api_histories";
     /// Repeating an API read returns the previous result instead of current data.
     StaleRead: "stale-read", ["S9"], "api_histories";
 
@@ -206,7 +206,7 @@ bugs! {
     /// A restarted leader keeps leading in its old term, even if it lost log entries.
     LeaderRestore: "leader-restore", ["S10"], "leader_restore_lost_tail";
     /// A node that takes over a device reuses the old node's downlink counters.
-    GrantFromLo: "grant-from-lo", ["S2"], "node_dies_between_uplink_and_rx2";
+    RangeReusedByNewOwner: "range-reused-by-new-owner", ["S2"], "node_dies_between_uplink_and_rx2";
     /// A downlink is routed via the node with the oldest PULL_DATA, not the newest.
     StalePath: "stale-path", ["V5"], "gateway_moves_node";
     /// A follower answers API calls from its local state, even if that is stale.
@@ -220,7 +220,7 @@ bugs! {
     /// A node that restarts while joining the cluster retries with a new request ID.
     AdmissionRenamed: "admission-renamed", ["S22"], "joiner_loses_power";
     /// Discovery wrongly forms a cluster without a majority of the expected nodes.
-    FoundsWithWhomItSees: "founds-with-whom-it-sees", ["S10"], "discovery_wrong_answers";
+    BootstrapWithoutMajority: "bootstrap-without-majority", ["S10"], "discovery_wrong_answers";
     /// Events expire too early if the leader's wall clock is ahead.
     AgeByWallClock: "age-by-wall-clock", ["S7"], "clock_days_ahead";
     /// Peers fail to check a wiped node's Raft ID, and mistake the node for the old member.
@@ -228,9 +228,9 @@ bugs! {
     /// Nodes ignore a peer's new address, and keep using the one in the Raft log.
     OldAddressOnly: "old-address-only", ["V1"], "new_addresses";
     /// Downlink frame counters are wrongly reused after recovery from a lost majority.
-    RenewedNumbersAgain: "renewed-numbers-again", ["S1"], "majority_lost_for_good";
+    CounterReuseAfterRecovery: "counter-reuse-after-recovery", ["S1"], "majority_lost_for_good";
     /// A node wrongly replies to a peer that does not know the cluster cookie.
-    StrangerAnswered: "stranger-answered", ["S15"], "dedup_across_nodes";
+    CookieUnchecked: "cookie-unchecked", ["S15"], "dedup_across_nodes";
 
     // The following deliberate bugs involve secrets, limits, hostile input and determinism.
     /// An encrypted secret leaks, because its plaintext is copied into the nonce.

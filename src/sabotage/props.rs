@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_one_behind() {
+    fn a_response_is_one_behind() {
         let ask = |fresh| last_response("how many".to_owned(), fresh);
         assert_eq!([ask(1), ask(2), ask(3)], [1, 1, 2]);
         assert_eq!(last_response("another".to_owned(), 9), 9);

@@ -14,7 +14,7 @@ use crate::{MqttMessage, MqttSubscription, Qos2State};
 /// A reference from a session's queue entry to the event or message to deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum MessageRef {
-    /// A row of the event log, identified by its sequence number.
+    /// A record of the event log, identified by its sequence number.
     #[n(0)]
     Event(#[n(0)] u64),
     /// A message that an MQTT client published, identified by its message number

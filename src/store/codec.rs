@@ -1,5 +1,5 @@
-//! Encodes Raft log entries and the rows of the event log. Each encoding consists of a version byte
-//! followed by CBOR with numbered fields.
+//! Encodes Raft log entries and the records of the event log. Each encoding consists of a version
+//! byte followed by CBOR with numbered fields.
 //!
 //! The decoder is strict: it re-encodes each decoded value, and rejects the input unless the result
 //! is byte-for-byte identical. If a node cannot decode a Raft log entry, it exits with the message
@@ -137,12 +137,12 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry, CodecError> {
     read_versioned(bytes)
 }
 
-/// Encodes a row of the event log.
+/// Encodes a record of the event log.
 pub fn encode_event_record(record: &EventRecord) -> Vec<u8> {
     versioned(record)
 }
 
-/// Decodes a row of the event log.
+/// Decodes a record of the event log.
 ///
 /// * Errors: [`CodecError`].
 pub fn decode_event_record(bytes: &[u8]) -> Result<EventRecord, CodecError> {

@@ -54,14 +54,14 @@ pub enum Command {
     /// Create the cluster. This command is in the first entry of the log.
     #[n(0)]
     Bootstrap {
-        /// The cluster's identifier, generated at random by the founding node.
+        /// The cluster's identifier, generated at random at bootstrap.
         #[n(0)]
         cluster_id: Id,
         /// The cluster's name. The cluster name is also used as the salt when deriving the key for
         /// node-to-node links.
         #[n(1)]
         cluster_name: String,
-        /// The node that founds the cluster.
+        /// The node that bootstraps the cluster.
         #[n(2)]
         node: NodeId,
         /// The first user.
@@ -70,13 +70,13 @@ pub enum Command {
         /// The first tenant.
         #[n(4)]
         tenant: Tenant,
-        /// All founding nodes, each with its Raft ID. If a single node founds the cluster, this
-        /// field can be empty, because the `node` field already names the founder.
+        /// All initial members, each with its Raft ID. If a single node bootstraps the cluster,
+        /// this field can be empty, because the `node` field already names it.
         #[n(5)]
         #[cbor(default)]
         initial_members: Vec<(NodeId, NodeIdentity)>,
-        /// The highest feature level (version of the log format and rules) that every founding node
-        /// supports. `None` means [`crate::limits::RELEASED_LEVEL`].
+        /// The highest feature level (version of the log format and rules) that every initial
+        /// member supports. `None` means [`crate::limits::RELEASED_LEVEL`].
         #[n(6)]
         feature_level: Option<u32>,
     },

@@ -1,9 +1,9 @@
-//! The rows of the event log, which record what happened to devices.
+//! The records of the event log, which say what happened to devices.
 //!
-//! An event row contains the names and tags that the device had when the event happened. A row's
-//! identifier is deterministic rather than random, so two nodes that propose the same event produce
-//! the same identifier. Event rows are converted to JSON only when the server sends them to a
-//! client.
+//! An event record contains the names and tags that the device had when the event happened. A
+//! record's identifier is deterministic rather than random, so two nodes that propose the same
+//! event produce the same identifier. Event records are converted to JSON only when the server
+//! sends them to a client.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ pub struct DeviceInfo {
     pub region: String,
 }
 
-/// One row of the event log.
+/// One record of the event log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventRecord {
     /// Position in the event log, counted from 1. The `after=` query parameter of
@@ -67,7 +67,7 @@ pub struct EventRecord {
     #[n(2)]
     pub time: WallTime,
     /// Describes the device as it was at the time of the event, including its name, tags, tenant
-    /// and application. All event rows produced by the same command share one in-memory copy of
+    /// and application. All event records produced by the same command share one in-memory copy of
     /// this device information.
     #[n(3)]
     #[cbor(with = "crate::cbor_arc")]

@@ -1,5 +1,5 @@
 //! Tracks metadata about the event log: the range of sequence numbers, the age and size of the
-//! rows, and a running hash. The event data itself is kept in each node's storage file.
+//! records, and a running hash. The event data itself is kept in each node's storage file.
 
 use std::collections::VecDeque;
 
@@ -45,8 +45,8 @@ impl Default for EventBounds {
 pub(crate) struct Clocks {
     /// The cluster's replicated wall-clock time.
     pub(crate) wall: WallTime,
-    /// Microseconds since the cluster was founded. The current leader measures the elapsed time
-    /// with its own monotonic clock. This is `None` until the cluster is upgraded to feature
+    /// Microseconds since the cluster was bootstrapped. The current leader measures the elapsed
+    /// time with its own monotonic clock. This is `None` until the cluster is upgraded to feature
     /// level 5.
     pub(crate) ticks: Option<u64>,
 }
@@ -66,13 +66,13 @@ impl Clocks {
     }
 }
 
-/// A segment of the event log, that is, a run of rows that are deleted together.
+/// A segment of the event log, that is, a run of records that are deleted together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 struct Segment {
-    /// Sequence number of the first row in the segment.
+    /// Sequence number of the first record in the segment.
     #[n(0)]
     first: u64,
-    /// Encoded size of the segment's rows in bytes.
+    /// Encoded size of the segment's records in bytes.
     #[n(1)]
     bytes: u64,
     /// The wall-clock time at which the first of these events was written.
@@ -107,14 +107,14 @@ pub(crate) struct EventLog {
     /// The lowest sequence number that can still be read.
     #[n(0)]
     pub(crate) first: u64,
-    /// The sequence number that will be assigned to the next row.
+    /// The sequence number that will be assigned to the next record.
     #[n(1)]
     pub(crate) next: u64,
-    /// Rolling hash of all rows: SHA-256 over the previous hash and the encoded row.
+    /// Rolling hash of all records: SHA-256 over the previous hash and the encoded record.
     #[n(2)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) hash: [u8; 32],
-    /// Encoded size of all stored rows in bytes.
+    /// Encoded size of all stored records in bytes.
     #[n(3)]
     pub(crate) bytes: u64,
     #[n(4)]
@@ -137,7 +137,7 @@ impl Default for EventLog {
 }
 
 impl EventLog {
-    /// Updates the event log's size and hash to include a new row.
+    /// Updates the event log's size and hash to include a new record.
     pub(crate) fn append(&mut self, record: &[u8], now: Clocks) {
         let bytes = u64::try_from(record.len()).unwrap_or(u64::MAX);
         self.hash = Sha256::new_with_prefix(self.hash).chain_update(record).finalize().into();
@@ -166,7 +166,7 @@ impl EventLog {
     /// Deletes the oldest segments if they are too old, or if the event log is too large. The
     /// newest segment is never deleted.
     ///
-    /// * If any rows were deleted, returns the sequence number of the oldest remaining row.
+    /// * If any records were deleted, returns the sequence number of the oldest remaining record.
     ///   Otherwise returns `None`.
     pub(crate) fn trim(&mut self, now: Clocks) -> Option<u64> {
         let before = self.first;
@@ -198,9 +198,10 @@ impl EventLog {
     }
 
     /// Moves the start of the event log forward to sequence number `first`. Call this function when
-    /// the older rows are no longer stored on any node. Row sizes are tracked per group of
-    /// consecutive rows. The event log's byte count shrinks only when all the rows in a group have
-    /// been removed. The byte count can therefore be higher than the size of the remaining rows.
+    /// the older records are no longer stored on any node. Record sizes are tracked per group of
+    /// consecutive records. The event log's byte count shrinks only when all the records in a group
+    /// have been removed. The byte count can therefore be higher than the size of the remaining
+    /// records.
     pub(crate) fn forget_below(&mut self, first: u64) {
         self.first = first.clamp(self.first, self.next);
         while self.segments.get(1).is_some_and(|following| following.first <= self.first) {
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_go_in_whole_pieces_when_they_are_too_many() {
+    fn records_go_in_whole_segments_when_they_are_too_many() {
         let mut log = small();
         let mut kept = Vec::new();
         for _ in 0..12 {
@@ -246,35 +247,35 @@ mod tests {
         }
         let mut wanted = vec![None; 12];
         wanted[10] = Some(3);
-        assert_eq!(kept, wanted, "the eleventh row makes 110 bytes, a piece of two rows goes");
+        assert_eq!(kept, wanted, "the eleventh record makes 110 bytes, a segment of two goes");
         assert_eq!((log.first, log.next, log.bytes), (3, 13, 100));
     }
 
     #[test]
-    fn rows_go_when_they_are_too_old_and_the_newest_piece_stays() {
+    fn records_go_when_they_are_too_old_and_the_newest_segment_stays() {
         let mut log = small();
         log.append(&[1; 4], at(0));
         log.append(&[2; 4], at(59));
         log.append(&[3; 4], at(60));
-        assert_eq!(log.trim(at(1_059)), None, "the last row of the piece is not too old yet");
+        assert_eq!(log.trim(at(1_059)), None, "the last record of the segment is not too old");
         assert_eq!(log.trim(at(1_060)), Some(3));
         assert_eq!(log.trim(at(90_000)), None);
         assert_eq!((log.first, log.next, log.bytes), (3, 4, 4));
     }
 
     #[test]
-    fn a_clock_that_jumps_makes_no_row_older() {
+    fn a_clock_that_jumps_makes_no_record_older() {
         let mut log = small();
         log.append(&[1; 4], apart(0, 10));
         log.append(&[2; 4], apart(90_000, 11));
         log.append(&[3; 4], apart(90_060, 71));
-        assert_eq!(log.segments.len(), 2, "the third row is a minute younger than the first");
+        assert_eq!(log.segments.len(), 2, "the third is a minute younger than the first");
         assert_eq!(log.trim(apart(900_000, 1_011)), None);
-        assert_eq!(log.trim(apart(0, 1_012)), Some(3), "1,001 s after the last row of the piece");
+        assert_eq!(log.trim(apart(0, 1_012)), Some(3), "1,001 s after the segment's last record");
     }
 
     #[test]
-    fn rows_without_ticks_begin_to_age_when_ticks_count() {
+    fn records_without_ticks_begin_to_age_when_ticks_count() {
         let mut log = small();
         log.append(&[1; 4], at(0));
         log.append(&[2; 4], at(60));
@@ -285,11 +286,11 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_no_node_has_are_forgotten() {
+    fn records_that_no_node_has_are_forgotten() {
         let mut log = small();
         (0..6).for_each(|_| log.append(&[7; 10], at(0)));
         log.forget_below(4);
-        assert_eq!((log.first, log.next, log.bytes), (4, 7, 40), "the piece of 3 and 4 stays");
+        assert_eq!((log.first, log.next, log.bytes), (4, 7, 40), "the segment of 3 and 4 stays");
         log.forget_below(2);
         assert_eq!(log.first, 4, "never back");
         log.forget_below(99);
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_tells_order_and_content() {
+    fn the_hash_covers_order_and_content() {
         let hash = |events: &[&[u8]]| {
             let mut log = small();
             events.iter().for_each(|record| log.append(record, at(0)));

@@ -1,5 +1,5 @@
-//! Lists what a cluster holds beyond what its founding created. A cluster that holds nothing may be
-//! set aside without asking anybody.
+//! Lists what a cluster holds beyond what its bootstrap created. A cluster that holds nothing may
+//! be set aside without asking anybody.
 
 use core::fmt;
 
@@ -16,7 +16,7 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Returns whether the cluster is as it was founded.
+    /// Returns whether the cluster is as it was bootstrapped.
     pub fn is_empty(&self) -> bool {
         self.counted.is_empty() && self.uncounted.is_empty()
     }
@@ -85,7 +85,7 @@ impl State {
         }
     }
 
-    /// Returns whether the only user, and whether the only tenant, is the one from the founding.
+    /// Returns whether the only user, and whether the only tenant, is the one from the bootstrap.
     /// Both were created by one log entry, so a replacement of either is the younger of the two.
     fn is_as_bootstrapped(&self) -> (bool, bool) {
         let user = self.users.values().next().filter(|_| self.users.len() == 1);

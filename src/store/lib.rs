@@ -6,8 +6,8 @@
 //!
 //! * [`encode_entry`] and [`decode_entry`] are strict: a node shuts down if it reads a log entry
 //!   that it does not understand.
-//! * [`State::apply`] returns replies ([`Reply`]), event log rows ([`EventRecord`]), and the
-//!   changes that the node must act on ([`Change`]). The event rows must be stored together with
+//! * [`State::apply`] returns replies ([`Reply`]), event log records ([`EventRecord`]), and the
+//!   changes that the node must act on ([`Change`]). The event records must be stored together with
 //!   the index of the log entry. A retried request receives the same reply as the first attempt. If
 //!   the command handles a device's uplink, join-request or downlink, the reply is cached in that
 //!   device's record. Replies to all other commands, such as creating a user, are cached in a

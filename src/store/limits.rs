@@ -12,7 +12,7 @@ use clock::Duration;
 /// does not support. A new rule or limit takes effect only after the cluster's feature level has
 /// been raised (see `State::feature_level`).
 pub const FEATURE_LEVEL: u32 = 10;
-/// The feature level of a cluster that was founded by Tern 0.1.0. Tern 0.1.0 does not write a
+/// The feature level of a cluster that was bootstrapped by Tern 0.1.0. Tern 0.1.0 does not write a
 /// feature level into the cluster's first log entry.
 pub const RELEASED_LEVEL: u32 = 2;
 /// Maximum length of an encoded log entry, in bytes.
@@ -48,11 +48,11 @@ pub const DOWNLINK_BYTES_MAX: usize = 242;
 /// The maximum number of ended device sessions that the cluster remembers. The cluster keeps an
 /// ended session's downlink frame counters in case the same keys are used again.
 pub const RETIRED_MAX: usize = 100_000;
-/// Age at which event rows are deleted.
+/// Age at which event records are deleted.
 pub const EVENT_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
-/// Maximum size of all stored event rows, in bytes.
+/// Maximum size of all stored event records, in bytes.
 pub const EVENT_BYTES_MAX: u64 = 1 << 30;
-/// Size in bytes at which a segment of the event log is full and the next one begins. Event rows
+/// Size in bytes at which a segment of the event log is full and the next one begins. Event records
 /// are deleted in whole segments.
 pub const EVENT_SEGMENT_BYTES: u64 = 4 << 20;
 /// Longest time that one segment of the event log covers.

@@ -63,7 +63,7 @@ fn page<'a, T>(
 
 /// Queries about the cluster and its log.
 impl State {
-    /// The identity of the cluster; `None` if the cluster has not been founded yet.
+    /// The identity of the cluster; `None` if the cluster has not been bootstrapped yet.
     pub const fn cluster(&self) -> Option<&Cluster> {
         self.core.cluster.as_ref()
     }
@@ -80,17 +80,17 @@ impl State {
         self.core.now
     }
 
-    /// Returns the number of microseconds since the cluster was founded. This monotonic time is
-    /// replicated through the Raft log. The current leader advances the cluster's clock by the time
-    /// that has elapsed on its local monotonic clock. The state machine measures durations on the
-    /// monotonic clock, because wall clocks can jump.
+    /// Returns the number of microseconds since the cluster was bootstrapped. This monotonic time
+    /// is replicated through the Raft log. The current leader advances the cluster's clock by the
+    /// time that has elapsed on its local monotonic clock. The state machine measures durations on
+    /// the monotonic clock, because wall clocks can jump.
     pub const fn ticks(&self) -> u64 {
         self.core.ticks
     }
 
-    /// Returns the number of microseconds since the cluster was founded. Nodes use the monotonic
-    /// clock to measure the age of data frames. Returns `None` until the cluster is upgraded to
-    /// feature level 3.
+    /// Returns the number of microseconds since the cluster was bootstrapped. Nodes use the
+    /// monotonic clock to measure the age of data frames. Returns `None` until the cluster is
+    /// upgraded to feature level 3.
     pub fn frame_ticks(&self) -> Option<u64> {
         (self.core.feature_level >= 3).then_some(self.core.ticks)
     }
@@ -137,7 +137,7 @@ impl State {
         self.events.hash
     }
 
-    /// Size of all stored event rows in bytes.
+    /// Size of all stored event records in bytes.
     pub const fn event_bytes(&self) -> u64 {
         self.events.bytes
     }
@@ -360,10 +360,9 @@ impl State {
         self.devices.get(&dev_eui).map(AsRef::as_ref)
     }
 
-    /// Returns the device's home node, which is the node responsible for handling the device's
-    /// frames. The home node is the node that most recently reserved NFCntDown values in the
-    /// device's current session. If there is no current session, the pending session is used.
-    /// Returns `None` if no downlink frame counters of the device are reserved for any node.
+    /// Returns the device's owner, which is the node that most recently reserved NFCntDown values
+    /// in the device's current session. If there is no current session, the pending session is
+    /// used. Returns `None` if no downlink frame counters of the device are reserved for any node.
     pub fn owner_of(&self, dev_eui: DevEui) -> Option<NodeId> {
         let device = self.device(dev_eui)?;
         let session = device.session.as_ref().or(device.pending_session.as_ref())?;
@@ -487,7 +486,7 @@ impl State {
     }
 
     /// Returns a persistent session's queue entries, starting at sequence number `from`. A queue
-    /// entry is skipped if the event row that it refers to has been deleted.
+    /// entry is skipped if the event record that it refers to has been deleted.
     pub fn client_queue(
         &self,
         client_id: &str,

@@ -5,7 +5,7 @@
 //! `[section, value]`. Sections, and the values within each section, are always written in the same
 //! order. Equal states therefore produce identical snapshots. The last record holds the SHA-256
 //! hash of all preceding records. A snapshot with missing or duplicated chunks fails this hash
-//! check and is rejected. Snapshots do not contain the rows of the event log, which nodes copy
+//! check and is rejected. Snapshots do not contain the records of the event log, which nodes copy
 //! separately.
 
 mod session_parts;
@@ -346,7 +346,7 @@ impl Iterator for SnapshotReader {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// A snapshot chunk is longer than any valid chunk can be.
-    #[error("a piece of {bytes} bytes is too long")]
+    #[error("a chunk of {bytes} bytes is too long")]
     TooLong {
         /// Length of the chunk in bytes.
         bytes: usize,

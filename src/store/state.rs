@@ -22,7 +22,7 @@ use crate::{Id, MqttWill, Reply};
 /// The identity of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Cluster {
-    /// The cluster's identifier, generated at random by the founding node.
+    /// The cluster's identifier, generated at random at bootstrap.
     #[n(0)]
     pub id: Id,
     /// The cluster's name.
@@ -57,12 +57,12 @@ pub(crate) struct Core {
     /// backwards.
     #[n(1)]
     pub(crate) now: WallTime,
-    /// The cluster's monotonic clock, in microseconds since the cluster was founded. The current
-    /// leader advances the cluster's clock by the time that has elapsed on its local monotonic
-    /// clock.
+    /// The cluster's monotonic clock, in microseconds since the cluster was bootstrapped. The
+    /// current leader advances the cluster's clock by the time that has elapsed on its local
+    /// monotonic clock.
     #[n(2)]
     pub(crate) ticks: u64,
-    /// The identity of the cluster; `None` if the cluster has not been founded yet.
+    /// The identity of the cluster; `None` if the cluster has not been bootstrapped yet.
     #[n(3)]
     pub(crate) cluster: Option<Cluster>,
     /// The cluster's feature level, a version number that determines which commands are allowed in

@@ -179,7 +179,7 @@ fn a_node_that_is_cut_off_goes_on_and_nothing_is_lost() {
         let mut said = meanwhile.iter().filter(is_it);
         said.any(|line| line["says"].as_str().unwrap().contains(what))
     };
-    assert!(says("n3", "kept until the log decides") && says("n3", "acknowledged"));
+    assert!(says("n3", "buffered until it is committed") && says("n3", "acknowledged"));
     assert!(says("n1", "heard by") || says("n2", "heard by"));
     let ledger = &lines.iter().rfind(|line| line["ledger"].is_object()).unwrap()["ledger"];
     for (count, least) in [("accepted", 60), ("acknowledgedWhileCutOff", 3), ("late", 5)] {

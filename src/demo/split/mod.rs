@@ -440,8 +440,8 @@ mod tests {
 
     #[test]
     fn lines_are_shown_without_the_payload() {
-        let buffered = "soil-1: uplink 12 on port 2: 3137, kept until the log decides";
-        assert_eq!(without_payload(buffered), "soil-1: uplink 12, kept until the log decides");
+        let buffered = "soil-1: uplink 12 on port 2: 3137, buffered until it is committed";
+        assert_eq!(without_payload(buffered), "soil-1: uplink 12, buffered until it is committed");
         assert_eq!(without_payload("soil-1: joined as 00000001"), "soil-1: joined as 00000001");
     }
 }

@@ -172,7 +172,7 @@ fn only_the_right_frame_at_the_right_time_is_received() {
 }
 
 #[test]
-fn its_windows_can_be_told_beforehand() {
+fn its_windows_are_known_beforehand() {
     let mut world = joined(eu868());
     assert_eq!(world.device.windows_open_at(), [None; 2]);
     let opens = open_window(&mut world).starts_at;
@@ -453,8 +453,8 @@ fn it_asks_for_time_and_link_quality() {
     ];
     let uplink = AppUplink { link_check: true, device_time: true, ..AppUplink::default() };
     let effects = send(&mut world, uplink, Response::Rx1);
-    let asked = [UplinkMacCommand::LinkCheckReq, UplinkMacCommand::DeviceTimeReq];
-    assert_eq!(said(&world), asked);
+    let requested = [UplinkMacCommand::LinkCheckReq, UplinkMacCommand::DeviceTimeReq];
+    assert_eq!(said(&world), requested);
     let time = DeviceEffect::Time {
         gps: clock::GpsTime::from_micros(1_400_000_000_500_000),
         uplink_ended_at: world.sent[0].0.ends_at(),
@@ -526,7 +526,7 @@ fn a_reboot_costs_the_session_and_perhaps_the_memory() {
 }
 
 #[test]
-fn an_abp_device_has_its_session_from_the_start_and_may_begin_anew() {
+fn an_abp_device_has_its_session_from_the_start_and_may_reset_it() {
     let (nonce, net_id) = (JoinNonce(5), lorawan::NetId::from_be_bytes([0, 0, 1]));
     let keys = derive_session_1_0(&APP_KEY, nonce, net_id, DevNonce(1));
     let mut world = eu868_with(|config| {

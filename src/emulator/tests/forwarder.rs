@@ -221,16 +221,16 @@ fn a_chain_that_does_not_send_is_refused_by_one_and_passed_over_in_silence_by_th
 
 #[test]
 fn sx1302_sends_at_the_next_lower_power_and_says_so() {
-    for (asked, used) in [(29, 27), (27, 27), (14, 14), (5, 12)] {
+    for (requested, used) in [(29, 27), (27, 27), (14, 14), (5, 12)] {
         let mut forwarder = started_as(Concentrator::Sx1302);
-        let frame = Txpk { power_dbm: asked, ..txpk(TxTiming::Counter(1_000_000)) };
+        let frame = Txpk { power_dbm: requested, ..txpk(TxTiming::Counter(1_000_000)) };
         forwarder.handle_datagram(at(0), Socket::Down, &frame.encode(Version::V2, 1));
         let effects = drain(&mut forwarder);
         let Some(ForwarderEffect::Send { bytes, .. }) = effects.last() else {
             panic!("{effects:?}")
         };
         let Ok(Upstream::TxAck(_, reply)) = parse_upstream(bytes) else { panic!("{bytes:?}") };
-        let warned = (asked != used).then_some(used);
+        let warned = (requested != used).then_some(used);
         assert_eq!((reply.status, reply.power_used_dbm), (TxStatus::Ok, warned));
         forwarder.handle_timeout(at(1_000_000));
         let effects = drain(&mut forwarder);
@@ -343,7 +343,7 @@ fn what_the_reference_drops_silently_is_dropped_silently() {
 }
 
 #[test]
-fn faults_strike_as_told() {
+fn faults_occur_as_configured() {
     let mut forwarder = started();
     forwarder.set_faults(Faults { lose_ack: 1.0, ..Faults::default() });
     let frame = txpk(TxTiming::Counter(1_000_000));
@@ -386,7 +386,7 @@ fn pushed(forwarder: &mut Forwarder) -> Option<u32> {
 }
 
 #[test]
-fn a_frame_may_go_up_a_second_time_with_the_counter_of_its_hearing() {
+fn a_frame_may_go_up_a_second_time_with_the_counter_of_its_reception() {
     let mut forwarder = started();
     let frame = uplink(1_000_000);
     forwarder.handle_frame(at(1_000_000), &frame, SIGNAL);

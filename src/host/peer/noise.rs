@@ -250,7 +250,7 @@ pub(crate) async fn respond<R: Reader, W: Writer>(
         read_handshake(&mut state, &first).is_ok().then_some((state, cookie))
     });
     let Some((mut state, cookie)) = fitting else {
-        if sabotage::planted(Bug::StrangerAnswered) {
+        if sabotage::planted(Bug::CookieUnchecked) {
             writer.write_all(b"secret mismatch").await?;
         }
         return Err(NoiseError::WrongCookie);

@@ -177,7 +177,7 @@ impl Database {
             progress.keep_lazy(&passing);
         }
         if let Err(error) = outcome {
-            if sabotage::planted(Bug::FullDiskAnswered) && error == StorageError::Full {
+            if sabotage::planted(Bug::FullDiskIgnored) && error == StorageError::Full {
                 return judged;
             }
             for (result, batch) in judged.iter_mut().zip(batches) {

@@ -135,7 +135,7 @@ impl Mac {
                 self.report_frame(now, id.dev_eui, None, FrameOutcome::Dropped { f_cnt: id.f_cnt });
             }
         }
-        if sabotage::planted(Bug::AckBeforeHold)
+        if sabotage::planted(Bug::AckBeforeBuffer)
             && let Some(entry) = self.buffer.get_mut(&id)
         {
             (entry.on_disk, entry.replica) = (true, ReplicaState::Stored);
@@ -217,7 +217,7 @@ impl Mac {
             late: true,
             ..BufferedUplink::new(accept.received_at, frame, primary, due)
         };
-        if !sabotage::planted(Bug::HoldNotRecalled) {
+        if !sabotage::planted(Bug::BufferNotRestored) {
             self.buffer.insert_unbounded(id, entry);
         }
     }

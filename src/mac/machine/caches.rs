@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_perhaps_never_left_gives_way_under_a_newer_grant() {
+    fn an_answer_that_perhaps_never_left_gives_way_under_a_newer_range() {
         let overtaken = |downlink| RepeatAction::Resend(downlink).is_overtaken(2);
         assert!(overtaken(downlink(10)));
         assert!(!overtaken(CachedDownlink { owner_epoch: 2, ..downlink(10) }));

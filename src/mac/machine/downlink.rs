@@ -204,7 +204,7 @@ pub(super) enum BuildError {
     NoAppKey,
     /// The application encrypted the queue item with a frame counter that differs from this
     /// downlink's frame counter.
-    #[error("encrypted for another number")]
+    #[error("encrypted for another frame counter")]
     WrongFCnt,
     /// The MAC commands and the queue item together are too long for one frame.
     #[error(transparent)]

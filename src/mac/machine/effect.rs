@@ -207,7 +207,7 @@ pub enum FrameOutcome {
     },
     /// The cluster is currently unable to commit an uplink. This node buffers the uplink on disk
     /// until the cluster can commit it.
-    #[error("uplink {f_cnt}{}, kept until the log decides", payload_text(*f_port, data))]
+    #[error("uplink {f_cnt}{}, buffered until it is committed", payload_text(*f_port, data))]
     Buffered {
         /// Frame counter of the uplink.
         f_cnt: u32,
@@ -223,7 +223,7 @@ pub enum FrameOutcome {
         f_cnt: u32,
     },
     /// The cluster accepted an uplink that this node had been buffering.
-    #[error("uplink {f_cnt}{}, decided late", payload_text(*f_port, data))]
+    #[error("uplink {f_cnt}{}, committed late", payload_text(*f_port, data))]
     Late {
         /// Frame counter of the uplink.
         f_cnt: u32,
@@ -277,7 +277,7 @@ pub enum FrameOutcome {
     #[error("a queued downlink reached no gateway")]
     ItemUnsent,
     /// The node abandoned a frame because its proposal to the Raft log timed out.
-    #[error("the log does not answer: frame given up")]
+    #[error("not committed in time: frame given up")]
     GivenUp,
 }
 
@@ -293,7 +293,7 @@ pub enum NotSent {
     },
     /// None of the gateways that received the uplink reported a concentrator timestamp (`tmst`).
     /// The node needs a concentrator timestamp to tell a gateway when to transmit.
-    #[error("the gateway does not tell its counter (tmst)")]
+    #[error("the gateway does not report its counter (tmst)")]
     NoCounter,
     /// Both receive windows of the device have passed.
     #[error("too late for both windows")]
@@ -314,12 +314,12 @@ pub enum NotSent {
     #[error("it is too long for both windows")]
     TooLarge,
     /// The session's downlink frame counter is exhausted.
-    #[error("no downlink number is left: the device must join anew")]
+    #[error("the downlink frame counter is used up: the device must join again")]
     FCntExhausted,
     /// This node cannot build a downlink, because it has no downlink frame counter to use. The
     /// device's downlink frame counters are reserved for another node. The cluster cannot reserve
     /// any counters for this node right now.
-    #[error("without the log, only the node that holds the device's downlink numbers can answer")]
+    #[error("without a quorum, only the node that owns the device's frame counters can answer")]
     NoFCntRange,
     /// This node cannot decrypt the session's keys, or does not have the AppSKey.
     #[error("a key is missing")]
@@ -370,7 +370,7 @@ fn payload_text(f_port: Option<u8>, data: &[u8]) -> String {
 }
 
 const fn reset_text(reset: bool) -> &'static str {
-    if reset { ", counter started anew" } else { "" }
+    if reset { ", frame counter reset" } else { "" }
 }
 
 const fn response_text(responded: bool) -> &'static str {

@@ -286,11 +286,11 @@ impl UplinkError {
             Self::UnknownGateway { gateway } => format!("tern gateway add {gateway}"),
             Self::UnknownDevAddr { ours: false, .. } | Self::LateCopy { .. } => return None,
             Self::UnknownDevAddr { .. } => {
-                "its session is gone: let it join anew, or activate it (ABP)".into()
+                "its session is gone: let it join again, or activate it (ABP)".into()
             }
             Self::Mic { .. } => {
                 "most likely a device of another network with the same address; if \
-                                 yours is silent, let it join anew, or check its NwkSKey (ABP)"
+                                 yours is silent, let it join again, or check its NwkSKey (ABP)"
                     .into()
             }
             Self::Disabled { dev_eui } => format!("tern device update {dev_eui} --disabled false"),
@@ -299,10 +299,10 @@ impl UplinkError {
                 "this node lacks the key file of the data folder".into()
             }
             Self::FCntTooLow { dev_eui, .. } | Self::FCntConflict { dev_eui, .. } => format!(
-                "an OTAA device must join anew; for an ABP device that restarts: tern device \
+                "an OTAA device must join again; for an ABP device that restarts: tern device \
                  update {dev_eui} --skip-fcnt-check true"
             ),
-            Self::FCntGap { .. } => "let the device join anew, or activate it (ABP)".into(),
+            Self::FCntGap { .. } => "let the device join again, or activate it (ABP)".into(),
             Self::DataRate { .. } => "check the region of the device profile".into(),
             Self::Region { .. } => "change the region of the device profile".into(),
             Self::UnknownDevEui { dev_eui, .. } => {

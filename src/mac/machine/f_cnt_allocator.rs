@@ -76,7 +76,7 @@ impl LocalRange {
 /// previous session's downlink frame counters.
 fn first_unused(used: Option<PersistedFCnt>, epoch: SessionEpoch, range: FCntRange) -> Option<u32> {
     let Some(used) = used else { return Some(range.lo) };
-    if sabotage::planted(Bug::CursorNotRecalled) {
+    if sabotage::planted(Bug::FCntNotRestored) {
         return Some(range.lo);
     }
     match (used.session_epoch.cmp(&epoch), used.owner_epoch.cmp(&range.owner_epoch)) {
@@ -162,11 +162,11 @@ impl FCntAllocator {
     /// * `requested`: the session that the device was in when this node sent its proposal. `epoch`
     ///   identifies the current session. The two sessions differ if the proposed uplink reset the
     ///   device's frame counter, because a reset starts a new session.
-    /// * `cursor`: the node's next unused downlink frame counter at the time when the node sent its
-    ///   proposal. While the proposal is in flight, the device might be evicted from this cache.
-    ///   The node then no longer knows which frame counters have been used. In that case, this
-    ///   function discards the reserved range (`range`), because the node might already have used
-    ///   some of its counters.
+    /// * `next_f_cnt`: the node's next unused downlink frame counter at the time when the node sent
+    ///   its proposal. While the proposal is in flight, the device might be evicted from this
+    ///   cache. The node then no longer knows which frame counters have been used. In that case,
+    ///   this function discards the reserved range (`range`), because the node might already have
+    ///   used some of its counters.
     pub(super) fn adopt(
         &mut self,
         dev_eui: DevEui,
@@ -218,7 +218,7 @@ impl FCntAllocator {
         let local = self.by_device.get_mut(&dev_eui).filter(|local| local.epoch == epoch)?;
         let f_cnt = local.next;
         let range = local.range;
-        assert!(f_cnt >= range.lo, "a cursor never lies below its grant");
+        assert!(f_cnt >= range.lo, "a frame counter never lies below its range");
         if f_cnt >= range.hi {
             return None;
         }
@@ -250,13 +250,13 @@ mod tests {
     }
 
     #[test]
-    fn a_number_is_drawn_once() {
+    fn a_counter_is_drawn_once() {
         let mut allocator = FCntAllocator::default();
         assert_eq!(allocator.next(DEVICE, EPOCH), None);
         allocator.adopt(DEVICE, EPOCH, None, EPOCH, range(1, 5, 7));
         assert_eq!(allocator.allocate(DEVICE, EPOCH), Some((5, range(1, 5, 7))));
         allocator.adopt(DEVICE, EPOCH, Some(5), EPOCH, range(1, 5, 7));
-        assert_eq!(allocator.next(DEVICE, EPOCH), Some(6), "the same grant told again");
+        assert_eq!(allocator.next(DEVICE, EPOCH), Some(6), "the same range again");
         // The device resets its uplink counter, so a new session begins. The node keeps its
         // reserved downlink counters.
         let after = SessionEpoch(2);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_is_extended_and_an_old_one_never_comes_back() {
+    fn a_range_is_extended_and_an_old_one_never_comes_back() {
         let mut allocator = FCntAllocator::default();
         let f_cnts =
             |allocator: &mut FCntAllocator| allocator.allocate(DEVICE, EPOCH).map(|drawn| drawn.0);
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_that_was_granted_unasked_is_found_in_the_state() {
+    fn a_range_that_was_reserved_in_advance_is_found_in_the_state() {
         let mut known = session(&profile("EU868"));
         let reserved =
             |owner_epoch, lo| Some(FCntRange { owner: OWNER, owner_epoch, lo, hi: lo + 9 });

@@ -169,7 +169,7 @@ pub(super) enum Stage {
     /// buffers the frame on disk when `Flow::deadline` passes without a reply from the cluster.
     Committing { request: RequestId, again: bool, until: Instant, may_buffer: bool },
     /// The cluster did not commit the uplink in time, so the node has buffered the uplink; see
-    /// [`super::uplink_buffer::Hold`]. When `Flow::deadline` passes, the node tries to send the
+    /// [`super::UplinkBuffer`]. When `Flow::deadline` passes, the node tries to send the
     /// device an ACK, even though the uplink is not committed yet. MAC requests and queued
     /// downlinks must wait for a Raft commit.
     Buffered { request: RequestId, is_last_call: bool },
@@ -191,12 +191,12 @@ pub(super) enum Stage {
 impl Stage {
     const fn reason(&self) -> &'static str {
         match self {
-            Self::Forwarded { .. } | Self::Standby { .. } => "another home",
+            Self::Forwarded { .. } | Self::Standby { .. } => "another owner",
             Self::Collecting => "deduplication window",
             Self::Committing { .. } | Self::Planning { .. } => "proposal",
-            Self::Buffered { .. } => "answer without the log",
+            Self::Buffered { .. } => "response without a commit",
             Self::Waiting => "downlink wait",
-            Self::Sending => "answer",
+            Self::Sending => "response",
             Self::Done => "copies",
         }
     }

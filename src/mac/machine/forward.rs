@@ -1,14 +1,14 @@
-//! Forwards frames to the device's home node, which is the node responsible for the device. A node
-//! that forwards a frame keeps a copy, in case the node responsible for the device fails.
+//! Forwards frames to the device's owner. A node that forwards a frame keeps a copy, in case the
+//! node responsible for the device fails.
 //!
-//! A device's home node is the node that owns the device's reserved downlink frame counters. The
-//! node that receives a frame from a gateway verifies the frame first. Each time a gateway reports
-//! the frame, the receiving node immediately forwards the report to the home node. If the
-//! responsible node fails before the frame is committed, the receiving node proposes the frame
-//! itself. If the home node fails before responding to the device, the receiving node sends the
-//! downlink instead. Two nodes can both believe that they are responsible for the same device. If
-//! two nodes propose the same frame, the cluster accepts only one of the proposals. The reply to
-//! the rejected proposal names the node whose proposal was accepted.
+//! A device's owner is the node that owns the device's reserved downlink frame counters. The node
+//! that receives a frame from a gateway verifies the frame first. Each time a gateway reports the
+//! frame, the receiving node immediately forwards the report to the owner. If the responsible node
+//! fails before the frame is committed, the receiving node proposes the frame itself. If the owner
+//! fails before responding to the device, the receiving node sends the downlink instead. Two nodes
+//! can both believe that they are responsible for the same device. If two nodes propose the same
+//! frame, the cluster accepts only one of the proposals. The reply to the rejected proposal names
+//! the node whose proposal was accepted.
 
 use bytes::Bytes;
 use clock::{Duration, Now};
@@ -23,9 +23,9 @@ use crate::{AcceptJoin, AcceptUplink, NodeId, SessionEpoch};
 /// How long this node waits for a forwarded frame to be committed. The timeout starts when the
 /// deduplication window closes.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long this node stays ready to answer a frame that it has forwarded to the device's home
-/// node. The time is measured from the frame's arrival. This node answers the frame only if the
-/// device's home node becomes unreachable. RX2 opens no earlier than 2 s after the uplink.
+/// How long this node stays ready to answer a frame that it has forwarded to the device's owner.
+/// The time is measured from the frame's arrival. This node answers the frame only if the device's
+/// owner becomes unreachable. RX2 opens no earlier than 2 s after the uplink.
 const STANDBY_TIME: Duration = Duration::from_millis(1_700);
 
 /// Identifies the node responsible for processing a device's frames.
@@ -183,7 +183,7 @@ impl Mac {
         }
     }
 
-    /// Responds to an accepted uplink on behalf of the device's home node, which might have failed
+    /// Responds to an accepted uplink on behalf of the device's owner, which might have failed
     /// before it could respond.
     fn respond_for_owner(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         // Receptions are normally sorted when the deduplication window closes. A forwarded frame

@@ -4,7 +4,7 @@
 //! ```text
 //! Uplink -> MIC -> window 200 ms -> Accept -> log -> wait 100 ms -> nothing to decide: bare answer
 //!                                                                -> Plan -> log -> frame
-//!        frame -> cursor on disk -> RX1 on the best gateway -> RX2 -> next gateway -> Record
+//!        frame -> FCnt on disk -> RX1 on the best gateway -> RX2 -> next gateway -> Record
 //! ```
 //!
 //! The state machine does no I/O. The caller passes in the current time as `now`, and provides
@@ -205,7 +205,7 @@ impl Mac {
             self.flows.next_deadline(),
             self.transmissions.next_deadline(),
             self.records.next_deadline(),
-            self.buffer.next_scan.map(|at| (at, "kept frames")),
+            self.buffer.next_scan.map(|at| (at, "buffered uplinks")),
             self.unverified.next_deadline(),
         ];
         deadlines.into_iter().flatten().min()

@@ -160,11 +160,12 @@ impl Mac {
                 reported: cached.sent,
             };
             let mut bytes = cached.bytes;
-            if sabotage::planted(Bug::RepeatBuiltAnew) {
+            if sabotage::planted(Bug::RepeatRebuilt) {
                 let session = context.view.session;
                 let keys = devices.keys(dev_eui, session);
-                let anew = keys.and_then(|k| build(&k, session, cached.f_cnt_down, &content).ok());
-                bytes = anew.unwrap_or(bytes);
+                let rebuilt =
+                    keys.and_then(|k| build(&k, session, cached.f_cnt_down, &content).ok());
+                bytes = rebuilt.unwrap_or(bytes);
             }
             return self.send_data(now, devices, flow, &context, (bytes, counter));
         }

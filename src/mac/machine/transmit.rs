@@ -91,7 +91,7 @@ struct Transmission {
 
 impl Transmission {
     const fn reason(&self) -> &'static str {
-        if self.attempts.is_empty() { "cursor" } else { "TX_ACK" }
+        if self.attempts.is_empty() { "frame counter on disk" } else { "TX_ACK" }
     }
 }
 
@@ -258,9 +258,9 @@ impl Mac {
             }
             let downlink_id = self.next_downlink_id;
             self.next_downlink_id = downlink_id.wrapping_add(1);
-            let over = next.latest + TX_START_MAX + slot.airtime();
+            let ends_at = next.latest + TX_START_MAX + slot.airtime();
             let frame_slot = (&frame.bytes, slot);
-            self.schedule.reserve(now.instant, over, next.gateway, downlink_id, frame_slot);
+            self.schedule.reserve(now.instant, ends_at, next.gateway, downlink_id, frame_slot);
             self.effects.push_back(Effect::Send(next.downlink(downlink_id, frame)));
             if sending.attempts.is_empty() {
                 let after = next.age(now.instant);
@@ -356,11 +356,11 @@ impl Mac {
         if !self.schedule.is_free(now.instant, downlink.gateway, slot, &downlink.phy_payload) {
             return false;
         }
-        let over = now.instant + delay + TX_START_MAX + airtime;
+        let ends_at = now.instant + delay + TX_START_MAX + airtime;
         let frame_slot = (&downlink.phy_payload, slot);
         self.schedule.reserve(
             now.instant,
-            over,
+            ends_at,
             downlink.gateway,
             downlink.downlink_id,
             frame_slot,

@@ -103,11 +103,11 @@ impl TxSchedule {
 
     /// Reserves a time slot for a downlink that a gateway is being asked to send.
     ///
-    /// * `over`: the instant by which the gateway will certainly have finished transmitting.
+    /// * `ends_at`: the instant by which the gateway will certainly have finished transmitting.
     pub(super) fn reserve(
         &mut self,
         now: Instant,
-        over: Instant,
+        ends_at: Instant,
         gateway: GatewayEui,
         downlink_id: u32,
         (frame, slot): (&Bytes, Slot),
@@ -118,9 +118,9 @@ impl TxSchedule {
             self.ends.pop_front();
             self.cancel(gateway, downlink_id);
         }
-        let reservation = Reservation { downlink_id, frame: frame.clone(), slot, ends_at: over };
+        let reservation = Reservation { downlink_id, frame: frame.clone(), slot, ends_at };
         self.by_gateway.entry(gateway).or_default().push(reservation);
-        self.ends.push_back((over, gateway, downlink_id));
+        self.ends.push_back((ends_at, gateway, downlink_id));
     }
 
     /// Releases the time slot of a downlink that has been sent or rejected.
@@ -210,8 +210,8 @@ mod tests {
         let mut schedule = TxSchedule::default();
         for number in 0..100_000 {
             let now = at(u64::from(number) / 1_000);
-            let over = now + Duration::from_secs(3);
-            schedule.reserve(now, over, GATEWAY, number, (&FRAME, slot(number, 1)));
+            let ends_at = now + Duration::from_secs(3);
+            schedule.reserve(now, ends_at, GATEWAY, number, (&FRAME, slot(number, 1)));
         }
         assert!(schedule.by_gateway[&GATEWAY].len() <= 4_001, "{}", schedule.ends.len());
         assert_eq!(schedule.ends.len(), schedule.by_gateway[&GATEWAY].len());

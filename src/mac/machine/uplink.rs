@@ -306,10 +306,10 @@ impl Mac {
         reply: UplinkReply,
     ) {
         let taken = self.flows.take(Pending::Request(request));
-        let deciding = taken.as_ref().is_some_and(|(_, flow)| flow.awaits(request));
-        self.handle_buffered_reply(now, request, deciding, &reply);
+        let committing = taken.as_ref().is_some_and(|(_, flow)| flow.awaits(request));
+        self.handle_buffered_reply(now, request, committing, &reply);
         let Some((id, mut flow)) = taken else { return };
-        if let (Body::Data(body), true) = (&mut flow.body, deciding) {
+        if let (Body::Data(body), true) = (&mut flow.body, committing) {
             let (dev_eui, f_cnt) = (body.accept.dev_eui, body.accept.f_cnt);
             let refused = match reply {
                 UplinkReply::Accepted { session_epoch, range } => {
@@ -406,12 +406,12 @@ impl Mac {
         let dev_eui = flow.key.dev_eui();
         self.report_frame(now, dev_eui, best, outcome);
         self.effects.push_back(flow.accepted_after(now.instant));
-        let answer_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
-        if answer_at <= now.instant {
+        let respond_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
+        if respond_at <= now.instant {
             self.respond(now, devices, flow);
         } else {
             flow.stage = Stage::Waiting;
-            flow.deadline = answer_at;
+            flow.deadline = respond_at;
         }
     }
 

@@ -293,7 +293,7 @@ impl UplinkBuffer {
     }
 
     fn oldest_to_drop(&self) -> Option<&(WallTime, FrameId)> {
-        if sabotage::planted(Bug::FullHoldDropsAll) {
+        if sabotage::planted(Bug::FullBufferDropsAll) {
             return self.droppable.first().or(self.waiting.first());
         }
         self.droppable.first()
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_hold_drops_the_oldest_without_an_acknowledgement_and_then_takes_no_more() {
+    fn a_full_buffer_drops_the_oldest_without_an_acknowledgement_and_then_takes_no_more() {
         let mut buffer = UplinkBuffer::new(4 * (100 + FRAME_OVERHEAD));
         for f_cnt in 0..4 {
             assert!(buffer.insert(id(1, f_cnt), uplink(i64::from(f_cnt), 100)).unwrap().is_empty());

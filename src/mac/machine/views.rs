@@ -82,9 +82,9 @@ pub trait Devices {
     /// Finds the registered gateway with this EUI.
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView>;
 
-    /// Finds the node responsible for a device (its home node). A device is normally handled by the
-    /// node that holds its reserved range of downlink frame counters. If no reachable node holds
-    /// such a range, rendezvous hashing picks one of the reachable nodes.
+    /// Finds a device's owner. A device is normally handled by the node that holds its reserved
+    /// range of downlink frame counters. If no reachable node holds such a range, rendezvous
+    /// hashing picks one of the reachable nodes.
     fn owner(&self, dev_eui: DevEui) -> Owner {
         let _ = dev_eui;
         Owner::Local

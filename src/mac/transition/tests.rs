@@ -33,7 +33,7 @@ fn a_frame_is_accepted_once() {
 }
 
 #[test]
-fn the_first_frame_may_have_any_number() {
+fn the_first_frame_may_have_any_counter() {
     for first in [0, 1, 40_000] {
         let mut s = session(&profile("EU868"));
         s.uplink.last = None;
@@ -49,7 +49,7 @@ fn an_unknown_last_frame_is_no_proof_of_a_repeat() {
 }
 
 #[test]
-fn a_reset_raises_the_epoch_and_keeps_downlink_numbers() {
+fn a_reset_raises_the_epoch_and_keeps_f_cnt_down() {
     let mut s = session(&profile("EU868"));
     s.n_f_cnt_down.next = 9;
     assert_eq!(accept(&mut s, true, 0, 1), accepted(2, 9, 1));
@@ -74,7 +74,7 @@ fn the_gap_limit_is_for_old_versions() {
 }
 
 #[test]
-fn a_start_voids_only_the_grants_of_its_node() {
+fn a_start_voids_only_the_ranges_of_its_node() {
     let mut s = session(&profile("EU868"));
     accept(&mut s, false, 10, 1);
     let current = s.n_f_cnt_down;
@@ -176,7 +176,7 @@ fn an_expired_item_is_dropped() {
 }
 
 #[test]
-fn an_item_encrypted_by_the_application_goes_under_its_number_or_not_at_all() {
+fn an_item_encrypted_by_the_application_goes_under_its_counter_or_not_at_all() {
     let (p, data) = (profile("EU868"), Bytes::from_static(&[1]));
     for (wanted, f_cnt) in [(4, None), (5, Some(5)), (9, Some(9)), (5 + 1_025, None)] {
         let mut s = session(&p);
@@ -194,7 +194,7 @@ fn an_item_encrypted_by_the_application_goes_under_its_number_or_not_at_all() {
 }
 
 #[test]
-fn a_number_in_hand_is_skipped_for_an_item_encrypted_for_the_next() {
+fn a_reserved_counter_is_skipped_for_an_item_encrypted_for_the_next() {
     let (p, data) = (profile("EU868"), Bytes::from_static(&[1]));
     let mut s = session(&p);
     accept(&mut s, false, 10, 1);
@@ -303,7 +303,7 @@ fn the_state_of_the_device_is_asked_by_interval() {
 }
 
 #[test]
-fn the_state_of_the_device_is_told() {
+fn the_state_of_the_device_is_reported() {
     let p = profile("EU868");
     let mut s = session(&p);
     let answer = UplinkMacCommand::DevStatusAns { battery: 128, margin_db: 10 };
@@ -404,10 +404,10 @@ fn a_sub_band_of_us915_is_asked_for_and_kept() {
 }
 
 #[test]
-fn a_device_that_may_have_lost_its_channels_is_told_them_again() {
+fn a_device_that_may_have_lost_its_channels_is_sent_them_again() {
     let mut p = profile("US915");
     p.channels = Some(sub_band_2());
-    let is_told_again = |p: &MacProfile, frequency_hz, adr_ack_req, was_reset| {
+    let is_sent_again = |p: &MacProfile, frequency_hz, adr_ack_req, was_reset| {
         let mut s = session(p);
         s.channels = sub_band_2();
         let received = crate::AcceptUplink { frequency_hz, adr_ack_req, ..uplink(11, 2) };
@@ -415,9 +415,9 @@ fn a_device_that_may_have_lost_its_channels_is_told_them_again() {
         !planned(&mut s, p, wall(0)).is_empty()
     };
     let channels_8_and_0 = [903_900_000, 902_300_000];
-    assert_eq!(channels_8_and_0.map(|hz| is_told_again(&p, hz, false, false)), [false, true]);
-    assert!(is_told_again(&p, 903_900_000, true, false), "it has heard nothing for long");
-    assert!(is_told_again(&p, 903_900_000, false, true), "it has started anew");
+    assert_eq!(channels_8_and_0.map(|hz| is_sent_again(&p, hz, false, false)), [false, true]);
+    assert!(is_sent_again(&p, 903_900_000, true, false), "it has heard nothing for long");
+    assert!(is_sent_again(&p, 903_900_000, false, true), "it has started anew");
 }
 
 #[test]
@@ -456,7 +456,7 @@ fn a_1_0_4_device_without_adr_need_only_take_the_mask() {
 }
 
 #[test]
-fn extra_channels_of_an_abp_device_are_told_one_by_one() {
+fn extra_channels_of_an_abp_device_are_sent_one_by_one() {
     let mut p = profile("EU868");
     p.extra_channels_hz = vec![867_100_000, 867_300_000, 867_500_000];
     let mut s = session(&p);
@@ -471,7 +471,7 @@ fn extra_channels_of_an_abp_device_are_told_one_by_one() {
 }
 
 #[test]
-fn numbers_of_a_key_set_survive_a_new_activation() {
+fn counters_of_a_key_set_survive_a_new_activation() {
     let p = profile("EU868");
     let mut old = session(&p);
     old.n_f_cnt_down.next = 40;

@@ -159,7 +159,7 @@ pub fn forget_last(
 /// * `last_owner`: the node that submitted the device's last accepted frame to the Raft log. This
 ///   node is reported as the `winner` in `UplinkReply::Duplicate`.
 /// * `now`: the cluster's replicated wall-clock time.
-/// * `is_generous`: sets [`crate::Traffic::eager_ranges`]. Pass true only if the cluster's feature
+/// * `eager_ranges`: sets [`crate::Traffic::eager_ranges`]. Pass true only if the cluster's feature
 ///   level is 7 or higher.
 /// * If the frame is accepted, the cluster normally reserves downlink frame counters for the
 ///   proposing node and returns them. However, a node that does not seem to hear the device gets no
@@ -179,7 +179,7 @@ pub fn accept_uplink(
     last_owner: Option<NodeId>,
     uplink: &AcceptUplink,
     now: WallTime,
-    is_generous: bool,
+    eager_ranges: bool,
 ) -> UplinkReply {
     let is_last =
         session.uplink.last == Some(uplink.f_cnt) && session.uplink.digest == Some(uplink.digest);
@@ -210,7 +210,7 @@ pub fn accept_uplink(
     };
     session.dr = uplink.dr;
     session.adr = uplink.adr;
-    session.traffic.get_or_insert_default().eager_ranges |= is_generous;
+    session.traffic.get_or_insert_default().eager_ranges |= eager_ranges;
     let range = reserve_with_uplink(session, uplink, now);
     UplinkReply::Accepted { session_epoch: session.epoch, range }
 }

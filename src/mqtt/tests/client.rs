@@ -211,7 +211,7 @@ fn what_was_not_acknowledged_comes_again() {
 }
 
 #[test]
-fn a_lost_session_is_begun_anew() {
+fn a_lost_session_is_replaced_by_a_new_one() {
     let mut world = World::new(ClientConfig::new(Version::V311, "d").persistent(0));
     world.acknowledges = false;
     world.client.publish(START, message("t", "1"), Qos::AtLeastOnce).unwrap();

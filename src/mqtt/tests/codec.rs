@@ -51,9 +51,9 @@ proptest! {
     }
 
     #[test]
-    fn a_stream_in_any_pieces_is_the_same_packets(
+    fn a_stream_in_any_chunks_is_the_same_packets(
         packets in proptest::collection::vec(packet(Version::V5), 1..8),
-        piece in 1..50_usize,
+        chunk in 1..50_usize,
     ) {
         let mut stream = BytesMut::new();
         for packet in &packets {
@@ -61,8 +61,8 @@ proptest! {
         }
         let mut decoder = Decoder::client(Version::V5, 1 << 20);
         let mut read = Vec::new();
-        for piece in stream.chunks(piece) {
-            decoder.feed(piece);
+        for chunk in stream.chunks(chunk) {
+            decoder.feed(chunk);
             while let Some(packet) = decoder.next_packet().unwrap() {
                 read.push(packet);
             }

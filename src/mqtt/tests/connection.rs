@@ -118,7 +118,7 @@ fn disconnect_reason(packets: &[Packet]) -> ReasonCode {
 }
 
 #[test]
-fn connack_tells_the_offers() {
+fn connack_announces_the_offers() {
     let config = ConnectionConfig {
         max_keep_alive_secs: Some(30),
         retain_available: false,
@@ -338,7 +338,7 @@ fn protocol_faults_of_an_open_connection() {
 }
 
 #[test]
-fn a_broken_packet_is_told_and_counted() {
+fn a_broken_packet_is_reported_and_counted() {
     let mut pair = Pair::open(Version::V5, ConnectionConfig::default());
     pair.server.handle_bytes(at(1), &[0x30, 0xFF, 0xFF, 0xFF, 0x7F]);
     assert_eq!(disconnect_reason(&pair.received()), ReasonCode::PacketTooLarge);
@@ -494,7 +494,7 @@ fn a_3_1_1_client_that_is_not_read_is_not_held_for_ever() {
 }
 
 #[test]
-fn a_5_0_client_is_told_what_is_wrong_with_its_connect() {
+fn a_5_0_client_gets_the_reason_why_its_connect_fails() {
     // The first CONNECT contains the same property twice: the receive maximum. The second CONNECT
     // contains a topic alias, a property that only a PUBLISH can have.
     let twice: &[u8] = b"\x10\x13\0\x04MQTT\x05\x02\0\0\x06\x21\0\x01\x21\0\x01\0\0";

@@ -88,7 +88,7 @@ fn framing() {
 }
 
 #[test]
-fn a_told_length_reserves_nothing() {
+fn a_declared_length_reserves_nothing() {
     let mut decoder = Decoder::client(Version::V5, 1 << 28);
     // The fixed header promises a body of 268,435,455 bytes, but no body follows.
     decoder.feed(&[0x30, 0xFF, 0xFF, 0xFF, 0x7F]);
@@ -431,7 +431,7 @@ fn a_broken_stream_stays_broken() {
 }
 
 #[test]
-fn what_a_peer_is_told() {
+fn what_a_peer_is_sent() {
     let kind = PacketKind::Publish;
     for (error, reason) in [
         (PacketError::TooLarge { declared: 2, limit: 1 }, ReasonCode::PacketTooLarge),

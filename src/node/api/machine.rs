@@ -418,7 +418,7 @@ impl Api {
             let text = format!("{WRITES_MAX} calls wait for the log already: try again later");
             return self.reply(call, Err(ApiError::ResourceExhausted(text)));
         }
-        if sabotage::planted(Bug::AnswerBeforeCommit)
+        if sabotage::planted(Bug::ResponseBeforeCommit)
             && let Some(Command::Enqueue { .. }) = commands.last()
         {
             self.reply(call, Ok(outcome.clone()));

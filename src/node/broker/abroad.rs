@@ -279,7 +279,7 @@ impl Broker {
         // persistent session, the replicated state machine picks the winner. Return early, because
         // the timestamp comparison below might pick a different winner and close the wrong
         // connection.
-        if persistent && client.persistent || sabotage::planted(Bug::TakeOverUnheard) {
+        if persistent && client.persistent || sabotage::planted(Bug::TakeOverIgnored) {
             return;
         }
         if client.stamp() < Some(stamp) {

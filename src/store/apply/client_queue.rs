@@ -1,6 +1,6 @@
 //! Applies changes to the queues of persistent MQTT sessions and to retained messages. A queue
-//! entry refers either to a row in the event log or to a message that an MQTT client published. The
-//! limits on queues and retained messages are the settings [`MqttLimit`].
+//! entry refers either to a record in the event log or to a message that an MQTT client published.
+//! The limits on queues and retained messages are the settings [`MqttLimit`].
 
 use std::sync::Arc;
 

@@ -82,10 +82,10 @@ impl State {
         let planned = self.change_device(proposal.dev_eui, |device| {
             let queue: Vec<_> = device.queue.iter().map(item_view).collect();
             let session = device.session.as_mut()?;
-            let was_scarce = has_single_f_cnt_ranges(session);
+            let was_single = has_single_f_cnt_ranges(session);
             let plan = transition::plan(session, &profile.mac, &queue, proposal, now);
             let (reply, f_cnt) = transition::assign(session, &plan, proposal, now);
-            let became_single_f_cnt = !was_scarce && has_single_f_cnt_ranges(session);
+            let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
             drop(queue);
             mark(&mut device.queue, &plan, f_cnt, now);
             let reply = Reply::Plan(reply);
@@ -202,7 +202,7 @@ fn write_failed(events: &mut EventWriter<'_>, record: &RecordTxAck, item: &Queue
 fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, f_cnt: Option<u32>, now: clock::WallTime) {
     queue.retain(|item| plan.discarded.iter().all(|(id, _)| *id != item.id.0));
     let Some(handed) = &plan.item else { return };
-    if sabotage::planted(Bug::ItemHandedOutTwice) && !handed.confirmed {
+    if sabotage::planted(Bug::ItemSentTwice) && !handed.confirmed {
         return;
     }
     if let Some(item) = queue.iter_mut().find(|item| item.id.0 == handed.item_id) {

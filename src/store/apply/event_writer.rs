@@ -1,4 +1,4 @@
-//! Appends rows to the event log, and queues the events for the persistent MQTT sessions that
+//! Appends records to the event log, and queues the events for the persistent MQTT sessions that
 //! subscribe to them.
 
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use super::Applied;
 use crate::model::{Device, Tags};
 use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, State, codec};
 
-/// A helper that appends rows to the event log. A `EventWriter` value is used for one device while
-/// one Raft proposal is applied.
+/// A helper that appends records to the event log. An `EventWriter` value is used for one device
+/// while one Raft proposal is applied.
 pub(super) struct EventWriter<'a> {
     state: &'a mut State,
     applied: &'a mut Applied,
@@ -19,14 +19,14 @@ pub(super) struct EventWriter<'a> {
 }
 
 impl<'a> EventWriter<'a> {
-    /// Creates a writer for event log rows about `device`. Each row includes the device's current
-    /// names and tags.
+    /// Creates a writer for event log records about `device`. Each record includes the device's
+    /// current names and tags.
     pub(super) fn of(state: &'a mut State, applied: &'a mut Applied, device: &Device) -> Self {
         let device = Arc::new(state.device_info(device));
         Self { state, applied, device }
     }
 
-    /// Appends a row to the event log.
+    /// Appends a record to the event log.
     ///
     /// * `source`: identifies the cause of the event. The event's unique ID is derived from
     ///   `source`, the DevEUI and the kind of event.

@@ -3,7 +3,7 @@
 //!
 //! No two members ever have the same Raft ID. A new member's Raft ID is 1,000 plus the index of the
 //! log entry that admitted the member. New IDs are unique because log indexes never repeat. The
-//! offset of 1,000 keeps new IDs above the IDs of the founding members. A node with an empty Raft
+//! offset of 1,000 keeps new IDs above the IDs of the initial members. A node with an empty Raft
 //! log is always assigned a new Raft ID, even if the node was a member before. Reusing the old Raft
 //! ID would be unsafe. The empty node has to replay the Raft log from the beginning. If the node
 //! kept its old Raft ID, it would find itself listed as a voter in old log entries. Relying on that

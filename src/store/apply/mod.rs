@@ -1,5 +1,5 @@
 //! Applies Raft log entries to the replicated state, and returns the replies, the new event log
-//! rows and a list of changes.
+//! records and a list of changes.
 //!
 //! Applying a log entry requires no clock, random numbers or encryption keys. If a command needs
 //! the current time or random values, they are part of the log entry. The leader adds the
@@ -54,10 +54,10 @@ use crate::{Command, Entry, EventRecord, MqttMessage, Proposal, Refusal, Reply, 
 pub struct Applied {
     /// One reply for each proposal in the log entry, in the same order as the proposals.
     pub replies: Vec<(RequestId, Reply)>,
-    /// New rows for the event log. The node must store the new event rows and the index of the
-    /// applied log entry atomically.
+    /// New records for the event log. The node must store the new event records and the index of
+    /// the applied log entry atomically.
     pub events: Vec<EventRecord>,
-    /// Event log rows with a sequence number below this value can be deleted.
+    /// Event log records with a sequence number below this value can be deleted.
     pub drop_below: Option<u64>,
     /// A chronological list of the state changes that the node might need to react to.
     pub changes: Vec<Change>,

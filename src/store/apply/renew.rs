@@ -129,7 +129,7 @@ pub struct Renewed {
     /// Total number of queued downlinks across all devices. The old cluster might already have sent
     /// some of the queued downlinks.
     pub queued: usize,
-    /// New event log rows, which the caller must store.
+    /// New event log records, which the caller must store.
     pub events: Vec<EventRecord>,
 }
 
@@ -285,7 +285,7 @@ fn f_cnts_to_skip(session: &DeviceSession, expected: u128, elapsed: Duration) ->
 }
 
 fn skip(counter: &mut DownlinkCounter, f_cnts: u32) {
-    let by = if sabotage::planted(Bug::RenewedNumbersAgain) { 0 } else { f_cnts };
+    let by = if sabotage::planted(Bug::CounterReuseAfterRecovery) { 0 } else { f_cnts };
     raise_next(counter, counter.next.saturating_add(by));
 }
 

@@ -71,7 +71,7 @@ impl State {
     ///   other member is connected, the messages are queued for offline members instead.
     pub(super) fn reassign(&mut self, client_id: &str, ends: bool, applied: &mut Applied) {
         let Some(session) = self.client_sessions.get(client_id).cloned() else { return };
-        if session.queue.is_empty() || sabotage::planted(Bug::SharedNotHandedOn) {
+        if session.queue.is_empty() || sabotage::planted(Bug::SharedNotReassigned) {
             return;
         }
         for share in session.shared_filters() {

@@ -238,7 +238,7 @@ fn accept(
     let last = session.uplink.last;
     let skip = device.skip_f_cnt_check;
     let before = horizon.filter(|_| skip).map(|horizon| EndedSession::of(session, horizon));
-    let was_scarce = has_single_f_cnt_ranges(session);
+    let was_single = has_single_f_cnt_ranges(session);
     let is_overtaken = transition::is_overtaken(session, uplink.f_cnt);
     if let Some(ticks) = ticks {
         transition::forget_last(session, skip, uplink, now, ticks);
@@ -264,7 +264,7 @@ fn accept(
         transition::follow_restart(session, &profile.mac, was_reset && !is_overtaken);
     }
     let session_epoch = session.epoch;
-    let became_single_f_cnt = !was_scarce && has_single_f_cnt_ranges(session);
+    let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
     let commands: Vec<_> =
         UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
     let outcome = transition::apply_mac_answers(session, &profile.mac, &commands, now);

@@ -46,7 +46,7 @@ fn state(log: &Log) -> (u8, u8, usize) {
 }
 
 #[test]
-fn a_restart_restores_the_first_windows_and_every_request_is_made_anew() {
+fn a_restart_restores_the_first_windows_and_every_request_is_sent_again() {
     let (mut log, requests) = moved(FEATURE_LEVEL);
     for first in [0, 1] {
         log.hears(first, &[]);

@@ -73,7 +73,7 @@ fn below_the_level_of_these_bounds_the_common_one_refuses() {
 }
 
 #[test]
-fn a_place_tells_what_mqtt_5_wants_told_of_its_subscriptions() {
+fn a_queue_entry_has_the_mqtt_5_options_of_its_subscriptions() {
     for (level, kept) in [(SESSIONS_LEVEL, true), (SESSIONS_LEVEL - 1, false)] {
         let mut log = with_accounts();
         log.state.core.feature_level = level;

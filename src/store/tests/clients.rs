@@ -306,7 +306,7 @@ fn a_full_queue_loses_its_oldest_and_counts_it() {
 }
 
 #[test]
-fn places_of_rows_that_are_gone_go_too() {
+fn places_of_records_that_are_gone_go_too() {
     let mut log = with_accounts();
     let (_, fence) = opened(&mut log, open("c", "all", false, FOREVER, 1));
     log.done(subscribe("c", fence, "#", 1));

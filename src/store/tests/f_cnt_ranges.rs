@@ -34,7 +34,7 @@ fn range(owner: NodeId, owner_epoch: u32, lo: u32, hi: u32) -> Option<FCntRange>
 }
 
 #[test]
-fn a_retry_hears_its_first_answer_whatever_came_between() {
+fn a_retry_gets_its_first_reply_whatever_came_between() {
     let mut log = Log::with_session();
     let (won, plan, next) = (log.request(), log.request(), log.request());
     let first = log.propose_as(won, accept(uplink(8))).0;
@@ -106,7 +106,7 @@ fn what_older_binaries_wrote_is_read() {
 }
 
 #[test]
-fn the_home_is_who_holds_the_numbers() {
+fn the_owner_is_who_holds_the_counters() {
     let mut log = Log::with_session();
     assert_eq!(log.state.owner_of(DEVICE), None);
     assert_eq!(accepted(&mut log, adr_uplink(8, NODE, None)), range(NODE, 1, 5, 21));
@@ -136,7 +136,7 @@ fn the_home_is_who_holds_the_numbers() {
 }
 
 #[test]
-fn the_home_follows_the_device() {
+fn the_owner_follows_the_device() {
     let mut log = Log::with_session();
     accepted(&mut log, adr_uplink(8, NODE, None));
     for f_cnt in 9..=15 {
@@ -153,7 +153,7 @@ fn the_home_follows_the_device() {
 }
 
 #[test]
-fn numbers_that_grow_scarce_are_told_once() {
+fn counters_reserved_singly_are_reported_once() {
     let mut log = Log::with_session();
     let mut warnings = Vec::new();
     let mut events = |applied: Applied, f_cnt: u32| {

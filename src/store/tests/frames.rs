@@ -80,7 +80,7 @@ fn a_frame_is_accepted_once_whoever_proposes_it() {
 }
 
 #[test]
-fn a_retry_of_a_won_question_is_still_won() {
+fn a_retry_of_a_won_proposal_is_still_won() {
     let mut log = Log::with_session();
     let request = log.request();
     let (first, applied) = log.propose_as(request, accept(uplink(8)));
@@ -92,7 +92,7 @@ fn a_retry_of_a_won_question_is_still_won() {
 }
 
 #[test]
-fn an_up_row_is_frozen_and_its_identifier_computed() {
+fn an_up_event_is_frozen_and_its_identifier_computed() {
     let mut log = Log::with_device();
     let tagged = |name: &str| BTreeMap::from([("where".to_owned(), name.to_owned())]);
     let named = Device { name: "old name".into(), tags: tagged("cellar"), ..device(DEVICE) };
@@ -117,7 +117,7 @@ fn an_up_row_is_frozen_and_its_identifier_computed() {
 }
 
 #[test]
-fn a_frame_without_payload_gives_an_up_row_too() {
+fn a_frame_without_payload_gives_an_up_event_too() {
     let mut log = Log::with_session();
     let silent = AcceptUplink { f_port: None, data: Bytes::new(), ..uplink(8) };
     let events = log.propose(accept(silent)).1.events;
@@ -139,7 +139,7 @@ fn other_bytes_under_a_used_counter_are_a_conflict() {
 }
 
 #[test]
-fn a_reset_of_the_counter_begins_an_epoch_and_keeps_downlink_numbers() {
+fn a_reset_of_the_counter_begins_an_epoch_and_keeps_f_cnt_down() {
     let mut log = Log::with_device();
     let forgetful = Device { skip_f_cnt_check: true, ..device(DEVICE) };
     log.done(Command::PutDevice(Box::new(change(forgetful))));
@@ -165,17 +165,17 @@ fn the_same_bytes_after_a_reset_are_another_reading_once_no_repeat_can_come() {
     let forgetful = Device { skip_f_cnt_check: true, ..device(DEVICE) };
     log.done(Command::PutDevice(Box::new(change(forgetful))));
     log.done(activate(ADDRESS, 5));
-    let anew = |epoch, confirmed| {
+    let after_reset = |epoch, confirmed| {
         let session_epoch = SessionEpoch(epoch);
         accept(AcceptUplink { session_epoch, confirmed, f_cnt_reset: true, ..uplink(8) })
     };
     let is_repeat = |reply: &Reply| matches!(verdict(reply), UplinkReply::Duplicate { .. });
     let first = log.propose(accept(uplink(8))).1.events.remove(0);
     log.pass(11);
-    assert!(is_repeat(&log.propose(anew(1, false)).0), "RECEIVE_DELAY1 and 11 s");
+    assert!(is_repeat(&log.propose(after_reset(1, false)).0), "RECEIVE_DELAY1 and 11 s");
     log.pass(1);
     let next = log.session().n_f_cnt_down.next;
-    let (reply, applied) = log.propose(anew(1, false));
+    let (reply, applied) = log.propose(after_reset(1, false));
     let UplinkReply::Accepted { session_epoch, .. } = verdict(&reply) else { panic!("{reply:?}") };
     assert_eq!((*session_epoch, log.device().last_epoch), (SessionEpoch(2), SessionEpoch(2)));
     assert!(log.session().n_f_cnt_down.next >= next, "the keys are the same");
@@ -185,13 +185,13 @@ fn the_same_bytes_after_a_reset_are_another_reading_once_no_repeat_can_come() {
     // Even with the `f_cnt_reset` flag set, a duplicate must not be mistaken for a frame counter
     // reset.
     log.pass(100);
-    assert!(is_repeat(&log.propose(anew(1, false)).0));
+    assert!(is_repeat(&log.propose(after_reset(1, false)).0));
     assert!(is_repeat(&log.propose(accept(uplink(8))).0));
     // A device might keep retransmitting a confirmed uplink for up to 600 s.
-    log.propose(anew(2, true));
+    log.propose(after_reset(2, true));
     assert_eq!(log.session().epoch, SessionEpoch(2), "600 s have not passed");
     log.pass(500);
-    log.propose(anew(2, true));
+    log.propose(after_reset(2, true));
     assert_eq!(log.session().epoch, SessionEpoch(3));
 }
 
@@ -205,12 +205,12 @@ fn below_feature_level_3_the_same_bytes_stay_a_repeat() {
     log.propose(accept(uplink(8)));
     assert_eq!(log.session().uplink.ticks, None, "an older node keeps none");
     log.pass(5_000);
-    let anew = || accept(AcceptUplink { f_cnt_reset: true, ..uplink(8) });
-    assert!(matches!(verdict(&log.propose(anew()).0), UplinkReply::Duplicate { .. }));
+    let after_reset = || accept(AcceptUplink { f_cnt_reset: true, ..uplink(8) });
+    assert!(matches!(verdict(&log.propose(after_reset()).0), UplinkReply::Duplicate { .. }));
     // The stored uplink was accepted at feature level 2, which does not record monotonic
     // timestamps. The state machine falls back to the wall clock to work out how old the uplink is.
     log.state.core.feature_level = 3;
-    assert!(matches!(verdict(&log.propose(anew()).0), UplinkReply::Accepted { .. }));
+    assert!(matches!(verdict(&log.propose(after_reset()).0), UplinkReply::Accepted { .. }));
 }
 
 #[test]
@@ -408,7 +408,7 @@ fn a_join_counts_from_the_first_uplink_on() {
 }
 
 #[test]
-fn a_queue_that_ends_with_its_session_is_told() {
+fn a_queue_that_ends_with_its_session_is_reported() {
     let mut log = Log::with_session();
     log.done(keys());
     log.propose(accept(uplink(8)));
@@ -441,7 +441,7 @@ fn an_activation_may_empty_the_queue_and_ends_what_was_in_flight() {
 }
 
 #[test]
-fn a_join_empties_the_queue_before_it_is_told_so_that_an_answer_to_it_stays() {
+fn a_join_empties_the_queue_before_it_is_reported_so_that_an_answer_to_it_stays() {
     for (level, left) in [(2, vec![]), (3, vec![id(2)])] {
         let mut log = Log::with_session();
         log.state.core.feature_level = level;
@@ -473,7 +473,7 @@ fn a_disabled_or_deleted_device_is_gone() {
 }
 
 #[test]
-fn no_number_comes_again_after_a_start_a_deactivation_or_a_deletion() {
+fn no_counter_comes_again_after_a_start_a_deactivation_or_a_deletion() {
     let mut log = Log::with_session();
     let range = |log: &mut Log, f_cnt, epoch| {
         let frame = AcceptUplink { session_epoch: SessionEpoch(epoch), ..uplink(f_cnt) };
@@ -499,7 +499,7 @@ fn no_number_comes_again_after_a_start_a_deactivation_or_a_deletion() {
 }
 
 #[test]
-fn no_number_comes_again_when_a_session_is_imported_again() {
+fn no_counter_comes_again_when_a_session_is_imported_again() {
     let mut log = Log::with_device();
     let Command::Activate { mut session, .. } = activate(ADDRESS, 5) else { panic!() };
     // The session was created by a join (OTAA) at the device's previous network server.
@@ -537,7 +537,7 @@ fn no_number_comes_again_when_a_session_is_imported_again() {
 }
 
 #[test]
-fn a_device_made_anew_goes_on_with_its_join_nonce() {
+fn a_device_created_again_goes_on_with_its_join_nonce() {
     let mut log = Log::with_device();
     log.done(keys());
     join_request(&mut log, 1, 1);

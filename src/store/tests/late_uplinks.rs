@@ -72,7 +72,7 @@ fn a_frame_of_an_ended_session_is_accepted_once() {
 }
 
 #[test]
-fn a_counter_that_started_anew_during_a_cut_goes_on_in_the_new_session() {
+fn a_counter_that_was_reset_during_a_cut_goes_on_in_the_new_session() {
     let mut log = Log::with_device();
     let device = Device { skip_f_cnt_check: true, ..device(DEVICE) };
     log.done(Command::PutDevice(Box::new(change(device))));
@@ -80,10 +80,10 @@ fn a_counter_that_started_anew_during_a_cut_goes_on_in_the_new_session() {
     assert!(log.takes(uplink(500)));
     // The device restarts while its gateways can reach only a node that is partitioned from the
     // cluster. The partitioned node knows only about the device's old session.
-    let anew = |f_cnt| AcceptUplink { f_cnt_reset: true, ..late(f_cnt) };
+    let after_reset = |f_cnt| AcceptUplink { f_cnt_reset: true, ..late(f_cnt) };
     assert!(!log.takes(late(0)), "not marked as a restart");
-    assert!(log.takes(anew(0)) && log.takes(anew(1)) && log.takes(anew(2)));
-    assert!(!log.takes(anew(1)));
+    assert!(log.takes(after_reset(0)) && log.takes(after_reset(1)) && log.takes(after_reset(2)));
+    assert!(!log.takes(after_reset(1)));
     assert_eq!((log.session().epoch, log.session().uplink.last), (SessionEpoch(2), Some(2)));
     assert!(log.takes(late(501)), "a frame from before the restart");
 }

@@ -1,5 +1,5 @@
 //! Tests the state machine through its public interface. The tests apply log entries and check the
-//! output: replies, rows for the event log, and change notifications.
+//! output: replies, records for the event log, and change notifications.
 
 mod abp_restart;
 mod client_bounds;
@@ -95,7 +95,7 @@ struct Log {
 }
 
 impl Log {
-    /// Returns a freshly founded cluster that contains only an administrator and a tenant.
+    /// Returns a freshly bootstrapped cluster that contains only an administrator and a tenant.
     fn unused() -> Self {
         let mut log = Self::default();
         log.done(Command::Bootstrap {

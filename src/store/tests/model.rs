@@ -150,11 +150,9 @@ fn tx_ack() -> RecordTxAck {
 }
 
 fn command(step: &Step) -> Option<Command> {
-    let epoch = |number: u32| SessionEpoch(number);
     Some(match *step {
         Step::Create(number) => {
-            let skip_f_cnt_check = number == 1;
-            let put = Device { skip_f_cnt_check, ..device(eui(number)) };
+            let put = Device { skip_f_cnt_check: number == 1, ..device(eui(number)) };
             Command::PutDevice(Box::new(create(put)))
         }
         Step::Delete(number) => Command::DeleteDevice(eui(number)),
@@ -166,19 +164,10 @@ fn command(step: &Step) -> Option<Command> {
         },
         Step::Activate(number, next) => activation(number, next),
         Step::Deactivate(number) => Command::Deactivate(eui(number)),
-        Step::Uplink {
-            device,
-            epoch: number,
-            f_cnt,
-            bytes,
-            ack,
-            owner,
-            next_f_cnt,
-            received_by,
-        } => {
+        Step::Uplink { device, epoch, f_cnt, bytes, ack, owner, next_f_cnt, received_by } => {
             accept(AcceptUplink {
                 dev_eui: eui(device),
-                session_epoch: epoch(number),
+                session_epoch: SessionEpoch(epoch),
                 digest: Digest([bytes; 16]),
                 ack,
                 // The state machine reserves downlink frame counters in ranges if a device sets the
@@ -196,15 +185,15 @@ fn command(step: &Step) -> Option<Command> {
             dev_addr: address(device),
             ..join(nonce, join_nonce)
         })),
-        Step::Plan { device, epoch: number, next_f_cnt } => Command::PlanDownlink(PlanDownlink {
+        Step::Plan { device, epoch, next_f_cnt } => Command::PlanDownlink(PlanDownlink {
             dev_eui: eui(device),
             next_f_cnt,
-            ..plan_request(number)
+            ..plan_request(epoch)
         }),
-        Step::TxAck { device, epoch: number, f_cnt_down, item, status } => {
+        Step::TxAck { device, epoch, f_cnt_down, item, status } => {
             Command::RecordTxAck(RecordTxAck {
                 dev_eui: eui(device),
-                session_epoch: epoch(number),
+                session_epoch: SessionEpoch(epoch),
                 f_cnt_down,
                 item_id: Some([item; 16]),
                 status,

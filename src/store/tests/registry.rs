@@ -46,7 +46,7 @@ fn put_device(device: Device) -> Command {
 }
 
 #[test]
-fn a_cluster_is_founded_once() {
+fn a_cluster_is_bootstrapped_once() {
     let mut log = Log::bootstrapped();
     let again = Command::Bootstrap {
         cluster_id: id(8),
@@ -217,7 +217,7 @@ fn a_new_password_ends_log_ins_and_a_deleted_user_loses_all_rights() {
 }
 
 #[test]
-fn a_retry_gets_the_first_answer_and_changes_nothing() {
+fn a_retry_gets_the_first_reply_and_changes_nothing() {
     let mut log = Log::bootstrapped();
     let request = log.request();
     let command = Command::PutTenant(create(tenant(id(20), "two")));

@@ -65,7 +65,7 @@ fn renewed(saved: &Log, renewal: Renewal) -> (Log, Renewed) {
 }
 
 #[test]
-fn no_number_and_no_join_nonce_comes_again_after_a_restore() {
+fn no_counter_and_no_join_nonce_comes_again_after_a_restore() {
     let (mut old, mut ledger) = (Log::with_session(), Ledger::default());
     with_keys(&mut old);
     ledger.uplinks(&mut old, 8..20, &mut Usage::default());
@@ -155,7 +155,7 @@ fn the_new_cluster_has_one_node_and_names_its_parent() {
 }
 
 #[test]
-fn after_a_long_time_devices_join_anew_and_personalised_ones_only_send() {
+fn after_a_long_time_devices_join_again_and_personalised_ones_only_send() {
     let mut old = Log::with_session();
     let renewal = || Renewal { end_sessions: true, ..Renewal::default() };
     let (mut new, summary) = renewed(&old, renewal());

@@ -140,7 +140,7 @@ fn a_snapshot_that_is_not_whole_is_refused() {
 
 proptest! {
     #[test]
-    fn a_damaged_piece_never_panics_and_never_passes(
+    fn a_damaged_chunk_never_panics_and_never_passes(
         at in any::<prop::sample::Index>(),
         flip in 1_u8..,
         length in any::<prop::sample::Index>(),

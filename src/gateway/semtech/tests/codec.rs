@@ -156,8 +156,8 @@ fn of_several_antennas_the_best_signal_counts() {
 
 #[test]
 fn a_figure_that_is_missing_costs_the_figure_alone() {
-    type Figures = (Option<u32>, Option<i16>, Option<i16>);
-    let table: &[(&str, &str, Figures)] = &[
+    type Metadata = (Option<u32>, Option<i16>, Option<i16>);
+    let table: &[(&str, &str, Metadata)] = &[
         (r#""tmst":3512348611,"#, "", (None, Some(-35), Some(51))),
         (r#""lsnr":5.1,"#, "", (Some(3_512_348_611), Some(-35), None)),
         (r#","rssi":-35"#, "", (Some(3_512_348_611), None, Some(51))),
@@ -165,9 +165,9 @@ fn a_figure_that_is_missing_costs_the_figure_alone() {
         ("-35", "-3500", (Some(3_512_348_611), None, Some(51))),
         ("5.1", "1e300", (Some(3_512_348_611), Some(-35), None)),
     ];
-    for (from, to, figures) in table {
+    for (from, to, metadata) in table {
         let rxpk = rxpk_with(from, to).expect(from);
-        assert_eq!((rxpk.tmst, rxpk.rssi_dbm, rxpk.snr_ddb), *figures, "{from} -> {to}");
+        assert_eq!((rxpk.tmst, rxpk.rssi_dbm, rxpk.snr_ddb), *metadata, "{from} -> {to}");
         let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
         assert_eq!(parse_upstream(&push.encode(header())), Ok(Upstream::PushData(header(), push)));
     }
@@ -525,7 +525,8 @@ proptest! {
             crc: CrcStatus::Ok,
         };
         let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
-        prop_assert_eq!(parse_upstream(&push.encode(header())), Ok(Upstream::PushData(header(), push)));
+        let parsed = parse_upstream(&push.encode(header()));
+        prop_assert_eq!(parsed, Ok(Upstream::PushData(header(), push)));
     }
 
     #[test]

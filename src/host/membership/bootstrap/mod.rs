@@ -54,8 +54,8 @@ pub enum BootstrapMode {
     /// it to a cluster.
     Join(Vec<PeerAddress>),
     /// The node uses automatic discovery to find other nodes. The discovery task publishes their
-    /// addresses in a shared [`DiscoveryHandle`]. The node joins the cluster of the discovered nodes, or
-    /// founds a cluster with them if none exists yet.
+    /// addresses in a shared [`DiscoveryHandle`]. The node joins the cluster of the discovered
+    /// nodes, or founds a cluster with them if none exists yet.
     Discover {
         /// The expected number of nodes in the initial cluster, from 1 to 9. Founding the cluster
         /// requires a majority of the expected nodes.
@@ -70,7 +70,7 @@ impl BootstrapMode {
         match self {
             Self::Alone | Self::Join(_) => None,
             Self::Seeds(seeds) => SeedList::new(seeds.clone()).ok().map(Electorate::Seeds),
-            Self::Discover { .. } if sabotage::planted(Bug::FoundsWithWhomItSees) => {
+            Self::Discover { .. } if sabotage::planted(Bug::BootstrapWithoutMajority) => {
                 Some(Electorate::Expected(1))
             }
             Self::Discover { expect } => Some(Electorate::Expected(*expect)),

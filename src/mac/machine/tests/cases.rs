@@ -90,7 +90,7 @@ fn chirp_029_and_030_status_is_asked_alone_and_beside_an_item() {
 }
 
 #[test]
-fn chirp_035_and_036_counters_start_anew() {
+fn chirp_035_and_036_counters_reset() {
     for (frame, f_cnt) in [("400403020100070001305e1aef", 7), ("400403020100000001832453a3", 0)] {
         let mut world = World::new("EU868");
         without_app_key(&mut world);

@@ -23,7 +23,7 @@ enum Step {
     Reset,
     /// Advances the simulated clock by this many milliseconds.
     Wait(u64),
-    /// Makes the mock Raft log unavailable (`away: true`) or available again (`away: false`). When
+    /// Makes the mock Raft log unavailable (`down: true`) or available again (`down: false`). When
     /// the mock Raft log becomes available again, it replies to all pending proposals.
     Log { down: bool },
     /// Queues the responses that the mock gateways will give to the next downlink requests.
@@ -157,12 +157,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn numbers_readings_and_items_are_used_once(steps in prop::collection::vec(step(), 1..60)) {
-        let mut story = Script::new();
-        steps.into_iter().for_each(|step| story.take(step));
-        story.world.restore_quorum();
-        story.world.run_to(story.millis + 100_000);
-        let seen = &story.world.seen;
+    fn counters_readings_and_items_are_used_once(steps in prop::collection::vec(step(), 1..60)) {
+        let mut script = Script::new();
+        steps.into_iter().for_each(|step| script.take(step));
+        script.world.restore_quorum();
+        script.world.run_to(script.millis + 100_000);
+        let seen = &script.world.seen;
         let mut contents = BTreeMap::new();
         for (_, downlink) in &seen.sent {
             let number = [downlink.phy_payload[6], downlink.phy_payload[7]];
@@ -175,18 +175,18 @@ proptest! {
             *accepted.entry(number).or_default() += 1;
         }
         for (number, times) in accepted {
-            prop_assert!(times <= story.said[&number], "a repeat of {number} was accepted");
+            prop_assert!(times <= script.said[&number], "a repeat of {number} was accepted");
         }
         let mut f_cnts = BTreeMap::new();
         for record in seen.records.iter().filter(|record| record.item_id.is_some()) {
             let number = *f_cnts.entry(record.item_id).or_insert(record.f_cnt_down);
             prop_assert_eq!(number, record.f_cnt_down, "an item under two numbers");
         }
-        let next = story.world.session().n_f_cnt_down.next;
+        let next = script.world.session().n_f_cnt_down.next;
         for write in &seen.f_cnt_writes {
             prop_assert!(write.next_unused <= next, "a number that was never granted");
         }
-        prop_assert_eq!(story.world.mac.frames_in_progress(), 0);
-        prop_assert_eq!(story.world.mac.poll_timeout(), None);
+        prop_assert_eq!(script.world.mac.frames_in_progress(), 0);
+        prop_assert_eq!(script.world.mac.poll_timeout(), None);
     }
 }

@@ -74,7 +74,7 @@ fn refused_everywhere_is_reported_with_the_last_refusal() {
 }
 
 #[test]
-fn an_answer_of_the_log_after_rx1_goes_to_rx2_and_after_rx2_nowhere() {
+fn a_commit_after_rx1_goes_to_rx2_and_after_rx2_nowhere() {
     let mut world = World::new("EU868");
     world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
@@ -123,7 +123,7 @@ fn what_fits_only_rx1_is_not_sent_in_rx2() {
 }
 
 #[test]
-fn questions_of_the_device_are_answered_in_order() {
+fn requests_of_the_device_are_answered_in_order() {
     let mut world = World::new("EU868");
     world.state.gateways.insert(SECOND, true);
     let frame = up(&[UplinkMacCommand::DeviceTimeReq, UplinkMacCommand::LinkCheckReq], 10);
@@ -199,7 +199,7 @@ fn us915_answers_on_its_downlink_channels_and_asks_for_the_sub_band() {
 }
 
 #[test]
-fn a_frame_waits_for_its_number_on_the_disk() {
+fn a_frame_waits_for_its_counter_on_the_disk() {
     let mut world = World::new("EU868");
     world.enqueue(1, false, &[1]);
     for fcnt in 10..14 {

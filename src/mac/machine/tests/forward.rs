@@ -55,7 +55,7 @@ fn lose(world: &mut World) {
 }
 
 #[test]
-fn every_reception_goes_to_the_home_and_nothing_to_the_log() {
+fn every_reception_goes_to_the_owner_and_nothing_to_the_log() {
     let mut world = forwarding();
     let frame = confirmed_up(10);
     world.hear_868(1_000, &frame);
@@ -68,7 +68,7 @@ fn every_reception_goes_to_the_home_and_nothing_to_the_log() {
 }
 
 #[test]
-fn a_home_that_falls_silent_before_the_log_has_the_frame_is_stood_in_for() {
+fn an_owner_that_falls_silent_before_the_log_has_the_frame_is_stood_in_for() {
     let mut world = forwarding();
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(1_050);
@@ -80,7 +80,7 @@ fn a_home_that_falls_silent_before_the_log_has_the_frame_is_stood_in_for() {
 }
 
 #[test]
-fn a_home_that_says_nothing_for_long_is_stood_in_for() {
+fn an_owner_that_says_nothing_for_long_is_stood_in_for() {
     let mut world = forwarding();
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(2_199);
@@ -91,7 +91,7 @@ fn a_home_that_says_nothing_for_long_is_stood_in_for() {
 }
 
 #[test]
-fn what_the_home_has_decided_is_left_to_it() {
+fn what_the_owner_has_committed_is_left_to_it() {
     let mut world = committed_by_the_owner();
     world.drain();
     world.run_to(6_000);
@@ -100,7 +100,7 @@ fn what_the_home_has_decided_is_left_to_it() {
 }
 
 #[test]
-fn a_home_that_dies_between_decision_and_answer_is_answered_for() {
+fn an_owner_that_dies_between_commit_and_answer_is_answered_for() {
     let mut world = committed_by_the_owner();
     world.run_to(1_400);
     lose(&mut world);
@@ -113,7 +113,7 @@ fn a_home_that_dies_between_decision_and_answer_is_answered_for() {
 }
 
 #[test]
-fn two_homes_at_once_are_one_decision_and_one_answer() {
+fn two_owners_at_once_are_one_commit_and_one_answer() {
     let mut world = World::new("EU868");
     world.state.within_reach.insert(OTHER);
     world.hear_868(1_000, &confirmed_up(10));
@@ -136,7 +136,7 @@ fn the_loser_answers_when_the_winner_is_out_of_reach() {
 }
 
 #[test]
-fn what_is_handed_over_is_decided_here_and_says_who_heard_it() {
+fn what_is_forwarded_is_proposed_here_and_says_who_heard_it() {
     let mut world = World::new("EU868");
     world.state.owner = Some(OTHER);
     world.state.within_reach.insert(OTHER);
@@ -155,7 +155,7 @@ fn what_is_handed_over_is_decided_here_and_says_who_heard_it() {
 }
 
 #[test]
-fn a_node_that_is_taken_for_the_home_is_one() {
+fn a_node_that_is_taken_for_the_owner_is_one() {
     let mut world = forwarding();
     world.hear_868(1_000, &confirmed_up(10));
     let (_, rx) = world.seen.forwarded[0].clone();

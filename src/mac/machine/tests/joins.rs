@@ -106,7 +106,7 @@ fn copies_of_a_join_are_one_and_a_repetition_is_refused() {
 }
 
 #[test]
-fn a_join_that_lost_a_race_is_built_anew_upon_the_next_nonce() {
+fn a_join_that_lost_a_race_is_rebuilt_upon_the_next_nonce() {
     let mut world = World::new("EU868");
     world.no_quorum = true;
     hear(&mut world, 1_000, &request(1)).unwrap();
@@ -141,7 +141,7 @@ fn a_join_accept_leaves_only_after_the_log_agreed() {
 }
 
 #[test]
-fn us915_tells_the_sub_band_where_the_version_knows_how() {
+fn us915_sends_the_sub_band_where_the_version_knows_how() {
     for (version, has_masks) in [(MacVersion::V1_0_2, false), (MacVersion::V1_0_3, true)] {
         let mut world = World::new("US915");
         let profile = &mut world.device().profile;
@@ -206,7 +206,7 @@ fn every_refusal_says_what_to_mend() {
 }
 
 #[test]
-fn an_exhausted_join_nonce_and_a_lost_path_are_told() {
+fn an_exhausted_join_nonce_and_a_lost_path_are_reported() {
     let mut world = World::new("EU868");
     world.device().next_join_nonce = JoinNonce(1 << 24);
     hear(&mut world, 1_000, &request(1)).unwrap();

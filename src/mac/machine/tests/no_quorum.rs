@@ -151,7 +151,7 @@ fn frames_behind_newer_ones_of_the_other_side_are_accepted_too() {
 }
 
 #[test]
-fn a_slow_decision_still_gets_its_planned_answer() {
+fn a_slow_commit_still_gets_its_planned_answer() {
     let mut world = World::cut_off();
     world.mac.handle_quorum(world.now(), true);
     world.enqueue(1, false, &[1]);
@@ -227,7 +227,7 @@ fn a_frame_with_a_lasting_mac_answer_waits_for_the_log() {
 }
 
 #[test]
-fn a_node_without_numbers_for_the_device_keeps_the_frame_and_says_why_it_does_not_answer() {
+fn a_node_without_counters_for_the_device_buffers_the_frame_and_says_why_it_does_not_answer() {
     let mut world = World::new("EU868");
     world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));

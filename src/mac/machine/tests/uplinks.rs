@@ -94,7 +94,7 @@ fn a_confirmed_frame_repeated_later_gets_the_same_bytes_and_no_second_event() {
 }
 
 #[test]
-fn a_repetition_whose_bytes_are_lost_gets_a_new_number() {
+fn a_repetition_whose_bytes_are_lost_gets_a_new_counter() {
     let mut world = World::new("EU868");
     world.hear_868(1_000, &confirmed_up(10));
     world.run_to(4_000);
@@ -204,7 +204,7 @@ fn a_counter_may_cross_into_the_next_half_and_a_late_copy_come_from_before() {
 }
 
 #[test]
-fn a_device_that_may_start_anew_does_and_others_are_refused() {
+fn a_device_that_may_reset_its_counter_does_and_others_are_refused() {
     let mut world = World::new("EU868");
     world.device().session.as_mut().unwrap().uplink.last = Some(0x2_0007);
     let refused = world.hear(1_000, GATEWAY, 0, EU, &plain_up(3));
@@ -215,10 +215,10 @@ fn a_device_that_may_start_anew_does_and_others_are_refused() {
     world.hear_868(2_000, &confirmed_up(3));
     world.run_to(5_000);
     assert_eq!(world.session().epoch, SessionEpoch(2));
-    let anew = |outcome: &FrameOutcome| {
+    let after_reset = |outcome: &FrameOutcome| {
         matches!(outcome, FrameOutcome::Accepted { f_cnt: 3, gateways: 1, reset: true, .. })
     };
-    assert!(world.seen.outcomes.iter().any(anew));
+    assert!(world.seen.outcomes.iter().any(after_reset));
     // The device retransmits the frame. The node must resend its cached response. The original
     // transmission began a new session, because the device had reset its frame counter. The test
     // checks that the response cache uses the new session as its key.
@@ -271,7 +271,7 @@ fn the_same_counter_with_other_content_is_refused_without_a_proposal() {
 }
 
 #[test]
-fn the_session_is_told_by_the_mic_not_by_the_address() {
+fn the_session_is_identified_by_the_mic_not_by_the_address() {
     let mut world = World::new("EU868");
     let mut twin = World::new("EU868").state.devices.remove(&DEV_EUI).unwrap();
     let other = crate::SessionKeys::v1_0(lorawan::Key::from_bytes([9; 16]), None);
@@ -342,7 +342,7 @@ fn what_concerns_nobody_is_named() {
 }
 
 #[test]
-fn a_question_the_log_did_not_take_is_put_again_under_the_same_name() {
+fn a_failed_proposal_is_sent_again_under_the_same_name() {
     let mut world = World::new("EU868");
     world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
@@ -360,7 +360,7 @@ fn a_question_the_log_did_not_take_is_put_again_under_the_same_name() {
 }
 
 #[test]
-fn a_refused_question_and_one_never_answered_are_given_up() {
+fn a_refused_proposal_and_one_never_answered_are_given_up() {
     let mut world = World::new("EU868");
     world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));

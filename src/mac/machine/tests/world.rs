@@ -63,8 +63,8 @@ pub(super) struct State {
     /// The registered gateways, each with a flag that says whether the gateway is reachable for
     /// downlinks.
     pub(super) gateways: BTreeMap<GatewayEui, bool>,
-    /// If set, this peer is the home node of every device in the test. If `None`, the node under
-    /// test handles all devices itself.
+    /// If set, this peer is the owner of every device in the test. If `None`, the node under test
+    /// handles all devices itself.
     pub(super) owner: Option<NodeId>,
     /// The other nodes that this node can reach.
     pub(super) within_reach: BTreeSet<NodeId>,

@@ -6,16 +6,15 @@
 //! therefore never use the same downlink frame counter, even if both consider themselves
 //! responsible for the device.
 //!
-//! A grant is a range of downlink frame counters that is reserved for one node. A device that uses
-//! confirmed uplinks or ADR needs downlinks regularly, so the cluster reserves its frame counters
-//! in large batches. For all other devices, the cluster reserves one frame counter at a time. As
-//! long as a node has unused frame counters in its range, it can acknowledge uplinks without asking
-//! the cluster for more. The cluster normally reserves the counters for the node that proposed the
-//! device's uplink. However, the proposing node's own gateways might be too far away to hear the
-//! device. From feature level 7 on, a session without a grant is therefore assigned to a node that
-//! hears the device. If a node's gateways miss [`REMOTE_UPLINKS_MAX`] uplinks in a row, the cluster
-//! reassigns the device to a node that hears it. The cluster always reserves AFCntDown values
-//! (LoRaWAN 1.1) one at a time.
+//! A device that uses confirmed uplinks or ADR needs downlinks regularly, so the cluster reserves
+//! its frame counters in large batches. For all other devices, the cluster reserves one frame
+//! counter at a time. As long as a node has unused frame counters in its range, it can acknowledge
+//! uplinks without asking the cluster for more. The cluster normally reserves the counters for the
+//! node that proposed the device's uplink. However, the proposing node's own gateways might be too
+//! far away to hear the device. From feature level 7 on, a session without a range is therefore
+//! assigned to a node that hears the device. If a node's gateways miss [`REMOTE_UPLINKS_MAX`]
+//! uplinks in a row, the cluster reassigns the device to a node that hears it. The cluster always
+//! reserves AFCntDown values (LoRaWAN 1.1) one at a time.
 
 #[cfg(test)]
 mod model;
@@ -80,7 +79,7 @@ pub fn reserve_range(
             Some(FCntRange { hi, ..current }).filter(|range| range.lo < range.hi)?
         }
         None => {
-            let from_lo = counter.range.filter(|_| sabotage::planted(Bug::GrantFromLo));
+            let from_lo = counter.range.filter(|_| sabotage::planted(Bug::RangeReusedByNewOwner));
             let lo = from_lo.map_or(counter.next, |current| current.lo);
             let owner_epoch = counter.owner_epoch.saturating_add(1);
             let hi = lo.saturating_add(length).max(counter.next);
@@ -90,7 +89,7 @@ pub fn reserve_range(
             range
         }
     };
-    assert!(range.hi >= counter.next, "what was granted stays granted");
+    assert!(range.hi >= counter.next, "what was reserved stays reserved");
     counter.owner_epoch = range.owner_epoch;
     counter.next = range.hi;
     counter.range = Some(range);
@@ -118,7 +117,7 @@ pub(super) fn own_part(
 /// node.
 pub fn void_ranges(session: &mut DeviceSession, node: NodeId) {
     for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
-        if sabotage::planted(Bug::GrantGivenBack) {
+        if sabotage::planted(Bug::CounterReuseAfterRestart) {
             counter.next = counter.range.map_or(counter.next, |range| range.lo);
         }
         if counter.range.is_some_and(|range| range.owner == node) {

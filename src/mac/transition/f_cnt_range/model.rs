@@ -36,7 +36,7 @@ struct Cluster {
     frames: u8,
 }
 
-const TWICE: &str = "no number leaves twice";
+const TWICE: &str = "no frame counter leaves twice";
 
 /// Number of downlink frame counters in each new reservation.
 const LENGTH: u32 = 2;
@@ -356,11 +356,13 @@ impl Model for Cluster {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(TWICE, |_, world: &World| !world.wrong.twice),
-            Property::always("numbers of a home epoch rise", |_, world: &World| !world.wrong.fell),
-            Property::always("what leaves was granted", |_, world: &World| !world.wrong.unreserved),
+            Property::always("counters of an epoch rise", |_, world: &World| !world.wrong.fell),
+            Property::always("what leaves was reserved", |_, world: &World| {
+                !world.wrong.unreserved
+            }),
             Property::sometimes("take-over", |_, world: &World| world.is_taken_over()),
             Property::sometimes("extension", |_, world: &World| world.is_extended()),
-            Property::sometimes("an old home goes on", |_, world: &World| {
+            Property::sometimes("an old owner goes on", |_, world: &World| {
                 world.is_overtaken_and_able()
             }),
             Property::sometimes("a start without the log goes on", |_, world: &World| {
@@ -381,7 +383,7 @@ fn failures(cluster: Cluster) -> Vec<&'static str> {
 }
 
 #[test]
-fn no_order_of_events_makes_a_number_leave_twice() {
+fn no_order_of_events_makes_a_counter_leave_twice() {
     let many_starts = Cluster { starts: 2, ..Cluster::real() };
     let many_ranges = Cluster { requests: 4, ..Cluster::real() };
     for cluster in [many_starts, many_ranges] {
@@ -390,7 +392,7 @@ fn no_order_of_events_makes_a_number_leave_twice() {
 }
 
 #[test]
-fn a_grant_that_is_given_back_at_a_start_is_used_twice() {
+fn a_range_that_is_given_back_at_a_start_is_used_twice() {
     fn given_back(counter: &mut DownlinkCounter, node: NodeId) {
         if let Some(range) = counter.range.filter(|range| range.owner == node) {
             (counter.next, counter.range) = (range.lo, None);
@@ -401,13 +403,13 @@ fn a_grant_that_is_given_back_at_a_start_is_used_twice() {
 }
 
 #[test]
-fn a_cursor_written_after_its_frame_has_left_is_used_twice() {
+fn a_counter_written_after_its_frame_has_left_is_used_twice() {
     let cluster = Cluster { is_written_first: false, ..Cluster::real() };
     assert!(failures(cluster).contains(&TWICE));
 }
 
 #[test]
-fn a_log_that_numbers_a_frame_itself_uses_what_the_home_uses() {
+fn a_log_that_assigns_a_counter_itself_uses_what_the_owner_uses() {
     fn two_allocators(
         counter: &mut DownlinkCounter,
         owner: NodeId,
@@ -424,7 +426,7 @@ fn a_log_that_numbers_a_frame_itself_uses_what_the_home_uses() {
 }
 
 #[test]
-fn a_take_over_of_what_the_old_home_has_left_is_used_twice() {
+fn a_take_over_of_what_the_old_owner_has_left_is_used_twice() {
     fn from_lo(
         counter: &mut DownlinkCounter,
         owner: NodeId,

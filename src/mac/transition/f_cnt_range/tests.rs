@@ -30,7 +30,7 @@ fn at(secs: i64) -> WallTime {
 }
 
 #[test]
-fn a_grant_goes_on_under_its_epoch_when_less_than_half_is_left() {
+fn a_range_goes_on_under_its_epoch_when_less_than_half_is_left() {
     let mut n = counter(5);
     assert_eq!(reserve_range(&mut n, OWNER, None, 16), range(OWNER, 1, 5, 21));
     assert_eq!(reserve_range(&mut n, OWNER, Some(5), 16), range(OWNER, 1, 5, 21), "not used");
@@ -46,7 +46,7 @@ fn a_grant_goes_on_under_its_epoch_when_less_than_half_is_left() {
 }
 
 #[test]
-fn a_home_that_forgot_and_another_home_start_beyond() {
+fn an_owner_that_forgot_and_another_owner_start_beyond() {
     let mut n = counter(5);
     reserve_range(&mut n, OWNER, None, 4);
     assert_eq!(reserve_range(&mut n, OWNER, None, 4), range(OWNER, 2, 9, 13));
@@ -60,7 +60,7 @@ fn a_home_that_forgot_and_another_home_start_beyond() {
 }
 
 #[test]
-fn the_end_of_the_counter_grants_what_is_left_and_then_nothing() {
+fn the_end_of_the_counter_reserves_what_is_left_and_then_nothing() {
     let mut n = counter(u32::MAX - 3);
     assert_eq!(reserve_range(&mut n, OWNER, None, 16), range(OWNER, 1, u32::MAX - 3, u32::MAX));
     let before = n;
@@ -145,7 +145,7 @@ fn planned(
 }
 
 #[test]
-fn a_plan_is_numbered_by_its_asker() {
+fn a_plan_gets_its_counter_from_its_proposer() {
     let mut s = session(&profile("EU868"));
     assert_eq!(accept(&mut s, &uplink(10, 1), at(0)), range(OWNER, 1, 5, 21));
     assert_eq!(planned(&mut s, OWNER, Some(7)), range(OWNER, 1, 7, 21), "its own numbers");
@@ -164,7 +164,7 @@ fn received_by(f_cnt: u32, node: Option<NodeId>, next_f_cnt: u32) -> AcceptUplin
 }
 
 #[test]
-fn the_grant_follows_the_device_after_eight_uplinks_without_a_copy_at_home() {
+fn the_range_follows_the_device_after_eight_uplinks_without_a_copy_at_the_owner() {
     let mut s = session(&profile("EU868"));
     accept(&mut s, &uplink(10, 1), at(0));
     for f_cnt in 11..18 {
@@ -197,7 +197,7 @@ fn the_grant_follows_the_device_after_eight_uplinks_without_a_copy_at_home() {
 }
 
 #[test]
-fn the_node_that_hears_a_new_device_gets_a_long_grant_at_once() {
+fn the_node_that_hears_a_new_device_gets_a_long_range_at_once() {
     let mut s = session(&profile("EU868"));
     s.traffic = Some(Traffic { eager_ranges: true, ..Traffic::default() });
     let first =
@@ -233,22 +233,22 @@ fn sent(f_cnt_down: u32) -> RecordTxAck {
 }
 
 #[test]
-fn too_many_skipped_numbers_end_ranges_until_a_downlink_is_received() {
+fn too_many_skipped_counters_end_ranges_until_a_downlink_is_received() {
     let mut s = session(&profile("EU868"));
     let is_single =
         |s: &DeviceSession| s.traffic.is_some_and(|traffic| traffic.single_f_cnt_ranges);
     let mut f_cnt = 10;
-    let mut ask_anew = |s: &mut DeviceSession| {
+    let mut request_fresh = |s: &mut DeviceSession| {
         f_cnt += 1;
         accept(s, &AcceptUplink { next_f_cnt: None, ..uplink(f_cnt, 1) }, at(0)).unwrap()
     };
-    // Each proposal has `cursor: None`, as if the node had just restarted and forgotten its
+    // Each proposal has `next_f_cnt: None`, as if the node had just restarted and forgotten its
     // reserved frame counters. The cluster cannot tell which of the 16 reserved counters the node
     // has used, so it skips all 16 each time.
-    let starts = (0..).take_while(|_| length(Some(ask_anew(&mut s))) == 16).count();
+    let starts = (0..).take_while(|_| length(Some(request_fresh(&mut s))) == 16).count();
     assert_eq!((starts, is_single(&s)), (8_192 / 16 + 1, true));
     let low = s.n_f_cnt_down;
-    let last = ask_anew(&mut s);
+    let last = request_fresh(&mut s);
     assert_eq!((length(Some(last)), low.next), (1, last.lo), "one number is still granted");
     // The number of skipped frame counters stays far below the largest jump that a LoRaWAN 1.0.3
     // device accepts.
@@ -259,9 +259,9 @@ fn too_many_skipped_numbers_end_ranges_until_a_downlink_is_received() {
     // at a time.
     let mut early = s.clone();
     record_tx_ack(&mut early, &sent(5));
-    assert_eq!(length(Some(ask_anew(&mut early))), 1);
+    assert_eq!(length(Some(request_fresh(&mut early))), 1);
     record_tx_ack(&mut s, &sent(last.lo));
-    assert_eq!((length(Some(ask_anew(&mut s))), is_single(&s)), (16, false));
+    assert_eq!((length(Some(request_fresh(&mut s))), is_single(&s)), (16, false));
     // The count of skipped frame counters is also cleared when the device acknowledges the latest
     // downlink.
     let p = profile("EU868");
@@ -281,7 +281,7 @@ fn too_many_skipped_numbers_end_ranges_until_a_downlink_is_received() {
 }
 
 #[test]
-fn numbers_passed_over_for_a_new_activation_are_skipped() {
+fn counters_passed_over_for_a_new_activation_are_skipped() {
     let mut old = session(&profile("EU868"));
     old.n_f_cnt_down.next = 40;
     let again = install(session(&profile("EU868")), SessionEpoch(2), [&old]);
@@ -290,7 +290,7 @@ fn numbers_passed_over_for_a_new_activation_are_skipped() {
 
 /// A simplified node that sends downlinks from a reserved range of frame counters. The node uses
 /// only the range that it received most recently, and never uses a frame counter twice. The tuple
-/// in `current` is `(home_epoch, next unused counter, exclusive upper bound)`.
+/// in `current` is `(owner_epoch, next unused counter, exclusive upper bound)`.
 #[derive(Clone, Copy, Debug, Default)]
 struct MockOwner {
     current: Option<(u32, u32, u32)>,
@@ -334,7 +334,9 @@ fn step() -> impl Strategy<Value = Step> {
     let received_by = prop::option::weighted(0.8, 0_usize..3);
     prop_oneof![
         6 => (owner.clone(), any::<bool>(), any::<bool>(), received_by).prop_map(
-            |(owner, confirmed, adr, received_by)| Step::Uplink { owner, confirmed, adr, received_by }
+            |(owner, confirmed, adr, received_by)| {
+                Step::Uplink { owner, confirmed, adr, received_by }
+            }
         ),
         3 => owner.clone().prop_map(Step::Plan),
         1 => (owner.clone(), 0_u32..40).prop_map(|(owner, ahead)| Step::Encrypted(owner, ahead)),
@@ -477,17 +479,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(600))]
 
     #[test]
-    fn no_order_of_askers_grants_or_sends_a_number_twice(
+    fn no_order_of_proposers_reserves_or_sends_a_counter_twice(
         steps in prop::collection::vec(step(), 1..200),
     ) {
-        let mut story = Script::new();
+        let mut script = Script::new();
         for step in &steps {
-            story.take(step);
+            script.take(step);
         }
     }
 
     #[test]
-    fn no_cursor_grants_a_number_twice(
+    fn no_request_reserves_a_counter_twice(
         requests in prop::collection::vec((1_u64..4, prop::option::of(0_u32..80), 1_u32..5), 1..60),
     ) {
         let mut n = counter(0);
