@@ -149,7 +149,7 @@ pub struct Traffic {
     /// Changes how the cluster reserves downlink frame counters for the device. If this flag is
     /// set, a session's first range of downlink frame counters goes to a node whose own gateways
     /// heard the device. The cluster also reserves the maximum number of counters if the device
-    /// sends confirmed uplinks. The flag is set only if the cluster runs at feature level 7 or
+    /// sends confirmed uplinks. The flag is set only if the cluster runs at feature level 9 or
     /// higher.
     #[n(5)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
@@ -171,7 +171,7 @@ pub struct UplinkCounter {
     /// Monotonic timestamp of the last accepted uplink, in microseconds. The timestamp comes from a
     /// clock that all nodes share through the Raft log. The current Raft leader keeps the shared
     /// clock running, using its own monotonic clock to measure elapsed time. `None` if no timestamp
-    /// was recorded. The cluster records this timestamp only at feature level 3 or higher.
+    /// was recorded. The cluster records this timestamp only at feature level 5 or higher.
     #[n(3)]
     pub ticks: Option<u64>,
 }

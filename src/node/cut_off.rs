@@ -10,7 +10,7 @@ use lorawan::DevEui;
 use mac::{
     AcceptUplink, BufferWrite, CounterKind, FCntWrite, FrameId, NodeId, PersistedFCnt, SessionEpoch,
 };
-use store::Id;
+use store::{Feature, Id};
 
 use crate::api::Outcome;
 use crate::api::wire::KeptFrames;
@@ -283,7 +283,7 @@ impl Node {
     fn report_settled(&mut self, now: Now) {
         let index = self.state.applied_index();
         let reported = self.state.member(self.node).and_then(|member| member.settled);
-        if self.state.feature_level() < store::limits::LATE_LEVEL
+        if !self.state.supports(Feature::LateUplinks)
             || reported >= Some(self.quorum_loss.last_uplink)
         {
             return;

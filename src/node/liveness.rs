@@ -31,9 +31,6 @@ const PING_EVERY: Duration = Duration::from_millis(500);
 /// A member is considered caught up if it is fewer than this many Raft log entries behind the
 /// leader.
 const CAUGHT_UP_WITHIN: u64 = 100;
-/// The minimum feature level (the cluster's compatibility version) for storing member statuses in
-/// the replicated state.
-const MEMBERS_LEVEL: u32 = 2;
 /// Maximum number of pending indirect probes. In an indirect probe, another node asks this node to
 /// ping a silent member.
 const PROBES_MAX: usize = 256;
@@ -432,7 +429,7 @@ impl Node {
     /// date. Only the Raft leader does this, based on its failure detector.
     fn write_statuses(&mut self, now: Now) {
         let leads = self.leader == Some(self.node) && self.quorum;
-        if !leads || self.phase != Phase::Serving || self.state.feature_level() < MEMBERS_LEVEL {
+        if !leads || self.phase != Phase::Serving || self.state.cluster().is_none() {
             return;
         }
         let applied = self.state.applied_index();

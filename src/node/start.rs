@@ -3,8 +3,7 @@
 
 use clock::WallTime;
 use rand_chacha::rand_core::Rng as _;
-use store::Id;
-use store::limits::CLOCKS_LEVEL;
+use store::{Feature, Id};
 
 use crate::machine::Node;
 use crate::own::Housekeeping;
@@ -25,7 +24,7 @@ impl Node {
     /// `SkipFCnts` advances the downlink frame counters. Proposing the same `SkipFCnts` command twice is
     /// harmless, because the counters advance only the first time.
     pub(crate) fn first_report(&self) -> Housekeeping {
-        let can_skip = self.state.feature_level() >= CLOCKS_LEVEL;
+        let can_skip = self.state.supports(Feature::SkipFCnts);
         self.copied_at.filter(|_| can_skip).map_or(Housekeeping::Boot, Housekeeping::SkipFCnts)
     }
 

@@ -10,8 +10,8 @@ use clock::{Duration, Instant, Now};
 use cluster::autoclean::{self, Autoclean, Observation};
 use mac::NodeId;
 use sabotage::Bug;
-use store::limits::{ELAPSED_MICROS_MAX_LEVEL_2, RELEASED_LEVEL, RETURN_LEVEL};
-use store::{ClusterSettings, MemberStatus, State};
+use store::limits::ELAPSED_MICROS_MAX_LEVEL_2;
+use store::{ClusterSettings, Feature, MemberStatus, State};
 
 use crate::broker::BrokerView;
 use crate::machine::{Node, Phase};
@@ -82,9 +82,9 @@ impl Node {
         }
         self.leader_checks.check_at = Some(now.instant + autoclean::CHECK_INTERVAL);
         // The autoclean check marks long-absent members as `Cleaned`. Do not run it until the
-        // cluster has been upgraded to feature level `RETURN_LEVEL`. Older versions of Tern always
+        // cluster has been upgraded to `Feature::Autoclean`. Older versions of Tern always
         // remove a `Cleaned` member from the set of Raft voters.
-        if self.state.feature_level() >= RETURN_LEVEL {
+        if self.state.supports(Feature::Autoclean) {
             self.clean(now.instant, usurps);
         }
         self.reboot_healed(now.instant);
@@ -118,7 +118,7 @@ impl Node {
         // cluster's clock by at most one minute. While any session has an expiry pending, propose a
         // no-op whenever the Raft log has been idle for 30 seconds. Otherwise the cluster's clock
         // would fall behind real time.
-        let is_short = self.state.feature_level() <= RELEASED_LEVEL;
+        let is_short = !self.state.supports(Feature::LongTicks);
         let step = if is_short { ELAPSED_MICROS_MAX_LEVEL_2 / 2 } else { u64::MAX };
         let left = self.state.next_session_end().map(|left| Duration::from_micros(left.min(step)));
         if self.housekeeping.is_empty() && left.is_some_and(|left| left <= idle) {

@@ -5,18 +5,18 @@
 use clock::WallTime;
 use lorawan::{DevEui, GatewayEui};
 use mac::{
-    AcceptJoin, AcceptUplink, DeviceSession, NodeId, PlanDownlink, RecordTxAck, RequestId, Sealed,
+    AcceptJoin, AcceptUplink, DeviceSession, NodeId, PlanDownlink, Reception, RecordTxAck,
+    RequestId, Sealed,
 };
 use minicbor::{Decode, Encode};
 
-use crate::limits::{ITEM_OUTCOME_LEVEL, LATE_LEVEL, WILL_KEEP_ALIVE_LEVEL};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, PasswordHash, QueueItem,
     Tenant, TenantUser, User,
 };
 use crate::{
-    ClusterSettings, Id, ImportedDevice, MemberStatus, MqttMessage, MqttSubscription, MqttWill,
-    NodeIdentity, Qos2Ack, Qos2Publish, Stamp,
+    ClusterSettings, Feature, Id, ImportedDevice, MemberStatus, MqttMessage, MqttSubscription,
+    MqttWill, NodeIdentity, Qos2Ack, Qos2Publish, Stamp,
 };
 
 /// One Raft log entry, which holds a batch of proposals that the leader appended together.
@@ -48,7 +48,8 @@ pub struct Proposal {
 }
 
 /// A change to the replicated state, proposed by a node and committed through the Raft log. The
-/// CBOR variant numbers of removed commands are never reused.
+/// CBOR variant numbers of removed commands are never reused. `Command::properties` names the
+/// [`Feature`] that each command needs.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Command {
     /// Create the cluster. This command is in the first entry of the log.
@@ -275,8 +276,7 @@ pub enum Command {
         #[n(3)]
         expiry_s: Option<u32>,
     },
-    /// End the persistent sessions with these names, if they exist. This command requires a cluster
-    /// at feature level 10 or higher.
+    /// End the persistent sessions with these names, if they exist.
     #[n(55)]
     EndClientSessions(#[n(0)] Vec<String>),
     /// Change the subscriptions of a persistent session.
@@ -316,11 +316,10 @@ pub enum Command {
     #[n(35)]
     PublishMessage(#[n(0)] MqttMessage),
     /// Publish the QoS 2 message of a persistent session, unless the session already holds its
-    /// packet id. This command requires a cluster at feature level 10 or higher.
+    /// packet id.
     #[n(59)]
     PublishQos2(#[n(0)] Box<Qos2Publish>),
-    /// Advance the QoS 2 exchanges of a persistent session. This command requires a cluster at
-    /// feature level 10 or higher.
+    /// Advance the QoS 2 exchanges of a persistent session.
     #[n(60)]
     AckQos2 {
         /// Client identifier.
@@ -348,8 +347,7 @@ pub enum Command {
         #[n(1)]
         item_id: Id,
     },
-    /// Admit a node with an empty Raft log as a new cluster member. This command requires a cluster
-    /// at feature level 2 or higher.
+    /// Admit a node with an empty Raft log as a new cluster member.
     #[n(38)]
     AdmitMember {
         /// Key, name and address of the joining node.
@@ -363,7 +361,7 @@ pub enum Command {
         #[n(2)]
         replaces: Option<NodeId>,
     },
-    /// Change the status of a member. This command requires a cluster at feature level 2 or higher.
+    /// Change the status of a member.
     #[n(39)]
     SetMemberStatus {
         /// The member whose status changes.
@@ -373,13 +371,11 @@ pub enum Command {
         #[n(1)]
         status: MemberStatus,
     },
-    /// Create or change many devices atomically. This command requires a cluster at feature level 3
-    /// or higher.
+    /// Create or change many devices atomically.
     #[n(40)]
     ImportDevices(#[n(0)] Vec<ImportedDevice>),
     /// Delete several devices from one application. Devices that were already deleted or moved to
-    /// another application are skipped. This command requires a cluster at feature level 3 or
-    /// higher.
+    /// another application are skipped.
     #[n(41)]
     DeleteDevices {
         /// The application that the devices belong to.
@@ -392,18 +388,15 @@ pub enum Command {
     /// Rewind the cluster's wall clock to the given time. `SetTimeBack` never moves the clock
     /// forward. A leader with a fast clock can push the cluster's time into the future. The current
     /// leader proposes `SetTimeBack` if most members' system clocks are behind the cluster's time.
-    /// This command requires a cluster at feature level 5 or higher.
     #[n(42)]
     SetTimeBack(#[n(0)] WallTime),
     /// Advance the downlink frame counters and the JoinNonce of every device. This command is used
     /// when a node boots from a copy of its data folder. Without this command, a node with an
     /// outdated copy could reuse frame counters and JoinNonces. The argument is the cluster's
-    /// wall-clock time at the moment of the copy. This command requires a cluster at feature level
-    /// 5 or higher.
+    /// wall-clock time at the moment of the copy.
     #[n(43)]
     SkipFCnts(#[n(0)] WallTime),
-    /// A member sends this command when all the uplinks that it buffered have been committed. This
-    /// command requires a cluster at feature level 6 or higher.
+    /// A member sends this command when all the uplinks that it buffered have been committed.
     #[n(44)]
     Settled {
         /// The member that sent the report.
@@ -415,13 +408,12 @@ pub enum Command {
         #[n(1)]
         index: u64,
     },
-    /// Change the settings of the cluster. This command requires a cluster at feature level 7 or
-    /// higher.
+    /// Change the settings of the cluster.
     #[n(45)]
     SetClusterSettings(#[n(0)] ClusterSettings),
     /// Store the will of a connecting MQTT client. If the client's previous connection left a will
     /// behind, the old will is removed. The previous connection's will message is published at this
-    /// point if MQTT requires it. This command requires a cluster at feature level 8 or higher.
+    /// point if MQTT requires it.
     #[n(46)]
     SetWill {
         /// The new will.
@@ -431,8 +423,7 @@ pub enum Command {
         #[n(1)]
         resumes: bool,
     },
-    /// Remove a will, if it still exists. This command requires a cluster at feature level 8 or
-    /// higher.
+    /// Remove a will, if it still exists.
     #[n(47)]
     EndWill {
         /// The account name and the client identifier, in the form `ACCOUNT/CLIENT`.
@@ -446,7 +437,6 @@ pub enum Command {
         publish: bool,
     },
     /// Dissolve this cluster if it is still empty, so that its members can join another cluster.
-    /// This command requires a cluster at feature level 9 or higher.
     #[n(48)]
     Dissolve {
         /// Address of a node in the cluster to join.
@@ -457,12 +447,10 @@ pub enum Command {
         #[n(1)]
         members: u32,
     },
-    /// Merge the frame counters, nonces and sessions of a cluster that is given up. This command
-    /// requires a cluster at feature level 10 or higher.
+    /// Merge the frame counters, nonces and sessions of a cluster that is given up.
     #[n(49)]
     MergeDevices(#[n(0)] Vec<crate::MergedDevice>),
-    /// Append events of a cluster that is given up. This command requires a cluster at feature
-    /// level 10 or higher.
+    /// Append events of a cluster that is given up.
     #[n(50)]
     MergeEvents {
         /// [`crate::State::event_merges`] when the proposer found these events missing. The command
@@ -480,36 +468,28 @@ impl Command {
     /// that runs an older version would shut down if it found an unknown field in a log entry.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no later fields")]
     pub fn keep_to_level(&mut self, level: u32) {
-        if let Self::AcceptUplink(uplink) = self {
-            uplink.late &= level >= LATE_LEVEL;
-        }
-        if let Self::RecordTxAck(record) = self {
-            record.requeue_for.take_if(|_| level < ITEM_OUTCOME_LEVEL);
-        }
-        if let Self::SetWill { will, .. } = self {
-            will.keep_alive_s.take_if(|_| level < WILL_KEEP_ALIVE_LEVEL);
-        }
-        if level >= 3 {
-            return;
-        }
-        let receptions = match self {
-            Self::AcceptUplink(uplink) => {
-                uplink.f_cnt_reset = false;
-                &mut uplink.receptions
+        let lacks = |feature: Feature| !feature.is_in(level);
+        let strip = |receptions: &mut [Reception]| {
+            if lacks(Feature::ExtendedMetadata) {
+                receptions.iter_mut().for_each(|reception| reception.missing = None);
             }
-            Self::AcceptJoin(join) => &mut join.receptions,
-            Self::CloseClientSession { expiry_s, .. } => {
-                *expiry_s = None;
-                return;
-            }
-            Self::PutDeviceProfile(put) => {
-                put.value.unused = None;
-                return;
-            }
-            _ => return,
         };
-        for reception in receptions {
-            reception.missing = None;
+        match self {
+            Self::AcceptUplink(uplink) => {
+                uplink.late &= !lacks(Feature::LateUplinks);
+                uplink.f_cnt_reset &= !lacks(Feature::FCntResetDetection);
+                strip(&mut uplink.receptions);
+            }
+            Self::AcceptJoin(join) => strip(&mut join.receptions),
+            Self::RecordTxAck(record) if lacks(Feature::ItemOutcomes) => record.requeue_for = None,
+            Self::SetWill { will, .. } if lacks(Feature::WillKeepAlive) => will.keep_alive_s = None,
+            Self::CloseClientSession { expiry_s, .. } if lacks(Feature::SessionLimits) => {
+                *expiry_s = None;
+            }
+            Self::PutDeviceProfile(put) if lacks(Feature::ExtendedMetadata) => {
+                put.value.unused = None;
+            }
+            _ => {}
         }
     }
 }

@@ -199,8 +199,8 @@ pub struct UpEvent {
     pub late: bool,
     /// The location of each gateway when the uplink was accepted, in the same order as
     /// `receptions`. The location is `None` for an unregistered gateway. Uplink events include
-    /// gateway locations only if the cluster was at feature level 3 or higher when the event was
-    /// written.
+    /// gateway locations only if the cluster had [`crate::Feature::ExtendedMetadata`] when the
+    /// event was written.
     #[n(11)]
     pub locations: Option<Vec<Option<Location>>>,
 }

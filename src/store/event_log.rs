@@ -46,8 +46,8 @@ pub(crate) struct Clocks {
     /// The cluster's replicated wall-clock time.
     pub(crate) wall: WallTime,
     /// Microseconds since the cluster was bootstrapped. The current leader measures the elapsed
-    /// time with its own monotonic clock. This is `None` until the cluster is upgraded to feature
-    /// level 5.
+    /// time with its own monotonic clock. This is `None` until the cluster has
+    /// [`crate::Feature::ClockJumps`].
     pub(crate) ticks: Option<u64>,
 }
 
@@ -82,11 +82,11 @@ struct Segment {
     #[n(3)]
     last_at: WallTime,
     /// The monotonic timestamp of the segment's first event, in microseconds. This is `None` until
-    /// the cluster is upgraded to feature level 5.
+    /// the cluster has [`crate::Feature::ClockJumps`].
     #[n(4)]
     opened_ticks: Option<u64>,
     /// The monotonic timestamp of the segment's last event, in microseconds. This is `None` until
-    /// the cluster is upgraded to feature level 5.
+    /// the cluster has [`crate::Feature::ClockJumps`].
     #[n(5)]
     last_ticks: Option<u64>,
 }
@@ -183,7 +183,7 @@ impl EventLog {
     }
 
     /// Sets the monotonic timestamp to `ticks` for all events that do not have one yet. Call this
-    /// function when the cluster is upgraded to feature level 5. Before that upgrade, events have
+    /// function when the cluster gets [`crate::Feature::ClockJumps`]. Until then, events have
     /// only wall-clock timestamps.
     ///
     /// * `ticks`: the current reading of the cluster's replicated monotonic clock. Events from

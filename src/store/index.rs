@@ -8,11 +8,11 @@ use imbl::{OrdMap, OrdSet};
 use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::RequestId;
 
-use crate::Id;
 use crate::client_session::ClientSession;
 use crate::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
 use crate::queue_bytes::QueueBytes;
 use crate::subscriptions::Subscriptions;
+use crate::{Id, State};
 
 /// Selects either a device's current session or its pending session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -179,5 +179,59 @@ impl Index {
                 self.session_ends.insert((end, after.client_id.clone()));
             }
         }
+    }
+}
+
+impl Index {
+    /// Builds the lookup indexes for a state that was restored from a snapshot.
+    pub(crate) fn of(state: &State) -> Self {
+        // No `..` here: whoever adds an index must also build it below.
+        let mut index = Self {
+            addresses: OrdSet::new(),
+            devices_of: OrdSet::new(),
+            device_names: OrdMap::new(),
+            device_counts: OrdMap::new(),
+            profile_uses: OrdMap::new(),
+            gateways_of: OrdSet::new(),
+            tenant_names: OrdMap::new(),
+            application_names: OrdMap::new(),
+            profile_names: OrdMap::new(),
+            user_emails: OrdMap::new(),
+            replies: OrdMap::new(),
+            session_ends: OrdSet::new(),
+            sessions_of_account: OrdSet::new(),
+            subscriptions: Subscriptions::default(),
+            shares: Subscriptions::default(),
+            share_members: OrdSet::new(),
+            will_bytes: 0,
+            queued_bytes: 0,
+            queue_bytes: QueueBytes::default(),
+            retained_bytes: 0,
+        };
+        state.tenants.values().for_each(|tenant| index.tenant_added(tenant));
+        state.users.values().for_each(|user| index.user_added(user));
+        state.applications.values().for_each(|application| index.application_added(application));
+        state.device_profiles.values().for_each(|profile| index.profile_added(profile));
+        state.gateways.values().for_each(|gateway| index.gateway_added(gateway));
+        for device in state.devices.values() {
+            index.device_changed(device.dev_eui, None, Some(IndexedFields::of(device)));
+            index.device_named(None, Some(device));
+        }
+        for (number, (request, _)) in &state.replies {
+            index.replies.insert(*request, *number);
+        }
+        for session in state.client_sessions.values() {
+            index.session_changed(None, Some(session));
+            for subscription in session.subscriptions.values() {
+                index.subscribed(&session.client_id, subscription);
+            }
+            for place in session.queue.values() {
+                index.queue_bytes.add(&session.client_id, state.weight_of(place.pointer));
+            }
+        }
+        index.queued_bytes = state.messages.values().map(|stored| stored.message.weight()).sum();
+        index.will_bytes = state.wills().map(|will| will.message.weight()).sum();
+        index.retained_bytes = state.retained.values().map(|kept| kept.message.weight()).sum();
+        index
     }
 }

@@ -5,6 +5,7 @@ use core::fmt;
 
 use crate::State;
 use crate::state::Core;
+use crate::table::Holds;
 
 /// What would be lost if a cluster's data were set aside. Displays as a list for operators, such as
 /// `2 gateways, 1 MQTT account`.
@@ -36,53 +37,31 @@ impl fmt::Display for Inventory {
 impl State {
     /// Returns what this cluster holds. The time does not depend on the size of the state.
     pub fn inventory(&self) -> Inventory {
-        // No `..` in these patterns: whoever adds a field must decide whether it counts.
-        let Self {
-            core,
-            members: _,
-            tenants,
-            tenant_users,
-            users,
-            api_keys,
-            mqtt_accounts,
-            applications,
-            device_profiles,
-            devices,
-            gateways,
-            retired,
-            client_sessions,
-            messages,
-            retained,
-            wills,
-            replies: _,
-            events,
-            index: _,
-        } = self;
-        let (is_first_user, is_first_tenant) = self.is_as_bootstrapped();
-        let counted = [
-            (devices.len(), "device"),
-            (gateways.len(), "gateway"),
-            (applications.len(), "application"),
-            (device_profiles.len(), "device profile"),
-            (if is_first_tenant { 0 } else { tenants.len() }, "tenant"),
-            (if is_first_user { 0 } else { users.len() }, "user"),
-            (tenant_users.len(), "tenant user"),
-            (api_keys.len(), "API key"),
-            (mqtt_accounts.len(), "MQTT account"),
-            (client_sessions.len(), "MQTT session"),
-            (messages.len(), "queued MQTT message"),
-            (retained.len(), "retained message"),
-            (wills.len(), "will"),
-        ];
-        let uncounted = [
-            (events.first < events.next, "events"),
-            (!retired.is_empty(), "frame counters of ended sessions"),
-        ];
-        let uncounted = uncounted.into_iter().chain(core.inventory());
-        Inventory {
-            counted: counted.into_iter().filter(|(count, _)| *count > 0).collect(),
-            uncounted: uncounted.filter_map(|(is_held, text)| is_held.then_some(text)).collect(),
+        let mut inventory = Inventory::default();
+        if self.events.first < self.events.next {
+            inventory.uncounted.push("events");
         }
+        for table in self.tables().filter(|table| table.len > 0) {
+            match table.holds {
+                Holds::Nothing => {}
+                Holds::CountedUnless(_, is_initial) if is_initial(self) => {}
+                Holds::Counted(noun) | Holds::CountedUnless(noun, _) => {
+                    inventory.counted.push((table.len, noun));
+                }
+                Holds::Uncounted(text) => inventory.uncounted.push(text),
+            }
+        }
+        let of_core = self.core.inventory().into_iter();
+        inventory.uncounted.extend(of_core.filter_map(|(is_held, text)| is_held.then_some(text)));
+        inventory
+    }
+
+    pub(crate) fn has_only_first_user(&self) -> bool {
+        self.is_as_bootstrapped().0
+    }
+
+    pub(crate) fn has_only_first_tenant(&self) -> bool {
+        self.is_as_bootstrapped().1
     }
 
     /// Returns whether the only user, and whether the only tenant, is the one from the bootstrap.
@@ -101,6 +80,7 @@ impl State {
 
 impl Core {
     fn inventory(&self) -> [(bool, &'static str); 2] {
+        // No `..` in this pattern: whoever adds a field must decide whether it counts.
         let Self {
             cluster,
             settings,

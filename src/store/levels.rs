@@ -1,61 +1,184 @@
-//! Describes each feature level for operators.
+//! The features that came after the first release, each with the feature level that enables it.
+//!
+//! Code asks for a feature by its name, with [`State::supports`], and never compares levels. A
+//! cluster is only ever at one of [`LEVELS`], because an upgrade goes to the highest level in one
+//! step. The numbers in between were never released.
 
-use crate::apply::IMPORT_LEVEL;
-use crate::limits::{
-    BROKER_LEVEL, CLOCKS_LEVEL, DISSOLVE_LEVEL, ITEM_OUTCOME_LEVEL, LATE_LEVEL, LOOKUP_LEVEL,
-    MQTT_LIMITS_LEVEL, QOS2_LEVEL, RETURN_LEVEL, SESSION_BATCHES_LEVEL, SESSIONS_LEVEL,
-    WILL_KEEP_ALIVE_LEVEL,
-};
+use std::sync::Arc;
+
+use crate::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
+use crate::model::DeviceProfile;
+use crate::{Id, Refusal, State};
+
+/// The level of a cluster that was restored or recovered from the data of Tern 0.1.0, until its
+/// upgrade is finished. Tern 0.2.0 stored this level, too.
+pub const RESTORED_LEVEL: u32 = 5;
+/// The level of Tern 0.2.0.
+pub const LEVEL_V0_2: u32 = 9;
+/// The level of Tern 0.3.0.
+pub const LEVEL_V0_3: u32 = 10;
+/// Every level at which a cluster can be, lowest first.
+pub const LEVELS: [u32; 4] = [RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2, LEVEL_V0_3];
 
 /// The instruction shown to an operator who tries to use a feature that the cluster has not enabled
 /// yet.
 pub const FINISH_FIRST: &str = "upgrade every node, then run `tern cluster upgrade finish`";
 
-/// A description of each feature, paired with the feature level that enables it. This list must
-/// describe at least one feature for every level above `RELEASED_LEVEL`.
-const FEATURES: &[(u32, &str)] = &[
-    (IMPORT_LEVEL, "importing and deleting many devices in one step"),
-    (IMPORT_LEVEL, "gateway locations in events, and profile fields that Tern only stores"),
-    (crate::limits::IMPORT_GUARD_LEVEL, "protection of a device that joins during an import"),
-    (SESSIONS_LEVEL, "limits for each MQTT session, and MQTT 5 options for queued messages"),
-    (LOOKUP_LEVEL, "the limit on the search for the subscribers of a topic"),
-    (CLOCKS_LEVEL, "protection of the event log from a clock that jumps"),
-    (CLOCKS_LEVEL, "skipping of downlink numbers after a start on a copied data folder"),
-    (LATE_LEVEL, "frames that a cut-off node has kept, if newer ones of the device came first"),
-    (RETURN_LEVEL, "cluster.autoclean, `tern cluster set`, and longer queues of MQTT sessions"),
-    (BROKER_LEVEL, "MQTT rules, imported passwords, shared subscriptions and stored wills"),
-    (QOS2_LEVEL, "QoS 2 exchanges of MQTT sessions that go on at another node"),
-    (WILL_KEEP_ALIVE_LEVEL, "wills behind a silent node as soon as their keep-alive is over"),
-    (DISSOLVE_LEVEL, "joining another cluster that discovery finds, while this one is empty"),
-    (crate::limits::ABP_RESTART_LEVEL, "the receive windows of an ABP device that restarts"),
-    (ITEM_OUTCOME_LEVEL, "downlinks that stay queued if they reached no gateway"),
-    (SESSION_BATCHES_LEVEL, "ending many MQTT sessions without delaying frames"),
-    (MQTT_LIMITS_LEVEL, "higher MQTT limits, and changing them with `tern cluster set`"),
-    (crate::limits::MERGE_LEVEL, "counters, sessions and events of a node that joins with data"),
-];
+macro_rules! features {
+    ($($level:ident { $($(#[$doc:meta])* $name:ident: $text:literal,)* })*) => {
+        /// A command, field or rule that nodes of an older version do not know.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Feature {
+            $($($(#[$doc])* $name,)*)*
+        }
 
-/// Returns the features that stay disabled until the cluster is upgraded beyond feature level
-/// `level`.
-pub fn switched_off(level: u32) -> impl Iterator<Item = &'static str> {
-    FEATURES.iter().filter(move |(from, _)| *from > level).map(|(_, feature)| *feature)
+        impl Feature {
+            const ALL: &[Self] = &[$($(Self::$name,)*)*];
+
+            /// The lowest level that has this feature.
+            pub const fn level(self) -> u32 {
+                match self {
+                    $($(Self::$name => $level,)*)*
+                }
+            }
+
+            /// What `tern cluster upgrade status` lists while the feature is switched off.
+            const fn description(self) -> &'static str {
+                match self {
+                    $($(Self::$name => $text,)*)*
+                }
+            }
+        }
+    };
 }
 
-/// Returns the error for a command that is rejected because it needs feature level `level`.
-pub(crate) fn level_too_low(level: u32) -> crate::Refusal {
-    crate::Refusal::Invalid(format!("this needs feature level {level}: {FINISH_FIRST}"))
+features! {
+    RESTORED_LEVEL {
+        /// The commands `ImportDevices` and `DeleteDevices`.
+        BulkDevices: "importing and deleting many devices in one step",
+        /// Events also say which metadata a gateway has left out.
+        ExtendedMetadata: "gateway locations in events, and profile fields that Tern only stores",
+        /// A session records the monotonic time of its last uplink.
+        FCntResetDetection: "telling a restarted ABP device from one that repeats a frame",
+        /// The device also records the JoinEUI of its join.
+        FlushAtJoin: "emptying a device's queue at its join, not at its next uplink",
+        /// One entry can advance the monotonic clock by [`crate::limits::ELAPSED_MICROS_MAX`].
+        LongTicks: "expiry of MQTT sessions without log entries that only keep the time",
+        /// The session expiry interval of a DISCONNECT counts, too.
+        SessionLimits: "limits for each MQTT session, and MQTT 5 options for queued messages",
+        /// A lookup visits at most [`mqtt::LOOKUP_BUDGET`] nodes of the topic trie.
+        LookupBudget: "the limit on the search for the subscribers of a topic",
+        /// Events age by the monotonic clock, and the leader can set the wall clock back.
+        ClockJumps: "protection of the event log from a clock that jumps",
+        /// A node that starts on a copy has all counters and JoinNonces advanced.
+        SkipFCnts: "skipping of downlink frame counters after a start on a copied data folder",
+    }
+    LEVEL_V0_2 {
+        /// Sessions record the gaps in their uplink frame counters.
+        LateUplinks: "uplinks that a cut-off node has buffered, if newer ones came first",
+        /// A cleaned or removed member can return with its buffered uplinks and its MQTT clients.
+        Autoclean: "cluster.autoclean",
+        /// The command `SetClusterSettings`.
+        ClusterSettings: "`tern cluster set`",
+        /// A queue can grow beyond [`crate::limits::SESSION_QUEUE_MAX`].
+        LongQueues: "longer queues of MQTT sessions",
+        /// Ranges are larger, and the first goes to a node whose gateways hear the device.
+        EagerFCntRanges: "downlink frame counters that are reserved from a device's first uplink",
+        /// Only members whose programs have this feature exchange MQTT routes and messages.
+        ClusteredBroker: "MQTT rules, imported passwords, shared subscriptions and stored wills",
+        /// The command `Dissolve`.
+        Dissolve: "joining another cluster that discovery finds, while this one is empty",
+    }
+    LEVEL_V0_3 {
+        /// An import is refused if a device has joined or sent a frame since it was checked.
+        ImportGuard: "protection of a device that joins during an import",
+        /// The commands `PublishQos2` and `AckQos2`.
+        ReplicatedQos2: "QoS 2 exchanges of MQTT sessions that go on at another node",
+        /// A stored will contains the keep-alive of its client.
+        WillKeepAlive: "wills behind a silent node as soon as their keep-alive is over",
+        /// An ABP device that restarts gets back the MAC state with which it began.
+        AbpRestart: "the receive windows of an ABP device that restarts",
+        /// An item that leaves the queue without a `txack` or `ack` event also gets a `log` event.
+        ItemOutcomes: "downlinks that stay queued if they reached no gateway",
+        /// Sessions that end together end over several log entries.
+        SessionBatches: "ending many MQTT sessions without delaying frames",
+        /// A queue over its limit is not cut at once, and a snapshot has a session in many records.
+        MqttLimits: "higher MQTT limits, and changing them with `tern cluster set`",
+        /// [`crate::Holdings`] also decides whether a cluster can dissolve.
+        Merge: "counters, sessions and events of a node that joins with data",
+    }
+}
+
+const _: () = assert!(LEVELS[LEVELS.len() - 1] == FEATURE_LEVEL, "LEVELS ends with this version");
+
+impl Feature {
+    /// Returns whether a cluster or a program of feature level `level` has this feature.
+    pub const fn is_in(self, level: u32) -> bool {
+        level >= self.level()
+    }
+
+    /// The highest of [`LEVELS`] that lacks this feature.
+    pub fn level_before(self) -> u32 {
+        LEVELS.into_iter().rfind(|level| !self.is_in(*level)).unwrap_or(RELEASED_LEVEL)
+    }
+}
+
+impl State {
+    /// Returns whether the cluster's feature level enables `feature`.
+    pub const fn supports(&self, feature: Feature) -> bool {
+        feature.is_in(self.core.feature_level)
+    }
+
+    /// Refuses a command that needs `feature` while it is switched off.
+    pub(crate) fn require(&self, feature: Feature) -> Result<(), Refusal> {
+        if self.supports(feature) { Ok(()) } else { Err(level_too_low(feature)) }
+    }
+
+    /// Returns whether `profile` names a region that exists only from a later level on.
+    pub(crate) fn lacks_region(&self, profile: &DeviceProfile) -> bool {
+        profile.mac.region_table().is_ok_and(|region| !region.exists_at(self.core.feature_level))
+    }
+
+    /// Returns a device profile as `apply` must hand it to `mac`. A region of a later level loses
+    /// its name, so that `mac` finds no table for it, like the `mac` of an older program.
+    pub(crate) fn profile_for_mac(&self, id: Id) -> Option<Arc<DeviceProfile>> {
+        let mut profile = self.device_profiles.get(&id).cloned()?;
+        if self.lacks_region(&profile) {
+            Arc::make_mut(&mut profile).mac.region.clear();
+        }
+        Some(profile)
+    }
+}
+
+/// Describes the features and regions that stay disabled while the cluster is at `level`.
+pub fn switched_off(level: u32) -> impl Iterator<Item = String> {
+    let features = Feature::ALL.iter().filter(move |feature| !feature.is_in(level));
+    let regions = lorawan::REGIONS.into_iter().filter(move |region| !region.exists_at(level));
+    let features = features.map(|feature| feature.description().to_owned());
+    features.chain(regions.map(|region| format!("the region {}", region.name)))
+}
+
+/// Returns the error for a command that is rejected because `feature` is switched off.
+pub(crate) fn level_too_low(feature: Feature) -> Refusal {
+    Refusal::Invalid(format!("this needs feature level {}: {FINISH_FIRST}", feature.level()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
 
     #[test]
     fn every_feature_level_says_what_it_switches_on() {
-        for level in RELEASED_LEVEL + 1..=FEATURE_LEVEL {
-            let is_named = switched_off(level - 1).count() > switched_off(level).count();
-            assert!(is_named, "FEATURES needs an entry for level {level}");
+        for pair in LEVELS.windows(2) {
+            let is_named = switched_off(pair[0]).count() > switched_off(pair[1]).count();
+            assert!(is_named, "no feature has level {}", pair[1]);
         }
         assert_eq!(switched_off(FEATURE_LEVEL).count(), 0);
+    }
+
+    #[test]
+    fn no_feature_is_added_to_a_released_level() {
+        let count = |level| Feature::ALL.iter().filter(|feature| feature.is_in(level)).count();
+        assert_eq!([RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2].map(count), [0, 9, 16]);
     }
 }

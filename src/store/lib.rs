@@ -33,7 +33,6 @@ mod codec;
 mod command;
 mod event;
 mod event_log;
-mod full_disk;
 mod id;
 mod index;
 mod inventory;
@@ -43,6 +42,7 @@ mod member;
 mod merge;
 pub mod model;
 mod mqtt_limits;
+mod properties;
 mod qos2;
 mod queue_bytes;
 mod read;
@@ -53,12 +53,13 @@ mod shares;
 mod snapshot;
 mod state;
 mod subscriptions;
+mod table;
 mod work;
 
 pub use acl::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
 pub use apply::{
-    Applied, ApplyError, Change, Dropped, IMPORT_LEVEL, ImportGuard, ImportedDevice, ImportedKeys,
-    Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
+    Applied, ApplyError, Change, Dropped, ImportGuard, ImportedDevice, ImportedKeys, Renewal,
+    Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
 };
 pub use client::{MqttMessage, MqttSubscription, MqttWill, Stamp};
 pub use client_session::{
@@ -72,6 +73,7 @@ pub use event::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, TxAckEvent, U
 pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
 pub use inventory::Inventory;
+pub use levels::Feature;
 pub use mac::{NodeId, RequestId};
 pub use member::{ClusterSettings, Member, MemberStatus, NodeIdentity};
 pub use merge::MergedDevice;

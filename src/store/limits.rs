@@ -2,7 +2,7 @@
 //! the same limits, or their states would diverge. A change to a limit must therefore be tied to a
 //! new feature level (a cluster-wide version number). All nodes then start using the new limit at
 //! the same log entry. Where a [`crate::MqttLimit`] covers a limit, the constant here is its fixed
-//! value below [`MQTT_LIMITS_LEVEL`].
+//! value without [`crate::Feature::MqttLimits`].
 
 use clock::Duration;
 
@@ -10,7 +10,7 @@ use clock::Duration;
 /// number that the whole cluster shares. It determines which commands the Raft log can contain, and
 /// how nodes apply them. A node shuts down if it reads a log entry that needs a feature level it
 /// does not support. A new rule or limit takes effect only after the cluster's feature level has
-/// been raised (see `State::feature_level`).
+/// been raised (see [`crate::Feature`]).
 pub const FEATURE_LEVEL: u32 = 10;
 /// The feature level of a cluster that was bootstrapped by Tern 0.1.0. Tern 0.1.0 does not write a
 /// feature level into the cluster's first log entry.
@@ -22,8 +22,8 @@ pub const ENTRY_BYTES_MAX: usize = 8 << 20;
 /// the monotonic clock by a full day, the clock would lose time while the cluster is idle. The
 /// cluster's monotonic clock does not advance while the leader's process is suspended.
 pub const ELAPSED_MICROS_MAX: u64 = 24 * 3_600 * 1_000_000;
-/// The value that replaces [`ELAPSED_MICROS_MAX`] in a cluster below feature level 3. The unit is
-/// microseconds.
+/// The value that replaces [`ELAPSED_MICROS_MAX`] without [`crate::Feature::LongTicks`]. The unit
+/// is microseconds.
 pub const ELAPSED_MICROS_MAX_LEVEL_2: u64 = 60_000_000;
 /// Maximum number of replies that are cached so that retried requests can be answered. This limit
 /// does not cover commands that handle a device's uplink, join-request or downlink. Each device has
@@ -39,9 +39,6 @@ pub const DEVICE_QUEUE_MAX: usize = 256;
 /// Maximum number of devices that a single command can import. A command of the maximum size takes
 /// a few milliseconds to apply.
 pub const IMPORT_DEVICES_MAX: usize = 256;
-/// From this feature level on, an import is refused if one of its devices has joined or sent a
-/// frame between the check of the import and its log entry.
-pub const IMPORT_GUARD_LEVEL: u32 = 10;
 /// Maximum length of an application payload in a downlink, in bytes. No region allows a longer
 /// payload.
 pub const DOWNLINK_BYTES_MAX: usize = 242;
@@ -57,60 +54,14 @@ pub const EVENT_BYTES_MAX: u64 = 1 << 30;
 pub const EVENT_SEGMENT_BYTES: u64 = 4 << 20;
 /// Longest time that one segment of the event log covers.
 pub const EVENT_SEGMENT_AGE: Duration = Duration::from_secs(3_600);
-/// From this feature level on, each persistent MQTT session has its own resource limits. The
-/// cluster then also supports MQTT 5 subscription properties, and honours the session expiry
-/// interval in a DISCONNECT packet.
-pub const SESSIONS_LEVEL: u32 = 3;
-/// From this feature level on, the broker limits the cost of looking up a topic's subscribers. Each
-/// lookup then visits at most [`mqtt::LOOKUP_BUDGET`] nodes of the topic trie.
-pub const LOOKUP_LEVEL: u32 = 4;
-/// From this feature level on, the cluster measures the age of events with monotonic time instead
-/// of wall-clock time. This feature level also lets the leader rewind the cluster's replicated wall
-/// clock.
-pub const CLOCKS_LEVEL: u32 = 5;
-/// The feature level that lets the cluster accept uplinks out of order. The cluster can then accept
-/// a delayed uplink even after it has accepted newer uplinks from the same device.
-pub const LATE_LEVEL: u32 = 6;
-/// The feature level that lets a removed member rejoin without losing its buffered uplinks or its
-/// MQTT clients. A member that returns after a long outage (status `Cleaned`) also keeps its
-/// uplinks and clients. This feature level makes three more changes. When a node receives an uplink
-/// from a new device, the cluster immediately reserves downlink frame counters for that node.
-/// Operators can change cluster-wide settings. An MQTT session's queue can grow beyond its
-/// guaranteed capacity ([`SESSION_QUEUE_MAX`]).
-pub const RETURN_LEVEL: u32 = 7;
-/// The feature level that adds MQTT wills, shared subscriptions and per-account access rules to the
-/// replicated state. Two members exchange MQTT routes and messages only if both run a version of
-/// Tern that supports `BROKER_LEVEL`.
-pub const BROKER_LEVEL: u32 = 8;
-/// From this feature level on, an unused cluster can dissolve so that its nodes can join another
-/// cluster. A cluster is unused if it holds no user data.
-pub const DISSOLVE_LEVEL: u32 = 9;
-/// From this feature level on, an ABP device that restarts gets back the MAC state with which it
-/// began. Sessions and profiles can then store the receive windows for that case.
-pub const ABP_RESTART_LEVEL: u32 = 10;
-/// From this feature level on, the broker's limits are settings ([`crate::MqttLimit`]), a queue
-/// over its limit is no longer cut at once, and snapshots hold a session in many records.
-pub const MQTT_LIMITS_LEVEL: u32 = 10;
-/// From this feature level on, many MQTT sessions that end together end over several log entries.
-pub const SESSION_BATCHES_LEVEL: u32 = 10;
 /// The work of one log entry, beyond which more work is left to the next entry. See
 /// [`crate::State::steps_of`].
 pub const ENTRY_STEPS: usize = 5_000;
-/// From this feature level on, a queue item that reached no gateway is queued again, and an item
-/// that leaves the queue without a `txack` or `ack` event gets a `log` event.
-pub const ITEM_OUTCOME_LEVEL: u32 = 10;
-/// From this feature level on, a node that gives up its cluster brings along frame counters,
-/// nonces, sessions and events, and [`crate::Inventory`] decides whether a cluster can dissolve.
-pub const MERGE_LEVEL: u32 = 10;
 /// Maximum number of devices or events that one command merges.
 pub const MERGE_ITEMS_MAX: usize = 256;
-/// From this feature level on, the cluster replicates the QoS 2 exchanges of persistent sessions.
-pub const QOS2_LEVEL: u32 = 10;
 /// Maximum number of a session's QoS 2 deliveries that await a PUBCOMP. A broker has far fewer in
 /// flight.
 pub const AWAITING_COMP_MAX: usize = 1_024;
-/// From this feature level on, a stored will contains the keep-alive of its client.
-pub const WILL_KEEP_ALIVE_LEVEL: u32 = 10;
 /// Maximum number of MQTT will messages that the cluster stores.
 pub const WILLS_MAX: usize = 50_000;
 /// Maximum total size of the stored MQTT will messages, in bytes.

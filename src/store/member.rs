@@ -129,10 +129,9 @@ pub struct ClusterSettings {
     #[n(1)]
     pub min_members: Option<u32>,
     /// The strategy for choosing which member of a shared subscription group receives a message.
-    /// This setting needs feature level 8.
     #[n(2)]
     pub share_strategy: Option<crate::ShareStrategy>,
-    /// The limits of the broker that an operator has set. This setting needs feature level 10.
+    /// The limits of the broker that an operator has set. Needs [`crate::Feature::MqttLimits`].
     #[n(3)]
     pub mqtt_limits: Option<BTreeMap<crate::MqttLimit, u64>>,
 }

@@ -6,12 +6,11 @@ use core::ops::RangeInclusive;
 
 use minicbor::{Decode, Encode};
 
-use crate::State;
 use crate::limits::{
-    CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX, MQTT_LIMITS_LEVEL, QUEUED_BYTES_MAX, QUEUED_MAX,
-    RETAINED_BYTES_MAX, RETAINED_MAX, SESSION_QUEUE_BYTES_MAX, SUBSCRIPTIONS_MAX, WILL_BYTES_MAX,
-    WILLS_MAX,
+    CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX, QUEUED_BYTES_MAX, QUEUED_MAX, RETAINED_BYTES_MAX,
+    RETAINED_MAX, SESSION_QUEUE_BYTES_MAX, SUBSCRIPTIONS_MAX, WILL_BYTES_MAX, WILLS_MAX,
 };
+use crate::{Feature, State};
 
 /// One limit of the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -71,7 +70,7 @@ impl MqttLimit {
     /// The limit of a cluster in which nobody has set it. All nodes must agree on these values, so
     /// a change needs a new feature level.
     pub const fn default_at(self, feature_level: u32) -> u64 {
-        let is_raised = feature_level >= MQTT_LIMITS_LEVEL;
+        let is_raised = Feature::MqttLimits.is_in(feature_level);
         match self {
             Self::RetainedMessages if is_raised => 1_000_000,
             Self::RetainedMessages => RETAINED_MAX as u64,
@@ -112,6 +111,6 @@ impl State {
     /// The size to which a queue is cut after it has taken a message. A queue that was over its
     /// `limit` `before` gives up only the room that the new message needs.
     pub(crate) fn queue_ceiling<T: Ord>(&self, limit: T, before: T) -> T {
-        if self.core.feature_level >= MQTT_LIMITS_LEVEL { limit.max(before) } else { limit }
+        if self.supports(Feature::MqttLimits) { limit.max(before) } else { limit }
     }
 }

@@ -7,7 +7,6 @@ use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::{DeviceSession, NodeId};
 use mqtt::TopicName;
 
-use crate::Member;
 use crate::client_session::{ClientSession, MessageRef, QueueEntry, Retained, StoredMessage};
 use crate::index::SessionSlot;
 use crate::model::{
@@ -15,6 +14,7 @@ use crate::model::{
 };
 use crate::state::{Cluster, State};
 use crate::{ClusterSettings, Id, MqttSubscription};
+use crate::{Feature, Member};
 
 /// One page of a list.
 #[derive(Clone, Debug, PartialEq)]
@@ -88,11 +88,11 @@ impl State {
         self.core.ticks
     }
 
-    /// Returns the number of microseconds since the cluster was bootstrapped. Nodes use the
-    /// monotonic clock to measure the age of data frames. Returns `None` until the cluster is
-    /// upgraded to feature level 3.
+    /// Returns the number of microseconds since the cluster was founded. Nodes use the monotonic
+    /// clock to measure the age of data frames. Returns `None` without
+    /// [`Feature::FCntResetDetection`].
     pub fn frame_ticks(&self) -> Option<u64> {
-        (self.core.feature_level >= 3).then_some(self.core.ticks)
+        self.supports(Feature::FCntResetDetection).then_some(self.core.ticks)
     }
 
     /// Returns the cluster's feature level, a version number that determines which commands are

@@ -8,28 +8,18 @@
 //! check and is rejected. Snapshots do not contain the records of the event log, which nodes copy
 //! separately.
 
+pub(crate) mod format;
 mod session_parts;
 
-use core::ops::Bound;
-use std::sync::Arc;
-
-use imbl::OrdMap;
-use lorawan::{DevAddr, DevEui, GatewayEui};
-use mac::{NodeId, RequestId};
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decoder, Encode, Encoder};
 use sabotage::Bug;
 use sha2::{Digest as _, Sha256};
 
-use crate::client_session::{ClientSession, Retained, SessionRecord, StoredMessage};
 use crate::event_log::EventLog;
-use crate::index::{Index, IndexedFields};
+use crate::index::Index;
 use crate::limits::ENTRY_BYTES_MAX;
-use crate::member::Member;
-use crate::model::{
-    ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
-};
-use crate::state::{Core, RetiredFCnts};
-use crate::{Id, MqttWill, Reply, State, codec};
+use crate::state::Core;
+use crate::{State, codec};
 
 /// Minimum size in bytes of every snapshot chunk except the last one.
 pub const CHUNK_BYTES: usize = 256 << 10;
@@ -42,47 +32,27 @@ const VERSION: u8 = 1;
 #[derive(Clone, Debug)]
 enum SnapshotPosition {
     Header,
-    Members(Option<NodeId>),
-    Tenants(Option<Id>),
-    TenantUsers(Option<(Id, Id)>),
-    Users(Option<Id>),
-    ApiKeys(Option<Id>),
-    MqttAccounts(Option<String>),
-    Applications(Option<Id>),
-    DeviceProfiles(Option<Id>),
-    Devices(Option<DevEui>),
-    Gateways(Option<GatewayEui>),
-    ClientSessions(Option<String>),
-    Messages(Option<u64>),
-    Retained(Option<String>),
-    Replies(Option<u64>),
-    Retired(Option<(DevEui, DevAddr)>),
-    Wills(Option<String>),
+    Table(u8, Option<format::LastKey>),
     SessionParts(Option<session_parts::Position>),
     End,
     Done,
 }
 
-/// The numeric tags that identify the sections of a snapshot. If a section is ever removed from the
-/// snapshot format, its tag is never reused.
+impl SnapshotPosition {
+    /// The start of the section that follows `section`. A number without a table is an empty
+    /// section.
+    const fn after(section: u8) -> Self {
+        match section + 1 {
+            section::SESSION_PART => Self::SessionParts(None),
+            section::END => Self::End,
+            next => Self::Table(next, None),
+        }
+    }
+}
+
+/// The numeric tags of the sections that are not tables. Those of the tables are in `state.rs`.
 mod section {
     pub(super) const HEADER: u8 = 0;
-    pub(super) const MEMBER: u8 = 1;
-    pub(super) const TENANT: u8 = 2;
-    pub(super) const TENANT_USER: u8 = 3;
-    pub(super) const USER: u8 = 4;
-    pub(super) const API_KEY: u8 = 5;
-    pub(super) const MQTT_ACCOUNT: u8 = 6;
-    pub(super) const APPLICATION: u8 = 7;
-    pub(super) const DEVICE_PROFILE: u8 = 8;
-    pub(super) const DEVICE: u8 = 9;
-    pub(super) const GATEWAY: u8 = 10;
-    pub(super) const CLIENT_SESSION: u8 = 11;
-    pub(super) const MESSAGE: u8 = 12;
-    pub(super) const RETAINED: u8 = 13;
-    pub(super) const REPLY: u8 = 14;
-    pub(super) const RETIRED_F_CNTS: u8 = 15;
-    pub(super) const WILL: u8 = 16;
     pub(super) const SESSION_PART: u8 = 20;
     pub(super) const END: u8 = 255;
 }
@@ -105,7 +75,7 @@ fn record<T: Encode<()>>(section: u8, value: &T, out: &mut Vec<u8>) {
 
 /// A buffer for one snapshot chunk. The chunk is considered full when it reaches a given size in
 /// bytes.
-struct Chunk {
+pub(crate) struct Chunk {
     bytes: Vec<u8>,
     full: usize,
 }
@@ -114,49 +84,6 @@ impl Chunk {
     fn is_full(&self) -> bool {
         self.bytes.len() >= self.full
     }
-}
-
-/// Writes the entries of `map` to the snapshot chunk `chunk` in key order, until the chunk is full.
-/// Starts with the first key that is greater than `after`.
-///
-/// * If the chunk fills up, returns the last key that was written. If the end of the map is reached
-///   before the chunk is full, returns `None`.
-fn fill<K: Ord + Clone, V>(
-    map: &OrdMap<K, V>,
-    after: Option<K>,
-    chunk: &mut Chunk,
-    mut write: impl FnMut(&K, &V, &mut Vec<u8>),
-) -> Option<K> {
-    let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-    for (key, value) in map.range((from, Bound::Unbounded)) {
-        write(key, value, &mut chunk.bytes);
-        if chunk.is_full() {
-            return Some(key.clone());
-        }
-    }
-    None
-}
-
-/// Appends the map's values to the snapshot chunk in key order, until the chunk is full. The map
-/// keys are not written, because each value contains its own key.
-fn fill_values<K: Ord + Clone, V: Encode<()>>(
-    map: &OrdMap<K, Arc<V>>,
-    after: Option<K>,
-    section: u8,
-    chunk: &mut Chunk,
-) -> Option<K> {
-    fill(map, after, chunk, |_, value, out| record(section, value.as_ref(), out))
-}
-
-/// Writes the key-value pairs of `map` to the snapshot chunk `chunk` in key order, until the chunk
-/// is full.
-fn fill_pairs<K: Ord + Clone + Encode<()>, V: Encode<()>>(
-    map: &OrdMap<K, V>,
-    after: Option<K>,
-    section: u8,
-    chunk: &mut Chunk,
-) -> Option<K> {
-    fill(map, after, chunk, |key, value, out| record(section, &(key, value), out))
 }
 
 impl SnapshotReader {
@@ -190,143 +117,24 @@ impl SnapshotReader {
 
     /// Appends records to the snapshot chunk `chunk`. Stops when the chunk is full, or at the end
     /// of the current snapshot section (such as users or devices).
-    #[expect(clippy::too_many_lines, reason = "one arm a section")]
     fn write_some(&self, chunk: &mut Chunk) -> SnapshotPosition {
         let state = &self.state;
-        macro_rules! section {
-            ($fill:ident, $map:ident, $number:ident, $after:ident, $here:ident, $next:expr) => {
-                match $fill(&state.$map, $after.clone(), section::$number, chunk) {
-                    Some(key) => SnapshotPosition::$here(Some(key)),
-                    None => $next,
-                }
-            };
-        }
         match &self.place {
             SnapshotPosition::Header => {
                 record(section::HEADER, &(VERSION, &state.core, &state.events), &mut chunk.bytes);
-                SnapshotPosition::Members(None)
+                SnapshotPosition::after(section::HEADER)
             }
-            SnapshotPosition::Members(after) => {
-                section!(
-                    fill_pairs,
-                    members,
-                    MEMBER,
-                    after,
-                    Members,
-                    SnapshotPosition::Tenants(None)
-                )
-            }
-            SnapshotPosition::Tenants(after) => {
-                section!(
-                    fill_values,
-                    tenants,
-                    TENANT,
-                    after,
-                    Tenants,
-                    SnapshotPosition::TenantUsers(None)
-                )
-            }
-            SnapshotPosition::TenantUsers(after) => {
-                let next = SnapshotPosition::Users(None);
-                section!(fill_pairs, tenant_users, TENANT_USER, after, TenantUsers, next)
-            }
-            SnapshotPosition::Users(after) => {
-                section!(fill_values, users, USER, after, Users, SnapshotPosition::ApiKeys(None))
-            }
-            SnapshotPosition::ApiKeys(after) => {
-                section!(
-                    fill_values,
-                    api_keys,
-                    API_KEY,
-                    after,
-                    ApiKeys,
-                    SnapshotPosition::MqttAccounts(None)
-                )
-            }
-            SnapshotPosition::MqttAccounts(after) => {
-                let next = SnapshotPosition::Applications(None);
-                section!(fill_values, mqtt_accounts, MQTT_ACCOUNT, after, MqttAccounts, next)
-            }
-            SnapshotPosition::Applications(after) => {
-                let next = SnapshotPosition::DeviceProfiles(None);
-                section!(fill_values, applications, APPLICATION, after, Applications, next)
-            }
-            SnapshotPosition::DeviceProfiles(after) => {
-                let next = SnapshotPosition::Devices(None);
-                section!(fill_values, device_profiles, DEVICE_PROFILE, after, DeviceProfiles, next)
-            }
-            SnapshotPosition::Devices(after) => {
-                section!(
-                    fill_values,
-                    devices,
-                    DEVICE,
-                    after,
-                    Devices,
-                    SnapshotPosition::Gateways(None)
-                )
-            }
-            SnapshotPosition::Gateways(after) => {
-                let next = SnapshotPosition::ClientSessions(None);
-                section!(fill_values, gateways, GATEWAY, after, Gateways, next)
-            }
-            SnapshotPosition::ClientSessions(after) => {
-                let key = fill(&state.client_sessions, after.clone(), chunk, |_, session, out| {
-                    let session = session_parts::head(state, session);
-                    record(section::CLIENT_SESSION, &session, out);
-                });
-                key.map_or(SnapshotPosition::Messages(None), |key| {
-                    SnapshotPosition::ClientSessions(Some(key))
+            SnapshotPosition::Table(section, after) => {
+                let key = state.write_table(*section, after.as_ref(), chunk);
+                key.map_or(SnapshotPosition::after(*section), |key| {
+                    SnapshotPosition::Table(*section, Some(key))
                 })
-            }
-            SnapshotPosition::Messages(after) => {
-                let key = fill(&state.messages, *after, chunk, |number, message, out| {
-                    record(section::MESSAGE, &(number, message.as_ref()), out);
-                });
-                key.map_or(SnapshotPosition::Retained(None), |key| {
-                    SnapshotPosition::Messages(Some(key))
-                })
-            }
-            SnapshotPosition::Retained(after) => {
-                section!(
-                    fill_values,
-                    retained,
-                    RETAINED,
-                    after,
-                    Retained,
-                    SnapshotPosition::Replies(None)
-                )
-            }
-            SnapshotPosition::Replies(after) => {
-                let key = fill(&state.replies, *after, chunk, |number, (request, reply), out| {
-                    record(section::REPLY, &(number, request, reply.as_ref()), out);
-                });
-                key.map_or(SnapshotPosition::Retired(None), |key| {
-                    SnapshotPosition::Replies(Some(key))
-                })
-            }
-            SnapshotPosition::Retired(after) => {
-                section!(
-                    fill_pairs,
-                    retired,
-                    RETIRED_F_CNTS,
-                    after,
-                    Retired,
-                    SnapshotPosition::Wills(None)
-                )
-            }
-            SnapshotPosition::Wills(after) => {
-                section!(
-                    fill_values,
-                    wills,
-                    WILL,
-                    after,
-                    Wills,
-                    SnapshotPosition::SessionParts(None)
-                )
             }
             SnapshotPosition::SessionParts(after) => {
                 let at = session_parts::fill(state, after.clone(), chunk);
-                at.map_or(SnapshotPosition::End, |at| SnapshotPosition::SessionParts(Some(at)))
+                at.map_or(SnapshotPosition::after(section::SESSION_PART), |at| {
+                    SnapshotPosition::SessionParts(Some(at))
+                })
             }
             SnapshotPosition::End => SnapshotPosition::End,
             SnapshotPosition::Done => SnapshotPosition::Done,
@@ -423,17 +231,11 @@ impl SnapshotBuilder {
         Ok(())
     }
 
-    #[expect(clippy::too_many_lines, reason = "one arm a section")]
     fn take(
         &mut self,
         section: u8,
         decoder: &mut Decoder<'_>,
     ) -> Result<(), minicbor::decode::Error> {
-        fn shared<'b, T: Decode<'b, ()>>(
-            decoder: &mut Decoder<'b>,
-        ) -> Result<Arc<T>, minicbor::decode::Error> {
-            decoder.decode().map(Arc::new)
-        }
         let state = &mut self.state;
         match section {
             section::HEADER => {
@@ -443,77 +245,12 @@ impl SnapshotBuilder {
                 }
                 (state.core, state.events) = (core, events);
             }
-            section::MEMBER => {
-                let (node, member): (NodeId, Member) = decoder.decode()?;
-                state.members.insert(node, member);
-            }
-            section::TENANT => {
-                let tenant: Arc<Tenant> = shared(decoder)?;
-                state.tenants.insert(tenant.id, tenant);
-            }
-            section::TENANT_USER => {
-                let (key, rights): ((Id, Id), TenantUser) = decoder.decode()?;
-                state.tenant_users.insert(key, rights);
-            }
-            section::USER => {
-                let user: Arc<User> = shared(decoder)?;
-                state.users.insert(user.id, user);
-            }
-            section::API_KEY => {
-                let key: Arc<ApiKey> = shared(decoder)?;
-                state.api_keys.insert(key.id, key);
-            }
-            section::MQTT_ACCOUNT => {
-                let account: Arc<MqttAccount> = shared(decoder)?;
-                state.mqtt_accounts.insert(account.name.clone(), account);
-            }
-            section::APPLICATION => {
-                let application: Arc<Application> = shared(decoder)?;
-                state.applications.insert(application.id, application);
-            }
-            section::DEVICE_PROFILE => {
-                let profile: Arc<DeviceProfile> = shared(decoder)?;
-                state.device_profiles.insert(profile.id, profile);
-            }
-            section::DEVICE => {
-                let device: Arc<Device> = shared(decoder)?;
-                state.devices.insert(device.dev_eui, device);
-            }
-            section::GATEWAY => {
-                let gateway: Arc<Gateway> = shared(decoder)?;
-                state.gateways.insert(gateway.gateway_id, gateway);
-            }
-            section::CLIENT_SESSION => {
-                let session: SessionRecord = decoder.decode()?;
-                let session = ClientSession::from(session);
-                state.client_sessions.insert(session.client_id.clone(), Arc::new(session));
-            }
-            section::MESSAGE => {
-                let (number, message): (u64, StoredMessage) = decoder.decode()?;
-                state.messages.insert(number, Arc::new(message));
-            }
-            section::RETAINED => {
-                let retained: Arc<Retained> = shared(decoder)?;
-                state.retained.insert(retained.message.topic.clone(), retained);
-            }
-            section::REPLY => {
-                let (number, request, reply): (u64, RequestId, Reply) = decoder.decode()?;
-                state.replies.insert(number, (request, Arc::new(reply)));
-            }
-            section::RETIRED_F_CNTS => {
-                let (key, f_cnts): ((DevEui, DevAddr), RetiredFCnts) = decoder.decode()?;
-                state.retired.insert(key, f_cnts);
-            }
-            section::WILL => {
-                let will: Arc<MqttWill> = shared(decoder)?;
-                state.wills.insert(will.message.publisher.clone(), will);
-            }
             section::SESSION_PART => {
                 let part: session_parts::Part = decoder.decode()?;
                 let orphan = || minicbor::decode::Error::message("part of no session");
                 part.restore(state, &mut self.session).ok_or_else(orphan)?;
             }
-            _ => return Err(minicbor::decode::Error::message("section of the snapshot")),
+            table => state.read_record(table, decoder)?,
         }
         Ok(())
     }
@@ -534,38 +271,6 @@ impl SnapshotBuilder {
         }
         self.state.index = Index::of(&self.state);
         Ok(self.state)
-    }
-}
-
-impl Index {
-    /// Builds the lookup indexes for a state that was restored from a snapshot.
-    fn of(state: &State) -> Self {
-        let mut index = Self::default();
-        state.tenants.values().for_each(|tenant| index.tenant_added(tenant));
-        state.users.values().for_each(|user| index.user_added(user));
-        state.applications.values().for_each(|application| index.application_added(application));
-        state.device_profiles.values().for_each(|profile| index.profile_added(profile));
-        state.gateways.values().for_each(|gateway| index.gateway_added(gateway));
-        for device in state.devices.values() {
-            index.device_changed(device.dev_eui, None, Some(IndexedFields::of(device)));
-            index.device_named(None, Some(device));
-        }
-        for (number, (request, _)) in &state.replies {
-            index.replies.insert(*request, *number);
-        }
-        for session in state.client_sessions.values() {
-            index.session_changed(None, Some(session));
-            for subscription in session.subscriptions.values() {
-                index.subscribed(&session.client_id, subscription);
-            }
-            for place in session.queue.values() {
-                index.queue_bytes.add(&session.client_id, state.weight_of(place.pointer));
-            }
-        }
-        index.queued_bytes = state.messages.values().map(|stored| stored.message.weight()).sum();
-        index.will_bytes = state.wills().map(|will| will.message.weight()).sum();
-        index.retained_bytes = state.retained.values().map(|kept| kept.message.weight()).sum();
-        index
     }
 }
 

@@ -17,6 +17,10 @@ use crate::member::{ClusterSettings, Member, NodeIdentity};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
+use crate::snapshot::format::{Format as _, Pairs, Replies, Sessions, SharedPairs, Values};
+use crate::table::Holds::{Counted, CountedUnless, Nothing, Uncounted};
+use crate::table::Restore::{Adjust, Clear, Keep};
+use crate::table::tables;
 use crate::{Id, MqttWill, Reply};
 
 /// The identity of the cluster.
@@ -157,6 +161,31 @@ pub struct State {
     pub(crate) events: EventLog,
     /// Lookup indexes that are derived from the other fields.
     pub(crate) index: Index,
+}
+
+// For each map: its section in snapshots and backups, the format of its records, whether it is data
+// that forbids dissolving the cluster, and what a restore does to it. Sections are stored, and are
+// never reused; 0, 20 and 255 are taken by `snapshot.rs`. Operators see the data in this order.
+tables! {
+    members: 1, Pairs, Nothing, Adjust;
+    devices: 9, Values(|one: &Device| one.dev_eui), Counted("device"), Adjust;
+    gateways: 10, Values(|one: &Gateway| one.gateway_id), Counted("gateway"), Keep;
+    applications: 7, Values(|one: &Application| one.id), Counted("application"), Keep;
+    device_profiles: 8, Values(|one: &DeviceProfile| one.id), Counted("device profile"), Keep;
+    tenants: 2, Values(|one: &Tenant| one.id),
+        CountedUnless("tenant", Self::has_only_first_tenant), Keep;
+    users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;
+    tenant_users: 3, Pairs, Counted("tenant user"), Keep;
+    api_keys: 5, Values(|one: &ApiKey| one.id), Counted("API key"), Keep;
+    mqtt_accounts: 6, Values(|one: &MqttAccount| one.name.clone()), Counted("MQTT account"), Keep;
+    client_sessions: 11, Sessions, Counted("MQTT session"), Adjust;
+    messages: 12, SharedPairs, Counted("queued MQTT message"), Keep;
+    retained: 13, Values(|one: &Retained| one.message.topic.clone()),
+        Counted("retained message"), Keep;
+    wills: 16, Values(|one: &MqttWill| one.message.publisher.clone()), Counted("will"), Clear;
+    retired: 15, Pairs, Uncounted("frame counters of ended sessions"), Adjust;
+    // A restored cluster never receives retries of the old cluster's requests.
+    replies: 14, Replies, Nothing, Clear;
 }
 
 impl State {

@@ -5,12 +5,28 @@
 
 use mqtt::TopicName;
 
-use crate::limits::{ENTRY_STEPS, SESSION_BATCHES_LEVEL};
+use crate::limits::ENTRY_STEPS;
 use crate::model::MqttAccount;
-use crate::{ClientSession, Command, MqttMessage, State};
+use crate::{ClientSession, Command, Feature, MqttMessage, State};
 
 /// Sessions in one batch. Their names must fit into one log entry.
 const NAMES_MAX: usize = 500;
+
+/// What the work of a command grows with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Work<'a> {
+    /// One step. Commands that only people send count as this, because the API proposes them one
+    /// at a time.
+    Single,
+    /// One more step for each of so many items.
+    Items(usize),
+    /// One more step for each session that queues the message.
+    Publish(&'a MqttMessage),
+    /// The same, for the will of the session with this name.
+    PublishWill(&'a str),
+    /// The steps of ending the sessions with these names.
+    EndSessions(&'a [String]),
+}
 
 impl ClientSession {
     /// The work of ending this session.
@@ -20,24 +36,15 @@ impl ClientSession {
 }
 
 impl State {
-    /// The work of applying `command` to this state. Commands that only people send count as one
-    /// step, because the API proposes them one at a time.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands do little")]
+    /// The work of applying `command` to this state.
     pub fn steps_of(&self, command: &Command) -> usize {
-        let session = |name: &str| self.client_session(name).map_or(0, ClientSession::steps);
-        1 + match command {
-            Command::PublishMessage(message) => self.fan_out(message),
-            Command::PublishQos2(publish) => self.fan_out(&publish.message),
-            Command::AckQos2 { acks, .. } => acks.len(),
-            Command::EndWill { client_id, publish: true, .. } => {
-                self.will(client_id).map_or(0, |will| self.fan_out(&will.message))
-            }
-            Command::Subscribe { add, remove, .. } => add.len() + remove.len(),
-            Command::AckMessages { taken, .. } => taken.len(),
-            Command::OpenClientSession { client_id, clean_start: true, .. }
-            | Command::CloseClientSession { client_id, end: true, .. } => session(client_id),
-            Command::EndClientSessions(names) => names.iter().map(|name| session(name)).sum(),
-            _ => 0,
+        let session = |name: &String| self.client_session(name).map_or(0, ClientSession::steps);
+        1 + match command.properties().work {
+            Work::Single => 0,
+            Work::Items(count) => count,
+            Work::Publish(message) => self.fan_out(message),
+            Work::PublishWill(name) => self.will(name).map_or(0, |one| self.fan_out(&one.message)),
+            Work::EndSessions(names) => names.iter().map(session).sum(),
         }
     }
 
@@ -53,7 +60,7 @@ impl State {
     /// that would end them all at once. The last batch is left to that command.
     pub fn session_batches(&self, chosen: impl Fn(&MqttAccount) -> bool) -> Vec<Command> {
         let (mut batches, mut names, mut steps) = (Vec::new(), Vec::new(), 0);
-        if self.core.feature_level < SESSION_BATCHES_LEVEL {
+        if !self.supports(Feature::SessionBatches) {
             return batches;
         }
         let accounts = self.mqtt_accounts().filter(|account| chosen(account));

@@ -22,7 +22,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use mqtt::{ClientConfig, Qos, Version};
 use serde_json::{Value, json};
-use store::limits::{BROKER_LEVEL, FEATURE_LEVEL, RELEASED_LEVEL};
+use store::Feature;
+use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
 use tests::balancer::{Balancer, Target};
 use tests::fleet::{FleetConfig, Uplink};
 use tests::mqtt_client::MqttClient;
@@ -296,7 +297,7 @@ fn use_what_is_new(node: &Tern, level: u32) {
     let said = refused(node, &["cluster", "set", "--max-wills", "7"]);
     assert!(said.contains("tern cluster upgrade finish"), "{said}");
     let with_rule = ["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"];
-    if level < BROKER_LEVEL {
+    if !Feature::ClusteredBroker.is_in(level) {
         let said = refused(node, &with_rule);
         assert!(said.contains("tern cluster upgrade finish"), "{said}");
     } else {

@@ -17,6 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use lorawan::{Aes, DataMessage, Direction, FCtrl, Frame, Key};
 use mqtt::{Client, ClientConfig, ClientEvent, Qos, Version};
 use serde_json::{Value, json};
+use store::levels::LEVEL_V0_2;
 use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
 use tests::mqtt_client::MqttClient;
 use tests::process::plain;
@@ -29,8 +30,6 @@ use tests::{Tern, eventually};
 const LIVE: [&str; 3] = ["pullAge", "state", "lastSeenAt"];
 const SOON: Duration = Duration::from_secs(20);
 const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
-/// The feature level of version 0.2.0.
-const LEVEL_9: u32 = 9;
 
 /// Returns the path of a released program, which `deploy/soak.sh` builds, and its feature level.
 pub(crate) fn released_program() -> (PathBuf, u32) {
@@ -38,7 +37,7 @@ pub(crate) fn released_program() -> (PathBuf, u32) {
     let version = String::from_utf8(plain(&path).arg("--version").output().unwrap().stdout);
     match version.unwrap().trim() {
         "tern 0.1.0" => (path, RELEASED_LEVEL),
-        "tern 0.2.0" => (path, LEVEL_9),
+        "tern 0.2.0" => (path, LEVEL_V0_2),
         other => panic!("{other} is no released version"),
     }
 }
@@ -355,7 +354,8 @@ fn the_feature_level_of_the_released_version_stays_until_the_finish() {
 #[ignore = "needs the released program: deploy/soak.sh builds it"]
 fn the_released_version_runs_again_until_the_finish() {
     let (program, level) = released_program();
-    let mut released = Released::open(if level == LEVEL_9 { "level-9/stopped" } else { "stopped" });
+    let mut released =
+        Released::open(if level == LEVEL_V0_2 { "level-9/stopped" } else { "stopped" });
     released.goes_on_with_a_device();
     released.ends_a_session_in_time();
     let config = TrafficConfig {
@@ -405,7 +405,7 @@ fn a_folder_of_the_released_version_that_was_killed_opens_whole() {
 fn a_stopped_folder_of_level_9_is_whole_after_the_upgrade_is_finished() {
     let mut released = Released::open("level-9/stopped");
     released.answers_the_same();
-    released.finish_the_upgrade_from(LEVEL_9);
+    released.finish_the_upgrade_from(LEVEL_V0_2);
     released.keeps_rules_groups_and_wills(&[]);
     released.check();
 }
@@ -415,7 +415,7 @@ fn a_killed_folder_of_level_9_is_whole_before_the_upgrade_is_finished() {
     let mut released = Released::open("level-9/killed");
     released.keeps_rules_groups_and_wills(&["gone"]);
     released.check();
-    released.finish_the_upgrade_from(LEVEL_9);
+    released.finish_the_upgrade_from(LEVEL_V0_2);
 }
 
 #[test]
@@ -439,5 +439,5 @@ fn a_backup_of_level_9_is_restored_whole() {
     let session = &mut released.then["answers"]["/api/devices/70b3d57ed0001234/activation"];
     session["deviceActivation"]["nFCntDown"] = json!(4_096);
     released.goes_on_with_a_device();
-    released.finish_the_upgrade_from(LEVEL_9);
+    released.finish_the_upgrade_from(LEVEL_V0_2);
 }

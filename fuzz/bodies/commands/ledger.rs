@@ -12,8 +12,8 @@ use lorawan::{DevEui, DevNonce, JoinEui};
 use mac::{
     AssignedItem, FCntRange, JoinReply, NodeId, PlanReply, RequestId, SessionEpoch, UplinkReply,
 };
-use store::limits::{CLOCKS_LEVEL, EVENT_AGE_MAX, EVENT_SEGMENT_AGE};
-use store::{Command, Event, EventRecord, Id, Proposal, Reply, State};
+use store::limits::{EVENT_AGE_MAX, EVENT_SEGMENT_AGE};
+use store::{Command, Event, EventRecord, Feature, Id, Proposal, Reply, State};
 
 use super::model::Model;
 
@@ -49,15 +49,14 @@ pub(super) struct Ledger {
 struct RowTime {
     wall: WallTime,
     /// The cluster's age in microseconds, measured with the monotonic clock of whichever node is
-    /// Raft leader. `None` while the cluster's feature level (its log format version) is below 5.
-    /// When the cluster is upgraded to feature level 5, the age of every existing event log row
-    /// restarts at zero.
+    /// Raft leader. `None` without `Feature::ClockJumps`. When the cluster gets that feature, the
+    /// age of every existing event log row restarts at zero.
     ticks: Option<u64>,
 }
 
 impl RowTime {
     fn now(state: &State) -> Self {
-        let has_ticks = state.feature_level() >= CLOCKS_LEVEL;
+        let has_ticks = state.supports(Feature::ClockJumps);
         Self { wall: state.now(), ticks: has_ticks.then_some(state.ticks()) }
     }
 

@@ -11,8 +11,7 @@ use std::sync::Arc;
 use clock::{Duration, WallTime};
 use cluster::clock_skew::{ClockComparison, SetBackTimer, SkewWarnings, is_clock_right, seconds};
 use node::api::wire::MemberInfo;
-use store::limits::CLOCKS_LEVEL;
-use store::{Command, Reply, RequestId};
+use store::{Command, Feature, Reply, RequestId};
 
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
@@ -45,7 +44,7 @@ pub(crate) async fn watch<W: World>(world: W, peers: Peers<W>, context: Arc<Memb
         let now = world.now();
         let is_due = set_back.is_due(now, state_time, is_clock_right(0, &others));
         let status = context.consensus.status();
-        if is_due && level >= CLOCKS_LEVEL && status.leader == Some(status.id) {
+        if is_due && Feature::ClockJumps.is_in(level) && status.leader == Some(status.id) {
             set_time_back(&world, &context, state_time, now.wall).await;
         }
     }

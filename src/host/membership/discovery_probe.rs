@@ -15,8 +15,7 @@ use cluster::discovery::{ClusterSummary, DiscoveryState, MergeDecision, decide_m
 use cluster::identity::NodeKey;
 use node::api::ApiError;
 use node::api::wire::DiscoveryInfo;
-use store::limits::DISSOLVE_LEVEL;
-use store::{Command, RequestId, State};
+use store::{Command, Feature, RequestId, State};
 
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::{StateFile, World};
@@ -61,7 +60,7 @@ fn summary_of(state: &State) -> StateSummary {
     StateSummary {
         discovery_state,
         members: u32::try_from(state.live_members().count()).unwrap_or(u32::MAX),
-        can_dissolve: state.feature_level() >= DISSOLVE_LEVEL,
+        can_dissolve: state.supports(Feature::Dissolve),
         is_dissolved: state.dissolved_into().is_some(),
     }
 }

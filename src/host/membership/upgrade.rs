@@ -108,7 +108,7 @@ pub(crate) async fn respond<W: World>(
         feature_level: level,
         finished: next_step.is_none(),
         members: members.into_iter().map(member).collect(),
-        switched_off: switched_off(level).map(str::to_owned).collect(),
+        switched_off: switched_off(level).collect(),
         next_step,
     }))
 }

@@ -251,7 +251,7 @@ mod tests {
             boot,
             name: "n3@h".to_owned(),
             address: format!("h:{started}"),
-            feature_level: 4,
+            feature_level: store::limits::FEATURE_LEVEL,
             seeds: None,
             members: 3,
             devices: 0,

@@ -66,7 +66,7 @@ struct Item {
 
 impl Item {
     /// Returns whether the cluster accepts this proposal even when too many nodes have full disks.
-    const fn passes(&self) -> bool {
+    fn passes(&self) -> bool {
         self.proposal.command.passes_full_disks()
     }
 

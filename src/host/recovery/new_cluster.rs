@@ -179,7 +179,7 @@ mod tests {
             admin: user,
             tenant: store::model::Tenant::default(),
             initial_members: Vec::new(),
-            feature_level: Some(4),
+            feature_level: Some(store::limits::RELEASED_LEVEL),
         };
         let proposals = vec![store::Proposal { request: store::RequestId([1; 16]), command }];
         let wall = clock::WallTime::from_unix_secs(1_790_000_000);

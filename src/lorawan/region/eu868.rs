@@ -9,6 +9,7 @@ use crate::region::{CfListKind, ChMaskCntl, ChannelBlock, ClassB, Region, Rx1Fre
 /// The duty cycle limit in EU863-870 is mostly 1 %.
 pub static EU868: Region = Region {
     name: "EU868",
+    feature_level: 2,
     band_hz: [863_000_000, 870_000_000],
     uplink: &[ChannelBlock {
         first_hz: 868_100_000,

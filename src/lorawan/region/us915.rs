@@ -24,6 +24,7 @@ const DOWNLINK_EIRP_DBM: i8 = 26;
 /// downlink channels.
 pub static US915: Region = Region {
     name: "US915",
+    feature_level: 2,
     band_hz: [902_000_000, 928_000_000],
     uplink: &[
         ChannelBlock { first_hz: 902_300_000, step_hz: 200_000, count: 64, min_dr: 0, max_dr: 3 },

@@ -23,7 +23,7 @@ pub(super) struct LogTime {
 
 impl LogTime {
     /// * `ticks`: the cluster's monotonic time, in microseconds. The current Raft leader advances
-    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 3 or
+    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 5 or
     ///   higher.
     pub(super) fn update(&mut self, now: Instant, ticks: Option<u64>) {
         self.last_entry = ticks.map(|ticks| (now, ticks));

@@ -302,7 +302,7 @@ impl Mac {
     /// Call this when this node has applied a Raft log entry.
     ///
     /// * `ticks`: the cluster's monotonic time, in microseconds. The current Raft leader advances
-    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 3 or
+    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 5 or
     ///   higher. The node uses the cluster's time to measure the interval between two identical
     ///   uplinks. If the two uplinks arrive close together, the second is a retransmission. If an
     ///   identical uplink arrives much later, the device might have restarted and reset its frame

@@ -164,7 +164,7 @@ pub fn forget_last(
 /// * If the frame is accepted, the cluster normally reserves downlink frame counters for the
 ///   proposing node and returns them. However, a node that does not seem to hear the device gets no
 ///   frame counters. The cluster assumes that a node cannot hear a device if the node's gateways
-///   miss 8 uplinks in a row. From feature level 7 on, missing just the first uplink of a session
+///   miss 8 uplinks in a row. From feature level 9 on, missing just the first uplink of a session
 ///   is enough for a node to be passed over. The downlink frame counters are then reserved for
 ///   whichever node received the latest uplink best.
 /// * `session`: the session that `uplink.session_epoch` identifies.
@@ -172,7 +172,7 @@ pub fn forget_last(
 ///   frame. Accepting a frame can start a new session, so the caller must build the uplink event
 ///   with the returned `session_epoch`. The caller must also record when the frame was accepted, by
 ///   storing the cluster's monotonic time in `session.uplink.ticks`. This step applies only at
-///   feature level 3 or higher.
+///   feature level 5 or higher.
 pub fn accept_uplink(
     session: &mut DeviceSession,
     skip_f_cnt_check: bool,

@@ -163,7 +163,8 @@ impl Api {
     ) {
         let attempt = LoginAttempt::new(credentials, operation.login_name());
         let from = attempt.from;
-        match self.perform(view, credentials, &attempt, operation) {
+        let action = self.perform(view, credentials, &attempt, operation);
+        match action.and_then(|action| check_level(view, action)) {
             Err(error) => self.reply(call, Err(error)),
             Ok(Action::Respond(outcome)) => self.reply(call, Ok(outcome)),
             Ok(Action::List(request)) => self.effects.push_back(Effect::RunList { call, request }),
@@ -507,4 +508,14 @@ pub(super) fn checked_password(password: String) -> Result<Secret, ApiError> {
         return Err(ApiError::invalid("password", format!("8 to 128 characters, not {length}")));
     }
     Ok(Secret::new(password))
+}
+
+/// Refuses an action that would propose a command before all members can read it.
+fn check_level(view: &ApiView<'_>, action: Action) -> Result<Action, ApiError> {
+    if let Action::Propose { commands, .. } = &action
+        && !commands.iter().all(|command| view.state.may_propose(command))
+    {
+        return Err(super::ops_node::unfinished_upgrade());
+    }
+    Ok(action)
 }

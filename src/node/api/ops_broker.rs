@@ -3,9 +3,9 @@
 //! because client IDs and topic filters are not scoped to a tenant.
 
 use mqtt::TopicFilter;
-use store::limits::{BROKER_LEVEL, MQTT_RULES_MAX};
+use store::limits::MQTT_RULES_MAX;
 use store::model::PasswordHash;
-use store::{ClientSession, Command, MqttRule, client_id_in};
+use store::{ClientSession, Command, Feature, MqttRule, client_id_in};
 
 use super::desk::{Action, PAGE_MAX, RequestContext, contains, denied, missing, page};
 use super::error::ApiError;
@@ -45,7 +45,7 @@ impl RequestContext<'_> {
     /// Rejects a change that cluster members running an older version of Tern would be unable to
     /// decode.
     pub(super) fn need_broker_level(&self) -> Result<(), ApiError> {
-        if self.view.state.feature_level() >= BROKER_LEVEL {
+        if self.view.state.supports(Feature::ClusteredBroker) {
             return Ok(());
         }
         Err(unfinished_upgrade())

@@ -12,9 +12,9 @@ use clock::WallTime;
 use lorawan::{DevEui, Region};
 use mac::transition::AbpActivation;
 use mac::{DeviceSession, MacProfile};
-use store::limits::{IMPORT_DEVICES_MAX, IMPORT_GUARD_LEVEL};
+use store::limits::IMPORT_DEVICES_MAX;
 use store::model::{Device, ItemState, QueueItem};
-use store::{Command, IMPORT_LEVEL, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
+use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
 
 use super::desk::{Action, RequestContext, denied, parse_eui};
 use super::error::ApiError;
@@ -85,7 +85,7 @@ impl RequestContext<'_> {
     /// feature level is too low, each device is written with several separate Raft commands.
     fn import_commands(&self, devices: Vec<ImportedDevice>) -> Vec<Command> {
         let state = self.view.state;
-        if state.feature_level() >= IMPORT_LEVEL {
+        if state.supports(Feature::BulkDevices) {
             return vec![Command::ImportDevices(devices)];
         }
         let waits = |one: &ImportedDevice| {
@@ -155,7 +155,7 @@ impl RequestContext<'_> {
         let mut session = activated(activation, profile)?;
         let has_keys = joins || holder.keys.is_some();
         session.abp = given.abp.unwrap_or(!has_keys);
-        if session.abp && self.view.state.feature_level() >= store::limits::ABP_RESTART_LEVEL {
+        if session.abp && self.view.state.supports(Feature::AbpRestart) {
             let boot = profile.boot_windows(region);
             session.boot_windows = (boot != session.windows()).then_some(boot);
         }
@@ -374,7 +374,7 @@ impl RequestContext<'_> {
         let relies_on_state = (one.keys.is_some() && old.keys.is_some() && !options.replace_keys)
             || (one.session.is_some() && (same.is_some() || !options.replace_session))
             || (!one.queue.is_empty() && !options.replace_session);
-        if relies_on_state && self.view.state.feature_level() >= IMPORT_GUARD_LEVEL {
+        if relies_on_state && self.view.state.supports(Feature::ImportGuard) {
             one.guard = Some(ImportGuard::of(old));
         }
         kept.into_iter().map(str::to_owned).collect()

@@ -3,7 +3,7 @@
 use clock::WallTime;
 use lorawan::{DevEui, GatewayEui};
 use store::model::{Application, Gateway, Location};
-use store::{Command, Id, Put};
+use store::{Command, Feature, Id, Put};
 
 use super::desk::{
     Action, RequestContext, check_text, checked_name, contains, denied, page, parse_eui,
@@ -93,7 +93,7 @@ impl RequestContext<'_> {
         let all: Vec<(Id, Vec<DevEui>)> =
             ids.into_iter().map(|id| (id, state.dev_euis_of(id).collect())).collect();
         let count: usize = all.iter().map(|(_, dev_euis)| dev_euis.len()).sum();
-        if count <= DELETED_AT_ONCE || state.feature_level() < 3 {
+        if count <= DELETED_AT_ONCE || !state.supports(Feature::BulkDevices) {
             return Vec::new();
         }
         let parts = all.iter().flat_map(|(id, dev_euis)| {

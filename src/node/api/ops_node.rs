@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use lorawan::{DevEui, GatewayEui};
 use store::levels::FINISH_FIRST;
-use store::limits::{MEMBERS_MAX, MQTT_LIMITS_LEVEL, RETURN_LEVEL};
-use store::{Command, ShareStrategy};
+use store::limits::MEMBERS_MAX;
+use store::{Command, Feature, ShareStrategy};
 
 use super::desk::{Action, RequestContext, denied, parse_eui};
 use super::error::ApiError;
@@ -193,8 +193,9 @@ impl RequestContext<'_> {
             now.mqtt_limits.get_or_insert_default().insert(limit, value);
         }
         // An older version of Tern exits when it encounters a Raft log entry that it cannot decode.
-        let needed = if now.mqtt_limits.is_some() { MQTT_LIMITS_LEVEL } else { RETURN_LEVEL };
-        if self.view.state.feature_level() < needed {
+        let needed =
+            if now.mqtt_limits.is_some() { Feature::MqttLimits } else { Feature::ClusterSettings };
+        if !self.view.state.supports(needed) {
             return Err(unfinished_upgrade());
         }
         Action::one(Command::SetClusterSettings(now))

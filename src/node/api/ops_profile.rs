@@ -5,9 +5,8 @@
 use clock::WallTime;
 use lorawan::Region;
 use mac::{ChannelSet, MacProfile, MacVersion};
-use store::limits::ABP_RESTART_LEVEL;
 use store::model::{DeviceProfile, UnusedSettings};
-use store::{Command, Id, Put};
+use store::{Command, Feature, Id, Put};
 
 use super::desk::{Action, RequestContext, check_text, checked_name, contains, denied, page};
 use super::error::ApiError;
@@ -127,8 +126,11 @@ impl RequestContext<'_> {
         refuse_unsupported(&one)?;
         check_text(&one.description, &[("tags", &one.tags)])?;
         let mac = self.mac_profile_of_wire(&one)?;
-        let unused =
-            if self.view.state.feature_level() >= 3 { unused_of_wire(&one)? } else { None };
+        let unused = if self.view.state.supports(Feature::ExtendedMetadata) {
+            unused_of_wire(&one)?
+        } else {
+            None
+        };
         let revision = if one.reg_params_revision.is_empty() {
             if mac.mac_version == MacVersion::V1_0_4 { "RP002_1_0_4" } else { "A" }.to_owned()
         } else {
@@ -187,7 +189,7 @@ impl RequestContext<'_> {
         };
         let boots_apart = abp
             && ![0, delay].contains(&one.abp_rx1_delay)
-            && self.view.state.feature_level() >= ABP_RESTART_LEVEL;
+            && self.view.state.supports(Feature::AbpRestart);
         let boot_delay_s = boots_apart.then(|| small("abpRx1Delay", one.abp_rx1_delay, 15));
         let offset = if abp { one.abp_rx1_dr_offset } else { 0 };
         let mac = MacProfile {

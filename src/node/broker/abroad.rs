@@ -9,8 +9,7 @@ use clock::{Duration, Instant};
 use mqtt::{Qos, ReasonCode};
 use rand_chacha::rand_core::Rng;
 use sabotage::Bug;
-use store::limits::BROKER_LEVEL;
-use store::{MemberStatus, MqttLimit, MqttMessage, NodeId, RequestId, Stamp};
+use store::{Feature, MemberStatus, MqttLimit, MqttMessage, NodeId, RequestId, Stamp};
 
 use super::deliver::Source;
 use super::message::Message;
@@ -45,7 +44,7 @@ impl Broker {
     /// Updates the broker's set of peers after the cluster membership has changed.
     pub fn handle_members(&mut self, view: BrokerView<'_>) {
         let others = view.state.live_members().filter(|(id, _)| *id != self.config.node);
-        let able = others.filter(|(_, one)| one.feature_level >= BROKER_LEVEL);
+        let able = others.filter(|(_, one)| Feature::ClusteredBroker.is_in(one.feature_level));
         let is_down = |status| matches!(status, MemberStatus::Down | MemberStatus::Cleaned);
         let peers = able.map(|(id, one)| (id, is_down(one.status))).collect();
         self.relay.set_peers(&peers, || self.rng.next_u64());

@@ -10,14 +10,14 @@
 //! | PUBREC | that the message leaves the queue, and that its packet id needs a PUBREL | PUBREL |
 //! | PUBCOMP | later, in a batch: that no PUBREL is needed any more | |
 //!
-//! A transient session, and any session below [`QOS2_LEVEL`], keeps this state in the memory of the
-//! client's node. An exchange that has begun there also ends there. Source: MQTT 5.0 §4.3.3, §4.4.
+//! A transient session, and any session without [`Feature::ReplicatedQos2`], keeps this state in
+//! the memory of the client's node. An exchange that has begun there also ends there. Source:
+//! MQTT 5.0 §4.3.3, §4.4.
 
 use std::collections::BTreeSet;
 
 use mqtt::{Ack, Inflight, Packet, PacketId, Qos, Queued, ReasonCode, SessionState, Stage};
-use store::limits::QOS2_LEVEL;
-use store::{Command, Qos2Ack, Reply, State};
+use store::{Command, Feature, Qos2Ack, Reply, State};
 
 use super::client::Client;
 use super::deliver::mark_acked;
@@ -36,7 +36,7 @@ pub(crate) struct Uncommitted {
 
 /// Whether the cluster replicates the QoS 2 exchanges that this client begins now.
 pub(super) fn is_replicated(state: &State, client: &Client) -> bool {
-    client.persistent && client.fence.is_some() && state.feature_level() >= QOS2_LEVEL
+    client.persistent && client.fence.is_some() && state.supports(Feature::ReplicatedQos2)
 }
 
 /// Whether the cluster has a message of this client that is not released yet.

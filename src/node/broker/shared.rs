@@ -13,8 +13,7 @@
 use std::sync::Arc;
 
 use mqtt::{Event, Qos, ReasonCode, SubscribeEvent};
-use store::limits::BROKER_LEVEL;
-use store::{ANONYMOUS, ClientSession, Command, MqttLimit, Reply, ShareGroup};
+use store::{ANONYMOUS, ClientSession, Command, Feature, MqttLimit, Reply, ShareGroup};
 
 use super::client::Client;
 use super::deliver::Match;
@@ -25,7 +24,7 @@ use crate::input::StreamId;
 /// Whether a client is allowed to use shared subscriptions.
 pub(super) fn may_share(view: BrokerView<'_>, client: &Client) -> bool {
     let has_account = client.identity.as_ref().is_some_and(|one| one.account.name != ANONYMOUS);
-    has_account && view.state.feature_level() >= BROKER_LEVEL
+    has_account && view.state.supports(Feature::ClusteredBroker)
 }
 
 impl Broker {

@@ -7,8 +7,7 @@ use mqtt::{
     Packet, PacketId, Qos, ReasonCode, RetainHandling, Suback, SubscribeEvent, SubscribeOptions,
     Subscription, TopicError, TopicFilter,
 };
-use store::limits::MQTT_LIMITS_LEVEL;
-use store::{Command, MqttLimit, MqttSubscription, Reply, RetainedScan, is_shared};
+use store::{Command, Feature, MqttLimit, MqttSubscription, Reply, RetainedScan, is_shared};
 
 use super::client::ClientSubscription;
 use super::deliver::RouteOptions;
@@ -18,7 +17,7 @@ use super::shared::may_share;
 use super::{Broker, BrokerView, Incident, Waiter};
 use crate::input::StreamId;
 
-/// Maximum number of subscriptions of a transient session below [`MQTT_LIMITS_LEVEL`].
+/// Maximum number of subscriptions of a transient session without [`Feature::MqttLimits`].
 const TRANSIENT_MAX: usize = 10_000;
 /// Maximum number of shared subscriptions of a session. When a client leaves, the cluster goes
 /// through its queue once for each of them.
@@ -181,7 +180,7 @@ impl Broker {
         filter: TopicFilter,
     ) -> Result<TopicFilter, ReasonCode> {
         let Some(client) = self.clients.get(&stream) else { return Ok(filter) };
-        let limit = if client.persistent || view.state.feature_level() >= MQTT_LIMITS_LEVEL {
+        let limit = if client.persistent || view.state.supports(Feature::MqttLimits) {
             view.state.mqtt_count_limit(MqttLimit::SessionSubscriptions)
         } else {
             TRANSIENT_MAX

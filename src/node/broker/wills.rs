@@ -12,8 +12,7 @@ use std::collections::BTreeMap;
 use clock::{Duration, Instant};
 use mqtt::{ReasonCode, Will};
 use sabotage::Bug;
-use store::limits::{BROKER_LEVEL, WILL_KEEP_ALIVE_LEVEL};
-use store::{Command, MqttMessage, MqttWill, NodeId, Stamp};
+use store::{Command, Feature, MqttMessage, MqttWill, NodeId, Stamp};
 
 use super::client::Identity;
 use super::message::Message;
@@ -65,7 +64,7 @@ impl Broker {
     ) -> Option<Command> {
         let client = self.clients.get(&stream)?;
         let Identity { account, name, stamp } = &**client.identity.as_ref()?;
-        if !self.quorum || view.state.feature_level() < BROKER_LEVEL {
+        if !self.quorum || !view.state.supports(Feature::ClusteredBroker) {
             return None;
         }
         // Publishing to a `command/down` topic normally enqueues a downlink. If the replicated
@@ -87,7 +86,7 @@ impl Broker {
             delay_s: will.delay_secs.min(client.expiry_s),
             expiry_s: will.properties.message_expiry_secs,
             keep_alive_s: Some(client.connection.keep_alive_secs())
-                .filter(|secs| *secs > 0 && view.state.feature_level() >= WILL_KEEP_ALIVE_LEVEL),
+                .filter(|secs| *secs > 0 && view.state.supports(Feature::WillKeepAlive)),
         });
         Some(Command::SetWill { will, resumes })
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Applied, ApplyResult, Change, check_put};
 use crate::model::{ApiKey, MqttAccount, MqttScope, PasswordHash, Tenant, TenantUser, User};
-use crate::{Id, Put, Refusal, Reply, State};
+use crate::{Feature, Id, Put, Refusal, Reply, State};
 
 impl State {
     pub(super) fn put_tenant(&mut self, put: &Put<Tenant>) -> ApplyResult {
@@ -174,11 +174,11 @@ impl State {
             MqttScope::Application(id) if !self.applications.contains_key(&id) => {
                 return Err(Refusal::NotFound(format!("application {id}")));
             }
-            MqttScope::Nothing => self.need_broker_level()?,
+            MqttScope::Nothing => self.require(Feature::ClusteredBroker)?,
             MqttScope::All | MqttScope::Tenant(_) | MqttScope::Application(_) => {}
         }
         if put.value.rules.is_some() {
-            self.need_broker_level()?;
+            self.require(Feature::ClusteredBroker)?;
         }
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);

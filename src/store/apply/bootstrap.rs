@@ -8,10 +8,10 @@ use mac::transition::void_ranges;
 use sabotage::Bug;
 
 use super::{Applied, ApplyResult, Change};
-use crate::limits::{CLOCKS_LEVEL, RELEASED_LEVEL};
+use crate::limits::RELEASED_LEVEL;
 use crate::model::{Tenant, User};
 use crate::state::Cluster;
-use crate::{Id, Member, NodeIdentity, Refusal, Reply, State};
+use crate::{Feature, Id, Member, NodeIdentity, Refusal, Reply, State};
 
 /// The parameters for creating a new cluster.
 pub(super) struct BootstrapParams<'a> {
@@ -127,7 +127,7 @@ impl State {
             let text = format!("node {} knows feature level {known}, not {level}", node.0);
             return Err(Refusal::Invalid(text));
         }
-        if self.core.feature_level < CLOCKS_LEVEL && level >= CLOCKS_LEVEL {
+        if !self.supports(Feature::ClockJumps) && Feature::ClockJumps.is_in(level) {
             self.events.count_ticks_from(self.core.ticks);
         }
         self.core.feature_level = level;

@@ -11,9 +11,9 @@ use sabotage::Bug;
 use super::shares::shared_place;
 use super::{Applied, ApplyResult, Change, Dropped};
 use crate::client_session::{DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage};
-use crate::limits::{QUEUED_BYTES_MAX, RETURN_LEVEL, SESSION_QUEUE_MAX, SESSIONS_LEVEL};
+use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_MAX};
 use crate::subscriptions::Interest;
-use crate::{EventRecord, MqttLimit, MqttMessage, Refusal, Reply, State};
+use crate::{EventRecord, Feature, MqttLimit, MqttMessage, Refusal, Reply, State};
 
 /// Application events are published at QoS 1.
 const EVENT_QOS: u8 = 1;
@@ -59,7 +59,7 @@ impl State {
     fn place(&self, pointer: MessageRef, qos: u8, retain: bool, interest: Interest) -> QueueEntry {
         let retain = retain && interest.retain_as_published;
         let is_marked = retain || !interest.identifiers.is_empty();
-        let options = (is_marked && self.core.feature_level >= SESSIONS_LEVEL).then(|| {
+        let options = (is_marked && self.supports(Feature::SessionLimits)).then(|| {
             let identifiers = interest.identifiers.into_iter().collect();
             Box::new(DeliveryOptions { retain, identifiers, share: None })
         });
@@ -90,7 +90,7 @@ impl State {
             receivers = self.receivers(origin, pointer, message.qos, message.retain);
         }
         let weight = message.weight();
-        let by_session = self.core.feature_level >= SESSIONS_LEVEL;
+        let by_session = self.supports(Feature::SessionLimits);
         if !by_session
             && !receivers.is_empty()
             && self.index.queued_bytes.saturating_add(weight) > QUEUED_BYTES_MAX
@@ -243,7 +243,7 @@ impl State {
 
     /// Returns the current maximum length of a session's queue.
     fn queue_max(&self) -> usize {
-        let is_short = self.core.feature_level < RETURN_LEVEL;
+        let is_short = !self.supports(Feature::LongQueues);
         let is_crowded =
             self.index.queue_bytes.entries() > self.mqtt_limit(MqttLimit::QueuedMessages);
         let max = self.mqtt_count_limit(MqttLimit::SessionQueuedMessages);

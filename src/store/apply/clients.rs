@@ -12,11 +12,8 @@ use sabotage::Bug;
 
 use super::{Applied, ApplyResult, Change, Dropped};
 use crate::client_session::ClientSession;
-use crate::limits::{
-    BROKER_LEVEL, CLEANED_GRACE_MICROS, ENTRY_STEPS, MQTT_LIMITS_LEVEL, SESSION_BATCHES_LEVEL,
-    SESSIONS_LEVEL,
-};
-use crate::{MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
+use crate::limits::{CLEANED_GRACE_MICROS, ENTRY_STEPS};
+use crate::{Feature, MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
 
 /// The parameters of a connection that requests a persistent session.
 pub(super) struct SessionRequest<'a> {
@@ -38,7 +35,9 @@ impl State {
             return Err(Refusal::NotFound(format!("MQTT account {account}")));
         }
         let ends_at = self.client_session(client_id).and_then(|old| old.ends_at_ticks);
-        if self.ends_in_batches() && ends_at.is_some_and(|end| end <= self.core.ticks) {
+        if self.supports(Feature::SessionBatches)
+            && ends_at.is_some_and(|end| end <= self.core.ticks)
+        {
             self.end_session(client_id, applied);
         }
         let old = self.client_sessions.get(client_id).cloned();
@@ -103,7 +102,7 @@ impl State {
         applied: &mut Applied,
     ) -> ApplyResult {
         self.owned_session(client_id, fence)?;
-        let expiry_s = expiry_s.filter(|_| self.core.feature_level >= SESSIONS_LEVEL);
+        let expiry_s = expiry_s.filter(|_| self.supports(Feature::SessionLimits));
         self.change_client(client_id, |session| {
             session.expiry_s = expiry_s.unwrap_or(session.expiry_s);
         });
@@ -143,7 +142,7 @@ impl State {
             wanted.remove(filter);
         });
         for subscription in add {
-            check_filter(&subscription.filter, self.core.feature_level)?;
+            check_filter(&subscription.filter, self.supports(Feature::ClusteredBroker))?;
             wanted.insert(subscription.filter.clone(), subscription.clone());
         }
         if wanted.len() > session.subscriptions.len() {
@@ -166,8 +165,7 @@ impl State {
         let max = self.mqtt_count_limit(MqttLimit::SessionSubscriptions);
         let text = if count > max {
             format!("a session has at most {max} subscriptions")
-        } else if self.core.feature_level >= MQTT_LIMITS_LEVEL && !self.has_room_for_subscriptions()
-        {
+        } else if self.supports(Feature::MqttLimits) && !self.has_room_for_subscriptions() {
             format!(
                 "{} subscriptions are stored already",
                 self.mqtt_limit(MqttLimit::Subscriptions)
@@ -227,15 +225,11 @@ impl State {
         }
     }
 
-    const fn ends_in_batches(&self) -> bool {
-        self.core.feature_level >= SESSION_BATCHES_LEVEL
-    }
-
     /// Ends sessions whose clients have been disconnected for their entire expiry interval. After
     /// [`ENTRY_STEPS`], the rest is left to the next entries.
     pub(super) fn end_expired_sessions(&mut self, applied: &mut Applied) {
         let mut steps = 0;
-        while (steps < ENTRY_STEPS || !self.ends_in_batches())
+        while (steps < ENTRY_STEPS || !self.supports(Feature::SessionBatches))
             && let Some((_, client_id)) = self
                 .index
                 .session_ends
@@ -264,9 +258,6 @@ impl State {
         names: &[String],
         applied: &mut Applied,
     ) -> ApplyResult {
-        if !self.ends_in_batches() {
-            return Err(crate::levels::level_too_low(SESSION_BATCHES_LEVEL));
-        }
         for name in names {
             self.end_session(name, applied);
         }
@@ -328,10 +319,10 @@ impl State {
 }
 
 /// Rejects a topic filter that is malformed or not yet supported. Shared subscriptions are rejected
-/// until the cluster has been upgraded to feature level [`BROKER_LEVEL`] or higher.
-fn check_filter(text: &str, level: u32) -> Result<(), Refusal> {
+/// unless `may_share`.
+fn check_filter(text: &str, may_share: bool) -> Result<(), Refusal> {
     match text.parse::<Subscription>() {
-        Ok(Subscription { group: Some(_), .. }) if level < BROKER_LEVEL => {
+        Ok(Subscription { group: Some(_), .. }) if !may_share => {
             let text = "persistent sessions have no shared subscriptions";
             Err(Refusal::Invalid(text.into()))
         }

@@ -6,14 +6,14 @@
 //! empty and refuses to dissolve. If `Dissolve` is applied first, all later writes are rejected.
 
 use super::ApplyResult;
-use crate::levels::level_too_low;
-use crate::limits::{DISSOLVE_LEVEL, MERGE_LEVEL};
-use crate::{Command, Refusal, Reply, State};
+use crate::properties::Class;
+use crate::table::Holds;
+use crate::{Feature, Refusal, Reply, State};
 
 impl State {
     /// Returns whether the cluster holds nothing, by the rule of its feature level.
     fn is_unused(&self) -> bool {
-        if self.core.feature_level >= MERGE_LEVEL {
+        if self.supports(Feature::Merge) {
             return self.inventory().is_empty();
         }
         let is_as_bootstrapped = self.users.len() == 1
@@ -21,21 +21,12 @@ impl State {
             && self.users.values().all(|one| one.generation == 0)
             && self.users.values().all(|one| one.updated_at == one.created_at)
             && self.tenants.values().all(|one| one.updated_at == one.created_at);
-        let sizes = [
-            self.tenant_users.len(),
-            self.api_keys.len(),
-            self.mqtt_accounts.len(),
-            self.applications.len(),
-            self.device_profiles.len(),
-            self.devices.len(),
-            self.gateways.len(),
-            self.retired.len(),
-            self.client_sessions.len(),
-            self.retained.len(),
-            self.wills.len(),
-        ];
+        // The rule of Tern 0.2.0 counts neither events nor queued messages.
+        let tables = self.tables().filter(|table| !matches!(table.holds, Holds::Nothing));
+        let records = tables.map(|table| table.len).sum::<usize>() - self.messages.len();
         let is_restored = self.cluster().is_some_and(|cluster| cluster.parent.is_some());
-        is_as_bootstrapped && sizes == [0; 11] && !is_restored && self.core.settings.is_none()
+        let is_empty = records == self.users.len() + self.tenants.len();
+        is_as_bootstrapped && is_empty && !is_restored && self.core.settings.is_none()
     }
 
     /// Returns the address of the cluster that this cluster is merging into. Returns `None` unless
@@ -45,9 +36,6 @@ impl State {
     }
 
     pub(super) fn dissolve(&mut self, into: &str, members: u32) -> ApplyResult {
-        if self.core.feature_level < DISSOLVE_LEVEL {
-            return Err(level_too_low(DISSOLVE_LEVEL));
-        }
         // Reject the command if the member count has changed. When two clusters without user data
         // discover each other, the smaller one dissolves and its nodes join the larger one. If this
         // cluster has gained members since the command was proposed, it might now be larger than
@@ -60,11 +48,9 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Rejects every command except `Boot` after the cluster has applied `Dissolve`. A node might
-    /// restart after `Dissolve` has been applied, but before the node has joined the new cluster.
-    /// The node cannot finish restarting unless its `Boot` command is accepted.
-    pub(super) fn check_not_dissolved(&self, command: &Command) -> Result<(), Refusal> {
-        if self.dissolved_into().is_none() || matches!(command, Command::Boot { .. }) {
+    /// Rejects every command except `Boot` after the cluster has applied `Dissolve`.
+    pub(super) fn check_not_dissolved(&self, class: Class) -> Result<(), Refusal> {
+        if self.dissolved_into().is_none() || class == Class::Boot {
             return Ok(());
         }
         let text = "this empty cluster joins another one: try again in a few seconds";

@@ -16,9 +16,8 @@ use sabotage::Bug;
 use super::event_writer::EventWriter;
 use super::uplink::has_single_f_cnt_ranges;
 use super::{Applied, Change};
-use crate::limits::ITEM_OUTCOME_LEVEL;
 use crate::model::{Device, ItemState, QueueItem, Tags};
-use crate::{Event, Id, LogCode, LogLevel, Reply, State, TxAckEvent};
+use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, TxAckEvent};
 
 /// Converts a queue item to the type that the `mac` crate expects.
 pub(super) fn item_view(item: &QueueItem) -> transition::QueueItem<'_> {
@@ -71,7 +70,7 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
+        let Some(profile) = self.profile_for_mac(device.device_profile_id) else {
             return gone;
         };
         let fits = device.session.as_ref().is_some_and(|one| one.epoch == proposal.session_epoch);
@@ -133,7 +132,7 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let reports_all = self.core.feature_level >= ITEM_OUTCOME_LEVEL;
+        let reports_all = self.supports(Feature::ItemOutcomes);
         let outcome = self.change_device(record.dev_eui, |device| {
             if reports_all && requeue(device, record) {
                 return TxAckOutcome { sent: false, failed: None, queue_changed: true };

@@ -6,9 +6,8 @@ use sabotage::Bug;
 
 use super::Applied;
 use super::event_writer::EventWriter;
-use crate::limits::ITEM_OUTCOME_LEVEL;
 use crate::model::{ItemState, QueueItem, Tags};
-use crate::{LogCode, LogLevel, State};
+use crate::{Feature, LogCode, LogLevel, State};
 
 const FLUSHED: &str = "Device queue-item discarded because the device's session has changed";
 const UNCONFIRMED: &str =
@@ -28,7 +27,7 @@ impl State {
         applied: &mut Applied,
     ) {
         if before.is_empty()
-            || self.core.feature_level < ITEM_OUTCOME_LEVEL
+            || !self.supports(Feature::ItemOutcomes)
             || sabotage::planted(Bug::ItemDroppedSilently)
         {
             return;

@@ -1,7 +1,8 @@
 //! Imports many devices atomically: either all devices are imported or none.
 //!
-//! Every device is validated before anything is modified. An import is equivalent to a series of
-//! separate commands that register each device, set its keys, activate it and queue its downlinks.
+//! Every device is validated before anything is modified. An import does what separate commands
+//! would do: it registers each device, sets its keys, activates it and queues its downlinks. Unlike
+//! `FlushQueue`, it writes a `log` event for each queue item that the imported items replace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +11,9 @@ use mac::{DeviceSession, Sealed, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use super::{Applied, ApplyResult, check_put};
-use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX, IMPORT_GUARD_LEVEL};
+use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX};
 use crate::model::{Device, ItemState, QueueItem};
-use crate::{Command, Id, Put, Refusal, Reply, State};
-
-/// A cluster must be upgraded to at least this feature level before it accepts
-/// [`Command::ImportDevices`].
-pub const IMPORT_LEVEL: u32 = 3;
+use crate::{Command, Feature, Id, Put, Refusal, Reply, State};
 
 /// One device in a [`Command::ImportDevices`] command.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
@@ -35,7 +32,7 @@ pub struct ImportedDevice {
     #[n(3)]
     pub queue: Vec<QueueItem>,
     /// What the proposer saw of the device when it decided what to write. The import is refused if
-    /// that has changed. Needs [`IMPORT_GUARD_LEVEL`].
+    /// that has changed. Needs [`Feature::ImportGuard`].
     #[n(4)]
     pub guard: Option<ImportGuard>,
 }
@@ -75,8 +72,8 @@ pub struct ImportedKeys {
 
 impl ImportedDevice {
     /// Returns the individual commands that have the same effect as importing this device.
-    /// Individual commands are needed when the cluster is too old for bulk imports (feature level
-    /// below [`IMPORT_LEVEL`]).
+    /// Individual commands are needed when the cluster is too old for bulk imports (it lacks
+    /// [`Feature::BulkDevices`]).
     ///
     /// * `flush`: whether to empty the device's queue before its new downlinks are queued.
     pub fn commands(self, flush: bool) -> Vec<Command> {
@@ -132,9 +129,6 @@ impl State {
     /// Validates all devices in an import. The tenants' device limits apply to the import as a
     /// whole.
     fn check_import(&self, devices: &[ImportedDevice]) -> Result<(), Refusal> {
-        if self.core.feature_level < IMPORT_LEVEL {
-            return Err(crate::levels::level_too_low(IMPORT_LEVEL));
-        }
         if devices.len() > IMPORT_DEVICES_MAX {
             let text = format!("{} devices, at most {IMPORT_DEVICES_MAX} at once", devices.len());
             return Err(Refusal::LimitReached(text));
@@ -162,9 +156,7 @@ impl State {
 
     fn check_guard(&self, one: &ImportedDevice) -> Result<(), Refusal> {
         let Some(guard) = one.guard else { return Ok(()) };
-        if self.core.feature_level < IMPORT_GUARD_LEVEL {
-            return Err(crate::levels::level_too_low(IMPORT_GUARD_LEVEL));
-        }
+        self.require(Feature::ImportGuard)?;
         let dev_eui = one.put.value.dev_eui;
         if self.device(dev_eui).map(ImportGuard::of) == Some(guard) {
             return Ok(());

@@ -11,7 +11,7 @@ use sabotage::Bug;
 use super::event_writer::EventWriter;
 use super::{Applied, Change};
 use crate::model::{Device, DeviceProfile, EndedSession, ItemState};
-use crate::{Event, Reply, State};
+use crate::{Event, Feature, Reply, State};
 
 /// The highest value of the 24-bit JoinNonce. After a device has used the highest JoinNonce, it can
 /// no longer join.
@@ -29,11 +29,11 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
+        let Some(profile) = self.profile_for_mac(device.device_profile_id) else {
             return gone;
         };
         let now = self.time();
-        let is_new = self.core.feature_level >= 3;
+        let is_new = self.supports(Feature::FlushAtJoin);
         let (flushes, mut queue_changed) = (is_new && profile.flush_queue_on_activate, false);
         let (horizon, queue) = (self.gap_horizon(), self.queue_of(join.dev_eui));
         let reply = self.change_device(join.dev_eui, |device| {

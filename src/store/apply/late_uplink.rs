@@ -10,9 +10,9 @@ use sabotage::Bug;
 
 use super::uplink::Accepted;
 use super::{ApplyResult, State};
-use crate::limits::{CLEANED_GRACE_MICROS, LATE_LEVEL, RETURN_LEVEL};
+use crate::limits::CLEANED_GRACE_MICROS;
 use crate::model::{Device, GapHorizon};
-use crate::{Member, MemberStatus, Refusal, Reply};
+use crate::{Feature, Member, MemberStatus, Refusal, Reply};
 
 impl State {
     /// Returns two Raft log indexes that determine how long the cluster waits for a missing uplink.
@@ -21,10 +21,9 @@ impl State {
     /// reports its position in the log when it has no uplinks buffered, and `settled` is the lowest
     /// of these positions. The cluster stops waiting for a missing uplink when every member's
     /// reported position has reached the log entry that created the gap. By then, no member can
-    /// still be buffering the missing uplink. Returns `None` below feature level [`LATE_LEVEL`],
-    /// because lower levels do not track missing uplinks.
+    /// still be buffering the missing uplink. Returns `None` without [`Feature::LateUplinks`].
     pub(super) fn gap_horizon(&self) -> Option<GapHorizon> {
-        let has_gaps = self.core.feature_level >= LATE_LEVEL;
+        let has_gaps = self.supports(Feature::LateUplinks);
         has_gaps.then(|| GapHorizon { index: self.core.applied, settled: self.settled() })
     }
 
@@ -44,9 +43,6 @@ impl State {
     }
 
     pub(super) fn settle(&mut self, node: NodeId, index: u64) -> ApplyResult {
-        if self.core.feature_level < LATE_LEVEL {
-            return Err(crate::levels::level_too_low(LATE_LEVEL));
-        }
         let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
             return Err(Refusal::NotFound(format!("member {}", node.0)));
         };
@@ -64,10 +60,8 @@ impl State {
     /// in the member's `cleaned_at` field. The time is measured on the cluster's monotonic clock.
     pub(super) fn cleaned_at(&self, member: &Member, status: MemberStatus) -> Option<u64> {
         let now = member.cleaned_at.unwrap_or(self.core.ticks);
-        let level = self.core.feature_level;
-        let is_removed = status == MemberStatus::Revoked && level >= RETURN_LEVEL;
-        let counts = is_removed || status == MemberStatus::Cleaned && level >= LATE_LEVEL;
-        counts.then_some(now)
+        let is_out = matches!(status, MemberStatus::Cleaned | MemberStatus::Revoked);
+        (is_out && self.supports(Feature::LateUplinks)).then_some(now)
     }
 }
 

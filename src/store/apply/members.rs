@@ -12,14 +12,12 @@
 use mac::NodeId;
 
 use super::{Applied, ApplyResult, Change};
-use crate::limits::{MEMBERS_MAX, MQTT_LIMITS_LEVEL, RETURN_LEVEL, REVOKED_MAX};
-use crate::{ClusterSettings, Member, MemberStatus, NodeIdentity, Refusal, Reply, State};
+use crate::limits::{MEMBERS_MAX, REVOKED_MAX};
+use crate::{ClusterSettings, Feature, Member, MemberStatus, NodeIdentity, Refusal, Reply, State};
 
 /// The offset for the Raft IDs of new members. A member that is admitted by log entry `n` is
 /// assigned the ID `ADMITTED_ABOVE + n`.
 pub(super) const ADMITTED_ABOVE: u64 = 1_000;
-/// The minimum feature level at which the cluster can admit new members.
-const MEMBERS_LEVEL: u32 = 2;
 
 impl State {
     pub(super) fn admit_member(
@@ -29,7 +27,7 @@ impl State {
         replaces: Option<NodeId>,
         applied: &mut Applied,
     ) -> ApplyResult {
-        self.need_members_level()?;
+        self.need_cluster()?;
         if feature_level < self.core.feature_level {
             return Err(Refusal::Invalid(format!(
                 "the cluster uses feature level {}, {} knows {feature_level}: upgrade it",
@@ -99,7 +97,7 @@ impl State {
         status: MemberStatus,
         applied: &mut Applied,
     ) -> ApplyResult {
-        self.need_members_level()?;
+        self.need_cluster()?;
         let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
             return Err(Refusal::NotFound(format!("member {}", node.0)));
         };
@@ -117,7 +115,7 @@ impl State {
         if status == MemberStatus::Revoked {
             self.revoke_ranges(node);
             self.disconnect_clients_of(node, applied);
-        } else if status == MemberStatus::Cleaned && self.core.feature_level >= RETURN_LEVEL {
+        } else if status == MemberStatus::Cleaned && self.supports(Feature::Autoclean) {
             self.revoke_ranges(node);
             self.limit_clients_of(node, true);
         } else if was_given_up {
@@ -130,11 +128,8 @@ impl State {
     }
 
     pub(super) fn set_cluster_settings(&mut self, settings: &ClusterSettings) -> ApplyResult {
-        if self.core.feature_level < RETURN_LEVEL {
-            return Err(crate::levels::level_too_low(RETURN_LEVEL));
-        }
-        if settings.mqtt_limits.is_some() && self.core.feature_level < MQTT_LIMITS_LEVEL {
-            return Err(crate::levels::level_too_low(MQTT_LIMITS_LEVEL));
+        if settings.mqtt_limits.is_some() {
+            self.require(Feature::MqttLimits)?;
         }
         self.core.settings = Some(settings.clone());
         Ok(Reply::Done)
@@ -159,10 +154,10 @@ impl State {
         }
     }
 
-    fn need_members_level(&self) -> Result<(), Refusal> {
-        if self.core.feature_level < MEMBERS_LEVEL {
-            let text = format!("members need feature level {MEMBERS_LEVEL} of the log");
-            return Err(Refusal::Invalid(text));
+    fn need_cluster(&self) -> Result<(), Refusal> {
+        if self.cluster().is_none() {
+            // The text is replicated, so it stays as the releases wrote it.
+            return Err(Refusal::Invalid("members need feature level 2 of the log".into()));
         }
         Ok(())
     }

@@ -12,15 +12,14 @@ use mac::{DeviceSession, DownlinkCounter, MacVersion, SessionEpoch, UplinkCounte
 
 use super::{Applied, ApplyResult, Change};
 use crate::levels::level_too_low;
-use crate::limits::{MERGE_ITEMS_MAX, MERGE_LEVEL};
+use crate::limits::MERGE_ITEMS_MAX;
 use crate::model::{Device, DeviceKeys, EndedSession, GapHorizon, ItemState, QueueItem};
 use crate::state::RetiredFCnts;
-use crate::{Event, EventRecord, MergedDevice, Refusal, Reply, State, UpEvent, codec};
+use crate::{Event, EventRecord, Feature, MergedDevice, Refusal, Reply, State, UpEvent, codec};
 
 impl State {
     fn check_merge(&self, items: usize) -> Result<GapHorizon, Refusal> {
-        let horizon = self.gap_horizon().filter(|_| self.core.feature_level >= MERGE_LEVEL);
-        let horizon = horizon.ok_or_else(|| level_too_low(MERGE_LEVEL))?;
+        let horizon = self.gap_horizon().ok_or_else(|| level_too_low(Feature::LateUplinks))?;
         if items > MERGE_ITEMS_MAX {
             let text = format!("one command merges {MERGE_ITEMS_MAX} items at most");
             return Err(Refusal::LimitReached(text));

@@ -11,6 +11,9 @@
 //! wording. Nodes that store differently worded messages would have different state, so any
 //! rewording requires a new feature level. A log entry raises the feature level, so all nodes
 //! switch to the reworded message at the same point in the log.
+//!
+//! The same holds for all that is read outside the state and the entry: limits, region tables, the
+//! rules of `mac::transition` and the topic rules of `mqtt`. Tests pin them per released level.
 
 mod accounts;
 mod bootstrap;
@@ -40,14 +43,15 @@ use std::sync::Arc;
 use bootstrap::BootstrapParams;
 use clients::SessionRequest;
 use clock::WallTime;
-pub use import::{IMPORT_LEVEL, ImportGuard, ImportedDevice, ImportedKeys};
+pub use import::{ImportGuard, ImportedDevice, ImportedKeys};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
 pub use renew::{Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage};
 use sabotage::Bug;
 
 use crate::limits::{ELAPSED_MICROS_MAX, ELAPSED_MICROS_MAX_LEVEL_2, FEATURE_LEVEL};
-use crate::{Command, Entry, EventRecord, MqttMessage, Proposal, Refusal, Reply, State};
+use crate::properties::{Class, Properties};
+use crate::{Command, Entry, EventRecord, Feature, MqttMessage, Proposal, Refusal, Reply, State};
 
 /// The results of applying a Raft log entry.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -200,8 +204,8 @@ impl State {
         let mut applied = Applied::default();
         self.core.applied = index;
         self.core.now = self.core.now.max(entry.wall);
-        let is_old = self.core.feature_level < 3;
-        let elapsed_max = if is_old { ELAPSED_MICROS_MAX_LEVEL_2 } else { ELAPSED_MICROS_MAX };
+        let is_long = self.supports(Feature::LongTicks);
+        let elapsed_max = if is_long { ELAPSED_MICROS_MAX } else { ELAPSED_MICROS_MAX_LEVEL_2 };
         let elapsed = entry.elapsed_micros.min(elapsed_max);
         self.core.ticks = self.core.ticks.saturating_add(elapsed);
         self.end_expired_sessions(&mut applied);
@@ -222,17 +226,15 @@ impl State {
     /// to the remaining commands go into a single cluster-wide list of limited length.
     fn apply_proposal(&mut self, proposal: &Proposal, applied: &mut Applied) -> Reply {
         let (request, command) = (proposal.request, &proposal.command);
-        let about_frame = matches!(
-            command,
-            Command::AcceptUplink(_)
-                | Command::AcceptJoin(_)
-                | Command::PlanDownlink(_)
-                | Command::RecordTxAck(_)
-        );
+        let Properties { class, feature, .. } = command.properties();
+        let about_frame = class == Class::Frame;
         if !about_frame && let Some(reply) = self.recorded_reply(request) {
             return reply.clone();
         }
-        let decision = self.apply_command(request, command, applied);
+        let decision = self
+            .check_not_dissolved(class)
+            .and_then(|()| feature.map_or(Ok(()), |feature| self.require(feature)))
+            .and_then(|()| self.apply_command(request, command, applied));
         let reply = decision.unwrap_or_else(Reply::Refused);
         if !about_frame {
             self.record_reply(request, &reply);
@@ -248,7 +250,6 @@ impl State {
         applied: &mut Applied,
     ) -> ApplyResult {
         use Command as C;
-        self.check_not_dissolved(command)?;
         match command {
             C::Bootstrap {
                 cluster_id,

@@ -6,8 +6,6 @@ use mac::RequestId;
 use mqtt::TopicName;
 
 use super::{Applied, ApplyResult};
-use crate::levels::level_too_low;
-use crate::limits::QOS2_LEVEL;
 use crate::{Qos2Ack, Qos2Publish, Refusal, Reply, State};
 
 impl State {
@@ -19,9 +17,6 @@ impl State {
         Qos2Publish { message, packet_id, downlink }: &Qos2Publish,
         applied: &mut Applied,
     ) -> ApplyResult {
-        if self.core.feature_level < QOS2_LEVEL {
-            return Err(level_too_low(QOS2_LEVEL));
-        }
         let owned = |fence| self.owned_session(&message.publisher, fence).ok();
         if message.fence.and_then(owned).ok_or(Refusal::Fenced)?.qos2.awaits_rel(*packet_id) {
             return Ok(Reply::Done);
@@ -48,9 +43,6 @@ impl State {
         fence: u64,
         acks: &[Qos2Ack],
     ) -> ApplyResult {
-        if self.core.feature_level < QOS2_LEVEL {
-            return Err(level_too_low(QOS2_LEVEL));
-        }
         let received = |ack: &Qos2Ack| match ack {
             Qos2Ack::Pubrec(_, place) => *place,
             Qos2Ack::Pubrel(_) | Qos2Ack::Pubcomp(_) => None,

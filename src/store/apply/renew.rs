@@ -20,7 +20,9 @@ use sabotage::Bug;
 
 use super::members::ADMITTED_ABOVE;
 use super::{Applied, ApplyResult};
-use crate::limits::{CLOCKS_LEVEL, FEATURE_LEVEL};
+use crate::index::Index;
+use crate::levels::RESTORED_LEVEL;
+use crate::limits::FEATURE_LEVEL;
 use crate::model::Device;
 use crate::state::{Cluster, Parent, RetiredFCnts};
 use crate::{Event, EventRecord, Id, Member, Reply, State};
@@ -36,9 +38,6 @@ const JOIN_NONCE_END: u32 = 0x100_0000;
 /// A device older than LoRaWAN 1.0.4 might reject a downlink if the frame counter has jumped by
 /// this amount or more. Source: LoRaWAN 1.0.3 §4.3.1.5, MAX_FCNT_GAP.
 const GAP_MAX: u32 = 16_384;
-/// A restored or recovered cluster records which cluster its data came from. This constant is the
-/// first feature level that supports storing that information.
-const PARENT_LEVEL: u32 = 5;
 const HOUR_MICROS: u128 = 3_600_000_000;
 /// After a restore, Tern must estimate how many downlinks each device has received since the
 /// backup. Tern assumes that even an apparently idle device has received one downlink every ten
@@ -147,7 +146,8 @@ impl State {
         let nodes = self.live_members().map(|(_, member)| member.identity.clone()).collect();
         let parent = Some(Parent { id, nodes });
         self.core.cluster = Some(Cluster { id: renewal.cluster, name, parent });
-        self.core.feature_level = self.core.feature_level.max(PARENT_LEVEL);
+        // Tern 0.1.0 cannot read a cluster that has a parent.
+        self.core.feature_level = self.core.feature_level.max(RESTORED_LEVEL);
         let booted_at = self.time();
         let member = Member { feature_level: FEATURE_LEVEL, booted_at, ..Member::default() };
         let log_end = renewal.log_end.max(self.core.applied);
@@ -156,10 +156,6 @@ impl State {
         // `log_end + 1` is in fact the one that starts the new leader's term. The leader's first
         // entry admits no member, so no other member can be assigned the same ID.
         self.members = OrdMap::unit(NodeId(ADMITTED_ABOVE + log_end + 1), member);
-        // The recorded replies exist only to deduplicate retried requests. Discard the recorded
-        // replies, because the new cluster never receives retries of the old cluster's requests.
-        self.replies = OrdMap::new();
-        self.index.replies = OrdMap::new();
         self.events.forget_below(renewal.first_event);
         let mut applied = Applied::default();
         let connected: BTreeSet<NodeId> =
@@ -167,8 +163,8 @@ impl State {
         for node in connected {
             self.disconnect_clients_of(node, &mut applied);
         }
-        self.wills.clear();
-        self.index.will_bytes = 0;
+        self.clear_for_restore();
+        self.index = Index::of(self);
         let mut renewed = Renewed::default();
         let devices: Vec<DevEui> = self.devices.keys().copied().collect();
         for dev_eui in devices {
@@ -217,9 +213,6 @@ impl State {
     /// `copied_at`, so that booting twice from the same copied folder advances the frame counters
     /// only once. The method does nothing unless `copied_at` is later than the stored time.
     pub(super) fn skip_f_cnts(&mut self, copied_at: WallTime) -> ApplyResult {
-        if self.core.feature_level < CLOCKS_LEVEL {
-            return Err(crate::levels::level_too_low(CLOCKS_LEVEL));
-        }
         if self.core.copied_at >= Some(copied_at) {
             return Ok(Reply::Done);
         }

@@ -11,22 +11,18 @@ use clock::WallTime;
 
 use super::ApplyResult;
 use crate::event_log::Clocks;
-use crate::limits::CLOCKS_LEVEL;
 use crate::model::{Device, ItemState};
-use crate::{Reply, State};
+use crate::{Feature, Reply, State};
 
 impl State {
     /// Returns the cluster's current wall-clock time and monotonic time. Both values are derived
     /// from the Raft log, so all nodes agree on them.
     pub(super) fn clocks(&self) -> Clocks {
-        let has_ticks = self.core.feature_level >= CLOCKS_LEVEL;
+        let has_ticks = self.supports(Feature::ClockJumps);
         Clocks { wall: self.core.now, ticks: has_ticks.then_some(self.core.ticks) }
     }
 
     pub(super) fn set_time_back(&mut self, to: WallTime) -> ApplyResult {
-        if self.core.feature_level < CLOCKS_LEVEL {
-            return Err(crate::levels::level_too_low(CLOCKS_LEVEL));
-        }
         if to >= self.core.now {
             return Ok(Reply::Done);
         }

@@ -19,12 +19,11 @@ use super::device::drop_in_flight;
 use super::downlink::item_view;
 use super::event_writer::EventWriter;
 use super::{Applied, Change, late_uplink};
-use crate::limits::{ABP_RESTART_LEVEL, RETURN_LEVEL};
 use crate::model::{
     Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
     Location, QueueItem, Tags,
 };
-use crate::{Event, Id, LogCode, LogLevel, Reply, State, UpEvent};
+use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, UpEvent};
 
 /// The changes that an accepted uplink made to the device's state.
 pub(super) struct Accepted {
@@ -67,7 +66,7 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
+        let Some(profile) = self.profile_for_mac(device.device_profile_id) else {
             return gone;
         };
         if device.is_disabled {
@@ -84,8 +83,9 @@ impl State {
             now: self.time(),
             ticks: self.frame_ticks(),
             horizon: self.gap_horizon().filter(|_| !sabotage::planted(Bug::GapsForgotten)),
-            eager_ranges: self.core.feature_level >= RETURN_LEVEL,
-            follows_restarts: self.core.feature_level >= ABP_RESTART_LEVEL,
+            eager_ranges: self.supports(Feature::EagerFCntRanges),
+            flushes_at_join: self.supports(Feature::FlushAtJoin),
+            follows_restarts: self.supports(Feature::AbpRestart),
         };
         let queue = self.queue_of(uplink.dev_eui);
         let result = self.change_device(uplink.dev_eui, |device| {
@@ -164,14 +164,14 @@ impl State {
     }
 
     /// Returns the locations of the gateways that received an uplink. Returns `None` if none of
-    /// those gateways is registered. Events include gateway locations only at cluster feature level
-    /// 3 or higher, so the result is `None` at lower levels.
+    /// those gateways is registered. Events include gateway locations only with
+    /// [`Feature::ExtendedMetadata`], so the result is `None` without it.
     fn locations_of(&self, receptions: &[Reception]) -> Option<Vec<Option<Location>>> {
         let of =
             |reception: &Reception| self.gateway(reception.gateway).map(|gateway| gateway.location);
         let all: Vec<_> = receptions.iter().take(RECEPTIONS_MAX).map(of).collect();
         let any = all.iter().any(Option::is_some);
-        (any && self.feature_level() >= 3).then_some(all)
+        (any && self.supports(Feature::ExtendedMetadata)).then_some(all)
     }
 
     fn write_conflict(&mut self, uplink: &AcceptUplink, applied: &mut Applied) {
@@ -193,12 +193,11 @@ struct FrameTime {
     /// cluster uses these Raft log indexes to work out whether any node might still be buffering a
     /// late uplink. [`State::gap_horizon`] explains the rule.
     horizon: Option<GapHorizon>,
-    /// True if the cluster is at feature level 7 or higher. At feature level 7 or higher, the
-    /// cluster reserves downlink frame counters in larger batches. From feature level 7, a
-    /// session's first batch of downlink frame counters goes to a node whose gateways can hear the
-    /// device.
+    /// See [`Feature::EagerFCntRanges`].
     eager_ranges: bool,
-    /// True from [`ABP_RESTART_LEVEL`] on.
+    /// See [`Feature::FlushAtJoin`].
+    flushes_at_join: bool,
+    /// See [`Feature::AbpRestart`].
     follows_restarts: bool,
 }
 
@@ -274,10 +273,7 @@ fn accept(
         let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
         let ended = replaced.zip(horizon).map(|(old, horizon)| EndedSession::of(&old, horizon));
         device.remember_ended(ended, horizon);
-        // At feature level 3 or higher, the downlink queue was already flushed when the device's
-        // OTAA join was accepted. Below feature level 3, the downlink queue is flushed here, on the
-        // first uplink after the join.
-        drop_in_flight(device, profile.flush_queue_on_activate && ticks.is_none())
+        drop_in_flight(device, profile.flush_queue_on_activate && !time.flushes_at_join)
     } else {
         let queue: Vec<_> = device.queue.iter().map(item_view).collect();
         transition::confirm(session, &profile.mac, &queue, uplink.ack, now)

@@ -11,7 +11,6 @@ use clock::Duration;
 use mac::RequestId;
 
 use super::{Applied, ApplyResult, Change, Dropped};
-use crate::limits::BROKER_LEVEL;
 use crate::{
     MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State, client_id_in,
 };
@@ -27,13 +26,6 @@ impl State {
         self.wills.values().map(AsRef::as_ref)
     }
 
-    pub(super) fn need_broker_level(&self) -> Result<(), Refusal> {
-        if self.core.feature_level < BROKER_LEVEL {
-            return Err(crate::levels::level_too_low(BROKER_LEVEL));
-        }
-        Ok(())
-    }
-
     pub(super) fn set_will(
         &mut self,
         request: RequestId,
@@ -41,7 +33,6 @@ impl State {
         resumes: bool,
         applied: &mut Applied,
     ) -> ApplyResult {
-        self.need_broker_level()?;
         let client_id = &will.message.publisher;
         if let Some(old) = self.will(client_id) {
             if old.stamp >= will.stamp {

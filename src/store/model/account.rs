@@ -102,7 +102,7 @@ pub enum MqttScope {
     #[n(2)]
     Application(#[n(0)] Id),
     /// The account can access only the topics that its rules explicitly allow. This variant
-    /// requires feature level 8.
+    /// requires [`crate::Feature::ClusteredBroker`].
     #[n(3)]
     Nothing,
 }
@@ -128,8 +128,7 @@ pub struct MqttAccount {
     pub created_at: WallTime,
     /// Rules that allow or deny access to specific topics. If one of these rules matches a topic,
     /// that rule overrides the account's `scope` field. The value is `None` if the account has no
-    /// rules. An MQTT account can have access rules only if the cluster is at feature level 8 or
-    /// higher.
+    /// rules. Access rules require [`crate::Feature::ClusteredBroker`].
     #[n(5)]
     pub rules: Option<Vec<crate::MqttRule>>,
 }

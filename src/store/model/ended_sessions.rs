@@ -76,7 +76,7 @@ impl Device {
     /// * `horizon`: the log progress reported by `State::gap_horizon`. This method also forgets
     ///   each older session whose buffered uplinks have all been committed. If `horizon` is `None`,
     ///   this method does nothing. Pass `None` if the cluster does not support delayed uplinks yet
-    ///   (feature level below `LATE_LEVEL`).
+    ///   (without `Feature::LateUplinks`).
     pub(crate) fn remember_ended(
         &mut self,
         ended: Option<EndedSession>,

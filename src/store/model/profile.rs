@@ -46,8 +46,8 @@ pub struct DeviceProfile {
     /// When the profile was last changed.
     #[n(10)]
     pub updated_at: WallTime,
-    /// Settings that Tern stores but does not use. This field is `None` until the cluster is
-    /// upgraded to feature level 3.
+    /// Settings that Tern stores but does not use. This field is `None` until the cluster has
+    /// [`crate::Feature::ExtendedMetadata`].
     #[n(11)]
     pub unused: Option<UnusedSettings>,
 }

@@ -1,5 +1,5 @@
-//! The subscriptions and queues of persistent sessions in a snapshot. From
-//! [`MQTT_LIMITS_LEVEL`] on, each subscription and each queue entry is a record of its own. In one
+//! The subscriptions and queues of persistent sessions in a snapshot. With
+//! [`Feature::MqttLimits`], each subscription and each queue entry is a record of its own. In one
 //! record, a large session would exceed the size of a chunk that a node can send and read.
 
 use core::ops::Bound;
@@ -9,8 +9,7 @@ use minicbor::{Decode, Encode};
 
 use super::{Chunk, record, section};
 use crate::client_session::{ClientSession, SessionRecord};
-use crate::limits::MQTT_LIMITS_LEVEL;
-use crate::{MqttSubscription, QueueEntry, State};
+use crate::{Feature, MqttSubscription, QueueEntry, State};
 
 #[derive(Encode, Decode)]
 pub(super) enum Part {
@@ -32,7 +31,7 @@ pub(super) struct Position {
 }
 
 const fn has_parts(state: &State) -> bool {
-    state.core.feature_level >= MQTT_LIMITS_LEVEL
+    state.supports(Feature::MqttLimits)
 }
 
 /// The record of a session, without what is written as parts.

@@ -3,7 +3,7 @@
 use mac::PlanReply;
 
 use super::*;
-use crate::limits::{ABP_RESTART_LEVEL, FEATURE_LEVEL};
+use crate::limits::FEATURE_LEVEL;
 
 /// NewChannelAns, RXParamSetupAns and RXTimingSetupAns, all positive.
 const ANSWERS: [u8; 5] = [0x07, 0x03, 0x05, 0x07, 0x08];
@@ -70,7 +70,7 @@ fn a_frame_that_was_overtaken_leaves_the_windows() {
 
 #[test]
 fn below_its_feature_level_a_restart_changes_and_stores_nothing() {
-    let (mut log, _) = moved(ABP_RESTART_LEVEL - 1);
+    let (mut log, _) = moved(Feature::AbpRestart.level_before());
     assert_eq!(log.session().boot_windows, None);
     log.hears(0, &[]);
     assert_eq!(state(&log), (5, 3, 1));

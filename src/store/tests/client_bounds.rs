@@ -1,10 +1,10 @@
 //! Tests the per-session limits of persistent MQTT sessions, and the MQTT 5 properties that a
 //! session stores. Both features require the cluster to be upgraded to feature level
-//! `SESSIONS_LEVEL`. Until that upgrade, MQTT sessions behave as they do in older versions of Tern.
+//! `Feature::SessionLimits`. Until then, MQTT sessions behave as in older versions of Tern.
 
 use super::clients::*;
 use super::*;
-use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_BYTES_MAX, SESSIONS_LEVEL};
+use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_BYTES_MAX};
 use crate::{DeliveryOptions, MessageRef, QueueEntry};
 
 const MIB: usize = 1 << 20;
@@ -63,7 +63,7 @@ fn the_session_for_which_most_waits_gives_way_first() {
 #[test]
 fn below_the_level_of_these_bounds_the_common_one_refuses() {
     let mut log = with_accounts();
-    log.state.core.feature_level = SESSIONS_LEVEL - 1;
+    log.state.core.feature_level = Feature::SessionLimits.level_before();
     offline(&mut log, "away", "#");
     for _ in 0..63 {
         log.done(large("t"));
@@ -74,7 +74,9 @@ fn below_the_level_of_these_bounds_the_common_one_refuses() {
 
 #[test]
 fn a_queue_entry_has_the_mqtt_5_options_of_its_subscriptions() {
-    for (level, kept) in [(SESSIONS_LEVEL, true), (SESSIONS_LEVEL - 1, false)] {
+    for (level, kept) in
+        [(Feature::SessionLimits.level(), true), (Feature::SessionLimits.level_before(), false)]
+    {
         let mut log = with_accounts();
         log.state.core.feature_level = level;
         let (_, fence) = opened(&mut log, open("c", "all", false, FOREVER, 1));
@@ -109,7 +111,9 @@ fn a_queue_entry_has_the_mqtt_5_options_of_its_subscriptions() {
 
 #[test]
 fn a_client_may_change_how_long_its_session_lives_as_it_leaves() {
-    for (level, expiry_s) in [(SESSIONS_LEVEL, 60), (SESSIONS_LEVEL - 1, 3_600)] {
+    for (level, expiry_s) in
+        [(Feature::SessionLimits.level(), 60), (Feature::SessionLimits.level_before(), 3_600)]
+    {
         let mut log = with_accounts();
         log.state.core.feature_level = level;
         let (_, fence) = opened(&mut log, open("c", "all", false, 3_600, 1));

@@ -196,9 +196,9 @@ fn the_same_bytes_after_a_reset_are_another_reading_once_no_repeat_can_come() {
 }
 
 #[test]
-fn below_feature_level_3_the_same_bytes_stay_a_repeat() {
+fn below_its_feature_level_the_same_bytes_stay_a_repeat() {
     let mut log = Log::with_device();
-    log.state.core.feature_level = 2;
+    log.state.core.feature_level = Feature::FCntResetDetection.level_before();
     let forgetful = Device { skip_f_cnt_check: true, ..device(DEVICE) };
     log.done(Command::PutDevice(Box::new(change(forgetful))));
     log.done(activate(ADDRESS, 5));
@@ -209,7 +209,7 @@ fn below_feature_level_3_the_same_bytes_stay_a_repeat() {
     assert!(matches!(verdict(&log.propose(after_reset()).0), UplinkReply::Duplicate { .. }));
     // The stored uplink was accepted at feature level 2, which does not record monotonic
     // timestamps. The state machine falls back to the wall clock to work out how old the uplink is.
-    log.state.core.feature_level = 3;
+    log.state.core.feature_level = Feature::FCntResetDetection.level();
     assert!(matches!(verdict(&log.propose(after_reset()).0), UplinkReply::Accepted { .. }));
 }
 
@@ -442,7 +442,8 @@ fn an_activation_may_empty_the_queue_and_ends_what_was_in_flight() {
 
 #[test]
 fn a_join_empties_the_queue_before_it_is_reported_so_that_an_answer_to_it_stays() {
-    for (level, left) in [(2, vec![]), (3, vec![id(2)])] {
+    let feature = Feature::FlushAtJoin;
+    for (level, left) in [(feature.level_before(), vec![]), (feature.level(), vec![id(2)])] {
         let mut log = Log::with_session();
         log.state.core.feature_level = level;
         let emptying = DeviceProfile {

@@ -107,7 +107,7 @@ fn the_limit_of_a_tenant_counts_those_that_come_together() {
 #[test]
 fn an_older_log_does_not_know_it() {
     let mut log = Log::with_device();
-    log.state.core.feature_level = 2;
+    log.state.core.feature_level = Feature::BulkDevices.level_before();
     log.refused(Command::ImportDevices(vec![born(1)]));
 }
 
@@ -127,6 +127,6 @@ fn an_import_is_refused_if_its_device_has_changed_since_the_check() {
         log.done(guarded(&log));
     }
     let mut older = Log::with_session();
-    older.state.core.feature_level = 9;
+    older.state.core.feature_level = Feature::ImportGuard.level_before();
     assert!(matches!(older.refused(guarded(&older)), Refusal::Invalid(_)));
 }

@@ -63,6 +63,6 @@ fn an_item_that_a_join_flushes_ends_in_a_log_event() {
 #[test]
 fn an_older_cluster_is_told_of_a_failure_instead() {
     let mut report = unsent(1, 8);
-    report.keep_to_level(9);
+    report.keep_to_level(Feature::ItemOutcomes.level_before());
     assert_eq!(report, tx_ack(5, 1, Some(TxStatus::TooLate)));
 }

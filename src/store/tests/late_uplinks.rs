@@ -4,7 +4,7 @@
 use mac::{AcceptUplink, SessionEpoch, UplinkReply};
 
 use super::*;
-use crate::limits::{FEATURE_LEVEL, LATE_LEVEL};
+use crate::limits::FEATURE_LEVEL;
 use crate::{Event, MemberStatus, NodeIdentity};
 
 fn late(f_cnt: u32) -> AcceptUplink {
@@ -138,14 +138,14 @@ fn below_its_feature_level_the_log_takes_no_late_frame() {
         admin: user(ADMIN, "admin"),
         tenant: tenant(TENANT, "one"),
         initial_members: Vec::new(),
-        feature_level: Some(LATE_LEVEL - 1),
+        feature_level: Some(Feature::LateUplinks.level_before()),
     });
     log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
     log.done(Command::PutDeviceProfile(create(profile(PROFILE, Some(TENANT), "profile"))));
     log.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
     log.done(activate(ADDRESS, 5));
     let mut command = accept(late(9));
-    command.keep_to_level(LATE_LEVEL - 1);
+    command.keep_to_level(Feature::LateUplinks.level_before());
     assert_eq!(command, accept(uplink(9)));
     assert!(log.takes(uplink(12)) && !log.takes(uplink(9)));
     assert!(matches!(log.refused(Command::Settled { node: NODE, index: 1 }), Refusal::Invalid(_)));

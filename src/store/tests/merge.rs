@@ -162,7 +162,7 @@ fn a_downlink_that_the_other_cluster_has_delivered_leaves_the_queue() {
 #[test]
 fn nothing_is_merged_before_the_upgrade_is_finished() {
     let (mut old, new) = forked(false);
-    old.state.core.feature_level = crate::limits::MERGE_LEVEL - 1;
+    old.state.core.feature_level = Feature::Merge.level_before();
     old.refused(devices_of(&new));
     old.refused(events(0, &[]));
 }

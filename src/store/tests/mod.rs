@@ -5,6 +5,7 @@ mod abp_restart;
 mod client_bounds;
 mod clients;
 mod codec;
+mod command_bytes;
 mod dissolve;
 mod f_cnt_ranges;
 mod frames;
@@ -15,6 +16,8 @@ mod late_uplinks;
 mod merge;
 mod model;
 mod mqtt_limits;
+mod pinned_replay;
+mod pinned_tables;
 mod qos2;
 mod registry;
 mod renew;
@@ -37,7 +40,7 @@ use crate::model::{
     Application, Device, DeviceProfile, ItemState, MqttAccount, MqttScope, PasswordHash, QueueItem,
     Tenant, User,
 };
-use crate::{Applied, Command, Entry, Id, Proposal, Put, Refusal, Reply, State};
+use crate::{Applied, Command, Entry, Feature, Id, Proposal, Put, Refusal, Reply, State};
 
 const NODE: NodeId = NodeId(1);
 const TENANT: Id = Id([1; 16]);
@@ -299,20 +302,24 @@ fn sealed(tag: u8) -> Sealed {
     Sealed { key_id: 1, nonce: [tag; 24], bytes: Box::new([tag; 80]) }
 }
 
-fn activate(dev_addr: DevAddr, n_f_cnt_down: u32) -> Command {
-    let activation = AbpActivation {
-        dev_addr,
+fn abp_activation() -> AbpActivation {
+    AbpActivation {
+        dev_addr: ADDRESS,
         mac_version: MacVersion::V1_0_4,
         keys: sealed(1),
         f_cnt_up: 8,
-        n_f_cnt_down,
+        n_f_cnt_down: 0,
         a_f_cnt_down: 0,
         rx1_delay_s: None,
         rx1_dr_offset: None,
         rx2_dr: None,
         rx2_frequency_hz: None,
         channels: None,
-    };
+    }
+}
+
+fn activate(dev_addr: DevAddr, n_f_cnt_down: u32) -> Command {
+    let activation = AbpActivation { dev_addr, n_f_cnt_down, ..abp_activation() };
     let session = Box::new(activate_abp(activation, &mac_profile()).unwrap());
     Command::Activate { dev_eui: DEVICE, session }
 }

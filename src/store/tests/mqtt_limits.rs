@@ -2,7 +2,7 @@
 
 use super::clients::*;
 use super::*;
-use crate::limits::{ENTRY_STEPS, MQTT_LIMITS_LEVEL};
+use crate::limits::ENTRY_STEPS;
 use crate::{CHUNK_BYTES, ClusterSettings, MessageRef, MqttLimit, QueueEntry};
 
 pub(super) fn limit(limit: MqttLimit, value: u64) -> Command {
@@ -25,10 +25,10 @@ fn the_limits_rise_and_become_settings_with_their_feature_level() {
         [MqttLimit::RetainedMessages, MqttLimit::SessionSubscriptions]
             .map(|limit| log.state.mqtt_limit(limit))
     };
-    log.state.core.feature_level = MQTT_LIMITS_LEVEL - 1;
+    log.state.core.feature_level = Feature::MqttLimits.level_before();
     assert_eq!(both(&log), [20_000, 100]);
     assert!(matches!(log.refused(limit(MqttLimit::Wills, 5)), Refusal::Invalid(_)));
-    log.state.core.feature_level = MQTT_LIMITS_LEVEL;
+    log.state.core.feature_level = Feature::MqttLimits.level();
     assert_eq!(both(&log), [1_000_000, 10_000]);
     assert!(log.state.mqtt_limit(MqttLimit::RetainedBytes) > 1_000_000 * 1_000);
     log.done(limit(MqttLimit::RetainedMessages, 7));

@@ -7,7 +7,7 @@ use super::*;
 use crate::model::{ApiKey, Gateway, Location, TenantUser};
 use crate::{Change, Event, OwnerFilter};
 
-fn gateway(last: u8, tenant_id: Id) -> Gateway {
+pub(super) fn gateway(last: u8, tenant_id: Id) -> Gateway {
     Gateway {
         gateway_id: GatewayEui::from_be_bytes([0, 0, 0, 0, 0, 0, 0, last]),
         tenant_id,
@@ -25,7 +25,7 @@ fn gateway(last: u8, tenant_id: Id) -> Gateway {
     }
 }
 
-fn api_key(key: Id, tenant_id: Option<Id>) -> ApiKey {
+pub(super) fn api_key(key: Id, tenant_id: Option<Id>) -> ApiKey {
     ApiKey {
         id: key,
         name: "key".into(),
@@ -322,6 +322,7 @@ fn an_uplink_says_where_its_registered_gateways_stand() {
         let Event::Up(up) = &events[0].event else { panic!("{events:?}") };
         up.locations.clone()
     };
-    assert_eq!(seen(3), Some(vec![Some(location), None]));
-    assert_eq!(seen(2), None, "nodes of the released version write the same row");
+    let feature = Feature::ExtendedMetadata;
+    assert_eq!(seen(feature.level()), Some(vec![Some(location), None]));
+    assert_eq!(seen(feature.level_before()), None, "older nodes write the same row");
 }

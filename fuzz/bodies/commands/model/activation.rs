@@ -3,9 +3,9 @@
 
 use lorawan::{DevEui, JoinNonce};
 use mac::{DeviceSession, DownlinkCounter, Sealed, SessionEpoch};
-use store::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX, ITEM_OUTCOME_LEVEL};
+use store::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX};
 use store::model::{Device, DeviceKeys, ItemState, QueueItem};
-use store::{Command, Event, Id, LogCode, Refusal};
+use store::{Command, Event, Feature, Id, LogCode, Refusal};
 
 use super::f_cnt_ranges::skip;
 use super::{
@@ -127,7 +127,7 @@ impl Model {
     /// Writes a `log` event for each item of `before` that is gone and gets no `ack` event.
     pub(super) fn tell_dropped(&mut self, dev_eui: DevEui, before: &[QueueItem]) {
         let left: Vec<Id> = self.queue_of(dev_eui).iter().map(|item| item.id).collect();
-        let is_told = self.level >= ITEM_OUTCOME_LEVEL;
+        let is_told = Feature::ItemOutcomes.is_in(self.level);
         for item in before.iter().filter(|item| is_told && !left.contains(&item.id)) {
             if item.state == ItemState::Queued {
                 self.tell_log(dev_eui, LogCode::Expired);

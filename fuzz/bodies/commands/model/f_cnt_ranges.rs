@@ -79,7 +79,7 @@ pub(super) fn tells_scarcity(session: &DeviceSession) -> bool {
 /// Each device is assigned to one node. A device is reassigned when its node has missed eight
 /// uplinks in a row ([`FAR`]). The device then moves to a node that heard the latest uplink. If no
 /// frame counters are reserved for the device yet, it is reassigned after only one missed uplink.
-/// This shortcut requires feature level 7.
+/// This shortcut requires `Feature::EagerFCntRanges`.
 pub(super) fn range_with_uplink(
     session: &mut DeviceSession,
     uplink: &AcceptUplink,

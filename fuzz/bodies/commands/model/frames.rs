@@ -12,9 +12,10 @@ use mac::{
     AcceptJoin, AcceptUplink, AssignedItem, DeviceSession, JoinReply, PlanDownlink, PlanReply,
     RecordTxAck, RequestId, SessionEpoch, UplinkCounter, UplinkReply,
 };
-use store::limits::{ITEM_OUTCOME_LEVEL, RETURN_LEVEL};
 use store::model::{Device, DeviceStatus, ItemState, QueueItem, Tags, UsedNonces};
-use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent};
+use store::{
+    DeviceInfo, Event, EventRecord, Feature, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent,
+};
 
 use super::Model;
 use super::activation::end_flights;
@@ -97,9 +98,9 @@ impl Model {
         activates: bool,
         is_reset: bool,
     ) -> UplinkReply {
-        let (now, dev_eui) = (self.now, uplink.dev_eui);
-        let ticks = (self.level >= 3).then_some(self.ticks);
-        let flush = self.flushes_on_activation(dev_eui) && self.level < 3;
+        let (now, dev_eui, level) = (self.now, uplink.dev_eui, self.level);
+        let ticks = Feature::FCntResetDetection.is_in(level).then_some(self.ticks);
+        let flush = self.flushes_on_activation(dev_eui) && !Feature::FlushAtJoin.is_in(self.level);
         let (timeout, queue) = (self.confirmed_timeout(dev_eui), self.queue_of(dev_eui));
         let old = self.devices[&dev_eui].session.as_ref();
         if activates && old.is_some_and(|old| old.abp) {
@@ -122,7 +123,8 @@ impl Model {
         session.uplink = UplinkCounter { last, digest, at, ticks };
         (session.dr, session.adr) = (uplink.dr, uplink.adr);
         let was_scarce = tells_scarcity(session);
-        session.traffic.get_or_insert_default().eager_ranges |= self.level >= RETURN_LEVEL;
+        session.traffic.get_or_insert_default().eager_ranges |=
+            Feature::EagerFCntRanges.is_in(level);
         let range = range_with_uplink(session, uplink, now);
         let settled = if activates {
             end_flights(device, flush).into_iter().map(|(id, number)| (id, number, false)).collect()
@@ -149,8 +151,7 @@ impl Model {
         let heard_by = uplink.receptions.iter().take(mac::RECEPTIONS_MAX);
         let place = |heard: &mac::Reception| self.gateways.get(&heard.gateway).map(|g| g.location);
         let places: Vec<_> = heard_by.map(place).collect();
-        let is_told = self.level >= 3 && places.iter().any(Option::is_some);
-        let locations = is_told.then_some(places);
+        let is_told = Feature::ExtendedMetadata.is_in(level) && places.iter().any(Option::is_some);
         let up = UpEvent {
             dev_addr,
             adr: uplink.adr,
@@ -163,7 +164,7 @@ impl Model {
             frequency_hz: uplink.frequency_hz,
             modulation: uplink.modulation,
             late: false,
-            locations,
+            locations: is_told.then_some(places),
         };
         self.tell(dev_eui, time, Event::Up(Box::new(up)));
         UplinkReply::Accepted { session_epoch, range }
@@ -232,8 +233,8 @@ impl Model {
         keys.next_join_nonce = JoinNonce(next.0 + 1);
         device.last_epoch = session_epoch;
         device.pending_session = Some(session);
-        device.last_join_eui = (self.level >= 3).then_some(join.join_eui);
-        if flushes && self.level >= 3 {
+        device.last_join_eui = Feature::FlushAtJoin.is_in(self.level).then_some(join.join_eui);
+        if flushes && Feature::FlushAtJoin.is_in(self.level) {
             device.queue.retain(|item| item.state != ItemState::Queued);
         }
         device.last_seen_at = device.last_seen_at.max(Some(join.received_at.min(now)));
@@ -305,7 +306,7 @@ impl Model {
         let Some(device) = self.devices.get_mut(&record.dev_eui) else { return Reply::Done };
         let session = device.session.as_mut().filter(|one| one.epoch == record.session_epoch);
         let Some(session) = session else { return Reply::Done };
-        let reports_all = self.level >= ITEM_OUTCOME_LEVEL;
+        let reports_all = Feature::ItemOutcomes.is_in(self.level);
         if reports_all
             && record.requeue_for.is_some_and(|f_cnt| session.item_for == Some(f_cnt))
             && let Some(item) = device.queue.iter_mut().find(|one| Some(one.id.0) == record.item_id)

@@ -16,8 +16,8 @@ use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{IGNORED, JOINED, JoinDecision, JoinRefusal, JoinStatus, decide_join};
 use node::api::ApiError;
+use store::Feature;
 use store::levels::FINISH_FIRST;
-use store::limits::MERGE_LEVEL;
 
 use super::{Handled, MembershipApi, Target, failed_to, starting};
 use crate::env::runtime::AsyncRuntime;
@@ -158,7 +158,7 @@ impl<W: World> MembershipApi<W> {
             return Err(refused(&JoinRefusal::Starting(name)));
         };
         let us = self.side(context, own, discard_local).await?;
-        let is_loading = hello.holds.is_none() && hello.feature_level >= MERGE_LEVEL;
+        let is_loading = hello.holds.is_none() && Feature::Merge.is_in(hello.feature_level);
         if is_loading && us.cluster_id != side.cluster_id {
             return Ok(JoinAttempt::Later(JoinRefusal::Starting(name)));
         }
@@ -351,13 +351,13 @@ async fn check_merge<W: World>(
             let probe =
                 Request::Merge { cluster, step: MergeRequest::Fingerprints { from: u64::MAX } };
             let response = other.link.request(&probe, REQUEST_TIMEOUT).await;
-            other.hello.feature_level >= MERGE_LEVEL
+            Feature::Merge.is_in(other.hello.feature_level)
                 && !matches!(response, Ok(Response::No(Rejection::Refused(_))))
         }
         JoinDecision::TheyJoinUs => {
             let level =
                 context.with_state(store::State::feature_level).await.ok_or_else(starting)?;
-            level.min(other.hello.feature_level) >= MERGE_LEVEL
+            Feature::Merge.is_in(level.min(other.hello.feature_level))
         }
         JoinDecision::Ignore | JoinDecision::Refuse(_) => true,
     };

@@ -3,8 +3,8 @@
 use mac::Sealed;
 use node::vault::{Vault, aad_root, aad_session};
 use store::levels::FINISH_FIRST;
-use store::limits::{MERGE_ITEMS_MAX, MERGE_LEVEL};
-use store::{Command, MergedDevice, Reply, RequestId, State};
+use store::limits::MERGE_ITEMS_MAX;
+use store::{Command, Feature, MergedDevice, Reply, RequestId, State};
 
 use crate::env::disk::Disk;
 use crate::env::world::World;
@@ -32,7 +32,7 @@ impl<W: World> MemberContext<W> {
             return Err(Rejection::NoQuorum);
         }
         let state = self.with_state(State::clone).await.ok_or(Rejection::NotReady)?;
-        if state.feature_level() < MERGE_LEVEL {
+        if !state.supports(Feature::Merge) {
             return Err(Rejection::Refused(FINISH_FIRST.to_owned()));
         }
         let (command, response) = match step {

@@ -4,6 +4,8 @@
 //! it and there is still no room. A message that can never be stored must not trap its publisher in
 //! a loop of disconnects and retries.
 
+use store::Feature;
+
 use super::*;
 
 /// Returns a fixture in which the cluster already stores the maximum number of retained messages.
@@ -111,7 +113,7 @@ fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_agai
 
 #[test]
 fn a_message_that_comes_again_before_it_is_decided_is_answered_with_the_decision() {
-    let mut bench = Fixture::serving_at(store::limits::QOS2_LEVEL - 1);
+    let mut bench = Fixture::serving_at(Feature::ReplicatedQos2.level_before());
     bench.connect(1, lasting("publisher"));
     bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
     bench.fail(ProposalError::NoQuorum);

@@ -1,6 +1,6 @@
 //! Tests that the QoS 2 exchanges of a persistent session go on after its node has crashed.
 
-use store::limits::QOS2_LEVEL;
+use store::Feature;
 
 use super::*;
 use crate::broker::deliver::Source;
@@ -21,7 +21,7 @@ fn with_books(feature_level: u32) -> Fixture {
 #[test]
 fn a_publisher_that_resends_after_a_crash_is_heard_once() {
     for is_committed in [false, true] {
-        let mut bench = with_books(QOS2_LEVEL);
+        let mut bench = with_books(Feature::ReplicatedQos2.level());
         bench.resume(2, "till");
         bench.dial(8, config(Version::V311, "watcher"));
         bench.send(8, &["subscribe pay 0"]);
@@ -45,7 +45,7 @@ fn a_publisher_that_resends_after_a_crash_is_heard_once() {
 
 #[test]
 fn a_packet_id_is_free_on_every_node_when_the_pubcomp_comes() {
-    let mut bench = with_books(QOS2_LEVEL);
+    let mut bench = with_books(Feature::ReplicatedQos2.level());
     bench.resume(2, "till");
     bench.send(2, &["publish pay m1 2 7"]);
     bench.commit();
@@ -66,7 +66,7 @@ fn a_packet_id_is_free_on_every_node_when_the_pubcomp_comes() {
 #[test]
 fn a_subscriber_gets_the_pubrel_again_and_never_the_message_after_it() {
     for crashes in [false, true] {
-        let mut bench = with_books(QOS2_LEVEL);
+        let mut bench = with_books(Feature::ReplicatedQos2.level());
         let back = |bench: &mut Fixture, number| {
             if crashes {
                 bench.crash()
@@ -95,7 +95,7 @@ fn a_subscriber_gets_the_pubrel_again_and_never_the_message_after_it() {
 
 #[test]
 fn a_publisher_whose_message_is_not_decided_resends_it_in_order() {
-    let mut bench = with_books(QOS2_LEVEL);
+    let mut bench = with_books(Feature::ReplicatedQos2.level());
     bench.resume(2, "till");
     bench.send(2, &["publish pay m1 2 1", "publish pay m2 2 2"]);
     let request = bench.proposed.remove(0).request;
@@ -110,17 +110,18 @@ fn a_publisher_whose_message_is_not_decided_resends_it_in_order() {
 
 #[test]
 fn an_exchange_that_began_before_the_upgrade_ends_on_its_node() {
-    let mut bench = with_books(QOS2_LEVEL - 1);
+    let mut bench = with_books(Feature::ReplicatedQos2.level_before());
     bench.send(1, &["publish pay m1 2 7"]);
     bench.commit();
     bench.send(1, &["pubrec 32769"]);
     assert!(bench.proposed.is_empty(), "an older node could not read the command");
     assert_eq!(bench.read(1), ["publish m1 32769", "pubrec 7", "pubrel 32769"]);
-    let boot = Command::Boot { node: NODE, boot: 1, feature_level: QOS2_LEVEL, identity: None };
-    for (number, command) in [(98, boot), (99, Command::RaiseFeatureLevel(QOS2_LEVEL))] {
+    let feature_level = Feature::ReplicatedQos2.level();
+    let boot = Command::Boot { node: NODE, boot: 1, feature_level, identity: None };
+    for (number, command) in [(98, boot), (99, Command::RaiseFeatureLevel(feature_level))] {
         bench.apply(vec![Proposal { request: RequestId([number; 16]), command }]);
     }
-    assert_eq!(bench.state.feature_level(), QOS2_LEVEL);
+    assert_eq!(bench.state.feature_level(), Feature::ReplicatedQos2.level());
     bench.send(1, &["publish pay m1 2 7", "pubrel 7", "pubcomp 32769"]);
     bench.pass(50);
     bench.commit();

@@ -3,8 +3,8 @@
 
 use bytes::BytesMut;
 use mqtt::{Disconnect, encode};
-use store::MqttSubscription;
 use store::limits::{CLIENT_SESSIONS_MAX, SUBSCRIPTIONS_MAX};
+use store::{Feature, MqttSubscription};
 
 use super::*;
 
@@ -153,7 +153,7 @@ fn news_of_the_cluster_reach_persistent_sessions_and_others() {
 
 #[test]
 fn a_client_that_moves_before_a_pubrel_gets_each_message_once() {
-    let mut bench = Fixture::serving_at(store::limits::QOS2_LEVEL - 1);
+    let mut bench = Fixture::serving_at(Feature::ReplicatedQos2.level_before());
     bench.connect(1, lasting("listener"));
     bench.act(1, |peer, now| assert!(peer.subscribe(now, &[("a", Qos::ExactlyOnce)]).is_ok()));
     bench.connect(2, config(Version::V5, "publisher"));

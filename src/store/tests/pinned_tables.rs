@@ -1,0 +1,162 @@
+//! Pins the region tables and the limits that `apply` reads. If one of them changed, an old and a
+//! new node would compute different states from the same log during an upgrade. A change therefore
+//! needs a [`Feature`], with the old value in force until the upgrade is finished.
+
+use lorawan::{ChMaskCntl, ChannelBlock, ClassB, DataRate, REGIONS, Region, SubBand};
+use mac::JoinReply;
+use sha2::{Digest as _, Sha256};
+
+use super::*;
+use crate::levels::switched_off;
+use crate::limits::{self, FEATURE_LEVEL};
+
+/// Each region with its feature level and the digest of its table. A new region gets
+/// [`FEATURE_LEVEL`], which no release may have yet.
+const TABLES: &[(&str, u32, &str)] =
+    &[("EU868", 2, "84d9bf47d930dd76"), ("US915", 2, "8e3555c0f98f6174")];
+
+/// Digests the values of a table, and none of the names in the code. The patterns have no `..`, so
+/// whoever adds a field must decide whether it counts.
+fn digest(region: &Region) -> String {
+    let Region {
+        name: _,
+        feature_level: _,
+        band_hz,
+        uplink,
+        downlink,
+        first_wide_channel,
+        ch_mask_cntl,
+        cf_list,
+        data_rates,
+        join_data_rates,
+        adr_max_dr,
+        rx1_frequency,
+        rx1_dr,
+        rx1_dr_dwell,
+        rx2_frequency_hz,
+        rx2_dr,
+        max_eirp_dbm,
+        tx_power_steps_db,
+        tx_param_setup,
+        sub_bands,
+        downlink_eirp_dbm,
+        class_b: ClassB { data_rate, beacon_hz, ping_slot_hz, beacon_len },
+    } = *region;
+    let block = |&ChannelBlock { first_hz, step_hz, count, min_dr, max_dr }: &_| {
+        (first_hz, step_hz, count, min_dr, max_dr)
+    };
+    let rate = |DataRate { modulation, max_mac_payload, up, down }| {
+        (modulation, max_mac_payload, up, down)
+    };
+    let sub_band = |one: &SubBand| {
+        let SubBand { from_hz, to_hz, duty_cycle_permille, max_eirp_cdbm, downlink_eirp_dbm } =
+            *one;
+        (from_hz, to_hz, duty_cycle_permille, max_eirp_cdbm, downlink_eirp_dbm)
+    };
+    let mask = |cntl| match cntl {
+        ChMaskCntl::Channels { first } => (0_u8, first),
+        ChMaskCntl::AllOn => (1, 0),
+        ChMaskCntl::SubBands => (2, 0),
+        ChMaskCntl::NarrowOn => (3, 0),
+        ChMaskCntl::NarrowOff => (4, 0),
+        ChMaskCntl::Reserved => (5, 0),
+    };
+    let blocks = [uplink, downlink].map(|all| all.iter().map(block).collect::<Vec<_>>());
+    let sub_bands: Vec<_> = sub_bands.iter().map(sub_band).collect();
+    let values = (
+        (band_hz, blocks, first_wide_channel, ch_mask_cntl.map(mask), cf_list as u8),
+        (data_rates.map(|one| one.map(rate)), join_data_rates, adr_max_dr),
+        (rx1_frequency as u8, rx1_dr, rx1_dr_dwell, rx2_frequency_hz, rx2_dr),
+        (max_eirp_dbm, tx_power_steps_db, tx_param_setup, sub_bands, downlink_eirp_dbm),
+        (data_rate, beacon_hz, ping_slot_hz, beacon_len),
+    );
+    hex::encode(&Sha256::digest(minicbor::to_vec(values).unwrap())[..8])
+}
+
+#[test]
+fn the_region_tables_stay_as_they_are() {
+    let digests = REGIONS.map(digest);
+    let tables = REGIONS.iter().zip(&digests);
+    let tables = tables.map(|(region, digest)| (region.name, region.feature_level, &**digest));
+    assert_eq!(tables.collect::<Vec<_>>(), TABLES);
+}
+
+#[test]
+fn no_region_is_added_to_a_released_level() {
+    let at = |level| REGIONS.iter().filter(|region| region.exists_at(level)).count();
+    assert_eq!((at(crate::levels::LEVEL_V0_2), at(FEATURE_LEVEL)), (2, REGIONS.len()));
+}
+
+#[test]
+fn a_region_of_a_later_level_is_applied_like_an_unknown_one() {
+    let level = lorawan::EU868.feature_level;
+    let run = |region: &str, level: u32| {
+        let mut log = Log::with_session();
+        log.state.core.feature_level = level;
+        let mac = MacProfile { region: region.into(), rx1_delay_s: 5, ..mac_profile() };
+        let profile = DeviceProfile { mac, ..profile(PROFILE, Some(TENANT), "profile") };
+        let put = Command::PutDeviceProfile(change(profile));
+        let may_propose = log.state.may_propose(&put);
+        log.done(put);
+        log.done(frames::keys());
+        log.propose(accept(uplink(8)));
+        let plan = log.propose(Command::PlanDownlink(plan_request(1))).0;
+        let join = frames::join_request(&mut log, 1, 1).0;
+        (may_propose, (plan, join, log.device().clone()))
+    };
+    let (may_propose, early) = run("EU868", level - 1);
+    assert!(!may_propose);
+    assert_eq!(early, run("unknown", level - 1).1);
+    assert!(switched_off(level - 1).any(|text| text == "the region EU868"));
+
+    let (may_propose, (plan, join, _)) = run("EU868", level);
+    assert!(may_propose && matches!(join, JoinReply::Accepted { .. }));
+    assert!(plan != early.0 && join != early.1);
+}
+
+/// The pinned replay is too short to reach these.
+#[test]
+fn the_limits_stay_as_they_are() {
+    use limits::*;
+    macro_rules! pinned {
+        ($($name:expr => $value:expr,)*) => { $(assert_eq!($name, $value, stringify!($name));)* };
+    }
+    pinned! {
+        ENTRY_BYTES_MAX => 8 << 20,
+        ELAPSED_MICROS_MAX => 24 * 3_600 * 1_000_000,
+        ELAPSED_MICROS_MAX_LEVEL_2 => 60_000_000,
+        REPLIES_MAX => 16_384,
+        MEMBERS_MAX => 9,
+        REVOKED_MAX => 1_000,
+        DEVICE_QUEUE_MAX => 256,
+        IMPORT_DEVICES_MAX => 256,
+        DOWNLINK_BYTES_MAX => 242,
+        RETIRED_MAX => 100_000,
+        EVENT_AGE_MAX.as_secs() => 7 * 24 * 3_600,
+        EVENT_BYTES_MAX => 1 << 30,
+        EVENT_SEGMENT_BYTES => 4 << 20,
+        EVENT_SEGMENT_AGE.as_secs() => 3_600,
+        ENTRY_STEPS => 5_000,
+        MERGE_ITEMS_MAX => 256,
+        AWAITING_COMP_MAX => 1_024,
+        WILLS_MAX => 50_000,
+        WILL_BYTES_MAX => 32 << 20,
+        MQTT_RULES_MAX => 100,
+        CLEANED_GRACE_MICROS => 7 * 24 * 3_600 * 1_000_000,
+        CLIENT_SESSIONS_MAX => 10_000,
+        SUBSCRIPTIONS_MAX => 100,
+        SESSION_QUEUE_MAX => 1_000,
+        LONG_QUEUE_MAX => 100_000,
+        QUEUED_MAX => 1_000_000,
+        SESSION_QUEUE_BYTES_MAX => 16 << 20,
+        QUEUED_BYTES_MAX => 64 << 20,
+        RETAINED_MAX => 20_000,
+        RETAINED_BYTES_MAX => 64 << 20,
+        mqtt::MAX_TOPIC_BYTES => 4_096,
+        mqtt::MAX_NAME_LEVELS => 128,
+        mqtt::MAX_FILTER_LEVELS => 16,
+        mqtt::MAX_WILDCARDS => 8,
+        mqtt::MAX_GROUP_BYTES => 128,
+        mqtt::LOOKUP_BUDGET => 10_000,
+    }
+}
