@@ -4,14 +4,13 @@
 
 use std::hint::black_box;
 
+use api::wire::MqttUser;
+use api::{Operation, Outcome};
+use broker::{Broker, BrokerConfig, BrokerView, Effect, Origin, StreamId};
 use bytes::BytesMut;
 use clock::{Instant, Now, WallTime};
 use criterion::{Criterion, criterion_group, criterion_main};
 use mqtt::{Client, ClientConfig, Decoder, LOOKUP_BUDGET, Packet, Publish, TopicIndex, Version};
-use node::api::wire::MqttUser;
-use node::api::{Operation, Outcome};
-use node::broker::{Broker, BrokerConfig, BrokerView};
-use node::{Effect, Origin, StreamId};
 use tests::loopback::Loopback;
 
 /// An MQTT 3.1.1 SUBSCRIBE packet for `site/#` at QoS 0.

@@ -79,7 +79,7 @@ for released in 4138fc7 a84e781; do # versions 0.2.0 and 0.1.0
   with_released released-again node::released::
   with_released cluster-upgrade cluster::upgrade::
 done
-step broker-limits cargo test --locked -p node --lib the_default_limits -- --ignored
+step broker-limits cargo test --locked -p broker --lib the_default_limits -- --ignored
 step installed deploy/installed.sh
 step balancers cargo test --locked -p tests --test main deploy::balancers::losses -- --ignored --nocapture
 step first-starts env TERN_ROUNDS=50 cargo test --locked -p tests --test main -- \

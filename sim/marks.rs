@@ -14,12 +14,12 @@ mod buffered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api::wire::Metric;
+use buffered::BufferedUplinks;
 use lorawan::{DevEui, GatewayEui, TxStatus};
-use node::api::wire::Metric;
 use store::Command;
 
 use crate::oracle::{CallOutcome, Fact, Observation, Reading};
-use buffered::BufferedUplinks;
 
 /// Records one occurrence of a rare situation (a `Mark`) if the condition is true. The macro
 /// `sometimes!` always evaluates its condition.
@@ -301,7 +301,7 @@ impl Marks {
 
 #[cfg(test)]
 mod tests {
-    use node::api::wire::MetricKind;
+    use api::wire::MetricKind;
 
     use super::*;
 

@@ -14,14 +14,41 @@ const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 100;
 /// The crates that must not depend on an async runtime or on sockets. The list covers every crate
 /// up to and including `host` in the crate hierarchy (see docs/architecture.md).
-const RUNTIME_FREE: [&str; 11] = [
-    "clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "emulator", "cluster",
-    "node", "host",
+const RUNTIME_FREE: [&str; 16] = [
+    "clock",
+    "sabotage",
+    "lorawan",
+    "mqtt",
+    "gateway",
+    "mac",
+    "store",
+    "emulator",
+    "cluster",
+    "lenient",
+    "secrets",
+    "integration",
+    "broker",
+    "api",
+    "node",
+    "host",
 ];
 /// The crates that must not depend on a source of randomness. The list contains the `node` crate
 /// and all the lower-level server crates (see docs/architecture.md).
-const RANDOM_FREE: [&str; 10] = [
-    "clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "emulator", "cluster",
+const RANDOM_FREE: [&str; 15] = [
+    "clock",
+    "sabotage",
+    "lorawan",
+    "mqtt",
+    "gateway",
+    "mac",
+    "store",
+    "emulator",
+    "cluster",
+    "lenient",
+    "secrets",
+    "integration",
+    "broker",
+    "api",
     "node",
 ];
 /// The maximum number of places in the code where one deliberate bug can be planted with

@@ -9,15 +9,15 @@
 
 use std::net::SocketAddr;
 
+use api::ApiSettings;
+use api::wire::NodeInfo;
+use broker::BrokerConfig;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::NetId;
 use mac::MacConfig;
-use node::api::ApiSettings;
-use node::api::wire::NodeInfo;
-use node::broker::BrokerConfig;
-use node::vault::Vault;
 use node::{BootstrapConfig, Config, Effect, Input, Node};
+use secrets::Vault;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Entry, Id, NodeId, NodeIdentity};
 
@@ -135,7 +135,7 @@ fn config() -> Config {
         broker: BrokerConfig::new(node),
         api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
         ticktime: Duration::from_secs(10),
-        rules: node::rules::MemberSettings::default(),
+        rules: node::MemberSettings::default(),
         identity: plate(1).1,
         bootstrap: Some(BootstrapConfig {
             cluster_id: None,

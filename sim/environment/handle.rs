@@ -5,8 +5,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use api::{Credentials, Operation};
 use host::service::{self, CallReply, Handle, Settings, StartError, StopReason};
-use node::api::{Credentials, Operation};
 
 use crate::node_world::{NodeWorld, Store};
 

@@ -8,6 +8,9 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use api::wire::{self, NodeInfo};
+use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome};
+use broker::{BrokerConfig, StreamId};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use gateway::semtech::{
@@ -19,11 +22,8 @@ use lorawan::{
 };
 use mac::MacConfig;
 use mqtt::{Client, ClientConfig, ClientEvent, Publish};
-use node::api::wire::{self, NodeInfo};
-use node::api::{ApiError, ApiSettings, Credentials, Operation, Outcome};
-use node::broker::BrokerConfig;
-use node::vault::Vault;
-use node::{BootstrapConfig, CallId, Config, Effect, Input, Node, StreamId};
+use node::{BootstrapConfig, Config, Effect, Input, Node};
+use secrets::Vault;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Command, Entry, EventRecord, Id, NodeId, Proposal};
 
@@ -266,7 +266,10 @@ impl Bench {
 
     /// Returns how many events of one kind the node has written to its event log.
     pub(super) fn count_events(&self, kind: &str) -> usize {
-        self.events.iter().filter(|record| node::event_json::kind(&record.event) == kind).count()
+        self.events
+            .iter()
+            .filter(|record| integration::event_json::kind(&record.event) == kind)
+            .count()
     }
 
     /// Returns the frame counters of the data downlinks that the node has sent to gateways, in
@@ -289,7 +292,7 @@ impl Bench {
         self.clients.insert(stream, client);
         self.handle(Input::StreamOpened {
             stream,
-            origin: node::Origin { listener: 0, peer: address(9), certified: None },
+            origin: broker::Origin { listener: 0, peer: address(9), certified: None },
         });
         stream
     }
@@ -446,7 +449,7 @@ pub(super) fn config() -> Config {
         broker: BrokerConfig::new(raft_id),
         api: ApiSettings { region, channels: None, net_id, mqtt_port: 1_883 },
         ticktime: Duration::from_secs(10),
-        rules: node::rules::MemberSettings::default(),
+        rules: node::MemberSettings::default(),
         identity: store::NodeIdentity::default(),
         bootstrap: Some(BootstrapConfig {
             cluster_id: None,

@@ -1,10 +1,10 @@
 //! Checks that each deliberately planted bug in the MQTT broker has its intended effect. These bugs
 //! affect client sessions, message queues and retained messages.
 
+use api::{Operation, Outcome, wire};
+use broker::StreamId;
 use bytes::Bytes;
 use mqtt::{ClientConfig, Qos, Session, SessionLimits, TopicName, Version};
-use node::StreamId;
-use node::api::{Operation, Outcome, wire};
 use store::{Entry, NodeId, Proposal, RequestId, SnapshotBuilder, State};
 
 use super::bench::{Bench, data_frame};

@@ -1,8 +1,8 @@
 //! Enables each of the simulator's deliberate downlink bugs, and checks that the node misbehaves as
 //! expected. These bugs affect frame counters, queues, receive windows and transmit power.
 
+use api::Operation;
 use clock::Duration;
-use node::api::Operation;
 use store::{Entry, NodeId, Proposal, RequestId};
 
 use super::bench::{Bench, DEVICE, PORT, data, data_frame};
@@ -168,7 +168,7 @@ fn a_look_shows_what_the_last_one_should_have() {
         let mut look = || {
             let device = DEVICE.to_string();
             let queue = bench.ok(Operation::GetQueue { device, count_only: true });
-            let node::api::Outcome::Queue(queue) = queue else { panic!() };
+            let api::Outcome::Queue(queue) = queue else { panic!() };
             bench.enqueue("AQI=", false);
             queue.total_count
         };

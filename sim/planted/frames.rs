@@ -1,11 +1,11 @@
 //! Checks that each deliberately planted bug in frame handling has its intended effect. These bugs
 //! affect uplinks, device activation and malformed datagrams.
 
+use api::{Operation, Outcome};
 use gateway::semtech::{Header, Version};
 use gateway::semtech::{Server, UNREGISTERED_MAX, encode_pull_data};
 use lorawan::GatewayEui;
 use node::Input;
-use node::api::{Operation, Outcome};
 use store::Command;
 
 use super::bench::{Bench, DEVICE, data_frame, device, gateway};
@@ -123,10 +123,7 @@ fn two_join_accepts_carry_one_join_nonce() {
 fn a_counter_reset_grants_downlink_numbers_again() {
     let granted_from = || {
         let mut bench = Bench::new();
-        bench.ok(Operation::UpdateDevice(node::api::wire::Device {
-            skip_fcnt_check: true,
-            ..device()
-        }));
+        bench.ok(Operation::UpdateDevice(api::wire::Device { skip_fcnt_check: true, ..device() }));
         bench.activate(0);
         [0, 1, 2, 0].into_iter().for_each(|f_cnt| bench.uplink(f_cnt, true));
         let session = bench.node.state().device(DEVICE).unwrap().session.clone().unwrap();

@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use node::vault::Vault;
+use ::secrets::Vault;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};

@@ -10,15 +10,15 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use api::wire::{
+    self, Application, Device, DeviceActivation, DeviceKeys, DeviceProfile, EventItem, Gateway,
+    MqttUser,
+};
+use api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavailable};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use lorawan::{DevEui, GatewayEui, Key, SessionKeys};
-use node::api::wire::{
-    self, Application, Device, DeviceActivation, DeviceKeys, DeviceProfile, EventItem, Gateway,
-    MqttUser,
-};
-use node::api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavailable};
 use openraft_rt::AsyncRuntime;
 use scenario::DeviceVersion;
 

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::{Args, Subcommand};
 use client::{CliError, Client};
 use clock::WallTime;
-use node::Secret;
 use runtime::backup::restore::{self, RestoreOptions, Restored, Verified};
 use runtime::backup::{BackupError, file::Metadata};
 use runtime::world::random_bytes;
+use secrets::Secret;
 use serde_json::{Value, json};
 
 use super::Common;

@@ -112,7 +112,7 @@ fn read(path: &Path) -> Result<Cookie, CliError> {
     };
     let mut bytes = Zeroizing::new(Vec::new());
     source.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(|why| error(&why))?;
-    let text = node::reading::text(&bytes).map_err(|why| error(&why))?;
+    let text = lenient::text(&bytes).map_err(|why| error(&why))?;
     check_given_cookie(text.trim()).map_err(|why| error(&why))?;
     Ok(Cookie::new(text.trim()))
 }

@@ -8,11 +8,11 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use api::{Credentials, Operation, Outcome};
 use clap::Args;
 use client::{CliError, SOCKET};
 use demo::DemoArgs;
 use futures_util::FutureExt as _;
-use node::api::{Credentials, Operation, Outcome};
 use rest::NodeHandle;
 use rest::{HttpError, HttpServer, HttpSettings};
 use runtime::Running;

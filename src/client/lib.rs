@@ -10,10 +10,10 @@ mod remote;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api::wire::STALE_HEADER;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
-use node::api::wire::STALE_HEADER;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 

@@ -108,6 +108,21 @@ impl Autoclean {
     }
 }
 
+/// Parses the `cluster.autoclean` setting as a duration. The values `0` and `off` disable the
+/// timeout, so the cluster waits indefinitely for an unreachable member.
+///
+/// * Errors: if `text` is not a valid value, returns a message that describes the valid values.
+pub fn read_autoclean(text: &str) -> Result<Duration, String> {
+    if matches!(text.trim().to_ascii_lowercase().as_str(), "0" | "off") {
+        return Ok(Duration::ZERO);
+    }
+    let after = lenient::duration(text)?;
+    if (AFTER_MIN..=AFTER_MAX).contains(&after) || after == Duration::ZERO {
+        return Ok(after);
+    }
+    Err(format!("`{text}` is not possible: from 1s to 366d, or 0 for never"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,5 +184,16 @@ mod tests {
             never(RULES, &Observation { down: BTreeSet::new(), ..observation(&[3], 3) }),
             None
         );
+    }
+
+    #[test]
+    fn autoclean_is_a_duration_within_its_limits_or_off() {
+        for (text, seconds) in [("0", 0), ("off", 0), ("0s", 0), ("5m", 300), ("366d", 31_622_400)]
+        {
+            assert_eq!(read_autoclean(text), Ok(Duration::from_secs(seconds)), "{text}");
+        }
+        for text in ["1ms", "367d", "5", "soon", ""] {
+            assert!(read_autoclean(text).is_err(), "{text}");
+        }
     }
 }

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use api::wire::{Application, Created, DeviceProfile, Gateway, MqttUser, MqttUserCreated};
+use api::{Credentials, Operation, Outcome};
 use lorawan::NetId;
-use node::api::wire::{Application, Created, DeviceProfile, Gateway, MqttUser, MqttUserCreated};
-use node::api::{Credentials, Operation, Outcome};
 use runtime::{LocalNode, Running, ServeSettings};
 
 use super::DemoError;

@@ -23,7 +23,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use node::api::{ApiError, Outcome};
+use api::{ApiError, Outcome};
 use runtime::ServeError;
 
 /// Arguments of `tern demo`.
@@ -131,7 +131,7 @@ pub async fn run(args: DemoArgs, json: bool) -> Result<(), DemoError> {
 fn duration(text: &str) -> Result<Duration, String> {
     match text.parse::<u32>() {
         Ok(seconds) => Ok(Duration::from_secs(seconds.into())),
-        Err(_) => node::reading::duration(text),
+        Err(_) => lenient::duration(text),
     }
 }
 

@@ -1,10 +1,10 @@
 //! Registers the demo's gateways, devices, application and MQTT account through one node's HTTP
 //! API.
 
+use api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, MqttUser};
 use clock::Instant;
 use emulator::{DeviceConfig, Signal};
 use lorawan::{DevEui, GatewayEui, JoinEui, Key, Region};
-use node::api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, MqttUser};
 use runtime::world::random_bytes;
 use serde_json::{Value, json};
 

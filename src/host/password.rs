@@ -6,8 +6,7 @@
 
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
-use node::Secret;
-use node::hashes::KnownHash;
+use secrets::{KnownHash, Secret};
 use sha2::{Digest as _, Sha512};
 
 /// Hashes a password. Returns the hash as a string in PHC format. To verify a password later, pass

@@ -4,11 +4,15 @@
 
 use std::net::SocketAddr;
 
+use api::{ApiError, CallId, ClusterRequest, ListRequest, Outcome, Scan};
+use broker::StreamId;
 use bytes::Bytes;
+use secrets::Secret;
 use store::{EventRecord, Proposal, Reply, RequestId};
 
-use crate::api::{ApiError, ListRequest, Outcome, Scan};
-use crate::input::{CallId, StreamId, Token};
+use crate::input::Token;
+use crate::mqtt_admin;
+use crate::peers::PeerMessage;
 
 /// An action that the node asks the I/O layer to perform, such as sending a datagram or writing to
 /// disk.
@@ -150,71 +154,49 @@ pub enum Effect {
     },
 }
 
-/// The cluster management operations that can be requested through the API.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClusterRequest {
-    /// List the members of the cluster and the state of each member.
-    Describe,
-    /// Connect to each address found by node discovery, and report the results.
-    DescribeDiscovery,
-    /// Re-enable node discovery after this node has left a cluster.
-    EnableDiscovery,
-    /// Make this node join another node's cluster, or make the other node join this node's cluster.
-    Join {
-        /// The other node, as `name@host`, `name@host:port` or `host:port`.
-        target: String,
-        /// Whether this node is allowed to give up what it holds in order to join the
-        /// other node's cluster. The node's old data is set aside on its disk, not deleted.
-        discard_local: bool,
-        /// If true, the target node must join this node's cluster. If false, this node is also
-        /// allowed to join the target node's cluster instead.
-        attach: bool,
-    },
-    /// Report the progress of a cluster upgrade.
-    Upgrade {
-        /// If true, also finish the upgrade by raising the cluster's feature level, which enables
-        /// the new version's features. If false, only report the progress.
-        finish: bool,
-    },
-    /// Change the cluster cookie (the shared secret) on all members.
-    RotateCookie(cluster::cookie_rotation::RotationRequest),
-    /// Leave the cluster.
-    Leave,
-    /// Create a new cluster on a node that has left its old cluster.
-    StandAlone,
-    /// Remove another node from the cluster.
-    Remove {
-        /// Name or raft id of the node to remove.
-        member: String,
-    },
-    /// Let this node continue as a single-node cluster, after its old cluster has permanently lost
-    /// its quorum.
-    Recover {
-        /// Whether to end all device sessions, so that every device has to activate again.
-        end_sessions: bool,
-    },
-}
-
-/// A secret string that is never printed, and is wiped from memory when dropped.
-#[derive(Clone, PartialEq, Eq, zeroize::Zeroize, zeroize::ZeroizeOnDrop)]
-pub struct Secret(String);
-
-impl Secret {
-    /// Wraps a string that must stay secret.
-    pub const fn new(text: String) -> Self {
-        Self(text)
-    }
-
-    /// Returns the secret string. Pass the secret only to ciphers and hash functions, and never log
-    /// it.
-    pub fn expose(&self) -> &str {
-        &self.0
+impl From<broker::Effect> for Effect {
+    fn from(effect: broker::Effect) -> Self {
+        match effect {
+            broker::Effect::Write { stream, bytes } => Self::Write { stream, bytes },
+            broker::Effect::PauseReading { stream, pause } => Self::PauseReading { stream, pause },
+            broker::Effect::Close { stream } => Self::Close { stream },
+            broker::Effect::Propose(proposal) => Self::Propose(proposal),
+            broker::Effect::Withdraw(request) => Self::Withdraw(request),
+            broker::Effect::ReadEvents { token, from, limit } => {
+                Self::ReadEvents { token: Token::Broker(token), from, limit }
+            }
+            broker::Effect::CheckPassword { token, password, phc } => {
+                Self::CheckPassword { token: Token::Broker(token), password, phc }
+            }
+            broker::Effect::Send { to, envelope } => {
+                Self::SendPeer { to: to.0, bytes: PeerMessage::Broker(envelope).encode().into() }
+            }
+            broker::Effect::Reply { call, result } => {
+                let result = result.map(mqtt_admin::outcome).map_err(mqtt_admin::error);
+                Self::Reply { call: CallId(call), result }
+            }
+        }
     }
 }
 
-impl core::fmt::Debug for Secret {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("Secret(..)")
+impl From<api::Effect> for Effect {
+    fn from(effect: api::Effect) -> Self {
+        match effect {
+            api::Effect::Reply { call, result } => Self::Reply { call, result },
+            api::Effect::RunList { call, request } => Self::RunList { call, request },
+            api::Effect::Propose(proposal) => Self::Propose(proposal),
+            api::Effect::ScanEvents { token, scan } => {
+                Self::ScanEvents { token: Token::Api(token), scan }
+            }
+            api::Effect::Cluster { call, request } => Self::Cluster { call, request },
+            api::Effect::TransferLeadership => Self::TransferLeadership,
+            api::Effect::CheckPassword { token, password, phc } => {
+                Self::CheckPassword { token: Token::Api(token), password, phc }
+            }
+            api::Effect::HashPassword { token, password, salt } => {
+                Self::HashPassword { token: Token::Api(token), password, salt }
+            }
+        }
     }
 }
 

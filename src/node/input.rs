@@ -3,70 +3,24 @@
 
 use std::net::SocketAddr;
 
+use api::{CallId, Credentials, Operation, Scan};
+use broker::{Origin, StreamId};
 use bytes::Bytes;
-use store::{EventRecord, RequestId};
-
-use crate::api::{Credentials, Operation, Scan};
-
-/// Identifies an accepted MQTT connection. The I/O layer assigns these IDs, which are unique until
-/// the node restarts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StreamId(pub u64);
-
-/// Identifies an API call. The I/O layer assigns these IDs, which are unique until the node
-/// restarts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct CallId(pub u64);
+use store::{EventRecord, ProposalError, RequestId};
 
 /// Identifies a request from the node to the I/O layer, so that the node can match the result to
-/// the request. The variant says which part of the node made the request. For example, `Api(1)` and
-/// `Broker(1)` identify different requests. These request IDs are unique until the node restarts,
-/// and are used only between the node and its I/O layer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// the request. The variant says which part of the node made the request. These request IDs are
+/// unique until the node restarts, and are used only between the node and its I/O layer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Token {
     /// Identifies an I/O request made by the code that handles API calls.
-    Api(u64),
+    Api(api::Token),
     /// Identifies a request made by the MQTT broker.
-    Broker(u64),
+    Broker(broker::Token),
     /// Identifies a request made by the `mac` crate, which handles LoRaWAN frames.
     Mac(u64),
     /// Identifies a request to buffer an uplink on disk until the cluster can commit it.
     Buffer(u64),
-}
-
-/// The reason why a Raft proposal failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProposalError {
-    /// The cluster has no quorum or no leader. The proposal was not appended to the Raft log, so it
-    /// is safe to retry.
-    #[error("no quorum: this cannot be decided now")]
-    NoQuorum,
-    /// The disk is full, so the proposal was not written.
-    #[error("the disk is full: nothing can be written until space is freed")]
-    DiskFull,
-    /// The proposal exceeds the maximum size of a Raft log entry.
-    #[error("too large for the log")]
-    TooLarge,
-    /// It is unknown whether the proposal was appended to the Raft log. The cluster might still
-    /// commit the proposal, so callers must not treat it as rejected.
-    #[error("the outcome is not known")]
-    Unknown,
-    /// The node is shutting down.
-    #[error("the node is stopping")]
-    Stopping,
-}
-
-impl ProposalError {
-    /// Returns the value of the metric label `reason` for this error.
-    pub const fn reason(self) -> &'static str {
-        match self {
-            Self::NoQuorum => "no_quorum",
-            Self::DiskFull => "disk_full",
-            Self::TooLarge => "too_large",
-            Self::Unknown => "unknown",
-            Self::Stopping => "stopping",
-        }
-    }
 }
 
 /// An external event, for example a datagram from a gateway.
@@ -218,15 +172,4 @@ pub enum Input {
     /// The node is about to restart without a drain. It stops taking frames, and writes those that
     /// are not committed yet to its disk.
     BufferFrames,
-}
-
-/// Describes the source of an incoming connection.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
-    /// Index of the listener that accepted the connection.
-    pub listener: u8,
-    /// Network address of the client.
-    pub peer: SocketAddr,
-    /// The common name from the client's TLS certificate, if the listener verified a certificate.
-    pub certified: Option<String>,
 }

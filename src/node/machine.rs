@@ -10,40 +10,39 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
+use api::wire::{NodeInfo, NodeState};
+use api::{Api, ApiSettings, ApiView, Watch, WatchLine};
+use broker::{Broker, BrokerConfig, BrokerView};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use gateway::{Acknowledging, Gateways};
+use integration::event_json;
 use lorawan::GatewayEui;
 use mac::{Mac, MacConfig};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+use secrets::Vault;
 use store::model::{Tenant, User};
 use store::{
-    Applied, ApplyError, Change, Command, Entry, Id, NodeId, NodeIdentity, Reply, RequestId, State,
+    Applied, ApplyError, Change, Command, Entry, Id, MissingEvents, NodeId, NodeIdentity,
+    ProposalError, Reply, RequestId, State,
 };
 
-use crate::api::wire::{NodeInfo, NodeState};
-use crate::api::{Api, ApiSettings, ApiView};
-use crate::broker::{Broker, BrokerConfig, BrokerView};
-use crate::cut_off::QuorumLoss;
-use crate::drain::Drain;
-use crate::drops::DropReason;
 use crate::effect::{AppliedEvents, Effect};
-use crate::event_json;
-use crate::gauges::GaugeValues;
-use crate::input::{Input, ProposalError, Token};
-use crate::lacking::MissingEvents;
-use crate::liveness::Liveness;
+use crate::frames::no_quorum::QuorumLoss;
+use crate::input::{Input, Token};
+use crate::membership::autoclean::LeaderChecks;
+use crate::membership::drain::Drain;
+use crate::membership::liveness::Liveness;
+use crate::membership::partition::{Connectivity, Partition};
+use crate::membership::proposals::Housekeeping;
+use crate::membership::rules::MemberSettings;
 use crate::metrics::Metrics;
-use crate::own::Housekeeping;
-use crate::partition::{Connectivity, Partition};
+use crate::metrics::drops::DropReason;
+use crate::metrics::gauges::GaugeValues;
 use crate::peers::Peers;
-use crate::rules::MemberSettings;
-use crate::show;
-use crate::tending::LeaderChecks;
-use crate::vault::Vault;
 use crate::views::{LocalView, StateView};
-use crate::watch::{Watch, WatchLine};
+use crate::{live_view, mqtt_admin};
 
 /// Delay before the node retries one of its own housekeeping proposals, such as the announcement
 /// that it has booted.
@@ -295,10 +294,14 @@ impl Node {
             },
             Input::EventsRead { token, events } => {
                 let view = BrokerView { now, state: &self.state };
-                self.broker.handle_events_read(view, token, &events);
+                if let Token::Broker(token) = token {
+                    self.broker.handle_events_read(view, token, &events);
+                }
             }
             Input::EventsScanned { token, scan } => {
-                self.with_api(now, |api, view| api.handle_events_scanned(view, token, *scan));
+                if let Token::Api(token) = token {
+                    self.with_api(now, |api, view| api.handle_events_scanned(view, token, *scan));
+                }
             }
             Input::EventsMissing { missing } => {
                 let gaps = MissingEvents::new(missing);
@@ -306,14 +309,13 @@ impl Node {
                 self.broker.handle_missing_events(view, gaps.clone());
                 self.with_api(now, |api, view| api.handle_missing_events(view, gaps));
             }
-            Input::PasswordChecked { token, is_correct: fits } => {
-                let view = BrokerView { now, state: &self.state };
-                if !self.broker.handle_password_checked(view, token, fits) {
-                    self.api.handle_password_checked(now, token, fits);
-                }
+            Input::PasswordChecked { token, is_correct } => {
+                self.password_checked(now, token, is_correct)
             }
             Input::PasswordHashed { token, phc } => {
-                self.api.handle_password_hashed(now, token, phc);
+                if let Token::Api(token) = token {
+                    self.api.handle_password_hashed(now, token, phc);
+                }
             }
             Input::Quorum { available, disk_full, leader } => {
                 self.leader = leader.map(NodeId);
@@ -394,7 +396,7 @@ impl Node {
     /// open.
     pub fn handle_refused_connection(&mut self, now: Now, peer: SocketAddr) {
         self.metrics.count("tern_network_total", "connection_over_limit");
-        self.show(now, show::refused_connection(now, peer));
+        self.show(now, live_view::refused_connection(now, peer));
         self.settle(now);
     }
 
@@ -457,6 +459,19 @@ impl Node {
         self.gateways.handle_datagram(now.instant, listener, from, bytes, registered);
     }
 
+    fn password_checked(&mut self, now: Now, token: Token, is_correct: bool) {
+        let view = BrokerView { now, state: &self.state };
+        match token {
+            Token::Broker(token) => {
+                self.broker.handle_password_checked(view, token, is_correct);
+            }
+            Token::Api(token) => {
+                self.api.handle_password_checked(now, token, is_correct);
+            }
+            Token::Mac(_) | Token::Buffer(_) => {}
+        }
+    }
+
     fn handle_reply(&mut self, now: Now, request: RequestId, reply: Reply) {
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
         match reply {
@@ -468,7 +483,7 @@ impl Node {
             Reply::Done | Reply::ClientSession { .. } | Reply::Admitted(_) | Reply::Refused(_) => {
                 self.mac.handle_recorded(request);
                 let view = BrokerView { now, state: &self.state };
-                let taken = self.broker.handle_reply(view, request, &reply, &mut self.metrics)
+                let taken = self.broker.handle_reply(view, request, &reply)
                     || self.api.handle_reply(request, &reply);
                 if !taken {
                     self.handle_housekeeping_reply(request, &reply);
@@ -538,7 +553,7 @@ impl Node {
         }
         let view = BrokerView { now, state: &self.state };
         for (call, query) in self.api.take_queries() {
-            self.broker.handle_call(view, call, query);
+            self.broker.handle_call(view, call.0, mqtt_admin::query(query));
         }
         self.broker.flush_peers(view);
         self.count_broker_drops(now);
@@ -548,17 +563,17 @@ impl Node {
             None => {}
         }
         while let Some(effect) = self.broker.poll_effect() {
-            self.effects.push_back(effect);
+            self.effects.push_back(effect.into());
         }
         self.poll_detector(now);
         self.send_path_updates(now);
         while let Some(effect) = self.api.poll_effect() {
-            self.effects.push_back(effect);
+            self.effects.push_back(effect.into());
         }
     }
 
     pub(crate) fn show(&mut self, now: Now, mut line: WatchLine) {
-        show::name(&self.state, &mut line);
+        live_view::name(&self.state, &mut line);
         for line in self.watch.add(now, line) {
             self.with_api(now, |api, view| api.handle_watch(view, &line));
         }

@@ -3,6 +3,8 @@
 //! decrypt device keys. The API reads the status of the gateways and of this node's peers. The
 //! adapters in this module only hold references, and have no state of their own.
 
+use api::wire::{Metric, MetricKind, NodeInfo, NodeState, PartitionInfo, UnknownGateway};
+use api::{GatewayPath, NodeView};
 use clock::{Duration, Now, WallTime};
 use cluster::autoclean;
 use gateway::{Gateways, PATH_AGE_MAX};
@@ -12,17 +14,15 @@ use mac::{
     DeviceSession, Devices, GatewayView, JoinView, NodeId, Owner, Sealed, SessionEpoch,
     SessionKeys, SessionView,
 };
+use secrets::{Vault, aad_root, aad_session};
 use store::State;
 use store::model::Device;
 
-use crate::api::wire::{Metric, MetricKind, NodeInfo, NodeState, PartitionInfo, UnknownGateway};
-use crate::api::{GatewayPath, NodeView};
-use crate::gauges::GaugeValues;
+use crate::membership::autoclean::clean_rules;
+use crate::membership::partition::Connectivity;
+use crate::metrics::gauges::GaugeValues;
 use crate::metrics::{Metrics, number};
-use crate::partition::Connectivity;
 use crate::peers::{Ages, Peers};
-use crate::tending::clean_rules;
-use crate::vault::{Vault, aad_root, aad_session};
 
 /// Gives the `mac` crate read access to the node's state and keys.
 #[derive(Clone, Copy)]

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use api::{ApiError, Operation, Unavailable};
 use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use futures_util::stream;
-use node::api::{ApiError, Operation, Unavailable};
 
 use super::handler::{ApiRequest, App};
 use super::response::{error_response, with_type};

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api::wire::STALE_HEADER;
+use api::{ApiError, Credentials, Operation, Outcome};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::{FromRequestParts, Query, RawPathParams};
 use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use axum::routing::{MethodRouter, delete, get, post, put};
-use node::Secret;
-use node::api::wire::STALE_HEADER;
-use node::api::{ApiError, Credentials, Operation, Outcome};
+use secrets::Secret;
 use serde_json::Value;
 
 use super::json::parse_body;

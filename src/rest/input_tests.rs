@@ -2,9 +2,9 @@
 //! formats and interfaces. The tests supply input through REST, MQTT, the settings file,
 //! environment variables and the command line.
 
+use api::wire::{DeviceKeys, QueueItem};
+use integration::command_down;
 use lorawan::DevEui;
-use node::api::wire::{DeviceKeys, QueueItem};
-use node::{command_down, reading};
 use runtime::config::RawSettings;
 use serde_json::json;
 
@@ -45,7 +45,7 @@ fn a_downlink_is_the_same_over_rest_and_mqtt() {
         for (mqtt, rest) in encodings(&item).into_iter().zip(encodings(&request)) {
             let down = command_down::parse(EUI.parse().unwrap(), &mqtt).unwrap();
             let item: QueueItem = params(&rest).needed("queueItem").unwrap();
-            let data = reading::base64(&item.data).unwrap();
+            let data = lenient::base64(&item.data).unwrap();
             assert_eq!((item.f_port, item.confirmed, &data[..]), (7, true, &[0xFB, 0xFF][..]));
             assert_eq!(item.expires_at, down.expires_at);
             assert_eq!((down.f_port, down.confirmed, &down.data[..]), (7, true, &data[..]));

@@ -1,8 +1,8 @@
 //! Parses JSON bodies according to protobuf's JSON mapping. Field names can be in camel case or
 //! snake case, and null means that a field is not set.
 
-use node::api::ApiError;
-use node::strict_json;
+use api::ApiError;
+use lenient::strict_json;
 use serde_json::{Map, Value};
 
 /// Maximum nesting depth of a JSON body.
@@ -16,7 +16,7 @@ const MAPS: [&str; 6] = ["tags", "variables", "metadata", "properties", "object"
 /// * Errors: the body is not a JSON object, is nested too deeply, or contains a key twice.
 pub(super) fn parse_body(bytes: &[u8], bytes_max: usize) -> Result<Map<String, Value>, ApiError> {
     let is_blank = |text: &str| text.trim().is_empty();
-    if node::reading::text(bytes).is_ok_and(|text| is_blank(&text)) {
+    if lenient::text(bytes).is_ok_and(|text| is_blank(&text)) {
         return Ok(Map::new());
     }
     let value = strict_json::parse(bytes, bytes_max, DEPTH_MAX)

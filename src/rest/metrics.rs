@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use node::api::wire::{Metric, MetricKind};
+use api::wire::{Metric, MetricKind};
 use node::metrics::{Histogram, number};
 
 /// Rate limit for reporting rejected requests in the operator's activity feed. The feed shows each

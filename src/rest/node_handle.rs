@@ -5,8 +5,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use node::Secret;
-use node::api::{ApiError, Credentials, Operation, Outcome};
+use api::{ApiError, Credentials, Operation, Outcome};
+use secrets::Secret;
 
 /// The chunks of a backup file, in order. After an error, the partial file is unusable.
 type Chunks = tokio::sync::mpsc::Receiver<std::io::Result<bytes::Bytes>>;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use api::{Credentials, Outcome};
 use clock::WallTime;
-use node::api::{Credentials, Outcome};
 use runtime::{LocalNode, ServeSettings};
 use serde_json::{Map, Value, json};
 

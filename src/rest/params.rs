@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use node::api::wire::{ListQuery, Tags};
-use node::api::{ApiError, EventFilter, MemberFilter, WatchFilter};
-use node::{reading, tolerant_json};
+use api::wire::{ListQuery, Tags};
+use api::{ApiError, EventFilter, MemberFilter, WatchFilter};
+use lenient::tolerant_json;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
@@ -61,7 +61,7 @@ impl Params {
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         match self.query.get(name).map(String::as_str) {
             None | Some("") => Ok(None),
-            Some(text) => reading::whole(text)
+            Some(text) => lenient::whole(text)
                 .and_then(|number| number.try_into().ok())
                 .map(Some)
                 .ok_or_else(|| ApiError::invalid(name, "a whole number is needed")),
@@ -79,7 +79,7 @@ impl Params {
     pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.query.get(name).map(String::as_str) {
             None | Some("") => Ok(false),
-            Some(text) => reading::yes_or_no(text)
+            Some(text) => lenient::yes_or_no(text)
                 .ok_or_else(|| ApiError::invalid(name, "true or false is needed")),
         }
     }

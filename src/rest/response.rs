@@ -1,8 +1,8 @@
 //! Converts the results and errors of API operations into HTTP responses.
 
+use api::{ApiError, Outcome};
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
-use node::api::{ApiError, Outcome};
 use serde_json::{Value, json};
 
 /// Value of the `Retry-After` header in a 503 response, in seconds.

@@ -1,7 +1,7 @@
 //! Defines the entries of the route table. Each route maps an HTTP method and a path to an API
 //! operation.
 
-use node::api::{ApiError, Operation};
+use api::{ApiError, Operation};
 use schemars::{Schema, SchemaGenerator};
 
 use super::params::Params;

@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use node::api::wire::{ClusterInfo, MemberInfo};
+use api::wire::{ClusterInfo, MemberInfo};
 use serde_json::{Value, json};
 
 /// A node reports an alert when its memory usage or disk usage exceeds this percentage.

@@ -5,8 +5,8 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use clock::WallTime;
-use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 
 use super::handler::ApiRequest;
 use crate::node_handle::{CallResult, NodeHandle};

@@ -8,10 +8,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::{ApiError, Credentials, Operation, Outcome};
 use axum::body::{Body, Bytes};
 use axum::http::{Response, StatusCode};
 use futures_util::stream;
-use node::api::{ApiError, Credentials, Operation, Outcome};
 use serde::Serialize;
 
 use super::handler::{ApiRequest, App};

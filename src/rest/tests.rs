@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::api::wire::{self, Empty, EventItem, EventPage, Health, Metric, MetricKind};
-use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
+use api::wire::{self, Empty, EventItem, EventPage, Health, Metric, MetricKind};
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use node::metrics::{Histogram, gauge};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

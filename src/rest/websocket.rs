@@ -11,10 +11,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use axum::body::{Body, Bytes};
 use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
 use axum::http::Response;
-use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::handler::{ApiRequest, App};

@@ -3,8 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use api::wire::DiscoveryAttempt;
 use host::membership::bootstrap::BootstrapMode;
-use node::api::wire::DiscoveryAttempt;
 
 use crate::config::ClusterSettings;
 

@@ -24,7 +24,6 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use ::tls::unreadable;
-use node::reading;
 
 use self::declare::{DEFAULT, Value};
 pub use self::peers::ClusterSettings;
@@ -121,7 +120,7 @@ impl RawSettings {
         if read.map_err(|source| error(unreadable(&source)))? > file::FILE_BYTES_MAX {
             return Err(error(file::SyntaxError::TooLong.to_string()));
         }
-        let text = reading::text(&bytes).map_err(|why| error(why.to_string()))?;
+        let text = lenient::text(&bytes).map_err(|why| error(why.to_string()))?;
         self.file = Some(path.to_owned());
         self.add_toml(&path.display().to_string(), &text)
     }

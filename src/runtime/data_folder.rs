@@ -396,7 +396,7 @@ fn read_private(path: &Path, limit: u64) -> io::Result<Option<Zeroizing<Vec<u8>>
 pub(crate) fn read_cookie(path: &Path) -> Result<Option<Zeroizing<String>>, DataError> {
     let error = |source| DataError::File { path: path.to_owned(), source };
     let Some(bytes) = read_secret(path).map_err(error)? else { return Ok(None) };
-    let text = node::reading::text(&bytes).unwrap_or_default();
+    let text = lenient::text(&bytes).unwrap_or_default();
     let text = Zeroizing::new(text.trim().to_owned());
     check_given_cookie(&text)
         .map_err(|why| DataError::Cookie { path: path.display().to_string(), why })?;

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use api::wire::{GatewayState, ListQuery};
+use api::{Credentials, Operation, Outcome};
 use clock::WallTime;
 use host::service::Handle;
-use node::api::wire::{GatewayState, ListQuery};
-use node::api::{Credentials, Operation, Outcome};
 
 use crate::world::RealWorld;
 
@@ -141,7 +141,7 @@ impl LastSeen {
 
 #[cfg(test)]
 mod tests {
-    use node::api::wire::{GatewayDetails, GatewayListItem, List};
+    use api::wire::{GatewayDetails, GatewayListItem, List};
 
     use super::*;
 

@@ -1,9 +1,9 @@
 //! The handle by which other crates call a node that runs in this process.
 
+use api::{ApiError, Credentials, Operation, Outcome};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::service::{Addresses, Handle};
-use node::api::{ApiError, Credentials, Operation, Outcome};
 
 use crate::world::RealWorld;
 

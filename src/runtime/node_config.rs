@@ -3,13 +3,13 @@
 
 use std::path::Path;
 
+use api::ApiSettings;
+use api::wire::{Listen, NodeInfo};
+use broker::BrokerConfig;
 use host::service::Membership;
 use mac::MacConfig;
-use node::api::ApiSettings;
-use node::api::wire::{Listen, NodeInfo};
-use node::broker::BrokerConfig;
-use node::vault::Vault;
-use node::{BootstrapConfig, Config, Secret};
+use node::{BootstrapConfig, Config};
+use secrets::{Secret, Vault};
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 use zeroize::Zeroizing;

@@ -5,13 +5,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api::wire::{Health, NodeState};
+use api::{Credentials, Operation, Outcome};
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use host::peer::CookieKey;
 use host::service::{self, Handle, PeerSettings, Settings, StartError};
 use host::storage::StorageError;
-use node::api::wire::{Health, NodeState};
-use node::api::{Credentials, Operation, Outcome};
 use sha2::{Digest as _, Sha256};
 use store::Id;
 use zeroize::Zeroizing;

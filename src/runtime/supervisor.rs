@@ -8,14 +8,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use api::wire::{Health, MembershipAnswer, NodeState};
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use host::health::readiness;
 use host::service::{self, Handle, StartError, StopReason};
-use node::Secret;
-use node::api::wire::{Health, MembershipAnswer, NodeState};
-use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use node::metrics::{READY, gauge};
+use secrets::Secret;
 
 use crate::backup::take::{BackupOptions, Chunks, take};
 use crate::bootstrap_status::{log_waiting, why_waiting};

@@ -107,6 +107,11 @@ impl State {
         self.members.get(&node)
     }
 
+    /// The name of a node; empty if the node is not known.
+    pub fn member_name(&self, node: NodeId) -> String {
+        self.member(node).map_or_else(String::new, |member| member.identity.name.clone())
+    }
+
     /// All nodes recorded in the replicated state, including removed members.
     pub fn members(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.members.iter().map(|(node, member)| (*node, member))

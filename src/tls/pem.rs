@@ -20,7 +20,7 @@ pub(super) fn pem_text(path: &str) -> Result<String, String> {
     if read.map_err(|error| format!("{path}: {}", unreadable(&error)))? as u64 == FILE_BYTES_MAX {
         return Err(format!("{path} is too long for a PEM file"));
     }
-    let text = node::reading::text(&bytes).map_err(|_| {
+    let text = lenient::text(&bytes).map_err(|_| {
         format!("{path} is not PEM: `openssl x509 -inform der` converts a binary certificate")
     })?;
     Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())

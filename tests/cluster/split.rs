@@ -74,7 +74,7 @@ impl Sensor {
             let log = node.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
             let rows = log.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
             let ups = rows.filter(|row| row["event"] == "up");
-            let data = |row: Value| node::reading::base64(row["body"]["data"].as_str()?);
+            let data = |row: Value| lenient::base64(row["body"]["data"].as_str()?);
             let logged = ups.map(data).collect::<Option<Vec<_>>>()?;
             let once = |one: &Vec<u8>| logged.iter().filter(|other| *other == one).count() == 1;
             self.acknowledged.iter().all(once).then_some(())

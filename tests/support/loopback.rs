@@ -4,17 +4,17 @@
 
 use std::net::SocketAddr;
 
+use api::wire::{
+    Application, Device, DeviceActivation, DeviceProfile, Gateway, ListQuery, NodeInfo,
+};
+use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome};
+use broker::BrokerConfig;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DataMessage, DevAddr, Direction, FCtrl, GatewayEui, Key, NetId};
 use mac::MacConfig;
-use node::api::wire::{
-    Application, Device, DeviceActivation, DeviceProfile, Gateway, ListQuery, NodeInfo,
-};
-use node::api::{ApiError, ApiSettings, Credentials, Operation, Outcome};
-use node::broker::BrokerConfig;
-use node::vault::Vault;
-use node::{BootstrapConfig, CallId, Config, Effect, Input, Node};
+use node::{BootstrapConfig, Config, Effect, Input, Node};
+use secrets::Vault;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Entry, EventRecord, Id, NodeId, NodeIdentity};
 
@@ -292,7 +292,7 @@ fn config() -> Config {
         broker: BrokerConfig::new(node),
         api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
         ticktime: Duration::from_secs(10),
-        rules: node::rules::MemberSettings::default(),
+        rules: node::MemberSettings::default(),
         identity: NodeIdentity::default(),
         bootstrap: Some(BootstrapConfig {
             cluster_id: None,

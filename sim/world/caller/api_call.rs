@@ -12,12 +12,12 @@
 //! valid API call. The simulator reports any other error as a violation (the variant
 //! `Refusal::Odd`).
 
+use api::wire::{Application, Device, Gateway, QueueItem, Tags};
+use api::{ApiError, Operation, Outcome, Unavailable};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use host::service::CallReply;
 use lorawan::{DevEui, GatewayEui};
-use node::api::wire::{Application, Device, Gateway, QueueItem, Tags};
-use node::api::{ApiError, Operation, Outcome, Unavailable};
 use store::Id;
 
 use super::OBJECTS_NAME;
@@ -306,7 +306,7 @@ fn item(item: &QueueItem) -> Item {
 
 #[cfg(test)]
 mod tests {
-    use node::api::wire::{ApplicationDetails, Created, DeviceDetails, Empty, QueueItems};
+    use api::wire::{ApplicationDetails, Created, DeviceDetails, Empty, QueueItems};
 
     use super::*;
 

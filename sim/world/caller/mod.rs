@@ -23,10 +23,11 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use api::wire::{Application, DeviceProfile};
+use api::{Credentials, Operation};
+use api_call::TestObject;
 use host::service::CallReply;
 use lorawan::{DevEui, GatewayEui};
-use node::api::wire::{Application, DeviceProfile};
-use node::api::{Credentials, Operation};
 use openraft_rt::AsyncRuntime;
 
 use crate::clocks::virtual_now;
@@ -34,7 +35,6 @@ use crate::handle::Running;
 use crate::history::{ApiRequest, CallId, HistoryEvent, QueueInput, RegisterInput};
 use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
-use api_call::TestObject;
 
 /// How long a client waits for the response to an API call.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use node::api::Outcome;
+use api::Outcome;
 
 use super::*;
 use crate::history::{ClientFact, ClientOracle, History, Verdict};
@@ -140,7 +140,7 @@ fn lazy(api: ApiHandle) -> ApiHandle {
         let calling = api(Operation::GetGateway(id))?;
         Some(Box::pin(async move {
             calling.await?;
-            Ok(Outcome::Empty(node::api::wire::Empty {}))
+            Ok(Outcome::Empty(api::wire::Empty {}))
         }))
     })
 }

@@ -13,9 +13,9 @@
 
 use std::collections::BTreeMap;
 
+use api::wire::EventItem;
 use host::storage::Database;
 use host::storage::inspect;
-use node::api::wire::EventItem;
 use store::{EventRecord, State};
 
 use crate::disk::{Disk, Image, Speed};
@@ -162,7 +162,7 @@ fn compare_shown<'s>(
         event.is_none_or(|event| {
             let id = item.body.pointer("/deduplicationId").and_then(serde_json::Value::as_str);
             let same_id = id.is_none_or(|id| id == event.id.to_string());
-            !same_id || node::event_json::kind(&event.event) != item.event
+            !same_id || integration::event_json::kind(&event.event) != item.event
         })
     });
     phantom.map(|item| format!("the API showed {item:?}, which the log does not make"))

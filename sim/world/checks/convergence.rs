@@ -16,8 +16,8 @@
 
 use std::time::Duration;
 
-use node::api::wire::EventItem;
-use node::api::{Operation, Outcome};
+use api::wire::EventItem;
+use api::{Operation, Outcome};
 
 use super::audit::{Findings, audit, last_entry};
 use crate::clocks::virtual_now;

@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
+use api::{ApiError, Operation, Outcome};
 use madsim::task::NodeId;
-use node::api::{ApiError, Operation, Outcome};
 use scenario::{Fault, FaultKind};
 
 use crate::clocks::virtual_now;

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::{Credentials, Operation};
 use host::service::{self, StartError, StopReason};
-use node::api::{Credentials, Operation};
 use openraft_rt::AsyncRuntime;
 
 use super::{CLOSES_FILES, Machine, STOP_PATIENCE, settings};

@@ -3,6 +3,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use api::ApiSettings;
+use api::wire::{Listen, NodeInfo};
+use broker::BrokerConfig;
 use cluster::autoclean;
 use host::membership::bootstrap::BootstrapMode;
 use host::membership::discovery::DiscoveryHandle;
@@ -10,13 +13,9 @@ use host::peer::CookieKey;
 use host::service::{Membership, PeerSettings, Settings};
 use lorawan::NetId;
 use mac::MacConfig;
-use node::api::ApiSettings;
-use node::api::wire::{Listen, NodeInfo};
-use node::broker::BrokerConfig;
-use node::rules::{HealMode, MemberSettings};
-use node::vault::Vault;
-use node::{BootstrapConfig, Config};
+use node::{BootstrapConfig, Config, HealMode, MemberSettings};
 use scenario::Scenario;
+use secrets::Vault;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
+use api::wire::EventItem;
+use api::{Operation, Outcome};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui};
-use node::api::wire::EventItem;
-use node::api::{Operation, Outcome};
 use serde_json::Value;
 
 use crate::oracle::{Event, Fact, Reading};

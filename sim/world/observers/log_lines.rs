@@ -21,7 +21,21 @@ const LIBRARIES: Level = Level::INFO;
 /// not come from a node.
 const EXECUTOR: &str = "madsim";
 /// The names of Tern's own crates that run in a node.
-const OWN: [&str; 8] = ["clock", "lorawan", "mqtt", "gateway", "mac", "store", "node", "host"];
+const OWN: [&str; 13] = [
+    "clock",
+    "lorawan",
+    "mqtt",
+    "gateway",
+    "mac",
+    "store",
+    "lenient",
+    "secrets",
+    "integration",
+    "broker",
+    "api",
+    "node",
+    "host",
+];
 
 /// A `tracing` subscriber that searches the nodes' log lines for secrets.
 #[derive(Debug)]

@@ -8,9 +8,9 @@
 
 use std::time::Duration;
 
+use api::wire::Metric;
+use api::{Operation, Outcome};
 use madsim::runtime::Handle;
-use node::api::wire::Metric;
-use node::api::{Operation, Outcome};
 
 use crate::net::Net;
 use crate::runtime::sleep_virtual;

@@ -16,10 +16,10 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use api::wire::Metric;
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui};
 use mac::{EventKind, EventSource, event_id};
-use node::api::wire::Metric;
 use openraft_rt::{Oneshot as _, OneshotSender as _};
 use scenario::{FaultKind, Promise, Scenario};
 use store::Id;

@@ -7,9 +7,9 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use api::wire::{DeviceToImport, DevicesExport, ImportedSession};
 use clap::Args;
 use client::{Client, query};
-use node::api::wire::{DeviceToImport, DevicesExport, ImportedSession};
 use serde_json::json;
 
 use super::csv::{SEPARATORS, VALUES_MAX};

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node::api::wire::{DeviceToImport, GivenDevice};
+use api::wire::{DeviceToImport, GivenDevice};
 
 use super::columns::{self, Column};
 pub use super::columns::{ColumnChoice, TwoColumns};
@@ -47,7 +47,7 @@ pub enum FileError {
     #[error("--column: the file has no column `{name}`")]
     NoSuchColumn { name: String },
     #[error(transparent)]
-    Text(#[from] node::reading::TextError),
+    Text(#[from] lenient::TextError),
     #[error("this is no text: byte {at} is 0")]
     Binary { at: usize },
     #[error("the file has no devices: it is empty, or has only the names of its columns")]

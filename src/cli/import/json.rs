@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use node::api::wire::DeviceToImport;
-use node::{strict_json, tolerant_json};
+use api::wire::DeviceToImport;
+use lenient::{strict_json, tolerant_json};
 use rest::camel_object;
 use serde_json::{Map, Value};
 

@@ -28,16 +28,16 @@ use std::io::Read;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
+use api::wire::{DeviceToImport, DevicesImport, ImportAction, ImportReport};
 use clap::Args;
 use client::Client;
-use node::api::wire::{DeviceToImport, DevicesImport, ImportAction, ImportReport};
+use file::{ColumnChoice, FILE_BYTES_MAX, FileError, ParsedFile, ReadOptions, Row};
+use placement::Placement;
+use report::{Progress, Report};
 use serde_json::json;
 
 use super::CliError;
 use super::print::Printer;
-use file::{ColumnChoice, FILE_BYTES_MAX, FileError, ParsedFile, ReadOptions, Row};
-use placement::Placement;
-use report::{Progress, Report};
 
 /// How often a batch is sent while its devices join during the request.
 const TRIES_MAX: usize = 5;

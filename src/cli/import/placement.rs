@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use api::frequency_plan;
+use api::wire::{DeviceToImport, DeviceVerdict, ImportAction};
 use client::Client;
-use node::api::frequency_plan;
-use node::api::wire::{DeviceToImport, DeviceVerdict, ImportAction};
 
 use super::ImportArgs;
 use super::file::{ParsedFile, Row};

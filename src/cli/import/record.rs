@@ -1,6 +1,6 @@
 //! Builds a device from name-value pairs, regardless of the import file's format.
 
-use node::api::wire::{DeviceKeys, DeviceToImport, ImportedSession};
+use api::wire::{DeviceKeys, DeviceToImport, ImportedSession};
 
 use super::names::Field;
 use super::values::{address, digits_of, eui, flag, key, number, shown};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use node::api::wire::{DeviceVerdict, ImportAction};
+use api::wire::{DeviceVerdict, ImportAction};
 use serde_json::{Value, json};
 
 use super::file::ParsedFile;

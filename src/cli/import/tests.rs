@@ -1,7 +1,7 @@
 //! Tests for the device import. The test inputs imitate real files from network servers, scripts,
 //! device manufacturers and spreadsheets. Some test inputs are malicious.
 
-use node::api::wire::{DeviceKeys, DeviceToImport, ImportedSession};
+use api::wire::{DeviceKeys, DeviceToImport, ImportedSession};
 use serde_json::json;
 
 use super::export;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use node::reading::{self, TextError};
+use lenient::TextError;
 
 use super::file::{FileError, ParsedFile};
 use super::values::shown;
@@ -16,7 +16,7 @@ pub(super) fn text_of<'a>(
     bytes: &'a [u8],
     reading: &mut ParsedFile,
 ) -> Result<Cow<'a, str>, FileError> {
-    let text = match reading::text(bytes) {
+    let text = match lenient::text(bytes) {
         Err(error @ TextError::Encoding(_)) => {
             let text = western(bytes).ok_or(error)?;
             let mut words = text.split(|letter: char| letter.is_ascii() && !letter.is_alphabetic());

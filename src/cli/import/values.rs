@@ -2,7 +2,6 @@
 //! damaged.
 
 use lorawan::{DevAddr, DevEui, Key};
-use node::reading;
 
 /// The three-byte EUI prefixes (OUIs) of well-known LoRaWAN device manufacturers.
 ///
@@ -195,7 +194,7 @@ pub(super) fn number(name: &str, text: &str) -> Result<u32, String> {
     if digits.rsplit_once('.').is_some_and(|(_, group)| group.len() == 3) {
         return Err(format!("{name} `{}`: write it without a point", shown(text)));
     }
-    let number = reading::whole(digits).and_then(|number| number.try_into().ok());
+    let number = lenient::whole(digits).and_then(|number| number.try_into().ok());
     number.ok_or_else(|| format!("{name} `{}` is not a whole number from 0 on", shown(text)))
 }
 
@@ -205,7 +204,7 @@ pub(super) fn flag(name: &str, text: &str) -> Result<bool, String> {
     let flag = match text.trim().to_lowercase().as_str() {
         "yes" | "wahr" | "vrai" => Some(true),
         "no" | "falsch" | "faux" => Some(false),
-        text => reading::yes_or_no(text),
+        text => lenient::yes_or_no(text),
     };
     flag.ok_or_else(|| format!("{name} `{}` is neither true nor false", shown(text)))
 }

@@ -4,6 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api::wire::{
+    self, ActivationDetails, DeviceImport, DeviceKeys, DeviceProfile, ImportedItem,
+    ImportedSession, QueueItem,
+};
+use api::{Operation, Outcome};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
@@ -12,11 +17,6 @@ use gateway::semtech::{
 };
 use lorawan::{CodeRate, CrcStatus, GatewayEui, Modulation, NetId, TxStatus};
 use mqtt::ClientConfig;
-use node::api::wire::{
-    self, ActivationDetails, DeviceImport, DeviceKeys, DeviceProfile, ImportedItem,
-    ImportedSession, QueueItem,
-};
-use node::api::{Operation, Outcome};
 use runtime::SystemClock;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout};

@@ -8,11 +8,11 @@ mod stats;
 
 use std::future::Future;
 
+use api::wire::{WatchLevel, WatchLine};
 use clock::{Duration, Instant};
 use emulator::{AppUplink, DeviceEffect, ForwarderConfig, GlobalConf, Sent, Signal};
 use lorawan::{DevAddr, DevEui, Frame, GatewayEui, Region};
 use mqtt::{ClientConfig, Version};
-use node::api::wire::{WatchLevel, WatchLine};
 use runtime::SystemClock;
 use serde_json::json;
 use tokio::sync::mpsc;

@@ -4,10 +4,10 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use api::wire::WatchLine;
+use api::{Credentials, Operation, Outcome, WatchFilter};
 use client::SOCKET;
 use futures_util::future::{join_all, select_all, try_join_all};
-use node::api::wire::WatchLine;
-use node::api::{Credentials, Operation, Outcome, WatchFilter};
 use rest::NodeHandle;
 use rest::{HttpServer, HttpSettings};
 use runtime::config::RawSettings;

@@ -5,8 +5,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use node::api::{Credentials, ListRequest, Operation};
-use node::{CallId, Input};
+use api::{CallId, Credentials, ListRequest, Operation};
+use node::Input;
 
 use crate::env::mailbox::{ItemInbox, Mailbox, mailbox};
 use crate::env::runtime::{AsyncRuntime, OnceTx, detach};

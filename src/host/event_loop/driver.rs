@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use api::{CallId, ClusterRequest, Scan};
+use broker::StreamId;
 use bytes::Bytes;
-use node::api::Scan;
-use node::{CallId, ClusterRequest, Effect, Input, Node, StreamId, Token};
+use node::{Effect, Input, Node, Token};
 use store::{Command, EventRecord, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
 
 use crate::env::disk::Disk;

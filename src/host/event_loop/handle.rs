@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use api::wire::Health;
+use api::{ApiError, CallId, Credentials, Operation, Outcome, Unavailable};
 use clock::Duration;
-use node::api::wire::Health;
-use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
-use node::{CallId, Input};
+use node::Input;
 use sabotage::Bug;
 use store::{Id, NodeId, NodeIdentity};
 use zeroize::Zeroizing;

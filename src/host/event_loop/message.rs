@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use api::wire::MembershipAnswer;
+use api::{ApiError, CallId, Outcome, Scan};
+use broker::StreamId;
 use bytes::Bytes;
-use node::api::wire::MembershipAnswer;
-use node::api::{ApiError, Outcome, Scan};
-use node::{CallId, Input, ProposalError, StreamId, Token};
-use store::{Id, Proposal, Reply, RequestId, State};
+use node::{Input, Token};
+use store::{Id, Proposal, ProposalError, Reply, RequestId, State};
 
 use crate::env::mailbox::Mailbox;
 use crate::env::runtime::{AsyncRuntime, OnceTx, WatchSender, WatchTx};
@@ -141,7 +142,7 @@ pub(crate) enum Event<R: AsyncRuntime> {
         /// Id of the new MQTT connection.
         stream: StreamId,
         /// Where the connection comes from.
-        origin: node::Origin,
+        origin: broker::Origin,
         /// The channels through which the node's main loop controls the connection.
         control: StreamControl<R>,
     },

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use api::wire::{Metric, MetricKind};
 use clock::Duration;
 use cluster::clock_skew::seconds;
-use node::api::wire::{Metric, MetricKind};
 use node::metrics::{Histogram, gauge, gauge_by, number};
 
 /// Upper bounds of the histogram buckets for the commit latency of proposals, in milliseconds.

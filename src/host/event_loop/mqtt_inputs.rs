@@ -67,7 +67,7 @@ impl<T> StreamInputs<T> {
 mod tests {
     use std::sync::Arc;
 
-    use node::StreamId;
+    use broker::StreamId;
 
     use super::*;
 

@@ -13,9 +13,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use broker::{Origin, StreamId};
 use bytes::BytesMut;
 use clock::Duration;
-use node::{Input, Origin, StreamId};
+use node::Input;
 use sabotage::Bug;
 
 use crate::env::mailbox::{Inbox, mailbox};

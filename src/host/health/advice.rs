@@ -1,6 +1,6 @@
 //! Builds the advice about cluster members that `tern cluster status` prints for the operator.
 
-use node::api::wire::MemberInfo;
+use api::wire::MemberInfo;
 use store::MemberStatus;
 
 /// Returns advice for the operator if the quorum is lost, the cluster has only two members, or a

@@ -11,8 +11,8 @@
 
 use std::sync::atomic::Ordering;
 
-use node::api::wire::{Health, NodeInfo, NodeState};
-use node::api::{ApiError, Outcome};
+use api::wire::{Health, NodeInfo, NodeState};
+use api::{ApiError, Outcome};
 use node::metrics::READY;
 
 use crate::env::world::{StateFile, World};

@@ -6,14 +6,14 @@
 //! carry the new cluster cookie are therefore sent only to peers that have authenticated as
 //! members.
 
+use api::wire::CookieRotation;
+use api::{ApiError, Outcome, Unavailable};
 use clock::Duration;
 use cluster::cookie::cookie_from_random;
 use cluster::cookie_rotation::{
     Cookie, Participant, Phase, Report, RotationRequest, Stage, StatusResponse, Step, plan,
 };
 use futures_util::future::join_all;
-use node::api::wire::CookieRotation;
-use node::api::{ApiError, Outcome, Unavailable};
 use store::MemberStatus;
 
 use crate::env::runtime::AsyncRuntime;

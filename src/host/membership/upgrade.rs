@@ -5,9 +5,9 @@
 //! raises the cluster's feature level. [`cluster::upgrade`] decides whether the cluster is ready
 //! for a higher feature level.
 
+use api::wire::{MemberLevel, UpgradeInfo};
+use api::{ApiError, Outcome, Unavailable};
 use cluster::upgrade::{FinishRefusal, MemberVersion, decide_finish};
-use node::api::wire::{MemberLevel, UpgradeInfo};
-use node::api::{ApiError, Outcome, Unavailable};
 use store::levels::switched_off;
 use store::limits::FEATURE_LEVEL;
 use store::{Command, Reply, RequestId, State};

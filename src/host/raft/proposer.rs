@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use node::{Input, ProposalError};
-use store::{Entry, Proposal, RequestId};
+use node::Input;
+use store::{Entry, Proposal, ProposalError, RequestId};
 
 use crate::env::mailbox::{Inbox, Mailbox};
 use crate::env::runtime::{AsyncRuntime, OnceTx, OneshotSender, Select3, WatchReceiver, detach};

@@ -9,9 +9,9 @@
 
 use std::sync::Arc;
 
+use api::ApiError;
 use clock::Duration;
 use futures_util::future::join_all;
-use node::api::ApiError;
 use store::{Id, Renewal, SAVED_AGE_MAX, State, Usage};
 
 use crate::env::disk::Disk;

@@ -8,12 +8,12 @@
 
 use std::sync::Arc;
 
+use api::ApiError;
 use bytes::Bytes;
 use clock::Duration;
 use cluster::identity::NodeKey;
 use futures_util::future::join_all;
 use node::Input;
-use node::api::ApiError;
 use store::{Id, NodeIdentity, Parent};
 
 use crate::env::disk::Disk;

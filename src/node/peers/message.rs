@@ -130,7 +130,7 @@ pub(crate) enum PeerMessage {
     },
     /// A message for the receiving node's MQTT broker.
     #[n(15)]
-    Broker(#[n(0)] crate::broker::BrokerMessage),
+    Broker(#[n(0)] broker::Envelope),
 }
 
 /// An uplink and its radio metadata, as forwarded to the node that is responsible for the device.

@@ -5,6 +5,7 @@
 //! own status directly to its peers.
 
 mod cbor_context;
+mod dispatch;
 mod message;
 mod paths;
 

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use api::wire::{EventItem, Tags};
 use bytes::Bytes;
 use clock::WallTime;
+use integration::{command_down, event_json};
 use lorawan::{CodeRate, DevAddr, DevEui, Modulation};
 use mac::Reception;
-use node::api::wire::{EventItem, Tags};
-use node::{command_down, event_json};
 use serde_json::{Value, json};
 use store::model::Location;
 use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, TxAckEvent, UpEvent};

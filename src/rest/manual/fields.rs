@@ -1,5 +1,5 @@
 //! Extracts the descriptions of API fields from the doc comments on the API types. The descriptions
-//! come directly from the source files in `src/node/api/wire`, so the manual always matches the
+//! come directly from the source files in `src/api/wire`, so the manual always matches the
 //! code.
 
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub(super) struct Types {
 impl Types {
     /// Parses the source files that define the API types.
     pub(super) fn read() -> Self {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/api/wire");
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../api/wire");
         let files = std::fs::read_dir(folder).expect("the types of the API");
         let mut types = Self::default();
         for file in files {

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use api::wire::{Metric, NodeInfo};
+use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome, Unavailable};
+use broker::BrokerConfig;
 use clock::{Instant, Now, WallTime};
 use host::event_loop::metrics::Stats;
 use mac::{MacConfig, NodeId};
-use node::api::wire::{Metric, NodeInfo};
-use node::api::{ApiError, ApiSettings, Credentials, Operation, Outcome, Unavailable};
-use node::broker::BrokerConfig;
-use node::vault::Vault;
-use node::{CallId, Config, Effect, Input, Node};
+use node::{Config, Effect, Input, Node};
+use secrets::Vault;
 
 use super::super::metrics::HttpMetrics;
 
@@ -70,7 +70,7 @@ fn of_node() -> Vec<Metric> {
         bootstrap: None,
         info: NodeInfo::default(),
         ticktime: clock::Duration::from_secs(10),
-        rules: node::rules::MemberSettings::default(),
+        rules: node::MemberSettings::default(),
     };
     let mut node = Node::new(config, 1, [0; 32]);
     let now = Now { instant: Instant::from_secs(1), wall: WallTime::UNIX_EPOCH };

@@ -1,8 +1,7 @@
 //! Defines the HTTP endpoints that Tern shares with ChirpStack's REST API. Request and response
 //! bodies wrap each resource in a field named after its type, as in `{"device": {..}}`.
 
-use node::Secret;
-use node::api::wire::{
+use api::wire::{
     ActivationDetails, ApiKey, ApiKeyCreated, Application, ApplicationDetails, ApplicationListItem,
     Created, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
     DeviceListItem, DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Empty, Gateway,
@@ -10,8 +9,9 @@ use node::api::wire::{
     QueueItems, RandomDevAddr, Tenant, TenantDetails, TenantListItem, TenantUser,
     TenantUserDetails, TenantUserListItem, User, UserCreated, UserDetails, UserListItem,
 };
-use node::api::{ApiError, Operation as O};
+use api::{ApiError, Operation as O};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use secrets::Secret;
 
 use crate::params::Params;
 use crate::route::{HttpMethod, Route, route};

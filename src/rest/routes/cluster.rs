@@ -1,10 +1,10 @@
 //! The HTTP routes for managing the cluster. Tern's native routes are under `/api/v1`. The
 //! `/api/servers` endpoints provide compatibility with the API of the lorawan-server project.
 
-use node::api::wire::{
+use api::wire::{
     ClusterInfo, ClusterSettings, DiscoveryInfo, Empty, MembershipAnswer, PartitionInfo,
 };
-use node::api::{ApiError, Operation as O};
+use api::{ApiError, Operation as O};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! The HTTP endpoints for managing the MQTT broker's clients, sessions and routing table.
 
-use node::api::Operation as O;
-use node::api::wire::{Empty, MqttClients, MqttRoutes, MqttSession, RouteCheck};
+use api::Operation as O;
+use api::wire::{Empty, MqttClients, MqttRoutes, MqttSession, RouteCheck};
 
 use super::chirpstack::{list_of, schema};
 use crate::route::HttpMethod::{Delete, Get};

@@ -1,14 +1,14 @@
 //! The HTTP routes that are specific to Tern rather than part of ChirpStack's API. These routes are
 //! under `/api/v1`, except for the health checks, the metrics and the OpenAPI document.
 
-use node::Secret;
-use node::api::Operation as O;
-use node::api::wire::{
+use api::Operation as O;
+use api::wire::{
     DeviceImport, DeviceVerdict, DevicesExport, DevicesImport, Empty, EventItem, EventPage,
     ExportQuery, Health, ImportReport, MemberEventPage, MqttUser, MqttUserCreated, NewPassword,
     NodeInfo, UnknownGateway, WatchItem, WatchPage,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use secrets::Secret;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

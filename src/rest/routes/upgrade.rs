@@ -1,10 +1,10 @@
 //! The HTTP endpoints for finalizing a cluster's software upgrade and for rotating the cluster
 //! cookie (the shared secret).
 
+use api::wire::{CookieRotation, Empty, RotationPhase, UpgradeInfo};
+use api::{ApiError, Operation as O};
 use cluster::cookie::check_cookie;
 use cluster::cookie_rotation::{Cookie, RotationRequest};
-use node::api::wire::{CookieRotation, Empty, RotationPhase, UpgradeInfo};
-use node::api::{ApiError, Operation as O};
 use schemars::JsonSchema;
 use serde::Deserialize;
 

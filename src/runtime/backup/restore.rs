@@ -16,7 +16,7 @@ use host::env::world::StateFile;
 use host::recovery::new_cluster::NewClusterBatches;
 use host::recovery::parent_cluster::{FoundNode, find_member};
 use host::storage::{Batch, Database, Folder, Op, StorageError};
-use node::Secret;
+use secrets::Secret;
 use store::{Id, Renewal, Renewed, SAVED_AGE_MAX, SnapshotBuilder, State, Usage};
 
 use super::BackupError;

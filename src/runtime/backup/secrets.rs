@@ -3,11 +3,10 @@
 //!
 //! The encryption key is derived from the passphrase with Argon2id, the same function that hashes
 //! user passwords. The backup's secrets are encrypted with the same cipher as the stored device
-//! keys (XChaCha20-Poly1305, [`node::vault`]).
+//! keys (XChaCha20-Poly1305, [`secrets`]).
 
 use host::password::derive;
-use node::Secret;
-use node::vault::Vault;
+use secrets::{Secret, Vault};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use host::env::disk::Disk as _;
 use host::recovery::backup::BackupSource;
 use host::storage::StorageError;
-use node::Secret;
+use secrets::Secret;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use zeroize::Zeroizing;
 

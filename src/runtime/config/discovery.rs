@@ -11,7 +11,7 @@ use cluster::identity::PeerAddress;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use host::membership::bootstrap::BootstrapMode;
 use host::membership::discovery::DiscoveryHandle;
-use node::reading::{duration, yes_or_no};
+use lenient::{duration, yes_or_no};
 use zeroize::Zeroizing;
 
 use super::parse::{items, number};

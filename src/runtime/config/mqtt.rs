@@ -1,6 +1,6 @@
 //! Parses the settings of the MQTT broker, including its optional TLS and WebSocket listeners.
 
-use node::reading::duration;
+use lenient::duration;
 use tls::Tls;
 
 use super::parse::{items, optional_address};

@@ -7,9 +7,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use cluster::failure_detector::TICKTIME_MIN;
+use lenient::duration;
 use lorawan::Region;
 use mac::ChannelSet;
-use node::reading::{self, duration};
 use tracing::level_filters::LevelFilter;
 
 /// Splits a list into its items: `a, b`, `[a, b]` or `['a', "b"]`. The brackets of an IPv6 address
@@ -26,7 +26,7 @@ pub(super) fn items(text: &str) -> impl Iterator<Item = &str> {
 }
 
 pub(super) fn number<T: TryFrom<i128>>(text: &str) -> Result<T, String> {
-    let number = reading::whole(text).and_then(|number| number.try_into().ok());
+    let number = lenient::whole(text).and_then(|number| number.try_into().ok());
     number.ok_or_else(|| format!("`{text}` is not a whole number that fits here"))
 }
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cluster::autoclean;
-use node::reading::{self, duration};
-use node::rules::{HealMode, MemberSettings, read_autoclean};
+use cluster::autoclean::{self, read_autoclean};
+use lenient::duration;
+use node::{HealMode, MemberSettings};
 
 use super::parse::number;
 use super::{ConfigError, Values};
@@ -13,7 +13,7 @@ impl Values<'_> {
     pub(super) fn rules(&self) -> Result<MemberSettings, ConfigError> {
         Ok(MemberSettings {
             witness: self.node_witness.read(|text| {
-                reading::yes_or_no(text)
+                lenient::yes_or_no(text)
                     .ok_or_else(|| format!("`{text}` is neither true nor false"))
             })?,
             autoclean: autoclean::Rules {

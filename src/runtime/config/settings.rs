@@ -5,10 +5,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use lenient::duration;
 use lorawan::NetId;
 use mac::ChannelSet;
-use node::reading::duration;
-use node::rules::MemberSettings;
+use node::MemberSettings;
 use tls::Tls;
 
 use super::declare::{DEFAULT, Value, settings};

@@ -47,7 +47,7 @@ fn demo_and_simulator_run_with_the_times_of_the_product() {
         (serve.dedup, serve.downlink_wait, serve.gateway_delay),
         (mac.dedup, mac.downlink_wait, mac.gateway_delay)
     );
-    let broker = node::broker::BrokerConfig::new(mac::NodeId(1));
+    let broker = broker::BrokerConfig::new(mac::NodeId(1));
     assert_eq!(serve.session_expiry_s, broker.session_expiry_s);
 }
 

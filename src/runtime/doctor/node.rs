@@ -4,8 +4,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
+use api::wire::{ClusterInfo, DropInfo, Health, NodeInfo, NodeState};
 use client::{Client, Endpoint, SOCKET};
-use node::api::wire::{ClusterInfo, DropInfo, Health, NodeInfo, NodeState};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;

@@ -233,7 +233,7 @@ fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
             }
         });
     }
-    let cookie = Zeroizing::new(node::reading::text(&bytes).unwrap_or_default().trim().to_owned());
+    let cookie = Zeroizing::new(lenient::text(&bytes).unwrap_or_default().trim().to_owned());
     match check_given_cookie(&cookie) {
         Ok(_) => Ok(cookie),
         Err(why) => Err(Verdict::Failure.of("cookie", format!("{path}: {why}"), share)),

@@ -12,10 +12,10 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
+use api::ApiError;
 use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{IGNORED, JOINED, JoinDecision, JoinRefusal, JoinStatus, decide_join};
-use node::api::ApiError;
 use store::Feature;
 use store::levels::FINISH_FIRST;
 

@@ -6,14 +6,13 @@ mod join;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api::wire::{ClusterInfo, MemberInfo};
+use api::{ApiError, CallId, ClusterRequest, Outcome, Unavailable};
 use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{
     IGNORED, LEFT, REMOVED, RemoveDecision, RemoveRefusal, decide_leave, decide_remove,
 };
-use node::api::wire::{ClusterInfo, MemberInfo};
-use node::api::{ApiError, Outcome, Unavailable};
-use node::{CallId, ClusterRequest};
 use store::{Command, Member, MemberStatus, NodeId, Reply, RequestId};
 
 use crate::env::mailbox::Mailbox;

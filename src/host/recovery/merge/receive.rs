@@ -1,7 +1,7 @@
 //! Answers a node that merges its data into this cluster, and proposes what it brings.
 
 use mac::Sealed;
-use node::vault::{Vault, aad_root, aad_session};
+use secrets::{Vault, aad_root, aad_session};
 use store::levels::FINISH_FIRST;
 use store::limits::MERGE_ITEMS_MAX;
 use store::{Command, Feature, MergedDevice, Reply, RequestId, State};

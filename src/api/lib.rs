@@ -1,0 +1,45 @@
+//! The node's API. The API checks the caller's permissions and responds to read requests. It
+//! converts each write request into commands for the Raft log. The HTTP server and the CLI only
+//! translate requests and responses.
+//!
+//! Every API call starts at [`Api::handle_call`]. The API performs no I/O itself. Instead, it emits
+//! effects, which are instructions for the I/O layer to carry out. The I/O layer reports the result
+//! of each operation by calling one of the `Api::handle_*` methods. For example, the I/O layer
+//! reports back after it has proposed a Raft command, read the event log, or hashed or verified a
+//! password. After calling any `handle_` method, drain all effects with [`Api::poll_effect`].
+//!
+//! Fields, paths and roles are the same as in ChirpStack's REST API. Fields that ChirpStack's API
+//! lacks are identified as such in their comments.
+
+mod auth;
+mod context;
+mod dev_addr;
+mod effect;
+mod error;
+mod feed;
+pub mod frequency_plan;
+mod list_devices;
+mod list_query;
+mod login;
+mod login_throttle;
+mod machine;
+mod member_feed;
+mod operation;
+mod ops;
+mod rx_windows;
+mod scan;
+mod search;
+#[cfg(test)]
+mod tests;
+mod view;
+mod watch;
+pub mod wire;
+
+pub use effect::{CallId, ClusterRequest, Effect, Query, Token};
+pub use error::{ApiError, Unavailable};
+pub use list_query::ListRequest;
+pub use machine::{Api, ApiSettings, ApiView};
+pub use operation::{Credentials, EventFilter, MemberFilter, Operation, Outcome, WatchFilter};
+pub use scan::Scan;
+pub use view::{GatewayPath, NodeView};
+pub use watch::{Watch, WatchLevel, WatchLine};

@@ -1,0 +1,176 @@
+//! Answers calls that list devices. There can be hundreds of thousands of devices, so sorting all
+//! of them would be slow. Devices that come after the requested page are left unsorted. Filtering
+//! by device profile or tags needs an extra lookup per device, which the other filters avoid.
+
+use std::collections::BTreeSet;
+
+use lorawan::DevEui;
+use store::model::Device;
+use store::{Id, State};
+
+use super::context::{Action, PAGE_MAX, RequestContext, page};
+use super::error::ApiError;
+use super::operation::Outcome;
+use super::ops::device::status_to_wire;
+use super::search::{Search, has_tags};
+use super::wire::{self, List, ListQuery, Tags};
+
+/// The criteria that a device must meet to be included in the response.
+struct DeviceFilter<'q> {
+    /// Only devices in these applications are listed. `None` means all applications.
+    applications: Option<BTreeSet<Id>>,
+    profile: Option<Id>,
+    tags: &'q Tags,
+    search: Search,
+}
+
+/// The name, the DevEUI and the application of a device.
+type NamedDevice<'a> = (&'a str, DevEui, Id);
+
+impl DeviceFilter<'_> {
+    /// Returns the number of devices that match the query. This method uses the device counts that
+    /// the state maintains, and does not scan the devices. Returns `None` if the query filters by
+    /// search term, profile or tags, because such a query requires a scan.
+    fn count(&self, state: &State) -> Option<u32> {
+        if !self.search.is_empty() || self.needs_records() {
+            return None;
+        }
+        let count = match &self.applications {
+            None => u64::try_from(state.device_count()).ok()?,
+            Some(ids) => ids.iter().map(|id| state.application_device_count(*id)).sum(),
+        };
+        u32::try_from(count).ok()
+    }
+
+    fn covers(&self, state: &State, (name, dev_eui, application): NamedDevice<'_>) -> bool {
+        self.applications.as_ref().is_none_or(|ids| ids.contains(&application))
+            && self.search.finds(name, dev_eui.to_be_bytes())
+            && (!self.needs_records()
+                || state.device(dev_eui).is_some_and(|one| {
+                    self.profile.is_none_or(|id| id == one.device_profile_id)
+                        && has_tags(&one.tags, self.tags)
+                }))
+    }
+
+    /// Returns true if the query filters by device profile, by tags, or by both. To check a
+    /// device's profile or tags, the server has to look up the full `Device` record.
+    fn needs_records(&self) -> bool {
+        self.profile.is_some() || !self.tags.is_empty()
+    }
+
+    /// Returns the requested page of matching devices. The devices in `all` must already be sorted.
+    fn page<'a>(
+        &self,
+        state: &State,
+        query: &ListQuery,
+        all: impl DoubleEndedIterator<Item = NamedDevice<'a>>,
+    ) -> (u32, Vec<DevEui>) {
+        if query.order_by_desc {
+            return self.pick(state, query, all.rev());
+        }
+        self.pick(state, query, all)
+    }
+
+    fn pick<'a>(
+        &self,
+        state: &State,
+        query: &ListQuery,
+        all: impl Iterator<Item = NamedDevice<'a>>,
+    ) -> (u32, Vec<DevEui>) {
+        let all = all.filter(|one| self.covers(state, *one)).map(|(_, dev_eui, _)| dev_eui);
+        let Some(count) = self.count(state) else { return page(query.limit, query.offset, all) };
+        let (offset, limit) = bounds(query);
+        (count, all.skip(offset).take(limit).collect())
+    }
+
+    /// Sorts the matching devices by `key`, and returns the requested page. Devices with equal sort
+    /// keys are ordered by DevEUI.
+    fn ranked<'a, K: Ord>(
+        &self,
+        state: &'a State,
+        query: &ListQuery,
+        key: impl Fn(&'a Device) -> K,
+    ) -> (u32, Vec<DevEui>) {
+        let all = state.devices().filter(|one| self.covers(state, named(one)));
+        let mut all: Vec<(K, DevEui)> = all.map(|one| (key(one), one.dev_eui)).collect();
+        let order = |a: &(K, DevEui), b: &(K, DevEui)| {
+            if query.order_by_desc { b.cmp(a) } else { a.cmp(b) }
+        };
+        let count = u32::try_from(all.len()).unwrap_or(u32::MAX);
+        let (offset, limit) = bounds(query);
+        let end = offset.saturating_add(limit);
+        if end < all.len() {
+            all.select_nth_unstable_by(end, order);
+            all.truncate(end);
+        }
+        all.sort_unstable_by(order);
+        (count, all.into_iter().skip(offset).map(|(_, dev_eui)| dev_eui).collect())
+    }
+}
+
+fn named(one: &Device) -> NamedDevice<'_> {
+    (&one.name, one.dev_eui, one.application_id)
+}
+
+/// Returns the number of devices to skip, and the maximum number of devices on the page.
+fn bounds(query: &ListQuery) -> (usize, usize) {
+    let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
+    (size(query.offset), size(query.limit.min(PAGE_MAX)))
+}
+
+impl RequestContext<'_> {
+    fn wanted_devices<'q>(&self, query: &'q ListQuery) -> Result<DeviceFilter<'q>, ApiError> {
+        let state = self.view.state;
+        let application = match query.application_id.as_str() {
+            "" => None,
+            text => Some(self.application(text)?),
+        };
+        let tenant = match query.tenant_id.as_str() {
+            "" => application.map(|one| one.tenant_id),
+            text => Some(self.tenant(text)?.id),
+        };
+        let profile = match query.device_profile_id.as_str() {
+            "" => None,
+            text => Some(self.profile(text, tenant)?.id),
+        };
+        let is_all = self.caller.is_admin && tenant.is_none() && application.is_none();
+        let applications = (!is_all).then(|| {
+            let tenants = state.tenants().filter(|one| tenant.is_none_or(|of| of == one.id));
+            let tenants = tenants.filter(|one| self.rights(one.id).read);
+            let all = tenants.flat_map(|one| state.applications_of(one.id)).map(|one| one.id);
+            all.filter(|id| application.is_none_or(|of| of.id == *id)).collect()
+        });
+        let search = Search::new(&query.search);
+        Ok(DeviceFilter { applications, profile, tags: &query.tags, search })
+    }
+
+    pub(super) fn list_devices(&self, query: &ListQuery) -> Result<Action, ApiError> {
+        let state = self.view.state;
+        let wanted = self.wanted_devices(query)?;
+        let profile_name = |one: &Device| {
+            state.device_profile(one.device_profile_id).map_or("", |profile| &profile.name)
+        };
+        let (total_count, items) = match query.order_by.as_str() {
+            "DEV_EUI" => wanted.page(state, query, state.devices().map(named)),
+            "LAST_SEEN_AT" => wanted.ranked(state, query, |one| one.last_seen_at),
+            "DEVICE_PROFILE_NAME" => wanted.ranked(state, query, profile_name),
+            _ => wanted.page(state, query, state.device_names()),
+        };
+        let item = |one: &Device| wire::DeviceListItem {
+            dev_eui: one.dev_eui.to_string(),
+            created_at: Some(one.created_at),
+            updated_at: Some(one.updated_at),
+            last_seen_at: one.last_seen_at,
+            name: one.name.clone(),
+            description: one.description.clone(),
+            device_profile_id: one.device_profile_id.to_string(),
+            device_profile_name: profile_name(one).to_owned(),
+            device_status: one.status.map(status_to_wire),
+            tags: one.tags.clone(),
+            application_id: one.application_id.to_string(),
+        };
+        let items = items.into_iter().filter_map(|dev_eui| state.device(dev_eui));
+        let result = items.map(item).collect();
+        Ok(Action::Respond(Outcome::Devices(List { total_count, result })))
+    }
+}

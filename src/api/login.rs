@@ -1,0 +1,174 @@
+//! Creates and checks login tokens.
+//!
+//! A login token contains the user's ID and an expiry time. The token also contains the user's
+//! `generation`, a counter that is incremented to revoke all of that user's tokens. The token is
+//! signed with a key that all members of the cluster have. Nodes do not need to store tokens: any
+//! node can verify a token's signature, even after a restart.
+//!
+//! Changing a password revokes all of that user's login tokens on all nodes. Deactivating a user
+//! also revokes all of that user's tokens. A logout affects only the node that handled it. A node
+//! keeps its list of logged-out tokens only in memory. After a restart, a node therefore forgets
+//! all logouts and accepts the affected tokens again. To log a user out on every node, change that
+//! user's password.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use clock::{Duration, WallTime};
+use secrets::Vault;
+use store::Id;
+
+/// How long a login is valid.
+pub(super) const LOGIN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+/// Maximum number of logged-out tokens in a node's revocation list. When the revocation list is
+/// full, the node evicts the token that expires first.
+const LOGOUTS_MAX: usize = 10_000;
+
+/// The prefix of every login token.
+const PREFIX: &str = "tl_";
+/// Version number of the token format.
+const VERSION: u8 = 1;
+/// Length in bytes of a login token, excluding the HMAC. A token consists of a version, a user ID,
+/// a revocation counter (`generation`), an expiry time and a random nonce, followed by the HMAC.
+const BODY: usize = 1 + 16 + 4 + 8 + 8;
+/// Length in bytes of the HMAC at the end of a login token.
+const MAC_BYTES: usize = 32;
+
+/// The content of a login token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Login {
+    /// The user who has logged in.
+    pub(super) user: Id,
+    /// The user's token revocation counter at the time of the login. Changing the password
+    /// increments the revocation counter, so all tokens issued before the change become invalid.
+    pub(super) generation: u32,
+    /// Time at which the login expires.
+    pub(super) ends: WallTime,
+}
+
+impl Login {
+    /// Serializes this struct and signs the bytes, producing a login token string.
+    ///
+    /// * `drawn`: A random nonce. The nonce makes the token unique, even if the same user logs in
+    ///   twice at the same instant.
+    pub(super) fn token(&self, vault: &Vault, drawn: [u8; 8]) -> String {
+        let mut bytes = Vec::with_capacity(BODY + MAC_BYTES);
+        bytes.push(VERSION);
+        bytes.extend_from_slice(&self.user.0);
+        bytes.extend_from_slice(&self.generation.to_be_bytes());
+        bytes.extend_from_slice(&self.ends.unix_micros().to_be_bytes());
+        bytes.extend_from_slice(&drawn);
+        let seal = vault.login_seal(&bytes);
+        bytes.extend_from_slice(&seal);
+        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes))
+    }
+
+    /// Parses and verifies a login token. Returns `None` if the token was not issued by this
+    /// cluster.
+    pub(super) fn of_token(vault: &Vault, token: &str) -> Option<Self> {
+        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
+        let (body, seal) = bytes.split_first_chunk::<BODY>()?;
+        if !vault.is_login_seal(body, seal) || body[0] != VERSION {
+            return None;
+        }
+        let (user, rest) = body[1..].split_first_chunk::<16>()?;
+        let (generation, rest) = rest.split_first_chunk::<4>()?;
+        let (ends, _) = rest.split_first_chunk::<8>()?;
+        Some(Self {
+            user: Id(*user),
+            generation: u32::from_be_bytes(*generation),
+            ends: WallTime::from_unix_micros(i64::from_be_bytes(*ends)),
+        })
+    }
+}
+
+/// The login tokens that have been revoked by logging out on this node.
+#[derive(Debug, Default)]
+pub(super) struct RevokedLogins {
+    ended: BTreeMap<[u8; 32], WallTime>,
+}
+
+impl RevokedLogins {
+    /// Returns whether a login is valid: it has not expired, and the user has not logged out on
+    /// this node.
+    pub(super) fn is_valid(&self, hash: &[u8; 32], login: &Login, now: WallTime) -> bool {
+        login.ends > now && !self.ended.contains_key(hash)
+    }
+
+    /// Revokes a login token on this node only.
+    pub(super) fn end(&mut self, hash: [u8; 32], ends: WallTime, now: WallTime) {
+        if self.ended.len() >= LOGOUTS_MAX {
+            self.ended.retain(|_, ends| *ends > now);
+        }
+        if self.ended.len() >= LOGOUTS_MAX {
+            let first = self.ended.iter().min_by_key(|(_, ends)| **ends);
+            if let Some(hash) = first.map(|(hash, _)| *hash) {
+                self.ended.remove(&hash);
+            }
+        }
+        self.ended.insert(hash, ends);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: i64) -> WallTime {
+        WallTime::from_unix_secs(seconds)
+    }
+
+    #[test]
+    fn a_token_holds_wherever_the_data_key_is_and_nowhere_else() {
+        let login = Login { user: Id([3; 16]), generation: 7, ends: at(1_000) };
+        let token = login.token(&Vault::new(1, &[1; 32]), [9; 8]);
+        // The token is also valid on another node, and on the same node after a restart.
+        assert_eq!(Login::of_token(&Vault::new(1, &[1; 32]), &token), Some(login));
+        assert_eq!(Login::of_token(&Vault::new(1, &[2; 32]), &token), None);
+        assert_eq!(Login::of_token(&Vault::new(1, &[1; 32]), "tl_AAAA"), None);
+        assert_ne!(token, login.token(&Vault::new(1, &[1; 32]), [8; 8]));
+    }
+
+    #[test]
+    fn not_one_bit_of_a_token_can_be_turned() {
+        let vault = Vault::new(1, &[1; 32]);
+        let login = Login { user: Id([3; 16]), generation: 7, ends: at(1_000) };
+        let token = login.token(&vault, [9; 8]);
+        let bytes = URL_SAFE_NO_PAD.decode(&token[3..]).unwrap();
+        assert_eq!(bytes.len(), BODY + MAC_BYTES);
+        for bit in 0..bytes.len() * 8 {
+            let mut bent = bytes.clone();
+            bent[bit / 8] ^= 1 << (bit % 8);
+            let bent = format!("tl_{}", URL_SAFE_NO_PAD.encode(bent));
+            assert_eq!(Login::of_token(&vault, &bent), None, "bit {bit}");
+        }
+        for cut in 0..token.len() {
+            assert_eq!(Login::of_token(&vault, &token[..cut]), None);
+        }
+        assert_eq!(Login::of_token(&vault, &format!("{token}AA")), None);
+    }
+
+    #[test]
+    fn a_token_ends_by_itself_or_by_a_logout_here() {
+        let mut logins = RevokedLogins::default();
+        let login = Login { user: Id([3; 16]), generation: 7, ends: at(1_000) };
+        assert!(logins.is_valid(&[1; 32], &login, at(999)));
+        assert!(!logins.is_valid(&[1; 32], &login, at(1_000)));
+        logins.end([1; 32], login.ends, at(10));
+        assert!(!logins.is_valid(&[1; 32], &login, at(11)));
+        assert!(logins.is_valid(&[2; 32], &login, at(11)));
+    }
+
+    #[test]
+    fn memory_is_bounded_whatever_tokens_come() {
+        let mut logins = RevokedLogins::default();
+        for n in 0..LOGOUTS_MAX as u64 + 10 {
+            let mut hash = [0; 32];
+            hash[..8].copy_from_slice(&n.to_be_bytes());
+            logins.end(hash, at(1_000 + n as i64), at(0));
+        }
+        assert_eq!(logins.ended.len(), LOGOUTS_MAX);
+        assert!(!logins.ended.contains_key(&[0; 32]), "the first to end went");
+    }
+}

@@ -1,0 +1,520 @@
+//! The state machine behind a node's API. It tracks in-flight calls, pending password checks,
+//! logged-out tokens and clients that are waiting for events.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use clock::Now;
+use lorawan::NetId;
+use mac::ChannelSet;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+use sabotage::Bug;
+use secrets::{Secret, Vault};
+use store::model::PasswordHash;
+use store::{
+    Command, EventRecord, MissingEvents, Proposal, ProposalError, Refusal, Reply, RequestId, State,
+};
+
+use super::auth::identify;
+use super::context::{Action, LoginCheck, RequestContext, WithHash};
+use super::error::{ApiError, Unavailable};
+use super::feed::{EventReader, Feeds};
+use super::list_query::{ListRequest, execute};
+use super::login::{LOGIN_LIFETIME, Login, RevokedLogins};
+use super::login_throttle::{ClientIp, LoginAttempt, LoginLimiter};
+use super::member_feed::MemberFeed;
+use super::operation::{Credentials, Operation, Outcome};
+use super::scan::Scan;
+use super::view::NodeView;
+use super::wire::{Empty, Health, LoginToken, MemberEvent, NodeState};
+use crate::effect::{CallId, Effect, Query, Token};
+use crate::watch::WatchLine;
+
+/// Maximum number of API calls that can be waiting for a Raft commit at the same time.
+const WRITES_MAX: usize = 4_096;
+
+/// Settings of the API, from the configuration.
+#[derive(Clone, Debug, Default)]
+pub struct ApiSettings {
+    /// The default region, such as `EU868`, for new device profiles that do not specify one. If no
+    /// default region is configured, each device profile must specify its own.
+    pub region: String,
+    /// The default uplink channels for new device profiles. The default applies only in regions
+    /// with a fixed channel plan.
+    pub channels: Option<ChannelSet>,
+    /// The NetID for which the API generates device addresses.
+    pub net_id: NetId,
+    /// The MQTT broker's port, which the API includes in its response when it creates an MQTT
+    /// account.
+    pub mqtt_port: u16,
+}
+
+/// The data that the API reads to answer a call.
+pub struct ApiView<'a> {
+    /// The current time.
+    pub now: Now,
+    /// The replicated state of the cluster.
+    pub state: &'a State,
+    /// The vault, which encrypts and decrypts keys.
+    pub vault: &'a Vault,
+    /// The node's local state, which is not replicated.
+    pub node: &'a dyn NodeView,
+}
+
+impl core::fmt::Debug for ApiView<'_> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "View({:?})", self.now)
+    }
+}
+
+/// An API call that proposes a sequence of commands to the Raft log, one at a time.
+#[derive(Debug)]
+struct PendingWrite {
+    call: CallId,
+    rest: VecDeque<Command>,
+    outcome: Outcome,
+    done: usize,
+}
+
+/// An API call that is waiting for a password to be verified or hashed.
+enum PasswordJob {
+    Login { call: CallId, attempt: LoginAttempt, token: LoginToken },
+    NoSuchUser { call: CallId, attempt: LoginAttempt },
+    Hash { call: CallId, then: WithHash, outcome: Outcome },
+}
+
+/// The API of one node.
+pub struct Api {
+    settings: ApiSettings,
+    rng: ChaCha20Rng,
+    logins: RevokedLogins,
+    limiter: LoginLimiter,
+    writes: BTreeMap<RequestId, PendingWrite>,
+    password_jobs: BTreeMap<Token, PasswordJob>,
+    feeds: Feeds,
+    members: MemberFeed,
+    effects: VecDeque<Effect>,
+    next_token: u64,
+    /// The operator's most recent drain request: `true` to drain the node, `false` to put it back
+    /// into service.
+    drain_request: Option<bool>,
+    queries: Vec<(CallId, Query)>,
+}
+
+impl core::fmt::Debug for Api {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Api({} works, {} slow)", self.writes.len(), self.password_jobs.len())
+    }
+}
+
+impl Api {
+    /// Creates the API state machine, with no requests in flight.
+    ///
+    /// * `seed`: random bytes from the operating system. The API derives all its random
+    ///   identifiers, salts, tokens and nonces from this seed.
+    pub fn new(settings: ApiSettings, seed: [u8; 32]) -> Self {
+        Self {
+            settings,
+            rng: ChaCha20Rng::from_seed(seed),
+            logins: RevokedLogins::default(),
+            limiter: LoginLimiter::default(),
+            writes: BTreeMap::new(),
+            password_jobs: BTreeMap::new(),
+            feeds: Feeds::default(),
+            members: MemberFeed::default(),
+            effects: VecDeque::new(),
+            next_token: 0,
+            drain_request: None,
+            queries: Vec::new(),
+        }
+    }
+
+    /// Returns the next effect for the I/O layer to perform.
+    pub fn poll_effect(&mut self) -> Option<Effect> {
+        self.effects.pop_front()
+    }
+
+    /// Takes the operator's pending drain request, if any: `true` to drain the node, `false` to put
+    /// it back into service. Later calls return `None` until the operator makes a new request.
+    pub fn take_drain(&mut self) -> Option<bool> {
+        self.drain_request.take()
+    }
+
+    /// Removes and returns the pending API calls that the MQTT broker must answer.
+    pub fn take_queries(&mut self) -> Vec<(CallId, Query)> {
+        core::mem::take(&mut self.queries)
+    }
+
+    /// Returns whether any API call is waiting for a Raft commit.
+    pub fn is_writing(&self) -> bool {
+        !self.writes.is_empty()
+    }
+
+    /// Handles an API call. The response is normally emitted as an [`Effect::Reply`], either
+    /// immediately or later. Slow queries and cluster operations are passed to the I/O layer, which
+    /// responds to the client directly (see [`Effect::RunList`] and [`Effect::Cluster`]).
+    pub fn handle_call(
+        &mut self,
+        view: &ApiView<'_>,
+        call: CallId,
+        credentials: &Credentials,
+        operation: Operation,
+    ) {
+        let attempt = LoginAttempt::new(credentials, operation.login_name());
+        let from = attempt.from;
+        let action = self.perform(view, credentials, &attempt, operation);
+        match action.and_then(|action| check_level(view, action)) {
+            Err(error) => self.reply(call, Err(error)),
+            Ok(Action::Respond(outcome)) => self.reply(call, Ok(outcome)),
+            Ok(Action::List(request)) => self.effects.push_back(Effect::RunList { call, request }),
+            Ok(Action::Propose { commands, outcome }) => self.begin(call, commands, outcome),
+            Ok(Action::Hash { password, then, outcome }) => {
+                let salt = self.random_bytes();
+                let slow = PasswordJob::Hash { call, then, outcome };
+                self.password_jobs(call, None, slow, |token| Effect::HashPassword {
+                    token,
+                    password,
+                    salt,
+                });
+            }
+            Ok(Action::CheckPassword { password, phc, check }) => {
+                let token = self.login_token(view, &check);
+                let slow = PasswordJob::Login { call, attempt, token };
+                self.password_jobs(call, from, slow, |token| Effect::CheckPassword {
+                    token,
+                    password,
+                    phc,
+                });
+            }
+            // The login fails, but the node hashes the password anyway before it rejects the login.
+            // A fast rejection would reveal whether the user exists.
+            Ok(Action::NoSuchUser { password }) => {
+                let salt = self.random_bytes();
+                let slow = PasswordJob::NoSuchUser { call, attempt };
+                self.password_jobs(call, from, slow, |token| Effect::HashPassword {
+                    token,
+                    password,
+                    salt,
+                });
+            }
+            Ok(Action::AcceptLogin(check)) => {
+                let token = self.login_token(view, &check);
+                self.reply(call, Ok(Outcome::Login(token)));
+            }
+            Ok(Action::Logout(hash, ends)) => {
+                self.logins.end(hash, ends, view.now.wall);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Ok(Action::Report(line)) => {
+                self.feeds.line(view, line, &mut self.effects);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Ok(Action::Drain) => {
+                self.drain_request = Some(true);
+                self.effects.push_back(Effect::TransferLeadership);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Ok(Action::EndDrain) => {
+                self.drain_request = Some(false);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Ok(Action::Broker(query)) => self.queries.push((call, query)),
+            Ok(Action::Host(request)) => self.effects.push_back(Effect::Cluster { call, request }),
+            Ok(Action::Read { mut reader, wait }) => {
+                reader.call = call;
+                self.read(view, reader, wait);
+            }
+            Ok(Action::Watch { watcher, wait }) => {
+                self.feeds.watch(view, call, watcher, wait, &mut self.effects);
+            }
+            Ok(Action::WatchMembers { after, wait }) => {
+                self.members.watch(call, after, wait, &mut self.effects);
+            }
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all others need an identified caller")]
+    fn perform(
+        &mut self,
+        view: &ApiView<'_>,
+        credentials: &Credentials,
+        attempt: &LoginAttempt,
+        operation: Operation,
+    ) -> Result<Action, ApiError> {
+        let state = view.node.state();
+        // A booting node cannot become ready until the cluster has a quorum. A node that is not
+        // ready still serves reads if the client explicitly accepts local, possibly stale data.
+        let (operation, is_local) = match operation {
+            Operation::Locally(operation) => (*operation, view.state.cluster().is_some()),
+            operation => (operation, false),
+        };
+        match operation {
+            Operation::GetHealth => {
+                let ready = state == NodeState::Ready;
+                let health = Health { ready, state, ..Health::default() };
+                return Ok(Action::Respond(Outcome::Health(health)));
+            }
+            Operation::GetMetrics => {
+                return Ok(Action::Respond(Outcome::Metrics(view.node.metrics())));
+            }
+            // These calls work even while the node is booting. The `GetCluster` response explains
+            // why the node is slow to become ready. If the cluster has lost its quorum, a booting
+            // node never becomes ready. Backup and recovery must therefore work on a node that is
+            // stuck booting.
+            Operation::GetCluster
+            | Operation::GetDiscovery
+            | Operation::RecoverCluster { .. }
+            | Operation::BackUp { .. } => {}
+            _ if state == NodeState::Starting && !is_local => {
+                return Err(ApiError::Unavailable(Unavailable::Starting));
+            }
+            _ if state == NodeState::Stopping => {
+                return Err(ApiError::Unavailable(Unavailable::Stopping));
+            }
+            Operation::Login { email, password } => {
+                let wait = self.limiter.must_wait(attempt, view.now.instant);
+                return super::ops::credentials::login(view, wait, &email, password);
+            }
+            _ => {}
+        }
+        let caller = identify(credentials, view.state, view.vault, &self.logins, view.now)?;
+        let caller = caller.ok_or_else(|| {
+            ApiError::Unauthenticated("log in first, or give a token: Authorization: Bearer".into())
+        })?;
+        if operation.is_list() {
+            let (settings, seed) = (self.settings.clone(), self.random_bytes());
+            let request = ListRequest::new(view, caller, operation, settings, seed);
+            return Ok(Action::List(Box::new(request)));
+        }
+        let mut context =
+            RequestContext { view, caller: &caller, rng: &mut self.rng, settings: &self.settings };
+        execute(&mut context, operation)
+    }
+
+    /// Discards a pending call after its client has disconnected.
+    pub fn handle_call_dropped(&mut self, call: CallId) {
+        self.feeds.forget(call);
+        self.members.forget(call);
+    }
+
+    /// Handles the replicated state machine's reply to a proposal.
+    ///
+    /// * Returns whether the proposal came from the API.
+    pub fn handle_reply(&mut self, request: RequestId, reply: &Reply) -> bool {
+        let Some(mut work) = self.writes.remove(&request) else {
+            return false;
+        };
+        if let Reply::Refused(refusal) = reply {
+            let error = refused(refusal, work.done);
+            self.reply(work.call, Err(error));
+            return true;
+        }
+        work.done += 1;
+        self.advance(work);
+        true
+    }
+
+    /// Handles a failed proposal: no reply will come from the replicated state machine, for example
+    /// because the cluster has no quorum.
+    ///
+    /// * Returns whether the proposal came from the API.
+    pub fn handle_proposal_failed(&mut self, request: RequestId, why: ProposalError) -> bool {
+        let Some(work) = self.writes.remove(&request) else {
+            return false;
+        };
+        self.reply(
+            work.call,
+            Err(match why {
+                ProposalError::NoQuorum => ApiError::Unavailable(Unavailable::NoQuorum),
+                ProposalError::DiskFull => ApiError::Unavailable(Unavailable::DiskFull),
+                ProposalError::TooLarge => {
+                    ApiError::invalid("request", "this is too large for one entry of the log")
+                }
+                ProposalError::Stopping => ApiError::Unavailable(Unavailable::Stopping),
+                ProposalError::Unknown => ApiError::UnknownOutcome,
+            }),
+        );
+        true
+    }
+
+    /// Handles the result of a password check.
+    ///
+    /// * Returns `false` if no API call is waiting for this password check.
+    pub fn handle_password_checked(&mut self, now: Now, token: Token, fits: bool) -> bool {
+        self.effects.extend(self.limiter.checked(token));
+        match self.password_jobs.remove(&token) {
+            Some(PasswordJob::Login { call, token, .. }) if fits => {
+                self.reply(call, Ok(Outcome::Login(token)));
+            }
+            Some(PasswordJob::Login { call, attempt, .. }) => self.refuse_login(now, call, attempt),
+            Some(PasswordJob::NoSuchUser { .. } | PasswordJob::Hash { .. }) | None => return false,
+        }
+        true
+    }
+
+    /// Handles a password hash that the I/O layer has finished computing.
+    ///
+    /// * Returns `false` if `token` does not belong to a pending request to hash a password.
+    pub fn handle_password_hashed(&mut self, now: Now, token: Token, phc: String) -> bool {
+        self.effects.extend(self.limiter.checked(token));
+        match self.password_jobs.remove(&token) {
+            Some(PasswordJob::Hash { call, then, outcome }) => {
+                self.begin(call, then(PasswordHash::Phc(phc)), outcome);
+            }
+            Some(PasswordJob::NoSuchUser { call, attempt }) => {
+                self.refuse_login(now, call, attempt)
+            }
+            Some(PasswordJob::Login { .. }) | None => return false,
+        }
+        true
+    }
+
+    /// Handles a batch of event log rows that the I/O layer has read for an API client.
+    pub fn handle_events_scanned(&mut self, view: &ApiView<'_>, token: Token, scan: Scan) {
+        if let Some(wait) = self.feeds.take_reading(token)
+            && let Some(reader) = self.feeds.scanned(view, scan, &mut self.effects)
+        {
+            self.read(view, reader, wait);
+        }
+    }
+
+    /// Records which event log rows are missing from this node's disk.
+    pub fn handle_missing_events(&mut self, view: &ApiView<'_>, missing: MissingEvents) {
+        for reader in self.feeds.set_missing_events(missing) {
+            self.read(view, reader, true);
+        }
+    }
+
+    /// Retries all pending reads of the event log after a snapshot has replaced the replicated
+    /// state.
+    pub fn handle_restored(&mut self, view: &ApiView<'_>) {
+        for reader in self.feeds.take_waiting() {
+            self.read(view, reader, true);
+        }
+    }
+
+    /// Delivers a new event log row to the API clients that are waiting for it.
+    pub fn handle_event(&mut self, record: &EventRecord) {
+        self.feeds.handle_event(record, &mut self.effects);
+    }
+
+    /// Adds an entry to the live view, the activity feed that `tern watch` displays.
+    pub fn handle_watch(&mut self, view: &ApiView<'_>, line: &WatchLine) {
+        self.feeds.line(view, line.into(), &mut self.effects);
+    }
+
+    /// Delivers a cluster membership event to the API clients that are waiting for it.
+    pub fn handle_member_event(&mut self, event: MemberEvent) {
+        self.members.add(event, &mut self.effects);
+    }
+
+    fn read(&mut self, view: &ApiView<'_>, reader: EventReader, wait: bool) {
+        let token = self.token();
+        self.feeds.read(view, token, reader, wait, &mut self.effects);
+    }
+
+    fn begin(&mut self, call: CallId, commands: Vec<Command>, outcome: Outcome) {
+        if self.writes.len() >= WRITES_MAX {
+            let text = format!("{WRITES_MAX} calls wait for the log already: try again later");
+            return self.reply(call, Err(ApiError::ResourceExhausted(text)));
+        }
+        if sabotage::planted(Bug::ResponseBeforeCommit)
+            && let Some(Command::Enqueue { .. }) = commands.last()
+        {
+            self.reply(call, Ok(outcome.clone()));
+        }
+        self.advance(PendingWrite { call, rest: commands.into(), outcome, done: 0 });
+    }
+
+    fn advance(&mut self, mut work: PendingWrite) {
+        let Some(command) = work.rest.pop_front() else {
+            return self.reply(work.call, Ok(work.outcome));
+        };
+        let request = RequestId(self.random_bytes());
+        self.writes.insert(request, work);
+        self.effects.push_back(Effect::Propose(Proposal { request, command }));
+    }
+
+    fn password_jobs(
+        &mut self,
+        call: CallId,
+        from: ClientIp,
+        slow: PasswordJob,
+        effect: impl FnOnce(Token) -> Effect,
+    ) {
+        let token = self.token();
+        match self.limiter.check(token, from, effect(token)) {
+            Ok(work) => {
+                self.password_jobs.insert(token, slow);
+                self.effects.extend(work);
+            }
+            Err(error) => self.reply(call, Err(error)),
+        }
+    }
+
+    /// Creates the login token that the client will receive if the password is correct.
+    fn login_token(&mut self, view: &ApiView<'_>, check: &LoginCheck) -> LoginToken {
+        let ends = view.now.wall.saturating_add(LOGIN_LIFETIME);
+        let login = Login { user: check.user, generation: check.generation, ends };
+        let jwt = login.token(view.vault, self.random_bytes());
+        LoginToken { jwt, expires_at: Some(ends) }
+    }
+
+    fn refuse_login(&mut self, now: Now, call: CallId, attempt: LoginAttempt) {
+        self.limiter.failed(attempt, now.instant);
+        let text = "wrong name or password".to_owned();
+        self.reply(call, Err(ApiError::Unauthenticated(text)));
+    }
+
+    fn reply(&mut self, call: CallId, result: Result<Outcome, ApiError>) {
+        self.effects.push_back(Effect::Reply { call, result });
+    }
+
+    fn token(&mut self) -> Token {
+        let token = Token(self.next_token);
+        self.next_token += 1;
+        token
+    }
+
+    fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
+        let mut bytes = [0; N];
+        self.rng.fill_bytes(&mut bytes);
+        bytes
+    }
+}
+
+/// Converts the replicated state machine's rejection of a command into an API error.
+fn refused(refusal: &Refusal, done: usize) -> ApiError {
+    let mut text = refusal.to_string();
+    if done > 0 {
+        text = format!("{text} (steps of this call that are done already: {done})");
+    }
+    match refusal {
+        Refusal::NotFound(_) => ApiError::NotFound(text),
+        Refusal::AlreadyExists(_) => ApiError::AlreadyExists(text),
+        Refusal::InUse(_) | Refusal::Fenced => ApiError::Conflict(text),
+        Refusal::LimitReached(_) => ApiError::ResourceExhausted(text),
+        Refusal::Invalid(_) => ApiError::invalid("request", text),
+    }
+}
+
+/// Checks the length of a password that a user has chosen.
+///
+/// * Errors: the password has fewer than 8 or more than 128 characters.
+pub(super) fn checked_password(password: String) -> Result<Secret, ApiError> {
+    let length = password.chars().count();
+    if !(8..=128).contains(&length) {
+        return Err(ApiError::invalid("password", format!("8 to 128 characters, not {length}")));
+    }
+    Ok(Secret::new(password))
+}
+
+/// Refuses an action that would propose a command before all members can read it.
+fn check_level(view: &ApiView<'_>, action: Action) -> Result<Action, ApiError> {
+    if let Action::Propose { commands, .. } = &action
+        && !commands.iter().all(|command| view.state.may_propose(command))
+    {
+        return Err(super::ops_node::unfinished_upgrade());
+    }
+    Ok(action)
+}

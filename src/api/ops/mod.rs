@@ -1,0 +1,12 @@
+//! The handlers of the API's operations, one file for each group of resources.
+
+pub(crate) mod credentials;
+pub(crate) mod device;
+mod export;
+mod import;
+mod mqtt;
+mod network;
+mod node;
+mod profile;
+mod queue;
+mod users;

@@ -1,0 +1,226 @@
+//! The state of one MQTT client: its connection, its session, and the topics that it can see.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use clock::{Instant, WallTime};
+use mqtt::{Connect, Connection, PacketId, Qos, Session, SubscribeOptions, TopicFilter};
+use store::model::MqttAccount;
+use store::{MqttAction, Stamp, State, client_id_in};
+
+use super::Origin;
+use super::delayed_acks::PendingAck;
+use super::message::QueuedMessage;
+use super::order::{PacketOrder, Unacknowledged};
+use super::qos2::Uncommitted;
+use super::relay::Tickets;
+use super::retained_delivery::PendingRetained;
+use super::wills::LastWill;
+
+/// Limit on the unsent bytes in a client's socket write buffer. At this limit, the broker stops
+/// passing more data to the I/O layer.
+pub(crate) const UNSENT_BYTES_MAX: usize = 64 * 1024;
+
+/// The current stage of a client's login.
+#[derive(Debug)]
+pub(crate) enum LoginPhase {
+    /// The client has not sent its CONNECT yet.
+    Silent,
+    /// The client's password is being verified.
+    Checking(Box<Connect>),
+    /// The CONNACK is delayed until the cluster commits the client's persistent session or will
+    /// message.
+    Opening(Box<Connect>),
+    /// The client is logged in.
+    Open,
+}
+
+/// The identity of a client that has logged in.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    /// The client's account. If the account is modified or deleted, the broker disconnects the
+    /// client.
+    pub(crate) account: Arc<MqttAccount>,
+    /// Name of the session. The session name combines the account name and the client ID, so that a
+    /// client cannot take over another account's session.
+    pub(crate) name: String,
+    pub(crate) stamp: Stamp,
+}
+
+impl Identity {
+    /// Returns the client ID from the CONNECT packet.
+    pub(crate) fn client_id(&self) -> &str {
+        client_id_in(&self.name, &self.account.name)
+    }
+
+    /// Returns whether the client is allowed to receive messages on this topic.
+    pub(crate) fn reads(&self, state: &State, topic: &str) -> bool {
+        state.mqtt_allows(&self.account, self.client_id(), MqttAction::Subscribe, topic)
+    }
+}
+
+/// One subscription of a connected client.
+#[derive(Clone, Debug)]
+pub(crate) struct ClientSubscription {
+    pub(crate) filter: TopicFilter,
+    pub(crate) options: SubscribeOptions,
+    pub(crate) identifier: Option<u32>,
+}
+
+/// An MQTT client that is connected to this node.
+#[derive(Debug)]
+pub(crate) struct Client {
+    pub(crate) peer: SocketAddr,
+    /// Index of the listener that accepted the connection.
+    pub(crate) listener: u8,
+    /// The name in the client's verified certificate.
+    pub(crate) certified: Option<String>,
+    pub(crate) connected_at: Option<WallTime>,
+    pub(crate) connection: Connection,
+    pub(crate) phase: LoginPhase,
+    pub(crate) identity: Option<Arc<Identity>>,
+    /// Whether the server assigned the client ID.
+    pub(crate) assigned: bool,
+    /// Whether the session is persistent. For a persistent session, the cluster replicates all
+    /// subscriptions. For a non-persistent session, the cluster replicates only shared
+    /// subscriptions.
+    pub(crate) persistent: bool,
+    /// The fencing token that identifies this connection as the owner of its replicated session.
+    /// `None` if the client has no replicated session. The state machine rejects commands with a
+    /// stale fencing token, so an old connection cannot modify the session.
+    pub(crate) fence: Option<u64>,
+    /// The session expiry interval, in seconds.
+    pub(crate) expiry_s: u32,
+    pub(crate) session: Session<QueuedMessage>,
+    pub(crate) subscriptions: BTreeMap<String, ClientSubscription>,
+    pub(crate) will: Option<Box<LastWill>>,
+    /// The sequence numbers of the messages that the broker has just forwarded to other nodes for
+    /// this client. Each destination node uses these sequence numbers to confirm receipt. The
+    /// client's next acknowledgement is delayed until all of these forwarded messages are
+    /// confirmed.
+    pub(crate) tickets: Tickets,
+    /// Acknowledgements that the broker has not sent to this client yet, oldest first. An
+    /// acknowledgement stays pending until the other nodes have confirmed the corresponding
+    /// publish, subscribe or unsubscribe operation.
+    pub(crate) pending_acks: Vec<PendingAck>,
+    pub(crate) ordering: PacketOrder,
+    pub(crate) unacknowledged_qos1: Unacknowledged,
+    pub(crate) unacknowledged_qos2: Unacknowledged,
+    pub(crate) qos2: Uncommitted,
+    /// Whether the client is on the broker's list of connections that have output to flush.
+    pub(crate) unflushed: bool,
+    /// Number of messages that were dropped because the client read too slowly.
+    pub(crate) dropped: u64,
+    /// Position of the next message that the broker loads from the session's replicated queue.
+    pub(crate) next_position: u64,
+    /// Sequence number of the first event that occurred after the client logged in.
+    pub(crate) events_from: u64,
+    /// Whether a disk read is in progress to load the events that are queued for this client.
+    pub(crate) loading: bool,
+    /// Packet IDs of messages that the client has retransmitted and the broker has not acknowledged
+    /// yet.
+    pub(crate) retransmitted: BTreeSet<PacketId>,
+    /// Queue positions of messages that the client has acknowledged. The broker has not yet asked
+    /// the cluster to remove these messages from the session's queue.
+    pub(crate) acked: Vec<u64>,
+    /// The positions of acknowledged messages in the session's queue. The broker has already asked
+    /// the cluster to remove these messages from the session's queue. The cluster might not have
+    /// committed the removal yet.
+    pub(crate) dequeuing: BTreeSet<u64>,
+    /// The queue position of each QoS 2 message that awaits a PUBCOMP, keyed by packet id. If the
+    /// exchange is not replicated, the message stays queued until its PUBCOMP, because some clients
+    /// pass a message to the application only when the PUBREL arrives.
+    pub(crate) releasing: BTreeMap<PacketId, u64>,
+    /// The retained messages that the broker has yet to send for new subscriptions, keyed by topic
+    /// filter.
+    pub(crate) pending_retained: BTreeMap<String, PendingRetained>,
+    /// Whether the client waits in line for the next slice of retained messages.
+    pub(crate) awaits_slice: bool,
+    /// The time at which the broker will ask the cluster to remove acknowledged messages from the
+    /// session's queue.
+    pub(crate) dequeue_at: Option<Instant>,
+    /// Whether the broker is currently processing this connection's events.
+    pub(crate) settling: bool,
+    /// Number of bytes that the I/O layer has buffered for this client but has not sent yet.
+    pub(crate) unsent_bytes: usize,
+    /// Whether the broker has asked the I/O layer to stop reading from this connection.
+    pub(crate) paused: bool,
+    /// Whether the broker is dropping messages for this client because the client reads too slowly.
+    pub(crate) not_reading: bool,
+}
+
+impl Client {
+    pub(crate) fn new(
+        origin: Origin,
+        connection: Connection,
+        session: Session<QueuedMessage>,
+    ) -> Self {
+        Self {
+            peer: origin.peer,
+            listener: origin.listener,
+            certified: origin.certified,
+            connected_at: None,
+            connection,
+            phase: LoginPhase::Silent,
+            identity: None,
+            assigned: false,
+            persistent: false,
+            fence: None,
+            expiry_s: 0,
+            session,
+            subscriptions: BTreeMap::new(),
+            will: None,
+            tickets: Tickets::new(),
+            pending_acks: Vec::new(),
+            ordering: PacketOrder::default(),
+            unacknowledged_qos1: Unacknowledged::default(),
+            unacknowledged_qos2: Unacknowledged::default(),
+            qos2: Uncommitted::default(),
+            unflushed: false,
+            dropped: 0,
+            next_position: 0,
+            events_from: 0,
+            loading: false,
+            retransmitted: BTreeSet::new(),
+            acked: Vec::new(),
+            dequeuing: BTreeSet::new(),
+            releasing: BTreeMap::new(),
+            pending_retained: BTreeMap::new(),
+            awaits_slice: false,
+            dequeue_at: None,
+            settling: false,
+            unsent_bytes: 0,
+            paused: false,
+            not_reading: false,
+        }
+    }
+
+    /// Returns the name of the client's session (`account/client ID`), or an empty string if the
+    /// client has not logged in yet.
+    pub(crate) fn name(&self) -> &str {
+        self.identity.as_ref().map_or("", |identity| &identity.name)
+    }
+
+    /// Returns the timestamp that the broker's logical clock assigned when the client logged in. If
+    /// the client logs in on two nodes, the timestamps determine which login is newer. Returns
+    /// `None` if the client has not logged in yet.
+    pub(crate) fn stamp(&self) -> Option<Stamp> {
+        self.identity.as_ref().map(|identity| identity.stamp)
+    }
+
+    /// Returns the client's unacknowledged messages of QoS 1 or 2.
+    pub(crate) fn unacknowledged(&mut self, qos: Qos) -> &mut Unacknowledged {
+        match qos {
+            Qos::AtMostOnce | Qos::AtLeastOnce => &mut self.unacknowledged_qos1,
+            Qos::ExactlyOnce => &mut self.unacknowledged_qos2,
+        }
+    }
+
+    /// Returns the time of the client's next timeout.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let connection = self.connection.poll_timeout().map(|(at, _)| at);
+        let pending = self.pending_acks.iter().find_map(|pending| pending.until);
+        connection.into_iter().chain(self.dequeue_at).chain(pending).min()
+    }
+}

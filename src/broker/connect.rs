@@ -1,0 +1,518 @@
+//! Handles MQTT connection setup, from CONNECT to CONNACK, and connection teardown.
+//!
+//! A client logs in with a certificate or a password. Clients without a user name are accepted only
+//! on listeners where the operator has enabled anonymous access. The broker sends the same response
+//! for an unknown user name as for a wrong password.
+
+use std::sync::Arc;
+
+use mqtt::{Accept, CloseCause, Closed, Connect, Packet, ReasonCode, Session, Version, Will};
+use rand_chacha::rand_core::Rng;
+use secrets::Secret;
+use sha2::{Digest, Sha256};
+use store::model::{MqttAccount, MqttScope, PasswordHash};
+use store::{ANONYMOUS, Command, Refusal, Reply, State, is_shared};
+
+use super::client::{Client, Identity, LoginPhase};
+use super::deliver::mark_acked;
+use super::offline::{OfflineState, last_position};
+use super::publish::PublishCheck;
+use super::{
+    Broker, BrokerView, Effect, Incident, LastWill, OFFLINE_MAX, PASSWORD_CACHE_MAX, PASSWORDS_MAX,
+    StreamId, Token, Waiter, qos2,
+};
+
+/// Maximum number of sessions whose refused message the broker remembers.
+const REFUSED_MAX: usize = 10_000;
+
+/// The session expiry interval that means "never expires".
+const NEVER_EXPIRES: u32 = u32::MAX;
+
+impl Broker {
+    pub(super) fn connect(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        connect: Box<Connect>,
+    ) {
+        let has_no_accounts = self.left && view.state.mqtt_accounts().next().is_none();
+        if !self.serving || has_no_accounts {
+            return self.refuse(view, stream, ReasonCode::ServerUnavailable);
+        }
+        let name = connect.username.as_deref().unwrap_or_default();
+        let Some(client) = self.clients.get(&stream) else { return };
+        let named = |name: &str| view.state.shared_mqtt_account(name).filter(|_| name != ANONYMOUS);
+        let is_guest = name.is_empty() && self.config.anonymous.contains(&client.listener);
+        let certified = client.certified.as_deref().and_then(named);
+        if let Some(account) = certified.or_else(|| is_guest.then(|| anonymous_account(view.state)))
+        {
+            return self.authenticated(view, stream, account, connect);
+        }
+        let Some(account) = named(name) else {
+            return self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
+        };
+        let password = connect.password.as_ref().map_or(&[][..], |password| &password.0);
+        let digest = digest(password);
+        match &account.password {
+            PasswordHash::Sha256(wanted) if *wanted == digest => {
+                self.authenticated(view, stream, account, connect);
+            }
+            PasswordHash::Sha256(_) => {
+                self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
+            }
+            PasswordHash::Phc(phc) if self.is_cached_password(name, phc, &digest) => {
+                self.authenticated(view, stream, account, connect);
+            }
+            PasswordHash::Phc(phc) => {
+                let password = String::from_utf8(password.to_vec()).unwrap_or_default();
+                self.check_password(view, stream, phc.clone(), password, connect);
+            }
+        }
+    }
+
+    /// Returns whether this password has already been verified successfully against the stored
+    /// password hash.
+    fn is_cached_password(&self, name: &str, phc: &str, password: &[u8; 32]) -> bool {
+        self.password_cache.get(name) == Some(&cache_entry(phc, password))
+    }
+
+    fn check_password(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        phc: String,
+        password: String,
+        connect: Box<Connect>,
+    ) {
+        if self.checking.len() >= PASSWORDS_MAX {
+            return self.refuse(view, stream, ReasonCode::ServerBusy);
+        }
+        let token = self.token();
+        self.checking.insert(token, stream);
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.phase = LoginPhase::Checking(connect);
+        }
+        let password = Secret::new(password);
+        self.effects.push_back(Effect::CheckPassword { token, password, phc });
+    }
+
+    /// Handles the result of a password check. Returns `false` if the broker did not request this
+    /// password check.
+    pub fn handle_password_checked(
+        &mut self,
+        view: BrokerView<'_>,
+        token: Token,
+        fits: bool,
+    ) -> bool {
+        let Some(stream) = self.checking.remove(&token) else { return false };
+        let Some(client) = self.clients.get_mut(&stream) else { return true };
+        let LoginPhase::Checking(connect) =
+            core::mem::replace(&mut client.phase, LoginPhase::Silent)
+        else {
+            return true;
+        };
+        let name = connect.username.clone().unwrap_or_default();
+        match view.state.shared_mqtt_account(&name) {
+            Some(account) if fits => {
+                if let PasswordHash::Phc(phc) = &account.password {
+                    let password = connect.password.as_ref().map_or(&[][..], |p| &p.0);
+                    if self.password_cache.len() >= PASSWORD_CACHE_MAX {
+                        self.password_cache.clear();
+                    }
+                    self.password_cache.insert(name, cache_entry(phc, &digest(password)));
+                }
+                self.authenticated(view, stream, account, connect);
+            }
+            Some(_) | None => self.refuse(view, stream, ReasonCode::BadUserNameOrPassword),
+        }
+        self.settle(view, stream);
+        true
+    }
+
+    fn authenticated(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        account: Arc<MqttAccount>,
+        mut connect: Box<Connect>,
+    ) {
+        let assigned = connect.client_id.is_empty();
+        if assigned {
+            connect.client_id = format!("tern-{:016x}", self.rng.next_u64());
+        }
+        let name = format!("{}/{}", account.name, connect.client_id);
+        let stamp = self.stamp(view, &name);
+        let identity = Arc::new(Identity { account, name: name.clone(), stamp });
+        if let Some(Will { topic, payload, .. }) = &connect.will
+            && let PublishCheck::Refused(ReasonCode::NotAuthorized) =
+                self.authorize(view, &identity, topic, payload)
+        {
+            // The account is not allowed to publish the client's will message. Many MQTT libraries
+            // set a Last Will by default, so an unauthorized Last Will should not make the login
+            // fail. Accept the client, but drop its unauthorized Last Will.
+            connect.will = None;
+        }
+        let limit =
+            if identity.account.name == ANONYMOUS { 0 } else { self.config.session_expiry_s };
+        let requested = connect.session_expiry_secs(Some(limit)).unwrap_or(NEVER_EXPIRES);
+        let expiry_s = requested.min(limit);
+        let stored_expiry = view.state.client_session(&name).map(|session| session.expiry_s);
+        // A session with an expiry interval of 0 ended when its connection closed, so it cannot be
+        // resumed.
+        connect.clean_start |= stored_expiry == Some(0);
+        let exists = self.opening.remove(&name) || stored_expiry.is_some();
+        let persistent = expiry_s > 0 || stored_expiry > Some(0) || exists && self.quorum;
+        if persistent && !self.quorum {
+            return self.refuse(view, stream, ReasonCode::ServerUnavailable);
+        }
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        (client.assigned, client.expiry_s, client.persistent) = (assigned, expiry_s, persistent);
+        let last =
+            |will| Box::new(LastWill { will, identity: Arc::clone(&identity), logged: false });
+        client.will = connect.will.take().map(last);
+        client.identity = Some(Arc::clone(&identity));
+        if let Some(older) = self.names.insert(name.clone(), stream) {
+            self.end(view, older, ReasonCode::SessionTakenOver);
+        }
+        // Closing the client's old connection might have removed the client's entry from
+        // `self.names`, so insert the entry again.
+        self.names.insert(name.clone(), stream);
+        self.session_resumed(view, &name, !connect.clean_start);
+        self.claim(view, stream);
+        let open = persistent.then(|| Command::OpenClientSession {
+            client_id: name,
+            account: identity.account.name.clone(),
+            clean_start: connect.clean_start,
+            expiry_s,
+            node: self.config.node,
+        });
+        let will = self.will_command(view, stream, !connect.clean_start);
+        if open.is_none() && will.is_none() {
+            return self.accept(view, stream, &connect, false);
+        }
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.phase = LoginPhase::Opening(connect);
+        }
+        will.into_iter().for_each(|will| self.propose(Waiter::Will(stream), will));
+        open.into_iter().for_each(|open| self.propose(Waiter::Open(stream), open));
+    }
+
+    /// Completes the connection of a client with a non-persistent session. Called when the attempt
+    /// to store the client's will message in the cluster has succeeded or failed. A failure to
+    /// store the will message does not prevent the client from connecting.
+    pub(super) fn will_committed(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        let Some(client) = self.clients.get_mut(&stream).filter(|one| !one.persistent) else {
+            return;
+        };
+        if let LoginPhase::Opening(connect) =
+            core::mem::replace(&mut client.phase, LoginPhase::Silent)
+        {
+            self.accept(view, stream, &connect, false);
+            self.settle(view, stream);
+        }
+    }
+
+    pub(super) fn session_committed(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        reply: &Reply,
+    ) {
+        let Reply::ClientSession { present, fence } = reply else {
+            return self.refuse_session(view, stream, reply);
+        };
+        let Some(client) = self.clients.get_mut(&stream) else {
+            return self.close_unwanted(view, *fence);
+        };
+        let LoginPhase::Opening(connect) =
+            core::mem::replace(&mut client.phase, LoginPhase::Silent)
+        else {
+            return;
+        };
+        client.fence = Some(*fence);
+        let name = client.name().to_owned();
+        let offline = self.offline.remove(&name);
+        if *present {
+            let parts = offline.map(|offline| offline.into_parts(view.state, &name));
+            let (mut state, taken, releasing) = parts.unwrap_or_default();
+            if let Some(stored) = view.state.client_session(&name) {
+                qos2::resume(&mut state, stored.qos2.awaiting_comp());
+            }
+            if let Ok(session) = Session::restore(self.config.session, state) {
+                let last = taken.iter().chain(releasing.values()).max().copied().unwrap_or(0);
+                client.next_position = 1 + last_position(&session).max(last);
+                (client.session, client.releasing) = (session, releasing);
+            }
+            taken
+                .into_iter()
+                .for_each(|position| mark_acked(client, Some(position), view.now.instant));
+        }
+        let wanted: Vec<_> = view.state.subscriptions(&name).cloned().collect();
+        for subscription in &wanted {
+            self.restore_subscription(view, stream, subscription);
+        }
+        self.accept(view, stream, &connect, *present);
+        self.load(view, stream);
+        self.settle(view, stream);
+    }
+
+    /// Rejects a client's connection because the cluster refused to open a session for the client.
+    fn refuse_session(&mut self, view: BrokerView<'_>, stream: StreamId, reply: &Reply) {
+        let Reply::Refused(why) = reply else { return };
+        let reason = match why {
+            Refusal::LimitReached(_) => ReasonCode::QuotaExceeded,
+            Refusal::InUse(_) => ReasonCode::ClientIdentifierNotValid,
+            Refusal::NotFound(_)
+            | Refusal::AlreadyExists(_)
+            | Refusal::Fenced
+            | Refusal::Invalid(_) => ReasonCode::NotAuthorized,
+        };
+        if let Some(client) = self.clients.get(&stream) {
+            let (name, why) = (client.name().to_owned(), why.to_string());
+            self.incidents.push(Incident::NoSession { name, why });
+        }
+        self.refuse(view, stream, reason);
+    }
+
+    /// Closes a session whose client disconnected before the cluster had finished opening it.
+    pub(super) fn close_unwanted(&mut self, view: BrokerView<'_>, fence: u64) {
+        let session = view.state.client_sessions().find(|session| session.fence == fence);
+        let Some(client_id) = session.map(|session| session.client_id.clone()) else { return };
+        let command = Command::CloseClientSession { client_id, fence, end: false, expiry_s: None };
+        self.propose(Waiter::Nobody, command);
+    }
+
+    fn accept(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        connect: &Connect,
+        session_present: bool,
+    ) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        let is_v5 = connect.version == Version::V5;
+        let shortened = client.expiry_s != connect.properties.session_expiry_secs.unwrap_or(0);
+        let accept = Accept {
+            session_present,
+            assigned_client_id: (is_v5 && client.assigned).then(|| connect.client_id.clone()),
+            session_expiry_secs: (is_v5 && shortened).then_some(client.expiry_s),
+        };
+        if client.connection.accept(view.now.instant, accept).is_ok() {
+            (client.phase, client.connected_at) = (LoginPhase::Open, Some(view.now.wall));
+            client.events_from = view.state.next_event();
+            let window = client.connection.receive_maximum();
+            client.session.connected(window);
+            if session_present {
+                client.session.resumed();
+            }
+        }
+    }
+
+    pub(super) fn refuse(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        if reason == ReasonCode::ServerUnavailable {
+            client.connection.hang_up();
+        } else {
+            client.connection.refuse(reason);
+        }
+        self.settle(view, stream);
+    }
+
+    /// Disconnects a client with the given reason.
+    pub(super) fn end(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        client.connection.disconnect(reason);
+        client.ordering.is_ending = true;
+        self.settle(view, stream);
+    }
+
+    /// Disconnects all clients that use an account, after that account has been modified or
+    /// deleted.
+    pub fn handle_account_changed(&mut self, view: BrokerView<'_>, account: &str) {
+        self.password_cache.remove(account);
+        let of_account = |client: &Client| {
+            client.identity.as_ref().is_some_and(|identity| identity.account.name == account)
+        };
+        // All session names that begin with `ACCOUNT/`: in ASCII, `0` follows `/`.
+        let named = self.names.range(format!("{account}/")..format!("{account}0"));
+        let named = named.map(|(_, stream)| *stream);
+        let streams: Vec<_> = named
+            .filter(|stream| self.clients.get(stream).is_some_and(|c| of_account(c)))
+            .collect();
+        for stream in streams {
+            self.end(view, stream, ReasonCode::NotAuthorized);
+        }
+    }
+
+    /// Disconnects a client after the cluster has ended the client's session or assigned the
+    /// session to another connection.
+    pub(super) fn handle_fenced(
+        &mut self,
+        view: BrokerView<'_>,
+        name: &str,
+        fence: u64,
+        reason: ReasonCode,
+    ) {
+        let Some(stream) = self.names.get(name).copied() else { return };
+        if self.clients.get(&stream).is_some_and(|client| client.fence == Some(fence)) {
+            self.end(view, stream, reason);
+        }
+    }
+
+    pub(super) fn closed(&mut self, view: BrokerView<'_>, stream: StreamId, closed: &Closed) {
+        self.propose_dequeue(view, stream);
+        self.flush(stream);
+        let Some(mut client) = self.clients.remove(&stream) else { return };
+        if let Some(at) = self.armed.remove(&stream) {
+            self.deadlines.remove(&(at, stream));
+        }
+        self.effects.push_back(Effect::Close { stream });
+        if !self.serving && !client.connection.has_stream_ended() {
+            self.closing.insert(stream);
+        }
+        let will = client.will.take();
+        self.awaiting_acks.remove(&stream);
+        for (_, subscribed) in client.subscriptions.iter().filter(|(text, _)| !is_shared(text)) {
+            self.remove_route(view, stream, &subscribed.filter);
+        }
+        let name = client.name().to_owned();
+        self.incidents.push(Incident::Ended {
+            peer: client.peer,
+            name: name.clone(),
+            cause: closed.cause,
+        });
+        if self.names.get(&name) == Some(&stream) {
+            self.names.remove(&name);
+        }
+        // A session expiry interval in the DISCONNECT replaces the interval in the CONNECT (MQTT
+        // 5.0 §3.14.2.2.2).
+        let changed = closed.session_expiry_secs;
+        let changed = changed.map(|secs| secs.min(self.config.session_expiry_s));
+        let changed = changed.filter(|_| client.persistent);
+        let lives_s = changed.unwrap_or(client.expiry_s);
+        let ends = lives_s == 0;
+        let goes_on = client.fence.is_some() && !ends;
+        let has_left = matches!(closed.cause, CloseCause::ClientLeft { .. });
+        if !has_left {
+            self.withdraw(view, stream);
+        }
+        if goes_on {
+            self.keep_qos2(stream, &name);
+        }
+        if has_left {
+            self.adopt_proposals(stream);
+        }
+        if let Some(fence) = client.fence {
+            let client_id = name.clone();
+            self.propose(
+                Waiter::Nobody,
+                Command::CloseClientSession { client_id, fence, end: ends, expiry_s: changed },
+            );
+            client.session.disconnected();
+            if !ends && self.offline.len() < OFFLINE_MAX {
+                let offline = OfflineState::new(
+                    client.session.into_state(),
+                    client.dequeuing,
+                    client.releasing,
+                    fence,
+                );
+                self.offline.insert(name.clone(), offline);
+            }
+        }
+        match will {
+            Some(last) if closed.publish_will => self.will_is_due(view, *last, lives_s),
+            Some(last) => self.end_will(view, *last, false),
+            None => {}
+        }
+    }
+
+    /// Rejects a published message that the cluster could not store, for example because the disk
+    /// is full. The client can keep resending the message until the cluster has space again,
+    /// because the broker never silently drops it. MQTT 3.1.1 has no way to reject a PUBLISH, so
+    /// the broker disconnects an MQTT 3.1.1 client instead. After reconnecting, the client resends
+    /// the rejected message before any later messages. The client's messages therefore stay in
+    /// order. Source: MQTT 3.1.1 §3.3.5.
+    pub(super) fn reject_for_quota(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        packet_id: mqtt::PacketId,
+        qos: mqtt::Qos,
+    ) {
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.retransmitted.remove(&packet_id);
+        }
+        self.acknowledge(view, stream, packet_id, qos, ReasonCode::QuotaExceeded);
+    }
+
+    /// Acknowledges or rejects a message that a client has published. If the cluster has no room to
+    /// store the message, an MQTT 3.1.1 client is disconnected. The client resends the message
+    /// after reconnecting. Each message causes at most one disconnect. If there is no room for the
+    /// resent message either, the broker gives up and drops it. The broker acknowledges the dropped
+    /// message so that the client stops retrying. Otherwise, an oversized message would trap the
+    /// client in an endless loop of reconnecting and resending.
+    pub(super) fn acknowledge(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        packet_id: mqtt::PacketId,
+        qos: mqtt::Qos,
+        reason: ReasonCode,
+    ) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        let retransmitted = client.retransmitted.remove(&packet_id);
+        let is_v311 = client.connection.version() < Version::V5;
+        if is_v311 && reason == ReasonCode::QuotaExceeded && !retransmitted {
+            client.session.refuse_publish(packet_id);
+            if self.refused.len() >= REFUSED_MAX {
+                self.refused.pop_first();
+            }
+            self.refused.insert(client.name().to_owned(), packet_id);
+            return self.end(view, stream, reason);
+        }
+        let packet = match qos {
+            mqtt::Qos::AtMostOnce => return,
+            mqtt::Qos::AtLeastOnce => Packet::Puback,
+            mqtt::Qos::ExactlyOnce => {
+                if reason.is_error() {
+                    client.session.refuse_publish(packet_id);
+                }
+                Packet::Pubrec
+            }
+        };
+        client.unacknowledged(qos).finish(packet_id, reason);
+        while let Some(client) = self.clients.get_mut(&stream)
+            && let Some((packet_id, reason)) = client.unacknowledged(qos).pop()
+        {
+            self.ack_publish(view, stream, packet(mqtt::Ack::new(packet_id, reason)));
+        }
+        self.settle(view, stream);
+    }
+}
+
+/// Returns the account for anonymous clients, which connect without a user name. If the operator
+/// has not created an account for anonymous clients, this function returns a default account with
+/// no permissions.
+pub(super) fn anonymous_account(state: &State) -> Arc<MqttAccount> {
+    state.shared_mqtt_account(ANONYMOUS).unwrap_or_else(|| {
+        Arc::new(MqttAccount {
+            name: ANONYMOUS.to_owned(),
+            scope: MqttScope::Nothing,
+            can_publish: false,
+            password: PasswordHash::Phc(String::new()),
+            created_at: clock::WallTime::UNIX_EPOCH,
+            rules: None,
+        })
+    })
+}
+
+fn digest(password: &[u8]) -> [u8; 32] {
+    Sha256::digest(password).into()
+}
+
+/// Computes the cache entry for a successful password check. The cache entry is
+/// `SHA-256(password digest || phc)`, where `phc` is the account's stored password hash. A password
+/// change replaces the stored hash, so older cache entries no longer match.
+fn cache_entry(phc: &str, password: &[u8; 32]) -> [u8; 32] {
+    Sha256::new().chain_update(password).chain_update(phc).finalize().into()
+}

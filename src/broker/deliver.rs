@@ -1,0 +1,437 @@
+//! Delivers a message to each client that has subscribed to its topic. Each client receives only
+//! one copy, even if several of its subscriptions match. The delivery QoS is the minimum of the
+//! publisher's QoS and the subscription's QoS.
+
+use std::sync::Arc;
+
+use clock::Instant;
+use mqtt::{
+    LOOKUP_BUDGET, Outgoing, Packet, Qos, ReasonCode, SendError, Session, SubscribeOptions,
+};
+use store::{Change, Command, EventRecord, MessageRef, State};
+
+use super::client::{Client, ClientSubscription, LoginPhase};
+use super::message::{Message, QueuedMessage};
+use super::{
+    Broker, BrokerView, DEQUEUE_AFTER, DEQUEUE_MAX, EVENTS_PER_READ, Effect, Incident, RECENT_MAX,
+    StreamId, Token, Waiter,
+};
+
+/// Maximum number of messages that the broker loads from one client's replicated queue into memory.
+const LOADED_MAX: usize = 64;
+/// Maximum number of payload bytes buffered in memory for one client.
+const WAITING_BYTES_MAX: usize = 8 << 20;
+
+/// The parts of a subscription that are needed to route a message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RouteOptions {
+    options: SubscribeOptions,
+    identifier: Option<u32>,
+    /// The time at which the client subscribed.
+    pub(super) since: Instant,
+}
+
+impl RouteOptions {
+    pub(crate) const fn of(subscribed: &ClientSubscription, since: Instant) -> Self {
+        Self { options: subscribed.options, identifier: subscribed.identifier, since }
+    }
+}
+
+/// The delivery options for one client, merged from all of that client's matching subscriptions.
+pub(super) struct Match {
+    pub(super) stream: StreamId,
+    pub(super) qos: Qos,
+    pub(super) retain_as_published: bool,
+    pub(super) identifiers: Vec<u32>,
+}
+
+/// Describes how a message reached this node's broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// The message was generated from an event in the event log. The value is the event's sequence
+    /// number.
+    Event(u64),
+    /// The message was published by an MQTT client.
+    Client,
+    /// The message was forwarded by another node. The forwarded message was published no later than
+    /// this instant.
+    Forwarded(Instant),
+    /// This node generated the message and did not record it in the event log. Such messages are
+    /// not replicated, so they cannot be queued for persistent sessions.
+    Notice,
+}
+
+impl Broker {
+    /// Delivers a notice, which is a server-generated message that is not recorded in the event
+    /// log. The message goes to this node's own subscribers, and to shared subscriptions anywhere
+    /// in the cluster. The notice is not forwarded to ordinary subscribers on other nodes. The
+    /// message is not replicated, so it cannot be queued for a persistent session. The broker
+    /// cannot guarantee delivery of an unreplicated message, so persistent sessions receive it at
+    /// QoS 0.
+    pub fn handle_notice(&mut self, view: BrokerView<'_>, topic: &str, json: Vec<u8>) {
+        if let Some(message) = Message::from_server(topic, json) {
+            let message = Arc::new(message);
+            self.deliver(view, &message, Source::Notice);
+            self.deliver_shared(view, &message);
+        }
+    }
+
+    /// Delivers new events from the event log to connected clients. The broker also caches the
+    /// events in memory, because the queues of persistent sessions store only references to events.
+    pub fn handle_events(&mut self, view: BrokerView<'_>, events: &[EventRecord]) {
+        for record in events {
+            // Do not deliver a new event while clients are catching up on older ones. The broker
+            // reads the new event from the event log later.
+            if self.backlog.is_none()
+                && !self.routes.is_empty()
+                && let Some(message) = Message::from_event(record)
+            {
+                self.deliver(view, &Arc::new(message), Source::Event(record.sequence));
+            }
+            if self.recent.len() >= RECENT_MAX {
+                self.recent.pop_first();
+            }
+            self.recent.insert(record.sequence, Arc::new(record.clone()));
+        }
+        self.catch_up(view);
+    }
+
+    /// Handles a change to the replicated state that might affect MQTT clients.
+    pub fn handle_change(&mut self, view: BrokerView<'_>, change: &Change) {
+        match change {
+            Change::MqttAccount(name) => self.handle_account_changed(view, name),
+            Change::ClientTaken { client_id, fence, .. } => {
+                self.handle_fenced(view, client_id, *fence, ReasonCode::SessionTakenOver);
+            }
+            // Only the node that the client was connected to knows which queued messages it has
+            // sent. When the client starts a clean session, that node discards its saved
+            // state for the client. The node keeps the in-flight message state when the client
+            // resumes its session, even if the client resumes it on another node.
+            Change::ClientOpened { client_id, present: false, .. } => {
+                self.opening.remove(client_id);
+                self.offline.remove(client_id);
+                self.session_resumed(view, client_id, false);
+            }
+            Change::ClientOpened { client_id, node, .. } => {
+                self.session_resumed(view, client_id, true);
+                if *node != self.config.node
+                    && let Some(offline) = self.offline.get_mut(client_id)
+                {
+                    offline.elsewhere = true;
+                }
+            }
+            Change::ClientEnded { client_id, fence, .. } => {
+                self.offline.remove(client_id);
+                self.handle_fenced(view, client_id, *fence, ReasonCode::AdministrativeAction);
+                self.session_resumed(view, client_id, false);
+            }
+            Change::ClientQueued { client_id, .. } => {
+                if let Some(stream) = self.names.get(client_id).copied() {
+                    self.load(view, stream);
+                    self.settle(view, stream);
+                }
+            }
+            Change::Will(name) => self.will_changed(view, name),
+            Change::Device(_) | Change::DeviceQueue(_) | Change::Member(_) => {}
+        }
+    }
+
+    /// Delivers a message to all connected clients that subscribe to its topic and are allowed to
+    /// read that topic.
+    pub(super) fn deliver(&mut self, view: BrokerView<'_>, message: &Arc<Message>, source: Source) {
+        for found in self.matches(message, source) {
+            self.deliver_to(view, message, found, source);
+        }
+    }
+
+    /// Delivers a message to one client, provided that the client is allowed to read the topic and
+    /// is not too slow.
+    pub(super) fn deliver_to(
+        &mut self,
+        view: BrokerView<'_>,
+        message: &Arc<Message>,
+        found: Match,
+        source: Source,
+    ) {
+        let Some(client) = self.clients.get_mut(&found.stream) else { return };
+        let Some(identity) = &client.identity else { return };
+        let is_light = source == Source::Notice && client.persistent;
+        let qos = if is_light { Qos::AtMostOnce } else { found.qos };
+        // Do not deliver QoS 1 and 2 messages directly to a persistent session, because the session
+        // receives them through its replicated queue.
+        if client.persistent && qos > Qos::AtMostOnce
+            || !client.connection.is_open()
+            || matches!(source, Source::Event(sequence) if sequence < client.events_from)
+            || !identity.reads(view.state, message.topic.as_str())
+        {
+            return;
+        }
+        let full = is_full(&client.session, self.config.session.max_queue);
+        let (unread, too_slow) = if qos == Qos::AtMostOnce {
+            let too_slow = full || !client.connection.is_writable();
+            (u64::from(too_slow), too_slow)
+        } else {
+            let unread = if full { client.session.drop_qos0() } else { 0 };
+            (unread, full && unread == 0)
+        };
+        let dropped = unread.max(too_slow.into());
+        self.unread += unread;
+        self.overflowed += dropped - unread;
+        self.stats.dropped += dropped;
+        client.dropped += dropped;
+        if too_slow && !client.not_reading {
+            self.incidents.push(Incident::NotReading { name: identity.name.clone() });
+        }
+        client.not_reading = too_slow;
+        if too_slow {
+            return;
+        }
+        let queued = QueuedMessage {
+            message: Arc::clone(message),
+            position: None,
+            subscription_ids: found.identifiers,
+            retain: found.retain_as_published && message.retain,
+        };
+        // The queue has free space, as checked above, so no older message is dropped.
+        let _ = client.session.enqueue(queued, qos);
+        if !core::mem::replace(&mut client.unflushed, true) {
+            self.unflushed.push(found.stream);
+        }
+        self.pump(view, found.stream);
+    }
+
+    fn matches(&self, message: &Message, source: Source) -> Vec<Match> {
+        let mut matches: Vec<Match> = Vec::new();
+        for (stream, route) in self.routes.lookup(&message.topic, LOOKUP_BUDGET).matches {
+            let own = || self.clients.get(&stream).is_some_and(|c| c.name() == message.publisher);
+            let is_later = matches!(source, Source::Forwarded(at) if route.since > at);
+            if is_later || route.options.no_local && own() {
+                continue;
+            }
+            let qos = message.qos.min(route.options.qos);
+            match matches.last_mut() {
+                Some(last) if last.stream == stream => {
+                    last.qos = last.qos.max(qos);
+                    last.retain_as_published |= route.options.retain_as_published;
+                    last.identifiers.extend(route.identifier);
+                }
+                Some(_) | None => matches.push(Match {
+                    stream,
+                    qos,
+                    retain_as_published: route.options.retain_as_published,
+                    identifiers: route.identifier.into_iter().collect(),
+                }),
+            }
+        }
+        matches
+    }
+
+    /// Sends queued messages to a client until the connection is no longer writable.
+    pub(super) fn pump(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        while self.send_waiting(view, stream)
+            && (self.load_retained(view, stream) || self.load(view, stream))
+        {}
+    }
+
+    /// Sends the messages that are already in the client's in-memory queue. Returns whether more
+    /// messages should be loaded from the replicated state.
+    fn send_waiting(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
+        let Some(client) = self.clients.get_mut(&stream) else { return false };
+        if !matches!(client.phase, LoginPhase::Open) {
+            return false;
+        }
+        while client.connection.is_writable() {
+            let Some(outgoing) = client.session.poll_outgoing_as(QueuedMessage::stable_packet_id)
+            else {
+                break;
+            };
+            match outgoing {
+                Outgoing::Pubrel(ack) => {
+                    let _ = client.connection.send(view.now.instant, Packet::Pubrel(ack));
+                }
+                Outgoing::Publish { message, delivery } => {
+                    let sent = match message.packet(view.now.wall, delivery) {
+                        Some(publish) => {
+                            client.connection.send(view.now.instant, Packet::Publish(publish))
+                        }
+                        // The message has expired. Discard it in the same way as a message that is
+                        // too large to send.
+                        None => Err(SendError::TooLarge { bytes: 0, limit: 0 }),
+                    };
+                    self.stats.sent += u64::from(sent.is_ok());
+                    if let (Err(SendError::TooLarge { .. }), Some(id)) =
+                        (sent, delivery.packet_id())
+                    {
+                        forget(client, id, view.now.instant);
+                    }
+                }
+            }
+        }
+        let has_more = client.fence.is_some() || !client.pending_retained.is_empty();
+        has_more && client.session.state().queue.len() < LOADED_MAX / 2
+    }
+
+    /// Loads messages from a persistent session's replicated queue into memory. Returns whether any
+    /// messages were loaded.
+    pub(super) fn load(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
+        let Some(client) = self.clients.get_mut(&stream) else { return false };
+        if client.fence.is_none() || client.loading || !matches!(client.phase, LoginPhase::Open) {
+            return false;
+        }
+        let name = client.name().to_owned();
+        let mut loaded = false;
+        while client.session.state().queue.len() < LOADED_MAX {
+            let from = client.next_position;
+            let Some((position, queued)) = view.state.client_queue(&name, from).next() else {
+                break;
+            };
+            let message = match queued.pointer {
+                MessageRef::Message(number) => {
+                    let stored = view.state.message(number);
+                    stored.and_then(|stored| Message::from_stored(&stored.message))
+                }
+                MessageRef::Event(sequence) => match self.recent.get(&sequence) {
+                    Some(record) => Message::from_event(record),
+                    None if self.lost_events.remove(&sequence) => None,
+                    None if self.missing_events.gap_end(sequence).is_some() => {
+                        client.loading = true;
+                        self.stalled.insert(stream);
+                        break;
+                    }
+                    None => {
+                        client.loading = true;
+                        self.next_token += 1;
+                        let token = Token(self.next_token);
+                        self.loads.insert(token, (stream, sequence));
+                        let limit = EVENTS_PER_READ;
+                        let read = Effect::ReadEvents { token, from: sequence, limit };
+                        self.effects.push_back(read);
+                        break;
+                    }
+                },
+            };
+            client.next_position = position + 1;
+            let Some(message) = message else {
+                client.acked.push(position);
+                continue;
+            };
+            let marks = queued.options.map(|marks| (marks.identifiers, marks.retain));
+            let (subscription_ids, retain) = marks.unwrap_or_default();
+            let message = Arc::new(message);
+            let entry =
+                QueuedMessage { message, position: Some(position), subscription_ids, retain };
+            let qos = Qos::from_u8(queued.qos).unwrap_or(Qos::AtLeastOnce);
+            if qos == Qos::AtMostOnce {
+                mark_acked(client, Some(position), view.now.instant);
+            }
+            let _ = client.session.enqueue(entry, qos);
+            loaded = true;
+        }
+        loaded
+    }
+
+    /// Handles event log rows that the I/O layer has read from disk. Returns `false` if the broker
+    /// has no pending read with this `token`.
+    pub fn handle_events_read(
+        &mut self,
+        view: BrokerView<'_>,
+        token: Token,
+        events: &[EventRecord],
+    ) -> bool {
+        if self.backlog_read(view, token, events) {
+            return true;
+        }
+        let Some((stream, wanted)) = self.loads.remove(&token) else { return false };
+        if events.first().is_none_or(|record| record.sequence != wanted) {
+            self.handle_event_not_found(view, stream, wanted, events);
+            return true;
+        }
+        for record in events {
+            self.recent.insert(record.sequence, Arc::new(record.clone()));
+        }
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.loading = false;
+            self.load(view, stream);
+            self.settle(view, stream);
+        }
+        while self.recent.len() > RECENT_MAX {
+            self.recent.pop_first();
+        }
+        true
+    }
+
+    /// Handles a client's acknowledgement of a message.
+    pub(super) fn acked(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        release: impl FnOnce(&mut Session<QueuedMessage>) -> Option<QueuedMessage>,
+    ) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        if let Some(queued) = release(&mut client.session) {
+            mark_acked(client, queued.position, view.now.instant);
+        }
+        if client.acked.len() >= DEQUEUE_MAX {
+            self.propose_dequeue(view, stream);
+        }
+    }
+
+    /// Asks the cluster to remove acknowledged messages from the client's replicated queue.
+    pub(super) fn propose_dequeue(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        let due = client.dequeue_at.is_some_and(|at| at <= view.now.instant);
+        let all = client.acked.len() >= DEQUEUE_MAX || !client.connection.is_open();
+        if !(due || all) {
+            return;
+        }
+        client.dequeue_at = None;
+        self.propose_qos2(stream, None);
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        let (Some(fence), false) = (client.fence, client.acked.is_empty()) else { return };
+        let taken = core::mem::take(&mut client.acked);
+        let client_id = client.name().to_owned();
+        client.dequeuing.retain(|position| is_queued(view.state, &client_id, *position));
+        client.dequeuing.extend(&taken);
+        self.propose(Waiter::Nobody, Command::AckMessages { client_id, fence, taken });
+    }
+}
+
+/// Returns whether a client's in-memory message queue is full. When the queue is full, the broker
+/// drops new messages. The broker does not make room by evicting the oldest message. Evicting could
+/// lose a message that the cluster has stored for a persistent session.
+pub(super) fn is_full(session: &Session<QueuedMessage>, limit: usize) -> bool {
+    let queue = &session.state().queue;
+    let sizes = queue.iter().map(|queued| queued.message.message.payload.len());
+    queue.len() >= limit || sizes.sum::<usize>() >= WAITING_BYTES_MAX
+}
+
+/// Returns whether a message must be added to the queues of persistent sessions. For a retained
+/// message with QoS 1 or 2, the result is always `true`, even if the topic has no subscribers
+/// yet. This costs no extra Raft proposal, because every retained message is already stored through
+/// the Raft log. A persistent session might subscribe to the topic just before the retained message
+/// is committed. Queueing the message at commit time ensures that this new subscriber receives it.
+///
+/// * `lags`: whether this node is behind and has not yet applied a committed subscription change.
+pub(super) fn wants_queue(state: &State, message: &Message, lags: bool) -> bool {
+    let wanted = || state.is_wanted(&message.topic, &message.publisher);
+    message.qos > Qos::AtMostOnce && (message.retain || lags || wanted())
+}
+
+/// Returns whether a session's replicated queue still contains the message at the given position.
+pub(super) fn is_queued(state: &State, client_id: &str, position: u64) -> bool {
+    state.client_queue(client_id, position).next().is_some_and(|(at, _)| at == position)
+}
+
+pub(super) fn mark_acked(client: &mut Client, position: Option<u64>, now: Instant) {
+    if let Some(position) = position {
+        client.acked.push(position);
+        client.dequeue_at.get_or_insert(now + DEQUEUE_AFTER);
+    }
+}
+
+/// Discards a message that cannot be sent. The session marks the discarded message as delivered and
+/// never retries it. Source: MQTT 5.0 §3.1.2.11.4.
+fn forget(client: &mut Client, id: mqtt::PacketId, now: Instant) {
+    let released = client.session.abandon(id);
+    mark_acked(client, released.and_then(|queued| queued.position), now);
+}

@@ -1,0 +1,82 @@
+//! Disconnects MQTT clients when the node is draining, so that they reconnect to another node.
+
+use std::collections::BTreeSet;
+
+use mqtt::ReasonCode;
+
+use super::client::{Client, LoginPhase};
+use super::deliver::is_queued;
+use super::{Broker, BrokerView, StreamId, Waiter};
+
+impl Broker {
+    /// Returns whether any client connection is open. A connection that is being closed is
+    /// considered open until the I/O layer has sent its remaining bytes.
+    pub fn has_connections(&self) -> bool {
+        !self.clients.is_empty() || !self.closing.is_empty()
+    }
+
+    /// Returns whether the broker has any Raft proposals in flight.
+    pub fn is_writing(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Disconnects clients. MQTT 5.0 clients are notified that the server is shutting down.
+    ///
+    /// * `all`: if `true`, every client is disconnected. If `false`, only idle clients are
+    ///   disconnected. An idle client has no pending requests and no unacknowledged messages.
+    pub fn disconnect_for_drain(&mut self, view: BrokerView<'_>, all: bool) {
+        let waiting: BTreeSet<StreamId> =
+            self.waiting.values().filter_map(|(waiting, _)| waits(waiting)).collect();
+        let goes = |stream: &StreamId, client: &Client| {
+            all || !waiting.contains(stream) && is_idle(view, client)
+        };
+        let leaving: Vec<StreamId> = self
+            .clients
+            .iter()
+            .filter(|(stream, client)| goes(stream, client))
+            .map(|(stream, _)| *stream)
+            .collect();
+        for stream in leaving {
+            let Some(client) = self.clients.get_mut(&stream) else { continue };
+            // Discard the will. The client will reconnect to another node immediately and keep
+            // publishing. Publishing the Last Will here would race with the messages that the
+            // client sends after reconnecting. If the Last Will arrived after those messages,
+            // subscribers would wrongly conclude that the client is offline. A server that is
+            // shutting down is not required to publish wills (MQTT 5.0 §3.1.2.5).
+            let will = client.will.take();
+            match client.phase {
+                LoginPhase::Silent | LoginPhase::Open => {
+                    self.end(view, stream, ReasonCode::ServerShuttingDown);
+                }
+                LoginPhase::Checking(_) | LoginPhase::Opening(_) => {
+                    self.refuse(view, stream, ReasonCode::ServerUnavailable);
+                }
+            }
+            will.into_iter().for_each(|last| self.end_will(view, *last, false));
+        }
+    }
+}
+
+/// Returns whether the client is idle: no messages are in flight, and the cluster has committed all
+/// of the client's acknowledgements.
+fn is_idle(view: BrokerView<'_>, client: &Client) -> bool {
+    let is_dequeued = |position: &u64| !is_queued(view.state, client.name(), *position);
+    client.session.is_idle()
+        && client.pending_acks.is_empty()
+        && client.acked.is_empty()
+        && client.dequeuing.iter().all(is_dequeued)
+}
+
+/// Returns the client that is waiting for the result of a Raft proposal, if any.
+const fn waits(waiting: &Waiter) -> Option<StreamId> {
+    match waiting {
+        Waiter::Open(stream)
+        | Waiter::Will(stream)
+        | Waiter::Share(stream)
+        | Waiter::Publish { stream, .. }
+        | Waiter::Subscribe { stream, .. }
+        | Waiter::Qos2 { stream, .. }
+        | Waiter::BesideDownlink { stream, .. } => Some(*stream),
+        Waiter::Left { .. } | Waiter::Nobody => None,
+    }
+}

@@ -1,0 +1,535 @@
+//! The MQTT broker: accounts, sessions, routing, retained messages, and wills.
+//!
+//! The broker's inputs are the bytes received from MQTT clients and the results of committed Raft
+//! log entries. A transient (non-persistent) session exists only in this node's memory. A
+//! persistent session, including its subscriptions and its message queue, is part of the replicated
+//! state. While the client is connected, its node also keeps a working copy of the persistent
+//! session. QoS 1 and 2 messages reach a persistent session only through the session's replicated
+//! queue. After the cluster has committed a message to a session's queue, the message is delivered
+//! even if the client's node crashes. Retained messages, wills, and the QoS 2 messages of
+//! persistent sessions reach all nodes through the Raft log. All other messages go directly to the
+//! nodes that have a subscriber.
+
+mod admin;
+mod admin_response;
+mod backlog;
+mod backpressure;
+mod client;
+mod connect;
+mod delayed_acks;
+mod deliver;
+mod drain;
+mod effect;
+mod forward;
+mod incident;
+mod message;
+mod offline;
+mod order;
+mod proposals;
+mod publish;
+mod qos2;
+mod relay;
+mod retained;
+mod retained_delivery;
+mod shared;
+mod skipped_qos2;
+mod stream;
+mod subscribe;
+mod sys_topics;
+#[cfg(test)]
+mod tests;
+mod wills;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use clock::{Duration, Instant, Now};
+use mqtt::PacketKind::{Puback, Pubcomp, Pubrec};
+use mqtt::{Ack, Connection, ConnectionConfig, Event, Packet, Session, SessionLimits, TopicIndex};
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng;
+use store::{Command, EventRecord, MissingEvents, NodeId, Proposal, RequestId, Stamp, State};
+
+pub use self::admin::Query;
+pub use self::admin_response::{AdminResponse, ClientInfo, QueryError};
+use self::client::{Client, UNSENT_BYTES_MAX};
+pub use self::effect::{Effect, Token};
+pub use self::incident::Incident;
+use self::offline::OfflineState;
+use self::proposals::Waiter;
+pub use self::relay::Envelope;
+pub use self::stream::{Origin, StreamId};
+use self::wills::LastWill;
+
+/// How long the broker collects a client's acknowledgements before proposing them to the Raft log.
+/// The delay lets a single Raft command carry several acknowledgements.
+const DEQUEUE_AFTER: Duration = Duration::from_millis(50);
+/// When this many acknowledgements from one client have accumulated, the broker proposes them to
+/// the Raft log immediately.
+const DEQUEUE_MAX: usize = 256;
+/// Maximum number of events in the broker's in-memory cache. Events that are queued for persistent
+/// sessions are read from this cache when possible.
+const RECENT_MAX: usize = 2_048;
+/// Maximum number of event log rows that the broker reads in one request.
+const EVENTS_PER_READ: usize = 64;
+/// Maximum number of concurrent MQTT password checks.
+const PASSWORDS_MAX: usize = 16;
+/// Maximum number of accounts for which the broker caches a digest of the last correct password. If
+/// a client reconnects with the same password, the broker can skip the slow password hash.
+const PASSWORD_CACHE_MAX: usize = 4_096;
+/// The broker remembers the in-flight messages of at most this many disconnected clients.
+const OFFLINE_MAX: usize = 10_000;
+
+/// Settings of the MQTT broker.
+#[derive(Clone, Debug)]
+pub struct BrokerConfig {
+    /// Raft id of this node.
+    pub node: NodeId,
+    /// Limits of an MQTT connection.
+    pub connection: ConnectionConfig,
+    /// Limits of an MQTT session.
+    pub session: SessionLimits,
+    /// How long a session is kept after its client disconnects, in seconds. This expiry interval
+    /// applies to every MQTT 3.1.1 client that does not request a clean session. MQTT 5.0 clients
+    /// can request a shorter session expiry interval.
+    pub session_expiry_s: u32,
+    /// Indexes of the listeners that accept clients without a user name.
+    pub anonymous: Vec<u8>,
+    /// Whether `routing.mode` is `ring`.
+    pub shards_routes: bool,
+}
+
+impl BrokerConfig {
+    /// Returns the default broker settings for the given node.
+    pub fn new(node: NodeId) -> Self {
+        let connection = ConnectionConfig::default();
+        let session_expiry_s = 7 * 24 * 3_600;
+        Self {
+            node,
+            connection,
+            session: SessionLimits::default(),
+            session_expiry_s,
+            anonymous: Vec::new(),
+            shards_routes: false,
+        }
+    }
+}
+
+/// The MQTT broker of one node.
+pub struct Broker {
+    config: BrokerConfig,
+    /// This node's boot counter.
+    boot: u64,
+    rng: ChaCha20Rng,
+    clients: BTreeMap<StreamId, Box<Client>>,
+    /// The connections of logged-in clients, keyed by session name.
+    names: BTreeMap<String, StreamId>,
+    routes: TopicIndex<StreamId, deliver::RouteOptions>,
+    relay: relay::Relay,
+    deferred: VecDeque<forward::Deferred>,
+    copies: skipped_qos2::Copies,
+    /// Other nodes announce the Raft log index of each subscription change that they commit. This
+    /// field holds the highest index announced so far.
+    subscribed_at: u64,
+    /// Raft log index of the newest retained message.
+    retained_at: u64,
+    /// Raft log index of the newest will or QoS 2 message that is not retained.
+    will_at: u64,
+    /// The IDs of the most recent proposals that stored a retained message, newest first.
+    retained_by: VecDeque<RequestId>,
+    /// Names of the persistent sessions that other nodes are currently creating for their clients.
+    /// These sessions are not yet in this node's copy of the replicated state.
+    opening: BTreeSet<String>,
+    /// The clients that are waiting for a delayed acknowledgement. The broker sends each
+    /// acknowledgement after the other nodes have confirmed the client's operation.
+    awaiting_acks: BTreeSet<StreamId>,
+    /// Clients with outgoing bytes that have not been passed to the I/O layer yet.
+    unflushed: Vec<StreamId>,
+    /// Tracks when each member of a shared subscription was last chosen as a recipient by this
+    /// node. The map key is `(member, subscription)`. A member is identified by the unique number
+    /// of its session (the fencing token).
+    last_chosen: BTreeMap<(u64, String), u64>,
+    queries: BTreeMap<u64, admin::PendingQuery>,
+    stats: sys_topics::SysStats,
+    deadlines: BTreeSet<(Instant, StreamId)>,
+    armed: BTreeMap<StreamId, Instant>,
+    waiting: BTreeMap<RequestId, (Waiter, Command)>,
+    /// The proposals that postponed packets wait for, with the client that sent the packets.
+    awaited: BTreeMap<RequestId, StreamId>,
+    /// The proposals that are waiting to be retried. While any retry is pending, new proposals are
+    /// appended to this list too, so that proposals stay in order. When the retry delay expires,
+    /// the broker submits all the listed proposals to Raft, in order.
+    retries: Vec<RequestId>,
+    retry_at: Option<Instant>,
+    checking: BTreeMap<Token, StreamId>,
+    password_cache: BTreeMap<String, [u8; 32]>,
+    /// When the client of a persistent session disconnects from this node, the state of its
+    /// in-flight messages is saved here. The map key is the session name.
+    offline: BTreeMap<String, OfflineState>,
+    /// Last Will messages that are waiting for their Will Delay Interval to expire. Each message is
+    /// stored with its deadline.
+    wills: BTreeMap<String, (Instant, LastWill)>,
+    /// The time at which to check the delayed will messages next. No will message is due before
+    /// this time.
+    wills_at: Option<Instant>,
+    /// Deadlines for publishing the will messages of clients whose node has died. Only the leader
+    /// uses this map.
+    orphans: BTreeMap<Stamp, Instant>,
+    recent: BTreeMap<u64, Arc<EventRecord>>,
+    loads: BTreeMap<Token, (StreamId, u64)>,
+    retained_queues: retained::RetainedQueues,
+    slices: retained_delivery::Slices,
+    /// The clients that are not read until the log has caught up with the broker's proposals.
+    throttled: BTreeSet<StreamId>,
+    /// The event log rows that are not on this node's disk yet.
+    missing_events: MissingEvents,
+    /// The broker's progress in delivering the events that its MQTT clients have missed. A node
+    /// misses events when it installs a Raft snapshot instead of applying each log entry. `None` if
+    /// no missed events remain. Newer events are held back until the missed events have been
+    /// delivered.
+    backlog: Option<backlog::Backlog>,
+    /// Clients whose delivery is stalled. Each of these clients is waiting for an event that is not
+    /// on this node's disk.
+    stalled: BTreeSet<StreamId>,
+    stalled_retry_at: Option<Instant>,
+    /// Sequence numbers of events that are queued for a client but can no longer be found in the
+    /// event log.
+    lost_events: BTreeSet<u64>,
+    /// Number of events that were never delivered because they were lost from the event log.
+    events_missed: u64,
+    next_token: u64,
+    /// The connections that were closed while the broker was not accepting clients, for example
+    /// during shutdown. The I/O layer might not have finished sending buffered data on these
+    /// connections.
+    closing: BTreeSet<StreamId>,
+    serving: bool,
+    /// Whether this node has left its cluster. A node that has left its cluster has no MQTT
+    /// accounts. The broker then rejects clients as "server unavailable" rather than "bad
+    /// password", so that they try another node.
+    left: bool,
+    quorum: bool,
+    incidents: Vec<Incident>,
+    /// The message for which each session was last disconnected, because it found no room.
+    /// Mosquitto's bridge sends such a message again without the DUP flag.
+    refused: BTreeMap<String, mqtt::PacketId>,
+    /// Number of QoS 0 messages dropped because a client was not reading from its connection.
+    unread: u64,
+    /// Number of QoS 1 and 2 messages dropped because a client's queue was full.
+    overflowed: u64,
+    effects: VecDeque<Effect>,
+}
+
+impl core::fmt::Debug for Broker {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Broker({} clients)", self.clients.len())
+    }
+}
+
+/// The current time and the replicated state, which are passed to the broker's handler methods.
+#[derive(Clone, Copy, Debug)]
+pub struct BrokerView<'a> {
+    /// The current time.
+    pub now: Now,
+    /// The replicated state of the cluster.
+    pub state: &'a State,
+}
+
+impl Broker {
+    /// Creates a broker with no connected clients.
+    ///
+    /// * `boot`: this node's boot counter.
+    /// * `seed`: random bytes from the operating system. The seed initialises the random number
+    ///   generator for request IDs and client IDs.
+    pub fn new(config: BrokerConfig, boot: u64, seed: [u8; 32]) -> Self {
+        Self {
+            relay: relay::Relay::new(config.node, boot, config.shards_routes),
+            config,
+            boot,
+            rng: ChaCha20Rng::from_seed(seed),
+            clients: BTreeMap::new(),
+            names: BTreeMap::new(),
+            routes: TopicIndex::default(),
+            deferred: VecDeque::new(),
+            copies: skipped_qos2::Copies::default(),
+            subscribed_at: 0,
+            retained_at: 0,
+            will_at: 0,
+            retained_by: VecDeque::new(),
+            opening: BTreeSet::new(),
+            awaiting_acks: BTreeSet::new(),
+            unflushed: Vec::new(),
+            last_chosen: BTreeMap::new(),
+            queries: BTreeMap::new(),
+            stats: sys_topics::SysStats::default(),
+            deadlines: BTreeSet::new(),
+            armed: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            awaited: BTreeMap::new(),
+            retries: Vec::new(),
+            retry_at: None,
+            checking: BTreeMap::new(),
+            password_cache: BTreeMap::new(),
+            offline: BTreeMap::new(),
+            wills: BTreeMap::new(),
+            wills_at: None,
+            orphans: BTreeMap::new(),
+            recent: BTreeMap::new(),
+            loads: BTreeMap::new(),
+            retained_queues: retained::RetainedQueues::new(),
+            slices: retained_delivery::Slices::default(),
+            throttled: BTreeSet::new(),
+            missing_events: MissingEvents::default(),
+            backlog: None,
+            stalled: BTreeSet::new(),
+            stalled_retry_at: None,
+            lost_events: BTreeSet::new(),
+            events_missed: 0,
+            next_token: 0,
+            closing: BTreeSet::new(),
+            serving: false,
+            left: false,
+            quorum: false,
+            incidents: Vec::new(),
+            refused: BTreeMap::new(),
+            unread: 0,
+            overflowed: 0,
+            effects: VecDeque::new(),
+        }
+    }
+
+    /// Returns the next effect for the I/O layer to perform.
+    pub fn poll_effect(&mut self) -> Option<Effect> {
+        self.end_throttling();
+        // Flush only now, so that each client receives all its newly queued messages in a single
+        // write.
+        while let Some(stream) = self.unflushed.pop() {
+            self.flush(stream);
+        }
+        self.effects.pop_front()
+    }
+
+    /// Returns and clears the notifications that have accumulated since the last call.
+    pub fn take_incidents(&mut self) -> Vec<Incident> {
+        core::mem::take(&mut self.incidents)
+    }
+
+    /// Returns the number of QoS 0 messages dropped because clients were not reading. Each call
+    /// resets the count to 0.
+    pub fn take_unread(&mut self) -> u64 {
+        core::mem::take(&mut self.unread)
+    }
+
+    /// Returns the number of QoS 1 and 2 messages dropped because a client's queue was full. Each
+    /// call resets the count to 0.
+    pub fn take_overflowed(&mut self) -> u64 {
+        core::mem::take(&mut self.overflowed)
+    }
+
+    /// Returns the number of messages dropped while being forwarded to another node. Each call
+    /// resets the count to 0.
+    pub fn take_unforwarded(&mut self) -> u64 {
+        core::mem::take(&mut self.relay.dropped)
+    }
+
+    /// Returns the number of clients that are logged in on this node.
+    pub fn client_count(&self) -> usize {
+        self.names.len()
+    }
+
+    /// Sets whether clients can connect. The node accepts connections only when its copy of the
+    /// replicated state is up to date. A node with outdated state might accept a deleted account or
+    /// deliver old retained messages.
+    pub fn set_serving(&mut self, serving: bool) {
+        self.serving = serving;
+    }
+
+    /// Sets whether this node has left its cluster.
+    pub const fn set_left(&mut self, left: bool) {
+        self.left = left;
+    }
+
+    /// Sets whether the cluster can currently commit proposals. While the cluster cannot commit,
+    /// the broker rejects clients that need a persistent session.
+    pub fn set_quorum(&mut self, available: bool) {
+        self.quorum = available;
+    }
+
+    /// Handles a newly accepted MQTT connection.
+    pub fn handle_opened(&mut self, view: BrokerView<'_>, stream: StreamId, origin: Origin) {
+        let connection = Connection::new(view.now.instant, self.config.connection.clone());
+        let session = Session::new(self.config.session);
+        self.clients.insert(stream, Box::new(Client::new(origin, connection, session)));
+        self.settle(view, stream);
+    }
+
+    /// Handles bytes that a client has sent.
+    pub fn handle_bytes(&mut self, view: BrokerView<'_>, stream: StreamId, bytes: &[u8]) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        client.connection.handle_bytes(view.now.instant, bytes);
+        let proposals = self.waiting.len();
+        self.settle(view, stream);
+        self.throttle(stream, proposals);
+    }
+
+    /// Records that the I/O layer has written the given number of bytes to a client's socket.
+    pub fn handle_drained(&mut self, view: BrokerView<'_>, stream: StreamId, bytes: usize) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        client.unsent_bytes = client.unsent_bytes.saturating_sub(bytes);
+        self.settle(view, stream);
+    }
+
+    /// Handles the closing of an MQTT connection.
+    pub fn handle_closed(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        self.closing.remove(&stream);
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        client.connection.handle_end();
+        self.settle(view, stream);
+    }
+
+    /// Returns the next deadline for calling [`Self::handle_timeout`], with a label that names the
+    /// timer.
+    pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        let client = self.deadlines.first().map(|(at, _)| (*at, "mqtt client"));
+        let will = self.wills_at.map(|at| (at, "mqtt will"));
+        let deferred = self.deferred.front().map(|deferred| deferred.until);
+        let queries = self.queries.values().map(|query| query.until);
+        let peers = queries.chain(deferred).chain(self.relay.poll_timeout()).min();
+        let peers = peers.map(|at| (at, "mqtt peers"));
+        let stats = Some((self.stats.due(), "mqtt figures"));
+        let again = self.retry_at.map(|at| (at, "mqtt retry"));
+        let missed = self.backlog_deadline().map(|at| (at, "mqtt missed events"));
+        let retained = self.slices.poll_timeout().map(|at| (at, "mqtt retained"));
+        [client, will, again, missed, retained, peers, stats].into_iter().flatten().min()
+    }
+
+    /// Processes all of the broker's timers that have expired.
+    pub fn handle_timeout(&mut self, view: BrokerView<'_>) {
+        self.release_acks(view);
+        while let Some((at, stream)) = self.deadlines.first().copied() {
+            if at > view.now.instant {
+                break;
+            }
+            self.deadlines.pop_first();
+            self.armed.remove(&stream);
+            if let Some(client) = self.clients.get_mut(&stream) {
+                client.connection.handle_timeout(view.now.instant);
+                self.propose_dequeue(view, stream);
+                self.settle(view, stream);
+            }
+        }
+        if self.stalled_retry_at.is_some_and(|at| at <= view.now.instant) {
+            self.resume_stalled(view);
+        }
+        self.catch_up(view);
+        self.serve_retained(view);
+        self.publish_delayed_wills(view);
+        self.finish_queries(view);
+        self.publish_stats(view);
+        if self.retry_at.is_some_and(|at| at <= view.now.instant) {
+            self.retry_at = None;
+            for request in core::mem::take(&mut self.retries) {
+                // Retry a proposal only if it has not been committed in the meantime.
+                if let Some((_, command)) = self.waiting.get(&request) {
+                    let command = command.clone();
+                    self.effects.push_back(Effect::Propose(Proposal { request, command }));
+                }
+            }
+        }
+    }
+
+    fn token(&mut self) -> Token {
+        self.next_token += 1;
+        Token(self.next_token)
+    }
+
+    /// Processes all pending work for one client's connection. The method handles the received
+    /// packets, sends the queued messages and reschedules the client's timer. A re-entrant call for
+    /// the same client returns immediately. Otherwise, a burst of thousands of messages would cause
+    /// deep recursion.
+    fn settle(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        if core::mem::replace(&mut client.settling, true) {
+            return;
+        }
+        while let Some(event) = self.next_event(view, stream) {
+            self.handle_event(view, stream, event);
+        }
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        client.settling = false;
+        self.pump(view, stream);
+        self.flush(stream);
+        self.arm(stream);
+    }
+
+    fn handle_event(&mut self, view: BrokerView<'_>, stream: StreamId, event: Event) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        let is_wrong = |kind, ack: &Ack| client.session.is_wrong_ack(kind, ack.packet_id);
+        match event {
+            Event::Connect(connect) => self.connect(view, stream, connect),
+            Event::Publish(publish) => self.handle_publish(view, stream, publish),
+            Event::Puback(ack) if is_wrong(Puback, &ack) => client.connection.reject_ack(Puback),
+            Event::Pubrec(ack) if is_wrong(Pubrec, &ack) => client.connection.reject_ack(Pubrec),
+            Event::Pubcomp(ack) if is_wrong(Pubcomp, &ack) => client.connection.reject_ack(Pubcomp),
+            Event::Puback(ack) => {
+                self.acked(view, stream, |session| session.handle_puback(ack.packet_id).ok())
+            }
+            Event::Pubrec(ack) => self.handle_pubrec(view, stream, &ack),
+            Event::Pubcomp(ack) => self.handle_pubcomp(view, stream, ack.packet_id),
+            Event::Pubrel(ack) => self.handle_pubrel(view, stream, ack.packet_id),
+            Event::Subscribe(subscribe) => {
+                client.ordering.subscribing.insert(subscribe.packet_id);
+                self.handle_subscribe(view, stream, subscribe);
+            }
+            Event::Unsubscribe { packet_id, filters } => {
+                client.ordering.subscribing.insert(packet_id);
+                self.unsubscribe(view, stream, packet_id, filters);
+            }
+            Event::Closed(closed) => self.closed(view, stream, &closed),
+        }
+    }
+
+    /// Sends a packet to a client. Send errors are ignored, because they mean that the connection
+    /// is already closing.
+    fn send(&mut self, view: BrokerView<'_>, stream: StreamId, packet: Packet) {
+        if let Some(client) = self.clients.get_mut(&stream) {
+            let _ = client.connection.send(view.now.instant, packet);
+        }
+    }
+
+    /// Passes a client's outgoing bytes to the I/O layer, unless too many earlier bytes are waiting
+    /// to be sent. Also tells the I/O layer to pause or resume reading from the connection as
+    /// needed.
+    fn flush(&mut self, stream: StreamId) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        client.unflushed = false;
+        if client.unsent_bytes < UNSENT_BYTES_MAX
+            && let Some(bytes) = client.connection.poll_transmit()
+        {
+            client.unsent_bytes += bytes.len();
+            self.effects.push_back(Effect::Write { stream, bytes });
+        }
+        let waits = client.pending_acks.len() >= delayed_acks::PENDING_ACKS_MAX
+            || !client.ordering.postponed.is_empty();
+        let pause = waits || self.throttled.contains(&stream) || !client.connection.wants_bytes();
+        if pause != client.paused {
+            client.paused = pause;
+            self.effects.push_back(Effect::PauseReading { stream, pause });
+        }
+    }
+
+    fn arm(&mut self, stream: StreamId) {
+        let wanted = self.clients.get(&stream).and_then(|client| client.deadline());
+        let armed = self.armed.get(&stream).copied();
+        if wanted == armed {
+            return;
+        }
+        if let Some(at) = armed {
+            self.deadlines.remove(&(at, stream));
+            self.armed.remove(&stream);
+        }
+        if let Some(at) = wanted {
+            self.deadlines.insert((at, stream));
+            self.armed.insert(stream, at);
+        }
+    }
+}

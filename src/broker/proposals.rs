@@ -1,0 +1,377 @@
+//! Tracks the broker's pending Raft proposals, and the clients that are waiting for the results.
+//!
+//! If the cluster fails to commit an MQTT message, either the broker or the publishing client
+//! retries. Retries preserve order: a retried message reaches the Raft log before any messages
+//! published after it. The broker acknowledges such a message only after the cluster has committed
+//! or rejected it.
+
+use std::collections::BTreeSet;
+
+use clock::Duration;
+use mqtt::{Packet, PacketId, Qos, ReasonCode, Version};
+use rand_chacha::rand_core::Rng;
+use store::{Command, Proposal, ProposalError, Qos2Ack, Refusal, Reply, RequestId};
+
+use super::publish::reason_of;
+use super::retained_delivery::PendingRetained;
+use super::{Broker, BrokerView, Effect, Incident, StreamId};
+
+/// Delay before the broker retries a failed Raft proposal.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// Says which MQTT client, if any, is waiting for the result of a Raft proposal.
+#[derive(Debug)]
+pub(super) enum Waiter {
+    /// A client is waiting for the cluster to open its session.
+    Open(StreamId),
+    /// A connecting client is waiting for the cluster to store its will.
+    Will(StreamId),
+    /// A client without a persistent session has requested a shared subscription. The client is
+    /// waiting for the cluster to create a session for it in the replicated state.
+    Share(StreamId),
+    /// A client is waiting for the broker to acknowledge its PUBLISH.
+    Publish { stream: StreamId, packet_id: PacketId, qos: Qos },
+    /// A client published a QoS 2 message, but disconnected while the message was waiting to be
+    /// committed. The client's session outlives the connection.
+    Left { name: String, packet_id: PacketId },
+    /// A client is waiting for the broker to acknowledge its SUBSCRIBE or UNSUBSCRIBE.
+    Subscribe { stream: StreamId, ack: Box<Packet>, retained: Vec<PendingRetained> },
+    /// A client has requested a LoRaWAN downlink with a QoS 1 PUBLISH. The pending proposal adds
+    /// the MQTT message to the queues of persistent sessions. A separate proposal adds the downlink
+    /// to the device's queue. The client's PUBACK depends on the result of the proposal that queues
+    /// the downlink.
+    BesideDownlink { stream: StreamId, packet_id: PacketId },
+    /// A client is waiting for the answer to its PUBREL or PUBREC.
+    Qos2 { stream: StreamId, ack: Qos2Ack },
+    /// No client is waiting for the result. If the cluster fails to commit the proposal, the broker
+    /// retries it.
+    Nobody,
+}
+
+/// Returns whether the broker drops `command` instead of retrying it after a failed proposal. The
+/// broker never retries a QoS 0 message. A late retry of a retained QoS 0 message could overwrite a
+/// newer retained message on the same topic.
+fn is_lossy(command: &Command) -> bool {
+    matches!(command, Command::PublishMessage(message) if message.qos == 0)
+}
+
+/// Returns whether the publisher, rather than the broker, repeats a message that was not committed.
+/// A QoS 2 message whose packet id only this node knows would be taken for a duplicate.
+fn is_resent(qos: Qos, command: &Command) -> bool {
+    qos == Qos::AtLeastOnce || matches!(command, Command::PublishQos2(_))
+}
+
+impl Broker {
+    /// Handles the replicated state machine's reply to a committed proposal. Returns false if the
+    /// proposal did not come from the broker.
+    pub fn handle_reply(
+        &mut self,
+        view: BrokerView<'_>,
+        request: RequestId,
+        reply: &Reply,
+    ) -> bool {
+        let Some((waiting, command)) = self.waiting.remove(&request) else { return false };
+        if matches!(reply, Reply::Refused(why) if *why != Refusal::Fenced)
+            && self.is_last_attempt(&waiting)
+        {
+            self.deliver_unstored(view, &command);
+        }
+        if let (Waiter::Nobody, Command::Enqueue { dev_eui, .. }, Reply::Refused(why)) =
+            (&waiting, &command, reply)
+        {
+            self.incidents
+                .push(Incident::QuotaExceeded { name: dev_eui.to_string(), why: why.to_string() });
+        }
+        self.handle_result(view, waiting, reply);
+        self.retained_failed(view, request, &command);
+        self.resume_after(view, request);
+        true
+    }
+
+    /// Returns whether this was the publisher's last attempt to send the message. If the cluster
+    /// refuses to store a message, an MQTT 3.1.1 client gets only one retry. If the retry fails
+    /// too, the broker acknowledges the message anyway, to stop the client from resending it
+    /// forever.
+    fn is_last_attempt(&self, waiting: &Waiter) -> bool {
+        match waiting {
+            Waiter::Nobody => true,
+            Waiter::Publish { stream, packet_id, .. } => {
+                self.clients.get(stream).is_some_and(|client| {
+                    let is_v311 = client.connection.version() < Version::V5;
+                    is_v311 && client.retransmitted.contains(packet_id)
+                })
+            }
+            Waiter::Open(_)
+            | Waiter::Will(_)
+            | Waiter::Share(_)
+            | Waiter::Left { .. }
+            | Waiter::Subscribe { .. }
+            | Waiter::Qos2 { .. }
+            | Waiter::BesideDownlink { .. } => false,
+        }
+    }
+
+    fn handle_result(&mut self, view: BrokerView<'_>, waiting: Waiter, reply: &Reply) {
+        match waiting {
+            Waiter::Open(stream) => self.session_committed(view, stream, reply),
+            Waiter::Will(stream) => self.will_committed(view, stream),
+            Waiter::Share(stream) => self.opened_for_sharing(view, stream, reply),
+            Waiter::Publish { stream, .. } if *reply == Reply::Refused(Refusal::Fenced) => {
+                self.end(view, stream, ReasonCode::SessionTakenOver);
+            }
+            Waiter::Publish { stream, packet_id, qos } => {
+                let reason = reason_of(reply);
+                if reason.is_error() {
+                    self.incidents.push(Incident::PublishRefused { reason });
+                }
+                if let (Reply::Refused(why), Some(client)) = (reply, self.clients.get(&stream)) {
+                    let (name, why) = (client.name().to_owned(), why.to_string());
+                    self.incidents.push(Incident::QuotaExceeded { name, why });
+                }
+                self.acknowledge(view, stream, packet_id, qos, reason);
+            }
+            Waiter::Subscribe { stream, ack, retained } => {
+                self.subscribe_committed(view, stream, *ack, retained, reply);
+            }
+            Waiter::Qos2 { stream, ack } => self.qos2_committed(view, stream, ack, reply),
+            Waiter::Left { name, packet_id } if matches!(reply, Reply::Refused(_)) => {
+                self.forget_received(&name, packet_id);
+            }
+            Waiter::Left { .. } | Waiter::BesideDownlink { .. } | Waiter::Nobody => {}
+        }
+    }
+
+    /// Handles the failure of a proposal. Returns false if the proposal did not come from the
+    /// broker.
+    pub fn handle_proposal_failed(
+        &mut self,
+        view: BrokerView<'_>,
+        request: RequestId,
+        why: ProposalError,
+    ) -> bool {
+        let Some((waiting, command)) = self.waiting.remove(&request) else { return false };
+        self.handle_rejected(view, request, (waiting, command.clone()), why);
+        if !self.waiting.contains_key(&request) {
+            self.retained_failed(view, request, &command);
+        }
+        self.resume_after(view, request);
+        true
+    }
+
+    fn handle_rejected(
+        &mut self,
+        view: BrokerView<'_>,
+        request: RequestId,
+        (waiting, command): (Waiter, Command),
+        why: ProposalError,
+    ) {
+        match waiting {
+            Waiter::Open(stream) => self.refuse(view, stream, ReasonCode::ServerUnavailable),
+            Waiter::Will(stream) => self.will_committed(view, stream),
+            // The broker disconnects the client. After reconnecting, the client resends this
+            // message and all later unacknowledged messages in order. The broker must leave the
+            // retry to the client. If the broker retried this message itself, the client's later
+            // messages might be committed during the retry delay and overtake it.
+            Waiter::Publish { stream, qos, .. }
+                if is_resent(qos, &command)
+                    && matches!(why, ProposalError::NoQuorum | ProposalError::Unknown) =>
+            {
+                self.end(view, stream, ReasonCode::ServerUnavailable);
+            }
+            Waiter::Publish { stream, packet_id, qos } => match why {
+                // The cluster might still commit the failed proposal. The broker retries with the
+                // same request ID, so the message is applied at most once. The broker acknowledges
+                // the message after the cluster has committed or rejected it.
+                ProposalError::Unknown | ProposalError::NoQuorum => {
+                    let waiting = Waiter::Publish { stream, packet_id, qos };
+                    self.retry_publish(view, request, waiting, command);
+                }
+                ProposalError::DiskFull | ProposalError::Stopping => {
+                    self.reject_for_quota(view, stream, packet_id, qos);
+                }
+                ProposalError::TooLarge => {
+                    if self.is_last_attempt(&waiting) {
+                        self.deliver_unstored(view, &command);
+                    }
+                    self.acknowledge(view, stream, packet_id, qos, ReasonCode::QuotaExceeded);
+                }
+            },
+            Waiter::Left { name, packet_id } if why == ProposalError::TooLarge => {
+                self.forget_received(&name, packet_id);
+            }
+            Waiter::Left { .. } | Waiter::Qos2 { .. } => {
+                self.retry_publish(view, request, waiting, command);
+            }
+            Waiter::Subscribe { stream, .. } | Waiter::Share(stream) => {
+                self.end(view, stream, ReasonCode::ServerUnavailable);
+            }
+            Waiter::BesideDownlink { stream, packet_id }
+                if self.is_unacknowledged(stream, packet_id) =>
+            {
+                self.end(view, stream, ReasonCode::ServerUnavailable);
+            }
+            Waiter::BesideDownlink { .. } | Waiter::Nobody
+                if why != ProposalError::Stopping && !is_lossy(&command) =>
+            {
+                self.retry_publish(view, request, Waiter::Nobody, command);
+            }
+            // If the cluster commits the message after all, the broker delivers it at that point.
+            Waiter::BesideDownlink { .. } | Waiter::Nobody if why == ProposalError::Unknown => {}
+            Waiter::BesideDownlink { .. } | Waiter::Nobody => self.deliver_unstored(view, &command),
+        }
+    }
+
+    /// Makes the broker responsible for a disconnected client's uncommitted messages. From now on,
+    /// the broker retries these messages itself instead of relying on the client to resend them.
+    /// Call this after a DISCONNECT: the client has sent these messages before it, and might never
+    /// come back.
+    pub(super) fn adopt_proposals(&mut self, gone: StreamId) {
+        for (waiting, _) in self.waiting.values_mut() {
+            if let Waiter::Publish { stream, .. } | Waiter::BesideDownlink { stream, .. } = waiting
+                && *stream == gone
+            {
+                *waiting = Waiter::Nobody;
+            }
+        }
+    }
+
+    /// Cancels the pending Raft proposals for the messages that a client resends after it has lost
+    /// its connection (see [`is_resent`]). If the proposals were not cancelled, a message from the
+    /// old connection could be committed after the resent messages, which would break the message
+    /// order.
+    pub(super) fn withdraw(&mut self, view: BrokerView<'_>, gone: StreamId) {
+        let unacknowledged = |(waiting, command): &(Waiter, Command)| {
+            if let Waiter::Publish { stream, packet_id, qos } = waiting
+                && *stream == gone
+                && is_resent(*qos, command)
+            {
+                return Some(*packet_id);
+            }
+            None
+        };
+        let packets: BTreeSet<_> = self.waiting.values().filter_map(unacknowledged).collect();
+        let goes_with_it = |waiting: &Waiter| {
+            matches!(waiting, Waiter::BesideDownlink { stream, packet_id }
+                if *stream == gone && packets.contains(packet_id))
+        };
+        let withdrawn = self
+            .waiting
+            .extract_if(.., |_, one| unacknowledged(one).is_some() || goes_with_it(&one.0));
+        for (request, (_, command)) in withdrawn.collect::<Vec<_>>() {
+            self.retained_failed(view, request, &command);
+            self.retries.retain(|waits| *waits != request);
+            self.awaited.remove(&request);
+            self.effects.push_back(Effect::Withdraw(request));
+        }
+    }
+
+    /// Ties the pending QoS 2 messages of a closed connection to the session `name`, which goes on.
+    pub(super) fn keep_qos2(&mut self, gone: StreamId, name: &str) {
+        for (waiting, _) in self.waiting.values_mut() {
+            if let Waiter::Publish { stream, packet_id, qos: Qos::ExactlyOnce } = waiting
+                && *stream == gone
+            {
+                *waiting = Waiter::Left { name: name.to_owned(), packet_id: *packet_id };
+            }
+        }
+    }
+
+    /// Returns whether the original of a resent QoS 2 message is still waiting to be committed. In
+    /// that case, the broker waits until the cluster has committed or rejected the original
+    /// message, and then acknowledges the resent copy.
+    pub(super) fn is_uncommitted(&mut self, of: StreamId, name: &str, packet: PacketId) -> bool {
+        for (waiting, _) in self.waiting.values_mut() {
+            match waiting {
+                Waiter::Publish { stream, packet_id, qos: Qos::ExactlyOnce }
+                    if (*stream, *packet_id) == (of, packet) =>
+                {
+                    return true;
+                }
+                Waiter::Left { name: left, packet_id }
+                    if (&**left, *packet_id) == (name, packet) =>
+                {
+                    let qos = Qos::ExactlyOnce;
+                    *waiting = Waiter::Publish { stream: of, packet_id: packet, qos };
+                    return true;
+                }
+                Waiter::Open(_)
+                | Waiter::Will(_)
+                | Waiter::Share(_)
+                | Waiter::Publish { .. }
+                | Waiter::Left { .. }
+                | Waiter::Subscribe { .. }
+                | Waiter::Qos2 { .. }
+                | Waiter::BesideDownlink { .. }
+                | Waiter::Nobody => {}
+            }
+        }
+        false
+    }
+
+    /// Removes a QoS 2 message's packet ID from the publisher's session. Called when the cluster
+    /// refuses to store a QoS 2 message whose publisher has already disconnected. If the client
+    /// resends the message, the broker treats it as a new message.
+    fn forget_received(&mut self, name: &str, packet_id: PacketId) {
+        if let Some(offline) = self.offline.get_mut(name) {
+            offline.forget_received(packet_id);
+        }
+        let stream = self.names.get(name);
+        if let Some(client) = stream.and_then(|stream| self.clients.get_mut(stream)) {
+            client.session.refuse_publish(packet_id);
+        }
+    }
+
+    fn is_unacknowledged(&self, of: StreamId, packet: PacketId) -> bool {
+        self.waiting.values().any(|(waiting, _)| {
+            matches!(waiting, Waiter::Publish { stream, packet_id, .. }
+                if (*stream, *packet_id) == (of, packet))
+        })
+    }
+
+    fn retry_publish(
+        &mut self,
+        view: BrokerView<'_>,
+        request: RequestId,
+        waiting: Waiter,
+        command: Command,
+    ) {
+        self.waiting.insert(request, (waiting, command));
+        self.retries.push(request);
+        self.retry_at.get_or_insert(view.now.instant + RETRY_AFTER);
+    }
+
+    /// Proposes a command to the cluster with a new request ID. If failed proposals are waiting to
+    /// be retried, the new proposal is queued behind them. This keeps the proposals in order. For
+    /// example, the cluster must close a client's old connection before it records the client's new
+    /// connection.
+    pub(super) fn propose(&mut self, waiting: Waiter, command: Command) {
+        self.submit(waiting, command);
+    }
+
+    /// Proposes a command that must take effect before the client's next SUBSCRIBE or UNSUBSCRIBE.
+    pub(super) fn propose_before_subscribe(
+        &mut self,
+        stream: StreamId,
+        waiting: Waiter,
+        command: Command,
+    ) {
+        let request = self.submit(waiting, command);
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.ordering.awaits = Some(request);
+        }
+    }
+
+    fn submit(&mut self, waiting: Waiter, command: Command) -> RequestId {
+        let mut name = [0; 16];
+        self.rng.fill_bytes(&mut name);
+        let request = RequestId(name);
+        self.note_retained_proposal(request, &command);
+        self.waiting.insert(request, (waiting, command.clone()));
+        if self.retries.is_empty() {
+            self.effects.push_back(Effect::Propose(Proposal { request, command }));
+        } else {
+            self.retries.push(request);
+        }
+        request
+    }
+}

@@ -1,0 +1,138 @@
+//! Implements the broker side of MQTT shared subscriptions. The replicated state records which
+//! clients belong to each shared subscription group. QoS 1 and QoS 2 messages go through the Raft
+//! log, and so do all events. When an event or message goes through the Raft log, the replicated
+//! state machine picks one client from each subscribed group. When a message bypasses the Raft log,
+//! this module decides which client in each group receives it.
+//!
+//! A client needs a session in the replicated state to hold its shared subscriptions. If a client
+//! has no persistent session, the cluster creates a temporary session when the client makes its
+//! first shared subscription. This temporary session contains only the client's shared
+//! subscriptions. The cluster deletes the session when the client disconnects. Source: MQTT 5.0
+//! §4.8.2.
+
+use std::sync::Arc;
+
+use mqtt::{Event, Qos, ReasonCode, SubscribeEvent};
+use store::{ANONYMOUS, ClientSession, Command, Feature, MqttLimit, Reply, ShareGroup};
+
+use super::client::Client;
+use super::deliver::Match;
+use super::message::Message;
+use super::{Broker, BrokerView, StreamId, Waiter};
+
+/// Whether a client is allowed to use shared subscriptions.
+pub(super) fn may_share(view: BrokerView<'_>, client: &Client) -> bool {
+    let has_account = client.identity.as_ref().is_some_and(|one| one.account.name != ANONYMOUS);
+    has_account && view.state.supports(Feature::ClusteredBroker)
+}
+
+impl Broker {
+    /// Handles a SUBSCRIBE. A shared subscription requires a session in the replicated state. If
+    /// the cluster has not stored a session for the client yet, the broker postpones the SUBSCRIBE
+    /// and asks the cluster to create one.
+    pub(super) fn handle_subscribe(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        event: SubscribeEvent,
+    ) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        let Some(identity) = &client.identity else { return };
+        let requests = event.requests.iter();
+        let mut shared =
+            requests.filter(|(one, _)| one.as_ref().is_ok_and(|one| one.group.is_some()));
+        if shared.clone().any(|(_, options)| options.no_local) {
+            // MQTT 5.0 §3.8.3.1 forbids the No Local option in a shared subscription.
+            return self.end(view, stream, ReasonCode::ProtocolError);
+        }
+        if shared.next().is_none() || client.fence.is_some() || !may_share(view, client) {
+            return self.subscribe(view, stream, event);
+        }
+        let command = Command::OpenClientSession {
+            client_id: identity.name.clone(),
+            account: identity.account.name.clone(),
+            clean_start: true,
+            expiry_s: 0,
+            node: self.config.node,
+        };
+        if !self.quorum || client.ordering.is_ending {
+            return self.end(view, stream, ReasonCode::ServerUnavailable);
+        }
+        client.ordering.postponed.push_front(Event::Subscribe(event));
+        self.propose_before_subscribe(stream, Waiter::Share(stream), command);
+    }
+
+    /// Called when the cluster has created a session for the client's shared subscriptions, or has
+    /// refused to. On success, the broker resumes the client's postponed SUBSCRIBE.
+    pub(super) fn opened_for_sharing(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        reply: &Reply,
+    ) {
+        let Reply::ClientSession { fence, .. } = reply else {
+            return self.end(view, stream, ReasonCode::QuotaExceeded);
+        };
+        let Some(client) = self.clients.get_mut(&stream) else {
+            return self.close_unwanted(view, *fence);
+        };
+        client.fence = Some(*fence);
+        self.settle(view, stream);
+    }
+
+    /// Delivers a message to one connected member of each matching shared subscription group. This
+    /// is used for messages that bypass the Raft log.
+    pub(super) fn deliver_shared(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
+        for ShareGroup { share, members } in view.state.share_groups(&message.topic) {
+            let own = self.config.node;
+            let is_reached = |one: &&ClientSession| match one.node {
+                Some(node) if node == own => self.names.contains_key(&one.client_id),
+                node => self.relay.unmasked(view.now.instant).any(|other| Some(other) == node),
+            };
+            let key = |one: &ClientSession| (one.fence, share.clone());
+            let turn = |one: &ClientSession| self.last_chosen.get(&key(one)).copied().unwrap_or(0);
+            let origin = (message.topic.as_str(), &*message.publisher);
+            let reached = members.into_iter().filter(is_reached);
+            let Some(chosen) = view.state.share_strategy().choose(reached, origin, turn) else {
+                continue;
+            };
+            if self.last_chosen.len() >= view.state.mqtt_count_limit(MqttLimit::Sessions) {
+                self.last_chosen.pop_first();
+            }
+            self.next_token += 1;
+            self.last_chosen.insert(key(chosen), self.next_token);
+            match chosen.node.filter(|node| *node != own) {
+                Some(node) => self.forward(
+                    view,
+                    &[(node, None)].into(),
+                    message,
+                    Some((chosen.client_id.clone(), share)),
+                ),
+                None => self.deliver_to_member(view, message, &chosen.client_id, &share),
+            }
+        }
+    }
+
+    /// Delivers a message at QoS 0 to one member of the shared subscription `share`. `name`
+    /// identifies the recipient's session (`account/client ID`).
+    pub(super) fn deliver_to_member(
+        &mut self,
+        view: BrokerView<'_>,
+        message: &Arc<Message>,
+        name: &str,
+        share: &str,
+    ) {
+        let Some(stream) = self.names.get(name).copied() else { return };
+        let client = self.clients.get(&stream);
+        let Some(wanted) = client.and_then(|client| client.subscriptions.get(share)) else {
+            return;
+        };
+        let found = Match {
+            stream,
+            qos: Qos::AtMostOnce,
+            retain_as_published: wanted.options.retain_as_published,
+            identifiers: wanted.identifier.into_iter().collect(),
+        };
+        self.deliver_to(view, message, found, super::deliver::Source::Client);
+    }
+}

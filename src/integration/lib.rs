@@ -1,0 +1,5 @@
+//! The JSON that applications exchange with the server: events out, downlink commands in. The forms
+//! are those of ChirpStack's `integration.proto`, whether MQTT or the API carries them.
+
+pub mod command_down;
+pub mod event_json;

@@ -1,0 +1,205 @@
+//! Passes messages between the gateway sockets, the LoRaWAN MAC layer (the `mac` crate) and the
+//! other nodes. Uplinks flow from the gateway sockets to the MAC layer. Each downlink from the MAC
+//! layer is routed to the node that received the gateway's most recent PULL_DATA.
+
+use std::collections::BTreeMap;
+
+use broker::BrokerView;
+use clock::Now;
+use gateway::{GatewaySettings, Output, Refusal, semtech};
+use integration::event_json;
+use lorawan::{Downlink, TxAck, TxStatus, Uplink};
+use mac::LogEvent;
+use store::{Command, Proposal};
+
+use crate::effect::Effect;
+use crate::live_view;
+use crate::machine::{Node, Phase, state_view};
+use crate::metrics::drops::DropReason;
+use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
+
+impl Node {
+    /// Returns how many frames this node has refused because their gateway is not registered.
+    pub const fn unregistered_frames(&self) -> u64 {
+        self.unregistered_frames
+    }
+
+    fn handle_uplink(&mut self, now: Now, uplink: Uplink) {
+        let takes_frames = match &self.phase {
+            Phase::Starting => false,
+            Phase::Serving => true,
+            Phase::Draining(drain) => drain.takes_frames(),
+        };
+        if !takes_frames {
+            return self.metrics.count("tern_uplinks_refused_total", "not_serving");
+        }
+        let gateway = uplink.gateway;
+        let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
+        match self.mac.handle_uplink(now, &devices, uplink) {
+            Ok(()) => self.metrics.count("tern_uplinks_total", "taken_up"),
+            Err(error) => {
+                self.metrics.count("tern_uplinks_refused_total", error.reason());
+                if matches!(error, mac::UplinkError::Overloaded { .. }) {
+                    self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
+                }
+                self.show(now, live_view::refused_uplink(now, gateway, &error));
+            }
+        }
+    }
+
+    pub(crate) fn handle_output(&mut self, now: Now, output: Output) {
+        match output {
+            Output::Send { listener, to, bytes } => {
+                self.effects.push_back(Effect::SendDatagram { listener, to, bytes });
+            }
+            Output::Uplink(uplink) => self.handle_uplink(now, uplink),
+            Output::Stat { .. } => self.metrics.count("tern_uplinks_total", "gateway_stat"),
+            Output::TxAck(ack) => match self.peer_downlinks.remove(&(ack.gateway, ack.downlink_id))
+            {
+                Some(node) => {
+                    if ack.status != TxStatus::Ok {
+                        self.mac.handle_peer_downlink_refused(ack.gateway, ack.downlink_id);
+                    }
+                    self.peers.send(node, PeerMessage::tx_ack(ack));
+                }
+                None => self.mac.handle_tx_ack(now, ack),
+            },
+            // The gateway has not sent a TX_ACK in time. Do not retry the downlink here. The MAC
+            // layer has its own timeout, and has already moved on to the next gateway or receive
+            // window.
+            Output::TxAckTimeout { gateway, downlink_id } => {
+                self.peer_downlinks.remove(&(gateway, downlink_id));
+                self.metrics.count("tern_downlinks_total", "no_tx_ack");
+            }
+            Output::PathConfirmed { gateway, before } => self.note_path(now, gateway, before),
+            Output::StrayTxAck { gateway, datagram } => {
+                if self.state.gateway(gateway).is_some() {
+                    self.peers.broadcast(&PeerMessage::StrayTxAck { gateway, datagram });
+                }
+            }
+            Output::PathChanged { gateway, address } => {
+                if self.state.gateway(gateway).is_some() {
+                    self.show(now, live_view::path_changed(now, gateway, address));
+                }
+            }
+            Output::DuplicateEui { gateway, addresses } => {
+                self.show(now, live_view::duplicate_gateway(now, gateway, addresses));
+            }
+            Output::UnregisteredGateway { gateway, from } => {
+                self.show(now, live_view::unknown_gateway(now, gateway, from));
+            }
+            Output::Refused { from, gateway, refusal } => {
+                self.metrics.count("tern_gateway_refused_total", refusal.reason());
+                if let Refusal::Semtech(semtech::Refusal::Unregistered { frames }) = refusal {
+                    self.unregistered_frames += frames as u64;
+                }
+                self.show(now, live_view::refused_datagram(now, from, gateway, &refusal));
+            }
+        }
+    }
+
+    pub(crate) fn handle_mac_effect(&mut self, now: Now, effect: mac::Effect) {
+        let (request, command) = match effect {
+            mac::Effect::Accept { request, accept } => (request, Command::AcceptUplink(accept)),
+            mac::Effect::Join { request, join } => (request, Command::AcceptJoin(join)),
+            mac::Effect::Plan { request, plan } => (request, Command::PlanDownlink(plan)),
+            mac::Effect::Record { request, record } => (request, Command::RecordTxAck(record)),
+            mac::Effect::PersistFCnt(write) => return self.persist(&write),
+            mac::Effect::Buffer(write) => return self.buffer_uplink(&write),
+            mac::Effect::Unbuffer { id: name, outcome } => {
+                self.forget(&name);
+                return self.publish_outcome(now, &name, outcome);
+            }
+            mac::Effect::AnnounceBuffered(accept) => return self.publish_provisional(now, &accept),
+            mac::Effect::Send(downlink) => return self.send(now, &downlink),
+            mac::Effect::ForwardUplink { to, uplink } => {
+                let message =
+                    PeerMessage::Uplink(Box::new(ForwardedUplink::of(&uplink, now.instant)));
+                self.metrics.count("tern_uplinks_total", "handed_over");
+                return self.peers.send(to, message);
+            }
+            mac::Effect::Report(verdict) => {
+                let name = match verdict.outcome {
+                    mac::FrameOutcome::Accepted { .. }
+                    | mac::FrameOutcome::Buffered { .. }
+                    | mac::FrameOutcome::Late { .. }
+                    | mac::FrameOutcome::Joined { .. }
+                    | mac::FrameOutcome::WrongPlan(_)
+                    | mac::FrameOutcome::Repeated { .. } => "tern_uplinks_total",
+                    mac::FrameOutcome::Refused(_) | mac::FrameOutcome::Dropped { .. } => {
+                        "tern_uplinks_refused_total"
+                    }
+                    mac::FrameOutcome::Sent { .. }
+                    | mac::FrameOutcome::GatewayRefused { .. }
+                    | mac::FrameOutcome::NotSent(_)
+                    | mac::FrameOutcome::ItemUnsent
+                    | mac::FrameOutcome::GivenUp => "tern_downlinks_total",
+                };
+                self.metrics.count(name, verdict.outcome.reason());
+                self.count_dropped_uplink(now, &verdict);
+                tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
+                return self.show(now, live_view::verdict(now, &verdict));
+            }
+            mac::Effect::Reached { step, after } => return self.metrics.reached(step, after),
+            mac::Effect::Log(event) => return self.notice(now, &event),
+        };
+        self.effects.push_back(Effect::Propose(Proposal { request, command }));
+    }
+
+    /// Sends a downlink to its gateway. If another node received the gateway's most recent
+    /// PULL_DATA, this node asks that node to send the downlink.
+    fn send(&mut self, now: Now, downlink: &Downlink) {
+        let gateway = downlink.gateway;
+        let own = self.gateways.known(gateway).and_then(|known| known.path_at);
+        let own_age = own.map(|at| now.instant.since(at));
+        if let Some((node, age)) = self.peers.path(now.instant, gateway)
+            && own_age.is_none_or(|own| age < own)
+        {
+            let request = PeerMessage::Send(Box::new(DownlinkRequest::of(downlink, now.instant)));
+            self.metrics.count("tern_downlinks_total", "over_another_node");
+            return self.peers.send(node, request);
+        }
+        if !self.send_locally(now, downlink) {
+            let (downlink_id, status) = (downlink.downlink_id, TxStatus::InternalError);
+            self.mac.handle_tx_ack(now, TxAck { gateway, downlink_id, status });
+        }
+    }
+
+    /// Sends a downlink through one of this node's own sockets. Returns false if this node cannot
+    /// send the downlink.
+    pub(crate) fn send_locally(&mut self, now: Now, downlink: &Downlink) -> bool {
+        let settings = self.state.gateway(downlink.gateway).map(settings_of).unwrap_or_default();
+        match self.gateways.send(now.instant, downlink, settings) {
+            Ok(output) => {
+                self.handle_output(now, output);
+                true
+            }
+            Err(_) => {
+                self.metrics.count("tern_downlinks_total", "no_path");
+                false
+            }
+        }
+    }
+
+    /// Publishes an MQTT event of type `log`, but only to this node's own clients. The event is not
+    /// stored in the replicated event log.
+    fn notice(&mut self, now: Now, event: &LogEvent) {
+        let Some(device) = self.state.device(event.dev_eui) else { return };
+        let info = self.state.device_info(device);
+        let (level, code) = (live_view::log_level(event.level), live_view::log_code(event.code));
+        let context = BTreeMap::new();
+        let (topic, json) =
+            event_json::log_event(now.wall, &info, level, code, &event.description, &context);
+        self.broker.handle_notice(BrokerView { now, state: &self.state }, &topic, json);
+    }
+}
+
+fn settings_of(gateway: &store::model::Gateway) -> GatewaySettings {
+    let gain = (i32::from(gateway.antenna_gain_ddbi) + 5).div_euclid(10);
+    let antenna_gain_db = i8::try_from(gain).unwrap_or(0);
+    GatewaySettings {
+        antenna_gain_db,
+        power_max_dbm: gateway.max_eirp_dbm.map(|eirp| eirp.saturating_sub(antenna_gain_db)),
+        rf_chain: gateway.downlink_rf_chain,
+    }
+}

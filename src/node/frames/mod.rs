@@ -1,0 +1,5 @@
+//! Carries frames between the gateways, the MAC layer and the log, with or without a quorum.
+
+mod mac_dispatch;
+pub(crate) mod no_quorum;
+mod provisional;

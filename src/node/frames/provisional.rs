@@ -1,0 +1,92 @@
+//! Lets a node without a quorum publish uplinks over MQTT before they are committed. Each of these
+//! early events is marked as *provisional*, because the cluster might still reject the uplink. To
+//! publish uplinks before they are committed, set `minority.events = "provisional"` in the
+//! configuration.
+//!
+//! If the cluster later accepts the uplink, a regular event follows the provisional one and has the
+//! same event ID. The node later publishes exactly one outcome event: `confirmed` if the cluster
+//! accepts the uplink, or `withdrawn` if it does not.
+
+use std::sync::Arc;
+
+use broker::BrokerView;
+use clock::Now;
+use integration::event_json;
+use mac::{AcceptUplink, EventKind, EventSource, FrameId, event_id};
+use serde_json::{Value, json};
+use store::{Event, EventRecord, Id, UpEvent};
+
+use crate::machine::Node;
+
+impl Node {
+    fn event_of(&self, name: &FrameId) -> Id {
+        let cluster = self.state.cluster().map_or([0; 16], |cluster| cluster.id.0);
+        let FrameId { dev_eui, session_epoch, f_cnt, digest } = *name;
+        let source = EventSource::Uplink { session_epoch, f_cnt, digest };
+        Id(event_id(cluster, dev_eui, EventKind::Up, &source))
+    }
+
+    /// Publishes an uplink over MQTT before the cluster has committed it, and marks the event as
+    /// provisional.
+    pub(crate) fn publish_provisional(&mut self, now: Now, accept: &AcceptUplink) {
+        let Some(device) = self.state.device(accept.dev_eui).filter(|_| self.rules.provisional)
+        else {
+            return;
+        };
+        let sessions = device.session.iter().chain(&device.pending_session);
+        let session = sessions.into_iter().find(|one| one.epoch == accept.session_epoch);
+        let location = |reception: &mac::Reception| {
+            self.state.gateway(reception.gateway).map(|gateway| gateway.location)
+        };
+        let up = UpEvent {
+            dev_addr: session.map(|session| session.dev_addr).unwrap_or_default(),
+            adr: accept.adr,
+            dr: accept.dr,
+            f_cnt: accept.f_cnt,
+            f_port: accept.f_port,
+            confirmed: accept.confirmed,
+            data: accept.data.clone(),
+            receptions: accept.receptions.clone(),
+            frequency_hz: accept.frequency_hz,
+            modulation: accept.modulation,
+            late: true,
+            locations: Some(accept.receptions.iter().map(location).collect()),
+        };
+        let record = EventRecord {
+            sequence: 0,
+            id: self.event_of(&FrameId::of(accept)),
+            time: accept.received_at,
+            device: Arc::new(self.state.device_info(device)),
+            event: Event::Up(Box::new(up)),
+        };
+        let mut body = event_json::body(&record);
+        body["provisional"] = json!(true);
+        self.publish_locally(now, &event_json::topic(&record), &body);
+    }
+
+    /// Publishes a `confirmed` or `withdrawn` event for an uplink that this node published before
+    /// it was committed.
+    ///
+    /// * `outcome`: `Some(true)` if the cluster accepted the uplink, and `Some(false)` if the
+    ///   cluster rejected it. `None` means that this node did not publish the uplink ahead of its
+    ///   commit, so there is nothing to confirm or withdraw.
+    pub(crate) fn publish_outcome(&mut self, now: Now, name: &FrameId, outcome: Option<bool>) {
+        let device = self.state.device(name.dev_eui).filter(|_| self.rules.provisional);
+        let (Some(device), Some(accepted)) = (device, outcome) else { return };
+        let kind = if accepted { "confirmed" } else { "withdrawn" };
+        let application = device.application_id;
+        let topic = format!("application/{application}/device/{}/event/{kind}", name.dev_eui);
+        let body = json!({
+            "deduplicationId": self.event_of(name).to_string(),
+            "time": now.wall,
+            "devEui": name.dev_eui.to_string(),
+            "fCnt": name.f_cnt,
+        });
+        self.publish_locally(now, &topic, &body);
+    }
+
+    fn publish_locally(&mut self, now: Now, topic: &str, body: &Value) {
+        let json = body.to_string().into_bytes();
+        self.broker.handle_notice(BrokerView { now, state: &self.state }, topic, json);
+    }
+}

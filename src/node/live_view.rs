@@ -1,0 +1,346 @@
+//! Formats reports from the node's components as lines for the live view, which is a real-time
+//! activity feed for operators. Each line describes one thing that the server did, such as
+//! accepting an uplink or rejecting a datagram. If a line describes a problem that the operator can
+//! fix, the line also suggests a remedy.
+
+use std::net::SocketAddr;
+
+use api::{WatchLevel, WatchLine};
+use broker::Incident;
+use clock::Now;
+use gateway::Refusal;
+use lorawan::{GatewayEui, TxStatus};
+use mac::{FrameOutcome, FrameReport, NotSent, UplinkError};
+use mqtt::{CloseCause, ReasonCode};
+use store::State;
+
+/// Prefixes a line in the activity feed with the name of the device that the line is about. If the
+/// line is about a gateway rather than a device, the prefix is the gateway's name.
+pub(crate) fn name(state: &State, line: &mut WatchLine) {
+    let device = line.dev_eui.and_then(|dev_eui| state.device(dev_eui));
+    let name = match (device, line.dev_eui) {
+        (Some(device), _) => Some(&device.name),
+        // An unregistered device has no name. No prefix is needed, because the message already
+        // contains the DevEUI.
+        (None, Some(_)) => None,
+        (None, None) => line.gateway_id.and_then(|id| state.gateway(id)).map(|one| &one.name),
+    };
+    if let Some(name) = name.filter(|name| !line.verdict.contains(name.as_str())) {
+        line.name(name);
+    }
+}
+
+/// Builds the activity feed entry for a frame that this node rejected without consulting the
+/// cluster.
+pub(crate) fn refused_uplink(now: Now, gateway: GatewayEui, error: &UplinkError) -> WatchLine {
+    let kind = if is_join(error) { "join" } else { "uplink" };
+    // A frame with an invalid MIC might simply come from another network's device that has the same
+    // DevAddr. Traffic from other networks is normal, so an invalid MIC is shown as a note rather
+    // than as a problem.
+    let is_wrong = error.remedy().is_some() && !matches!(error, UplinkError::Mic { .. });
+    let level = if is_wrong { WatchLevel::Bad } else { WatchLevel::Note };
+    let mut line = WatchLine::new(now, kind, level, error.to_string());
+    line.gateway_id = Some(gateway);
+    line.dev_eui = error.dev_eui();
+    line.dev_addr = error.dev_addr();
+    line.remedy = error.remedy();
+    line
+}
+
+const fn is_join(error: &UplinkError) -> bool {
+    matches!(
+        error,
+        UplinkError::UnknownDevEui { .. }
+            | UplinkError::DevEuiReversed { .. }
+            | UplinkError::JoinEui { .. }
+            | UplinkError::JoinNotAllowed { .. }
+            | UplinkError::NoRootKey { .. }
+            | UplinkError::JoinMic { .. }
+            | UplinkError::DevNonceUsed { .. }
+            | UplinkError::JoinNonceExhausted { .. }
+            | UplinkError::JoinOutOfBand { .. }
+    )
+}
+
+/// Describes what the server did with a frame, for the operator's activity feed.
+pub(crate) fn verdict(now: Now, verdict: &FrameReport) -> WatchLine {
+    let (kind, level, remedy) = match &verdict.outcome {
+        FrameOutcome::Accepted { .. } | FrameOutcome::Late { .. } => {
+            ("uplink", WatchLevel::Good, None)
+        }
+        FrameOutcome::Buffered { .. } | FrameOutcome::Refused(UplinkError::LateCopy { .. }) => {
+            ("uplink", WatchLevel::Note, None)
+        }
+        FrameOutcome::WrongPlan(report) => ("gateway", WatchLevel::Bad, Some(report.remedy())),
+        FrameOutcome::Dropped { .. } => {
+            ("uplink", WatchLevel::Bad, Some("raise the setting storage.hold".to_owned()))
+        }
+        FrameOutcome::Joined { .. } => ("join", WatchLevel::Good, None),
+        FrameOutcome::Refused(error) => {
+            let kind = if is_join(error) { "join" } else { "uplink" };
+            (kind, WatchLevel::Bad, error.remedy())
+        }
+        FrameOutcome::Repeated { .. } => ("uplink", WatchLevel::Note, None),
+        FrameOutcome::Sent { .. } => ("downlink", WatchLevel::Good, None),
+        FrameOutcome::GatewayRefused { status, .. } => {
+            ("downlink", WatchLevel::Bad, Some(of_status(*status).to_owned()))
+        }
+        FrameOutcome::NotSent(reason) => {
+            ("downlink", WatchLevel::Bad, of_not_sent(*reason).map(str::to_owned))
+        }
+        FrameOutcome::ItemUnsent => ("downlink", WatchLevel::Note, None),
+        FrameOutcome::GivenUp => ("uplink", WatchLevel::Bad, None),
+    };
+    let mut line = WatchLine::new(now, kind, level, verdict.outcome.to_string());
+    line.time = verdict.at;
+    line.gateway_id = verdict.gateway;
+    line.dev_eui = Some(verdict.dev_eui);
+    line.remedy = remedy;
+    line
+}
+
+const fn of_status(status: Option<TxStatus>) -> &'static str {
+    match status {
+        Some(TxStatus::TxPower) => {
+            "this power is not in the gateway's table: set maxEirp or antennaGain of the gateway"
+        }
+        Some(TxStatus::TxFreq) => {
+            "the gateway's radio does not reach this frequency: check its region"
+        }
+        Some(TxStatus::TooLate | TxStatus::TooEarly) => {
+            "the way to the gateway is too slow: look at its network"
+        }
+        Some(TxStatus::CollisionPacket | TxStatus::CollisionBeacon) => {
+            "the gateway sends something else at that moment"
+        }
+        Some(
+            TxStatus::Ok | TxStatus::GpsUnlocked | TxStatus::QueueFull | TxStatus::InternalError,
+        ) => "look at the gateway's own log",
+        None => "no TX_ACK: look at the gateway's network and its own log",
+    }
+}
+
+const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
+    match reason {
+        NotSent::NoGatewayPath { .. } => {
+            Some("the gateway must send PULL_DATA to this server's port")
+        }
+        NotSent::NoCounter => {
+            Some("update the gateway's packet forwarder: without tmst it cannot answer a device")
+        }
+        NotSent::TooLate => Some("the way to the gateway is too slow: look at its network"),
+        NotSent::Busy => Some("add gateways, or use faster data rates, to free air-time"),
+        NotSent::FCntExhausted => Some("let the device join again"),
+        NotSent::NoFCntRange => Some("bring the missing nodes back: see `tern cluster status`"),
+        NotSent::NoKey => Some("this node lacks the key file of the data folder"),
+        NotSent::OutOfBand => Some("check the gateway's frequency plan and the profile's region"),
+        NotSent::Refused | NotSent::NoWindow | NotSent::TooLarge => None,
+    }
+}
+
+/// Describes a datagram that the node rejected in whole or in part, for the operator's activity
+/// feed.
+pub(crate) fn refused_datagram(
+    now: Now,
+    from: SocketAddr,
+    gateway: Option<GatewayEui>,
+    refusal: &Refusal,
+) -> WatchLine {
+    let verdict = match gateway {
+        Some(gateway) => format!("gateway {gateway} at {from}: {refusal}"),
+        None => format!("{from}: {refusal}"),
+    };
+    let remedy = match gateway.filter(|_| refusal.is_unregistered()) {
+        Some(gateway) => Some(format!("tern gateway add {gateway}")),
+        None => refusal.remedy().map(str::to_owned),
+    };
+    let level = if remedy.is_some() { WatchLevel::Bad } else { WatchLevel::Note };
+    let mut line = WatchLine::new(now, "gateway", level, verdict);
+    line.gateway_id = gateway;
+    line.remedy = remedy;
+    line
+}
+
+/// Reports an unregistered gateway in the operator's activity feed.
+pub(crate) fn unknown_gateway(now: Now, gateway: GatewayEui, from: SocketAddr) -> WatchLine {
+    let verdict = format!("unknown gateway {gateway} from {from}");
+    let mut line = WatchLine::new(now, "gateway", WatchLevel::Bad, verdict);
+    line.gateway_id = Some(gateway);
+    line.remedy = Some(format!("tern gateway add {gateway}"));
+    line
+}
+
+/// Creates a line for the operator's activity feed, saying that a gateway's downlinks now go to a
+/// new UDP address.
+pub(crate) fn path_changed(now: Now, gateway: GatewayEui, address: SocketAddr) -> WatchLine {
+    let verdict = format!("downlinks go to {address}");
+    let mut line = WatchLine::new(now, "gateway", WatchLevel::Good, verdict);
+    line.gateway_id = Some(gateway);
+    line
+}
+
+/// Creates a line for the operator's activity feed, warning that two packet forwarders use the same
+/// gateway EUI.
+pub(crate) fn duplicate_gateway(
+    now: Now,
+    gateway: GatewayEui,
+    [one, other]: [SocketAddr; 2],
+) -> WatchLine {
+    let verdict = format!(
+        "two gateways have the ID {gateway}, at {one} and {other}: each answers the devices that \
+         it hears"
+    );
+    let mut line = WatchLine::new(now, "gateway", WatchLevel::Bad, verdict);
+    line.gateway_id = Some(gateway);
+    let remedy =
+        "give one of them a gateway_ID of its own in the configuration of its packet forwarder";
+    line.remedy = Some(remedy.to_owned());
+    line
+}
+
+/// Creates a line for the operator's activity feed, saying that an MQTT connection was refused
+/// because too many were already open.
+pub(crate) fn refused_connection(now: Now, peer: SocketAddr) -> WatchLine {
+    let verdict = format!("{peer}: closed, too many connections are open");
+    let mut line = WatchLine::new(now, "mqtt", WatchLevel::Bad, verdict);
+    line.remedy = Some("find the client that opens them, or raise mqtt.connections_max".to_owned());
+    line
+}
+
+/// Describes something that happened to an MQTT client, for the operator's activity feed. Returns
+/// `None` for a normal client disconnect.
+pub(crate) fn broker(now: Now, note: &Incident) -> Option<WatchLine> {
+    let (level, verdict) = match note {
+        Incident::Ended {
+            cause: CloseCause::ClientLeft { reason: ReasonCode::Success }, ..
+        }
+        | Incident::PublishRefused { .. } => {
+            return None;
+        }
+        Incident::Ended { peer, name, cause } => {
+            let who = if name.is_empty() { peer.to_string() } else { format!("{name} ({peer})") };
+            (WatchLevel::Note, format!("{who}: {cause}"))
+        }
+        Incident::NotAllowed { name, topic } => {
+            (WatchLevel::Bad, format!("{name} may not publish on {topic}"))
+        }
+        Incident::NotGranted { name, wanted, reason } => {
+            (WatchLevel::Bad, format!("{name}: subscription to {wanted} refused: {reason:?}"))
+        }
+        Incident::NotReading { name } => {
+            (WatchLevel::Bad, format!("{name} does not read: messages are dropped"))
+        }
+        Incident::NoSession { name, why } => {
+            (WatchLevel::Bad, format!("{name} is not let in: {why}"))
+        }
+        Incident::QuotaExceeded { name, why } => {
+            (WatchLevel::Bad, format!("{name}: message refused: {why}"))
+        }
+        Incident::BadCommand { topic, error } => (WatchLevel::Bad, format!("{topic}: {error}")),
+    };
+    Some(WatchLine::new(now, "mqtt", level, verdict))
+}
+
+/// Returns the metric name and the `reason` label under which an MQTT client event is counted.
+pub(crate) const fn incident_metric(note: &Incident) -> (&'static str, &'static str) {
+    match note {
+        Incident::Ended { cause, .. } => ("tern_mqtt_closed_total", cause.name()),
+        Incident::NotAllowed { .. } => ("tern_mqtt_refused_total", "not_allowed"),
+        Incident::NotGranted { reason, .. } | Incident::PublishRefused { reason } => {
+            ("tern_mqtt_refused_total", reason.name())
+        }
+        Incident::NotReading { .. } => ("tern_mqtt_refused_total", "slow_reader"),
+        Incident::NoSession { .. } => ("tern_mqtt_refused_total", "no_session"),
+        Incident::QuotaExceeded { .. } => ("tern_mqtt_refused_total", "refused_by_log"),
+        Incident::BadCommand { .. } => ("tern_mqtt_refused_total", "bad_command"),
+    }
+}
+
+/// Converts the severity of a `log` event to the type that the event log stores.
+pub(crate) const fn log_level(level: mac::LogLevel) -> store::LogLevel {
+    match level {
+        mac::LogLevel::Info => store::LogLevel::Info,
+        mac::LogLevel::Warning => store::LogLevel::Warning,
+        mac::LogLevel::Error => store::LogLevel::Error,
+    }
+}
+
+/// Converts a `mac::LogCode` to the equivalent `store::LogCode`, for storage in the event log.
+/// `mac::LogCode` has only a subset of the variants in `store::LogCode`.
+pub(crate) const fn log_code(code: mac::LogCode) -> store::LogCode {
+    match code {
+        mac::LogCode::Otaa => store::LogCode::Otaa,
+        mac::LogCode::UplinkMic => store::LogCode::UplinkMic,
+        mac::LogCode::UplinkFCntReset => store::LogCode::UplinkFCntReset,
+        mac::LogCode::UplinkFCntRetransmission => store::LogCode::UplinkFCntRetransmission,
+        mac::LogCode::DownlinkGateway => store::LogCode::DownlinkGateway,
+        mac::LogCode::FCntDown => store::LogCode::FCntDown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clock::{Instant, WallTime};
+    use gateway::semtech::{DatagramError, Refusal, RxpkError};
+
+    use super::*;
+
+    const NOW: Now = Now { instant: Instant::from_millis(0), wall: WallTime::UNIX_EPOCH };
+    const ID: GatewayEui = GatewayEui::from_be_bytes([1; 8]);
+
+    fn from(text: &str) -> SocketAddr {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn a_datagram_that_cannot_be_read_names_its_gateway_and_says_what_to_do() {
+        let refused = |gateway, refusal: Refusal| {
+            let line = refused_datagram(NOW, from("192.0.2.7:1700"), gateway, &refusal.into());
+            (line.verdict, line.remedy.unwrap_or_default())
+        };
+        let (verdict, remedy) = refused(Some(ID), DatagramError::Json("x".into()).into());
+        assert_eq!(verdict, "gateway 0101010101010101 at 192.0.2.7:1700: datagram: not JSON: x");
+        assert!(remedy.starts_with("update its packet forwarder"), "{remedy}");
+        let (verdict, remedy) = refused(Some(ID), RxpkError::Missing("freq").into());
+        assert_eq!(verdict, "gateway 0101010101010101 at 192.0.2.7:1700: frame: freq is missing");
+        assert!(!remedy.is_empty());
+        let (_, remedy) = refused(Some(ID), Refusal::Unregistered { frames: 1 });
+        assert_eq!(remedy, "tern gateway add 0101010101010101");
+        let (verdict, remedy) = refused(None, DatagramError::Version(9).into());
+        assert_eq!(verdict, "192.0.2.7:1700: datagram: unknown protocol version 9");
+        assert!(remedy.contains("Semtech UDP"), "{remedy}");
+    }
+
+    #[test]
+    fn who_leaves_as_agreed_is_no_news() {
+        let ended = |cause| {
+            let peer = from("192.0.2.7:4000");
+            broker(NOW, &Incident::Ended { peer, name: "dashboard".into(), cause })
+        };
+        assert_eq!(ended(CloseCause::ClientLeft { reason: ReasonCode::Success }), None);
+        let line = ended(CloseCause::KeepAlive).unwrap();
+        assert!(line.verdict.starts_with("dashboard (192.0.2.7:4000): "), "{}", line.verdict);
+    }
+
+    #[test]
+    fn a_gateway_with_the_wrong_plan_is_named() {
+        let report = mac::WrongPlan { gateway: ID, frequency_hz: 904_100_000, region: "EU868" };
+        let (dev_eui, what) =
+            (lorawan::DevEui::from_be_bytes([2; 8]), FrameOutcome::WrongPlan(report));
+        let line =
+            verdict(NOW, &FrameReport { at: NOW.wall, dev_eui, gateway: Some(ID), outcome: what });
+        let text = "gateway 0101010101010101 reports 904.1 MHz, outside the frequency plan EU868";
+        assert_eq!((line.verdict.as_str(), line.level), (text, WatchLevel::Bad));
+        assert!(line.remedy.unwrap().starts_with("set gateway 0101010101010101 to EU868"));
+    }
+
+    #[test]
+    fn another_networks_frame_is_no_alarm() {
+        let dev_addr = lorawan::DevAddr::from_u32(0x0102_0304);
+        let error = UplinkError::Mic { dev_addr, dev_eui: None };
+        assert_eq!(refused_uplink(NOW, ID, &error).level, WatchLevel::Note);
+        let dev_eui = lorawan::DevEui::from_be_bytes([2; 8]);
+        let error = UplinkError::JoinMic { dev_eui };
+        assert_eq!(refused_uplink(NOW, ID, &error).level, WatchLevel::Bad);
+    }
+}

@@ -1,0 +1,246 @@
+//! Accounts for the data that this node or its cluster drops. Each reason is counted in
+//! `tern_dropped_total`, logged, and listed in the node's description for `tern doctor`.
+
+use std::collections::BTreeMap;
+
+use api::wire::{DropInfo, Metric, MetricKind};
+use broker::Incident;
+use clock::{Duration, Instant, Now, WallTime};
+use mac::{FrameOutcome, FrameReport, UplinkError};
+use store::{Dropped, Event, EventRecord};
+
+use crate::live_view;
+use crate::machine::{Node, Phase};
+use crate::metrics::number;
+
+/// Drops of one reason are logged again only after they have paused for this long.
+const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
+
+/// Why data was dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DropReason {
+    UplinkBufferFull,
+    UplinkOverload,
+    UplinkDeviceGone,
+    DownlinkDiscarded,
+    DatagramNotSent,
+    SessionQueueFull,
+    SessionExpired,
+    RetainedFull,
+    WillNotStored,
+    MessageNotAllowed,
+    MessageRefused,
+    MessageNotForwarded,
+    SlowReader,
+    EventNotFound,
+}
+
+impl DropReason {
+    /// Returns the metric's label, what was dropped, and the remedy.
+    #[expect(clippy::too_many_lines, reason = "a table with one entry for each reason")]
+    const fn describe(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Self::UplinkBufferFull => (
+                "uplink_buffer_full",
+                "uplinks for which the buffer had no room",
+                "bring the majority back, or raise the setting storage.hold",
+            ),
+            Self::UplinkOverload => (
+                "uplink_overload",
+                "frames that arrived while the node had too many in progress",
+                "spread the gateways over more nodes",
+            ),
+            Self::UplinkDeviceGone => (
+                "uplink_device_gone",
+                "uplinks whose device or session was deleted or disabled before their commit",
+                "delete a device only when `tern cluster status` shows no waiting frames",
+            ),
+            Self::DownlinkDiscarded => (
+                "downlink_discarded",
+                "queued downlinks that ended in a `log` event",
+                "read these events for the cause, and queue the downlinks again",
+            ),
+            Self::DatagramNotSent => (
+                "datagram_not_sent",
+                "datagrams to gateways that the operating system did not take",
+                "check this machine's routes, firewall and net.core.wmem_max",
+            ),
+            Self::SessionQueueFull => (
+                "session_queue_full",
+                "messages beyond the bound of a persistent MQTT session",
+                "let the client connect and read, or end its session",
+            ),
+            Self::SessionExpired => (
+                "session_expired",
+                "messages that waited for an MQTT session when it expired",
+                "let the client return sooner, or give it a longer session expiry",
+            ),
+            Self::RetainedFull => (
+                "retained_full",
+                "MQTT messages that the cluster had no room to retain",
+                "clear retained messages, or raise their limit with `tern cluster set`",
+            ),
+            Self::WillNotStored => (
+                "will_not_stored",
+                "wills beyond the cluster's bound, which only their client's node knows",
+                "use fewer or shorter wills",
+            ),
+            Self::MessageNotAllowed => (
+                "message_not_allowed",
+                "MQTT messages that their account may not publish",
+                "correct the client's topic or the account's rules; `tern watch` names both",
+            ),
+            Self::MessageRefused => (
+                "message_refused",
+                "MQTT messages and downlink commands that were invalid or found no room",
+                "`tern watch` says why; a client of MQTT 3.1.1 is not told",
+            ),
+            Self::MessageNotForwarded => (
+                "message_not_forwarded",
+                "MQTT messages that could not be forwarded to another node",
+                "check the links between the nodes; persistent sessions lose nothing this way",
+            ),
+            Self::SlowReader => (
+                "slow_reader",
+                "MQTT messages for clients that read too slowly",
+                "give the client a persistent session and QoS 1, or narrow its filters",
+            ),
+            Self::EventNotFound => (
+                "event_not_found",
+                "events that left the event log before an MQTT session read them",
+                "let the client return within the time that events are kept",
+            ),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct DropCount {
+    count: u64,
+    last: (Instant, WallTime),
+    subject: String,
+}
+
+/// The drops since the node started, by reason.
+#[derive(Debug, Default)]
+pub(crate) struct Drops(BTreeMap<DropReason, DropCount>);
+
+impl Drops {
+    /// Counts drops.
+    ///
+    /// * `subject`: the device, session or topic that is affected; empty if it is not known.
+    pub(crate) fn add(&mut self, now: Now, reason: DropReason, count: u64, subject: &str) {
+        if count == 0 {
+            return;
+        }
+        let known = self.0.get(&reason);
+        if known.is_none_or(|tally| now.instant.since(tally.last.0) >= LOG_AGAIN_AFTER) {
+            let (label, what, advice) = reason.describe();
+            tracing::warn!(reason = label, subject = ?subject, "dropped: {what}; {advice}");
+        }
+        let count = known.map_or(0, |tally| tally.count).saturating_add(count);
+        let (last, subject) = ((now.instant, now.wall), subject.to_owned());
+        self.0.insert(reason, DropCount { count, last, subject });
+    }
+
+    pub(crate) fn list(&self) -> Vec<DropInfo> {
+        let info = |(reason, tally): (&DropReason, &DropCount)| {
+            let (label, what, advice) = reason.describe();
+            DropInfo {
+                reason: label.to_owned(),
+                description: what.to_owned(),
+                count: tally.count,
+                last_at: Some(tally.last.1),
+                subject: tally.subject.clone(),
+                advice: advice.to_owned(),
+            }
+        };
+        self.0.iter().map(info).collect()
+    }
+
+    pub(crate) fn metric(&self) -> Metric {
+        let sample = |one: DropInfo| (vec![("reason", one.reason)], number(one.count));
+        Metric {
+            name: "tern_dropped_total",
+            help: "Uplinks, downlinks and MQTT messages that were dropped, by reason.",
+            kind: MetricKind::Counter,
+            samples: self.list().into_iter().map(sample).collect(),
+        }
+    }
+}
+
+impl Node {
+    /// Counts what a log entry has dropped. A starting node replays entries that it has counted
+    /// before.
+    pub(crate) fn count_applied_drops(
+        &mut self,
+        now: Now,
+        dropped: &[Dropped],
+        events: &[EventRecord],
+    ) {
+        if self.phase == Phase::Starting {
+            return;
+        }
+        for one in dropped {
+            let (reason, count, subject) = match one {
+                Dropped::QueueFull { client_id } => (DropReason::SessionQueueFull, 1, client_id),
+                Dropped::SessionExpired { client_id, messages } => {
+                    (DropReason::SessionExpired, *messages, client_id)
+                }
+                Dropped::NotRetained { topic } => (DropReason::RetainedFull, 1, topic),
+                Dropped::Will { client_id } => (DropReason::WillNotStored, 1, client_id),
+            };
+            self.metrics.drops.add(now, reason, count, subject);
+            if matches!(reason, DropReason::SessionQueueFull | DropReason::SessionExpired) {
+                self.broker.count_dropped(count);
+            }
+        }
+        for record in events {
+            if let Event::Log { context, .. } = &record.event
+                && context.contains_key("queue_item_id")
+            {
+                let device = record.device.dev_eui.to_string();
+                self.metrics.drops.add(now, DropReason::DownlinkDiscarded, 1, &device);
+            }
+        }
+    }
+
+    /// Counts a verified uplink that does not become an event, if the verdict reports one.
+    pub(crate) fn count_dropped_uplink(&mut self, now: Now, verdict: &FrameReport) {
+        let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
+            DropReason::UplinkBufferFull
+        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
+            DropReason::UplinkDeviceGone
+        } else {
+            return;
+        };
+        self.metrics.drops.add(now, reason, 1, &verdict.dev_eui.to_string());
+    }
+
+    /// Counts what the broker has dropped or refused since the last call, and shows its notes.
+    pub(crate) fn count_broker_drops(&mut self, now: Now) {
+        for (label, reason, count) in [
+            ("not_forwarded", DropReason::MessageNotForwarded, self.broker.take_unforwarded()),
+            ("slow_reader_qos0", DropReason::SlowReader, self.broker.take_unread()),
+            ("slow_reader_queue", DropReason::SlowReader, self.broker.take_overflowed()),
+            ("event_not_found", DropReason::EventNotFound, self.broker.take_events_missed()),
+        ] {
+            self.metrics.add("tern_mqtt_refused_total", label, count);
+            self.metrics.drops.add(now, reason, count, "");
+        }
+        for note in self.broker.take_incidents() {
+            let (name, reason) = live_view::incident_metric(&note);
+            self.metrics.count(name, reason);
+            if let Incident::NotAllowed { name, .. } = &note {
+                self.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
+            } else if let Incident::QuotaExceeded { name, .. }
+            | Incident::BadCommand { topic: name, .. } = &note
+            {
+                self.metrics.drops.add(now, DropReason::MessageRefused, 1, name);
+            }
+            if let Some(line) = live_view::broker(now, &note) {
+                self.show(now, line);
+            }
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! A node's gauge metrics, which let an operator see at a glance whether something is wrong. Gauges
+//! derived from the replicated state have the same value on every node that has applied the whole
+//! Raft log.
+
+use api::NodeView;
+use api::wire::{Metric, NodeState};
+use store::MemberStatus;
+
+use crate::metrics::{READY, gauge, gauge_by, number};
+use crate::views::LocalView;
+
+/// The member statuses, in the order in which the `tern_cluster_members` gauge lists them. Nodes
+/// with the status `Revoked` are no longer members, so the gauge does not count them.
+const STATUSES: [MemberStatus; 6] = [
+    MemberStatus::Joining,
+    MemberStatus::Up,
+    MemberStatus::Healing,
+    MemberStatus::Leaving,
+    MemberStatus::Down,
+    MemberStatus::Cleaned,
+];
+
+/// Values that other parts of the node compute for the gauges.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GaugeValues {
+    /// Whether this node is in contact with a majority of the voters.
+    pub(crate) has_quorum: bool,
+    /// Whether this node is the leader of the cluster.
+    pub(crate) leads: bool,
+    /// Number of device frames that this node is currently processing.
+    pub(crate) frames_in_flight: usize,
+    /// Statistics on the uplinks that are buffered on disk until the cluster can commit them.
+    pub(crate) buffer: mac::BufferStats,
+    /// Number of MQTT clients that are logged in on this node.
+    pub(crate) mqtt_clients: usize,
+}
+
+impl LocalView<'_> {
+    /// Returns all gauges of the node.
+    pub(crate) fn gauges(&self) -> Vec<Metric> {
+        let (state, readings) = (self.replicated, self.gauges);
+        let uptime_s = number(self.now.instant.as_micros()) / 1e6;
+        vec![
+            gauge("tern_uptime_seconds", "Time since the node started.", uptime_s),
+            gauge(
+                READY,
+                "1 if the node is ready, as `/health` says, else 0.",
+                f64::from(self.state == NodeState::Ready),
+            ),
+            gauge(
+                "tern_quorum",
+                "1 if this node is in contact with a majority of the voters, else 0.",
+                f64::from(readings.has_quorum),
+            ),
+            gauge(
+                "tern_leader",
+                "1 if this node leads the cluster, else 0.",
+                f64::from(readings.leads),
+            ),
+            self.members(),
+            gauge(
+                "tern_log_applied_index",
+                "Index of the last log entry that this node has applied.",
+                number(self.applied),
+            ),
+            gauge("tern_devices", "Registered devices.", number(state.device_count())),
+            self.gateways_by_state(),
+            gauge(
+                "tern_mqtt_clients",
+                "MQTT clients that are logged in on this node.",
+                number(readings.mqtt_clients),
+            ),
+            gauge(
+                "tern_mqtt_sessions",
+                "Persistent MQTT sessions of the cluster, with and without a client.",
+                number(state.client_session_count()),
+            ),
+            gauge(
+                "tern_frames_in_hand",
+                "Frames of devices that this node still handles.",
+                number(readings.frames_in_flight),
+            ),
+            gauge(
+                "tern_frames_kept",
+                "Frames of devices that wait on this node's disk, because the log does not decide.",
+                number(readings.buffer.frames),
+            ),
+            gauge(
+                "tern_frames_kept_bytes",
+                "Memory and disk space of the frames that wait, in bytes.",
+                number(readings.buffer.bytes),
+            ),
+        ]
+    }
+
+    /// Returns a gauge that counts the cluster members by status. The gauge has a sample for every
+    /// status, even if the count is 0, so that alert rules can refer to any status.
+    fn members(&self) -> Metric {
+        let members = |status: MemberStatus| {
+            let of_status = self.replicated.members().filter(|(_, one)| one.status == status);
+            (status.name().to_owned(), number(of_status.count()))
+        };
+        let help = "Members of the cluster, by status.";
+        gauge_by("tern_cluster_members", help, "status", STATUSES.map(members))
+    }
+
+    /// Returns a gauge that counts the registered gateways by state. A gateway is online if any
+    /// node in the cluster is receiving messages from it. If no node has received anything from a
+    /// registered gateway since booting, the gateway's state is `never_seen` rather than `offline`.
+    /// As a result, an alert on offline gateways does not fire for a gateway that has never
+    /// connected.
+    fn gateways_by_state(&self) -> Metric {
+        let (mut online, mut offline, mut never_seen) = (0_u64, 0_u64, 0_u64);
+        for gateway in self.replicated.gateways() {
+            match self.gateway_path(gateway.gateway_id) {
+                Some(path) if path.is_online(gateway.stats_interval_s) => online += 1,
+                Some(_) => offline += 1,
+                None => never_seen += 1,
+            }
+        }
+        let states = [("online", online), ("offline", offline), ("never_seen", never_seen)];
+        let states = states.map(|(state, count)| (state.to_owned(), number(count)));
+        let help = "Registered gateways: online, offline, or never seen.";
+        gauge_by("tern_gateways", help, "state", states)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use api::wire::{self, NodeInfo};
+    use api::{ApiSettings, CallId, Credentials, Operation, Outcome};
+    use broker::BrokerConfig;
+    use clock::{Duration, Instant, Now, WallTime};
+    use gateway::semtech::{Header, Version, encode_pull_data};
+    use lorawan::{GatewayEui, NetId};
+    use mac::MacConfig;
+    use secrets::Vault;
+    use store::model::{PasswordHash, Tenant, User};
+    use store::{Entry, Id, NodeId, NodeIdentity};
+
+    use super::number;
+    use crate::{BootstrapConfig, Config, Effect, Input, Node};
+
+    /// A test fixture for a single-node cluster, which commits each proposal immediately.
+    struct SingleNode {
+        node: Node,
+        /// Time since the node started, in seconds.
+        uptime_s: u64,
+        index: u64,
+        calls: u64,
+        response: Option<Outcome>,
+    }
+
+    impl SingleNode {
+        fn new() -> Self {
+            let (node, net_id) = (NodeId(1), NetId::default());
+            let admin = User {
+                id: Id::from_random([1; 16]),
+                email: "admin".to_owned(),
+                note: String::new(),
+                is_admin: true,
+                is_active: true,
+                password: PasswordHash::Sha256([0; 32]),
+                generation: 0,
+                created_at: WallTime::UNIX_EPOCH,
+                updated_at: WallTime::UNIX_EPOCH,
+            };
+            let (id, name) = (Id::from_random([2; 16]), "home".to_owned());
+            let region = "EU868".to_owned();
+            let config = Config {
+                node,
+                vault: Vault::new(1, &[4; 32]),
+                listeners: 1,
+                mac: MacConfig::new(node, net_id),
+                broker: BrokerConfig::new(node),
+                api: ApiSettings { region, channels: None, net_id, mqtt_port: 1_883 },
+                ticktime: Duration::from_secs(10),
+                rules: crate::MemberSettings::default(),
+                identity: NodeIdentity::default(),
+                bootstrap: Some(BootstrapConfig {
+                    cluster_id: None,
+                    founders: Vec::new(),
+                    cluster_name: "test".to_owned(),
+                    admin,
+                    tenant: Tenant { id, name, can_have_gateways: true, ..Tenant::default() },
+                }),
+                info: NodeInfo::default(),
+            };
+            let node = Node::new(config, 1, [3; 32]);
+            Self { node, uptime_s: 90, index: 0, calls: 0, response: None }
+        }
+
+        fn handle(&mut self, input: Input) {
+            let wall = WallTime::from_unix_secs(1_700_000_000);
+            let now = Now { instant: Instant::from_secs(self.uptime_s), wall };
+            self.node.handle(now, input);
+            while let Some(effect) = self.node.poll_effect() {
+                if let Effect::Propose(proposal) = effect {
+                    self.index += 1;
+                    let entry = Entry { wall, elapsed_micros: 0, proposals: vec![proposal] };
+                    self.node.apply(now, self.index, &entry).unwrap();
+                } else if let Effect::Reply { result, .. } = effect {
+                    self.response = Some(result.unwrap());
+                }
+            }
+        }
+
+        fn call(&mut self, operation: Operation) -> Outcome {
+            self.calls += 1;
+            let (call, credentials) = (CallId(self.calls), Credentials::Local);
+            self.handle(Input::Call { call, credentials, operation });
+            self.response.take().expect("this call is answered at once")
+        }
+
+        /// Returns the value of each metric sample. Each map key is the metric's name followed by
+        /// its label values.
+        fn values(&mut self) -> BTreeMap<String, f64> {
+            let Outcome::Metrics(metrics) = self.call(Operation::GetMetrics) else { panic!() };
+            let samples = metrics.iter().flat_map(|metric| {
+                metric.samples.iter().map(move |(labels, value)| {
+                    let labels = labels.iter().map(|(_, label)| format!(" {label}"));
+                    (metric.name.to_owned() + &labels.collect::<String>(), *value)
+                })
+            });
+            samples.collect()
+        }
+    }
+
+    #[test]
+    fn the_gauges_follow_the_node_and_its_cluster() {
+        let mut alone = SingleNode::new();
+        let values = alone.values();
+        for name in ["tern_ready", "tern_quorum", "tern_leader", "tern_cluster_members up"] {
+            assert_eq!(values[name], 0.0, "{name} before the founding");
+        }
+        alone.handle(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
+        let gateways = [1, 2].map(|number| GatewayEui::from_be_bytes([number; 8]));
+        for gateway in gateways {
+            let (gateway_id, name) = (gateway.to_string(), gateway.to_string());
+            let gateway = wire::Gateway { gateway_id, name, ..wire::Gateway::default() };
+            alone.call(Operation::CreateGateway(gateway));
+        }
+        let head = Header { version: Version::V2, token: 1, gateway: gateways[0] };
+        let (from, bytes) = (([192, 0, 2, 1], 1_700).into(), encode_pull_data(head).into());
+        alone.handle(Input::Datagram { listener: 0, from, bytes });
+        let values = alone.values();
+        for (name, value) in [
+            ("tern_uptime_seconds", 90.0),
+            ("tern_ready", 1.0),
+            ("tern_quorum", 1.0),
+            ("tern_leader", 1.0),
+            ("tern_cluster_members up", 1.0),
+            ("tern_cluster_members down", 0.0),
+            ("tern_log_applied_index", number(alone.index)),
+            ("tern_devices", 0.0),
+            ("tern_gateways online", 1.0),
+            ("tern_gateways offline", 0.0),
+            ("tern_gateways never_seen", 1.0),
+            ("tern_mqtt_clients", 0.0),
+            ("tern_frames_in_hand", 0.0),
+            ("tern_uplink_accept_seconds +Inf", 0.0),
+        ] {
+            assert_eq!(values[name], value, "{name}");
+        }
+        alone.uptime_s += 3_600;
+        let values = alone.values();
+        let states = ["online", "offline", "never_seen"];
+        let counts = states.map(|state| values[&format!("tern_gateways {state}")]);
+        assert_eq!(counts, [0.0, 1.0, 1.0], "one gateway has been silent for an hour");
+    }
+}

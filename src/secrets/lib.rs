@@ -1,0 +1,10 @@
+//! Keeps secrets out of logs and off disks: strings that are never printed, keys that are sealed
+//! before they are stored, and the formats of password hashes.
+
+mod password_hash;
+mod secret;
+mod vault;
+
+pub use password_hash::KnownHash;
+pub use secret::Secret;
+pub use vault::{Vault, aad_root, aad_session};
