@@ -384,7 +384,7 @@ fn remove(node: &str, client: &Client, out: &Printer) -> Result<(), CliError> {
             finish(REMOVED, &client.get("/api/v1/cluster")?, out)
         }
         Some(_) | None => {
-            let text = "the removal is decided but not done yet: see `tern cluster status`";
+            let text = "the removal is committed but not done yet: see `tern cluster status`";
             Err(CliError::Serve(text.to_owned()))
         }
     }

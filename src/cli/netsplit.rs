@@ -27,7 +27,7 @@ fn lines(info: &Value) -> Vec<String> {
     let since = clean(info["since"].as_str().unwrap_or_default());
     let mut lines = vec![format!("{reporter} sees a partition since {since}")];
     for clique in info["cliques"].as_array().into_iter().flatten() {
-        let decides = if *clique == info["majority"] { "; this side decides" } else { "" };
+        let decides = if *clique == info["majority"] { "; this side has the quorum" } else { "" };
         lines.push(format!("  hear each other: {}{decides}", names(clique)));
     }
     if info["unheard"].as_array().is_some_and(|unheard| !unheard.is_empty()) {
@@ -76,7 +76,7 @@ mod tests {
         });
         let lines = lines(&split);
         assert_eq!(lines[0], "n1@h sees a partition since 2026-01-02T03:04:05Z");
-        assert_eq!(lines[1], "  hear each other: n1@h, n2@h; this side decides");
+        assert_eq!(lines[1], "  hear each other: n1@h, n2@h; this side has the quorum");
         assert_eq!(lines[2], "  not heard here: n3@h (stopped, or cut off)");
         assert_eq!(lines[3], "  coordinator: n2@h; autoheal: merge");
         assert!(lines[5].starts_with("n1@h"), "{lines:?}");

@@ -201,8 +201,8 @@ async fn serve(
     if let Some(tls) = &config.serve.tls {
         tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
     }
-    let life = Supervisor::new(config.serve.clone());
-    let (for_calls, for_backups) = (life.clone(), life.clone());
+    let supervisor = Supervisor::new(config.serve.clone());
+    let (for_calls, for_backups) = (supervisor.clone(), supervisor.clone());
     let node =
         NodeHandle::new(move |credentials, operation| for_calls.call(credentials, operation))
             .with_backups(move |passphrase, bare| for_backups.back_up(passphrase, bare));
@@ -219,13 +219,13 @@ async fn serve(
     let ready = |running| print_banner(running, &node, &http, config).boxed_local();
     let ended = tokio::select! {
         biased;
-        ended = async { life.run(prepared, &ready).await } => ended,
+        ended = async { supervisor.run(prepared, &ready).await } => ended,
         () = stop_requested(signals, until_stdin_ends) => {
             tokio::select! {
                 biased;
-                () = stop(&life, http) => {}
+                () = stop(&supervisor, http) => {}
                 () = signals.stop_requested() => {
-                    say!("tern: ends at once; what it had not decided yet is lost");
+                    say!("tern: ends at once; what is not committed yet is lost");
                 }
             }
             return Ok(ExitCode::SUCCESS);
@@ -261,17 +261,17 @@ fn explained_http(error: &HttpError, config: &Config) -> CliError {
 
 /// Drains and then stops the node. During the drain, the HTTP server keeps running so that load
 /// balancers can see that the node is draining.
-async fn stop(life: &Supervisor, http: HttpServer) {
-    let mut drained = pin!(life.drain());
+async fn stop(supervisor: &Supervisor, http: HttpServer) {
+    let mut drained = pin!(supervisor.drain());
     if tokio::time::timeout(EXPLAIN_AFTER, drained.as_mut()).await.is_err() {
         say!(
-            "tern: stops when its frames are decided, and its gateways and clients have turned to \
-             other nodes, after 25 seconds at the latest; a second signal ends it at once"
+            "tern: stops when its frames are committed, and its gateways and clients have turned \
+             to other nodes, after 25 seconds at the latest; a second signal ends it at once"
         );
         drained.await;
     }
     drop(http);
-    life.stop().await;
+    supervisor.stop().await;
 }
 
 /// Waits for a signal that stops the node. If `until_stdin_ends` is set, also returns when standard

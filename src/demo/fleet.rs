@@ -131,7 +131,7 @@ pub enum FleetError {
     #[error("{QUEUE_MAX} orders wait already")]
     Full,
     /// The simulation thread has exited.
-    #[error("the field's thread has ended")]
+    #[error("the fleet's thread has ended")]
     Ended,
 }
 
@@ -172,7 +172,7 @@ impl Fleet {
                 }
             });
         })?;
-        open.recv().map_err(|_| io::Error::other("the field's thread has ended"))??;
+        open.recv().map_err(|_| io::Error::other("the fleet's thread has ended"))??;
         Ok(Self { requests: Some(requests), thread: Some(thread), clock })
     }
 

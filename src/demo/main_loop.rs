@@ -77,10 +77,10 @@ pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError
     };
     let provisioned = provision(&nodes.all[0].admin(), nodes.all.len(), region, args.devices)?;
     let (report, events) = mpsc::channel(FLEET_EVENTS_MAX);
-    let mut play = Demo::open(nodes, provisioned, region, output, report)?;
-    play.greet(region, args.duration.is_none())?;
-    play.run(args.duration, events, interrupted).await?;
-    play.close()
+    let mut demo = Demo::open(nodes, provisioned, region, output, report)?;
+    demo.greet(region, args.duration.is_none())?;
+    demo.run(args.duration, events, interrupted).await?;
+    demo.close()
 }
 
 impl Demo {
@@ -116,7 +116,7 @@ impl Demo {
         let clock = SystemClock::start();
         let stats_at = clock.now().instant + STATS_EVERY;
         let servers = nodes.all.len();
-        let play = Self {
+        let demo = Self {
             clock,
             nodes,
             fleet,
@@ -131,8 +131,8 @@ impl Demo {
             stats: Stats::default(),
             stats_at,
         };
-        play.connect();
-        Ok(play)
+        demo.connect();
+        Ok(demo)
     }
 
     fn greet(&self, region: &Region, endless: bool) -> Result<(), DemoError> {

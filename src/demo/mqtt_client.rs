@@ -3,8 +3,8 @@
 //!
 //! A single tokio task owns the socket and the client. The task communicates with the caller
 //! through two tokio channels: one for received messages, and one for messages to publish. The task
-//! exits when the connection closes, or when the `MqttClient` that holds the other ends of the channels
-//! is dropped.
+//! exits when the connection closes, or when the `MqttClient` that holds the other ends of the
+//! channels is dropped.
 
 use std::io;
 use std::net::SocketAddr;
@@ -140,8 +140,8 @@ impl Task {
 
     async fn deliver_messages(&mut self, publish: Publish) {
         let topic = publish.topic.as_str().to_owned();
-        // Sending fails only if the `MqttClient` has been dropped. Ignore the error, because dropping the
-        // `MqttClient` also makes this task exit.
+        // Sending fails only if the `MqttClient` has been dropped. Ignore the error, because
+        // dropping the `MqttClient` also makes this task exit.
         let _ = self.deliver.send(Message { topic, payload: publish.payload }).await;
     }
 

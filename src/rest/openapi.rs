@@ -190,7 +190,7 @@ fn operation_id(route: &Route) -> String {
     id
 }
 
-/// Returns the schema of the error responses that `answer.rs` produces.
+/// Returns the schema of the error responses that `response.rs` produces.
 fn error() -> Value {
     let text = json!({"type": "string"});
     json!({

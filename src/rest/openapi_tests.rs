@@ -1,5 +1,5 @@
-//! Tests the OpenAPI description of the API. [`OpenApiDocument`] uses the OpenAPI document as a client
-//! would: it looks up the schema of a body and validates values against that schema.
+//! Tests the OpenAPI description of the API. [`OpenApiDocument`] uses the OpenAPI document as a
+//! client would: it looks up the schema of a body and validates values against that schema.
 
 use std::collections::BTreeSet;
 
@@ -246,7 +246,7 @@ const FILLING: [(&str, &str); 15] = [
 
 /// Makes the API call that an HTTP route maps to, and validates the node's response against the
 /// route's schema.
-async fn ask(node: &LocalNode, described: &OpenApiDocument, route: &Route, body: &str) {
+async fn call_route(node: &LocalNode, described: &OpenApiDocument, route: &Route, body: &str) {
     let title = format!("{} {}", route.verb.name(), route.path);
     let body: Value = serde_json::from_str(body).unwrap();
     if let Some(schema) = described.request(route) {
@@ -280,7 +280,7 @@ async fn ask(node: &LocalNode, described: &OpenApiDocument, route: &Route, body:
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_of_a_node_fit_their_schemas() {
+async fn responses_of_a_node_fit_their_schemas() {
     let routes = routes();
     let described = OpenApiDocument::new(&routes);
     let folder = tempfile::tempdir().unwrap();
@@ -289,7 +289,7 @@ async fn answers_of_a_node_fit_their_schemas() {
     let node = runtime::start(&settings, None).await.unwrap().handle;
     for (path, body) in FILLING {
         let route = routes.iter().find(|one| (one.verb, one.path) == (HttpMethod::Post, path));
-        ask(&node, &described, route.unwrap(), body).await;
+        call_route(&node, &described, route.unwrap(), body).await;
     }
     let is_asked = |route: &&Route| match route.form {
         ResponseFormat::Json
@@ -303,7 +303,7 @@ async fn answers_of_a_node_fit_their_schemas() {
         | ResponseFormat::Backup => false,
     };
     for route in routes.iter().filter(is_asked) {
-        ask(&node, &described, route, "{}").await;
+        call_route(&node, &described, route, "{}").await;
     }
     node.stop().await;
 }

@@ -60,9 +60,9 @@ impl ReadRequest {
     }
 }
 
-/// Returns whether the node has been without a quorum for longer than [`QUORUM_WAIT`]. That timeout is
-/// long enough for a normal leader election. After the timeout, the node serves read requests from
-/// its local state without waiting for a quorum.
+/// Returns whether the node has been without a quorum for longer than [`QUORUM_WAIT`]. That timeout
+/// is long enough for a normal leader election. After the timeout, the node serves read requests
+/// from its local state without waiting for a quorum.
 async fn is_long_cut_off(node: &NodeHandle) -> bool {
     let result = node.call(Credentials::Local, Operation::GetCluster).await;
     let Ok(Outcome::Cluster(info)) = result else { return false };

@@ -18,7 +18,7 @@ use crate::node_handle::{CallResult, NodeHandle};
 
 type RecordedCalls = Arc<Mutex<Vec<(String, Operation)>>>;
 
-/// Creates a mock node that records each operation and responds by calling the `answer` callback.
+/// Creates a mock node that records each operation and responds by calling the `respond` callback.
 fn node(
     respond: impl Fn(&Operation) -> CallResult + Send + Sync + 'static,
 ) -> (NodeHandle, RecordedCalls) {
@@ -151,7 +151,7 @@ async fn a_request_becomes_the_operation_it_means() {
 }
 
 #[tokio::test]
-async fn who_asks_is_told_by_token_or_socket() {
+async fn the_caller_is_identified_by_token_or_socket() {
     let (handle, calls) = node(done);
     let folder = std::env::temp_dir().join(format!("tern-http-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
@@ -179,7 +179,7 @@ async fn who_asks_is_told_by_token_or_socket() {
 }
 
 #[tokio::test]
-async fn errors_have_the_fields_form() {
+async fn errors_have_the_form_of_chirpstack() {
     let (handle, _) = node(|operation| {
         let Operation::GetTenant(id) = operation else {
             return Err(ApiError::Unavailable(Unavailable::NoQuorum));
@@ -398,7 +398,7 @@ async fn events_stream_as_lines_or_as_server_sent_events() {
 }
 
 #[tokio::test]
-async fn a_refused_stream_is_an_answer_of_its_own() {
+async fn a_refused_stream_is_a_response_of_its_own() {
     let (handle, _) = node(|_| Err(ApiError::Unauthenticated("log in first".into())));
     let http = server(handle, None).await;
     let (status, body) = call(&http, "GET", "/api/v1/watch/stream", "", "").await;
@@ -406,7 +406,7 @@ async fn a_refused_stream_is_an_answer_of_its_own() {
 }
 
 #[tokio::test]
-async fn secrets_do_not_show_in_what_is_asked() {
+async fn secrets_do_not_show_in_a_request() {
     let (handle, calls) = node(|_| Ok(Outcome::Login(wire::LoginToken::default())));
     let http = server(handle, None).await;
     let body = r#"{"email":"admin","password":"very secret"}"#;

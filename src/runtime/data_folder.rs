@@ -2,7 +2,7 @@
 //! the folder.
 //!
 //! ```text
-//! tern.redb        log, snapshot, event rows, cursors (made by the storage)
+//! tern.redb        log, snapshot, event records, local records
 //! lock             held by the process that uses the storage
 //! reserve          disk space held back for the case that the disk runs full
 //! data.key         encrypts the keys in the storage; a copy of the storage alone reveals none

@@ -175,8 +175,8 @@ impl Shared {
             let (batches, replies): (Vec<_>, Vec<_>) =
                 group.into_iter().map(|waiting| (waiting.batch, waiting.reply)).unzip();
             for (reply, result) in replies.into_iter().zip(self.commit(&batches)) {
-                // Sending fails only if the caller has dropped its `CommitFuture` and no longer wants the
-                // result.
+                // Sending fails only if the caller has dropped its `CommitFuture` and no longer
+                // wants the result.
                 reply.send(result).ok();
             }
         }

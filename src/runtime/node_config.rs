@@ -66,7 +66,7 @@ pub(crate) fn node_config(
         data: data.display().to_string(),
         ..NodeInfo::default()
     };
-    let founding = membership.bootstraps.map(|cluster_id| BootstrapConfig {
+    let bootstrap = membership.bootstraps.map(|cluster_id| BootstrapConfig {
         cluster_id: Some(cluster_id),
         founders: membership.initial_voters.clone(),
         cluster_name,
@@ -81,7 +81,7 @@ pub(crate) fn node_config(
         mac,
         broker,
         api,
-        bootstrap: founding,
+        bootstrap,
         info,
         ticktime,
         rules,
@@ -99,7 +99,7 @@ fn tenant() -> Tenant {
     }
 }
 
-/// Creates the initial admin user, which is stored only if this node founds a cluster. This
+/// Creates the initial admin user, which is stored only if this node bootstraps a cluster. This
 /// function is as slow as a login, because it hashes the password.
 pub(crate) fn admin(password: Option<&Zeroizing<String>>) -> User {
     let [salt, id, ..] = halves();

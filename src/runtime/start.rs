@@ -179,10 +179,10 @@ pub(crate) async fn begin(
     let cookie = tokio::task::spawn_blocking(move || cookie_key(&cookie, &name));
     let cookie = cookie.await.map_err(|error| ServeError::Failed(error.to_string()))?;
     let witness = settings.rules.witness;
-    let doors = settings.mqtt_options.listeners.iter().map(|door| door.address);
+    let extra = settings.mqtt_options.listeners.iter().map(|listener| listener.address);
     let settings = Settings {
         gateways: settings.gateways.clone(),
-        mqtt: [settings.mqtt].into_iter().chain(doors).collect(),
+        mqtt: [settings.mqtt].into_iter().chain(extra).collect(),
         connections_max: settings.connections_max,
         peers: PeerSettings {
             listen: settings.cluster.listen.clone(),
@@ -205,7 +205,7 @@ impl Started {
     /// or if it has left its cluster. Such nodes never serve traffic.
     pub(crate) async fn ready(self) -> Running {
         let Self { handle, folder, password, founder } = self;
-        let (mut told, mut pause) = (std::time::Instant::now(), REPORT_EVERY);
+        let (mut reported_at, mut pause) = (std::time::Instant::now(), REPORT_EVERY);
         loop {
             let health = handle.call(Credentials::Anonymous, Operation::GetHealth).await;
             // Two kinds of node never become ready: witnesses, which only vote in Raft, and nodes
@@ -215,13 +215,13 @@ impl Started {
             if matches!(&health, Ok(Outcome::Health(health)) if runs(health)) {
                 break;
             }
-            if told.elapsed() >= pause
+            if reported_at.elapsed() >= pause
                 && let Ok(Outcome::Health(Health { reason, .. })) = health
             {
                 tracing::warn!(reason, "not ready yet");
                 // The node might wait a long time for its peers, so back off exponentially to avoid
                 // flooding the log.
-                (told, pause) = (std::time::Instant::now(), pause * 2);
+                (reported_at, pause) = (std::time::Instant::now(), pause * 2);
             }
             tokio::time::sleep(READY_POLL).await;
         }

@@ -65,11 +65,13 @@ impl Supervisor {
         credentials: Credentials,
         operation: Operation,
     ) -> BoxFuture<'static, Result<Outcome, ApiError>> {
-        let (life, current) = (self.clone(), self.current());
+        let (supervisor, current) = (self.clone(), self.current());
         let calling = async move {
-            let Some(handle) = current else { return life.without_node(&credentials, &operation) };
+            let Some(handle) = current else {
+                return supervisor.without_node(&credentials, &operation);
+            };
             let result = handle.call(credentials, operation).await;
-            result.map(|outcome| life.seen.complete(outcome))
+            result.map(|outcome| supervisor.seen.complete(outcome))
         };
         calling.boxed()
     }
@@ -122,8 +124,8 @@ impl Supervisor {
         passphrase: Secret,
         without_events: bool,
     ) -> BoxFuture<'static, Option<Chunks>> {
-        let life = self.clone();
-        async move { life.start_backup(passphrase, without_events).await }.boxed()
+        let supervisor = self.clone();
+        async move { supervisor.start_backup(passphrase, without_events).await }.boxed()
     }
 
     async fn start_backup(&self, passphrase: Secret, without_events: bool) -> Option<Chunks> {

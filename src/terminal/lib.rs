@@ -1,8 +1,8 @@
 //! Keeps the text of users and clients from controlling a terminal or reordering what it shows.
 //!
-//! Text is escaped where it leaves the process: in `cli::print::Printer` for standard output, and here
-//! for standard error and the log. The escapes are those of JSON (`\u001b`), so JSON output keeps
-//! its meaning. Source of the direction characters: Unicode Standard Annex #9, §2.
+//! Text is escaped where it leaves the process: in `cli::print::Printer` for standard output, and
+//! here for standard error and the log. The escapes are those of JSON (`\u001b`), so JSON output
+//! keeps its meaning. Source of the direction characters: Unicode Standard Annex #9, §2.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write};

@@ -91,7 +91,7 @@ fn every_vector_is_explained() {
 }
 
 #[test]
-fn the_mic_finds_what_was_not_told() {
+fn the_mic_finds_what_was_not_given() {
     let mut found = [0_u32; 2];
     for line in lines().filter(|line| line["expect"]["mic_ok"] == true) {
         let (kind, ctx) = (line["kind"].as_str().unwrap(), &line["ctx"]);

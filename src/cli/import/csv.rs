@@ -1,5 +1,6 @@
 //! Reads the rows of CSV files from spreadsheets and scripts. `csv-core` parses the values (RFC
-//! 4180). This file adds limits, line numbers, blanks before a quote, and the error for an open one.
+//! 4180). This file adds limits, line numbers, blanks before a quote, and the error for an open
+//! one.
 //!
 //! The import treats every value as text and evaluates no formulas.
 

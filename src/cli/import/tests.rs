@@ -84,7 +84,7 @@ fn one_device_is_the_same_in_every_kind_of_file() {
 }
 
 #[test]
-fn pages_of_an_answer_may_follow_each_other() {
+fn pages_of_a_response_may_follow_each_other() {
     let page = |last: u8| json!([{"devEui": format!("70b3d57ed00000{last:02x}"), "appKey": KEY}]);
     assert_eq!(read(format!("{}\n{}\n", page(1), page(2))).rows.len(), 2);
     let page = |last: u8| json!({ "totalCount": 2, "result": page(last) });

@@ -182,7 +182,7 @@ fn session_of(device: &Device, session: &Session) -> Result<ImportedSession, Str
         // encrypted form.
         None => String::new(),
     };
-    let asked = device.last_device_status_request_age_s.map(|age| {
+    let requested_at = device.last_device_status_request_age_s.map(|age| {
         let now = SystemClock::start().now().wall;
         WallTime::from_unix_micros(now.unix_micros() - age * 1_000_000)
     });
@@ -201,7 +201,7 @@ fn session_of(device: &Device, session: &Session) -> Result<ImportedSession, Str
         rx1_delay: session.rx1_delay,
         rx2_frequency: session.rx2_frequency,
         channels: channels.join("+"),
-        status_requested_at: asked,
+        status_requested_at: requested_at,
         ..ImportedSession::default()
     })
 }
@@ -252,8 +252,8 @@ impl Gateways {
         Ok(Self { gateways })
     }
 
-    async fn push(&self, frame: &[u8], tx: &TxInfo, heard: &[RxInfo]) -> Result<(), String> {
-        for rx in heard {
+    async fn push(&self, frame: &[u8], tx: &TxInfo, receptions: &[RxInfo]) -> Result<(), String> {
+        for rx in receptions {
             let known = self.gateways.iter().find(|(name, ..)| *name == rx.gateway_id);
             let (_, id, up, _) = known.ok_or_else(|| format!("no gateway {}", rx.gateway_id))?;
             let rxpk = Rxpk {

@@ -103,9 +103,9 @@ pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError
     for (number, node) in cluster.all.iter().enumerate() {
         node.watch(number, sender.clone());
     }
-    let mut play = SplitDemo::open(cluster, provisioned, region, output, report).await?;
-    play.run(events, lines, interrupted).await?;
-    play.close().await
+    let mut demo = SplitDemo::open(cluster, provisioned, region, output, report).await?;
+    demo.run(events, lines, interrupted).await?;
+    demo.close().await
 }
 
 fn explain(output: Output) -> Result<(), DemoError> {
@@ -233,7 +233,7 @@ impl SplitDemo {
                 let seconds = CUT.as_secs();
                 let text = format!("n3 IS CUT OFF from n1 and n2 for {seconds} seconds");
                 self.note(&text, "cut off")?;
-                self.output.heads("n1 and n2 decide:", "n3 decides:")
+                self.output.heads("n1 and n2 report:", "n3 reports:")
             }
             Stage::Warm { .. } if self.count_at <= now => {
                 self.count_at = now + COUNT_EVERY;
@@ -259,7 +259,7 @@ impl SplitDemo {
         self.cluster.cut(None);
         self.stats.joined(now);
         self.stage = Stage::Joined { until: now + AFTER };
-        self.note("n3 HAS ITS LINKS AGAIN, and hands over what it has kept", "joined")
+        self.note("n3 HAS ITS LINKS AGAIN, and commits what it has buffered", "joined")
     }
 
     fn note(&self, text: &str, name: &str) -> Result<(), DemoError> {

@@ -58,7 +58,7 @@ pub(super) struct Counts {
     pub(super) accepted: usize,
     /// Number of confirmed uplinks that devices sent on the isolated side of the network partition.
     /// Uplinks sent in the last few seconds of the partition are excluded.
-    pub(super) asked: usize,
+    pub(super) confirmed_alone: usize,
     /// Number of confirmed uplinks that the isolated node acknowledged while the network was
     /// partitioned. Uplinks sent in the last few seconds before the network recovered are excluded.
     pub(super) acknowledged: usize,
@@ -159,7 +159,7 @@ impl SplitStats {
             }
             let before = |at: Instant| self.joined_at.is_none_or(|joined| at <= joined);
             if reading.confirmed && before(reading.sent_at + EXCHANGE) {
-                counts.asked += 1;
+                counts.confirmed_alone += 1;
                 counts.acknowledged += usize::from(reading.acknowledged_at.is_some_and(before));
             }
             if let (Some(arrived), Some(joined)) = (reading.arrived_at, self.joined_at)
@@ -179,7 +179,7 @@ impl Counts {
         json!({"ledger": {
             "sent": self.sent,
             "accepted": self.accepted,
-            "confirmedWhileCutOff": self.asked,
+            "confirmedWhileCutOff": self.confirmed_alone,
             "acknowledgedWhileCutOff": self.acknowledged,
             "late": self.late,
             "heardByBothSides": self.both,
@@ -192,9 +192,10 @@ impl Counts {
     /// Formats the statistics as a human-readable table.
     pub(super) fn table(&self) -> [String; 7] {
         let row = |name: &str, count: usize, what: &str| format!("{name:<28}{count:>5}   {what}");
-        let acknowledged = format!("of {} confirmed readings that only n3 heard", self.asked);
+        let acknowledged =
+            format!("of {} confirmed readings that only n3 heard", self.confirmed_alone);
         let late = format!(
-            "kept by n3, delivered within {:.1} s of the return",
+            "buffered by n3, delivered within {:.1} s of the return",
             self.caught_up.as_secs_f64()
         );
         let both = format!("although nodes on both sides took {} of the readings", self.both);
@@ -205,7 +206,7 @@ impl Counts {
             row("late", self.late, &late),
             row("duplicate", self.duplicate, &both),
             row("lost", self.lost, "readings that no MQTT event has delivered"),
-            row("numbers used twice", self.f_cnts_reused, "by downlinks to the same device"),
+            row("frame counters used twice", self.f_cnts_reused, "by downlinks to the same device"),
         ]
     }
 
@@ -216,7 +217,7 @@ impl Counts {
         (lost + duplicate + f_cnts_reused > 0).then(|| {
             format!(
                 "{lost} readings were lost, {duplicate} delivered twice, and {f_cnts_reused} \
-                 downlink numbers used twice"
+                 downlink frame counters used twice"
             )
         })
     }
@@ -242,7 +243,10 @@ mod tests {
         stats.sent(later, (DEVICE, 7), &up, false);
         stats.taken(2, &up);
         let seen = stats.counts();
-        assert_eq!((seen.sent, seen.accepted, seen.asked, seen.acknowledged), (1, 1, 1, 0));
+        assert_eq!(
+            (seen.sent, seen.accepted, seen.confirmed_alone, seen.acknowledged),
+            (1, 1, 1, 0)
+        );
         assert_eq!((seen.lost, seen.late), (1, 0));
         assert!(seen.failure().is_some() && !stats.is_complete() && !stats.is_warm(1, 1));
         stats.acknowledged(Instant::from_millis(1_000), DEVICE, 7);
@@ -270,11 +274,11 @@ mod tests {
         }
         stats.joined(Instant::from_millis(5_000));
         let seen = stats.counts();
-        assert_eq!((seen.asked, seen.acknowledged), (2, 1));
+        assert_eq!((seen.confirmed_alone, seen.acknowledged), (2, 1));
     }
 
     #[test]
-    fn only_different_frames_use_a_number_twice() {
+    fn only_different_frames_use_a_frame_counter_twice() {
         let mut stats = SplitStats::default();
         stats.downlink_sent(&frame(0x60, 1));
         stats.downlink_sent(&frame(0x60, 1));

@@ -86,7 +86,7 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("cluster.event", r#""up""#),
     ("action", r#""CHANGED""#),
     ("adrAlgorithmId", r#""default""#),
-    ("advice", r#"["2 nodes decide nothing while one of them is away"]"#),
+    ("advice", r#"["2 nodes commit nothing while one of them is away"]"#),
     ("altitude", "40"),
     ("appSKey", r#""ffeeddccbbaa99887766554433221100""#),
     ("applicationId", r#""3a6e1bb2-8c1f-4b0a-9d53-0c2a7a1f5e10""#),

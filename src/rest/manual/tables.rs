@@ -82,7 +82,7 @@ fn of_node() -> Vec<Metric> {
         };
         Some(metrics)
     });
-    response.expect("a node tells its numbers at any time")
+    response.expect("a node reports its metrics at any time")
 }
 
 /// Returns the text that a freshly created node serves at `/metrics`.

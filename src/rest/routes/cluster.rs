@@ -120,7 +120,7 @@ fn views() -> Vec<Route> {
         route(
             Get,
             "/api/v1/cluster/partitions",
-            "Which nodes can talk with each other now, and who decides.",
+            "Which nodes can talk with each other now, and which side has the quorum.",
             None,
             schema::<PartitionInfo>,
             |_| Ok(O::GetPartitions),

@@ -78,7 +78,7 @@ fn plain() -> Vec<Route> {
         route(
             Get,
             "/metrics",
-            "The node's numbers, for Prometheus.",
+            "The node's metrics, for Prometheus.",
             None,
             schema::<String>,
             |_| Ok(O::GetMetrics),
@@ -290,7 +290,7 @@ fn backups() -> Route {
     route(
         HttpMethod::Post,
         "/api/v1/backup",
-        "Everything that the cluster has decided, as a file for `tern restore`.",
+        "Everything that the cluster has committed, as a file for `tern restore`.",
         Some(schema::<BackupOrder>),
         file,
         |p| {

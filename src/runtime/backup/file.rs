@@ -1,17 +1,17 @@
-//! Defines the format of a backup file. A backup file is a sequence of chunks ("pieces") that are
+//! Defines the format of a backup file. A backup file is a sequence of chunks that are
 //! written and read strictly in order.
 //!
 //! ```text
 //! magic   8 bytes
 //! format  1 byte
-//! pieces  kind (1 byte), length (4), CRC-32C (4), content; numbers are little endian
+//! chunks  kind (1 byte), length (4), CRC-32C (4), content; numbers are little endian
 //! ```
 //!
 //! The first chunk of a backup file holds the metadata ([`Metadata`]) as JSON. The metadata can be
 //! read without the passphrase. The chunks after the metadata hold the replicated state
-//! ([`store::SnapshotReader`]) and the rows of the event log. The last chunk holds the SHA-256 hash
-//! of all preceding bytes. Each chunk's checksum also covers the chunk's position in the file. The
-//! reader can therefore detect a missing, duplicated or reordered chunk.
+//! ([`store::SnapshotReader`]) and the records of the event log. The last chunk holds the SHA-256
+//! hash of all preceding bytes. Each chunk's checksum also covers the chunk's position in the file.
+//! The reader can therefore detect a missing, duplicated or reordered chunk.
 
 use std::io::{ErrorKind, Read};
 
@@ -112,9 +112,9 @@ impl Writer {
         self.chunk(kind::STATE, chunk)
     }
 
-    /// Encodes event log rows as one chunk of the backup file.
+    /// Encodes event records as one chunk of the backup file.
     ///
-    /// * `events`: the event rows, each with its sequence number.
+    /// * `events`: the event records, each with its sequence number.
     pub fn events<'r>(&mut self, events: impl Iterator<Item = (u64, &'r [u8])>) -> Vec<u8> {
         let mut content = Vec::new();
         for (sequence, record) in events {
@@ -132,7 +132,7 @@ impl Writer {
     }
 
     fn chunk(&mut self, kind: u8, content: &[u8]) -> Vec<u8> {
-        let length = u32::try_from(content.len()).expect("pieces are short");
+        let length = u32::try_from(content.len()).expect("chunks are short");
         let mut bytes = Vec::with_capacity(HEAD + content.len());
         bytes.push(kind);
         bytes.extend(length.to_le_bytes());
@@ -154,7 +154,7 @@ fn checksum(number: u32, kind: u8, content: &[u8]) -> u32 {
 pub enum Chunk {
     /// A fragment of the snapshot of the replicated state.
     State(Vec<u8>),
-    /// Rows of the event log, each with its sequence number.
+    /// Records of the event log, each with its sequence number.
     Events(Vec<(u64, Vec<u8>)>),
 }
 
@@ -219,7 +219,7 @@ impl<R: Read> Reader<R> {
             kind::STATE => Ok(Some(Chunk::State(content))),
             kind::EVENTS => match events_of(&content) {
                 Some(events) => Ok(Some(Chunk::Events(events))),
-                None => Err(damaged(start, "its event rows cannot be read")),
+                None => Err(damaged(start, "its event records cannot be read")),
             },
             kind::END if content != hash[..] => {
                 Err(damaged(start, "the parts do not fit together"))

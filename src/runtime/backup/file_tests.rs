@@ -58,7 +58,7 @@ fn no_cut_and_no_flipped_bit_passes() {
 }
 
 #[test]
-fn pieces_that_are_moved_doubled_or_left_out_are_refused() {
+fn chunks_that_are_moved_doubled_or_left_out_are_refused() {
     let (file, begins) = file();
     let [first, second] = [&file[begins[1]..begins[2]], &file[begins[2]..begins[3]]];
     let (head, tail) = (&file[..begins[1]], &file[begins[3]..]);

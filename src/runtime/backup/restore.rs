@@ -34,7 +34,7 @@ const BUILDING: &str = "restore.new";
 /// A backup file that is open for reading.
 pub type Backup = Reader<BufReader<File>>;
 
-/// Statistics collected while reading the event rows of a backup.
+/// Statistics collected while reading the event records of a backup.
 #[derive(Debug, Default)]
 struct EventStats {
     usage: Usage,
@@ -98,7 +98,7 @@ pub fn verify(mut backup: Backup, progress: impl FnMut(u64)) -> Result<Verified,
 
 /// Reads all chunks of a backup file.
 ///
-/// * `keep`: a callback that stores each batch of rows from the backup's event log.
+/// * `keep`: a callback that stores each batch of records from the backup's event log.
 fn read(
     backup: &mut Backup,
     mut keep: impl FnMut(Vec<(u64, Vec<u8>)>) -> Result<(), BackupError>,
@@ -233,7 +233,7 @@ fn age(about: &Metadata, now: Duration, choice: RestoreOptions) -> Result<Durati
     let age = now.saturating_sub(taken_at);
     if age > SAVED_AGE_MAX && !choice.end_sessions {
         return Err(BackupError::Refused(format!(
-            "this backup is {} days old, and too many downlink numbers may have been used since: \
+            "this backup is {} days old, and too many frame counters may have been used since: \
              add --end-sessions. Devices then join again, and personalised (ABP) devices get no \
              downlinks until they have new keys",
             age.as_secs() / 86_400

@@ -18,12 +18,12 @@ use crate::world::{RealWorld, random_bytes};
 
 /// Maximum number of backup chunks that are buffered until the client reads them.
 const WAITING: usize = 4;
-/// Maximum number of event log rows in one chunk of the backup file.
+/// Maximum number of event records in one chunk of the backup file.
 const EVENTS: usize = 500;
 /// How long a backup waits for the newest events to be written to disk. The same timeout applies to
 /// retries when the database reports a full disk.
 const EVENTS_WAIT: Duration = Duration::from_secs(3);
-/// Pause between two attempts to read rows from the event log.
+/// Pause between two attempts to read records from the event log.
 const EVENTS_PAUSE: Duration = Duration::from_millis(50);
 
 /// A stream of the chunks of a backup file, in order. If the stream yields an error, the partial
@@ -35,7 +35,7 @@ pub type Chunks = Receiver<io::Result<Bytes>>;
 pub struct BackupOptions {
     /// The passphrase that encrypts the keys in the file.
     pub passphrase: Secret,
-    /// Whether the backup omits the rows of the event log.
+    /// Whether the backup omits the records of the event log.
     pub without_events: bool,
     /// The cluster cookie, which is the secret that all nodes share.
     pub cookie: Zeroizing<String>,
@@ -89,11 +89,11 @@ fn write(
     send(writer.end())
 }
 
-/// Reads the next batch of event log rows whose sequence numbers are in the range `from..to`.
-/// Returns `None` if there are no more rows.
+/// Reads the next batch of event records whose sequence numbers are in the range `from..to`.
+/// Returns `None` if there are no more records.
 ///
-/// The newest rows might not have been written to disk yet, so this function waits briefly for
-/// them. The backup omits any event rows that have not reached the disk within `EVENTS_WAIT`.
+/// The newest records might not have been written to disk yet, so this function waits briefly for
+/// them. The backup omits any event records that have not reached the disk within `EVENTS_WAIT`.
 fn read_events(
     frozen: &BackupSource<RealWorld>,
     from: u64,

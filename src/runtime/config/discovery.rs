@@ -81,8 +81,8 @@ fn peer(text: &str, port: u16) -> Result<PeerAddress, String> {
 /// on one machine, their seed list looks like `a@host,b@host`. The list does not give each node's
 /// port, so this function assumes that nodes on the same host use consecutive ports. The assumed
 /// ports might be wrong. The guessed addresses therefore serve only as hints for discovery. The
-/// cluster is founded by the nodes that discovery actually finds, not by a fixed list of seeds. The
-/// cluster is expected to have one node for each address, up to `SEEDS_MAX` nodes.
+/// cluster is bootstrapped by the nodes that discovery actually finds, not by a fixed list of
+/// seeds. The cluster is expected to have one node for each address, up to `SEEDS_MAX` nodes.
 ///
 /// * `seeds`: the configured seeds. Each item holds the original string and the parsed address.
 /// * Returns the number of nodes and their likely addresses. Returns `None` if no two nodes in the
@@ -102,8 +102,8 @@ fn crowded<'a>(
 }
 
 impl Values<'_> {
-    /// Parses the settings for discovering other nodes, and for founding or joining a cluster when
-    /// the node has no stored data.
+    /// Parses the settings for discovering other nodes, and for bootstrapping or joining a cluster
+    /// when the node has no stored data.
     pub(super) fn discovery(
         &self,
         ports: PeerPorts,

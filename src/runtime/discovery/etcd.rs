@@ -1,4 +1,5 @@
-//! Discovers nodes through keys in etcd, and uses etcd to choose the node that founds the cluster.
+//! Discovers nodes through keys in etcd, and uses etcd to choose the node that bootstraps the
+//! cluster.
 //!
 //! | key below `PREFIX/CLUSTER/` | value | lifetime |
 //! |---|---|---|
@@ -23,10 +24,10 @@ use keys::{EtcdClient, Lifetime};
 
 /// Interval at which a cluster member refreshes its etcd keys and reads the list of nodes. A new
 /// node waits a while for existing members to appear before it creates a cluster (see
-/// [`cluster::bootstrap::DISCOVERY_WAIT`]). Members must refresh their etcd keys at a shorter interval
-/// than a new node waits. Even if etcd loses its data, the members then recreate their keys in time
-/// for a new node to find them. The new node therefore joins the existing cluster instead of
-/// creating a second one.
+/// [`cluster::bootstrap::DISCOVERY_WAIT`]). Members must refresh their etcd keys at a shorter
+/// interval than a new node waits. Even if etcd loses its data, the members then recreate their
+/// keys in time for a new node to find them. The new node therefore joins the existing cluster
+/// instead of creating a second one.
 const ROUND_EVERY: Duration = Duration::from_secs(2);
 /// The etcd key `genesis` is set to this value to show that the cluster already exists.
 const BOOTSTRAPPED: &str = "founded";
@@ -105,7 +106,7 @@ impl Etcd {
         let founder = value.strip_prefix("founding ").and_then(|rest| rest.split_once(' '));
         Ok(match founder {
             _ if value == claim => None,
-            Some((_, name)) => Some(format!("etcd says that {name:.255?} founds the cluster")),
+            Some((_, name)) => Some(format!("etcd says that {name:.255?} bootstraps the cluster")),
             None => Some(format!(
                 "etcd says that this cluster exists, and no member answers. Start the members. If \
                  all their data is gone for good, delete the key {key} in etcd"

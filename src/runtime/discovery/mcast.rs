@@ -42,13 +42,14 @@ pub(crate) struct Mcast {
 
 impl Mcast {
     pub(super) async fn run(&self, board: &DiscoveryHandle) {
-        let (began, mut heard, mut joined) = (Instant::now(), AnnouncedAddresses::default(), None);
+        let (began, mut announced, mut joined) =
+            (Instant::now(), AnnouncedAddresses::default(), None);
         loop {
             // Join the multicast group on the new socket before closing the old one. If the old
             // socket were closed first, this machine would briefly drop out of the multicast group.
             let error = match self.join(joined.is_none()) {
                 Ok(socket) => {
-                    match self.exchange(joined.insert(socket), board, began, &mut heard).await {
+                    match self.exchange(joined.insert(socket), board, began, &mut announced).await {
                         Ok(()) => continue,
                         Err(error) => error,
                     }
@@ -97,13 +98,13 @@ impl Mcast {
     /// Sends [`BEACONS_PER_SOCKET`] multicast announcements, and receives other nodes'
     /// announcements in between.
     ///
-    /// * `began`: the instant from which the timestamps in `heard` are measured.
+    /// * `began`: the instant from which the timestamps in `announced` are measured.
     async fn exchange(
         &self,
         socket: &UdpSocket,
         board: &DiscoveryHandle,
         began: Instant,
-        heard: &mut AnnouncedAddresses,
+        announced: &mut AnnouncedAddresses,
     ) -> io::Result<()> {
         let now = || clock::Instant::ZERO + began.elapsed();
         // The buffer is one byte larger than the longest valid announcement, so that oversized
@@ -119,14 +120,15 @@ impl Mcast {
             while Instant::now() < until {
                 match tokio::time::timeout_at(until, socket.recv(&mut buffer)).await {
                     Ok(Ok(length)) => match own.beacon_key.open(&buffer[..length]) {
-                        Some(address) => heard.note(now(), address),
+                        Some(address) => announced.note(now(), address),
                         None => board.count_ignored(),
                     },
                     Ok(Err(error)) => return Err(error),
                     Err(_) => {}
                 }
             }
-            board.record_lookup(Ok(Lookup { addresses: heard.addresses(now()), blocker: None }));
+            board
+                .record_lookup(Ok(Lookup { addresses: announced.addresses(now()), blocker: None }));
         }
         Ok(())
     }

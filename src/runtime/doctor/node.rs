@@ -19,7 +19,7 @@ use crate::port_owner::ports_of;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The information that `tern doctor` has collected from a running node. The `info` and `cluster`
-/// fields are `None` while the node has not yet founded or joined a cluster.
+/// fields are `None` while the node has not yet bootstrapped or joined a cluster.
 #[derive(Debug, Default)]
 pub(super) struct Node {
     /// The node's process id; `None` if the node runs in another container.
@@ -92,7 +92,7 @@ impl Node {
         let Some(NodeInfo { listen, cluster_name, .. }) = &self.info else {
             // The node's API did not return the node's settings. As a fallback, check whether the
             // node's process listens on the configured HTTP port. A node opens its HTTP port even
-            // before it founds or joins a cluster.
+            // before it bootstraps or joins a cluster.
             let own = self.pid.and_then(|pid| ports_of(pid, "tcp"));
             return serve.http.port() != 0
                 && own.is_some_and(|own| !own.contains(&serve.http.port()));
