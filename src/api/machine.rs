@@ -514,7 +514,7 @@ fn check_level(view: &ApiView<'_>, action: Action) -> Result<Action, ApiError> {
     if let Action::Propose { commands, .. } = &action
         && !commands.iter().all(|command| view.state.may_propose(command))
     {
-        return Err(super::ops_node::unfinished_upgrade());
+        return Err(super::ops::node::unfinished_upgrade());
     }
     Ok(action)
 }

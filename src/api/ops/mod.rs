@@ -6,7 +6,7 @@ mod export;
 mod import;
 mod mqtt;
 mod network;
-mod node;
+pub(crate) mod node;
 mod profile;
 mod queue;
 mod users;
