@@ -36,7 +36,7 @@ impl Fleet {
         }
         self.sent += 1;
         self.loopback.pass(Duration::from_secs(2));
-        assert_eq!(self.loopback.events.len(), self.devices.len(), "each frame became one row");
+        assert_eq!(self.loopback.events.len(), self.devices.len(), "each frame became one event");
         self.loopback.events.clear();
         self.loopback.datagrams.clear();
         self.loopback.log.clear();

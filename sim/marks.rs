@@ -33,12 +33,12 @@ macro_rules! sometimes {
 }
 
 macro_rules! marks {
-    ($($variant:ident $name:literal $(=> $metric:literal $reason:literal)? : $description:literal;)*) => {
+    ($($variant:ident $name:literal $(=> $metric:literal $reason:literal)? : $text:literal;)*) => {
         /// An edge case that the simulator counts to measure test coverage. Together, the long
         /// simulation runs must trigger every tracked edge case at least once.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Mark {
-            $(#[doc = $description] $variant,)*
+            $(#[doc = $text] $variant,)*
         }
 
         impl Mark {
@@ -55,7 +55,7 @@ macro_rules! marks {
             /// Returns a short, human-readable description of this edge case.
             pub const fn description(self) -> &'static str {
                 match self {
-                    $(Self::$variant => $description,)*
+                    $(Self::$variant => $text,)*
                 }
             }
 
@@ -101,18 +101,18 @@ marks! {
     WriteRefused "write-refused": "a write found the disk full";
     SnapshotWritten "snapshot-written": "a node wrote a snapshot";
     AckedWithoutLog "acked-without-log":
-        "a node acknowledged an uplink before the log had decided about it";
+        "a node acknowledged an uplink before it was committed";
     SecondCopyUsed "second-copy-used":
-        "the log got an uplink from the node that kept only the second copy";
+        "the log got an uplink from the node that buffered only the second copy";
     AcceptedLate "accepted-late": "a late uplink was accepted";
     LateBehindNewer "late-behind-newer": "a late uplink was accepted behind a newer one";
     LateAfterJoin "late-after-join":
         "a late uplink was accepted after its device had joined again";
     RestartedCutOff "restarted-cut-off":
         "a node acknowledged an uplink after a start that the log did not know of";
-    NumbersRecalled "numbers-recalled":
-        "a node that had restarted without the log went on with its downlink numbers";
-    HoldSettled "hold-settled": "a node reported that none of its uplinks waited";
+    FCntsRecalled "numbers-recalled":
+        "a node that had restarted without the log went on with its downlink frame counters";
+    BufferDrained "hold-settled": "a node reported that it had no buffered uplinks";
     MemberDown "member-down": "the log counted a member as down";
     MemberCleaned "member-cleaned": "the cluster stopped waiting for a member that was away";
     MemberRebooted "member-rebooted": "a member restarted its services after it was cut off";

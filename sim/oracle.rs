@@ -325,8 +325,8 @@ pub enum Fact {
         device: DevEui,
         /// The application's payload in the downlink.
         payload: Bytes,
-        /// The outcome of the cancellation request. If the cancellation succeeded (`CallOutcome::Done`),
-        /// no node is allowed to send the downlink.
+        /// The outcome of the cancellation request. If the cancellation succeeded
+        /// (`CallOutcome::Done`), no node is allowed to send the downlink.
         outcome: CallOutcome,
     },
     /// A node is writing a Raft log entry to its disk. The simulator records this observation
@@ -393,7 +393,7 @@ pub enum Fact {
     },
     /// The server has logged an event for the activation of a device.
     Activated {
-        /// Sequence number of the row in the event log.
+        /// Sequence number of the record in the event log.
         index: u64,
         /// JoinEUI in the device's join-request.
         join_eui: JoinEui,
@@ -404,9 +404,9 @@ pub enum Fact {
         /// The DevAddr that the server has assigned to the device.
         dev_addr: DevAddr,
     },
-    /// A row of the server's event log reports that an uplink was accepted.
+    /// A record of the server's event log reports that an uplink was accepted.
     Accepted {
-        /// Sequence number of the row in the event log.
+        /// Sequence number of the record in the event log.
         index: u64,
         /// Identifies which of the device's sessions the uplink belongs to. The simulator numbers
         /// each device's sessions itself, because the event log does not contain session numbers.

@@ -46,9 +46,9 @@ fn every_corpus_has_its_target() {
 /// the generated corpus files are up to date. With `TERN_WRITE_CORPUS=1`, the test regenerates the
 /// files.
 #[test]
-fn what_is_told_by_hand_is_in_the_corpus() {
+fn the_handwritten_inputs_are_in_the_corpus() {
     let corpus = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus"));
-    for (target, name, bytes) in bodies::told_files() {
+    for (target, name, bytes) in bodies::handwritten_files() {
         let file = corpus.join(target).join(&name);
         if std::env::var_os("TERN_WRITE_CORPUS").is_some() {
             fs::write(&file, &bytes).unwrap();

@@ -488,7 +488,7 @@ fn only_the_runtime_imports_the_host() {
 }
 
 #[test]
-fn the_floors_below_the_host_reach_no_dice() {
+fn the_floors_below_the_host_reach_no_randomness() {
     for floor in RANDOM_FREE {
         assert!(!reaches(floor, "getrandom"), "{floor} reaches getrandom");
     }

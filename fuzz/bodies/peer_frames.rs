@@ -17,28 +17,28 @@ const PARTS: [Part; 6] =
 /// The first byte of a fuzz input selects the message type, and these constants name some of its
 /// values. The values 0 to 5 select the message types that are sent over the encrypted channel. If
 /// the first byte is 6 or 7, the remaining input is parsed as a message that nodes exchange to
-/// create a cluster. A fuzz input that starts with the byte 8 (`DOOR`) is treated as a peer's
+/// create a cluster. A fuzz input that starts with the byte 8 (`HANDSHAKE`) is treated as a peer's
 /// handshake data.
-const FOUNDING: u8 = 6;
-const FOUNDING_HELLO: u8 = 7;
-const DOOR: u8 = 8;
+const BOOTSTRAP: u8 = 6;
+const BOOTSTRAP_HELLO: u8 = 7;
+const HANDSHAKE: u8 = 8;
 const KINDS: u8 = 9;
 
 /// Runs the fuzz target on one input.
 pub fn run(data: &[u8]) {
     let [kind, rest @ ..] = data else { return };
     match kind % KINDS {
-        FOUNDING => {
+        BOOTSTRAP => {
             let Ok(message) = Message::from_bytes(rest) else { return };
             let again = Message::from_bytes(&message.to_bytes()).expect("our own bytes");
             assert_eq!(again, message);
         }
-        FOUNDING_HELLO => {
+        BOOTSTRAP_HELLO => {
             let Ok(hello) = Hello::from_bytes(rest) else { return };
             let again = Hello::from_bytes(&hello.to_bytes()).expect("our own bytes");
             assert_eq!(again, hello);
         }
-        DOOR => {
+        HANDSHAKE => {
             let [piece, said @ ..] = rest else { return };
             let (answer, let_in) = fuzzing::feed_handshake(said, usize::from(*piece));
             assert!(answer.is_empty() && !let_in, "an answer without the cookie");
@@ -102,20 +102,20 @@ pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
         ("answer_rows", file(4, &[0x82, 8, 0x81, 0x81, 0x82, 1, 0x41, 0])),
         ("tell_node", file(5, &[0x82, 0, 0x81, 0x41, 7])),
         ("tell_founding", file(5, &[0x82, 1, 0x81, 0x42, 0x82, 0])),
-        ("founding_ask", file(FOUNDING, &Message::Query.to_bytes())),
-        ("founding_deep", file(FOUNDING, &[0x82; 3_000])),
+        ("founding_ask", file(BOOTSTRAP, &Message::Query.to_bytes())),
+        ("founding_deep", file(BOOTSTRAP, &[0x82; 3_000])),
         (
             "founding_endless",
-            file(FOUNDING, &[&[0x82, 6, 0x81, 0x83, 0x40][..], &claim(0x9A, u32::MAX)].concat()),
+            file(BOOTSTRAP, &[&[0x82, 6, 0x81, 0x83, 0x40][..], &claim(0x9A, u32::MAX)].concat()),
         ),
-        ("door_wrong_cookie", file(DOOR, &[&[255][..], &sealed(48)].concat())),
-        ("door_byte_by_byte", file(DOOR, &[&[1][..], &sealed(48)].concat())),
-        ("door_other_length", file(DOOR, &[&[255][..], &sealed(49)].concat())),
-        ("door_longest", file(DOOR, &[&[255][..], &sealed(u16::MAX)].concat())),
-        ("door_cut", file(DOOR, &[255, 0, 48, 1])),
+        ("door_wrong_cookie", file(HANDSHAKE, &[&[255][..], &sealed(48)].concat())),
+        ("door_byte_by_byte", file(HANDSHAKE, &[&[1][..], &sealed(48)].concat())),
+        ("door_other_length", file(HANDSHAKE, &[&[255][..], &sealed(49)].concat())),
+        ("door_longest", file(HANDSHAKE, &[&[255][..], &sealed(u16::MAX)].concat())),
+        ("door_cut", file(HANDSHAKE, &[255, 0, 48, 1])),
     ];
     files.extend(ask_files());
-    files.extend(founding_files());
+    files.extend(bootstrap_files());
     files.into_iter().map(|(name, bytes)| (name.to_owned(), bytes))
 }
 
@@ -144,7 +144,7 @@ fn ask_files() -> Vec<(&'static str, Vec<u8>)> {
 
 /// Returns corpus files containing valid examples of the messages that nodes exchange to create a
 /// new cluster.
-fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
+fn bootstrap_files() -> Vec<(&'static str, Vec<u8>)> {
     use cluster::bootstrap::{Ballot, BootstrapRecord, Vote, Voter};
     use cluster::identity::NodeKey;
     let ballot = Ballot { round: 3, by: NodeKey([2; 32]) };
@@ -155,8 +155,8 @@ fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
         address: format!("h{raft_id}:6369"),
     };
     let voters = vec![voter(1), voter(2), voter(3)];
-    let genesis = BootstrapRecord { cluster_id: [9; 16], voters, sealed_key: vec![4; 72] };
-    let vote = Vote { ballot, record: genesis.clone() };
+    let record = BootstrapRecord { cluster_id: [9; 16], voters, sealed_key: vec![4; 72] };
+    let vote = Vote { ballot, record: record.clone() };
     let hello = Hello {
         name: "n1@h".into(),
         address: "h:6369".into(),
@@ -166,10 +166,10 @@ fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
     let promise = Message::Promise { ballot, accepted: Some(vote.clone()) };
     let elsewhere = Message::ClusterExists { cluster_id: [9; 16], address: "h:6369".into() };
     vec![
-        ("founding_promise", file(FOUNDING, &promise.to_bytes())),
-        ("founding_accept", file(FOUNDING, &Message::Accept { vote }.to_bytes())),
-        ("founding_decided", file(FOUNDING, &Message::Decided { record: genesis }.to_bytes())),
-        ("founding_elsewhere", file(FOUNDING, &elsewhere.to_bytes())),
-        ("founding_hello", file(FOUNDING_HELLO, &hello.to_bytes())),
+        ("founding_promise", file(BOOTSTRAP, &promise.to_bytes())),
+        ("founding_accept", file(BOOTSTRAP, &Message::Accept { vote }.to_bytes())),
+        ("founding_decided", file(BOOTSTRAP, &Message::Decided { record }.to_bytes())),
+        ("founding_elsewhere", file(BOOTSTRAP, &elsewhere.to_bytes())),
+        ("founding_hello", file(BOOTSTRAP_HELLO, &hello.to_bytes())),
     ]
 }

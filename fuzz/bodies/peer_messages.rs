@@ -31,7 +31,7 @@ const START: i64 = 1_795_196_800;
 
 /// Runs the fuzz target on one input.
 pub fn run(data: &[u8]) {
-    let mut world = Alone::new();
+    let mut world = SingleNode::new();
     let mut rest = data;
     for _ in 0..STEPS_MAX {
         let [what, length, after @ ..] = rest else { return };
@@ -59,13 +59,13 @@ pub fn run(data: &[u8]) {
 }
 
 /// One node of a three-node cluster, with a mock Raft log that commits every proposal immediately.
-struct Alone {
+struct SingleNode {
     node: Node,
     now: Duration,
     index: u64,
 }
 
-impl Alone {
+impl SingleNode {
     fn new() -> Self {
         let mut world =
             Self { node: Node::new(config(), 1, [7; 32]), now: Duration::ZERO, index: 0 };
@@ -120,7 +120,7 @@ impl Alone {
     }
 }
 
-fn plate(number: u8) -> (NodeId, NodeIdentity) {
+fn identity(number: u8) -> (NodeId, NodeIdentity) {
     let (name, address) = (format!("n{number}@h"), format!("h{number}:6369"));
     (NodeId(number.into()), NodeIdentity { key: [number; 32], name, address })
 }
@@ -136,10 +136,10 @@ fn config() -> Config {
         api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
         ticktime: Duration::from_secs(10),
         rules: node::MemberSettings::default(),
-        identity: plate(1).1,
+        identity: identity(1).1,
         bootstrap: Some(BootstrapConfig {
             cluster_id: None,
-            founders: [1, 2, 3].map(plate).to_vec(),
+            founders: [1, 2, 3].map(identity).to_vec(),
             cluster_name: "fuzz".into(),
             admin: User {
                 id: Id::from_random([1; 16]),

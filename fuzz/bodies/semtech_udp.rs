@@ -75,7 +75,7 @@ fn downward(datagram: &[u8]) {
 /// downlink, and a record of type 7 advances the clock. If the record type is unknown, the fuzzer
 /// passes the record's body to the server as a raw datagram.
 fn converse(mut script: &[u8]) {
-    let mut talk = Talk {
+    let mut talk = Session {
         server: Server::new(0xFFF0),
         now: Instant::from_secs(1),
         in_flight: BTreeSet::new(),
@@ -100,14 +100,14 @@ fn converse(mut script: &[u8]) {
     assert_eq!((talk.server.in_flight(), talk.server.poll_timeout()), (0, None));
 }
 
-struct Talk {
+struct Session {
     server: Server,
     now: Instant,
     in_flight: BTreeSet<u32>,
     next_id: u32,
 }
 
-impl Talk {
+impl Session {
     fn hear(&mut self, datagram: &[u8]) {
         assert!(datagram.len() <= DATAGRAM_LEN_MAX);
         let from = SocketAddr::from(([192, 0, 2, 1], 1_700));

@@ -128,8 +128,8 @@ impl Detection {
     /// Runs one trial, with one simulation per seed. The trial stops as soon as all the expected
     /// checkers have detected the bug.
     ///
-    /// * `violated_checkers`: a callback that simulates one seed. The callback returns the names of the checkers
-    ///   that reported a failure.
+    /// * `violated_checkers`: a callback that simulates one seed. The callback returns the names of
+    ///   the checkers that reported a failure.
     /// * Returns the number of seeds simulated. Call [`Self::is_caught`] to find out whether the
     ///   bug was detected.
     /// * Errors: a simulation exited without producing a report.
@@ -192,19 +192,19 @@ fn checkers_of(report: &Report) -> BTreeSet<String> {
 ///   seed.
 /// * Errors: a simulation exited without producing a report.
 fn detect(bug: Bug, tries: u64, known: Option<u64>) -> Result<Detection, String> {
-    let mut detect = Detection::of(bug);
+    let mut detection = Detection::of(bug);
     let mut first = 0;
-    while detect.tries < tries && detect.is_caught() {
-        let known = known.filter(|_| detect.tries == 0);
+    while detection.tries < tries && detection.is_caught() {
+        let known = known.filter(|_| detection.tries == 0);
         let others = (first..first + SEEDS_MAX).filter(|seed| Some(*seed) != known);
-        let seeds = detect
+        let seeds = detection
             .try_with(known.into_iter().chain(others), |seed| violated_checkers(bug, seed))?;
-        let (name, tried) = (bug.name(), detect.tries);
-        let outcome = if detect.is_caught() { "caught" } else { "NOT CAUGHT" };
+        let (name, tried) = (bug.name(), detection.tries);
+        let outcome = if detection.is_caught() { "caught" } else { "NOT CAUGHT" };
         complain(&format!("{name}: try {tried} of {tries}: {outcome} after {seeds} seeds"));
         first += seeds;
     }
-    Ok(detect)
+    Ok(detection)
 }
 
 /// Loads the file that lists, for each deliberately planted bug, a random seed known to trigger
@@ -224,8 +224,8 @@ fn record<'h>(detections: impl Iterator<Item = &'h Detection>) -> ExitStatus {
     seeds.retain(|name, _| Bug::ALL.iter().any(|bug| bug.name() == name));
     seeds.extend(
         detections
-            .filter(|detect| detect.is_caught())
-            .map(|detect| (detect.bug.clone(), detect.last_seed)),
+            .filter(|detection| detection.is_caught())
+            .map(|detection| (detection.bug.clone(), detection.last_seed)),
     );
     let lines: String = seeds.iter().map(|(name, seed)| format!("{name} {seed}\n")).collect();
     match std::fs::write(SEEDS, lines) {
@@ -266,13 +266,13 @@ pub(super) fn run(args: &SabotageArgs) -> ExitStatus {
     let mut table = vec![head()];
     for (_, bug, result) in detections.iter() {
         match result {
-            Ok(detect) => {
-                if !detect.is_caught() && code == ExitStatus::Fine {
+            Ok(detection) => {
+                if !detection.is_caught() && code == ExitStatus::Fine {
                     code = ExitStatus::Violated;
                 }
                 match args.json {
-                    true => print_line(&serde_json::to_string(detect).unwrap_or_default()),
-                    false => table.extend(rows(detect)),
+                    true => print_line(&serde_json::to_string(detection).unwrap_or_default()),
+                    false => table.extend(rows(detection)),
                 }
             }
             Err(why) => {
@@ -295,23 +295,23 @@ fn head() -> Row {
 }
 
 /// Returns one table row for each checker that is expected to detect the bug.
-fn rows(detect: &Detection) -> Vec<Row> {
-    let also: Vec<&str> = detect.also.iter().map(String::as_str).collect();
+fn rows(detection: &Detection) -> Vec<Row> {
+    let also: Vec<&str> = detection.also.iter().map(String::as_str).collect();
     let row = |one: &CheckerDetection| {
         let figure = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |v| v.to_string());
-        let caught = one.seeds.len() as u64 == detect.tries;
+        let caught = one.seeds.len() as u64 == detection.tries;
         let missed = if caught { String::new() } else { format!("NOT CAUGHT in {SEEDS_MAX}; ") };
         [
-            detect.bug.clone(),
+            detection.bug.clone(),
             one.checker.clone(),
-            detect.scenario.clone(),
-            format!("{}/{}", one.seeds.len(), detect.tries),
+            detection.scenario.clone(),
+            format!("{}/{}", one.seeds.len(), detection.tries),
             figure(one.median()),
             figure(one.seeds.iter().max().copied()),
             missed + &also.join(" "),
         ]
     };
-    detect.checkers.iter().map(row).collect()
+    detection.checkers.iter().map(row).collect()
 }
 
 /// Prints a table with aligned columns. Numbers are right-aligned.
@@ -365,29 +365,29 @@ mod tests {
 
     #[test]
     fn each_try_counts_from_where_the_last_one_ended() {
-        let mut detect = Detection::of(Bug::DedupOff);
+        let mut detection = Detection::of(Bug::DedupOff);
         let mut first = 1;
         for _ in 0..3 {
-            first += detect.try_with(first.., every("S6", 5)).unwrap();
+            first += detection.try_with(first.., every("S6", 5)).unwrap();
         }
-        assert_eq!(detect.checkers[0].seeds, [5, 5, 5]);
-        assert!(detect.is_caught() && first == 16);
-        assert_eq!(detect.try_with(first..first + 9, every("S7", 2)).unwrap(), 9);
-        assert!(!detect.is_caught());
-        assert_eq!(detect.also, ["S7".to_owned()].into());
-        assert!(rows(&detect)[0][6].starts_with("NOT CAUGHT"), "{:?}", rows(&detect));
+        assert_eq!(detection.checkers[0].seeds, [5, 5, 5]);
+        assert!(detection.is_caught() && first == 16);
+        assert_eq!(detection.try_with(first..first + 9, every("S7", 2)).unwrap(), 9);
+        assert!(!detection.is_caught());
+        assert_eq!(detection.also, ["S7".to_owned()].into());
+        assert!(rows(&detection)[0][6].starts_with("NOT CAUGHT"), "{:?}", rows(&detection));
     }
 
     #[test]
     fn a_bug_with_three_checkers_is_caught_when_all_have_seen_it() {
-        let mut detect = Detection::of(Bug::StaleDisk);
+        let mut detection = Detection::of(Bug::StaleDisk);
         let each = |seed: u64| {
             Ok([["S1", "S6", "S7"][usize::try_from(seed % 3).unwrap()].to_owned()].into())
         };
-        assert_eq!(detect.try_with(0.., each).unwrap(), 3);
-        let needed: Vec<_> = detect.checkers.iter().map(|one| one.seeds.clone()).collect();
+        assert_eq!(detection.try_with(0.., each).unwrap(), 3);
+        let needed: Vec<_> = detection.checkers.iter().map(|one| one.seeds.clone()).collect();
         assert_eq!(needed, [[1], [2], [3]]);
-        assert_eq!(rows(&detect).len(), 3);
+        assert_eq!(rows(&detection).len(), 3);
     }
 
     #[test]

@@ -11,39 +11,39 @@ use host::service::{self, CallReply, Handle, Settings, StartError, StopReason};
 use crate::node_world::{NodeWorld, Store};
 
 /// A boxed future that returns the result of a call to a node.
-pub type Soon<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A handle to a running simulated node, with the methods of [`Handle`]. All clones refer to the
 /// same node.
 #[derive(Clone)]
-pub struct Running(Arc<dyn Node>);
+pub struct NodeHandle(Arc<dyn Node>);
 
-impl Running {
+impl NodeHandle {
     /// Starts a simulated node, as [`service::start`] does.
     pub fn start(
-        outside: NodeWorld,
+        world: NodeWorld,
         disk: Store,
         settings: Settings,
-    ) -> Soon<'static, Result<Self, StartError>> {
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
-            let handle = service::start(outside, disk, settings).await?;
+            let handle = service::start(world, disk, settings).await?;
             Ok(Self(Arc::new(handle)))
         })
     }
 
     /// Calls an operation of the node's API, as [`Handle::call`] does.
-    pub fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply> {
+    pub fn call(&self, credentials: Credentials, operation: Operation) -> BoxFuture<'_, CallReply> {
         self.0.call(credentials, operation)
     }
 
     /// Waits until the node stops on its own. See [`Handle::ended`].
-    pub fn ended(&self) -> Soon<'_, StopReason> {
+    pub fn ended(&self) -> BoxFuture<'_, StopReason> {
         self.0.ended()
     }
 
     /// Waits until the node stops unexpectedly. Returns the reason as a string (see
     /// [`Handle::failed`]).
-    pub fn failed(&self) -> Soon<'_, String> {
+    pub fn failed(&self) -> BoxFuture<'_, String> {
         self.0.failed()
     }
 
@@ -53,29 +53,29 @@ impl Running {
     }
 
     /// Shuts the node down gracefully, like [`Handle::stop`].
-    pub fn stop(&self) -> Soon<'_, ()> {
+    pub fn stop(&self) -> BoxFuture<'_, ()> {
         self.0.stop()
     }
 }
 
 trait Node: Send + Sync {
-    fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply>;
-    fn ended(&self) -> Soon<'_, StopReason>;
-    fn failed(&self) -> Soon<'_, String>;
+    fn call(&self, credentials: Credentials, operation: Operation) -> BoxFuture<'_, CallReply>;
+    fn ended(&self) -> BoxFuture<'_, StopReason>;
+    fn failed(&self) -> BoxFuture<'_, String>;
     fn leads(&self) -> bool;
-    fn stop(&self) -> Soon<'_, ()>;
+    fn stop(&self) -> BoxFuture<'_, ()>;
 }
 
 impl Node for Handle<NodeWorld> {
-    fn call(&self, credentials: Credentials, operation: Operation) -> Soon<'_, CallReply> {
+    fn call(&self, credentials: Credentials, operation: Operation) -> BoxFuture<'_, CallReply> {
         Box::pin(self.call(credentials, operation))
     }
 
-    fn ended(&self) -> Soon<'_, StopReason> {
+    fn ended(&self) -> BoxFuture<'_, StopReason> {
         Box::pin(self.ended())
     }
 
-    fn failed(&self) -> Soon<'_, String> {
+    fn failed(&self) -> BoxFuture<'_, String> {
         Box::pin(self.failed())
     }
 
@@ -83,7 +83,7 @@ impl Node for Handle<NodeWorld> {
         self.leads()
     }
 
-    fn stop(&self) -> Soon<'_, ()> {
+    fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.stop())
     }
 }

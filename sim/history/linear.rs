@@ -230,9 +230,9 @@ impl Bits {
     }
 }
 
-/// A reference to an operation, stored as an index into one of two lists. `Completed` holds an index
-/// into `Search::completed`, the operations that received a response. `Pending` holds an index into
-/// `Search::open`, the operations that never received a response.
+/// A reference to an operation, stored as an index into one of two lists. `Completed` holds an
+/// index into `Search::completed`, the operations that received a response. `Pending` holds an
+/// index into `Search::open`, the operations that never received a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pick {
     Completed(usize),

@@ -2,9 +2,9 @@
 //! with a single sequential order of all API calls. After the server has acknowledged a change,
 //! every later response must reflect that change.
 //!
-//! * A [`History`] stores the history of API calls for each device, gateway, application and downlink
-//!   queue. At the end of a run, [`History`] checks that the recorded calls are linearizable (see
-//!   [`linear`]).
+//! * A [`History`] stores the history of API calls for each device, gateway, application and
+//!   downlink queue. At the end of a run, [`History`] checks that the recorded calls are
+//!   linearizable (see [`linear`]).
 //! * [`ClientOracle`] checks each response and event as soon as a client receives it. A client must
 //!   never see data that was never written, must never see older data after newer data, and must
 //!   see its own writes.
@@ -30,8 +30,8 @@ pub use model::{Model, Register, RegisterInput, RegisterOutput};
 pub use queue::{Item, Queue, QueueInput, QueueOutput, QueueState};
 
 /// The maximum number of objects (devices, gateways, applications and downlink queues) for which a
-/// [`History`] records API calls. If clients use more objects than this, the API calls on the excess
-/// objects are neither recorded nor checked.
+/// [`History`] records API calls. If clients use more objects than this, the API calls on the
+/// excess objects are neither recorded nor checked.
 const KEYS_MAX: usize = 1_000;
 /// The maximum number of API calls recorded per object. To limit its work, the linearizability
 /// checker examines only the first `OPERATIONS_MAX` calls on an object. An unchecked call might
@@ -40,8 +40,8 @@ const KEYS_MAX: usize = 1_000;
 /// recorded too, so that the checker knows its start time.
 const RECORDED_MAX: usize = linear::OPERATIONS_MAX + 1;
 
-/// Identifies an API call. Each ID passed to [`History::observe`] must refer to only one API call in
-/// the run.
+/// Identifies an API call. Each ID passed to [`History::observe`] must refer to only one API call
+/// in the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(pub u64);
 
@@ -74,8 +74,8 @@ pub enum HistoryEvent {
         /// Name of the simulated client.
         client: String,
         /// The object that the request targets, for example "gateway 5e1f000000020001". All
-        /// requests for the same object must use the same variant, either [`ApiRequest::Register`] or
-        /// [`ApiRequest::Queue`].
+        /// requests for the same object must use the same variant, either [`ApiRequest::Register`]
+        /// or [`ApiRequest::Queue`].
         key: String,
         /// The simulated time at which the client sends the request.
         at: Duration,

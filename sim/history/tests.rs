@@ -365,7 +365,8 @@ proptest! {
 
         let start = QueueState::empty(transmits);
         let mut all = lived::<Queue>(&start, &draws, queue_input);
-        let complain = |all: &_| complaints::<Queue>(all, transmits, ApiRequest::Queue, ApiResponse::Queue);
+        let complain =
+            |all: &_| complaints::<Queue>(all, transmits, ApiRequest::Queue, ApiResponse::Queue);
         prop_assert_eq!(complain(&all), Vec::<String>::new());
         alter_queue(&mut all, which, u8::try_from(altered % 6).unwrap(), &items);
         let fits = matches!(check::<Queue>(&start, &all), Verdict::Linearizable { .. });

@@ -11,7 +11,7 @@ pub(super) type SessionId = (DevEui, DevAddr);
 
 /// Identifies a reservation of downlink frame counters. The first element is the Raft id of the
 /// node that reserved the frame counters. The second element is the reservation's epoch number
-/// (`owner_epoch`). The node that owns the reserved frame counters is called the device's home node.
+/// (`owner_epoch`). The node that owns the reserved frame counters is called the device's owner.
 /// Each new reservation starts a new epoch, but extending an existing reservation does not.
 pub(super) type Owner = (u64, u32);
 
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_grows_and_shrinks_from_below_and_stays_its_homes() {
+    fn a_range_grows_and_shrinks_from_below_and_keeps_its_owner() {
         let mut ranges = FCntRanges::default();
         for one in
             [range(1, 1, 0, 16), range(1, 1, 9, 25), range(2, 2, 25, 26), range(1, 1, 30, 30)]

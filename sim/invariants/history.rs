@@ -153,9 +153,9 @@ pub(crate) fn acknowledgement(f_cnt: u32, reading: Reading) -> Fact {
 
 /// Builds a simulation event that reports a newly reserved range of downlink frame counters. The
 /// event says that `node` has applied the Raft log entry that reserves the frame counters. The last
-/// argument is the tuple `(home, home_epoch, lo, hi)`. The frame counters `lo..hi` are reserved for
-/// the node with Raft id `owner`. `owner_epoch` is a number that increases each time a different node
-/// takes over the device's downlinks.
+/// argument is the tuple `(owner, owner_epoch, lo, hi)`. The frame counters `lo..hi` are reserved
+/// for the node with Raft id `owner`. `owner_epoch` is a number that increases each time a
+/// different node takes over the device's downlinks.
 pub(super) fn reserved_at(node: &str, index: u64, of: (u64, u32, u32, u32)) -> Fact {
     let (owner, owner_epoch, lo, hi) = of;
     let range = mac::FCntRange { owner: NodeId(owner), owner_epoch, lo, hi };

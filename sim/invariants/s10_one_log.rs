@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_leaders_and_a_tail_that_was_never_decided_pass() {
+    fn a_change_of_leaders_and_a_tail_that_was_never_committed_pass() {
         passes([
             stored("n1", 2, 1, 12),
             voted("n2", 2, 2, false),

@@ -1,10 +1,10 @@
-//! S11, one home: only one node at a time is allowed to assign frame counters to a device's
+//! S11, one owner: only one node at a time is allowed to assign frame counters to a device's
 //! downlinks. All nodes agree on which node assigns a device's frame counters.
 //!
-//! The node that assigns frame counters to a device's downlinks is called the device's home node.
+//! The node that assigns frame counters to a device's downlinks is called the device's owner.
 //! The cluster reserves ranges of the device's downlink frame counters for that node to use. Each
-//! new reservation of frame counters gets a higher epoch number (`owner_epoch`). The checker watches
-//! which frame counters are reserved and which downlinks are sent:
+//! new reservation of frame counters gets a higher epoch number (`owner_epoch`). The checker
+//! watches which frame counters are reserved and which downlinks are sent:
 //!
 //! * Nodes that have applied the same Raft log entry agree on which node owns each reserved frame
 //!   counter.
@@ -122,7 +122,7 @@ impl OneOwner {
         (at > *since + SEND_DELAY_MAX).then(|| {
             let since = since.as_secs_f64();
             format!(
-                "{f_cnt} of {of:?} leaves under epoch {epoch}: its home {owner} has known of \
+                "{f_cnt} of {of:?} leaves under epoch {epoch}: its owner {owner} has known of \
                  {newer} since {since:.6}s"
             )
         })
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_home_that_does_not_know_goes_on_and_one_that_knows_does_not() {
+    fn an_owner_that_does_not_know_goes_on_and_one_that_knows_does_not() {
         let then = |first_knows, fact| found(taken_over(first_knows).into_iter().chain([fact]));
         assert!(then(false, frame(3, b"three")).is_empty());
         assert!(then(true, frame(16, b"sixteen")).is_empty());
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn one_entry_with_two_outcomes_and_an_epoch_of_two_homes_are_caught() {
+    fn one_entry_with_two_outcomes_and_an_epoch_of_two_owners_are_caught() {
         let apart = [reserved_at("n1", 1, (1, 1, 0, 16)), reserved_at("n2", 1, (1, 1, 0, 17))];
         assert!(found(apart)[0].contains("another"));
         let same = [reserved_at("n1", 1, (1, 1, 0, 16)), reserved_at("n2", 1, (1, 1, 0, 16))];

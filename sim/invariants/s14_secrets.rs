@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_secret_passes_and_a_leak_is_told_once() {
+    fn what_is_no_secret_passes_and_a_leak_is_reported_once() {
         let mut secrets = guarding();
         let mut almost = KEY;
         almost[15] ^= 1;

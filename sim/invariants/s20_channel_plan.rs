@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_hour_is_told_and_held_against_the_limit_if_asked() {
+    fn a_busy_hour_is_reported_and_held_against_the_limit_if_asked() {
         // The sub-band's 1 % duty cycle allows a gateway to transmit for 36 s per hour. In this
         // test, the gateway transmits for 40 s.
         let long = Transmission { airtime: Duration::from_secs(1), ..rx1() };

@@ -1,7 +1,7 @@
 //! S2, downlink frame counters: every new downlink has a frame counter that has never been used
 //! before and is acceptable to the device.
 //!
-//! The node that assigns frame counters to a device's downlinks is called the device's home node.
+//! The node that assigns frame counters to a device's downlinks is called the device's owner.
 //! The cluster reserves ranges of the device's downlink frame counters for that node to use. Each
 //! new range of frame counters gets a higher sequence number than the device's previous range. The
 //! checker compares the reserved frame counter ranges with the downlinks that nodes send:
@@ -79,7 +79,7 @@ impl FCntOnce {
         }
         f_cnts.left.insert(f_cnt, whole.bytes.clone());
         let Some(owner) = f_cnts.reserved.owner(f_cnt) else {
-            return Some(format!("{f_cnt} of {of:?} left, and no node was granted it"));
+            return Some(format!("{f_cnt} of {of:?} left, and it was reserved for no node"));
         };
         if late {
             return None;
@@ -118,7 +118,9 @@ impl Invariant for FCntOnce {
                 let added = self.counters.entry(of).or_default().reserved.add(range);
                 added.err().map(|other| {
                     let (owner, FCntRange { lo, hi, .. }) = (owner_of(range), range);
-                    format!("{lo}..{hi} of {of:?} is granted to {owner:?}, a part was to {other:?}")
+                    format!(
+                        "{lo}..{hi} of {of:?} is reserved for {owner:?}, a part was for {other:?}"
+                    )
                 })
             }
             Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, .. } => {
@@ -140,7 +142,7 @@ impl Invariant for FCntOnce {
 
     fn closing(&self) -> Option<String> {
         let left: usize = self.counters.values().map(|f_cnts| f_cnts.left.len()).sum();
-        Some(format!("{left} numbers left, each granted once"))
+        Some(format!("{left} frame counters used, each reserved once"))
     }
 }
 
@@ -159,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_a_grant_in_order_and_copies_pass() {
+    fn f_cnts_of_a_range_in_order_and_copies_pass() {
         let history = [
             reserved(1, 1, 0, 16),
             frame(0, b"zero"),
@@ -169,15 +171,15 @@ mod tests {
             frame(16, b"sixteen"),
             frame(2, b"two"),
         ];
-        assert!(found(history).is_empty(), "what another home has left lies below");
+        assert!(found(history).is_empty(), "what another owner has left lies below");
     }
 
     #[test]
-    fn a_number_granted_twice_or_never_or_out_of_order_or_for_two_frames_is_caught() {
+    fn an_f_cnt_reserved_twice_or_never_or_out_of_order_or_for_two_frames_is_caught() {
         let twice = found([reserved(1, 1, 0, 16), reserved(2, 2, 15, 31)]);
         assert!(twice.len() == 1 && twice[0].contains("a part was to (1, 1)"), "{twice:?}");
         let never = found([reserved(1, 1, 0, 16), frame(16, b"sixteen")]);
-        assert!(never.len() == 1 && never[0].contains("no node was granted it"), "{never:?}");
+        assert!(never.len() == 1 && never[0].contains("it was reserved for no node"), "{never:?}");
         let turned = found([reserved(1, 1, 0, 16), frame(1, b"one"), frame(0, b"zero")]);
         assert!(turned.len() == 1 && turned[0].contains("left after 1"), "{turned:?}");
         let two = found([reserved(1, 1, 0, 16), frame(0, b"zero"), frame(0, b"null")]);

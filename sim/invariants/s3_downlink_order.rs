@@ -56,8 +56,8 @@ struct Frame {
 struct Reserved {
     ranges: FCntRanges,
     /// The sequence number of the newest reservation that the checker has seen for this session.
-    /// Each new reservation of frame counters gets a higher sequence number (`owner_epoch`) than the
-    /// previous reservation.
+    /// Each new reservation of frame counters gets a higher sequence number (`owner_epoch`) than
+    /// the previous reservation.
     newest: u32,
 }
 
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_former_home_that_knows_no_better_is_excused_and_the_present_one_is_not() {
+    fn a_former_owner_that_knows_no_better_is_excused_and_the_present_one_is_not() {
         use Judgement::{Counter, Taken};
         let after = |newer_owner, newer_epoch| {
             let ranges = [reserved(1, 1, 0, 16), reserved(newer_owner, newer_epoch, 16, 32)];
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_out_of_order_is_caught() {
+    fn an_f_cnt_out_of_order_is_caught() {
         use Judgement::{Counter, Taken};
         let older =
             [frame(5, b"five"), frame(6, b"six"), judged(b"six", Taken), judged(b"five", Counter)];

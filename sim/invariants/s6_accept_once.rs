@@ -6,8 +6,8 @@
 //!
 //! * Each event contains the payload of an uplink that a device has sent.
 //! * All events with the same `deduplicationId` report the same uplink.
-//! * The server accepts each frame counter only once per session. The content of a row in the event
-//!   log never changes.
+//! * The server accepts each frame counter only once per session. The content of a record in the
+//!   event log never changes.
 //! * The server accepts each uplink only once, even if the device has several sessions. Simulated
 //!   devices never send the same payload twice, so the checker recognises an uplink by its payload.
 //!   For devices with `skipFCntCheck`, the server is allowed to accept an uplink twice. With
@@ -32,10 +32,10 @@ pub struct AcceptOnce {
     sent: BTreeSet<Reading>,
     /// True if devices are allowed to reset their frame counters without joining again.
     resets: bool,
-    /// Maps each accepted uplink to the index of its row in the event log. The key consists of the
-    /// DevEUI, DevAddr, session number and frame counter.
+    /// Maps each accepted uplink to the index of its record in the event log. The key consists of
+    /// the DevEUI, DevAddr, session number and frame counter.
     accepted: BTreeMap<(DevEui, DevAddr, u64, u32), u64>,
-    /// Maps each accepted uplink to the index of its first row in the event log.
+    /// Maps each accepted uplink to the index of its first record in the event log.
     readings: BTreeMap<Reading, u64>,
     /// The event at each index of the event log. The map also stores which device session each
     /// event belongs to (`session_epoch`).

@@ -204,8 +204,8 @@ impl Invariant for DownlinkQueue {
         let left = self.items.values().filter(done).filter(waits).count();
         let requested = self.items.len();
         Some(format!(
-            "{requested} downlinks asked for: {sent} sent, {cancelled} cancelled, {left} queued and \
-             never sent"
+            "{requested} downlinks requested: {sent} sent, {cancelled} cancelled, {left} queued \
+             and never sent"
         ))
     }
 }
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_number_a_second_arrival_and_phantoms_are_caught() {
+    fn a_second_f_cnt_a_second_arrival_and_phantoms_are_caught() {
         assert_eq!(found([requested(A), sent(1, A), sent(2, A)]).len(), 1);
         assert_eq!(found([requested(A), sent(1, A), arrived(A), arrived(A)]).len(), 1);
         assert_eq!(found([sent(1, A)]).len(), 1);
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_that_leaves_late_under_the_lower_number_overtakes_nothing() {
+    fn an_item_that_leaves_late_under_the_lower_f_cnt_overtakes_nothing() {
         use CallOutcome::Done;
         let late =
             [requested(A), queued(A, Done), requested(B), queued(B, Done), sent(2, B), sent(1, A)];
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_sent_is_told_and_no_violation() {
+    fn what_was_never_sent_is_reported_and_no_violation() {
         let mut queue = DownlinkQueue::default();
         let history = [
             requested(A),

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn every_waiting_uplink_is_decided_soon_after_the_last_fault() {
+    fn every_buffered_uplink_is_committed_soon_after_the_last_fault() {
         let [keeps, forgets] = buffered("n1", reading(1, "21.5"));
         let wait = |seconds| (0..seconds).map(|_| history::nothing());
         assert_eq!(found([keeps.clone(), Fact::Calm, rested()]), 1, "it still waits");

@@ -44,8 +44,8 @@ impl BufferedUplinks {
                 Vec::new()
             }
             Fact::Logged { index, proposals, .. } => self.logged(*index, proposals),
-            Fact::Frame { step: FrameStep::Buffered { uplink, primary: keeper, .. }, .. } => {
-                self.primaries.entry(uplink.clone()).or_insert(*keeper);
+            Fact::Frame { step: FrameStep::Buffered { uplink, primary, .. }, .. } => {
+                self.primaries.entry(uplink.clone()).or_insert(*primary);
                 Vec::new()
             }
             Fact::Frame { step: FrameStep::Accepted(decision), .. } => self.accepted(decision),
@@ -68,7 +68,7 @@ impl BufferedUplinks {
                     self.unreported.remove(&node.0);
                 }
             } else if let Command::Settled { .. } = &proposal.command {
-                found.push(Mark::HoldSettled);
+                found.push(Mark::BufferDrained);
             } else if let Command::SetMemberStatus { status, .. } = &proposal.command {
                 match status {
                     MemberStatus::Down => found.push(Mark::MemberDown),
@@ -89,7 +89,7 @@ impl BufferedUplinks {
         if !self.accepted.insert(uplink.clone()) || !late {
             return Vec::new();
         }
-        let is_second = self.primaries.get(uplink).is_some_and(|keeper| keeper != proposer);
+        let is_second = self.primaries.get(uplink).is_some_and(|primary| primary != proposer);
         let marks = [
             (Mark::AcceptedLate, true),
             (Mark::SecondCopyUsed, is_second),
@@ -109,7 +109,7 @@ impl BufferedUplinks {
         let marks = [
             (Mark::AckedWithoutLog, true),
             (Mark::RestartedCutOff, has_restarted),
-            (Mark::NumbersRecalled, has_restarted && self.spoke_before.contains(&spoke)),
+            (Mark::FCntsRecalled, has_restarted && self.spoke_before.contains(&spoke)),
         ];
         marks.into_iter().filter_map(|(mark, is_hit)| is_hit.then_some(mark)).collect()
     }
@@ -147,7 +147,7 @@ mod tests {
         let alone = [started(), boot(5), acked("a")];
         assert_eq!(found(alone.clone()), [Mark::AckedWithoutLog]);
         let again = alone.into_iter().chain([started(), boot(5), acked("b")]);
-        let marks = [Mark::AckedWithoutLog, Mark::RestartedCutOff, Mark::NumbersRecalled];
+        let marks = [Mark::AckedWithoutLog, Mark::RestartedCutOff, Mark::FCntsRecalled];
         assert_eq!(found(again)[1..], marks, "the log has only the first start");
         let late = [Mark::AcceptedLate, Mark::LateBehindNewer];
         assert_eq!(found([accepted("a", 1), acked("a")]), late);

@@ -118,8 +118,8 @@ pub(super) struct Sample<T> {
 }
 
 impl<T: Moment> Sample<T> {
-    /// Creates an empty buffer. The buffer can grow to `2 * max` items, and each call to `downsample`
-    /// reduces it to at most `max`.
+    /// Creates an empty buffer. The buffer can grow to `2 * max` items, and each call to
+    /// `downsample` reduces it to at most `max`.
     pub(super) fn new(max: usize) -> Self {
         assert!(max > 0, "a sample of nothing shows nothing");
         Self { entries: Vec::new(), came: 0, max }

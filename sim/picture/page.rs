@@ -2,9 +2,10 @@
 //!
 //! The file `page/picture.html` is the HTML template of the page. The function [`fill`] replaces
 //! each `{{name}}` placeholder in the template with data from the simulation. Text is HTML-escaped
-//! by the [`Escaped`] type before it is inserted into the page. The page also embeds JSON data, which
-//! is escaped so that it cannot close its `<script>` element (see `data.rs`). The page's content
-//! security policy allows only the page's own script, so the browser blocks any injected script.
+//! by the [`Escaped`] type before it is inserted into the page. The page also embeds JSON data,
+//! which is escaped so that it cannot close its `<script>` element (see `data.rs`). The page's
+//! content security policy allows only the page's own script, so the browser blocks any injected
+//! script.
 
 use std::fmt;
 use std::io::{self, Write};

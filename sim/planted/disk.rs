@@ -40,18 +40,18 @@ fn rotten_bytes_are_served() {
     let served = || {
         on_a_disk(|disk| {
             let database = Database::open(disk.clone()).unwrap();
-            let row = Bytes::from_static(b"twenty-one and a half degrees");
-            let op = Op::PutEvent { sequence: 1, record: row.clone() };
+            let event = Bytes::from_static(b"twenty-one and a half degrees");
+            let op = Op::PutEvent { sequence: 1, record: event.clone() };
             database.commit_one(Batch::new().with(op)).unwrap();
             drop(database);
             let mut bytes = disk.read_file("tern.redb").unwrap();
-            let places = bytes.windows(row.len()).enumerate().filter(|(_, w)| *w == row);
+            let places = bytes.windows(event.len()).enumerate().filter(|(_, w)| *w == event);
             let places: Vec<usize> = places.map(|(place, _)| place).collect();
             assert!(!places.is_empty());
             places.iter().for_each(|place| bytes[*place] ^= 0x20);
             disk.write_file("tern.redb", &bytes).unwrap();
-            let rows = Database::open(disk.clone()).unwrap().events(1, 1);
-            rows.map(|rows| rows[0].1.starts_with(b"T")).map_err(|error| error.to_string())
+            let events = Database::open(disk.clone()).unwrap().events(1, 1);
+            events.map(|events| events[0].1.starts_with(b"T")).map_err(|error| error.to_string())
         })
     };
     let (healthy, sick) = both(Bug::ChecksumUnchecked, served);

@@ -9,8 +9,8 @@ use super::bench::{Bench, DEVICE, PORT, data, data_frame};
 use super::*;
 
 #[test]
-fn a_start_grants_again_what_was_used() {
-    let numbers = || {
+fn a_start_reserves_again_what_was_used() {
+    let f_cnts = || {
         let mut bench = Bench::new();
         bench.activate(0);
         bench.uplink(0, true);
@@ -25,11 +25,11 @@ fn a_start_grants_again_what_was_used() {
         let after = state.device(DEVICE).unwrap().session.clone().unwrap().n_f_cnt_down.next;
         (before, after)
     };
-    assert_eq!(both(Bug::CounterReuseAfterRestart, numbers), ((256, 256), (256, 0)));
+    assert_eq!(both(Bug::CounterReuseAfterRestart, f_cnts), ((256, 256), (256, 0)));
 }
 
 #[test]
-fn a_retransmission_is_answered_with_other_bytes_under_the_same_number() {
+fn a_retransmission_is_answered_with_other_bytes_under_the_same_f_cnt() {
     let answers = || {
         let mut bench = Bench::new();
         bench.activate(0);
@@ -43,14 +43,14 @@ fn a_retransmission_is_answered_with_other_bytes_under_the_same_number() {
 }
 
 #[test]
-fn numbers_come_out_of_order() {
-    let numbers = || {
+fn f_cnts_come_out_of_order() {
+    let f_cnts = || {
         let mut bench = Bench::new();
         bench.activate(0);
         (0..4).for_each(|f_cnt| bench.uplink(f_cnt, true));
         bench.f_cnts_down()
     };
-    assert_eq!(both(Bug::CounterOutOfOrder, numbers), (vec![0, 1, 2, 3], vec![1, 0, 3, 2]));
+    assert_eq!(both(Bug::CounterOutOfOrder, f_cnts), (vec![0, 1, 2, 3], vec![1, 0, 3, 2]));
 }
 
 /// Simulates three uplinks of the device. Returns the FPort of each downlink that the node sends in
@@ -74,16 +74,16 @@ fn an_item_is_handed_out_again_and_again() {
 
 #[test]
 fn an_item_that_no_gateway_reports_is_sent_again() {
-    let numbers = || {
+    let f_cnts = || {
         let mut bench = Bench::new();
         bench.activate(0);
         bench.silent = true;
         bench.enqueue("AQI=", false);
         ports(&mut bench, false);
-        let numbers: std::collections::BTreeSet<_> = bench.f_cnts_down().into_iter().collect();
-        numbers.len()
+        let f_cnts: std::collections::BTreeSet<_> = bench.f_cnts_down().into_iter().collect();
+        f_cnts.len()
     };
-    assert_eq!(both(Bug::RequeuedAfterSilence, numbers), (1, 3));
+    assert_eq!(both(Bug::RequeuedAfterSilence, f_cnts), (1, 3));
 }
 
 #[test]

@@ -120,7 +120,7 @@ fn two_join_accepts_carry_one_join_nonce() {
 }
 
 #[test]
-fn a_counter_reset_grants_downlink_numbers_again() {
+fn a_counter_reset_reserves_downlink_counters_again() {
     let granted_from = || {
         let mut bench = Bench::new();
         bench.ok(Operation::UpdateDevice(api::wire::Device { skip_fcnt_check: true, ..device() }));

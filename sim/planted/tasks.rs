@@ -12,7 +12,7 @@ use madsim::task::NodeId;
 
 use super::*;
 use crate::disk::{Disk, Speed};
-use crate::handle::Running;
+use crate::handle::NodeHandle;
 use crate::net::{Net, TcpStream};
 use crate::node_world::{NodeWorld, Store};
 use crate::rng::Seed;
@@ -52,7 +52,7 @@ async fn before_and_after() -> (usize, usize) {
         };
         let outside = NodeWorld::new(Seed(1), server, "n1");
         let running =
-            Running::start(outside, Store::open(disk, None).await.unwrap(), settings).await;
+            NodeHandle::start(outside, Store::open(disk, None).await.unwrap(), settings).await;
         running.unwrap().failed().await;
     });
     let tasks = || Handle::current().metrics().num_tasks_by_node()["n1"];

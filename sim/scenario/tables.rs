@@ -33,7 +33,7 @@ pub struct Nodes {
     /// If true, a node restarts its services when it rejoins the cluster after a network partition.
     /// This setting corresponds to the server setting `cluster.autoheal_mode = "reboot"`.
     pub heal_by_reboot: bool,
-    /// Whether `n1` founds the cluster alone and the other nodes name it in `cluster.join`. By
+    /// Whether `n1` bootstraps the cluster alone and the other nodes name it in `cluster.join`. By
     /// default, all nodes have the same list of seeds.
     pub join_first: bool,
     /// Whether the MQTT routing table is sharded across the nodes, as with `routing.mode = ring`.

@@ -18,7 +18,7 @@ use api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavailable};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use lorawan::{DevEui, GatewayEui, Key, SessionKeys};
+use lorawan::{DevEui, GatewayEui, SessionKeys};
 use openraft_rt::AsyncRuntime;
 use scenario::DeviceVersion;
 
@@ -49,7 +49,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// retries.
 const INSISTS: Duration = Duration::from_secs(60);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(500);
-/// Maximum number of event log rows to request in one API call.
+/// Maximum number of events to request in one API call.
 const PAGE: u32 = 500;
 /// Fraction of queued downlinks that are confirmed downlinks.
 const CONFIRMED: f64 = 0.3;
@@ -412,7 +412,7 @@ impl Operator {
         }
     }
 
-    /// Returns, in order, all event log rows whose sequence number is greater than `after`.
+    /// Returns, in order, all events whose sequence number is greater than `after`.
     ///
     /// Errors: the text of the API error.
     pub(crate) async fn events(&self, after: u64) -> Result<Vec<EventItem>, String> {
@@ -441,8 +441,8 @@ const fn mac_version(version: DeviceVersion) -> &'static str {
     }
 }
 
-/// Converts the result of an API call into an [`CallOutcome`], which says whether the call succeeded,
-/// was rejected or has an unknown outcome.
+/// Converts the result of an API call into a [`CallOutcome`], which says whether the call
+/// succeeded, was rejected or has an unknown outcome.
 pub(crate) fn outcome_of(result: &Result<Outcome, ApiError>) -> CallOutcome {
     match result {
         Ok(_) => CallOutcome::Done,

@@ -77,12 +77,13 @@ fn a_restart_after_a_heal_loses_no_acknowledged_frame() {
     assert!(member(&n1, 3)["boot"].as_u64() > boot, "{}", n3.log());
     eventually("every acknowledged uplink is an event", SOON, || {
         let log = n1.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
-        let rows = log.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-        let name = |row: serde_json::Value| {
-            let device = row["body"]["deviceInfo"]["devEui"].as_str()?.to_owned();
-            Some((device, row["body"]["fCnt"].as_u64().unwrap_or(0)))
+        let events =
+            log.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        let name = |event: serde_json::Value| {
+            let device = event["body"]["deviceInfo"]["devEui"].as_str()?.to_owned();
+            Some((device, event["body"]["fCnt"].as_u64().unwrap_or(0)))
         };
-        let ups: Vec<_> = rows.filter(|row| row["event"] == "up").filter_map(name).collect();
+        let ups: Vec<_> = events.filter(|event| event["event"] == "up").filter_map(name).collect();
         let is_event = |number: &u32| {
             let device = traffic::dev_eui(number % DEVICES.devices).to_string();
             ups.contains(&(device, (number / DEVICES.devices).into()))
@@ -92,8 +93,8 @@ fn a_restart_after_a_heal_loses_no_acknowledged_frame() {
 }
 
 #[test]
-fn a_lost_majority_and_the_buffered_frame_of_a_deleted_device_are_told() {
-    reproduce("drops::a_lost_majority_and_the_buffered_frame_of_a_deleted_device_are_told");
+fn a_lost_majority_and_the_buffered_frame_of_a_deleted_device_are_reported() {
+    reproduce("drops::a_lost_majority_and_the_buffered_frame_of_a_deleted_device_are_reported");
     let mut nodes = three_nodes("merge");
     nodes[1..].iter_mut().for_each(Tern::kill);
     let has_logged = |node: &Tern, words: &str| node.log().contains(words).then_some(());
@@ -114,8 +115,8 @@ fn a_lost_majority_and_the_buffered_frame_of_a_deleted_device_are_told() {
 }
 
 #[test]
-fn messages_beyond_the_bound_of_a_session_are_told() {
-    reproduce("drops::messages_beyond_the_bound_of_a_session_are_told");
+fn messages_beyond_the_bound_of_a_session_are_reported() {
+    reproduce("drops::messages_beyond_the_bound_of_a_session_are_reported");
     let mut node = prepared(1);
     node.start_again();
     let account = node.json(&["mqtt-user", "add", "app", "--rule", "allow all #"]);

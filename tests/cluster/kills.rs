@@ -258,7 +258,7 @@ impl Fixture {
         unavailability(uplinks, &self.outages);
         let latencies = uplinks.iter().filter_map(|one| one.delivered?.checked_sub(one.due));
         println!("  event      {}", quantiles(latencies.collect()));
-        println!("  numbers    {} downlink numbers, none used twice", ledger.f_cnts.len());
+        println!("  counters   {} frame counters, none used twice", ledger.f_cnts.len());
         println!("  gateways   {} moves to another node", ledger.moves);
         let show: Vec<_> = lost.iter().take(2).collect();
         assert!(lost.is_empty(), "{} uplinks are lost: {show:#?}\n{:#?}", lost.len(), self.outages);

@@ -97,8 +97,8 @@ fn a_recovered_node_returns_with_its_counters_and_events() {
 /// The old cluster has no majority, so its last node holds an acknowledged frame only in its
 /// buffer.
 #[test]
-fn the_old_cluster_joins_the_recovered_node_with_the_frames_that_it_has_kept() {
-    reproduce("merge::the_old_cluster_joins_the_recovered_node_with_the_frames_that_it_has_kept");
+fn the_old_cluster_joins_the_recovered_node_with_its_buffered_uplinks() {
+    reproduce("merge::the_old_cluster_joins_the_recovered_node_with_its_buffered_uplinks");
     let [mut n1, mut n2] = cluster_of();
     let mut sensor = Sensor::joined_at(&n2);
     sensor.report();

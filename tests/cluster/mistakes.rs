@@ -19,8 +19,8 @@ const DEVICE: &str = "70b3d57ed0001234";
 /// Two nodes of one cluster are configured with different LoRaWAN regions. A region mismatch is
 /// allowed, but each node must warn that the mismatch might be a mistake.
 #[test]
-fn a_member_with_another_region_is_told_with_both_names() {
-    reproduce("mistakes::a_member_with_another_region_is_told_with_both_names");
+fn a_member_with_another_region_is_reported_with_both_names() {
+    reproduce("mistakes::a_member_with_another_region_is_reported_with_both_names");
     let mut n1 = prepared(1);
     let mut n2 = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "US915", &[]);
     for (value, text) in [

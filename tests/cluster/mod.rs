@@ -78,8 +78,8 @@ fn singles<const N: usize>() -> [Tern; N] {
     nodes
 }
 
-/// Starts one cluster of several nodes. One node founds the cluster, and the other nodes join it
-/// when they boot.
+/// Starts one cluster of several nodes. One node bootstraps the cluster, and the other nodes join
+/// it when they boot.
 fn cluster_of<const N: usize>() -> [Tern; N] {
     let mut number = 0;
     joined(std::array::from_fn(|_| {

@@ -60,7 +60,7 @@ const IN_FLIGHT: Duration = Duration::from_millis(500);
 
 /// The name of the fault that drops all messages from the leader to a single follower. Messages
 /// between the two followers are not affected. The follower that cannot hear the leader is still
-/// the home node of its devices, so it remains responsible for their downlinks. No other node steps
+/// the owner of its devices, so it remains responsible for their downlinks. No other node steps
 /// in to send downlinks to those devices. During this fault, the test tolerates missing
 /// acknowledgements, but every uplink must be delivered.
 const ONE_WAY: &str = "what the leader says to one follower disappears";
@@ -329,7 +329,7 @@ fn refusals(site: &Site<'_>) -> String {
 fn check(site: &Site<'_>, ledger: &TrafficLog, ended: Instant) {
     let forwarded = site.balancer.uplinks();
     let logs: Vec<_> = site.nodes.iter().map(delivered).collect();
-    assert!(logs.iter().all(|log| *log == logs[0]), "all nodes have the same rows");
+    assert!(logs.iter().all(|log| *log == logs[0]), "all nodes have the same events");
     let twice: Vec<_> = logs[0].iter().filter(|(_, count)| **count != 1).collect();
     assert!(twice.is_empty(), "delivered twice: {twice:?}");
     let answered = answered(ledger);

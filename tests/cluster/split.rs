@@ -72,9 +72,9 @@ impl Sensor {
     fn all_logged(&self, node: &Tern) {
         eventually("all uplinks in the event log", SOON, || {
             let log = node.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
-            let rows = log.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-            let ups = rows.filter(|row| row["event"] == "up");
-            let data = |row: Value| lenient::base64(row["body"]["data"].as_str()?);
+            let events = log.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+            let ups = events.filter(|event| event["event"] == "up");
+            let data = |event: Value| lenient::base64(event["body"]["data"].as_str()?);
             let logged = ups.map(data).collect::<Option<Vec<_>>>()?;
             let once = |one: &Vec<u8>| logged.iter().filter(|other| *other == one).count() == 1;
             self.acknowledged.iter().all(once).then_some(())
@@ -107,10 +107,10 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
             (info["partitioned"] == false).then_some(())
         });
     }
-    let mut meadow = Sensor::start(&nodes[0]);
-    meadow.settle();
+    let mut sensor = Sensor::start(&nodes[0]);
+    sensor.settle();
     signal(&nodes[1..], "STOP");
-    assert!(meadow.send() && meadow.send(), "{}", nodes[0].log());
+    assert!(sensor.send() && sensor.send(), "{}", nodes[0].log());
 
     let body = r#"{"application": {"name": "new"}}"#;
     let (status, answer) = nodes[0].call("POST", "/api/applications", body);
@@ -129,12 +129,12 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
 
     nodes[0].kill();
     nodes[0].spawn();
-    assert!(eventually("an acknowledgement", SOON, || meadow.send().then_some(true)));
+    assert!(eventually("an acknowledgement", SOON, || sensor.send().then_some(true)));
 
     signal(&nodes[1..], "CONT");
     members_are(&nodes[0], &[1, 2, 3]);
-    assert!(meadow.send());
-    meadow.all_logged(&nodes[1]);
+    assert!(sensor.send());
+    sensor.all_logged(&nodes[1]);
     let (_, feed) = nodes[1].call("GET", "/api/v1/cluster/events?after=0", "");
     let events = feed["events"].as_array().unwrap().iter().map(|one| one["event"].clone());
     assert!(events.into_iter().any(|one| one == "healing" || one == "up"), "{feed}");
@@ -147,15 +147,15 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
 fn a_recovered_node_keeps_what_it_has_acknowledged() {
     reproduce("split::a_recovered_node_keeps_what_it_has_acknowledged");
     let mut nodes = joined(quick(&[]));
-    let mut meadow = Sensor::start(&nodes[0]);
-    assert!(meadow.send(), "{}", nodes[0].log());
+    let mut sensor = Sensor::start(&nodes[0]);
+    assert!(sensor.send(), "{}", nodes[0].log());
     nodes[1..].iter_mut().for_each(Tern::kill);
     for _ in 0..3 {
-        assert!(meadow.send(), "{}", nodes[0].log());
+        assert!(sensor.send(), "{}", nodes[0].log());
     }
     nodes[0].ok(&["cluster", "recover", "--accept-data-loss"]);
     nodes[0].wait_ready();
-    meadow.all_logged(&nodes[0]);
+    sensor.all_logged(&nodes[0]);
 }
 
 /// An operator changes the `autoclean` timeout on a running cluster. The `autoclean` timeout is how
@@ -246,7 +246,7 @@ fn autoheal_reboot_mode() {
 fn provisional_events_are_confirmed_once() {
     reproduce("split::provisional_events_are_confirmed_once");
     let nodes = joined(quick(&[("minority.events", "provisional")]));
-    let mut meadow = Sensor::start(&nodes[0]);
+    let mut sensor = Sensor::start(&nodes[0]);
     let account = nodes[0].json(&["mqtt-user", "add", "board", "--application", "office"]);
     let port = nodes[0].mqtt().port().to_string();
     let mut reader = Command::new("stdbuf")
@@ -265,13 +265,13 @@ fn provisional_events_are_confirmed_once() {
         }
     });
     eventually("the subscription works", SOON, || {
-        meadow.send();
+        sensor.send();
         (!seen.lock().unwrap().is_empty()).then_some(())
     });
     signal(&nodes[1..], "STOP");
     std::thread::sleep(Duration::from_secs(2));
     seen.lock().unwrap().clear();
-    meadow.send();
+    sensor.send();
     let of = |kind: &str, provisional: bool| {
         let all = seen.lock().unwrap();
         let wanted =

@@ -161,7 +161,7 @@ const TRAFFIC: TrafficConfig = TrafficConfig {
     rx2_dr: 0,
 };
 
-/// Returns the number of rows in the event log.
+/// Returns the number of events in the event log.
 fn event_count(node: &Tern) -> u64 {
     node.call("GET", "/api/v1/node", "").1["events"][1].as_u64().unwrap()
 }
@@ -197,31 +197,31 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
         stop.store(true, Ordering::Release);
         (flooding.join().unwrap(), begun.elapsed())
     });
-    let decided = event_count(n2) - before;
+    let committed = event_count(n2) - before;
     println!(
-        "{knocks} knocks in {took:?}; {decided} rows meanwhile; {files} files, {files_most} at \
+        "{knocks} knocks in {took:?}; {committed} events meanwhile; {files} files, {files_most} at \
          most; {kib} KiB, {kib_most} at most"
     );
     assert_eq!(r1.count(), links, "the genuine node has stayed connected");
     assert!(knocks > u64::from(FLOOD_RATE), "hardly a flood: {knocks}");
     // In a two-node cluster, nothing can be committed unless the two nodes can communicate. Check
     // that the cluster kept committing events during the connection flood.
-    assert!(decided > 20, "{decided} rows");
+    assert!(committed > 20, "{committed} events");
     assert!(files_most <= files + FLOOD_FILES_MAX, "{files} files, {files_most} at most");
     assert!(kib_most <= kib + FLOOD_KIB_MAX, "{kib} KiB, {kib_most} at most");
     let log = n1.log()[printed..].to_owned();
     assert!(log.len() < PRINTED_MAX, "{log}");
-    all_is_decided(&nodes, traffic);
+    all_is_committed(&nodes, traffic);
     eventually("its files are closed", SOON, || (open_files(n1) <= files + 5).then_some(()));
 }
 
 /// Checks that every uplink that was sent is in the event log of every node.
-fn all_is_decided(nodes: &[Tern], traffic: Traffic) {
+fn all_is_committed(nodes: &[Tern], traffic: Traffic) {
     let sent = traffic.finish().sent.len() as u64;
     let pictures = at_rest(nodes);
     let event_count =
         pictures[0]["events"][1].as_u64().unwrap() - pictures[0]["events"][0].as_u64().unwrap();
-    assert!(event_count >= sent, "{event_count} rows of {sent} uplinks");
+    assert!(event_count >= sent, "{event_count} events of {sent} uplinks");
 }
 
 /// Maintains 60 idle connections to a node, and immediately replaces any connection that is closed.

@@ -12,7 +12,7 @@ fn pull_resps(loopback: &Loopback) -> Vec<String> {
 }
 
 #[test]
-fn a_confirmed_uplink_becomes_one_row_and_one_acknowledgement_in_time() {
+fn a_confirmed_uplink_becomes_one_event_and_one_acknowledgement_in_time() {
     let mut loopback = Loopback::new();
     let device = loopback.add_device(1);
     loopback.datagrams.clear();
@@ -33,7 +33,7 @@ fn a_confirmed_uplink_becomes_one_row_and_one_acknowledgement_in_time() {
 }
 
 #[test]
-fn the_same_frame_from_the_air_again_is_answered_again_without_a_second_row() {
+fn the_same_frame_from_the_air_again_is_answered_again_without_a_second_event() {
     let mut loopback = Loopback::new();
     let device = loopback.add_device(1);
     loopback.datagram(&device.push(5, true, 1_000_000));

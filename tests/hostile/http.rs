@@ -103,7 +103,7 @@ fn too_large(tern: &Tern) {
     }
     let login = "POST /api/internal/login";
     let text = format!("{login} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", BODY_MAX + 1);
-    is_refused(tern, "a body told to be large", text.as_bytes(), 413, "body_too_large");
+    is_refused(tern, "a body declared to be large", text.as_bytes(), 413, "body_too_large");
     let huge = text.replace(&(BODY_MAX + 1).to_string(), "18446744073709551615");
     is_refused(tern, "a body of 2^64-1 bytes", huge.as_bytes(), 431, "head_too_large");
     let mut chunked =

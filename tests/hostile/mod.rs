@@ -3,9 +3,9 @@
 //! `tern watch`. The server must not write bad input to the Raft log, use unbounded memory, or
 //! flood its log output.
 //!
-//! Each test starts its own server. At the end, the test calls [`StateSnapshot::compare`] to check that
-//! the bad input has not changed the server's state. To rerun a single test, use a command like
-//! `cargo test -p tests --test main hostile::udp -- --nocapture`.
+//! Each test starts its own server. At the end, the test calls [`StateSnapshot::compare`] to check
+//! that the bad input has not changed the server's state. To rerun a single test, use a command
+//! like `cargo test -p tests --test main hostile::udp -- --nocapture`.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test ends by panicking, and tells")]
 
 mod flood;

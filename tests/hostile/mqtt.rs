@@ -108,7 +108,7 @@ fn broken_before_connect(tern: &Tern, red: &Tenant) {
         ("PUBLISH first", publish(b"a", None, b"x"), "not_connected"),
         ("type 0", vec![0, 0], "reserved_type"),
         ("a 5-byte length in CONNECT", vec![0x10, 0xFF, 0xFF, 0xFF, 0xFF, 1], "remaining_length"),
-        ("a CONNECT told to be large", vec![0x10, 0xFF, 0xFF, 0xFF, 0x7F], "too_large"),
+        ("a CONNECT declared to be large", vec![0x10, 0xFF, 0xFF, 0xFF, 0x7F], "too_large"),
         ("level 7", level_7, "protocol_level"),
         ("a reserved flag", flags, "connect_flags"),
         ("a will of QoS 3", will_qos_3, "connect_flags"),
@@ -133,7 +133,7 @@ fn broken_after_connect(tern: &Tern, red: &Tenant) {
     cut.truncate(4);
     for (case, bytes, reason) in [
         ("a 5-byte length", vec![0x30, 0xFF, 0xFF, 0xFF, 0xFF, 1], "remaining_length"),
-        ("256 MB told", vec![0x30, 0xFF, 0xFF, 0xFF, 0x7F], "too_large"),
+        ("256 MB declared", vec![0x30, 0xFF, 0xFF, 0xFF, 0x7F], "too_large"),
         ("a topic of length 0", publish(b"", None, b"x"), "topic_empty"),
         ("U+0000 in a topic", publish(&nul, None, b"x"), "topic_nul"),
         ("a topic that is not UTF-8", publish(&not_utf8, None, b"x"), "utf8"),
@@ -182,7 +182,7 @@ fn a_length_that_is_only_declared(tern: &Tern, red: &Tenant) {
         })
         .collect();
     let grown = resident_kib(tern).saturating_sub(before);
-    assert!(grown < 32 * 1_024, "200 MiB told, {grown} KiB taken");
+    assert!(grown < 32 * 1_024, "200 MiB declared, {grown} KiB taken");
     drop(peers);
     counted(tern, CLOSED, "stream_ended", 200, "those who left");
 }
@@ -291,7 +291,7 @@ fn one_that_does_not_read(tern: &Tern, red: &Tenant, slow: &mut Peer) {
     // the socket's buffer, the server can write again. The socket's buffer then fills up again, and
     // the server counts the same client as a slow reader once more.
     let refused = Counters::read(tern).get(REFUSED, "slow_reader");
-    assert!((1..=20).contains(&refused), "{refused} times told of one client that does not read");
+    assert!((1..=20).contains(&refused), "{refused} times reported: one client that does not read");
     seen(tern, "mqtt", "red/slow does not read");
     for peer in [reads, speaks] {
         peer.leave();

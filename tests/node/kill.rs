@@ -71,12 +71,12 @@ fn check_events(log: &[Value], delivered: &[Delivery]) {
         .map(|event| topic_event(event["topic"].as_str().unwrap(), &event["body"]))
         .collect();
     let mut contents = Contents::default();
-    let mut rows = BTreeSet::new();
+    let mut ids = BTreeSet::new();
     for event in log {
         let (topic, body) = (event["topic"].as_str().unwrap(), &event["body"]);
         contents.note(topic, body);
         if let Some(id) = body["deduplicationId"].as_str() {
-            assert!(rows.insert((topic, id)), "the log holds one event twice: {event}");
+            assert!(ids.insert((topic, id)), "the log holds one event twice: {event}");
         }
     }
     for delivery in delivered {
@@ -290,13 +290,13 @@ mod checks {
 
     #[test]
     #[should_panic(expected = "the log holds one event twice")]
-    fn a_row_that_is_there_twice_is_found() {
+    fn an_event_that_is_there_twice_is_found() {
         check_events(&[logged(&up("x")), logged(&up("x"))], &[]);
     }
 
     #[test]
     #[should_panic(expected = "is used twice")]
-    fn a_number_with_two_byte_strings_is_found() {
+    fn an_f_cnt_with_two_byte_strings_is_found() {
         let downs = vec![data_down(b"x", false), data_down(b"y", false)];
         check_f_cnts(&TrafficLog { downs, ..TrafficLog::default() });
     }

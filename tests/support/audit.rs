@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repetition_is_no_event_and_no_number_of_its_own() {
+    fn a_repetition_is_no_event_and_no_f_cnt_of_its_own() {
         let mut contents = Contents::default();
         let event = json!({"deduplicationId": "a", "data": "x"});
         assert!(contents.note("t", &event));
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "is used twice")]
-    fn a_number_with_two_byte_strings_is_found() {
+    fn an_f_cnt_with_two_byte_strings_is_found() {
         let mut numbers = DownlinkFCnts::default();
         numbers.note(&frame(b"x"));
         numbers.note(&frame(b"y"));

@@ -77,7 +77,7 @@ impl Network {
             ip(&["-n", &space, "link", "set", "eth0", "up"])?;
             // Add the IP address that other hosts use to reach this host. That address belongs to
             // the Ethernet bridge, not to the host's own network interface. The test's TCP proxy
-            // (`Relay`) can thus listen on the address and intercept the host's incoming
+            // (`Proxy`) can thus listen on the address and intercept the host's incoming
             // connections.
             let front = format!("{}/24", Self::front(host));
             ip(&["-n", &hub, "address", "add", &front, "dev", "bridge"])?;
@@ -96,7 +96,7 @@ impl Network {
         Ipv4Addr::new(10, 213, 0, host)
     }
 
-    /// Returns the IP address on which the test's TCP proxy (`Relay`) accepts connections for the
+    /// Returns the IP address on which the test's TCP proxy (`Proxy`) accepts connections for the
     /// given host. The address belongs to the Ethernet bridge.
     pub fn front(host: u8) -> Ipv4Addr {
         Ipv4Addr::new(10, 213, 0, 100 + host)

@@ -91,7 +91,7 @@ pub struct PeerClient {
 
 impl std::fmt::Debug for PeerClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Insider(..)")
+        f.write_str("PeerClient(..)")
     }
 }
 

@@ -61,8 +61,8 @@ pub struct Recording {
     pub up: Vec<Vec<u8>>,
     /// The messages that the accepting node sent, recorded before the proxy altered any of them.
     pub down: Vec<Vec<u8>>,
-    /// Which side closed the connection first. `Direction::Up` means that the connecting node closed the
-    /// connection first, and `Direction::Down` means that the accepting node did.
+    /// Which side closed the connection first. `Direction::Up` means that the connecting node
+    /// closed the connection first, and `Direction::Down` means that the accepting node did.
     pub ended: Option<Direction>,
     /// Whether the proxy tampered with a message on this connection.
     pub meddled: bool,
@@ -102,7 +102,7 @@ pub struct Proxy {
 
 impl std::fmt::Debug for Proxy {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Relay({} to {})", self.address, self.shared.to)
+        write!(f, "Proxy({} to {})", self.address, self.shared.to)
     }
 }
 
@@ -114,7 +114,7 @@ impl Proxy {
     /// Starts a proxy that listens on the address `at` and forwards each connection to the address
     /// `to`. Port 0 in `at` selects any free port.
     pub fn start(at: SocketAddr, to: SocketAddr) -> Self {
-        let listener = TcpListener::bind(at).expect("a port for the relay");
+        let listener = TcpListener::bind(at).expect("a port for the proxy");
         let address = listener.local_addr().expect("it is bound");
         let shared = Arc::new(Shared {
             to,

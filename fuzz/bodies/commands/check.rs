@@ -20,7 +20,7 @@ pub(super) fn same(model: &Model, state: &State) {
     assert_eq!(state.ticks(), model.ticks);
     assert_eq!(state.feature_level(), model.level);
     assert_eq!(state.cluster().map(|cluster| cluster.id), model.cluster);
-    assert_eq!(state.next_event(), model.row_count + 1, "rows are numbered without a gap");
+    assert_eq!(state.next_event(), model.event_count + 1, "events are numbered without a gap");
     // Ignore the fields that track a member's buffered uplinks, because the reference model does
     // not predict them.
     let known = |one: &Member| Member { settled: None, cleaned_at: None, ..one.clone() };
@@ -194,7 +194,7 @@ fn sessions(model: &Model, state: &State) {
             session.subscriptions.len() <= state.mqtt_count_limit(MqttLimit::SessionSubscriptions)
         );
         let is_there = |pointer| match pointer {
-            MessageRef::Event(row) => row >= state.first_event(),
+            MessageRef::Event(record) => record >= state.first_event(),
             MessageRef::Message(_) => true,
         };
         let readable = wanted.queue.iter().filter(|(_, place)| is_there(place.pointer));
@@ -224,11 +224,11 @@ fn messages(model: &Model, state: &State) {
     assert!(state.message(u64::try_from(model.messages.len()).expect("few") + 1).is_none());
 }
 
-/// Returns a copy of an event log row without the parts that the reference model cannot predict.
-/// The row's ID is unpredictable, so it is replaced with `Id::default()`. If the row holds an
+/// Returns a copy of an event record without the parts that the reference model cannot predict.
+/// The event's ID is unpredictable, so it is replaced with `Id::default()`. If the event holds an
 /// `Event::Log`, the event's `description` and `context` fields are cleared.
-pub(super) fn plain(row: &EventRecord) -> EventRecord {
-    let event = match &row.event {
+pub(super) fn plain(record: &EventRecord) -> EventRecord {
+    let event = match &record.event {
         Event::Log { level, code, description, .. } => {
             assert!(!description.is_empty());
             let (description, context) = (String::new(), Tags::new());
@@ -236,7 +236,7 @@ pub(super) fn plain(row: &EventRecord) -> EventRecord {
         }
         other => other.clone(),
     };
-    EventRecord { id: Id::default(), event, ..row.clone() }
+    EventRecord { id: Id::default(), event, ..record.clone() }
 }
 
 /// Checks that nothing in the state has changed, except that client sessions may have expired.

@@ -9,8 +9,8 @@
 //! * `model/`: the reference model, which predicts the state's contents and the reply to each
 //!   command.
 //! * `check.rs`: compares the replicated state with the reference model.
-//! * `ledger.rs`: detects duplicates, such as an uplink that is accepted twice or a downlink that
-//!   is sent twice. These checks do not rely on the predictions in `model/`.
+//! * `uniqueness.rs`: detects duplicates, such as an uplink that is accepted twice or a downlink
+//!   that is sent twice. These checks do not rely on the predictions in `model/`.
 //!
 //! To debug a failure, set the environment variable `TERN_TRACE=1`, which prints all commands and
 //! replies.
@@ -20,11 +20,11 @@
 //! decoded, as if it had been sent over the network.
 
 mod check;
-mod ledger;
 mod model;
 mod names;
 mod script;
 pub mod stories;
+mod uniqueness;
 
 use clock::WallTime;
 use store::limits::FEATURE_LEVEL;
@@ -33,9 +33,9 @@ use store::{
     decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
 };
 
-use ledger::Ledger;
 use model::Model;
-use script::{Ask, Script, Step};
+use script::{Script, Step, Submission};
+use uniqueness::Uniqueness;
 
 /// The fuzzer runs at most this many steps per input.
 const STEPS_MAX: usize = 200;
@@ -50,7 +50,7 @@ const SECOND_MICROS: u64 = 1_000_000;
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
     let mut script = Script::new(bytes);
-    let mut history = History::founded();
+    let mut history = History::bootstrapped();
     for _ in 0..STEPS_MAX {
         let Some(step) = script.step(&history.model) else { break };
         match step {
@@ -58,7 +58,7 @@ pub fn run(bytes: &[u8]) {
                 (history.wall, history.elapsed_micros) = (wall, elapsed_micros);
             }
             Step::Cut => history.cut(),
-            Step::Entry(asks) => history.entry(asks),
+            Step::Entry(submissions) => history.entry(submissions),
         }
     }
     history.cut();
@@ -73,7 +73,7 @@ struct History {
     /// replica from a snapshot (`Step::Cut`).
     there: State,
     model: Model,
-    ledger: Ledger,
+    uniqueness: Uniqueness,
     index: u64,
     wall: WallTime,
     elapsed_micros: u64,
@@ -82,43 +82,44 @@ struct History {
 }
 
 impl History {
-    fn founded() -> Self {
+    fn bootstrapped() -> Self {
         let mut history = Self {
             here: State::new(),
             there: State::new(),
             model: Model::default(),
-            ledger: Ledger::default(),
+            uniqueness: Uniqueness::default(),
             index: 0,
             wall: WallTime::from_unix_secs(1_790_000_000),
             elapsed_micros: 0,
             asked: Vec::new(),
             traces: std::env::var_os("TERN_TRACE").is_some(),
         };
-        history.model.first_row = history.here.first_event();
-        history.entry(vec![Ask::New(script::found())]);
+        history.model.first_event = history.here.first_event();
+        history.entry(vec![Submission::New(script::bootstrap())]);
         history
     }
 
-    fn proposal(&mut self, ask: Ask) -> Option<Proposal> {
+    fn proposal(&mut self, submission: Submission) -> Option<Proposal> {
         if self.asked.len() >= PROPOSALS_MAX {
             return None;
         }
-        let proposal = match ask {
-            Ask::New(command) => {
+        let proposal = match submission {
+            Submission::New(command) => {
                 let mut request = [0; 16];
                 let number = u64::try_from(self.asked.len()).expect("few");
                 request[..8].copy_from_slice(&number.to_be_bytes());
                 Proposal { request: mac::RequestId(request), command }
             }
-            Ask::Again(back) => self.asked.iter().rev().nth(back)?.clone(),
+            Submission::Again(back) => self.asked.iter().rev().nth(back)?.clone(),
         };
         self.asked.push(proposal.clone());
         Some(proposal)
     }
 
     /// Builds the next log entry and applies it to the two replicas and the reference model.
-    fn entry(&mut self, asks: Vec<Ask>) {
-        let proposals = asks.into_iter().filter_map(|ask| self.proposal(ask)).collect();
+    fn entry(&mut self, submissions: Vec<Submission>) {
+        let proposals =
+            submissions.into_iter().filter_map(|submission| self.proposal(submission)).collect();
         let elapsed_micros = core::mem::replace(&mut self.elapsed_micros, SECOND_MICROS);
         let entry = Entry { wall: self.wall, elapsed_micros, proposals };
         let copy = read_back(&entry);
@@ -143,20 +144,20 @@ impl History {
             if let Some(first) = self.model.answer(proposal.request) {
                 assert_eq!(reply, first, "asked again: {proposal:?}");
             }
-            self.ledger.note(proposal, reply, &self.model);
+            self.uniqueness.note(proposal, reply, &self.model);
         }
         for (request, _) in &applied.replies {
             assert_eq!(self.here.recorded_reply(*request), self.model.answer(*request));
         }
-        self.check_rows(&applied);
-        self.model.first_row = self.here.first_event();
+        self.check_events(&applied);
+        self.model.first_event = self.here.first_event();
         check::same(&self.model, &self.here);
         check::changes_are_named(&before, &self.here, &applied.changes);
         if let ([_], [(_, reply)]) = (&entry.proposals[..], &applied.replies[..])
             && changes_nothing(reply)
         {
             check::untouched(&before, &self.here);
-            assert!(applied.events.is_empty(), "a row, but no change: {reply:?}");
+            assert!(applied.events.is_empty(), "an event, but no change: {reply:?}");
             let ended = |change: &Change| matches!(change, Change::ClientEnded { .. });
             assert!(applied.changes.iter().all(ended), "reported, not made: {reply:?}");
         }
@@ -179,15 +180,15 @@ impl History {
         true
     }
 
-    fn check_rows(&mut self, applied: &Applied) {
+    fn check_events(&mut self, applied: &Applied) {
         let seen: Vec<_> = applied.events.iter().map(check::plain).collect();
-        assert_eq!(seen, self.model.rows, "rows");
-        for row in &applied.events {
-            let bytes = encode_event_record(row);
-            assert_eq!(decode_event_record(&bytes).as_ref(), Ok(row));
-            self.ledger.note_row(row, &self.here);
+        assert_eq!(seen, self.model.events, "events");
+        for record in &applied.events {
+            let bytes = encode_event_record(record);
+            assert_eq!(decode_event_record(&bytes).as_ref(), Ok(record));
+            self.uniqueness.note_event(record, &self.here);
         }
-        self.ledger.note_dropped(&self.here, applied.drop_below);
+        self.uniqueness.note_dropped(&self.here, applied.drop_below);
     }
 
     /// Simulates a restart by rebuilding one of the two state replicas from a snapshot. Checks that

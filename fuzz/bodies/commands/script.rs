@@ -23,7 +23,7 @@ use store::{Command, MqttMessage, MqttSubscription};
 
 use super::model::Model;
 use super::names::{account, application, client, node, text};
-pub(crate) use registry::found;
+pub(crate) use registry::bootstrap;
 
 /// The fuzzer interprets its input as a sequence of steps, and this module defines their opcodes.
 /// The first byte of each step is an opcode, which selects a command or a test action.
@@ -104,12 +104,12 @@ pub(crate) enum Step {
     /// Restarts one replica from a snapshot.
     Cut,
     /// Appends one entry with the given proposals to the log.
-    Entry(Vec<Ask>),
+    Entry(Vec<Submission>),
 }
 
 /// One proposal in a log entry.
 #[expect(clippy::large_enum_variant, reason = "a handful at a time; a box would only blur it")]
-pub(crate) enum Ask {
+pub(crate) enum Submission {
     /// A command that is proposed for the first time.
     New(Command),
     /// A retry of an earlier proposal. The value says how far back to go: `Again(0)` retries the
@@ -136,14 +136,14 @@ impl<'a> Script<'a> {
             op::CUT => Step::Cut,
             op::BATCH => {
                 let count = 2 + self.pick(BATCH_MAX - 1);
-                Step::Entry((0..count).map(|_| self.ask(model)).collect())
+                Step::Entry((0..count).map(|_| self.submission(model)).collect())
             }
             op::BURST => {
                 let count = self.byte();
-                let ask = self.ask(model);
-                Step::Entry((0..count).map(|number| repeat(&ask, number)).collect())
+                let submission = self.submission(model);
+                Step::Entry((0..count).map(|number| repeat(&submission, number)).collect())
             }
-            opcode => Step::Entry(vec![self.ask_as(opcode, model)]),
+            opcode => Step::Entry(vec![self.submission_as(opcode, model)]),
         })
     }
 
@@ -153,21 +153,21 @@ impl<'a> Script<'a> {
         if byte < op::COUNT { byte } else { frequent }
     }
 
-    fn ask(&mut self, model: &Model) -> Ask {
+    fn submission(&mut self, model: &Model) -> Submission {
         let opcode = self.opcode();
-        self.ask_as(opcode, model)
+        self.submission_as(opcode, model)
     }
 
-    fn ask_as(&mut self, opcode: u8, model: &Model) -> Ask {
+    fn submission_as(&mut self, opcode: u8, model: &Model) -> Submission {
         if opcode == op::RETRY {
             // The next byte selects the proposal to retry, counting backwards from the most recent
             // one. Byte values from 240 up select much older proposals: 240 goes back 300
             // proposals, 241 goes back 600, and so on. The purpose is to test a retry that arrives
             // after the original reply was evicted from the cache.
             let back = usize::from(self.byte());
-            return Ask::Again(if back < 240 { back } else { (back - 239) * 300 });
+            return Submission::Again(if back < 240 { back } else { (back - 239) * 300 });
         }
-        Ask::New(self.command(opcode, model))
+        Submission::New(self.command(opcode, model))
     }
 
     /// Decodes the input bytes `[wall, elapsed]` into a `Step::Clock`. The `wall` byte selects how
@@ -246,15 +246,15 @@ impl<'a> Script<'a> {
 /// Builds one of the proposals in a `BURST` step. A `BURST` step repeats the same proposal many
 /// times in a single log entry. The repetitions are numbered from 0, and `number` says which one to
 /// build. When an `Enqueue` command is repeated, each repetition gets its own queue item ID.
-fn repeat(ask: &Ask, number: u8) -> Ask {
-    match ask {
-        Ask::Again(back) => Ask::Again(*back),
-        Ask::New(Command::Enqueue { dev_eui, item }) => {
+fn repeat(submission: &Submission, number: u8) -> Submission {
+    match submission {
+        Submission::Again(back) => Submission::Again(*back),
+        Submission::New(Command::Enqueue { dev_eui, item }) => {
             let mut item = item.clone();
             item.id.0[15] = number;
-            Ask::New(Command::Enqueue { dev_eui: *dev_eui, item })
+            Submission::New(Command::Enqueue { dev_eui: *dev_eui, item })
         }
-        Ask::New(command) => Ask::New(command.clone()),
+        Submission::New(command) => Submission::New(command.clone()),
     }
 }
 

@@ -77,7 +77,8 @@ impl NodeWorld {
 
     /// Deletes the cluster's data key after the node has left the cluster. The node's identity key
     /// and the uplinks that are buffered on its disk are always preserved. If the caller passes
-    /// `true`, the record of an unfinished membership change (`StateFile::Intent`) is preserved too.
+    /// `true`, the record of an unfinished membership change (`StateFile::Intent`) is preserved
+    /// too.
     pub fn set_aside(&self, intent: bool) {
         let stays = |what: &StateFile| match what {
             StateFile::NodeKey | StateFile::Frames => true,
@@ -87,7 +88,8 @@ impl NodeWorld {
         locked(&self.state_files).retain(|what, _| stays(what));
     }
 
-    /// Returns a clone that does not report applied log entries to any observer ([`ApplyObserver`]).
+    /// Returns a clone that does not report applied log entries to any observer
+    /// ([`ApplyObserver`]).
     #[must_use]
     pub fn unseen(&self) -> Self {
         Self { apply_observer: None, ..self.clone() }

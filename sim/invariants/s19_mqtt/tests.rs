@@ -75,7 +75,7 @@ fn message(topic: &str, payload: &'static str, qos: u8) -> Message {
     Message { topic: owned(topic), payload, qos, retain: false, dup: false }
 }
 
-fn kept(topic: &str, payload: &'static str, qos: u8) -> Message {
+fn retained(topic: &str, payload: &'static str, qos: u8) -> Message {
     Message { retain: true, ..message(topic, payload, qos) }
 }
 
@@ -176,7 +176,7 @@ fn at_qos_1_what_was_acknowledged_must_arrive() {
 }
 
 #[test]
-fn what_waits_is_told_while_there_is_time() {
+fn what_waits_is_reported_while_there_is_time() {
     let mut mqtt = Mqtt::default();
     let m1 = message(A, "m1", 1);
     let history =
@@ -388,7 +388,7 @@ fn a_kept_session_is_there_and_a_clean_start_finds_none() {
 
 #[test]
 fn a_new_subscriber_gets_the_last_retained() {
-    let [m1, m2] = ["m1", "m2"].map(|payload| kept(A, payload, 1));
+    let [m1, m2] = ["m1", "m2"].map(|payload| retained(A, payload, 1));
     let both =
         vec![published(m1.clone()), done(m1.clone()), published(m2.clone()), done(m2.clone())];
     let begin = [both, listener("app1", "application/7/#")].concat();
@@ -405,7 +405,7 @@ fn a_new_subscriber_gets_the_last_retained() {
 
 #[test]
 fn what_is_under_way_while_somebody_subscribes_comes_as_retained_or_as_said() {
-    let [m1, m2] = ["m1", "m2"].map(|payload| kept(A, payload, 1));
+    let [m1, m2] = ["m1", "m2"].map(|payload| retained(A, payload, 1));
     let begin = vec![
         published(m1.clone()),
         done(m1.clone()),

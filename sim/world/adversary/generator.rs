@@ -42,8 +42,8 @@ pub(super) struct Generator {
 impl Generator {
     /// Prepares an attack of the given kind.
     ///
-    /// * `spoofed_euis`: the EUIs of the gateways that the attacker impersonates. The list must not be
-    ///   empty.
+    /// * `spoofed_euis`: the EUIs of the gateways that the attacker impersonates. The list must not
+    ///   be empty.
     pub(super) fn new(kind: FaultKind, mut rng: Rng, spoofed_euis: Vec<GatewayEui>) -> Self {
         let spoofed_eui = spoofed_euis.first().copied().unwrap_or_default();
         let malformed =

@@ -31,7 +31,7 @@ use lorawan::{DevEui, GatewayEui};
 use openraft_rt::AsyncRuntime;
 
 use crate::clocks::virtual_now;
-use crate::handle::Running;
+use crate::handle::NodeHandle;
 use crate::history::{ApiRequest, CallId, HistoryEvent, QueueInput, RegisterInput};
 use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
@@ -60,7 +60,9 @@ pub(crate) type ApiHandle = Arc<dyn Fn(Operation) -> Option<Calling> + Send + Sy
 ///
 /// * `running`: a closure that looks up the node's handle. The closure returns `None` if the node
 ///   is not running.
-pub(crate) fn api_of(running: impl Fn() -> Option<Running> + Send + Sync + 'static) -> ApiHandle {
+pub(crate) fn api_of(
+    running: impl Fn() -> Option<NodeHandle> + Send + Sync + 'static,
+) -> ApiHandle {
     Arc::new(move |operation| {
         let node = running()?;
         Some(Box::pin(async move { node.call(Credentials::Local, operation).await }))

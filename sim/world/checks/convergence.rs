@@ -102,7 +102,7 @@ impl World {
             if *expected != events {
                 let at = expected.iter().zip(&events).position(|(one, two)| one != two);
                 let at = at.unwrap_or(expected.len().min(events.len()));
-                return Err(format!("{other} and {name} show different rows from {at} on"));
+                return Err(format!("{other} and {name} show different records from {at} on"));
             }
         }
         Ok(())

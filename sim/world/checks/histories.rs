@@ -1,10 +1,11 @@
 //! Checks that the API gives consistent responses to the simulated API clients (invariant S9).
 //!
-//! The API calls on each object, such as a device or a queue, must be linearizable. [`History`] checks
-//! linearizability. [`ClientOracle`] checks that a client never reads a value that no client has
-//! written, and never reads an older value after a newer one. A client must also be able to read
-//! its own writes. If more than half of the nodes lose data from their disks, even a correct server
-//! can lose acknowledged writes. The consistency checks are then disabled for the rest of the run.
+//! The API calls on each object, such as a device or a queue, must be linearizable. [`History`]
+//! checks linearizability. [`ClientOracle`] checks that a client never reads a value that no client
+//! has written, and never reads an older value after a newer one. A client must also be able to
+//! read its own writes. If more than half of the nodes lose data from their disks, even a correct
+//! server can lose acknowledged writes. The consistency checks are then disabled for the rest of
+//! the run.
 
 use crate::history::{ClientFact, ClientOracle, History, HistoryEvent, Verdict};
 

@@ -292,7 +292,7 @@ impl World {
             events.iter().filter_map(|event| reader.take(event, &self.record)).collect();
         let accepted = u32::try_from(log.len()).unwrap_or(u32::MAX);
         self.record.count(|counts| counts.accepted = accepted);
-        let text = format!("{} rows in the event log, {accepted} of them uplinks", events.len());
+        let text = format!("{} records in the event log, {accepted} of them uplinks", events.len());
         self.record.fact("world", &text, Fact::Ended { log });
         self.compare();
         self.audit(core, &events);

@@ -247,7 +247,7 @@ impl World {
         }
     }
 
-    /// Starts a node whose disk has been wiped. If the wiped node is the only node, it founds a
+    /// Starts a node whose disk has been wiped. If the wiped node is the only node, it bootstraps a
     /// new, empty cluster. The simulated operator then registers all devices, gateways and accounts
     /// again. In a multi-node cluster, wiping one disk loses no registrations, because the other
     /// nodes still have all data.

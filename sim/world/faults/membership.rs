@@ -213,7 +213,8 @@ impl World {
     }
 
     /// Restarts a node, and waits until it is a member of the cluster again. If the node has
-    /// founded its own one-node cluster, the simulated operator tells it to join the main cluster.
+    /// bootstrapped its own one-node cluster, the simulated operator tells it to join the main
+    /// cluster.
     pub(crate) async fn bring_back(&self, machine: &Machine) {
         machine.come_back();
         let end = virtual_now() + MOVES_MAX;

@@ -306,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sockets_begin_at_home_or_spread_over_two_nodes() {
+    fn sockets_begin_at_one_node_or_spread_over_two() {
         assert_eq!(targets(Seed(1), (4, "gw5"), 3, false), [1, 1]);
         assert_eq!(targets(Seed(1), (4, "gw5"), 1, true), [0, 0]);
         let pairs = (0..200).map(|seed| targets(Seed(seed), (0, "gw1"), 3, true));

@@ -1,10 +1,10 @@
 //! Simulates a gateway, including its power supply, radio reception, timestamp counter and defects.
 //!
 //! [`emulator::Forwarder`] implements the gateway protocol. The gateway's network connection
-//! ([`Backhaul`]) determines which nodes receive its datagrams. Each gateway has separate random number
-//! generators for its radio reception, its backhaul and its timestamp counter. Each frame consumes
-//! a fixed number of random values, so a gateway fault does not change the random choices for later
-//! frames.
+//! ([`Backhaul`]) determines which nodes receive its datagrams. Each gateway has separate random
+//! number generators for its radio reception, its backhaul and its timestamp counter. Each frame
+//! consumes a fixed number of random values, so a gateway fault does not change the random choices
+//! for later frames.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -5,11 +5,11 @@
 //! misses some uplinks at random, and misses every uplink while it is transmitting. If two uplinks
 //! with the same frequency and data rate overlap in time, no gateway can decode either of them.
 //!
-//! The struct [`FleetState`] holds all simulated devices and gateways. [`FleetState::step`] runs every device
-//! or gateway action that is due, and returns the time of the next action. The [`FleetState`] methods
-//! update the timers and receive windows after each change. Other modules must therefore use these
-//! methods to modify a device or gateway. The clocks of devices and gateways do not drift from the
-//! simulated time.
+//! The struct [`FleetState`] holds all simulated devices and gateways. [`FleetState::step`] runs
+//! every device or gateway action that is due, and returns the time of the next action. The
+//! [`FleetState`] methods update the timers and receive windows after each change. Other modules
+//! must therefore use these methods to modify a device or gateway. The clocks of devices and
+//! gateways do not drift from the simulated time.
 //!
 //! The CPU time of the radio simulation depends on the number of events, not on the number of
 //! devices. All devices and gateways share one queue of timers. When a gateway transmits a

@@ -12,7 +12,7 @@ use host::service::{self, StartError, StopReason};
 use openraft_rt::AsyncRuntime;
 
 use super::{CLOSES_FILES, Machine, STOP_PATIENCE, settings};
-use crate::handle::Running;
+use crate::handle::NodeHandle;
 use crate::marks::Mark;
 use crate::net::{Death, Net};
 use crate::node_world::{Store, WriteObserver};
@@ -52,7 +52,7 @@ pub(super) enum Standalone {
     Next,
     /// The node runs as a separate one-node cluster. The variant contains a handle to the node, if
     /// the node is running.
-    Now(Option<Running>),
+    Now(Option<NodeHandle>),
     /// The node has left its one-node cluster. The simulator will wipe the node's disk, and the
     /// node will then rejoin its original cluster.
     Joins,
@@ -161,7 +161,7 @@ impl Machine {
     }
 
     /// Starts the node as a cluster of its own. The inner error says why it has ended at once.
-    async fn start_alone(&self) -> Result<Result<Running, StopReason>, String> {
+    async fn start_alone(&self) -> Result<Result<NodeHandle, StopReason>, String> {
         let inner = &self.0;
         let mut settings = settings::of(inner);
         let (world, onlooker) = if locked(&inner.boot).recovered {
@@ -178,7 +178,7 @@ impl Machine {
         if service::must_be_set_aside(&world, &disk).map_err(|error| error.to_string())? {
             return Ok(Err(StopReason::Rejoin));
         }
-        match Running::start(world, disk, settings).await {
+        match NodeHandle::start(world, disk, settings).await {
             Err(StartError::Ended(ended)) => Ok(Err(ended)),
             started => started.map(Ok).map_err(|error| error.to_string()),
         }
@@ -217,7 +217,7 @@ impl Machine {
         boot.removed = !boot.failed;
     }
 
-    async fn stop_in_order(&self, handle: &Running) {
+    async fn stop_in_order(&self, handle: &NodeHandle) {
         let in_order = MadsimRuntime::timeout(STOP_PATIENCE, handle.stop()).await.is_ok();
         if !in_order {
             let text = format!("{} does not stop, though nothing holds it", self.0.name);
@@ -254,7 +254,7 @@ impl Machine {
         if self.0.scenario.nodes.count > 1 {
             let mut boot = locked(&self.0.boot);
             (boot.membership, boot.standalone) = (Membership::Outside, Standalone::Never);
-            // The first node has no `cluster.join`, so it founds a cluster of its own.
+            // The first node has no `cluster.join`, so it bootstraps a cluster of its own.
             if self.0.scenario.nodes.join_first && self.0.place == 0 {
                 (boot.standalone, boot.returns) = (Standalone::Now(None), true);
             }
@@ -270,7 +270,7 @@ impl Machine {
 
     /// Stops a node that the cluster has removed. Like the production server, this function also
     /// writes a file to record that the node was removed.
-    pub(super) async fn end_as_removed(&self, handle: Running) {
+    pub(super) async fn end_as_removed(&self, handle: NodeHandle) {
         let inner = &self.0;
         inner.record.note(&inner.name, "was told that it is no member any more");
         self.stop_in_order(&handle).await;
@@ -284,7 +284,7 @@ impl Machine {
     }
 
     /// Stops a node that the leader has told to restart. The supervisor starts the node again.
-    pub(super) async fn reboot(&self, handle: Running) {
+    pub(super) async fn reboot(&self, handle: NodeHandle) {
         let inner = &self.0;
         let fact = Fact::Members(MemberStep::Reboots(inner.name.clone()));
         inner.record.fact(&inner.name, "restarts its services", fact);

@@ -29,7 +29,7 @@ use super::observers::raft_log::WriteRecorder;
 use super::record::Record;
 use crate::clocks::Clocks;
 use crate::disk::{Disk, Image, Speed};
-use crate::handle::Running;
+use crate::handle::NodeHandle;
 use crate::marks::Mark;
 use crate::net::{Death, Net};
 use crate::node_world::{NodeWorld, Store};
@@ -63,7 +63,7 @@ struct Boot {
     /// True from the shutdown request until the node's process has exited.
     stopping: bool,
     number: u32,
-    handle: Option<Running>,
+    handle: Option<NodeHandle>,
     failed: bool,
     /// The number of times that the node is still expected to fail because of injected faults.
     /// These failures are not reported as violations.
@@ -177,7 +177,7 @@ impl Machine {
     }
 
     /// Returns a handle to the running node, or `None` if no node runs on this machine.
-    pub(crate) fn node(&self) -> Option<Running> {
+    pub(crate) fn node(&self) -> Option<NodeHandle> {
         locked(&self.0.boot).handle.clone()
     }
 
@@ -305,7 +305,7 @@ impl Machine {
             let disk = disk.map_err(|error| error.to_string())?;
             self.report_frames_found(&disk);
             let settings = settings::of(inner);
-            match Running::start(inner.outside.clone(), disk, settings).await {
+            match NodeHandle::start(inner.outside.clone(), disk, settings).await {
                 Err(StartError::Ended(ended)) => Ok(Err(ended)),
                 started => started.map(Ok).map_err(|error| error.to_string()),
             }

@@ -15,8 +15,8 @@ use crate::world::fleet::state::world_now;
 /// Timeout for a response from a node.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 
-/// An MQTT connection to a node. Dropping a `ScriptedClient` closes the connection without sending a
-/// DISCONNECT.
+/// An MQTT connection to a node. Dropping a `ScriptedClient` closes the connection without sending
+/// a DISCONNECT.
 pub(super) struct ScriptedClient {
     client: Client,
     reader: TcpReader,

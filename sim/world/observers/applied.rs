@@ -1,7 +1,7 @@
 //! Observes which entries of the replicated log a node stores and applies.
 //!
-//! The simulator observes the node's state machine (through the trait [`ApplyObserver`]) and the node's
-//! storage. The simulator's observers do not change the node's behaviour.
+//! The simulator observes the node's state machine (through the trait [`ApplyObserver`]) and the
+//! node's storage. The simulator's observers do not change the node's behaviour.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -100,7 +100,7 @@ impl ApplyRecorder {
         self.report_range(index, (dev_eui, device), epoch, given);
     }
 
-    /// Tells the invariant checkers that a node has been granted a range of downlink frame
+    /// Tells the invariant checkers that a node has reserved a range of downlink frame
     /// counters. `given` is the range of frame counters that the cluster has reserved for the node.
     /// The same log entry can also make another node responsible for the device's downlinks. The
     /// new node then gets its own range of frame counters. If a log entry reserves two ranges of

@@ -112,7 +112,7 @@ fn an_acknowledgement_is_for_the_uplink_of_its_window_also_when_the_counter_wrap
 }
 
 #[test]
-fn downlinks_that_answer_nothing_or_that_no_key_verifies_are_told() {
+fn downlinks_that_answer_nothing_or_that_no_key_verifies_are_reported() {
     let (mut decoder, accept) = joined();
     let elsewhere = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 3));
     decoder.introduce_gateway(elsewhere, GatewayEui::from_be_bytes([3; 8]));
@@ -165,7 +165,7 @@ fn a_counter_that_comes_again_means_the_latest_hearing_and_none_is_kept_for_ever
 }
 
 #[test]
-fn a_personalised_session_is_known_from_the_start_and_its_numbers_are_counted() {
+fn an_abp_session_is_known_from_the_start_and_its_f_cnts_are_counted() {
     let mut decoder = Decoder::default();
     decoder.introduce_gateway(HERE, GATEWAY);
     let keys = derive_session_1_0(&APP_KEY, JoinNonce(1), NetId::default(), NONCE);

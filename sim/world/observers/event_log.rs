@@ -1,7 +1,7 @@
 //! Reads the nodes' event logs during a run, and converts the events into the checkers' format.
 //!
-//! Whenever a node restarts, the simulator rereads the node's event log from the first row. A row
-//! of the event log must never change, whatever happens to the node.
+//! Whenever a node restarts, the simulator rereads the node's event log from the first record. A
+//! record of the event log must never change, whatever happens to the node.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -70,7 +70,7 @@ pub(crate) fn uplink(body: &Value) -> Result<Event, String> {
     Ok(Event { id: text(body, "/deduplicationId")?.to_owned(), reading })
 }
 
-/// Reads the rows of an event log in order, and assigns each uplink to a session of its device.
+/// Reads the records of an event log in order, and assigns each uplink to a session of its device.
 ///
 /// Events do not say which device session they belong to, so the simulator infers the session from
 /// these rules:
@@ -87,11 +87,11 @@ pub(crate) fn uplink(body: &Value) -> Result<Event, String> {
 #[derive(Debug, Default)]
 pub(crate) struct EventReader {
     lives: BTreeMap<DevEui, DeviceSessions>,
-    /// Sequence number of the last row read from the event log.
+    /// Sequence number of the last record read from the event log.
     pub(crate) last: u64,
-    /// True if the simulator has found that some rows are missing from the event log. A gap in the
-    /// event log might hide the start of a new device session. If rows are missing, the simulator
-    /// therefore cannot tell which session a later uplink belongs to.
+    /// True if the simulator has found that some records are missing from the event log. A gap in
+    /// the event log might hide the start of a new device session. If records are missing, the
+    /// simulator therefore cannot tell which session a later uplink belongs to.
     lost: bool,
 }
 
@@ -135,10 +135,10 @@ impl DeviceSessions {
 }
 
 impl EventReader {
-    /// Reads the next row of the event log, and returns the uplink if the row contains one.
+    /// Reads the next record of the event log, and returns the uplink if the record contains one.
     pub(crate) fn take(&mut self, item: &EventItem, record: &Record) -> Option<Event> {
         if item.sequence != self.last + 1 && !self.lost {
-            let text = format!("event row {} follows row {}", item.sequence, self.last);
+            let text = format!("event {} follows event {}", item.sequence, self.last);
             record.violate("S6", text);
             self.lost = true;
         }
@@ -154,19 +154,19 @@ impl EventReader {
                     let said = record.may_reset(device).then(|| record.times_built(&event.reading));
                     let session_epoch = life.epoch_of(&event.reading, said);
                     let index = item.sequence;
-                    let line = format!("row {index}: up {} of {device}", event.reading.f_cnt);
+                    let line = format!("event {index}: up {} of {device}", event.reading.f_cnt);
                     let fact = Fact::Accepted { index, session_epoch, event: event.clone() };
                     record.fact("audit", &line, fact);
                     return Some(event);
                 }
-                Err(why) => record.violate("S6", format!("row {}: {why}", item.sequence)),
+                Err(why) => record.violate("S6", format!("event {}: {why}", item.sequence)),
             },
             "join" => match activation(&item.body) {
                 Ok((dev_eui, dev_addr, id)) => {
                     self.lives.entry(dev_eui).or_default().begin(dev_addr);
                     record.activated(item.sequence, dev_eui, dev_addr, id);
                 }
-                Err(why) => record.violate("S4", format!("row {}: {why}", item.sequence)),
+                Err(why) => record.violate("S4", format!("event {}: {why}", item.sequence)),
             },
             _ => {}
         }
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_does_not_rise_begins_a_session_where_it_may() {
+    fn an_f_cnt_that_does_not_rise_begins_a_session_where_it_may() {
         let mut life = DeviceSessions::default();
         assert_eq!(life.epoch_of(&reading(1, 7, "a"), Some(1)), 0);
         assert_eq!(life.epoch_of(&reading(1, 8, "b"), Some(1)), 0);

@@ -1,9 +1,9 @@
 //! Keeps the simulator's own copy of each node's Raft log.
 //!
 //! By replaying a copied Raft log, the simulator computes the state that a node should have.
-//! Whenever a node writes a log entry to its storage, [`WriteRecorder`] adds the entry to the simulator's
-//! copy. When a node overwrites a log entry, the simulator truncates its own copy of the node's log
-//! at the same index.
+//! Whenever a node writes a log entry to its storage, [`WriteRecorder`] adds the entry to the
+//! simulator's copy. When a node overwrites a log entry, the simulator truncates its own copy of
+//! the node's log at the same index.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ const BYTES_MAX: usize = 128 << 20;
 const STALL_MIN: Duration = Duration::from_millis(100);
 
 /// The state from which the Raft log of a recovered cluster starts. When a majority of the nodes is
-/// permanently lost, a surviving node founds a new cluster from its own data.
+/// permanently lost, a surviving node bootstraps a new cluster from its own data.
 #[derive(Debug)]
 struct InitialState {
     cluster: Id,
@@ -126,7 +126,7 @@ impl LogCopies {
     }
 
     /// Records a decision of a recovered cluster that runs beside the cluster under test.
-    pub(crate) fn decide_recovered(&mut self, command: &Command, reply: &Reply, state: &State) {
+    pub(crate) fn commit_recovered(&mut self, command: &Command, reply: &Reply, state: &State) {
         self.recovered.state = state.clone();
         // The first decision about a device can be the answer to a repeated uplink.
         if let Command::PlanDownlink(plan) = command {
@@ -148,7 +148,7 @@ pub(crate) struct Replay {
     /// its copy of the Raft log. If the simulator's copy of the log begins with a snapshot, earlier
     /// events cannot be recreated.
     pub(crate) first_event: u64,
-    /// All event rows that the replay produced.
+    /// All events that the replay produced.
     pub(crate) events: Vec<EventRecord>,
     /// The devices for which the server has deliberately erased its list of used DevNonces. The
     /// commands `FlushDevNonces`, `DeleteDeviceKeys` and `DeleteDevice` erase this list.
@@ -307,8 +307,8 @@ impl Replay {
     fn range(&mut self, device: DevEui, epoch: SessionEpoch, range: Option<FCntRange>) {
         let address = self.addresses.get(&(device, epoch));
         let (Some(range), Some(address)) = (range, address) else { return };
-        let numbers = (range.lo..range.hi).map(|number| (device, *address, number));
-        self.permits.f_cnts.extend(numbers);
+        let f_cnts = (range.lo..range.hi).map(|number| (device, *address, number));
+        self.permits.f_cnts.extend(f_cnts);
     }
 }
 
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_decided_counts_whoever_has_written_something_else() {
+    fn what_was_committed_counts_whoever_has_written_something_else() {
         let bytes = |text: &'static str| Some(Bytes::from_static(text.as_bytes()));
         let mut all = LogCopies::default();
         for (node, index, text) in [("n1", 1, "a"), ("n1", 2, "of no majority"), ("n2", 3, "c")] {

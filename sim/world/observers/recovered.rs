@@ -44,7 +44,7 @@ impl ApplyObserver for RecoveryObserver {
             let command = &proposal.command;
             self.recorder.report_accepted(command, reply, state);
             self.recorder.report_ranges(INDEXES_FROM + entry.index, command, reply, state);
-            self.record.logs(|all| all.decide_recovered(command, reply, state));
+            self.record.logs(|all| all.commit_recovered(command, reply, state));
         }
     }
 

@@ -513,12 +513,12 @@ impl Record {
         };
         match request {
             Some((join_eui, dev_nonce)) => {
-                let text = format!("row {index}: {dev_eui} joined as {dev_addr}");
+                let text = format!("event {index}: {dev_eui} joined as {dev_addr}");
                 let fact = Fact::Activated { index, join_eui, dev_eui, dev_nonce, dev_addr };
                 self.fact("audit", &text, fact);
             }
             None => {
-                let text = format!("row {index}: {dev_eui} joined with a request it never sent");
+                let text = format!("event {index}: {dev_eui} joined with a request it never sent");
                 self.violate("S4", text);
             }
         }

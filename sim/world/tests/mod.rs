@@ -46,7 +46,7 @@ fn a_calm_minute_brings_everything_and_repeats_to_the_last_byte() {
 }
 
 #[test]
-fn what_does_not_come_about_is_told_and_no_violation() {
+fn what_does_not_come_about_is_reported_and_no_violation() {
     let report = run_apart(&CALM.replace("accepted = 5", "accepted = 500"), 3);
     assert_eq!(report.exit_code(), 3, "{report:?}");
     assert!(report.unmet[0].contains("at least 500 uplinks"), "{report:?}");

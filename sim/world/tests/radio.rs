@@ -89,15 +89,15 @@ const DEV1: &str = "70b3d57ed0000000";
 
 /// Returns the frame counters of the first device's uplinks in the final event log.
 fn accepted(run: &TracedRun) -> Vec<u64> {
-    let rows: Vec<(u64, u64)> = run
-        .of("audit", "row ")
+    let events: Vec<(u64, u64)> = run
+        .of("audit", "event ")
         .filter_map(|(_, rest)| {
-            let (row, what) = rest.strip_suffix(DEV1)?.split_once(": up ")?;
-            Some((number(row), number(what)))
+            let (sequence, what) = rest.strip_suffix(DEV1)?.split_once(": up ")?;
+            Some((number(sequence), number(what)))
         })
         .collect();
-    let last_read = rows.iter().rposition(|(row, _)| *row == rows[0].0).unwrap_or(0);
-    rows[last_read..].iter().map(|(_, f_cnt)| *f_cnt).collect()
+    let last_read = events.iter().rposition(|(sequence, _)| *sequence == events[0].0).unwrap_or(0);
+    events[last_read..].iter().map(|(_, f_cnt)| *f_cnt).collect()
 }
 
 #[test]
@@ -149,7 +149,7 @@ const RESET: &str = r#"
 "#;
 
 #[test]
-fn a_personalised_device_that_begins_anew_is_taken_at_once_where_it_may() {
+fn an_abp_device_that_resets_its_f_cnt_is_accepted_at_once_where_it_may() {
     let run = simulate(RESET, 1);
     run.is_fine(10);
     let accepted = accepted(&run);
@@ -163,7 +163,7 @@ fn a_personalised_device_that_begins_anew_is_taken_at_once_where_it_may() {
 }
 
 #[test]
-fn and_where_it_may_not_it_is_refused_until_it_is_above_its_last_number() {
+fn and_where_it_may_not_it_is_refused_until_it_is_above_its_last_f_cnt() {
     let run = simulate(&RESET.replace("skip_fcnt_check = true", ""), 1);
     run.is_fine(3);
     let accepted = accepted(&run);

@@ -145,7 +145,7 @@ fn a_new_node_that_gets_no_address_is_found_by_the_cluster() {
 
 /// The nodes start in three groups that cannot discover each other. With `cluster.expect = 1`, a
 /// node can found a cluster without waiting for other nodes. Each of the three groups therefore
-/// founds its own cluster. Later, the DNS records are changed to list all nodes.
+/// bootstraps its own cluster. Later, the DNS records are changed to list all nodes.
 #[test]
 fn an_empty_second_cluster_dissolves_and_one_with_data_raises_an_alert() {
     let mut nodes = machines(4);

@@ -102,8 +102,8 @@ impl Model {
         device.session = Some(session);
         let queue = device.queue.clone();
         let lost = end_flights(device, flush);
-        self.tell_dropped(dev_eui, &queue);
-        self.tell_lost(dev_eui, lost);
+        self.emit_dropped(dev_eui, &queue);
+        self.emit_lost(dev_eui, lost);
         DONE
     }
 
@@ -115,8 +115,8 @@ impl Model {
         (device.session, device.pending_session) = (None, None);
         let queue = device.queue.clone();
         let lost = end_flights(device, false);
-        self.tell_dropped(dev_eui, &queue);
-        self.tell_lost(dev_eui, lost);
+        self.emit_dropped(dev_eui, &queue);
+        self.emit_lost(dev_eui, lost);
         DONE
     }
 
@@ -125,22 +125,22 @@ impl Model {
     }
 
     /// Writes a `log` event for each item of `before` that is gone and gets no `ack` event.
-    pub(super) fn tell_dropped(&mut self, dev_eui: DevEui, before: &[QueueItem]) {
+    pub(super) fn emit_dropped(&mut self, dev_eui: DevEui, before: &[QueueItem]) {
         let left: Vec<Id> = self.queue_of(dev_eui).iter().map(|item| item.id).collect();
-        let is_told = Feature::ItemOutcomes.is_in(self.level);
-        for item in before.iter().filter(|item| is_told && !left.contains(&item.id)) {
+        let is_reported = Feature::ItemOutcomes.is_in(self.level);
+        for item in before.iter().filter(|item| is_reported && !left.contains(&item.id)) {
             if item.state == ItemState::Queued {
-                self.tell_log(dev_eui, LogCode::Expired);
+                self.emit_log(dev_eui, LogCode::Expired);
             } else if !item.confirmed {
-                self.tell_log(dev_eui, LogCode::DownlinkGateway);
+                self.emit_log(dev_eui, LogCode::DownlinkGateway);
             }
         }
     }
 
-    fn tell_lost(&mut self, dev_eui: DevEui, lost: Vec<(Id, u32)>) {
+    fn emit_lost(&mut self, dev_eui: DevEui, lost: Vec<(Id, u32)>) {
         for (queue_item_id, f_cnt_down) in lost {
             let event = Event::Ack { queue_item_id, acknowledged: false, f_cnt_down };
-            self.tell(dev_eui, self.now, event);
+            self.emit(dev_eui, self.now, event);
         }
     }
 
@@ -196,8 +196,8 @@ fn counters(session: &DeviceSession) -> [DownlinkCounter; 2] {
 }
 
 /// Advances a downlink frame counter so that it continues from where an earlier session left off.
-/// This function never decreases the counter's `next` and `owner_epoch` fields. `owner_epoch` counts
-/// how often a new node has taken over the device.
+/// This function never decreases the counter's `next` and `owner_epoch` fields. `owner_epoch`
+/// counts how often a new node has taken over the device.
 fn raise(counter: &mut DownlinkCounter, reached: DownlinkCounter) {
     skip(counter, reached.next.saturating_sub(counter.next));
     counter.next = counter.next.max(reached.next);

@@ -211,21 +211,21 @@ impl Model {
 
     /// Queues an event for every session that has a QoS 1 or QoS 2 subscription to the event's
     /// topic.
-    pub(super) fn queue_row(&mut self, row: &EventRecord) {
-        let topic = TopicName::parse(&row.topic()).expect("a topic of ours");
+    pub(super) fn queue_event(&mut self, record: &EventRecord) {
+        let topic = TopicName::parse(&record.topic()).expect("a topic of ours");
         let wanting = self.sessions.values().filter(|session| {
             let sees = match self.accounts[&session.account].scope {
                 MqttScope::All => true,
                 MqttScope::Nothing => false,
-                MqttScope::Tenant(id) => row.device.tenant_id == id,
-                MqttScope::Application(id) => row.device.application_id == id,
+                MqttScope::Tenant(id) => record.device.tenant_id == id,
+                MqttScope::Application(id) => record.device.application_id == id,
             };
             sees && Self::wants(session, &topic, "") > 0
         });
         for client_id in wanting.map(|session| session.client_id.clone()).collect::<Vec<_>>() {
             self.queue(
                 &client_id,
-                QueueEntry { pointer: MessageRef::Event(row.sequence), qos: 1, options: None },
+                QueueEntry { pointer: MessageRef::Event(record.sequence), qos: 1, options: None },
             );
         }
     }
@@ -234,7 +234,7 @@ impl Model {
     /// session's queue is too long. Also drops entries from the front of the queue if their events
     /// have been deleted from the event log.
     fn queue(&mut self, client_id: &str, place: QueueEntry) {
-        let first_row = self.first_row;
+        let first_event = self.first_event;
         // Only the per-session limit is modelled. The real state machine also limits the total size
         // of all queues, but a fuzz run is too short to reach that limit.
         let most =
@@ -243,7 +243,8 @@ impl Model {
         session.queue.insert(session.next, place);
         session.next += 1;
         while let Some(oldest) = session.queue.first_entry() {
-            let gone = matches!(oldest.get().pointer, MessageRef::Event(row) if row < first_row);
+            let gone =
+                matches!(oldest.get().pointer, MessageRef::Event(record) if record < first_event);
             if !gone && session.queue.len() <= most {
                 break;
             }

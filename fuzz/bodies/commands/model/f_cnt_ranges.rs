@@ -18,7 +18,7 @@ use super::Model;
 /// counters, a session reserves only one at a time, so that fewer go unused. A device that
 /// implements a LoRaWAN version before 1.0.4 might reject a downlink if the frame counter jumps too
 /// far ahead.
-const SCARCE: u32 = 8_192;
+const SKIPPED_MAX: u32 = 8_192;
 /// The number of consecutive missed uplinks after which a device is reassigned to another node. A
 /// node misses an uplink if none of its gateways receives the frame. The node that takes over must
 /// be one whose gateways can hear the device. The cluster reserves a new range of downlink frame
@@ -27,7 +27,7 @@ const FAR: u8 = 8;
 /// How many replies of each kind the state machine caches for one device. The cache is used to
 /// answer retried proposals. The cache distinguishes two kinds of reply: replies to `PlanDownlink`,
 /// and replies to `AcceptUplink` or `AcceptJoin`.
-const KEPT: usize = 2;
+const REPLIES_KEPT: usize = 2;
 
 impl Model {
     /// If the request is a retry, returns the original reply from the device's reply cache.
@@ -51,26 +51,26 @@ impl Model {
         earlier.retain(|(_, reply)| {
             let of_kind = kept.iter().filter(|kind| **kind == is_plan(reply)).count();
             kept.push(is_plan(reply));
-            of_kind < KEPT
+            of_kind < REPLIES_KEPT
         });
     }
 
     /// Logs a warning event when the number of skipped downlink frame counters first reaches the
     /// limit.
-    pub(super) fn tell_scarcity(&mut self, dev_eui: DevEui, was_scarce: bool) {
+    pub(super) fn emit_single_f_cnt_warning(&mut self, dev_eui: DevEui, was_single: bool) {
         let session = self.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
-        if !was_scarce && session.is_some_and(tells_scarcity) {
+        if !was_single && session.is_some_and(has_single_f_cnt_ranges) {
             let (level, code) = (LogLevel::Warning, LogCode::FCntDown);
             let (description, context) = (String::new(), Tags::new());
             let event = Event::Log { level, code, description, context };
-            self.tell(dev_eui, self.now, event);
+            self.emit(dev_eui, self.now, event);
         }
     }
 }
 
 /// Returns whether too many of the session's reserved downlink frame counters have gone unused. To
 /// limit the waste, the cluster then reserves only one frame counter at a time.
-pub(super) fn tells_scarcity(session: &DeviceSession) -> bool {
+pub(super) fn has_single_f_cnt_ranges(session: &DeviceSession) -> bool {
     session.traffic.is_some_and(|traffic| traffic.single_f_cnt_ranges)
 }
 
@@ -117,27 +117,28 @@ pub(super) fn range_with_uplink(
 pub(super) fn range_with_plan(
     session: &mut DeviceSession,
     owner: NodeId,
-    cursor: Option<u32>,
+    next_f_cnt: Option<u32>,
     now: WallTime,
 ) -> Option<FCntRange> {
     let has_left = session.traffic.is_some_and(|traffic| traffic.remote_uplinks >= FAR);
     match session.n_f_cnt_down.range.filter(|range| has_left && range.owner != owner) {
         Some(elsewhere) => {
-            let one = range(&mut session.n_f_cnt_down, owner, cursor, 1);
+            let one = range(&mut session.n_f_cnt_down, owner, next_f_cnt, 1);
             range_many(session, elsewhere.owner, None, now);
             one
         }
-        None => range_many(session, owner, cursor, now),
+        None => range_many(session, owner, next_f_cnt, now),
     }
 }
 
 fn range_many(
     session: &mut DeviceSession,
     owner: NodeId,
-    cursor: Option<u32>,
+    next_f_cnt: Option<u32>,
     now: WallTime,
 ) -> Option<FCntRange> {
-    let is_scarce = |session: &DeviceSession| session.n_f_cnt_down.skipped.unwrap_or(0) >= SCARCE;
+    let is_single =
+        |session: &DeviceSession| session.n_f_cnt_down.skipped.unwrap_or(0) >= SKIPPED_MAX;
     let traffic = session.traffic.unwrap_or_default();
     let confirmed = match hour_of(now) - traffic.hour {
         0 => traffic.confirmed.max(traffic.confirmed_before),
@@ -145,19 +146,19 @@ fn range_many(
         _ => 0,
     };
     let length = match session.adr || confirmed > 0 {
-        true if !is_scarce(session) && confirmed > 0 && traffic.eager_ranges => 256,
-        true if !is_scarce(session) => u32::from(confirmed + 1).clamp(16, 256),
+        true if !is_single(session) && confirmed > 0 && traffic.eager_ranges => 256,
+        true if !is_single(session) => u32::from(confirmed + 1).clamp(16, 256),
         _ => 1,
     };
-    let reserved = range(&mut session.n_f_cnt_down, owner, cursor, length);
-    let scarce = is_scarce(session);
+    let reserved = range(&mut session.n_f_cnt_down, owner, next_f_cnt, length);
+    let single = is_single(session);
     session.traffic =
-        session.traffic.map(|traffic| Traffic { single_f_cnt_ranges: scarce, ..traffic });
+        session.traffic.map(|traffic| Traffic { single_f_cnt_ranges: single, ..traffic });
     reserved
 }
 
-/// Reserves up to `length` consecutive downlink frame counters for the node `owner`. If the node has
-/// already reserved frame counters for this device, it keeps the unused ones. The node's
+/// Reserves up to `length` consecutive downlink frame counters for the node `owner`. If the node
+/// has already reserved frame counters for this device, it keeps the unused ones. The node's
 /// reservation is extended only if fewer than `length / 2` frame counters remain in it. A node that
 /// has no frame counters for this device receives a new range, which does not overlap any earlier
 /// range. A new range replaces the device's previous range, and the frame counters left in the
@@ -165,10 +166,10 @@ fn range_many(
 pub(super) fn range(
     counter: &mut DownlinkCounter,
     owner: NodeId,
-    cursor: Option<u32>,
+    next_f_cnt: Option<u32>,
     length: u32,
 ) -> Option<FCntRange> {
-    let own = remainder(counter, owner, cursor);
+    let own = remainder(counter, owner, next_f_cnt);
     let lo = own.map_or(counter.next, |own| own.lo);
     let wanted = lo.saturating_add(length);
     let hi = match own {
@@ -193,19 +194,19 @@ pub(super) fn range(
 pub(super) fn remainder(
     counter: &DownlinkCounter,
     owner: NodeId,
-    cursor: Option<u32>,
+    next_f_cnt: Option<u32>,
 ) -> Option<FCntRange> {
     let held = counter.range.filter(|held| held.owner == owner)?;
-    let cursor = cursor.filter(|cursor| *cursor <= held.hi)?;
-    Some(FCntRange { lo: held.lo.max(cursor), ..held })
+    let next_f_cnt = next_f_cnt.filter(|next_f_cnt| *next_f_cnt <= held.hi)?;
+    Some(FCntRange { lo: held.lo.max(next_f_cnt), ..held })
 }
 
 /// Returns the frame counter for the next downlink that the given node sends to the device. If the
 /// node has a reserved range of frame counters, this is the first unused counter in that range. If
 /// the node has no reserved range, the result is `counter.next`, the lowest counter that has never
 /// been reserved.
-pub(super) fn usable(counter: &DownlinkCounter, owner: NodeId, cursor: Option<u32>) -> u32 {
-    remainder(counter, owner, cursor).map_or(counter.next, |own| own.lo)
+pub(super) fn usable(counter: &DownlinkCounter, owner: NodeId, next_f_cnt: Option<u32>) -> u32 {
+    remainder(counter, owner, next_f_cnt).map_or(counter.next, |own| own.lo)
 }
 
 /// Advances the downlink frame counter to `wanted`, the value that the application used to encrypt
@@ -216,13 +217,13 @@ pub(super) fn usable(counter: &DownlinkCounter, owner: NodeId, cursor: Option<u3
 pub(super) fn jump(
     counter: &mut DownlinkCounter,
     owner: NodeId,
-    cursor: Option<u32>,
+    next_f_cnt: Option<u32>,
     wanted: u32,
 ) -> Option<u32> {
-    if usable(counter, owner, cursor) == wanted {
-        return cursor;
+    if usable(counter, owner, next_f_cnt) == wanted {
+        return next_f_cnt;
     }
-    if let Some(own) = remainder(counter, owner, cursor).filter(|own| wanted < own.hi) {
+    if let Some(own) = remainder(counter, owner, next_f_cnt).filter(|own| wanted < own.hi) {
         skip(counter, wanted - own.lo);
         return Some(wanted);
     }
@@ -241,8 +242,8 @@ pub(super) fn end_range(counter: &mut DownlinkCounter) {
 }
 
 /// Increases the count of skipped downlink frame counters by the given amount.
-pub(super) fn skip(counter: &mut DownlinkCounter, numbers: u32) {
-    let skipped = counter.skipped.unwrap_or(0).saturating_add(numbers);
+pub(super) fn skip(counter: &mut DownlinkCounter, count: u32) {
+    let skipped = counter.skipped.unwrap_or(0).saturating_add(count);
     counter.skipped = (skipped > 0).then_some(skipped);
 }
 

@@ -1,6 +1,6 @@
 //! Models how the state machine accepts frames, reserves downlink frame counters and picks queued
 //! downlinks for transmission. No frame is accepted twice, no frame counter value is reserved
-//! twice, and no queue item is sent twice. The reference model also predicts which rows the real
+//! twice, and no queue item is sent twice. The reference model also predicts which events the real
 //! state machine will add to the event log.
 
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use store::{
 use super::Model;
 use super::activation::end_flights;
 use super::f_cnt_ranges::{
-    counter_of, jump, range, range_with_plan, range_with_uplink, received, remainder,
-    tells_scarcity, usable,
+    counter_of, has_single_f_cnt_ranges, jump, range, range_with_plan, range_with_uplink, received,
+    remainder, usable,
 };
 
 /// The maximum number of downlink frame counters that an application is allowed to skip. An
@@ -47,7 +47,7 @@ impl Model {
             self.remember(uplink.dev_eui, request, given);
         }
         if reply == UplinkReply::Conflict {
-            self.tell_log(uplink.dev_eui, LogCode::UplinkFCntReset);
+            self.emit_log(uplink.dev_eui, LogCode::UplinkFCntReset);
         }
         Reply::Uplink(reply)
     }
@@ -122,7 +122,7 @@ impl Model {
         let (last, digest, at) = (Some(uplink.f_cnt), Some(uplink.digest), Some(now));
         session.uplink = UplinkCounter { last, digest, at, ticks };
         (session.dr, session.adr) = (uplink.dr, uplink.adr);
-        let was_scarce = tells_scarcity(session);
+        let was_single = has_single_f_cnt_ranges(session);
         session.traffic.get_or_insert_default().eager_ranges |=
             Feature::EagerFCntRanges.is_in(level);
         let range = range_with_uplink(session, uplink, now);
@@ -140,18 +140,19 @@ impl Model {
         device.last_seen_at = device.last_seen_at.max(Some(uplink.received_at.min(now)));
         device.last_owner = Some(uplink.owner);
         let time = uplink.received_at;
-        self.tell_dropped(dev_eui, &queue);
-        self.tell_scarcity(dev_eui, was_scarce);
+        self.emit_dropped(dev_eui, &queue);
+        self.emit_single_f_cnt_warning(dev_eui, was_single);
         if let Some((battery, margin_db)) = status {
-            self.tell(dev_eui, time, Event::Status { margin_db, battery });
+            self.emit(dev_eui, time, Event::Status { margin_db, battery });
         }
         for (queue_item_id, f_cnt_down, acknowledged) in settled {
-            self.tell(dev_eui, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
+            self.emit(dev_eui, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
         }
         let heard_by = uplink.receptions.iter().take(mac::RECEPTIONS_MAX);
         let place = |heard: &mac::Reception| self.gateways.get(&heard.gateway).map(|g| g.location);
         let places: Vec<_> = heard_by.map(place).collect();
-        let is_told = Feature::ExtendedMetadata.is_in(level) && places.iter().any(Option::is_some);
+        let is_reported =
+            Feature::ExtendedMetadata.is_in(level) && places.iter().any(Option::is_some);
         let up = UpEvent {
             dev_addr,
             adr: uplink.adr,
@@ -166,7 +167,7 @@ impl Model {
             late: false,
             locations: is_told.then_some(places),
         };
-        self.tell(dev_eui, time, Event::Up(Box::new(up)));
+        self.emit(dev_eui, time, Event::Up(Box::new(up)));
         UplinkReply::Accepted { session_epoch, range }
     }
 
@@ -188,10 +189,10 @@ impl Model {
         }
         let queue = self.queue_of(join.dev_eui);
         let reply = self.judge_join(join);
-        self.tell_dropped(join.dev_eui, &queue);
+        self.emit_dropped(join.dev_eui, &queue);
         if matches!(reply, JoinReply::Accepted { .. }) {
             self.remember(join.dev_eui, request, given);
-            self.tell(join.dev_eui, join.received_at, Event::Join { dev_addr: join.dev_addr });
+            self.emit(join.dev_eui, join.received_at, Event::Join { dev_addr: join.dev_addr });
         }
         Reply::Join(reply)
     }
@@ -244,37 +245,37 @@ impl Model {
     pub(super) fn plan_downlink(
         &mut self,
         request: RequestId,
-        ask: &PlanDownlink,
+        plan: &PlanDownlink,
         given: &Reply,
     ) -> Reply {
-        if let Some(first) = self.frame_answer(ask.dev_eui, request) {
+        if let Some(first) = self.frame_answer(plan.dev_eui, request) {
             return first;
         }
         let (now, requests) = (self.now, requests_of(given));
-        let device = self.devices.get_mut(&ask.dev_eui).filter(|device| !device.is_disabled);
+        let device = self.devices.get_mut(&plan.dev_eui).filter(|device| !device.is_disabled);
         let Some(device) = device else { return Reply::Plan(PlanReply::Gone) };
-        let session = device.session.as_mut().filter(|one| one.epoch == ask.session_epoch);
+        let session = device.session.as_mut().filter(|one| one.epoch == plan.session_epoch);
         let Some(session) = session else { return Reply::Plan(PlanReply::Gone) };
         let queue = &mut device.queue;
-        let choice = choose(session, queue, ask, requests.len(), now);
+        let choice = choose(session, queue, plan, requests.len(), now);
         queue.retain(|item| choice.dropped.iter().all(|(id, _)| *id != item.id));
         let counts_apart = session.mac_version.is_1_1() && choice.item.is_some();
-        let was_scarce = tells_scarcity(session);
-        let (counter, mut cursor) = match counts_apart {
-            true => (&mut session.a_f_cnt_down, ask.next_a_f_cnt),
-            false => (&mut session.n_f_cnt_down, ask.next_f_cnt),
+        let was_single = has_single_f_cnt_ranges(session);
+        let (counter, mut next_f_cnt) = match counts_apart {
+            true => (&mut session.a_f_cnt_down, plan.next_a_f_cnt),
+            false => (&mut session.n_f_cnt_down, plan.next_f_cnt),
         };
         let encrypted = choice.item.as_ref().and_then(|item| item.encrypted_f_cnt);
         if let Some(wanted) = encrypted {
-            cursor = jump(counter, ask.owner, cursor, wanted);
+            next_f_cnt = jump(counter, plan.owner, next_f_cnt, wanted);
         }
         let reserved = match counts_apart {
-            true => range(counter, ask.owner, cursor, 1),
-            false => range_with_plan(session, ask.owner, cursor, now),
+            true => range(counter, plan.owner, next_f_cnt, 1),
+            false => range_with_plan(session, plan.owner, next_f_cnt, now),
         };
         let number = reserved.map(|range| range.lo);
         if let Some(chosen) = &choice.item {
-            session.item_for = Some(ask.uplink_f_cnt);
+            session.item_for = Some(plan.uplink_f_cnt);
             let item = queue.iter_mut().find(|item| item.id.0 == chosen.item_id).expect("chosen");
             item.state = match number {
                 Some(f_cnt_down) if item.confirmed => {
@@ -283,11 +284,11 @@ impl Model {
                 _ => ItemState::Assigned,
             };
         }
-        self.remember(ask.dev_eui, request, given);
+        self.remember(plan.dev_eui, request, given);
         for (_, code) in choice.dropped {
-            self.tell_log(ask.dev_eui, code);
+            self.emit_log(plan.dev_eui, code);
         }
-        self.tell_scarcity(ask.dev_eui, was_scarce);
+        self.emit_single_f_cnt_warning(plan.dev_eui, was_single);
         Reply::Plan(PlanReply::Planned {
             requests,
             item: choice.item,
@@ -334,35 +335,36 @@ impl Model {
             in_hand && Some(item.id.0) == record.item_id && (refused || !item.confirmed)
         });
         let ended = at.map(|at| device.queue.remove(at));
-        let is_told = is_first || reports_all && sent && ended.is_some();
-        if let Some(item_id) = record.item_id.filter(|_| is_told) {
-            self.tell(record.dev_eui, now, Event::TxAck(tx_ack_event(record, item_id)));
+        let is_reported = is_first || reports_all && sent && ended.is_some();
+        if let Some(item_id) = record.item_id.filter(|_| is_reported) {
+            self.emit(record.dev_eui, now, Event::TxAck(tx_ack_event(record, item_id)));
         }
         if let Some(item) = ended.filter(|_| !sent) {
-            self.tell_log(record.dev_eui, LogCode::DownlinkGateway);
+            self.emit_log(record.dev_eui, LogCode::DownlinkGateway);
             if item.confirmed {
                 let (queue_item_id, f_cnt_down) = (item.id, record.f_cnt_down);
                 let event = Event::Ack { queue_item_id, acknowledged: false, f_cnt_down };
-                self.tell(record.dev_eui, now, event);
+                self.emit(record.dev_eui, now, event);
             }
         }
         Reply::Done
     }
 
-    pub(super) fn tell_log(&mut self, dev_eui: DevEui, code: LogCode) {
+    pub(super) fn emit_log(&mut self, dev_eui: DevEui, code: LogCode) {
         let (description, context) = (String::new(), Tags::new());
         let event = Event::Log { level: LogLevel::Error, code, description, context };
-        self.tell(dev_eui, self.now, event);
+        self.emit(dev_eui, self.now, event);
     }
 
     /// Adds an event to the event log, along with the device's current names and tags. Also queues
     /// the event for every MQTT session that subscribes to it.
-    pub(super) fn tell(&mut self, dev_eui: DevEui, time: WallTime, event: Event) {
-        self.row_count += 1;
+    pub(super) fn emit(&mut self, dev_eui: DevEui, time: WallTime, event: Event) {
+        self.event_count += 1;
         let device = Arc::new(self.info(&self.devices[&dev_eui]));
-        let row = EventRecord { sequence: self.row_count, id: Id::default(), time, device, event };
-        self.queue_row(&row);
-        self.rows.push(row);
+        let record =
+            EventRecord { sequence: self.event_count, id: Id::default(), time, device, event };
+        self.queue_event(&record);
+        self.events.push(record);
     }
 
     fn info(&self, device: &Device) -> DeviceInfo {
@@ -390,11 +392,11 @@ impl Model {
 /// Returns the battery level and margin from the last DevStatusAns in a list of MAC commands.
 fn status_of(mac_commands: &[u8]) -> Option<(u8, i8)> {
     let commands = UplinkMacCommand::walk(mac_commands).map_while(Result::ok);
-    let told = commands.filter_map(|command| match command {
+    let reported = commands.filter_map(|command| match command {
         UplinkMacCommand::DevStatusAns { battery, margin_db } => Some((battery, margin_db)),
         _ => None,
     });
-    told.last()
+    reported.last()
 }
 
 fn requests_of(given: &Reply) -> bytes::Bytes {
@@ -413,13 +415,13 @@ fn settle(
     timeout: Duration,
     now: WallTime,
 ) -> Vec<(Id, u32, bool)> {
-    // A queue item in the `AssignedItem` state does not store the frame counter of its downlink. The
-    // model therefore has to guess which frame counter the item was sent with. The guess is the
+    // A queue item in the `AssignedItem` state does not store the frame counter of its downlink.
+    // The model therefore has to guess which frame counter the item was sent with. The guess is the
     // value just below the currently reserved range of frame counters. If no range is reserved, the
     // model guesses `counter.next - 1`.
     let counter = session.n_f_cnt_down;
     let before = counter.range.map_or(counter.next, |range| range.lo).saturating_sub(1);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     device.queue.retain(|item| {
         let number = match item.state {
             ItemState::Queued => return true,
@@ -436,10 +438,10 @@ fn settle(
                 false => received(&mut session.n_f_cnt_down, number),
             }
         }
-        told.push((item.id, number, ack));
+        reported.push((item.id, number, ack));
         false
     });
-    told
+    reported
 }
 
 /// The result of [`choose`] for one downlink.
@@ -456,7 +458,7 @@ struct Choice {
 fn choose(
     session: &DeviceSession,
     queue: &[QueueItem],
-    ask: &PlanDownlink,
+    plan: &PlanDownlink,
     requests_len: usize,
     now: WallTime,
 ) -> Choice {
@@ -466,10 +468,10 @@ fn choose(
         ItemState::Assigned => item.confirmed,
         ItemState::AwaitsAck { .. } => true,
     };
-    let has_one = session.item_for == Some(ask.uplink_f_cnt);
-    let busy = ask.f_cnt_only || has_one || queue.iter().any(in_flight);
-    let space = usize::from(ask.max_payload);
-    let mac_len = usize::from(ask.answers_len) + requests_len;
+    let has_one = session.item_for == Some(plan.uplink_f_cnt);
+    let busy = plan.f_cnt_only || has_one || queue.iter().any(in_flight);
+    let space = usize::from(plan.max_payload);
+    let mac_len = usize::from(plan.answers_len) + requests_len;
     for item in queue.iter().filter(|item| item.state == ItemState::Queued) {
         if busy || choice.item.is_some() {
             choice.more = true;
@@ -479,7 +481,7 @@ fn choose(
             choice.dropped.push((item.id, LogCode::Expired));
         } else if item.data.len() > space {
             choice.dropped.push((item.id, LogCode::DownlinkPayloadSize));
-        } else if item.encrypted_f_cnt.is_some_and(|wanted| !can_number(session, ask, wanted)) {
+        } else if item.encrypted_f_cnt.is_some_and(|wanted| !can_use_f_cnt(session, plan, wanted)) {
             choice.dropped.push((item.id, LogCode::FCntDown));
         } else if item.data.len() + mac_len > space {
             choice.more = true;
@@ -502,16 +504,16 @@ fn choose(
 /// counters in advance, and a node can use any counter that it has reserved. A node can also use a
 /// frame counter that no node has reserved yet, if doing so skips at most [`SKIP_MAX`] unreserved
 /// counters.
-fn can_number(session: &DeviceSession, ask: &PlanDownlink, wanted: u32) -> bool {
-    let (counter, cursor) = match session.mac_version.is_1_1() {
-        true => (&session.a_f_cnt_down, ask.next_a_f_cnt),
-        false => (&session.n_f_cnt_down, ask.next_f_cnt),
+fn can_use_f_cnt(session: &DeviceSession, plan: &PlanDownlink, wanted: u32) -> bool {
+    let (counter, next_f_cnt) = match session.mac_version.is_1_1() {
+        true => (&session.a_f_cnt_down, plan.next_a_f_cnt),
+        false => (&session.n_f_cnt_down, plan.next_f_cnt),
     };
     let above = wanted.checked_sub(counter.next);
     let reachable = above.is_some_and(|skipped| skipped <= SKIP_MAX) && wanted < u32::MAX;
-    let own = remainder(counter, ask.owner, cursor);
+    let own = remainder(counter, plan.owner, next_f_cnt);
     let is_own = own.is_some_and(|own| own.lo <= wanted && wanted < own.hi);
-    reachable || is_own || wanted == usable(counter, ask.owner, cursor)
+    reachable || is_own || wanted == usable(counter, plan.owner, next_f_cnt)
 }
 
 fn tx_ack_event(record: &RecordTxAck, item_id: [u8; 16]) -> TxAckEvent {

@@ -18,7 +18,7 @@ impl Model {
     ///   only checks that the Raft ID has never been used before.
     pub(super) fn admit(
         &mut self,
-        plate: &NodeIdentity,
+        identity: &NodeIdentity,
         feature_level: u32,
         replaces: Option<NodeId>,
         given: &Reply,
@@ -29,11 +29,11 @@ impl Model {
         need(self.live().count() < room, limit_reached())?;
         let others = || self.live().filter(|(id, _)| Some(**id) != replaces);
         let taken = others()
-            .any(|(_, one)| one.identity.name == plate.name && one.identity.key != plate.key);
+            .any(|(_, one)| one.identity.name == identity.name && one.identity.key != identity.key);
         need(!taken, already_exists())?;
         need(!self.admitted_now, in_use())?;
         let earlier =
-            |one: &Member| one.identity.key == plate.key && one.status == MemberStatus::Joining;
+            |one: &Member| one.identity.key == identity.key && one.status == MemberStatus::Joining;
         let unfinished: Vec<NodeId> =
             others().filter(|(_, one)| earlier(one)).map(|(id, _)| *id).collect();
         for id in unfinished {
@@ -45,7 +45,7 @@ impl Model {
             boot: 0,
             feature_level,
             booted_at: self.now,
-            identity: plate.clone(),
+            identity: identity.clone(),
             status: MemberStatus::Joining,
             replaces,
             ..Member::default()

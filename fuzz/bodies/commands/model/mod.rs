@@ -4,7 +4,7 @@
 //!
 //! [`Model::decide`] processes one proposal at a time and returns the reply that the real state
 //! machine must give. The reference model does not predict error messages or the encoded bytes of
-//! MAC requests. The `mac` crate tests how MAC answers affect a session. The deletion of old rows
+//! MAC requests. The `mac` crate tests how MAC answers affect a session. The deletion of old events
 //! from the event log is not modelled.
 
 mod accounts;
@@ -42,7 +42,7 @@ pub(crate) struct Model {
     /// The cluster's feature level: the version number that determines which commands and rules are
     /// in effect.
     pub(crate) level: u32,
-    /// The cluster's ID, or `None` before the cluster is founded.
+    /// The cluster's ID, or `None` before the cluster is bootstrapped.
     pub(crate) cluster: Option<Id>,
     pub(crate) members: BTreeMap<NodeId, Member>,
     /// Every Raft ID that has ever been assigned to a new member.
@@ -65,14 +65,14 @@ pub(crate) struct Model {
     /// The most recently issued fencing token. A new, higher fencing token is issued each time a
     /// client connects to a persistent MQTT session.
     pub(crate) fences: u64,
-    /// The total number of event rows written so far.
-    pub(crate) row_count: u64,
-    /// The rows that the current Raft log entry has added to the event log. The reference model
-    /// leaves the `id` field of each row empty.
-    pub(crate) rows: Vec<EventRecord>,
+    /// The total number of events written so far.
+    pub(crate) event_count: u64,
+    /// The events that the current Raft log entry has added to the event log. The reference model
+    /// leaves the `id` field of each event empty.
+    pub(crate) events: Vec<EventRecord>,
     /// The sequence number of the oldest stored event. This field is updated only between Raft log
     /// entries.
-    pub(crate) first_row: u64,
+    pub(crate) first_event: u64,
     /// Cached replies for answering retried requests. Replies to commands about a device's frames
     /// (`AcceptUplink`, `AcceptJoin` and `PlanDownlink`) are cached per device, not here.
     answers: BTreeMap<RequestId, Reply>,
@@ -131,7 +131,7 @@ impl Model {
     /// Starts applying a log entry. The cluster's wall-clock time advances to the entry's
     /// timestamp, but never moves backwards.
     pub(crate) fn begin(&mut self, entry: &Entry) {
-        self.rows.clear();
+        self.events.clear();
         self.admitted_now = false;
         self.now = self.now.max(entry.wall);
         let elapsed = entry.elapsed_micros.min(ELAPSED_MICROS_MAX);
@@ -151,7 +151,7 @@ impl Model {
         match command {
             Command::AcceptUplink(uplink) => return self.accept_uplink(*request, uplink, given),
             Command::AcceptJoin(join) => return self.accept_join(*request, join, given),
-            Command::PlanDownlink(ask) => return self.plan_downlink(*request, ask, given),
+            Command::PlanDownlink(plan) => return self.plan_downlink(*request, plan, given),
             Command::RecordTxAck(record) => return self.record_tx_ack(record),
             _ => {}
         }
@@ -159,8 +159,8 @@ impl Model {
             return first.clone();
         }
         let reply = match command {
-            Command::AdmitMember { identity: plate, feature_level, replaces } => {
-                self.admit(plate, *feature_level, *replaces, given)
+            Command::AdmitMember { identity, feature_level, replaces } => {
+                self.admit(identity, *feature_level, *replaces, given)
             }
             command => self.decide_order(command),
         };
@@ -183,10 +183,10 @@ impl Model {
     fn decide_order(&mut self, command: &Command) -> Decision {
         match command {
             Command::Bootstrap { cluster_id, node, admin, tenant, feature_level, .. } => {
-                self.found(*cluster_id, *node, admin, tenant, *feature_level)
+                self.bootstrap(*cluster_id, *node, admin, tenant, *feature_level)
             }
-            Command::Boot { node, boot, feature_level, identity: plate } => {
-                self.boot(*node, *boot, *feature_level, plate.as_ref())
+            Command::Boot { node, boot, feature_level, identity } => {
+                self.boot(*node, *boot, *feature_level, identity.as_ref())
             }
             Command::SetMemberStatus { node, status } => self.set_status(*node, *status),
             Command::RaiseFeatureLevel(level) => self.raise_level(*level),
@@ -231,7 +231,7 @@ impl Model {
 /// Models three commands: creating the cluster, recording that a node has booted, and raising the
 /// feature level.
 impl Model {
-    fn found(
+    fn bootstrap(
         &mut self,
         cluster: Id,
         node: NodeId,
@@ -259,14 +259,13 @@ impl Model {
         node: NodeId,
         boot: u64,
         feature_level: u32,
-        plate: Option<&NodeIdentity>,
+        identity: Option<&NodeIdentity>,
     ) -> Decision {
         let known = self.members.get(&node).cloned().unwrap_or_default();
         need(boot > known.boot && known.is_live(), invalid())?;
         let booted_at = self.now;
-        let plate = plate.unwrap_or(&known.identity).clone();
-        self.members
-            .insert(node, Member { boot, feature_level, booted_at, identity: plate, ..known });
+        let identity = identity.unwrap_or(&known.identity).clone();
+        self.members.insert(node, Member { boot, feature_level, booted_at, identity, ..known });
         self.void(node);
         self.lose_clients(node);
         DONE

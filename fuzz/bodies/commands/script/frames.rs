@@ -38,9 +38,9 @@ fn lora() -> Modulation {
 
 /// The stored record of a device, from which the fuzzer builds commands. Holds `None` if the device
 /// does not exist.
-struct Known<'a>(Option<&'a Device>);
+struct StoredDevice<'a>(Option<&'a Device>);
 
-impl<'a> Known<'a> {
+impl<'a> StoredDevice<'a> {
     fn of(model: &'a Model, dev_eui: DevEui) -> Self {
         Self(model.devices.get(&dev_eui))
     }
@@ -65,11 +65,11 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Generates a value for a command's `cursor` field. A node uses the `cursor` field to tell the
-    /// cluster which of its reserved downlink frame counters it will use next. Depending on
-    /// `choice`, this function returns `None`, 0, or the lower or upper bound of the node's
+    /// Generates a value for a command's `next_f_cnt` field. A node uses the `next_f_cnt` field to
+    /// tell the cluster which of its reserved downlink frame counters it will use next. Depending
+    /// on `choice`, this function returns `None`, 0, or the lower or upper bound of the node's
     /// reserved frame counters.
-    fn cursor(counter: Option<DownlinkCounter>, choice: u8) -> Option<u32> {
+    fn next_f_cnt(counter: Option<DownlinkCounter>, choice: u8) -> Option<u32> {
         let range = counter?.range;
         match choice {
             0 => None,
@@ -85,8 +85,8 @@ impl Script<'_> {
     /// `flags`, `what` and `extra`.
     ///
     /// * `flags`: bits 0-1 select the device session. Bits 2-3 of `flags` select a value for the
-    ///   command's `cursor` field. Bit 4 of `flags` decides which of two test nodes proposes the
-    ///   command. Bit 5 sets ACK, bit 6 makes the uplink confirmed, and bit 7 omits the FPort.
+    ///   command's `next_f_cnt` field. Bit 4 of `flags` decides which of two test nodes proposes
+    ///   the command. Bit 5 sets ACK, bit 6 makes the uplink confirmed, and bit 7 omits the FPort.
     /// * `what`: the low four bits of this byte select the uplink's frame counter. Bits 6-7 of this
     ///   byte choose one of four predefined timestamps for the uplink. Bits 4-5 of this byte choose
     ///   a fake hash for the frame. The state machine compares hashes to tell a retransmission from
@@ -97,7 +97,7 @@ impl Script<'_> {
     pub(super) fn uplink(&mut self, model: &Model) -> Command {
         let (dev_eui, flags) = (device(self.pick(4)), self.byte());
         let (what, extra) = (self.byte(), self.byte());
-        let known = Known::of(model, dev_eui);
+        let known = StoredDevice::of(model, dev_eui);
         let session_epoch = known.epoch(two(flags, 0));
         let mut speaks = [known.session(), known.pending()].into_iter().flatten();
         let session = speaks.rfind(|session| session.epoch == session_epoch);
@@ -128,7 +128,7 @@ impl Script<'_> {
             f_cnt,
             digest,
             owner: node(u8::from(bit(flags, 4))),
-            next_f_cnt: Known::cursor(counter, two(flags, 2)),
+            next_f_cnt: StoredDevice::next_f_cnt(counter, two(flags, 2)),
             confirmed: bit(flags, 6),
             adr: bit(extra, 4),
             adr_ack_req: false,
@@ -155,7 +155,7 @@ impl Script<'_> {
     /// timestamp to the current time, an earlier time or a later time.
     pub(super) fn join(&mut self, model: &Model) -> Command {
         let (dev_eui, nonce, flags) = (device(self.pick(4)), self.byte(), self.byte());
-        let known = Known::of(model, dev_eui);
+        let known = StoredDevice::of(model, dev_eui);
         let keys = known.0.and_then(|device| device.keys.as_ref());
         let next = keys.map_or(JoinNonce(1), |keys| keys.next_join_nonce);
         let expected_join_nonce = match two(flags, 0) {
@@ -184,7 +184,7 @@ impl Script<'_> {
             // Every OTAA join must produce new session keys. As a fake session key, the fuzzer uses
             // a counter: the total number of events logged so far. Every accepted join logs an
             // event, so no two joins get the same key.
-            keys: sealed_by_join(model.row_count),
+            keys: sealed_by_join(model.event_count),
             rx1_delay_s: 1,
             rx1_dr_offset: 0,
             rx2_dr: 0,
@@ -207,15 +207,15 @@ impl Script<'_> {
     /// bits 2-3 of `flags`, and the reported AFCntDown value with bits 6-7.
     pub(super) fn plan(&mut self, model: &Model) -> Command {
         let (dev_eui, flags, space) = (device(self.pick(4)), self.byte(), self.byte());
-        let known = Known::of(model, dev_eui);
+        let known = StoredDevice::of(model, dev_eui);
         let session = known.session();
         let (n, a) = (session.map(|one| one.n_f_cnt_down), session.map(|one| one.a_f_cnt_down));
         Command::PlanDownlink(PlanDownlink {
             dev_eui,
             session_epoch: known.epoch(two(flags, 0)),
             owner: node(u8::from(bit(flags, 4))),
-            next_f_cnt: Known::cursor(n, two(flags, 2)),
-            next_a_f_cnt: Known::cursor(a, two(flags, 6)),
+            next_f_cnt: StoredDevice::next_f_cnt(n, two(flags, 2)),
+            next_a_f_cnt: StoredDevice::next_f_cnt(a, two(flags, 6)),
             max_payload: [51, 51, 242, 51, 11, 0, 3, 255][usize::from(space % 8)],
             answers_len: [0, 0, 0, 2, 15, 16, 50, 255][usize::from(space / 8 % 8)],
             uplink_f_cnt: 0,
@@ -236,7 +236,7 @@ impl Script<'_> {
     ///   With the status TOO_LATE, bit 7 also says that the downlink reached no gateway.
     pub(super) fn tx_ack(&mut self, model: &Model) -> Command {
         let (dev_eui, number, flags) = (device(self.pick(4)), self.byte(), self.byte());
-        let known = Known::of(model, dev_eui);
+        let known = StoredDevice::of(model, dev_eui);
         let queue = known.0.map_or(&[][..], |device| &device.queue);
         let at = usize::from(number - number.min(8)) % queue.len().max(1);
         let meant = queue.get(at).filter(|_| number >= 8);
@@ -292,7 +292,7 @@ impl Script<'_> {
     pub(super) fn enqueue(&mut self, model: &Model) -> Command {
         let (dev_eui, number) = (device(self.pick(4)), self.pick(6));
         let (flags, kind) = (self.byte(), self.byte());
-        let session = Known::of(model, dev_eui).session();
+        let session = StoredDevice::of(model, dev_eui).session();
         let next = session.map_or(0, |session| match session.mac_version.is_1_1() {
             true => session.a_f_cnt_down.next,
             false => session.n_f_cnt_down.next,
@@ -395,8 +395,8 @@ fn moment(model: &Model, choice: u8) -> WallTime {
     WallTime::from_unix_micros(model.now.unix_micros().saturating_add(seconds))
 }
 
-/// Returns the `heard_by` field for an uplink. The field is `None` if the device's home node
-/// received the uplink directly from a gateway. If the device's home node did not hear the uplink
+/// Returns the `heard_by` field for an uplink. The field is `None` if the device's owner
+/// received the uplink directly from a gateway. If the device's owner did not hear the uplink
 /// itself, `heard_by` names the node with the best reception.
 fn heard_by(extra: u8) -> Option<NodeId> {
     match extra >> 5 {

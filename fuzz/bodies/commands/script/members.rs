@@ -9,7 +9,7 @@ use super::super::names::{node, text};
 use super::{Script, bit, two};
 
 /// The number of distinct node identities (key and name) that the fuzzer can use.
-const PLATES: u8 = 12;
+const IDENTITIES: u8 = 12;
 const STATUSES: [MemberStatus; 7] = [
     MemberStatus::Joining,
     MemberStatus::Up,
@@ -20,7 +20,7 @@ const STATUSES: [MemberStatus; 7] = [
     MemberStatus::Revoked,
 ];
 
-fn plate(key: u8, name: u8) -> NodeIdentity {
+fn identity(key: u8, name: u8) -> NodeIdentity {
     NodeIdentity { key: [key; 32], name: text("node", name), address: text("host", name) }
 }
 
@@ -38,12 +38,12 @@ impl Script<'_> {
             6 => known,
             _ => known.saturating_sub(1),
         };
-        let plate = bit(flags, 4).then(|| plate(flags % PLATES, two(flags, 3)));
+        let identity = bit(flags, 4).then(|| identity(flags % IDENTITIES, two(flags, 3)));
         Command::Boot {
             node,
             boot,
             feature_level: FEATURE_LEVEL - u32::from(flags >= 224),
-            identity: plate,
+            identity,
         }
     }
 
@@ -55,8 +55,8 @@ impl Script<'_> {
     /// `flags` choose which member to replace. The replaced member is either the one with the
     /// highest ID, the one with the lowest ID, or one selected by `key`.
     pub(super) fn admit(&mut self, model: &Model) -> Command {
-        let (key, flags) = (self.pick(PLATES), self.byte());
-        let name = if bit(flags, 0) { (key + 1) % PLATES } else { key };
+        let (key, flags) = (self.pick(IDENTITIES), self.byte());
+        let name = if bit(flags, 0) { (key + 1) % IDENTITIES } else { key };
         let replaces = match two(flags, 4) {
             0 => None,
             1 => model.members.keys().next_back().copied(),
@@ -64,7 +64,7 @@ impl Script<'_> {
             _ => Some(self.member(model, key)),
         };
         let feature_level = FEATURE_LEVEL - u32::from(bit(flags, 7));
-        Command::AdmitMember { identity: plate(key, name), feature_level, replaces }
+        Command::AdmitMember { identity: identity(key, name), feature_level, replaces }
     }
 
     /// Decodes the input bytes `[member, status]` into a command that sets a cluster member's

@@ -66,7 +66,7 @@ impl Script<'_> {
             op::DELETE_API_KEY => Command::DeleteApiKey(api_key(self.pick(2))),
             op::PUT_ACCOUNT => self.put_account(),
             op::DELETE_ACCOUNT => Command::DeleteMqttAccount(account(self.pick(3))),
-            _ => found(),
+            _ => bootstrap(),
         }
     }
 
@@ -239,9 +239,9 @@ impl Script<'_> {
     }
 }
 
-/// Returns the command that founds a cluster. Every fuzz run begins with this command. A cluster
-/// can be created only once, so the state machine rejects a second `Bootstrap` command.
-pub(crate) fn found() -> Command {
+/// Returns the command that bootstraps a cluster. Every fuzz run begins with this command. A
+/// cluster can be created only once, so the state machine rejects a second `Bootstrap` command.
+pub(crate) fn bootstrap() -> Command {
     Command::Bootstrap {
         cluster_id: CLUSTER,
         cluster_name: "fuzz".into(),

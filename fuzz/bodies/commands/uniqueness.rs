@@ -20,33 +20,34 @@ use super::model::Model;
 /// A downlink frame counter, together with the device and the session keys that it belongs to. The
 /// tuple holds the DevEUI, the encrypted session keys, whether the counter is AFCntDown, and the
 /// counter value.
-type Numbered = (DevEui, Box<[u8]>, bool, u32);
+type FCntDownId = (DevEui, Box<[u8]>, bool, u32);
 
 #[derive(Default)]
-pub(super) struct Ledger {
+pub(super) struct Uniqueness {
     /// The reply to each request, kept so that retries can be recognised.
     replies: BTreeMap<RequestId, Reply>,
     readings: BTreeSet<(DevEui, SessionEpoch, u32)>,
     /// Records which node reserved each downlink frame counter. The map stores the node's ID and
     /// the `owner_epoch` that the device had when the node reserved the counter. A device's
     /// `owner_epoch` increases whenever a different node becomes responsible for the device.
-    ranges: BTreeMap<Numbered, (NodeId, u32)>,
+    ranges: BTreeMap<FCntDownId, (NodeId, u32)>,
     dev_nonces: BTreeSet<(DevEui, JoinEui, DevNonce)>,
     join_nonces: BTreeMap<DevEui, u32>,
     /// The items waiting in each device's downlink queue, numbered in order of arrival.
     waiting: BTreeMap<(DevEui, Id), usize>,
     handed_out: BTreeMap<DevEui, usize>,
     fence: u64,
-    rows: BTreeSet<Id>,
-    /// The time at which each row of the event log was written, oldest first. This list also
-    /// includes rows that the state machine has already deleted.
-    row_times: Vec<RowTime>,
-    first_row: u64,
+    events: BTreeSet<Id>,
+    /// The time at which each record of the event log was written, oldest first. This list also
+    /// includes events that the state machine has already deleted.
+    event_times: Vec<EventTime>,
+    first_event: u64,
 }
 
-/// The time at which a row was added to the event log, as both wall-clock time and monotonic time.
+/// The time at which an event was added to the event log, as both wall-clock time and monotonic
+/// time.
 #[derive(Clone, Copy, Debug)]
-struct RowTime {
+struct EventTime {
     wall: WallTime,
     /// The cluster's age in microseconds, measured with the monotonic clock of whichever node is
     /// Raft leader. `None` without `Feature::ClockJumps`. When the cluster gets that feature, the
@@ -54,7 +55,7 @@ struct RowTime {
     ticks: Option<u64>,
 }
 
-impl RowTime {
+impl EventTime {
     fn now(state: &State) -> Self {
         let has_ticks = state.supports(Feature::ClockJumps);
         Self { wall: state.now(), ticks: has_ticks.then_some(state.ticks()) }
@@ -68,7 +69,7 @@ impl RowTime {
     }
 }
 
-impl Ledger {
+impl Uniqueness {
     /// Records the reply to a proposal, and checks it against all earlier replies.
     pub(super) fn note(&mut self, proposal: &Proposal, reply: &Reply, model: &Model) {
         let first = self.replies.get(&proposal.request);
@@ -95,13 +96,13 @@ impl Ledger {
                 assert!(last.is_none_or(|last| last < given), "JoinNonce {given} after {last:?}");
             }
             (
-                Command::PlanDownlink(ask),
+                Command::PlanDownlink(plan),
                 Reply::Plan(PlanReply::Planned { item, range, a_range, .. }),
             ) => {
-                self.note_range(ask.dev_eui, false, *range, model);
-                self.note_range(ask.dev_eui, true, *a_range, model);
+                self.note_range(plan.dev_eui, false, *range, model);
+                self.note_range(plan.dev_eui, true, *a_range, model);
                 if let Some(item) = item {
-                    self.note_handed_out(ask.dev_eui, item);
+                    self.note_handed_out(plan.dev_eui, item);
                 }
             }
             (_, Reply::ClientSession { fence, .. }) => {
@@ -146,12 +147,12 @@ impl Ledger {
     fn note_range(&mut self, dev_eui: DevEui, is_a: bool, range: Option<FCntRange>, model: &Model) {
         let session = model.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
         let (Some(range), Some(session)) = (range, session) else { return };
-        assert!(range.lo < range.hi, "an empty grant: {range:?}");
-        for number in range.lo..range.hi {
+        assert!(range.lo < range.hi, "an empty range: {range:?}");
+        for f_cnt in range.lo..range.hi {
             let whose = (range.owner, range.owner_epoch);
-            let numbered = (dev_eui, session.keys.bytes.clone(), is_a, number);
+            let numbered = (dev_eui, session.keys.bytes.clone(), is_a, f_cnt);
             let owner = *self.ranges.entry(numbered).or_insert(whose);
-            assert_eq!(owner, whose, "downlink number {number} of {dev_eui} was granted twice");
+            assert_eq!(owner, whose, "FCnt {f_cnt} of {dev_eui} was reserved twice");
         }
     }
 
@@ -165,37 +166,37 @@ impl Ledger {
         assert!(before.is_none_or(|before| before < queued), "an item overtook another");
     }
 
-    /// Records a new row of the event log. Each row must have a unique identifier. Join events are
-    /// exempt from this check, because duplicate joins are detected by their DevNonce.
-    pub(super) fn note_row(&mut self, row: &EventRecord, state: &State) {
-        self.row_times.push(RowTime::now(state));
-        let is_join = matches!(row.event, Event::Join { .. });
-        assert!(is_join || self.rows.insert(row.id), "two rows with one id: {row:?}");
+    /// Records a new record of the event log. Each event must have a unique identifier. Join events
+    /// are exempt from this check, because duplicate joins are detected by their DevNonce.
+    pub(super) fn note_event(&mut self, record: &EventRecord, state: &State) {
+        self.event_times.push(EventTime::now(state));
+        let is_join = matches!(record.event, Event::Join { .. });
+        assert!(is_join || self.events.insert(record.id), "two events with one id: {record:?}");
     }
 
-    /// Checks that old rows are deleted from the event log, and that the newest rows are always
-    /// kept. Rows are deleted in batches, and each batch holds about an hour's worth of events.
+    /// Checks that old events are deleted from the event log, and that the newest events are always
+    /// kept. Events are deleted in batches, and each batch holds about an hour's worth of events.
     pub(super) fn note_dropped(&mut self, state: &State, drop_below: Option<u64>) {
         let first = state.first_event();
-        let before = core::mem::replace(&mut self.first_row, first);
-        assert!(before <= first && (first < state.next_event() || self.row_times.is_empty()));
+        let before = core::mem::replace(&mut self.first_event, first);
+        assert!(before <= first && (first < state.next_event() || self.event_times.is_empty()));
         assert_eq!(drop_below.unwrap_or(before.max(1)), first);
-        let now = RowTime::now(state);
-        for at in &mut self.row_times {
+        let now = EventTime::now(state);
+        for at in &mut self.event_times {
             at.ticks = at.ticks.or(now.ticks);
         }
         let time = |sequence: u64| {
-            let at = usize::try_from(sequence.saturating_sub(1)).expect("few rows");
-            self.row_times.get(at).copied()
+            let at = usize::try_from(sequence.saturating_sub(1)).expect("few events");
+            self.event_times.get(at).copied()
         };
-        let age = |at: RowTime| now.since(at);
+        let age = |at: EventTime| now.since(at);
         for at in (before.max(1)..first).filter_map(time) {
-            assert!(age(at) > EVENT_AGE_MAX, "a row of {at:?} is gone at {now:?}");
+            assert!(age(at) > EVENT_AGE_MAX, "an event of {at:?} is gone at {now:?}");
         }
-        if let (Some(oldest), Some(newest)) = (time(first), self.row_times.last()) {
+        if let (Some(oldest), Some(newest)) = (time(first), self.event_times.last()) {
             let is_due = age(oldest) > EVENT_AGE_MAX + EVENT_SEGMENT_AGE;
             let stays = newest.since(oldest) < EVENT_SEGMENT_AGE;
-            assert!(!is_due || stays, "a row of {oldest:?} is still there at {now:?}");
+            assert!(!is_due || stays, "an event of {oldest:?} is still there at {now:?}");
         }
     }
 }
