@@ -51,7 +51,7 @@ struct EventTime {
     wall: WallTime,
     /// The cluster's age in microseconds, measured with the monotonic clock of whichever node is
     /// Raft leader. `None` without `Feature::ClockJumps`. When the cluster gets that feature, the
-    /// age of every existing event log row restarts at zero.
+    /// age of every existing event restarts at zero.
     ticks: Option<u64>,
 }
 

@@ -165,7 +165,7 @@ impl Model {
             frequency_hz: uplink.frequency_hz,
             modulation: uplink.modulation,
             late: false,
-            locations: is_told.then_some(places),
+            locations: is_reported.then_some(places),
         };
         self.emit(dev_eui, time, Event::Up(Box::new(up)));
         UplinkReply::Accepted { session_epoch, range }
