@@ -84,7 +84,7 @@ check() { # package seed
   local log=$dir/run.log
   # Models visit the same states each time.
   if run "$log" env -C "src/$1" PROPTEST_RNG_SEED="$2" "$dir/$1" --test-threads=1 \
-    --skip f_cnt_range::model --skip founding::model; then return; fi
+    --skip f_cnt_range::model --skip bootstrap::model; then return; fi
   findings=$((findings + 1))
   cp "$log" "$found/$1_$2.log"
   grep -E 'FAILED|panicked|minimal failing' "$log"

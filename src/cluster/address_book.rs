@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn two_books_agree_after_a_few_exchanges_and_then_stay_as_they_are() {
+    fn two_address_books_agree_after_a_few_exchanges_and_then_stay_as_they_are() {
         let (mut one, mut two) = (AddressBook::default(), AddressBook::default());
         one.insert(entry(2, "a:1", None));
         one.record_reached(1, KEY, "b:1");
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn the_book_is_bounded_and_forgets_removed_members() {
+    fn the_address_book_is_bounded_and_forgets_removed_members() {
         let mut book = AddressBook::default();
         for raft_id in 0..100 {
             book.insert(AddressEntry { raft_id, ..entry(1, "a:1", None) });
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_keeps_its_encoding() {
+    fn an_entry_keeps_its_encoding() {
         let entry = entry(2, "a:1", Some("b:1"));
         let bytes = minicbor::to_vec(&entry).unwrap();
         assert_eq!(bytes.len(), 1 + 1 + 34 + 1 + 4 + 4);

@@ -3,8 +3,8 @@
 //!
 //! Each node pings every other member several times a second. The response to a ping contains the
 //! responder's wall-clock time. From each ping response, a node computes how far the responder's
-//! clock differs from its own (see [`ClockReading`]). A node measures each member's clock repeatedly,
-//! and uses the most precise result from the last few seconds.
+//! clock differs from its own (see [`ClockReading`]). A node measures each member's clock
+//! repeatedly, and uses the most precise result from the last few seconds.
 //!
 //! All differences between clocks are in microseconds. A difference is positive if the clock is
 //! ahead.

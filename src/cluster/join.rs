@@ -31,7 +31,7 @@ pub struct JoinStatus {
     pub cluster_id: [u8; 16],
     /// Number of members in the node's cluster, the node included.
     pub members: u32,
-    /// What the node's cluster holds, as a list for operators. Empty if it is as it was founded.
+    /// What the node's cluster holds, as a list for operators. Empty if it is as it was created.
     pub holds: String,
     /// The cluster from which the node's cluster was restored or recovered.
     pub parent: Option<[u8; 16]>,
@@ -399,7 +399,9 @@ mod tests {
             let (seen_by_a, seen_by_b) = (decide(&a, &b), decide(&b, &a));
             match seen_by_a {
                 JoinDecision::Ignore => prop_assert!(false, "two keys"),
-                JoinDecision::Refuse(_) => prop_assert!(matches!(seen_by_b, JoinDecision::Refuse(_))),
+                JoinDecision::Refuse(_) => {
+                    prop_assert!(matches!(seen_by_b, JoinDecision::Refuse(_)));
+                }
                 JoinDecision::TheyJoinUs => prop_assert_eq!(seen_by_b, JoinDecision::WeJoinThem),
                 JoinDecision::WeJoinThem => {
                     prop_assert_eq!(seen_by_b, JoinDecision::TheyJoinUs);

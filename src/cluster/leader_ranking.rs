@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_leader_hands_over_to_a_voter_that_is_alive_level_and_has_room() {
+    fn a_full_leader_transfers_to_a_voter_that_is_alive_caught_up_and_has_space() {
         let behind = Voter { lag: Some(PROMOTE_LAG_MAX), ..voter(3) };
         let unreachable = Voter { lag: None, ..voter(3) };
         for (second, third, to) in [
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_hands_over_to_a_voter_that_hears_more_of_the_others() {
+    fn a_leader_transfers_to_a_voter_that_reaches_more_of_the_others() {
         let deaf = |id, unreachable| Voter { unreachable: Some(unreachable), ..voter(id) };
         let old = Voter { unreachable: None, ..voter(1) };
         assert_eq!(
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_must_go_names_no_dead_heir_but_takes_a_flawed_one() {
+    fn a_leader_that_must_go_transfers_to_no_dead_voter_but_to_a_flawed_one() {
         let behind = Voter { lag: Some(5_000), ..voter(2) };
         assert_eq!(transfer_target(1, vec![voter(1), dead(2), voter(3)]), Some(3));
         assert_eq!(

@@ -33,19 +33,19 @@ impl Partitions {
 /// * `members`: all members of the cluster, at most nine.
 pub fn partitions(members: &BTreeSet<RaftId>, views: &Views) -> Partitions {
     let hears = |one: RaftId, other: RaftId| {
-        let says = |by: RaftId, of: RaftId| views.get(&by).map(|heard| heard.contains(&of));
+        let says = |by: RaftId, of: RaftId| views.get(&by).map(|reached| reached.contains(&of));
         match (says(one, other), says(other, one)) {
             (Some(one), Some(other)) => one && other,
             (Some(only), None) | (None, Some(only)) => only,
             (None, None) => false,
         }
     };
-    let is_heard = |id: &RaftId| views.contains_key(id) || views.values().any(|v| v.contains(id));
-    let (heard, unreachable): (Vec<_>, Vec<_>) = members.iter().copied().partition(is_heard);
+    let is_reached = |id: &RaftId| views.contains_key(id) || views.values().any(|v| v.contains(id));
+    let (reached, unreachable): (Vec<_>, Vec<_>) = members.iter().copied().partition(is_reached);
     let mut cliques: Vec<BTreeSet<RaftId>> = Vec::new();
     // A cluster has at most nine members, so checking every subset by brute force is cheap enough.
-    for set in (1_u32..1 << heard.len().min(16)).rev() {
-        let chosen = heard.iter().enumerate().filter(|(at, _)| set >> at & 1 == 1);
+    for set in (1_u32..1 << reached.len().min(16)).rev() {
+        let chosen = reached.iter().enumerate().filter(|(at, _)| set >> at & 1 == 1);
         let group: BTreeSet<RaftId> = chosen.map(|(_, id)| *id).collect();
         let is_clique = group.iter().all(|a| group.iter().all(|b| a == b || hears(*a, *b)));
         if is_clique {
@@ -65,8 +65,8 @@ mod tests {
     /// Computes the network partitions for a test case. The first element of `views` lists the
     /// members that node 1 can reach, the second element is for node 2, and so on.
     fn of(count: u64, views: &[&[RaftId]]) -> (Vec<Vec<RaftId>>, Vec<RaftId>) {
-        let views = (1..).zip(views).filter(|(_, heard)| !heard.is_empty());
-        let views = views.map(|(id, heard)| (id, heard.iter().copied().collect())).collect();
+        let views = (1..).zip(views).filter(|(_, reached)| !reached.is_empty());
+        let views = views.map(|(id, reached)| (id, reached.iter().copied().collect())).collect();
         let Partitions { cliques, unreachable } = partitions(&(1..=count).collect(), &views);
         let lists = cliques.into_iter().map(|one| one.into_iter().collect()).collect();
         (lists, unreachable.into_iter().collect())
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_broken_line_and_a_bridge_give_overlapping_groups() {
+    fn a_single_broken_link_and_a_bridge_give_overlapping_groups() {
         let line = of(4, &[&[1, 2, 3, 4], &[1, 2, 3, 4], &[1, 2, 3], &[1, 2, 4]]);
         assert_eq!(line, (vec![vec![1, 2, 3], vec![1, 2, 4]], vec![]));
         let bridge = of(3, &[&[1, 2], &[1, 2, 3], &[2, 3]]);

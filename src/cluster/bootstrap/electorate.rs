@@ -7,8 +7,9 @@ use super::SeedList;
 use crate::identity::PeerAddress;
 
 /// How long a node waits for a `Hello` from the remaining seed nodes after a majority of the seeds
-/// have connected. With automatic discovery, a node waits for `HELLO_WAIT` after the expected number of
-/// nodes (`cluster.expect`) have connected. The wait gives any additional nodes time to connect.
+/// have connected. With automatic discovery, a node waits for `HELLO_WAIT` after the expected
+/// number of nodes (`cluster.expect`) have connected. The wait gives any additional nodes time to
+/// connect.
 pub const HELLO_WAIT: Duration = Duration::from_secs(1);
 /// The time that a node waits for more peers if automatic discovery has found fewer nodes than
 /// expected. A node also waits this long before it creates a single-node cluster, because it might

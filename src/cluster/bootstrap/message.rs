@@ -1,5 +1,5 @@
 //! Defines the messages that nodes exchange to create a cluster. This module also defines the
-//! founding record (`BootstrapRecord`), which describes the new cluster's initial state.
+//! [`BootstrapRecord`], which describes the new cluster's initial state.
 //!
 //! [`MESSAGE_LEN_MAX`] limits the length of a message. [`MessageError`] documents the size limits
 //! for the lists and strings inside a message.
@@ -24,11 +24,11 @@ pub const ROUND_MAX: u64 = u32::MAX as u64;
 #[derive(Debug, thiserror::Error)]
 pub enum MessageError {
     /// The bytes cannot be decoded as a message.
-    #[error("not a message of the founding")]
+    #[error("not a bootstrap message")]
     Encoding(#[from] minicbor::decode::Error),
     /// The voter list is empty, is longer than [`SEEDS_MAX`], is not sorted by identity key, or is
     /// not numbered consecutively from 1.
-    #[error("the voters of a genesis are 1..k in the order of their keys, at most {SEEDS_MAX}")]
+    #[error("the initial voters are 1..k in the order of their keys, at most {SEEDS_MAX}")]
     Voters,
     /// A name, an address, a key or the whole message is too long.
     #[error("too long")]
@@ -56,7 +56,7 @@ pub struct Voter {
     pub address: String,
 }
 
-/// The initial state of a new cluster, called its founding record. The record contains the
+/// The initial state of a new cluster, called its bootstrap record. The record contains the
 /// cluster's identifier, initial voters and data key. Every initial voter initialises Raft from an
 /// identical copy of this record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -117,20 +117,20 @@ pub struct Ballot {
 }
 
 /// A proposal that a Paxos acceptor has accepted, consisting of a ballot number and a cluster
-/// founding record.
+/// bootstrap record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Vote {
     /// The Paxos ballot in which the acceptor accepted the proposal.
     #[n(0)]
     pub ballot: Ballot,
-    /// The proposal that the acceptor voted for. The proposal is a founding record, which describes
-    /// the initial state of the new cluster.
+    /// The proposal that the acceptor voted for. The proposal is a bootstrap record, which
+    /// describes the initial state of the new cluster.
     #[n(1)]
     pub record: BootstrapRecord,
 }
 
 /// A Paxos message. Before Raft is running, nodes use Paxos to agree on the initial state of a new
-/// cluster (its founding record). At least one of the two communicating nodes does not belong to a
+/// cluster (its bootstrap record). At least one of the two communicating nodes does not belong to a
 /// cluster yet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Message {
@@ -185,15 +185,15 @@ pub enum Message {
     /// the choice is final.
     #[n(6)]
     Decided {
-        /// The value that Paxos has chosen: the founding record of the new cluster. The record
+        /// The value that Paxos has chosen: the bootstrap record of the new cluster. The record
         /// contains the cluster's identifier, its initial voters, and the key that encrypts its
         /// stored secrets.
         #[n(0)]
         record: BootstrapRecord,
     },
     /// Tells the receiver that a cluster already exists. A member normally responds with `Decided`,
-    /// which contains the cluster's initial state (its founding record). A member sends `ClusterExists`
-    /// instead of `Decided` if it has no copy of the cluster's founding record.
+    /// which contains the cluster's initial state (its bootstrap record). A member sends
+    /// `ClusterExists` instead of `Decided` if it has no copy of the cluster's bootstrap record.
     #[n(7)]
     ClusterExists {
         /// Identifier of the sender's cluster.

@@ -1,8 +1,8 @@
 //! Cluster bootstrap: makes a group of new nodes form exactly one cluster.
 //!
 //! All nodes are configured with the same list of seed nodes. The seed nodes use single-decree
-//! Paxos to agree on the cluster's founding record, the [`BootstrapRecord`]. The quorum is a majority of
-//! the configured seed nodes. The founding record contains the list of the cluster's initial Raft
+//! Paxos to agree on the cluster's [`BootstrapRecord`]. The quorum is a majority of
+//! the configured seed nodes. The bootstrap record contains the list of the cluster's initial Raft
 //! voters. Each of these voters starts Raft with that list. A node that is not an initial voter
 //! asks to join the cluster after the cluster has been created. Nodes that use automatic discovery
 //! have no configured list of seed nodes. With automatic discovery, any node can take part in the
@@ -13,8 +13,9 @@
 //! has the following responsibilities:
 //!
 //! * After calling any method, call [`Bootstrap::poll_effect`] until it returns `None`.
-//! * Write and sync the bytes of [`Effect::Persist`] before calling [`Bootstrap::handle_persisted`].
-//!   A node that loses this data forgets its Paxos vote, and could vote twice.
+//! * Write and sync the bytes of [`Effect::Persist`] before calling
+//!   [`Bootstrap::handle_persisted`]. A node that loses this data forgets its Paxos vote, and could
+//!   vote twice.
 //! * Send the greeting returned by [`Bootstrap::hello`] on each new peer connection. When cluster
 //!   bootstrap completes, send a new `Hello` message on all connections. A node that did not help
 //!   to create the cluster can learn that the cluster exists only from a `Hello`.
@@ -44,6 +45,7 @@
 //! can vote. If the nodes use two different seed lists, two disjoint groups might each form a
 //! majority and create a cluster.
 
+mod effect;
 mod electorate;
 mod message;
 mod paxos;
@@ -59,6 +61,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use crate::identity::{NodeKey, PeerAddress};
 use paxos::{Output, Paxos, PaxosStatus};
 
+pub use effect::Effect;
 pub use electorate::{DISCOVERY_WAIT, Electorate, HELLO_WAIT};
 pub use message::{
     Ballot, BootstrapRecord, Hello, LABEL_MAX, MESSAGE_LEN_MAX, Message, MessageError, ROUND_MAX,
@@ -100,43 +103,6 @@ pub struct Config {
     /// The proposed key for encrypting the new cluster's stored secrets. The key is itself
     /// encrypted. The new cluster uses this key if Paxos chooses this node's proposal.
     pub sealed_key: Vec<u8>,
-}
-
-/// An action that the caller must carry out.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// A cluster already exists, and this node is not one of its initial voters. Send a join
-    /// request to a member of the existing cluster.
-    RequestAdmission {
-        /// Identifier of the cluster.
-        cluster_id: [u8; 16],
-        /// The member to send the join request to.
-        of: NodeKey,
-        /// The address at which the member listens, according to the member itself.
-        address: String,
-    },
-    /// The cluster has been created, and this node is one of its initial voters. This effect might
-    /// be emitted again after the node restarts.
-    Decided(BootstrapRecord),
-    /// Replace the stored Paxos record with these bytes, sync it to disk, and then call
-    /// [`Bootstrap::handle_persisted`].
-    Persist {
-        /// An identifier for this write, which the caller must pass to
-        /// [`Bootstrap::handle_persisted`].
-        token: u64,
-        /// The new contents of the stored Paxos record. After a restart, the caller must pass the
-        /// stored record to [`Bootstrap::new`].
-        bytes: Vec<u8>,
-    },
-    /// Send this message to the peer `to`, if there is a link to it.
-    Send {
-        /// The identity key of the receiving node.
-        to: NodeKey,
-        /// The message to send.
-        message: Message,
-    },
-    /// Show this warning to the operator. A node emits each distinct warning only once.
-    Warn(Warning),
 }
 
 /// The name and address of a node that takes part in the vote on creating the cluster.
@@ -274,7 +240,8 @@ impl Bootstrap {
     /// Returns whether automatic discovery is in use and has so far found fewer voters than
     /// expected.
     pub fn misses_some(&self) -> bool {
-        matches!(self.config.electorate, Electorate::Expected(count) if self.participants.len() < count)
+        let found = self.participants.len();
+        matches!(self.config.electorate, Electorate::Expected(count) if found < count)
     }
 
     /// Call this when a peer has sent a message.
@@ -333,8 +300,8 @@ impl Bootstrap {
     /// Returns the time at which [`Self::handle_timeout`] must be called next, and the reason.
     /// Returns `None` after cluster bootstrap has completed.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let wake = (self.wake, "founding");
-        let gather = self.gather_until.map(|at| (at, "founding: promises"));
+        let wake = (self.wake, "bootstrap");
+        let gather = self.gather_until.map(|at| (at, "bootstrap: promises"));
         (!self.concluded).then(|| gather.map_or(wake, |gather| gather.min(wake)))
     }
 
@@ -540,12 +507,12 @@ impl Bootstrap {
 
     /// Sends a request to join the newly created cluster. Does nothing if this node is one of the
     /// cluster's initial members. The join request normally goes to the peer that told this node
-    /// about the new cluster. That peer is passed in `teller`. If `teller` is not one of the
+    /// about the new cluster. That peer is passed in `sender`. If `sender` is not one of the
     /// cluster's initial voters, the join request goes to the first initial voter instead.
-    fn end_with(&mut self, record: &BootstrapRecord, teller: NodeKey) {
+    fn end_with(&mut self, record: &BootstrapRecord, sender: NodeKey) {
         if record.raft_id(self.config.key).is_none() {
-            let told = record.voters.iter().find(|voter| voter.key == teller);
-            let Some(of) = told.or(record.voters.first()) else { return };
+            let informant = record.voters.iter().find(|voter| voter.key == sender);
+            let Some(of) = informant.or(record.voters.first()) else { return };
             self.request_admission(record.cluster_id, of.key, of.address.clone());
         }
     }
@@ -568,9 +535,9 @@ impl Bootstrap {
 /// Returns a cluster member's response to a peer that is still trying to create a cluster. Returns
 /// `None` if the message needs no response.
 ///
-/// * `record`: the cluster's founding record, read from the Raft log. The record lists the initial
+/// * `record`: the cluster's bootstrap record, read from the Raft log. The record lists the initial
 ///   voters and their Raft ids. If the requesting node is one of the cluster's initial members, it
-///   looks up its own Raft id in the founding record. Without the founding record, an initial
+///   looks up its own Raft id in the bootstrap record. Without the bootstrap record, an initial
 ///   member would not know that it is a member, so it would join again under a second Raft id. The
 ///   member's original Raft id would stay in the list of voters, but no node would ever respond
 ///   under that id.

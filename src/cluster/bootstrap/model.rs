@@ -179,8 +179,8 @@ impl Model for BootstrapModel {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always("one genesis", |_, world: &World| world.decided.len() <= 1),
-            Property::sometimes("a founding", |_, world: &World| !world.decided.is_empty()),
+            Property::always("one bootstrap record", |_, world: &World| world.decided.len() <= 1),
+            Property::sometimes("a bootstrap", |_, world: &World| !world.decided.is_empty()),
         ]
     }
 }
@@ -209,7 +209,7 @@ fn explore(disk: Disk, mortals: &'static [u8]) {
 }
 
 #[test]
-fn no_order_of_events_founds_two_clusters() {
+fn no_order_of_events_creates_two_clusters() {
     explore(Disk::Quick, &[1, 2, 3]);
     // Each run picks one node, gives it a slow disk, and allows it to crash. Giving the other nodes
     // slow disks too would not test anything new. Unless a node crashes, a slow disk has the same
@@ -220,8 +220,9 @@ fn no_order_of_events_founds_two_clusters() {
 }
 
 #[test]
-fn a_promise_that_leaves_before_it_is_written_founds_two() {
+fn a_promise_that_leaves_before_it_is_written_creates_two() {
     let checker = model(Disk::Lies, &[2]).checker().spawn_dfs().join();
-    let path = checker.discovery("one genesis").expect("the checker finds the planted bug");
+    let path =
+        checker.discovery("one bootstrap record").expect("the checker finds the planted bug");
     assert!(path.into_actions().contains(&Event::Crash(key(2))));
 }

@@ -1,5 +1,5 @@
 //! Single-decree Paxos, which the seed nodes use to agree on the initial state of a new cluster.
-//! The agreed value is called the founding record (`BootstrapRecord`). This module implements one node's
+//! The agreed value is the [`BootstrapRecord`]. This module implements one node's
 //! Paxos acceptor and proposer, and does not depend on time.
 //!
 //! The algorithm follows "Paxos Made Simple" (Lamport 2001), section 2.2. A Paxos promise or vote
@@ -16,8 +16,8 @@ use minicbor::{Decode, Encode};
 use super::message::{Ballot, BootstrapRecord, Message, ROUND_MAX, Vote, encode};
 use crate::identity::NodeKey;
 
-/// Version of the on-disk format of the Paxos acceptor's state ([`AcceptorState`]). The version number is
-/// the first byte of the stored state.
+/// Version of the on-disk format of the Paxos acceptor's state ([`AcceptorState`]). The version
+/// number is the first byte of the stored state.
 const VERSION: u8 = 1;
 
 /// The reasons why a node cannot load its Paxos state from disk. A node that cannot load its Paxos
@@ -26,12 +26,12 @@ const VERSION: u8 = 1;
 pub enum AcceptorStateError {
     /// The Paxos state on disk is corrupt.
     #[error(
-        "the record of the founding is damaged: this node may have voted and must not vote again; \
+        "the bootstrap state is damaged: this node may have voted and must not vote again; \
          set its data folder aside, it then joins with a new identity"
     )]
     Damaged(#[from] minicbor::decode::Error),
     /// The Paxos state on disk was written by a newer version of Tern.
-    #[error("the record of the founding has version {0}, this program knows {VERSION}: upgrade it")]
+    #[error("the bootstrap state has version {0}, this program knows {VERSION}: upgrade it")]
     Version(u8),
 }
 
@@ -198,7 +198,7 @@ impl Paxos {
         self.attempt = None;
     }
 
-    /// Completes Paxos phase 1 and starts phase 2 by proposing a value, the new cluster's founding
+    /// Completes Paxos phase 1 and starts phase 2 by proposing a value, the new cluster's bootstrap
     /// record. If any acceptor has already accepted a proposal, the node proposes the accepted
     /// value with the highest ballot. If no acceptor has accepted a proposal yet, the node proposes
     /// the value passed in by the caller.

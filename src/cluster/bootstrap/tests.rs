@@ -60,7 +60,7 @@ struct World {
     loss: u32,
     repeats: u32,
     warnings: Vec<Warning>,
-    founded: BTreeSet<BootstrapRecord>,
+    created: BTreeSet<BootstrapRecord>,
 }
 
 impl World {
@@ -88,7 +88,7 @@ impl World {
             loss: 0,
             repeats: 0,
             warnings: Vec::new(),
-            founded: BTreeSet::new(),
+            created: BTreeSet::new(),
         }
     }
 
@@ -178,7 +178,7 @@ impl World {
                 }
                 Effect::RequestAdmission { cluster_id, .. } => End::Admission(cluster_id),
                 Effect::Decided(record) => {
-                    self.founded.insert(record.clone());
+                    self.created.insert(record.clone());
                     End::Voter(record)
                 }
             };
@@ -254,8 +254,8 @@ impl World {
     /// Asserts that exactly one cluster was created, and that every node either is an initial voter
     /// or has asked to join.
     fn check(&self, seeds: usize) {
-        assert_eq!(self.founded.len(), 1, "{:?}", self.founded);
-        let record = self.founded.first().unwrap();
+        assert_eq!(self.created.len(), 1, "{:?}", self.created);
+        let record = self.created.first().unwrap();
         assert!(record.voters.len() > seeds / 2, "a majority of the seeds votes");
         for (key, node) in &self.nodes {
             let expected = match record.raft_id(*key) {
@@ -273,7 +273,7 @@ fn all_seeds_started_at_once_are_one_cluster() {
         let mut world = World::seeds(count, u64::from(count));
         world.run(Instant::from_secs(10));
         world.check(usize::from(count));
-        let record = world.founded.first().unwrap();
+        let record = world.created.first().unwrap();
         assert_eq!(record.voters.len(), usize::from(count), "every seed in sight votes");
         assert_eq!((record.cluster_id, &record.sealed_key), ([1; 16], &vec![1; 40]));
         assert_eq!(record.voters[0].address, "n1:6369");
@@ -293,7 +293,7 @@ fn expecting(node: u8, count: usize) -> Config {
 }
 
 #[test]
-fn nodes_without_a_list_found_one_cluster_even_if_they_are_more_than_expected() {
+fn nodes_without_a_list_create_one_cluster_even_if_they_are_more_than_expected() {
     for (count, expected) in [(1, 1), (2, 3), (3, 3), (3, 5), (4, 1), (5, 3), (9, 9)] {
         for seed in 0..20 {
             let nodes = (1..=count).map(|n| (expecting(n, expected), Instant::ZERO));
@@ -366,7 +366,7 @@ fn another_list_is_warned_about_and_does_not_count() {
 }
 
 #[test]
-fn two_nodes_do_not_sit_on_one_seat() {
+fn two_nodes_do_not_vote_for_one_seed_address() {
     let seeds = seed_list(1..=3);
     let copied = Config { address: address(2), ..config(7, &seeds) };
     let mut world = World::new(
@@ -378,8 +378,8 @@ fn two_nodes_do_not_sit_on_one_seat() {
         3,
     );
     world.run(Instant::from_secs(60));
-    let record = world.founded.first().unwrap();
-    assert_eq!((world.founded.len(), record.voters.len()), (1, 2));
+    let record = world.created.first().unwrap();
+    assert_eq!((world.created.len(), record.voters.len()), (1, 2));
     assert_eq!(world.end(7), Some(End::Admission(record.cluster_id)));
     assert!(world.warnings.iter().any(|w| matches!(w, Warning::SeedTaken { .. })));
 }
@@ -390,8 +390,8 @@ fn a_member_sends_a_stranger_on_and_tells_a_voter_who_it_is() {
     let now = Instant::ZERO;
     let mut bootstrap = Bootstrap::new(now, config(2, &seeds), [2; 32], None).unwrap();
     let peer = NodeKey([1; 32]);
-    let forming = Hello { cluster: None, ..Bootstrap::hello(&bootstrap) };
-    bootstrap.handle_hello(now, peer, &Hello { address: "n1:6369".into(), ..forming.clone() });
+    let newcomer = Hello { cluster: None, ..Bootstrap::hello(&bootstrap) };
+    bootstrap.handle_hello(now, peer, &Hello { address: "n1:6369".into(), ..newcomer.clone() });
     let ballot = Ballot { round: 1, by: peer };
     bootstrap.handle_message(now, peer, Message::Prepare { ballot });
     let Some(Effect::Persist { token, bytes }) = bootstrap.poll_effect() else { panic!("writes") };
@@ -405,9 +405,9 @@ fn a_member_sends_a_stranger_on_and_tells_a_voter_who_it_is() {
     // the new cluster. The node must therefore check whether it is already a member, or it might
     // join the cluster twice.
     let mut bootstrap = Bootstrap::new(now, config(2, &seeds), [2; 32], Some(&bytes)).unwrap();
-    bootstrap.handle_hello(now, peer, &Hello { cluster: Some([9; 16]), ..forming });
-    let ask = bootstrap.poll_effect();
-    assert_eq!(ask, Some(Effect::Send { to: peer, message: Message::Query }));
+    bootstrap.handle_hello(now, peer, &Hello { cluster: Some([9; 16]), ..newcomer });
+    let query = bootstrap.poll_effect();
+    assert_eq!(query, Some(Effect::Send { to: peer, message: Message::Query }));
     let response = reply_as_member([9; 16], &address(1), None, &Message::Query).unwrap();
     bootstrap.handle_message(now, peer, response);
     let (cluster_id, address) = ([9; 16], "n1:6369".to_owned());
@@ -444,7 +444,7 @@ fn hostile_bytes_are_refused() {
     };
     let decided = |record: &BootstrapRecord| Message::Decided { record: record.clone() };
     let bytes = decided(&sound).to_bytes();
-    assert!(bytes.len() <= MESSAGE_LEN_MAX, "the largest genesis fits");
+    assert!(bytes.len() <= MESSAGE_LEN_MAX, "the largest record fits");
     assert_eq!(Message::from_bytes(&bytes).unwrap(), decided(&sound));
     let broken: [&dyn Fn(&mut BootstrapRecord); 6] = [
         &|g| g.voters.clear(),
@@ -468,7 +468,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn a_founding_survives_a_bad_hour(
+    fn a_bootstrap_survives_a_bad_hour(
         seed: u64,
         count in 1..10_u8,
         starts in prop::collection::vec(0..20_000_u64, 9),
@@ -484,7 +484,7 @@ proptest! {
             let until = world.now + Duration::from_millis(after);
             world.run(until);
             world.crash(NodeKey([node.min(count); 32]), Duration::from_millis(away));
-            prop_assert!(world.founded.len() <= 1);
+            prop_assert!(world.created.len() <= 1);
         }
         // From here on, no node crashes and no packet is lost.
         (world.loss, world.repeats) = (0, 0);

@@ -7,7 +7,7 @@ use crate::identity::{NodeKey, PeerAddress};
 pub enum Warning {
     /// This node's address is not in its seed list.
     #[error(
-        "{0} is not in the seed list: this node waits for the others to found a cluster; write \
+        "{0} is not in the seed list: this node waits for the others to create a cluster; write \
          the address in the list exactly as `cluster.address` has it if it shall vote"
     )]
     NotASeed(PeerAddress),
@@ -36,14 +36,14 @@ pub enum Warning {
     /// The number of nodes starting together exceeds the expected cluster size (`cluster.expect`).
     #[error(
         "more nodes start together than cluster.expect says ({0}): raise it, or two groups that \
-         do not see each other can each found a cluster"
+         do not see each other can each create a cluster"
     )]
     TooMany(usize),
     /// Two nodes with different identity keys claim to be the same seed node: they announce the
     /// same address.
     #[error(
         "the seed {address} was the node {holder:?} and now says that it is {claimant:?}: if its \
-         data folder was wiped, restart the other forming nodes; if two nodes have one \
+         data folder was wiped, restart the other new nodes; if two nodes have one \
          address, correct node.host (NODE_HOST), node.name or `cluster.address`"
     )]
     SeedTaken {

@@ -1,7 +1,7 @@
 //! Rotates the cluster cookie, the secret that all nodes share, without stopping the nodes.
 //!
-//! Each member stores the current cluster cookie on disk, in a key ring ([`KeyRing`]) that can hold a
-//! second cookie during a rotation. The node that receives the operator's command coordinates the
+//! Each member stores the current cluster cookie on disk, in a key ring ([`KeyRing`]) that can hold
+//! a second cookie during a rotation. The node that receives the operator's command coordinates the
 //! cookie rotation. The coordinator asks every member for its status ([`Report`]), and then works
 //! out which requests to send ([`plan`]). The coordinator then sends these requests to the members.
 //! A cookie rotation has three phases. A phase begins only after every member has completed the
@@ -404,7 +404,10 @@ pub fn plan(
             return Ok(Plan { steps: Vec::new(), left_behind, resumes: false });
         }
         (None, None) => {
-            let has_setting = |seen: &StatusResponse| matches!(seen, StatusResponse::Reports(one) if one.has_setting);
+            let has_setting = |seen: &StatusResponse| match seen {
+                StatusResponse::Reports(report) => report.has_setting,
+                StatusResponse::TooOld | StatusResponse::Away => false,
+            };
             match names(participants, has_setting) {
                 with_setting if with_setting.is_empty() => drawn,
                 with_setting => return Err(RotationRefusal::Setting(with_setting)),

@@ -51,7 +51,8 @@ proptest! {
                 Some(_) => steps.clear(),
                 None => {
                     let new = cookie(&number.to_string());
-                    let order = RotationRequest { cookie: (operator == 0).then(|| new.clone()), ..ALL };
+                    let given = (operator == 0).then(|| new.clone());
+                    let order = RotationRequest { cookie: given, ..ALL };
                     let planned = plan(&order, &participants(&rings), new);
                     *steps = planned.map_or(Vec::new(), |plan| plan.steps);
                     steps.reverse();

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_or_a_huge_answer_keeps_the_addresses_and_stops_a_founding() {
+    fn an_error_or_a_huge_lookup_keeps_the_addresses_and_stops_a_bootstrap() {
         let mut responses = LookupResults::default();
         assert!(responses.blocker().is_some());
         responses.handle_lookup(lookup([2, 1, 2].into_iter()));

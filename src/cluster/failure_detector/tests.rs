@@ -148,8 +148,8 @@ enum Packet {
     /// the ping.
     Ping(Option<RaftId>),
     Pong(Option<RaftId>),
-    Ask(RaftId),
-    Heard(RaftId),
+    Probe(RaftId),
+    ProbeAck(RaftId),
 }
 
 /// A simulated network of fully connected nodes, each of which runs a failure detector. The
@@ -201,7 +201,7 @@ impl Mesh {
         while let Some(effect) = self.nodes.get_mut(&id).and_then(FailureDetector::poll_effect) {
             match effect {
                 Effect::Ping { to } => self.send(now, id, to, Packet::Ping(None)),
-                Effect::ProbeVia { via, target } => self.send(now, id, via, Packet::Ask(target)),
+                Effect::ProbeVia { via, target } => self.send(now, id, via, Packet::Probe(target)),
                 Effect::Suspected { .. } => self.suspicions += 1,
                 Effect::Down { node } => self.downs.push((now, id, node)),
                 Effect::Up { node } => self.ups.push((now, id, node)),
@@ -216,10 +216,10 @@ impl Mesh {
         node.handle_received(now, from);
         match packet {
             Packet::Ping(on_behalf) => self.send(now, to, from, Packet::Pong(on_behalf)),
-            Packet::Pong(Some(asker)) => self.send(now, to, asker, Packet::Heard(from)),
+            Packet::Pong(Some(asker)) => self.send(now, to, asker, Packet::ProbeAck(from)),
             Packet::Pong(None) => {}
-            Packet::Ask(target) => self.send(now, to, target, Packet::Ping(Some(from))),
-            Packet::Heard(target) => node.handle_probe_response(now, target, from, true),
+            Packet::Probe(target) => self.send(now, to, target, Packet::Ping(Some(from))),
+            Packet::ProbeAck(target) => node.handle_probe_response(now, target, from, true),
         }
         self.drain(now, to);
     }
@@ -283,7 +283,7 @@ fn everybody_notices_a_death_in_time_and_a_return_at_once() {
         mesh.nodes.get_mut(&4).unwrap().handle_timeout(Instant::from_secs(120));
         mesh.drain(Instant::from_secs(120), 4);
         mesh.run(Instant::from_secs(125));
-        let told: BTreeSet<_> = mesh.ups.iter().filter(|up| up.2 == 4).map(|up| up.1).collect();
-        assert_eq!(told, [1, 2, 3, 5].into(), "seed {seed}");
+        let notified: BTreeSet<_> = mesh.ups.iter().filter(|up| up.2 == 4).map(|up| up.1).collect();
+        assert_eq!(notified, [1, 2, 3, 5].into(), "seed {seed}");
     }
 }

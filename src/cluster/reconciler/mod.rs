@@ -82,8 +82,8 @@ pub struct View {
 }
 
 /// A single step in a membership change, carried out by the Raft leader. Transferring leadership
-/// ([`Self::TransferLeadership`]) and changing a member's status ([`Self::MarkUp`], [`Self::Revoke`]) leave
-/// the Raft configuration unchanged.
+/// ([`Self::TransferLeadership`]) and changing a member's status ([`Self::MarkUp`],
+/// [`Self::Revoke`]) leave the Raft configuration unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Add this member as a learner, which receives the log but does not vote.

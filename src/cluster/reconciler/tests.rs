@@ -132,7 +132,7 @@ fn the_tombstone_waits_for_the_change() {
 }
 
 #[test]
-fn a_leader_that_leaves_hands_over_to_one_that_is_up() {
+fn a_leader_that_leaves_transfers_to_one_that_is_up() {
     let mut view = three();
     view.members.insert(1, member(Status::Leaving));
     view.members.insert(2, member(Status::Healing));

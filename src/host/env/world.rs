@@ -116,8 +116,8 @@ pub trait World: Clone + Send + Sync + 'static {
         address: SocketAddr,
     ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send;
 
-    /// Reads one of the small files that [`World::write_state_file`] writes. Returns `None` if the file does
-    /// not exist.
+    /// Reads one of the small files that [`World::write_state_file`] writes. Returns `None` if the
+    /// file does not exist.
     ///
     /// This call blocks, because it reads a small file synchronously. Errors: a file system error
     /// occurs, or the file is readable by other users.

@@ -11,7 +11,7 @@ use node::Input;
 use crate::env::mailbox::{ItemInbox, Mailbox, mailbox};
 use crate::env::runtime::{AsyncRuntime, OnceTx, detach};
 use crate::event_loop::message::CallReply;
-use crate::raft::machine::response;
+use crate::raft::machine::respond;
 
 /// An API call that is queued for the node's main loop.
 pub(crate) struct QueuedCall<R: AsyncRuntime> {
@@ -103,10 +103,10 @@ impl<R: AsyncRuntime> Readers<R> {
 
     /// Queues an API call that reads many objects. The background task skips the API call if the
     /// caller has stopped waiting.
-    pub(crate) fn queue_call(&self, question: Box<ListRequest>, to: Caller<R>) {
+    pub(crate) fn queue_call(&self, request: Box<ListRequest>, to: Caller<R>) {
         self.read(move || {
             if !to.has_left() {
-                response::<R, _>(to.response, question.run());
+                respond::<R, _>(to.response, request.run());
             }
         });
     }

@@ -28,7 +28,7 @@ use crate::membership::identity::PendingChange;
 use crate::peer::Peers;
 use crate::peer::message::Notification;
 use crate::peer::rpc::{PeerRpc, contacts};
-use crate::raft::machine::{Call, StoredChunks, response};
+use crate::raft::machine::{Call, StoredChunks, respond};
 use crate::raft::{self, Chunks, Content, MachineError, Outcome};
 use crate::storage::backfill::Backfill;
 use crate::storage::{Batch, Op, StorageError};
@@ -82,13 +82,13 @@ impl<W: World> EventLoop<W> {
             Call::Apply { entries, response: to } => {
                 let outcome = self.apply(entries);
                 let failed = outcome.is_err();
-                response::<W::Runtime, _>(to, outcome);
+                respond::<W::Runtime, _>(to, outcome);
                 !failed
             }
             Call::Snapshot { response: to } => {
                 let reader = self.node.state().snapshot().in_chunks_of(self.chunk_bytes);
                 let frozen: Box<dyn Chunks> = Box::new(SnapshotChunks(reader));
-                response::<W::Runtime, _>(to, Ok(frozen));
+                respond::<W::Runtime, _>(to, Ok(frozen));
                 true
             }
             Call::Restore { chunks, response: to } => {
@@ -110,7 +110,7 @@ impl<W: World> EventLoop<W> {
         let Some(to) = self.restoring.take() else { return };
         let read = read.map_err(|text| MachineError { text });
         let old = self.node.state().clone();
-        response::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
+        respond::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
         // Freeing a large state takes long, too.
         self.api.readers.read(move || drop(old));
     }
@@ -148,26 +148,26 @@ impl<W: World> EventLoop<W> {
             };
             let wrong = |text: String| MachineError { text };
             let decoded = store::decode_entry(bytes).map_err(|error| wrong(error.to_string()))?;
-            let records = self
+            let applied = self
                 .node
                 .apply(self.world.now(), entry.index, &decoded)
                 .map_err(|error| wrong(error.to_string()))?;
-            self.world.applied(&entry, &records.replies, self.node.state());
-            for (request, reply) in &records.replies {
+            self.world.applied(&entry, &applied.replies, self.node.state());
+            for (request, reply) in &applied.replies {
                 if let Some(to) = self.commit_replies.remove(request) {
-                    response::<W::Runtime, _>(to, reply.clone());
+                    respond::<W::Runtime, _>(to, reply.clone());
                 }
             }
-            let committed = records.replies.iter().map(|(request, _)| *request).collect();
+            let committed = applied.replies.iter().map(|(request, _)| *request).collect();
             self.proposer.push(ProposerMessage::Committed(committed));
             if decoded.proposals.iter().any(|one| matches!(one.command, Command::Boot { .. })) {
                 self.peers.record_boots(self.node.state());
             }
-            for record in &records.events {
+            for record in &applied.events {
                 let bytes = store::encode_event_record(record).into();
                 outcome.batch.push(Op::PutEvent { sequence: record.sequence, record: bytes });
             }
-            if let Some(sequence) = records.drop_below {
+            if let Some(sequence) = applied.drop_below {
                 outcome.batch.push(Op::DropEventsBelow { sequence });
             }
         }
@@ -211,22 +211,20 @@ impl<W: World> EventLoop<W> {
                     }
                 }
                 Effect::Reply { call, result } => self.reply(call, result),
-                Effect::RunList { call, request: question } => {
+                Effect::RunList { call, request } => {
                     if let Some(to) = self.calls.remove(&call) {
-                        self.api.readers.queue_call(question, to);
+                        self.api.readers.queue_call(request, to);
                     }
                 }
                 Effect::Cluster { call, request } => self.handle_cluster_call(call, request),
-                Effect::TransferLeadership => self.hand_over(),
+                Effect::TransferLeadership => self.transfer_leadership(),
                 Effect::Drained => {
                     for waiting in self.drains.drain(..) {
-                        response::<W::Runtime, _>(waiting, ());
+                        respond::<W::Runtime, _>(waiting, ());
                     }
                 }
                 Effect::Propose(proposal) => self.propose(proposal),
-                Effect::Withdraw(request) => {
-                    self.proposer.push(ProposerMessage::Withdrawn(request))
-                }
+                Effect::Withdraw(id) => self.proposer.push(ProposerMessage::Withdrawn(id)),
                 Effect::SendPeer { to, bytes } => {
                     if let Some(link) = self.peers.link(to) {
                         link.notify(&Notification::Node(bytes.into()));
@@ -241,8 +239,8 @@ impl<W: World> EventLoop<W> {
                     drop(self.disk.commit(Batch::new().with(op).lazily()));
                 }
                 // Defer reading the event log until a later iteration of the main loop. The
-                // requested event rows might not be stored yet, because rows are only written after
-                // the whole batch of log entries has been applied.
+                // requested event records might not be stored yet, because records are only written
+                // after the whole batch of log entries has been applied.
                 Effect::ReadEvents { token, from, limit } => {
                     self.local.push(Local::ReadEvents(token, from, limit));
                 }
@@ -272,7 +270,7 @@ impl<W: World> EventLoop<W> {
         // If the API caller has stopped waiting, `calls` has no entry for it, and the response is
         // discarded.
         if let Some(to) = self.calls.remove(&call) {
-            response::<W::Runtime, _>(to.response, result);
+            respond::<W::Runtime, _>(to.response, result);
         }
     }
 
@@ -282,7 +280,7 @@ impl<W: World> EventLoop<W> {
         detach::<W::Runtime>(self.peers.clone().while_open(serving));
     }
 
-    fn hand_over(&self) {
+    fn transfer_leadership(&self) {
         let Some(context) = self.rpc.context.get().map(Arc::clone) else { return };
         detach::<W::Runtime>(async move {
             let status = context.consensus.status();
@@ -373,7 +371,7 @@ impl<W: World> EventLoop<W> {
             if let Err(error) = written.await {
                 tracing::error!(%error, "the frames that were just received are not stored");
             }
-            response::<W::Runtime, _>(done, ());
+            respond::<W::Runtime, _>(done, ());
         });
     }
 

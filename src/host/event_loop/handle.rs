@@ -84,7 +84,7 @@ pub struct Membership {
     /// The cluster id, if this node helped to create the cluster. `None` if this node joined an
     /// existing cluster.
     pub bootstraps: Option<Id>,
-    /// All founders of the cluster, this node included.
+    /// All initial voters of the cluster, this node included.
     pub initial_voters: Vec<(NodeId, NodeIdentity)>,
     /// The node's identity key, its name, and the address at which other nodes reach it.
     pub identity: NodeIdentity,

@@ -53,8 +53,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// An input to pass on to [`node::Node`]. Most inputs report the result of an operation that
     /// the node requested earlier.
     Input(Input),
-    /// Read rows from the event log. The `u64` is the sequence number of the first row to read, and
-    /// the `usize` is the maximum number of rows.
+    /// Read records from the event log. The `u64` is the sequence number of the first record to
+    /// read, and the `usize` is the maximum number of records.
     ReadEvents(Token, u64, usize),
     /// A request to search the event log on behalf of an API call.
     Scan(Token, Box<Scan>),

@@ -110,7 +110,7 @@ impl Stats {
             ),
             gauge(
                 "tern_proposals_waiting",
-                "Proposals of this node that the log has not decided yet.",
+                "Proposals of this node that are not committed yet.",
                 number(self.proposals.waiting.load(Ordering::Relaxed)),
             ),
             gauge(

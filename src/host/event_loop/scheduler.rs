@@ -154,12 +154,12 @@ impl<W: World> EventLoop<W> {
                     self.handle(Input::Peer { from, bytes });
                 }
                 Local::Restored(read) => self.install(read),
-                Local::WithState(look) => look(self.node.state()),
+                Local::WithState(read) => read(self.node.state()),
                 Local::Join { target, cluster, discard_local } => {
                     self.leave_for(target, cluster, discard_local);
                 }
                 Local::CountRefused(to) => {
-                    crate::raft::machine::response::<W::Runtime, _>(
+                    crate::raft::machine::respond::<W::Runtime, _>(
                         to,
                         self.node.unregistered_frames(),
                     );
@@ -178,7 +178,7 @@ impl<W: World> EventLoop<W> {
             }
             self.do_effects();
             // Check the time budget after every input, because a single input can be slow, for
-            // example if it reads event rows from disk.
+            // example if it reads event records from disk.
             if self.world.now().instant.since(begun) >= LOCALS_TIME {
                 break;
             }

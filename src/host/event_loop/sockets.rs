@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_are_told_the_port_that_is_listened_on_unless_another_was_given() {
+    fn the_bound_port_is_advertised_unless_another_was_given() {
         let bound: SocketAddr = "0.0.0.0:6469".parse().unwrap();
         for (given, expected) in [
             ("h1:0", "h1:6469"),

@@ -15,7 +15,7 @@ pub(crate) fn about_members(members: &[MemberInfo], quorum: bool) -> Vec<String>
         advice.push(text.to_owned());
     }
     if members.len() == 2 {
-        let text = "two members: if either is away nothing can be decided, so two are less \
+        let text = "two members: if either is away nothing can be committed, so two are less \
                     available than one; add a third, which can be a small machine that only votes \
                     (node.witness)";
         advice.push(text.to_owned());

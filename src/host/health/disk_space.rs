@@ -1,6 +1,6 @@
 //! Tells operators which members have full disks, and how to free space.
 //!
-//! Each member reports whether its disk is full: see [`crate::peer::message::Vitals`].
+//! Each member reports whether its disk is full: see [`crate::peer::message::NodeStatus`].
 
 use std::collections::BTreeMap;
 

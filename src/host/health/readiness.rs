@@ -49,9 +49,9 @@ pub const fn reason(state: NodeState) -> &'static str {
              `tern cluster status` shows who is missing"
         }
         NodeState::NoQuorum => {
-            "no majority of the cluster's nodes answers: devices are served and their frames kept, \
-             but nothing can be changed; bring the missing nodes back: `tern cluster status` shows \
-             them"
+            "no majority of the cluster's nodes answers: devices are served and their uplinks \
+             buffered, but nothing can be changed; bring the missing nodes back: \
+             `tern cluster status` shows them"
         }
         NodeState::Witness => {
             "this node is a witness: it only votes, and serves no gateway and no client"

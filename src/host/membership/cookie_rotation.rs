@@ -79,7 +79,7 @@ async fn collect_statuses<W: World>(
     });
     let members = members.await.ok_or(ApiError::Unavailable(Unavailable::Starting))?;
     let voters = &context.consensus.membership().voters;
-    let looks = members.into_iter().map(|(id, name, status)| async move {
+    let requests = members.into_iter().map(|(id, name, status)| async move {
         let is_down = matches!(status, MemberStatus::Down | MemberStatus::Cleaned);
         let timeout = if is_down { Duration::ZERO } else { STEP_MAX };
         let seen = match send((context, peers), id, Step::Status, timeout).await {
@@ -89,7 +89,7 @@ async fn collect_statuses<W: World>(
         };
         (id, Participant { name, votes: voters.contains(&id), seen })
     });
-    Ok(join_all(looks).await.into_iter().unzip())
+    Ok(join_all(requests).await.into_iter().unzip())
 }
 
 /// Rotates the cluster cookie as the operator has requested.
@@ -98,23 +98,27 @@ pub(crate) async fn rotate<W: World>(
     peers: &Peers<W>,
     order: &RotationRequest,
 ) -> CallReply {
-    let (ids, mut parties) = collect_statuses(context, peers).await?;
+    let (ids, mut participants) = collect_statuses(context, peers).await?;
     let drawn = Cookie::new(&zeroize::Zeroizing::new(cookie_from_random(peers.world().seed())));
-    let plan = plan(order, &parties, drawn).map_err(|why| ApiError::Conflict(why.to_string()))?;
+    let plan =
+        plan(order, &participants, drawn).map_err(|why| ApiError::Conflict(why.to_string()))?;
     for (index, step) in plan.steps {
-        let party = &mut parties[index];
+        let participant = &mut participants[index];
         let report = send((context, peers), ids[index], step, STEP_MAX).await.map_err(|why| {
             ApiError::Conflict(format!(
                 "the rotation has stopped at {}: {why}. The members can still talk with each \
                  other. To finish it, repeat `tern cluster cookie rotate`",
-                party.name
+                participant.name
             ))
         })?;
-        party.seen = StatusResponse::Reports(report);
+        participant.seen = StatusResponse::Reports(report);
     }
     let names = |is_meant: fn(&Report) -> bool| {
-        let meant = |one: &&Participant| matches!(&one.seen, StatusResponse::Reports(report) if is_meant(report));
-        parties.iter().filter(meant).map(|one| one.name.clone()).collect()
+        let meant = |one: &&Participant| match &one.seen {
+            StatusResponse::Reports(report) => is_meant(report),
+            StatusResponse::TooOld | StatusResponse::Away => false,
+        };
+        participants.iter().filter(meant).map(|one| one.name.clone()).collect()
     };
     Ok(Outcome::CookieRotation(CookieRotation {
         phase: order.until.unwrap_or(Phase::Drop).into(),

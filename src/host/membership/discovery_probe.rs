@@ -73,22 +73,22 @@ pub(crate) fn is_apart<W: World>(world: &W) -> bool {
 /// Looks for other nodes until this node stops.
 pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>) {
     let (peers, discovery) = (&rpc.peers, &rpc.discovery);
-    for look in (0..CHECKS_PER_PROBE).rev().cycle() {
+    for checks_left in (0..CHECKS_PER_PROBE).rev().cycle() {
         let context = rpc.context.get();
         let summary = match context {
             Some(context) => context.with_state(summary_of).await,
             None => None,
         };
         announce(peers, discovery, summary.as_ref());
-        if look == 0 {
+        if checks_left == 0 {
             note_balanced(peers, discovery).await;
         }
         if let (Some(context), Some(summary)) = (context, summary) {
-            // `vacancy::watch` moves the node.
+            // `rejoin::watch` moves the node.
             if summary.is_dissolved {
                 return;
             }
-            if look == 0 && !is_apart(peers.world()) {
+            if checks_left == 0 && !is_apart(peers.world()) {
                 let states = probe(peers, discovery).await;
                 handle_second_cluster(peers, discovery, context, &summary, &states).await;
             }

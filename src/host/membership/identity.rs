@@ -29,7 +29,7 @@ pub(crate) struct Identity {
     /// Raft id of this node in the cluster.
     #[n(1)]
     pub(crate) raft_id: u64,
-    /// The raft ids of the cluster's initial voters, if this node is one of the founders. The set
+    /// The raft ids of the cluster's initial voters, if this node is one of them. The set
     /// is empty if this node joined an existing cluster.
     #[n(2)]
     pub(crate) initial_voters: BTreeSet<u64>,
@@ -37,9 +37,9 @@ pub(crate) struct Identity {
     /// received the member list through Raft.
     #[n(3)]
     pub(crate) contacts: Vec<Contact>,
-    /// The encoded record of how the cluster was created (the founding record). The founding record
-    /// contains the cluster id and the list of initial voters. The field is set only if this node
-    /// created the cluster together with other nodes.
+    /// The encoded record of how the cluster was created (the bootstrap record). The bootstrap
+    /// record contains the cluster id and the list of initial voters. The field is set only if this
+    /// node created the cluster together with other nodes.
     #[n(4)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) bootstrap_record: Option<Vec<u8>>,
@@ -158,8 +158,8 @@ impl PendingChange {
         }
     }
 
-    /// Returns the `PendingChange` to keep on disk after a boot. `identity` holds the cluster id and raft
-    /// id that the node now has. Returns `None` if the membership change is complete.
+    /// Returns the `PendingChange` to keep on disk after a boot. `identity` holds the cluster id
+    /// and raft id that the node now has. Returns `None` if the membership change is complete.
     pub(crate) fn then(self, identity: &Identity) -> Option<Self> {
         match self {
             Self::Join { .. } | Self::Recover { .. } | Self::Merge { .. } => None,

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_deaf_when_no_majority_has_reached_it_for_a_second() {
+    fn a_leader_is_isolated_when_no_majority_has_reached_it_for_a_second() {
         let three = BTreeSet::from([1, 2, 3]);
         let mut term = None;
         let mut look = |millis, spoke: &[(u64, u64)], voters: &BTreeSet<u64>| {

@@ -1,6 +1,6 @@
 //! Lets a node that has lost its data folder take its old place.
 //!
-//! The first node of a cluster has no `cluster.join`, so with an empty folder it founds a cluster
+//! The first node of a cluster has no `cluster.join`, so with an empty folder it creates a cluster
 //! of its own. Its former fellows keep calling at its address, prove the cookie, and name the
 //! member that they look for. If that is this node's name, the node stops being ready. If its
 //! cluster also holds nothing, the cluster dissolves and the node joins the caller's. A node that
@@ -63,8 +63,8 @@ pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>, context: Arc<MemberCon
             report_refused(&rpc, &context).await;
             return move_to(peers, &context, target).await;
         }
-        let is_founded = members > 0;
-        if let Some(seeker) = peers.seeker().filter(|_| is_founded && !peers.hello().joining) {
+        let has_cluster = members > 0;
+        if let Some(seeker) = peers.seeker().filter(|_| has_cluster && !peers.hello().joining) {
             peers.note("sought".to_owned(), |_| tracing::warn!("{}", advice(&seeker)));
             if is_empty && !is_apart(peers.world()) {
                 context.left.store(true, Ordering::Relaxed);
@@ -73,7 +73,7 @@ pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>, context: Arc<MemberCon
                 }
             }
         }
-        W::Runtime::sleep(if is_empty || !is_founded { CHECK_INTERVAL } else { WARN_EVERY }).await;
+        W::Runtime::sleep(if is_empty || !has_cluster { CHECK_INTERVAL } else { WARN_EVERY }).await;
     }
 }
 

@@ -79,7 +79,7 @@ pub(crate) trait RpcHandler: Send + Sync + 'static {
     fn handle_notification(
         &self,
         caller: &Caller,
-        tell: Notification,
+        notification: Notification,
     ) -> impl Future<Output = ()> + Send;
 
     /// Returns the node status to include in the next response to [`Request::Ping`].
@@ -163,10 +163,10 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
                 self.peers.note_rejected(from, "too many connections");
                 continue;
             }
-            let (door, peers) = (Arc::clone(&self), self.peers.clone());
+            let (acceptor, peers) = (Arc::clone(&self), self.peers.clone());
             let ticket = self.handshakes().enter();
             let inbound = async move {
-                door.receive(stream, from, ticket).await;
+                acceptor.receive(stream, from, ticket).await;
                 drop(counted);
             };
             detach::<W::Runtime>(peers.while_open(inbound));
@@ -295,8 +295,8 @@ impl<W: World, D: RpcHandler> RequestReader<W, D> {
                 Some(Frame::Request { number, body }) => self.dispatch(number, &body),
                 Some(Frame::Notification { body }) => {
                     // Ignore message kinds that were introduced by a newer Tern version.
-                    if let Some(tell) = decode::<Notification>(&body) {
-                        self.rpc.handle_notification(&self.caller, tell).await;
+                    if let Some(notification) = decode::<Notification>(&body) {
+                        self.rpc.handle_notification(&self.caller, notification).await;
                     }
                 }
                 Some(Frame::Response { .. }) | None => return,

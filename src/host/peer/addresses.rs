@@ -1,9 +1,9 @@
 //! Updates the peer links when members change their addresses.
 //!
-//! The node keeps an address book ([`Book`]) with the latest addresses of each member. The node
-//! fills the address book from the `Hello` messages and address lists that members send. To connect
-//! to a member, the node looks up the member's address in the address book. Nodes of other clusters
-//! are never added to the address book.
+//! The node keeps an [`AddressBook`](cluster::address_book::AddressBook) with the latest addresses
+//! of each member. The node fills the address book from the `Hello` messages and address lists that
+//! members send. To connect to a member, the node looks up the member's address in the address
+//! book. Nodes of other clusters are never added to the address book.
 
 use cluster::address_book::{AddressEntry, ENTRIES_MAX};
 use cluster::identity::NodeKey;

@@ -54,7 +54,7 @@ pub fn read<R: AsyncRuntime>(part: Part, bytes: &[u8]) -> Option<Bytes> {
             Some(written)
         }
         Part::Response => decode::<Response>(bytes).map(|response| encode(&response)),
-        Part::Notification => decode::<Notification>(bytes).map(|tell| encode(&tell)),
+        Part::Notification => decode::<Notification>(bytes).map(|message| encode(&message)),
     }
 }
 

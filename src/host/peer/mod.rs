@@ -2,21 +2,22 @@
 //!
 //! * `noise` is the encrypted channel, `cookie_key` its pre-shared key, `message` what it carries.
 //! * `link` opens outgoing connections, `acceptor` accepts incoming ones, `rpc` serves requests.
-//! * `processes` rejects nodes whose storage was cloned or rolled back.
+//! * `hello_check` decides who may connect, and `processes` detects cloned or rolled-back nodes.
 //! * `addresses` and `address_gossip` follow members whose addresses change.
 //! * `outages` logs unreachable members, and `log_limit` limits the rate of such lines.
 //! * [`fuzzing`] lets tests decode bytes exactly as a node does.
 //!
-//! Links and acceptor share the `Peers` type. `Peers` holds this node's identity and the
-//! member list, and decides which nodes are allowed to connect. There are two connections between
-//! any two nodes, one in each direction. Each node sends its requests over its own outgoing
-//! connection. A response travels back over the same connection as its request.
+//! Links and acceptor share the `Peers` type. `Peers` holds this node's identity and the member
+//! list. There are two connections between any two nodes, one in each direction. Each node sends
+//! its requests over its own outgoing connection. A response travels back over the same connection
+//! as its request.
 
 pub(crate) mod acceptor;
 pub(crate) mod address_gossip;
 mod addresses;
 pub(crate) mod cookie_key;
 pub mod fuzzing;
+mod hello_check;
 mod latest_connection;
 pub(crate) mod link;
 pub(crate) mod log_limit;
@@ -42,8 +43,8 @@ use store::State;
 use acceptor::Caller;
 use link::{Expected, Link, LinkState};
 use noise::{Credentials, KeyPair};
+use processes::ProcessRegistry;
 pub(crate) use processes::TWO_PROCESSES;
-use processes::{ProcessRegistry, ProcessRejection};
 
 use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
 use crate::env::world::World;
@@ -51,7 +52,7 @@ pub use crate::peer::cookie_key::{CookieKey, CookieKeys};
 use crate::peer::log_limit::LogLimiter;
 pub use crate::peer::message::Contact;
 use crate::peer::message::log_state::LogState;
-use crate::peer::message::{Hello, HelloResponse, NodeStatus, Rejection, Response};
+use crate::peer::message::{Hello, NodeStatus, Rejection, Response};
 
 /// The node remembers recent failures to avoid logging them repeatedly. If the table of recent
 /// failures is full, the node evicts the entries that have been idle for this long.
@@ -60,13 +61,6 @@ const NOTE_LASTS: Duration = Duration::from_secs(30);
 const DIAL_MAX: Duration = Duration::from_secs(3);
 /// The error message used when a node dials an address and reaches itself.
 pub(crate) const SAME_NODE: &str = "this is the same node";
-/// Ends the error message that rejects a member whose data folder was rolled back. The full error
-/// message begins with a description of the missing data.
-const OLDER_FOLDER: &str = "its data folder is older than what this cluster knows of it (a \
-                            restored backup or disk snapshot?), so it may only return as a new \
-                            member";
-/// Maximum number of member addresses that a node remembers while it is not taking part in Raft.
-const CALLERS_MAX: usize = 64;
 /// The maximum number of distinct failures that a node tracks in order to suppress repeated log
 /// messages.
 const NOTES_MAX: usize = 64;
@@ -411,19 +405,6 @@ impl<W: World> Peers<W> {
         Err(why)
     }
 
-    /// Returns whether the connecting peer has been removed from this node's cluster. An old copy
-    /// of a data folder might hold a former raft id of the node, which the cluster has since
-    /// revoked. If the cluster has since readmitted that node under a new raft id, the node is not
-    /// reported as removed.
-    pub(crate) fn is_revoked(&self, key: NodeKey, hello: &Hello) -> bool {
-        let table = self.table();
-        let is_member = || table.members.values().any(|known| known.contact.key == key);
-        hello.cluster.is_some()
-            && hello.cluster == table.hello.cluster
-            && hello.raft_id.is_some_and(|raft_id| table.revoked.contains(&raft_id))
-            && !(hello.maybe_stale && is_member())
-    }
-
     /// Returns the link to the member with this identity key.
     pub(crate) fn link_to(&self, key: NodeKey) -> Option<Link<W>> {
         let table = self.table();
@@ -436,67 +417,6 @@ impl<W: World> Peers<W> {
         let table = self.table();
         let known = table.members.iter().find(|(_, known)| known.contact.key == key);
         known.map(|(id, _)| *id)
-    }
-
-    /// Decides whether to accept a connecting node, and returns the response to that node's
-    /// `Hello`.
-    pub(crate) fn check_hello(&self, key: NodeKey, hello: &Hello) -> HelloResponse {
-        let table = self.table();
-        let ours = table.hello.clone();
-        if let Some(why) = ours.version_mismatch(hello) {
-            return HelloResponse::Refused(why);
-        }
-        drop(table);
-        if let Some(raft_id) = hello.raft_id.filter(|_| self.is_revoked(key, hello)) {
-            return HelloResponse::Removed { raft_id };
-        }
-        if key == self.key() {
-            return HelloResponse::Refused(SAME_NODE.into());
-        }
-        if hello.parent.is_some() && hello.parent == ours.cluster {
-            self.note_child(&hello.name, &hello.address);
-        }
-        if let Err(refusal) = self.check_process(key, hello) {
-            return refusal;
-        }
-        self.record_address(key, hello, None);
-        self.note_visitor(hello);
-        self.note_seeker(key, hello);
-        if ours.maybe_stale && hello.cluster == ours.cluster {
-            let mut table = self.table();
-            if table.callers.len() < CALLERS_MAX {
-                table.callers.insert(key, hello.address.clone());
-            }
-        }
-        HelloResponse::Welcome(Box::new(ours))
-    }
-
-    /// Decides whether this node accepts the peer process that sent `hello`. The [`processes`] module
-    /// explains why a peer can be rejected.
-    ///
-    /// * Errors: the peer is rejected. The `Err` value contains the rejection message, which the
-    ///   caller must send to the peer. This node also writes the rejection to its own log output,
-    ///   because operators look there first.
-    pub(crate) fn check_process(&self, key: NodeKey, hello: &Hello) -> Result<(), HelloResponse> {
-        let judged = self.table().processes.check_hello(self.now(), key, hello);
-        let (why, is_older) = match judged {
-            Ok(()) => return Ok(()),
-            // Do not log the rejection yet. The peer might simply have restarted, and this node
-            // might not have noticed yet that the old process has exited.
-            Err(ProcessRejection::Duplicate { why, is_sure: false }) => {
-                return Err(HelloResponse::Refused(why));
-            }
-            Err(ProcessRejection::Duplicate { why, .. }) => (why, false),
-            Err(ProcessRejection::RolledBack(why)) => (format!("{why}: {OLDER_FOLDER}"), true),
-        };
-        let name = &hello.name;
-        self.note(format!("{name} refused"), |count| {
-            tracing::warn!(node = %name, reason = why, count, "peer turned away");
-        });
-        // Older versions of Tern cannot decode `HelloResponse::RolledBack`. A peer that runs an older
-        // Tern version can be recognized by the missing `log_state` field in its `Hello`.
-        let is_told = is_older && hello.log_state.is_some();
-        Err(if is_told { HelloResponse::RolledBack(why) } else { HelloResponse::Refused(why) })
     }
 
     /// Records that an incoming connection from another node has opened or closed.
@@ -555,20 +475,6 @@ impl<W: World> Peers<W> {
         self.table().callers.clone()
     }
 
-    /// Logs an error when another cluster turns out to be serving the same devices as this cluster.
-    /// This happens when a restore or a recovery has created a new cluster from this cluster's
-    /// data.
-    fn note_child(&self, name: &str, address: &str) {
-        self.note(format!("child {name}"), |_| {
-            tracing::error!(
-                node = name,
-                address,
-                "another cluster was made from the data of this one, by a restore or a recovery, \
-                 and serves the same devices: stop one of the two"
-            );
-        });
-    }
-
     /// Logs that a connection to another node has failed.
     pub(crate) fn note_failure(&self, address: &str, why: &str) {
         self.note(format!("{address} {why}"), |count| {
@@ -583,7 +489,7 @@ impl<W: World> Peers<W> {
         });
     }
 
-    /// Logs an event. An event that keeps happening is logged only once every [`NOTE_EVERY`].
+    /// Logs an event. A [`LogLimiter`] limits how often the same event is logged.
     pub(crate) fn note(&self, what: String, log: impl FnOnce(u64)) {
         let now = self.now();
         let mut table = self.table();

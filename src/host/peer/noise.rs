@@ -93,7 +93,7 @@ impl KeyPair {
 
 impl core::fmt::Debug for KeyPair {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "Identity({:?})", self.public)
+        write!(f, "KeyPair({:?})", self.public)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Handles requests from other nodes: Raft RPCs, forwarded proposals, requests to join the cluster,
-//! and requests for rows of the event log.
+//! and requests for event records.
 //!
-//! A node that has no cluster yet handles only messages about the founding of a cluster. A node
-//! that belongs to a different cluster is never sent this cluster's log entries or event rows.
+//! A node that has no cluster yet handles only messages about cluster bootstrap. A node
+//! that belongs to a different cluster is never sent this cluster's log entries or event records.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -55,11 +55,11 @@ const ALONE: &str = "it is no member of its cluster any more and stays alone unt
 /// attempts to send the message.
 const NOTIFY_TRIES: u32 = 10;
 const NOTIFY_PAUSE: Duration = Duration::from_millis(200);
-/// Maximum total size of the event rows in one response, in bytes.
+/// Maximum total size of the event records in one response, in bytes.
 const EVENTS_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of messages from other nodes that can be queued for this node's main loop.
 const QUEUED_MESSAGES_MAX: usize = 16_384;
-/// Maximum number of event rows in one response.
+/// Maximum number of event records in one response.
 const EVENTS_MAX: usize = 2_000;
 
 /// The parts of a node that exist only after the node has become a member of a cluster.
@@ -138,7 +138,7 @@ impl<W: World> PeerRpc<W> {
         }
     }
 
-    /// Notifies a node that the cluster has already been founded. Until a node learns that the
+    /// Notifies a node that the cluster has already been created. Until a node learns that the
     /// cluster exists, it keeps trying to create one. This node keeps connections open only to
     /// members, so it opens a temporary connection for this message.
     fn notify_non_member(&self, caller: &Caller, notification: Notification) {
@@ -160,8 +160,8 @@ impl<W: World> PeerRpc<W> {
 impl<W: World> RpcHandler for PeerRpc<W> {
     async fn handle_request(&self, caller: &Caller, message: Request) -> Response {
         let Some(context) = self.context.get() else {
-            let recalled = self.log_summary.get().filter(|_| message == Request::LogSummary);
-            let response = recalled.map(|own| Response::LogSummary(Box::new(own.clone())));
+            let summary = self.log_summary.get().filter(|_| message == Request::LogSummary);
+            let response = summary.map(|own| Response::LogSummary(Box::new(own.clone())));
             return response.unwrap_or(Response::No(Rejection::NotReady));
         };
         if let Request::Admit { request, cluster } = message {
@@ -235,7 +235,7 @@ impl<W: World> RpcHandler for PeerRpc<W> {
                     context.handle_notification(from, bytes);
                 }
             }
-            Notification::Addresses(places) => self.peers.handle_addresses(&caller.hello, places),
+            Notification::Addresses(entries) => self.peers.handle_addresses(&caller.hello, entries),
         }
     }
 
@@ -249,9 +249,9 @@ impl<W: World> RpcHandler for PeerRpc<W> {
 impl<W: World> MemberContext<W> {
     /// Passes a message from another node to this node's main loop. This function never blocks,
     /// because blocking would delay the Raft requests that share the peer connection. If
-    /// [`QUEUED_MESSAGES_MAX`] messages are already queued, the function drops the new message. It is safe
-    /// to drop a message, because the sender keeps any important data until that data is in the
-    /// Raft log.
+    /// [`QUEUED_MESSAGES_MAX`] messages are already queued, the function drops the new message. It
+    /// is safe to drop a message, because the sender keeps any important data until that data is in
+    /// the Raft log.
     fn handle_notification(&self, from: u64, bytes: Vec<u8>) {
         if self.queued_messages.fetch_add(1, Ordering::Relaxed) >= QUEUED_MESSAGES_MAX {
             self.queued_messages.fetch_sub(1, Ordering::Relaxed);
@@ -278,9 +278,10 @@ impl<W: World> MemberContext<W> {
         response.await.unwrap_or(Response::No(Rejection::NotReady))
     }
 
-    /// Returns as many consecutive event rows as fit into one response, starting at sequence number
-    /// `from`. If this node is missing one of the requested event rows, the response contains only
-    /// the rows before that gap. Another member might have the rows that this node is missing.
+    /// Returns as many consecutive event records as fit into one response, starting at sequence
+    /// number `from`. If this node is missing one of the requested event records, the response
+    /// contains only the records before that gap. Another member might have the records that this
+    /// node is missing.
     fn read_events(&self, from: u64, to: u64) -> Response {
         let records = match self.disk.database().events(from, EVENTS_MAX) {
             Ok(records) => records,
@@ -308,11 +309,11 @@ impl<W: World> MemberContext<W> {
         let (sender, response) = once::<W::Runtime, _>();
         let proposal = Proposal { request, command };
         self.local.push(Local::Commit(proposal, sender));
-        let decided = W::Runtime::timeout(COMMIT_TIMEOUT, response).await;
-        decided.ok().and_then(Result::ok)
+        let committed = W::Runtime::timeout(COMMIT_TIMEOUT, response).await;
+        committed.ok().and_then(Result::ok)
     }
 
-    /// Calls `look` with the current replicated state, and returns the result. Returns `None` if
+    /// Calls `read` with the current replicated state, and returns the result. Returns `None` if
     /// the node has stopped.
     pub(crate) async fn with_state<T: Send + 'static>(
         &self,
@@ -459,9 +460,9 @@ impl<W: World> MemberContext<W> {
         let (name, level, alive) = (hello.name.clone(), hello.feature_level, peers.responsive());
         let own = self.identity.raft_id;
         let refused = self.with_state(move |state| {
-            let lives = |id: NodeId| id.0 == own || alive.contains(&id.0);
+            let is_alive = |id: NodeId| id.0 == own || alive.contains(&id.0);
             let mut members = state.live_members();
-            if members.any(|(id, member)| member.identity.name == name && lives(id)) {
+            if members.any(|(id, member)| member.identity.name == name && is_alive(id)) {
                 return Some(format!("a member with the same name exists already: {name}"));
             }
             // A silent member of the same name is replaced, so it leaves room.

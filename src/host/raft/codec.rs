@@ -227,7 +227,7 @@ impl WireMembership {
 
     pub(crate) fn build(self) -> Result<Membership<u64, ()>, CodecError> {
         let all: BTreeMap<u64, ()> = self.all.into_iter().map(|id| (id, ())).collect();
-        // A cluster that is not founded yet has no members.
+        // A cluster that is not created yet has no members.
         if self.voters.iter().all(BTreeSet::is_empty) && all.is_empty() {
             return Ok(Membership::default());
         }
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_returns_as_it_was() {
+    fn every_encoding_returns_as_it_was() {
         let command = EntryPayload::Normal(Payload(Bytes::from_static(b"command")));
         for payload in [EntryPayload::Blank, command, EntryPayload::Membership(joint())] {
             let entry = entry(payload);

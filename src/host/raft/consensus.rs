@@ -124,13 +124,13 @@ fn refusal<R: AsyncRuntime>(error: &ClientWriteError<TypeConfig<R>>) -> ProposeE
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Starts the replicated log on a disk and restores the state machine. On an empty disk, this
-    /// function founds a cluster of one node. If this node is the only voter, the node starts an
+    /// function creates a cluster of one node. If this node is the only voter, the node starts an
     /// election immediately.
     ///
     /// The function returns when the state machine is restored. To find out when a leader has been
     /// elected, watch [`Consensus::health`]. If the disk is full, the function returns immediately,
-    /// and the status is set to [`RaftStatus::Full`]. A background task then starts openraft as soon
-    /// as disk space becomes available.
+    /// and the status is set to [`RaftStatus::Full`]. A background task then starts openraft as
+    /// soon as disk space becomes available.
     ///
     /// Errors: if the disk cannot be read, or if the state machine rejects the snapshot.
     pub async fn start(disk: D, machine: M, settings: Settings) -> Result<Self, ConsensusError> {
@@ -351,8 +351,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
             Raft::new(id, config, network, log, state_machine).await.map_err(|e| refused(&e))?;
         if !raft.is_initialized().await.map_err(|e| refused(&e))? {
             // A node that joins an existing cluster receives the member list from the leader. Only
-            // the founding members of a new cluster initialise Raft with a member list. All
-            // founding nodes use the same member list.
+            // the initial voters of a new cluster initialise Raft with a member list. All
+            // initial voters use the same member list.
             let initial_voters = &self.settings.initial_voters;
             let initial_voters: BTreeMap<u64, ()> =
                 initial_voters.iter().map(|id| (*id, ())).collect();
@@ -494,7 +494,7 @@ async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
     mut run: Run<R>,
     ending: &mut WatchRx<R, bool>,
 ) -> RaftExit {
-    let mut look = Box::pin(R::sleep(CHECK_INTERVAL));
+    let mut next_check = Box::pin(R::sleep(CHECK_INTERVAL));
     let (mut is_maybe_stale, mut elects) = (false, false);
     loop {
         inner.allow_election(&mut elects);
@@ -510,7 +510,7 @@ async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
             };
         }
         inner.bound_the_log().await;
-        match R::select3(ending.changed(), run.metrics.changed(), look.as_mut()).await {
+        match R::select3(ending.changed(), run.metrics.changed(), next_check.as_mut()).await {
             Select3::First(_) => return RaftExit::Shutdown,
             Select3::Second(Ok(())) => {}
             Select3::Second(Err(_)) => {
@@ -525,7 +525,7 @@ async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
                     return RaftExit::Failed(failure.to_string());
                 }
                 is_maybe_stale = failure.is_some();
-                look = Box::pin(R::sleep(CHECK_INTERVAL));
+                next_check = Box::pin(R::sleep(CHECK_INTERVAL));
             }
         }
     }

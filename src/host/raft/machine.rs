@@ -19,7 +19,7 @@ use crate::storage::{Batch, StorageError};
 pub struct Outcome {
     /// One reply for each log entry, in order. The reply is empty for an entry without a command.
     pub replies: Vec<Bytes>,
-    /// The changes to the event log's rows that must be written to disk. Changes to the event log
+    /// The changes to the event log that must be written to disk. Changes to the event log
     /// do not need their own fsync, because the node can recreate them by replaying the Raft log. A
     /// Raft log entry is not purged until its changes to the event log are durable.
     pub batch: Batch,
@@ -120,7 +120,7 @@ impl<R: AsyncRuntime> core::fmt::Debug for Call<R> {
 
 /// Sends a response on a one-shot channel. If the receiver has stopped waiting, the response is
 /// silently discarded.
-pub fn response<R: AsyncRuntime, T: Send>(to: OnceTx<R, T>, value: T) {
+pub fn respond<R: AsyncRuntime, T: Send>(to: OnceTx<R, T>, value: T) {
     to.send(value).ok();
 }
 

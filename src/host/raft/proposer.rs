@@ -146,8 +146,8 @@ impl Outstanding {
 
     /// Returns the next batch of proposals to send to the leader, and marks them as sent. A batch
     /// contains as many proposals as fit into one log entry. If the oldest proposal was sent at
-    /// least [`RESEND_AFTER`] ago, all outstanding proposals are due to be resent, starting with the
-    /// oldest.
+    /// least [`RESEND_AFTER`] ago, all outstanding proposals are due to be resent, starting with
+    /// the oldest.
     fn take_batch(&mut self, leadership: Leadership, now: Instant) -> Option<ProposalBatch> {
         let stale = |(_, item): (_, &Item)| {
             item.sent_at.is_some_and(|sent_at| now.since(sent_at) >= RESEND_AFTER)
@@ -220,9 +220,10 @@ impl<W: World> Proposer<W> {
         loop {
             let now = self.world.now().instant;
             clock.advance(now, self.consensus.status().term);
-            let look = now + CHECK_INTERVAL;
+            let next_check = now + CHECK_INTERVAL;
             let can_send = self.can_send(&outstanding);
-            let deadline = outstanding.next_deadline(can_send).map_or(look, |at| at.min(look));
+            let deadline =
+                outstanding.next_deadline(can_send).map_or(next_check, |at| at.min(next_check));
             let next = W::Runtime::select3(
                 self.inbox.take(),
                 health.changed(),

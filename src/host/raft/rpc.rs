@@ -135,7 +135,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         }
         let (generation, pin) = self.inner.shared.begin();
         let chunks = opening.chunks;
-        tracing::info!(chunks, "a snapshot is coming from the leader");
+        tracing::info!(pieces = chunks, "a snapshot is coming from the leader");
         // The chunks of an abandoned snapshot are removed when a later snapshot becomes the current
         // snapshot.
         *slot = Some(Incoming { opening, generation, pin: Arc::new(pin), next: 0, bytes: 0 });
@@ -156,7 +156,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             let again = chunk.checked_add(1) == Some(incoming.next);
             let follows = chunk == incoming.next && chunk < incoming.opening.chunks;
             if !(follows || again) || bytes.len() > CHUNK_BYTES_MAX {
-                return Response::No(Rejection::Because("not the next piece".into()));
+                return Response::No(Rejection::Because("not the next chunk".into()));
             }
             let put = Op::PutSnapshotChunk { generation: transfer, chunk, bytes };
             (self.inner.disk.commit(Batch::new().with(put)), incoming.opening.chunks)
@@ -252,14 +252,14 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             let at = matching.as_ref()?.index();
             Some((*id, last.saturating_sub(at)))
         });
-        let decided = metrics.committed_membership_config.log_id();
-        let undecided = metrics.membership_config.log_id() != decided;
+        let committed = metrics.committed_membership_config.log_id();
+        let uncommitted = metrics.membership_config.log_id() != committed;
         let joint = members.get_joint_config();
-        let half_way_to = joint.last().filter(|_| joint.len() > 1 && !undecided).cloned();
+        let half_way_to = joint.last().filter(|_| joint.len() > 1 && !uncommitted).cloned();
         MembershipView {
             voters: members.voter_ids().collect(),
             learners: members.learner_ids().collect(),
-            changing: undecided || joint.len() > 1,
+            changing: uncommitted || joint.len() > 1,
             half_way_to,
             lag: lag.collect(),
             sending: self.inner.shared.pins.sends(),

@@ -16,8 +16,9 @@ use sabotage::Bug;
 pub struct Settings {
     /// Raft id of this node. A Raft id is never reused for another node.
     pub raft_id: u64,
-    /// Raft ids of the initial voters of a new cluster. All founding nodes must be configured with
-    /// the same initial voters. A node that joins an existing cluster leaves `initial_voters` empty.
+    /// Raft ids of the initial voters of a new cluster. All initial voters must be configured with
+    /// the same initial voters. A node that joins an existing cluster leaves `initial_voters`
+    /// empty.
     pub initial_voters: BTreeSet<u64>,
     /// Number of new log entries that triggers a snapshot.
     pub snapshot_entries: u64,

@@ -2,8 +2,8 @@
 //! the results.
 //!
 //! The replicated state is held in memory. The disk holds the latest snapshot, plus all log entries
-//! that follow the snapshot. The rows of the event log are written without an extra fsync, because
-//! replaying the Raft log recreates them. The next fsync makes the event log rows durable. That
+//! that follow the snapshot. The event records are written without an extra fsync, because
+//! replaying the Raft log recreates them. The next fsync makes the events durable. That
 //! fsync always happens before the corresponding Raft log entries are purged.
 
 use std::io;

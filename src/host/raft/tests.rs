@@ -59,7 +59,7 @@ impl Disk for InlineDisk {
 }
 
 /// A state machine for tests. The state machine keeps a list of all applied commands. For each
-/// command, the state machine also writes a numbered row to the event log and replies with that
+/// command, the state machine also writes a numbered record to the event log and replies with that
 /// number.
 #[derive(Clone, Default)]
 struct Tape(Arc<Mutex<Vec<Bytes>>>);
@@ -298,7 +298,7 @@ fn snapshots_shorten_the_log_and_a_start_reads_them() {
         // because their Raft log entries have been purged.
         let records = disk.database().events(0, usize::MAX).unwrap();
         assert!(records.iter().map(|(sequence, _)| *sequence).eq(1..=records.len() as u64));
-        assert!(records.len() >= 1_050, "{} rows", records.len());
+        assert!(records.len() >= 1_050, "{} events", records.len());
     });
 }
 
@@ -358,7 +358,7 @@ fn a_full_disk_refuses_and_recovers_inside_the_process() {
         assert_eq!(
             records.len(),
             20,
-            "rows not yet synced when the disk filled up are there again"
+            "events not yet synced when the disk filled up are there again"
         );
     });
 }
@@ -431,7 +431,7 @@ fn a_command_the_machine_does_not_know_stops_it() {
 }
 
 #[test]
-fn too_large_a_command_and_a_closed_door_are_refused() {
+fn too_large_a_command_and_a_proposal_after_shutdown_are_refused() {
     run(async {
         let (consensus, _, _) = start(&TornDisk::default(), settings()).await;
         let large = Bytes::from(vec![0; 1024 * 1024 + 1]);
@@ -457,14 +457,14 @@ fn the_loop_behind_a_channel_applies_in_order() {
                 served += 1;
                 match call {
                     machine::Call::Apply { entries, response } => {
-                        machine::response::<TokioRuntime, _>(response, owner.apply(entries).await);
+                        machine::respond::<TokioRuntime, _>(response, owner.apply(entries).await);
                     }
                     machine::Call::Snapshot { response } => {
                         let view = owner.snapshot().await.map(|v| Box::new(v) as Box<dyn Chunks>);
-                        machine::response::<TokioRuntime, _>(response, view);
+                        machine::respond::<TokioRuntime, _>(response, view);
                     }
                     machine::Call::Restore { chunks, response } => {
-                        machine::response::<TokioRuntime, _>(response, owner.restore(chunks).await);
+                        machine::respond::<TokioRuntime, _>(response, owner.restore(chunks).await);
                     }
                 }
             }
@@ -503,7 +503,7 @@ fn blank(term: u64, index: u64) -> RaftEntry {
 /// The stored commit index can point past the end of the stored log. A nearly full disk can accept
 /// the new commit index but fail to store the log entry at that index.
 #[test]
-fn a_hint_of_what_is_decided_counts_only_as_far_as_the_log_reaches() {
+fn a_hint_of_what_is_committed_counts_only_as_far_as_the_log_reaches() {
     run(async {
         for (decided, read) in [(id(2, 1), Some(id(2, 1))), (id(2, 2), None), (id(3, 1), None)] {
             let disk = InlineDisk::open(&TornDisk::default());

@@ -117,7 +117,7 @@ impl<R: AsyncRuntime> OutgoingTransfer<R> {
         let Transfer { chunks, .. } = *transfer;
         drop(table);
         if self.progress.is_due() {
-            tracing::info!(to = self.to, done, chunks, "snapshot is being sent");
+            tracing::info!(to = self.to, done, pieces = chunks, "snapshot is being sent");
         }
     }
 }
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_stay_while_anybody_needs_them() {
+    fn chunks_stay_while_anybody_needs_them() {
         let pins = Pins::default();
         let (one, other) = (pins.pin(3), pins.pin_for_sending(3));
         let built = pins.pin(4);

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_back_is_told_in_words() {
+    fn what_goes_back_is_reported_in_words() {
         let mut mark = Watermark::new("the log's fsync");
         assert_eq!(mark.rise(None), Ok(()));
         assert_eq!(mark.rise(Some(5)), Ok(()));

@@ -1,6 +1,6 @@
 //! Recovers a cluster that has permanently lost its majority. One surviving node continues alone.
 //!
-//! The surviving node keeps its data, but founds a new cluster. The other members are presumed
+//! The surviving node keeps its data, but creates a new cluster. The other members are presumed
 //! lost, but they might come back and keep sending downlinks with the old cluster's frame counters.
 //! To avoid reusing a downlink frame counter, the new cluster advances the counters by a large
 //! margin ([`State::renew`]). The surviving node must restart to switch to the new cluster. The
@@ -33,10 +33,10 @@ use crate::storage::{Batch, Database, Op, StorageError};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of bytes to read from the Raft log at a time.
 const LOG_BYTES: usize = 4 << 20;
-/// Number of event rows to read at a time.
+/// Number of event records to read at a time.
 const EVENTS_PER_READ: usize = 2_000;
-/// Maximum number of recent event rows that are scanned to estimate each device's traffic. Scanning
-/// a million event rows takes a few seconds.
+/// Maximum number of recent event records that are scanned to estimate each device's traffic.
+/// Scanning a million event records takes a few seconds.
 const EVENTS_COUNTED: u64 = 1_000_000;
 /// The error that `tern cluster recover` reports if the cluster still has a majority.
 const HAS_MAJORITY: &str = "this cluster has a majority, so there is nothing to recover; `tern \
@@ -92,8 +92,8 @@ fn usage_of(database: &Database, state: &State) -> Result<Usage, StorageError> {
         let records = database.events(from, EVENTS_PER_READ)?;
         let Some((last, _)) = records.last() else { return Ok(usage) };
         from = last + 1;
-        // Skip rows that cannot be decoded. The only harm of skipping an unreadable event is that a
-        // device's uplink count comes out too low.
+        // Skip records that cannot be decoded. The only harm of skipping an unreadable event is
+        // that a device's uplink count comes out too low.
         let readable =
             records.iter().filter_map(|(_, record)| store::decode_event_record(record).ok());
         readable.for_each(|record| usage.note(&record));
@@ -242,7 +242,7 @@ impl<W: World> MembershipApi<W> {
             let days = age.as_secs() / 86_400;
             return Err(format!(
                 "the last decision that this node knows is {days} days old, and too many \
-                 downlink numbers may have been used since: add --end-sessions. Devices then \
+                 frame counters may have been used since: add --end-sessions. Devices then \
                  join again, and personalised (ABP) devices get no downlinks until they have new \
                  keys"
             ));

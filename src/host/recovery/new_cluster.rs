@@ -24,8 +24,8 @@ use crate::storage::{Batch, Database, Meta, Op, StorageError};
 /// atomically switches the node to the new cluster. A crash before the final write leaves the node
 /// in its original cluster. The new cluster takes over the old cluster's event log, and any
 /// uncommitted uplinks that are buffered on disk. The old Raft log and the old snapshot are
-/// discarded. The records in the `local_records` table are deleted too. Only the buffered uplinks in that
-/// table are kept.
+/// discarded. The records in the `local_records` table are deleted too. Only the buffered uplinks
+/// in that table are kept.
 pub struct NewClusterBatches {
     reader: SnapshotReader,
     generation: u64,
@@ -112,10 +112,10 @@ impl NewClusterBatches {
     }
 }
 
-/// Returns the operations that prepare the `local_records` table for the new cluster. Uplinks that are
-/// waiting to be committed are kept, and all other records are deleted. Buffered uplinks are keyed
-/// by cluster id. Each buffered uplink is therefore stored again under the new cluster's id, so
-/// that the new cluster can find it.
+/// Returns the operations that prepare the `local_records` table for the new cluster. Uplinks that
+/// are waiting to be committed are kept, and all other records are deleted. Buffered uplinks are
+/// keyed by cluster id. Each buffered uplink is therefore stored again under the new cluster's id,
+/// so that the new cluster can find it.
 fn moved_local_records(database: &Database, new: Id) -> Result<Vec<Op>, StorageError> {
     let old = Identity::read(database)?.map(|identity| [BUFFERED, &identity.cluster.0].concat());
     let mut ops = Vec::new();
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storage_changes_its_cluster_at_once_and_keeps_its_event_rows() {
+    fn a_storage_changes_its_cluster_at_once_and_keeps_its_events() {
         let disk = TornDisk::default();
         let database = Database::open(disk).unwrap();
         let contact = Contact {

@@ -97,8 +97,8 @@ enum Decision {
 ///
 /// * `own`: a summary of this node's own Raft log. `me` is this node's raft id.
 /// * `others`: the responses of the other members, keyed by raft id.
-/// * `is_patient`: whether enough time ([`REJOIN_WAIT`]) has passed for the voters to elect a leader.
-///   The wait begins when all voters have responded.
+/// * `is_patient`: whether enough time ([`REJOIN_WAIT`]) has passed for the voters to elect a
+///   leader. The wait begins when all voters have responded.
 fn decide(
     (me, own): (u64, &LogSummary),
     others: &BTreeMap<u64, LogSummary>,
@@ -141,8 +141,8 @@ impl<W: World> RollbackCheck<'_, W> {
     /// * Returns the boot count that the node must use from now on. The boot count in an old copy
     ///   of the data folder might be too low. The corrected count is higher than any boot count
     ///   that the cluster has recorded for this node.
-    /// * Errors: [`StopReason::Rejoin`] if the node was admitted as a new member, [`StopReason::Removed`] if
-    ///   the node was removed from the cluster, or a storage error.
+    /// * Errors: [`StopReason::Rejoin`] if the node was admitted as a new member,
+    ///   [`StopReason::Removed`] if the node was removed from the cluster, or a storage error.
     pub(crate) async fn run(&self, boot: u64) -> Result<u64, StartError> {
         self.world.explain(CHECKING);
         let mut links = BTreeMap::new();
@@ -258,11 +258,11 @@ impl<W: World> RollbackCheck<'_, W> {
 
     async fn request_summary(&self, link: &Link<W>) -> Option<(u64, LogSummary)> {
         let response = link.request(&Request::LogSummary, SUMMARY_TIMEOUT).await;
-        let Ok(Response::LogSummary(recalled)) = response else { return None };
+        let Ok(Response::LogSummary(summary)) = response else { return None };
         let state = link.watch();
         let LinkState::Up { hello, .. } = &*state.borrow_watched() else { return None };
         let is_member = hello.cluster == Some(self.identity.cluster);
-        Some((hello.raft_id.filter(|_| is_member)?, *recalled))
+        Some((hello.raft_id.filter(|_| is_member)?, *summary))
     }
 
     /// Tells the operator which members this node is waiting for, and how to get the node running
@@ -377,7 +377,7 @@ impl<W: World> RollbackCheck<'_, W> {
 }
 
 fn responds_as<W: World>(link: &Link<W>, id: u64) -> bool {
-    matches!(&*link.watch().borrow_watched(), LinkState::Up { hello, .. } if hello.raft_id == Some(id))
+    matches!(link.state(), LinkState::Up { hello, .. } if hello.raft_id == Some(id))
 }
 
 /// Stops this node if a peer reports that this node's storage lacks previously acknowledged data.

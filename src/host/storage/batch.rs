@@ -24,8 +24,8 @@ pub enum Meta {
     Admission,
     /// The gaps in this node's copy of the event log, as ranges of sequence numbers.
     MissingEvents,
-    /// The storage file's inode number and creation time ([`Stamp`](super::Stamp)), as recorded at
-    /// the last boot.
+    /// The storage file's inode number and creation time ([`FileStamp`](super::FileStamp)), as
+    /// recorded at the last boot.
     File,
     /// Fingerprints of the node's two key files, `node.key` and `data.key`. The node uses the
     /// fingerprints to detect key files that do not match this storage file.
@@ -114,7 +114,7 @@ pub enum Op {
         /// snapshots that are in use.
         keep: Vec<u64>,
     },
-    /// Inserts or replaces one row of the event log.
+    /// Inserts or replaces one event record.
     PutEvent {
         /// Sequence number of the event.
         sequence: u64,
@@ -126,9 +126,8 @@ pub enum Op {
         /// Sequence number of the first event to keep.
         sequence: u64,
     },
-    /// Inserts or replaces a local key-value record, which is not replicated to other nodes. In the
-    /// code, a local key-value record is called a *cursor*. For example, a node reserves a range of
-    /// downlink frame counters, and uses a cursor to record how many it has used.
+    /// Inserts or replaces a local key-value record, which is not replicated to other nodes. For
+    /// example, a node records how many of its reserved downlink frame counters it has used.
     PutLocalRecord {
         /// The record's key. Callers should keep keys to at most 512 bytes, but the limit is not
         /// enforced.

@@ -74,7 +74,7 @@ pub fn snapshot_index_of(record: &[u8]) -> Result<Option<u64>, StorageError> {
 /// Reads the replicated state from the current snapshot. Returns the empty initial state if there
 /// is no snapshot.
 ///
-/// * Errors: if a record is damaged, if a piece of the snapshot is missing, or if this version
+/// * Errors: if a record is damaged, if a chunk of the snapshot is missing, or if this version
 ///   cannot read the data.
 pub fn snapshot_of(database: &Database) -> Result<StoredState, StorageError> {
     let Some(bytes) = database.meta(Meta::Snapshot)? else {
@@ -135,7 +135,7 @@ mod tests {
         let normal = record(1, EntryPayload::Normal(Payload(command.clone())));
         let mut chunks = State::new().snapshot();
         let chunk: Bytes = chunks.next_chunk().unwrap().into();
-        assert_eq!(chunks.next_chunk(), None, "an empty state is one piece");
+        assert_eq!(chunks.next_chunk(), None, "an empty state is one chunk");
         let meta = SnapshotMeta { last_log_id: Some(log_id(0)), ..SnapshotMeta::default() };
         let snapshot = SnapshotRecord { generation: 3, chunks: 1, bytes: chunk.len() as u64, meta };
         let batch = Batch::new()
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_piece_is_an_error_that_names_it() {
+    fn a_missing_chunk_is_an_error_that_names_it() {
         let database = Database::open(TornDisk::default()).unwrap();
         let meta = SnapshotMeta::default();
         let snapshot = SnapshotRecord { generation: 3, chunks: 1, bytes: 9, meta };

@@ -83,7 +83,7 @@ impl Database {
         })
     }
 
-    /// Returns at most `limit` rows of the event log in order, beginning at sequence number `from`.
+    /// Returns at most `limit` event records in order, beginning at sequence number `from`.
     pub fn events(&self, from: u64, limit: usize) -> Result<Vec<(u64, Bytes)>, StorageError> {
         self.read(|engine| {
             let table = engine.table(EVENTS)?;

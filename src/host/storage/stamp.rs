@@ -2,10 +2,10 @@
 //! metadata.
 //!
 //! A copy of a file has the same contents as the original, but a different inode number and
-//! creation time. The node records the storage file's inode number and creation time (a [`FileStamp`])
-//! in the file itself. If the recorded values differ from those that the file system reports, the
-//! file is a copy. Restoring a disk snapshot preserves the inode number and creation time, so this
-//! module cannot detect that kind of rollback.
+//! creation time. The node records the storage file's inode number and creation time (a
+//! [`FileStamp`]) in the file itself. If the recorded values differ from those that the file system
+//! reports, the file is a copy. Restoring a disk snapshot preserves the inode number and creation
+//! time, so this module cannot detect that kind of rollback.
 
 use minicbor::{Decode, Encode};
 

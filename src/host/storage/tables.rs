@@ -12,7 +12,7 @@ pub(crate) const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::
 /// The snapshot table, which maps a snapshot id and a chunk index to the contents of the chunk.
 pub(crate) const SNAPSHOT: TableDefinition<'static, (u64, u32), &[u8]> =
     TableDefinition::new("snapshot");
-/// The event log: sequence number -> event row.
+/// The event log: sequence number -> event record.
 pub(crate) const EVENTS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("events");
 /// Local records, which are not replicated to other nodes. Keys and values are arbitrary bytes.
 pub(crate) const LOCAL_RECORDS: TableDefinition<'static, &[u8], &[u8]> =

@@ -41,7 +41,7 @@ fn next_batch(database: &Database) -> u64 {
     assert_eq!(log.len() as u64, 2 * next, "log records of whole batches");
     assert_eq!(database.log_bounds().unwrap(), last.map(|last| (0, 2 * last + 1)));
     let records = database.events(0, usize::MAX).unwrap();
-    assert_eq!(records.len() as u64, next, "event rows of whole batches");
+    assert_eq!(records.len() as u64, next, "events of whole batches");
     for (sequence, record) in records {
         assert_eq!(record.len() as u64, 1 + sequence % 700);
     }
@@ -149,7 +149,7 @@ fn a_failed_fsync_is_latched() {
 }
 
 #[test]
-fn after_a_failed_fsync_the_next_start_writes_the_file_anew_and_forgets_its_doubts() {
+fn after_a_failed_fsync_the_next_start_writes_the_file_anew_and_clears_the_flag() {
     let path = std::env::temp_dir().join(format!("tern-suspect-{}", std::process::id()));
     let database = Database::open_folder(&path).unwrap();
     database.commit_one(batch(0)).unwrap();

@@ -1,4 +1,4 @@
-//! Turns a node with empty storage into a cluster member. The node either founds a new cluster, on
+//! Turns a node with empty storage into a cluster member. The node either creates a new cluster, on
 //! its own or with other nodes, or joins an existing cluster.
 //!
 //! [`cluster::bootstrap`] implements the protocol by which several nodes agree to create a new
@@ -45,9 +45,9 @@ const NO_MAJORITY: &str = "the cluster that was found has no majority, and admit
 /// The ways in which a node with empty storage can become a cluster member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapMode {
-    /// The node founds a new single-node cluster.
+    /// The node creates a new single-node cluster.
     Alone,
-    /// The node founds a cluster together with the nodes at these addresses. If one of the seed
+    /// The node creates a cluster together with the nodes at these addresses. If one of the seed
     /// nodes already belongs to a cluster, this node joins that cluster instead.
     Seeds(Vec<PeerAddress>),
     /// The node asks the nodes at these addresses for admission, in order, until one of them admits
@@ -55,9 +55,9 @@ pub enum BootstrapMode {
     Join(Vec<PeerAddress>),
     /// The node uses automatic discovery to find other nodes. The discovery task publishes their
     /// addresses in a shared [`DiscoveryHandle`]. The node joins the cluster of the discovered
-    /// nodes, or founds a cluster with them if none exists yet.
+    /// nodes, or creates a cluster with them if none exists yet.
     Discover {
-        /// The expected number of nodes in the initial cluster, from 1 to 9. Founding the cluster
+        /// The expected number of nodes in the initial cluster, from 1 to 9. Creating the cluster
         /// requires a majority of the expected nodes.
         expect: usize,
     },
@@ -93,7 +93,7 @@ pub(crate) fn intent_of<W: World>(world: &W) -> Result<Option<PendingChange>, Bo
     Ok(world.read_state_file(StateFile::Intent)?.and_then(|bytes| PendingChange::decode(&bytes)))
 }
 
-/// A message about the founding of a cluster, received from another node.
+/// A message about cluster bootstrap, received from another node.
 pub(crate) struct BootstrapMessage {
     pub(crate) from: NodeKey,
     pub(crate) message: Message,
@@ -146,7 +146,7 @@ pub enum BootstrapError {
     )]
     ForeignNodeKey,
     /// The node's stored Paxos promises cannot be read.
-    #[error("the founding that was under way cannot be resumed: {0}")]
+    #[error("the bootstrap that was under way cannot be resumed: {0}")]
     PaxosState(String),
 }
 
@@ -338,9 +338,10 @@ impl<W: World> Bootstrapper<W> {
             if discovers {
                 // A peer might have joined a cluster since this node connected to it. Peers send
                 // their cluster id only in the handshake, so reconnect to get the current id.
-                calls.retain(
-                    |_, state| !matches!(state, LinkState::Up { hello, .. } if !is_open_cluster(hello)),
-                );
+                calls.retain(|_, state| match state {
+                    LinkState::Up { hello, .. } => is_open_cluster(hello),
+                    LinkState::Down(_) | LinkState::Removed => true,
+                });
             }
         };
         drop(calls);
@@ -373,7 +374,7 @@ impl<W: World> Bootstrapper<W> {
         let own = bootstrap_record.raft_id(self.peers.key());
         let Some(raft_id) = own else {
             let mut initial_voters = addresses_of(&bootstrap_record);
-            initial_voters.retain(|founder| *founder != self.address.to_string());
+            initial_voters.retain(|voter| *voter != self.address.to_string());
             return self.admitted(initial_voters).await;
         };
         let cluster = Id(bootstrap_record.cluster_id);

@@ -43,7 +43,7 @@ struct Search {
     /// The addresses to which this node has tried to connect.
     tried: BTreeSet<String>,
     review_at: Instant,
-    /// The latest warning about a problem with founding the cluster.
+    /// The latest warning about a problem with cluster bootstrap.
     warning: Option<String>,
 }
 
@@ -121,8 +121,8 @@ impl<W: World> Bootstrapper<W> {
             }
             self.greet(&mut bootstrap, states, &mut greeted);
             self.report(calls);
-            let look = self.now() + CHECK_INTERVAL;
-            let wake = bootstrap.poll_timeout().map_or(look, |(at, _)| at.min(look));
+            let next_check = self.now() + CHECK_INTERVAL;
+            let wake = bootstrap.poll_timeout().map_or(next_check, |(at, _)| at.min(next_check));
             let ended = core::future::pending::<()>();
             let next = W::Runtime::select3(self.inbox.take(), self.world.sleep_until(wake), ended);
             match next.await {
@@ -140,7 +140,7 @@ impl<W: World> Bootstrapper<W> {
 
     /// Applies the latest discovery results. This method connects to newly discovered addresses. If
     /// a peer has disconnected, the method notifies the Paxos state machine. The method then
-    /// decides whether this node is allowed to start a Paxos round to found a new cluster. This
+    /// decides whether this node is allowed to start a Paxos round to create a new cluster. This
     /// node must try every discovered address before it proposes to create a cluster, because a
     /// cluster might already exist at any of the addresses.
     fn search(
@@ -240,7 +240,7 @@ impl<W: World> Bootstrapper<W> {
                     bootstrap.handle_persisted(self.now(), token);
                 }
                 Effect::Warn(warning) => {
-                    tracing::warn!(reason = %warning, "founding");
+                    tracing::warn!(reason = %warning, "bootstrap");
                     search
                         .iter_mut()
                         .for_each(|one| one.warning = Some(format!("Also, {warning}")));
@@ -283,7 +283,7 @@ fn waiting_text(
     (present, needed): (usize, usize),
 ) -> String {
     if present >= needed {
-        return "the nodes that were found are founding a cluster".to_owned();
+        return "the nodes that were found are creating a cluster".to_owned();
     }
     let info = discovery.info();
     let cause = match warning {

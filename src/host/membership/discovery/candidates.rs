@@ -77,8 +77,8 @@ impl<W: World> CandidateLinks<W> {
         self.links().find(|link| leads_there(&link.state()))
     }
 
-    /// Waits until every link has made at least one connection attempt, or until [`RESPONSE_TIMEOUT`] has
-    /// elapsed.
+    /// Waits until every link has made at least one connection attempt, or until
+    /// [`RESPONSE_TIMEOUT`] has elapsed.
     pub(crate) async fn tried(&self) {
         let tried = async {
             for link in self.links() {

@@ -1,23 +1,26 @@
 //! Boots a node: binds its sockets, makes it a member of a cluster, and starts its event loop and
 //! its Raft log.
 
+mod tasks;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
-use clock::Duration;
 use cluster::discovery::{DiscoveryState, Lookup};
 use cluster::identity::PeerAddress;
 use futures_util::FutureExt as _;
-use node::{Input, Node};
+use node::Node;
 use store::{NodeId, NodeIdentity};
 use zeroize::Zeroizing;
 
+use tasks::spawn_tasks;
+
 use crate::env::disk::Disk;
-use crate::env::mailbox::{Inbox, ItemInbox, Mailbox, mailbox};
+use crate::env::mailbox::{Inbox, ItemInbox, mailbox};
 use crate::env::net::{Datagrams, Listener};
-use crate::env::runtime::{AsyncRuntime, Tx, detach, queue, watched};
+use crate::env::runtime::{Tx, detach, queue, watched};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::api_queue::ApiSender;
 use crate::event_loop::driver::EventLoop;
@@ -25,11 +28,9 @@ use crate::event_loop::handle::{
     Addresses, Handle, Membership, PeerSettings, Settings, StartError,
 };
 use crate::event_loop::load::Load;
-use crate::event_loop::message::{Event, Fatal, Local, ProposerMessage, StopReason};
+use crate::event_loop::message::{Event, Fatal, StopReason};
 use crate::event_loop::mqtt_streams::Connections;
 use crate::event_loop::sockets::{advertised, bind_gateways, bind_mqtt, bind_peers, receive};
-use crate::health::clock_skew;
-use crate::health::regions;
 use crate::membership::bootstrap::{
     BootstrapError, BootstrapMessage, BootstrapMode, Bootstrapped, Bootstrapper, intent_of,
 };
@@ -37,25 +38,18 @@ use crate::membership::commands::{MembershipApi, keep_leaving};
 use crate::membership::discovery::DiscoveryHandle;
 use crate::membership::discovery_probe;
 use crate::membership::identity::{Identity, PendingChange};
-use crate::membership::reconciler;
-use crate::membership::rejoin;
 use crate::peer::Peers;
 use crate::peer::acceptor::Acceptor;
 use crate::peer::address_gossip;
 use crate::peer::message::{Contact, Hello, VERSIONS};
-use crate::peer::outages;
 use crate::peer::rpc::{MemberContext, PeerRpc};
 use crate::raft::Consensus;
-use crate::raft::early_election;
 use crate::raft::machine::link;
-use crate::raft::proposer::Proposer;
-use crate::raft::quorum;
 use crate::recovery::data_folder::{FolderState, check_keys, copied_at, examine, floor_of};
 use crate::recovery::lost_quorum;
 use crate::recovery::merge;
-use crate::recovery::parent_check;
 use crate::recovery::parent_cluster::ParentCluster;
-use crate::recovery::rollback_check::{self, RollbackCheck};
+use crate::recovery::rollback_check::RollbackCheck;
 use crate::recovery::saved_uplinks;
 use crate::storage::StorageError;
 use crate::storage::backfill::{Backfill, Fetcher};
@@ -64,14 +58,6 @@ use crate::storage::log_state::log_state_of;
 /// Maximum number of network inputs that can be queued for the node's event loop. When the queue is
 /// full, further inputs wait in the operating system's buffers.
 const EVENTS_MAX: usize = 4_096;
-/// How often the node checks the state of its links to the members.
-const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// If a peer connection stays silent for this many consecutive checks, the node assumes that the
-/// network is partitioned or the peer has lost power. A process crash is different: the peer's
-/// operating system keeps running and closes the connection immediately.
-const SILENT_CHECKS: u32 = 30;
-/// Smallest change in a peer link's latency that is reported to the node's event loop.
-const TRANSIT_CHANGE_MIN: Duration = Duration::from_millis(5);
 
 /// Returns whether the old storage must be moved to another folder before booting, because the node
 /// is switching to another cluster.
@@ -105,8 +91,8 @@ pub fn note_removal<W: World>(world: &W) -> Result<bool, BootstrapError> {
     Ok(false)
 }
 
-/// Decides how a node with empty storage becomes a member of a cluster. The argument `told` comes
-/// from the settings, and says whether to create a new cluster or join an existing one. If a
+/// Decides how a node with empty storage becomes a member of a cluster. The argument `configured`
+/// comes from the settings, and says whether to create a new cluster or join an existing one. If a
 /// pending membership change is recorded on disk, that change overrides the settings.
 fn bootstrap_mode_of<W: World>(
     world: &W,
@@ -161,8 +147,8 @@ pub async fn start<W: World>(
     }
     let BoundSockets { sockets, mqtt, peer_listener, addresses } = bound;
     if let Some(listener) = peer_listener {
-        let door = Acceptor::new(peers.clone(), Arc::clone(&rpc));
-        detach::<W::Runtime>(peers.clone().while_open(door.serve(listener)));
+        let acceptor = Acceptor::new(peers.clone(), Arc::clone(&rpc));
+        detach::<W::Runtime>(peers.clone().while_open(acceptor.serve(listener)));
     }
     let listeners = Listeners { sockets, mqtt, addresses, connections_max };
     let booting = BootingNode { world, disk, peers: peers.clone(), config, address, inbox };
@@ -205,7 +191,7 @@ impl<W: World> BootingNode<W> {
             Some(PendingChange::Join { to, admission, .. }) => (to, admission),
             Some(_) | None => (None, None),
         };
-        let mut forming = Bootstrapper {
+        let mut bootstrapper = Bootstrapper {
             world: world.clone(),
             disk: disk.clone(),
             peers: peers.clone(),
@@ -216,7 +202,7 @@ impl<W: World> BootingNode<W> {
             admission,
             inbox,
         };
-        let bootstrapped = forming.run(&bootstrap_mode).await?;
+        let bootstrapped = bootstrapper.run(&bootstrap_mode).await?;
         check_keys(&disk, peers.key(), &bootstrapped).await?;
         merge::run_pending(&disk, rpc, &bootstrapped).await?;
         let boot = if found.is_maybe_stale {
@@ -228,9 +214,9 @@ impl<W: World> BootingNode<W> {
         };
         let log_state = log_state_of(disk.database())?;
         let next = intent_of(&world)?.and_then(|intent| intent.then(&bootstrapped.identity));
-        let kept = next.as_ref().map(PendingChange::encode);
+        let stored = next.as_ref().map(PendingChange::encode);
         world
-            .write_state_file(StateFile::Intent, kept.as_deref())
+            .write_state_file(StateFile::Intent, stored.as_deref())
             .map_err(BootstrapError::StateFile)?;
         peers.update_hello(|hello| {
             hello.cluster = Some(bootstrapped.identity.cluster);
@@ -244,10 +230,10 @@ impl<W: World> BootingNode<W> {
         node.set_copied_at(copied_at(disk.database())?);
         saved_uplinks::import_uplinks(&world, &disk).await?;
         let keys = Node::local_record_prefixes(bootstrapped.identity.cluster);
-        let [used, kept] = keys.map(|key| disk.database().local_records(&key));
+        let [used, stored] = keys.map(|key| disk.database().local_records(&key));
         let cluster = bootstrapped.identity.cluster;
         let unknown =
-            node.restore_local_records(world.now(), cluster, used?.into_iter().chain(kept?));
+            node.restore_local_records(world.now(), cluster, used?.into_iter().chain(stored?));
         if unknown > 0 {
             tracing::error!(
                 unknown,
@@ -319,24 +305,23 @@ impl<W: World> Member<W> {
     ) -> Result<Handle<W>, StartError> {
         let Self { world, disk, peers, address, listed, bootstrapped, node } = self;
         let Bootstrapped { identity, data_key } = bootstrapped;
-        let ((machine, calls_of_log), (callers, people)) =
-            (link::<W::Runtime>(), ApiSender::open());
+        let ((machine, raft_calls), (callers, api)) = (link::<W::Runtime>(), ApiSender::open());
         let (events_in, events) = queue::<W::Runtime, _>(EVENTS_MAX);
         let ((local, locals), (proposer_tx, proposer_rx)) = (mailbox(), mailbox());
         let (first_failure, fatal) = watched::<W::Runtime, Option<StopReason>>(None);
         let first_failure = Fatal::new(Mutex::new(first_failure));
         peers.set_members(&identity.contacts, []);
         let (load, queued_messages) = (Arc::new(Load::default()), Arc::new(AtomicUsize::new(0)));
-        let (ledger, missing_events) = Backfill::load(disk.clone())?;
-        let (members, ledger) = (Arc::new(peers.clone()), Arc::new(ledger));
-        let node_loop = EventLoop {
+        let (backfill, missing_events) = Backfill::load(disk.clone())?;
+        let (members, backfill) = (Arc::new(peers.clone()), Arc::new(backfill));
+        let event_loop = EventLoop {
             world: world.clone(),
             disk: disk.clone(),
             node,
             sockets: listeners.sockets.clone(),
-            raft_calls: calls_of_log,
+            raft_calls,
             locals: ItemInbox::new(locals),
-            api: people,
+            api,
             local: local.clone(),
             events,
             streams: crate::event_loop::mqtt_inputs::StreamInputs::new(),
@@ -348,7 +333,7 @@ impl<W: World> Member<W> {
             raft_id: identity.raft_id,
             chunk_bytes: raft.chunk_bytes,
             queued_messages: Arc::clone(&queued_messages),
-            backfill: Arc::clone(&ledger),
+            backfill: Arc::clone(&backfill),
             fatal: first_failure.clone(),
             controls: BTreeMap::new(),
             calls: BTreeMap::new(),
@@ -356,7 +341,7 @@ impl<W: World> Member<W> {
             holdings: None,
             load: Arc::clone(&load),
         };
-        detach::<W::Runtime>(node_loop.run());
+        detach::<W::Runtime>(event_loop.run());
         let raft = of_member(raft, &identity, &disk)?;
         let consensus = Consensus::start_among(members, disk.clone(), machine, raft).await?;
         let context = Arc::new(MemberContext {
@@ -378,13 +363,9 @@ impl<W: World> Member<W> {
         address_gossip::spawn(&peers, listed, first_failure.clone());
         spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
         let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
-        let fetcher = Fetcher {
-            peers: peers.clone(),
-            context: Arc::clone(&context),
-            backfill: ledger,
-            source: None,
-        };
-        open(fetcher.run(missing_events).boxed());
+        open(
+            Fetcher::new(peers.clone(), Arc::clone(&context), backfill).run(missing_events).boxed(),
+        );
         if matches!(next, Some(PendingChange::Leave { .. })) {
             open(keep_leaving(MembershipApi { world: world.clone(), rpc }).boxed());
         }
@@ -406,41 +387,6 @@ fn of_member(
         floor: floor_of(disk.database())?,
         ..raft
     })
-}
-
-/// Starts the background tasks that connect the Raft log to the node's event loop and to other
-/// nodes.
-fn spawn_tasks<W: World>(
-    world: &W,
-    rpc: &Arc<PeerRpc<W>>,
-    context: &Arc<MemberContext<W>>,
-    proposer_rx: Inbox<W::Runtime, ProposerMessage<W::Runtime>>,
-    failure: Fatal<W::Runtime>,
-) {
-    let (peers, consensus, local) = (&rpc.peers, context.consensus.clone(), context.local.clone());
-    let proposer = Proposer {
-        world: world.clone(),
-        peers: peers.clone(),
-        consensus: consensus.clone(),
-        inbox: proposer_rx,
-        own: context.proposer.clone(),
-        local: local.clone(),
-        measured: Arc::clone(&context.proposals),
-    };
-    proposer.spawn();
-    let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
-    open(early_election::watch::<W>(consensus.clone(), peers.clone()).boxed());
-    quorum::spawn::<W>(consensus, peers.clone(), local.clone(), failure.clone());
-    open(
-        rollback_check::stop_if_rolled_back(peers.clone(), Arc::clone(context), failure.clone())
-            .boxed(),
-    );
-    open(parent_check::watch(peers.clone(), Arc::clone(context)).boxed());
-    open(rejoin::watch(Arc::clone(rpc), Arc::clone(context)).boxed());
-    open(reconciler::run(world.clone(), peers.clone(), Arc::clone(context)).boxed());
-    open(clock_skew::watch(world.clone(), peers.clone(), Arc::clone(context)).boxed());
-    open(outages::watch(peers.clone()).boxed());
-    open(watch_links(peers.clone(), local, failure).boxed());
 }
 
 impl<W: World> Listeners<W> {
@@ -468,8 +414,8 @@ fn create_peers<W: World>(
     found: &FolderState,
 ) -> Result<Peers<W>, BootstrapError> {
     let secret = match world.read_state_file(StateFile::NodeKey)? {
-        Some(kept) => {
-            kept.as_slice().try_into().map_err(|_| BootstrapError::NodeKey(kept.len()))?
+        Some(stored) => {
+            stored.as_slice().try_into().map_err(|_| BootstrapError::NodeKey(stored.len()))?
         }
         None => {
             let drawn = world.seed();
@@ -539,56 +485,6 @@ fn membership_of<W: World>(
             .collect(),
         identity: NodeIdentity { key: peers.key().0, name, address },
         data_key: data_key.clone(),
-    }
-}
-
-/// Tells the node's event loop which other nodes are reachable, and shuts the node down if it has
-/// been removed from the cluster.
-async fn watch_links<W: World>(
-    peers: Peers<W>,
-    local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    fatal: Fatal<W::Runtime>,
-) {
-    let mut reported: BTreeMap<u64, (Option<u64>, Duration)> = BTreeMap::new();
-    let mut silences: BTreeMap<u64, u32> = BTreeMap::new();
-    loop {
-        let states = peers.statuses();
-        silences.retain(|id, _| states.get(id).is_some_and(|state| state.silent));
-        for (id, _) in states.iter().filter(|(_, state)| state.silent) {
-            let looks = silences.entry(*id).or_default();
-            *looks += 1;
-            if *looks == SILENT_CHECKS {
-                local.push(Local::Input(Input::PeerSilent { node: *id }));
-            }
-        }
-        for (id, state) in &states {
-            if state.removed {
-                fatal.raise(StopReason::Removed);
-            }
-            let (node, transit) = (*id, state.transit);
-            let tell = |up| local.push(Local::Input(Input::PeerLink { node, up, transit }));
-            let before = reported.get(id).copied();
-            let is_as_before = |(responsive, reported): (Option<u64>, Duration)| {
-                responsive == state.responsive && transit.abs_diff(reported) <= TRANSIT_CHANGE_MIN
-            };
-            if before.is_some_and(is_as_before) {
-                continue;
-            }
-            reported.insert(node, (state.responsive, transit));
-            // A new connection implies that the previous connection broke, so report the link as
-            // down before reporting it as up.
-            let last = before.and_then(|(responsive, _)| responsive);
-            if state.responsive.is_none() || last.is_some_and(|last| Some(last) != state.responsive)
-            {
-                tell(false);
-            }
-            if state.responsive.is_some() {
-                tell(true);
-                regions::note(&peers, *id);
-            }
-        }
-        reported.retain(|id, _| states.contains_key(id));
-        W::Runtime::sleep(LINK_CHECK_INTERVAL).await;
     }
 }
 

@@ -6,11 +6,12 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Weak;
 
 use bytes::BytesMut;
-use clock::{Instant, Now, WallTime};
+use clock::{Duration, Instant, Now, WallTime};
 use openraft_rt_tokio::TokioRuntime;
 
 use super::*;
 use crate::env::net::{Reader, Stream, Writer};
+use crate::env::runtime::AsyncRuntime as _;
 use crate::peer::CookieKey;
 use crate::storage::faulty_disk::TornDisk;
 use crate::storage::{Batch, Database};
@@ -150,7 +151,7 @@ impl World for Lonely {
     }
 }
 
-fn place(bootstrap_mode: BootstrapMode) -> PeerSettings {
+fn peer_settings(bootstrap_mode: BootstrapMode) -> PeerSettings {
     PeerSettings {
         listen: vec![HERE],
         name: "tern@here".to_owned(),
@@ -171,7 +172,7 @@ async fn fail(key_bytes: usize) -> (Lonely, StartError) {
         gateways: Vec::new(),
         mqtt: Vec::new(),
         connections_max: 1,
-        peers: place(BootstrapMode::Alone),
+        peers: peer_settings(BootstrapMode::Alone),
         node: Box::new(|_| unreachable!("the start fails earlier")),
         raft: crate::raft::Settings::default(),
     };
@@ -217,7 +218,7 @@ fn the_very_first_greeting_tells_how_the_node_finds_its_cluster() {
         let found = examine(&disk).await.unwrap();
         let all: Vec<PeerAddress> = vec!["here:1".parse().unwrap(), "there:1".parse().unwrap()];
         let hello = |bootstrap_mode| {
-            create_peers(&world, &place(bootstrap_mode), &all[0], &found).unwrap().hello()
+            create_peers(&world, &peer_settings(bootstrap_mode), &all[0], &found).unwrap().hello()
         };
         assert!(hello(BootstrapMode::Seeds(all.clone())).seeds.is_some());
         assert!(hello(BootstrapMode::Join(all.clone())).joining);

@@ -53,7 +53,7 @@ fn refusal(address: &str, why: &dyn core::fmt::Display) -> Failure {
 
 impl Expected {
     /// Returns whether this connection failure should be logged. An unresponsive member is not
-    /// logged here, because the `absence` module logs that case.
+    /// logged here, because the `outages` module logs that case.
     pub(super) fn is_noted(self, miss: &FailedAttempt) -> bool {
         match self {
             Self::Any | Self::Node(_) => true,

@@ -292,8 +292,8 @@ impl<W: World> Link<W> {
 
     /// Sends a one-way message. Returns false if the message was not sent. A result of true does
     /// not guarantee delivery.
-    pub(crate) fn notify(&self, tell: &Notification) -> bool {
-        let body = encode(tell);
+    pub(crate) fn notify(&self, notification: &Notification) -> bool {
+        let body = encode(notification);
         let goes = self.is_up() && self.shared.has_space(body.len());
         if goes {
             self.outbox.push(Outgoing::Notification { body });
@@ -383,9 +383,9 @@ impl<W: World> Shared<W> {
         }
     }
 
-    /// Extracts the peer's status from the response to a liveness check. The argument `in_flight` is
-    /// the time at which this node sent the liveness check. If the response was slow to arrive, the
-    /// peer's wall-clock time in the response is too imprecise and is ignored.
+    /// Extracts the peer's status from the response to a liveness check. The argument `in_flight`
+    /// is the time at which this node sent the liveness check. If the response was slow to arrive,
+    /// the peer's wall-clock time in the response is too imprecise and is ignored.
     fn read_status(&self, body: &[u8], in_flight: Instant, now: Instant) {
         let Some(Response::Pong(status)) = decode(body) else { return };
         let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,9 +1,10 @@
 //! The messages that nodes exchange, and their encoding.
 //!
-//! Each message between nodes has a kind, a request number and a body. A request (`Request`) and its
-//! response (`Response`) carry the same request number. A one-way message (`Notification`) has no response.
-//! The body of a message is encoded in CBOR with numbered fields. The first message on an encrypted
-//! channel is a [`Hello`], in which each node lists the protocol versions that it supports.
+//! Each message between nodes has a kind, a request number and a body. A request (`Request`) and
+//! its response (`Response`) carry the same request number. A one-way message (`Notification`) has
+//! no response. The body of a message is encoded in CBOR with numbered fields. The first message on
+//! an encrypted channel is a [`Hello`], in which each node lists the protocol versions that it
+//! supports.
 
 pub(crate) mod log_state;
 pub(crate) mod merge;
@@ -115,8 +116,8 @@ pub(crate) struct Hello {
     /// discovery (DNS, multicast, etcd or Kubernetes).
     #[n(18)]
     pub(crate) discovery_state: Option<DiscoveryState>,
-    /// What the sender's cluster holds, as [`store::Inventory`] lists it. The value is `None` if the
-    /// sender has not loaded its state, or runs an older version.
+    /// What the sender's cluster holds, as [`store::Inventory`] lists it. The value is `None` if
+    /// the sender has not loaded its state, or runs an older version.
     #[n(19)]
     pub(crate) holds: Option<String>,
     /// Like `parent`, but also after the operator has let both clusters run side by side.
@@ -239,10 +240,10 @@ pub(crate) enum Request {
         #[n(1)]
         cluster: Option<Id>,
     },
-    /// Asks for as many rows of the event log as fit into one response.
+    /// Asks for as many event records as fit into one response.
     #[n(11)]
     Events {
-        /// Sequence number of the first requested row.
+        /// Sequence number of the first requested record.
         #[n(0)]
         from: u64,
         /// The sequence number at which the requested range ends (exclusive).
@@ -330,8 +331,8 @@ pub(crate) enum Response {
     /// transfer.
     #[n(4)]
     Transfer(#[n(0)] u64),
-    /// The response to [`Request::SnapshotEnd`]. The response carries the node's current Raft vote, so
-    /// that the leader can detect a newer leader. If an outdated leader sends
+    /// The response to [`Request::SnapshotEnd`]. The response carries the node's current Raft vote,
+    /// so that the leader can detect a newer leader. If an outdated leader sends
     /// [`Request::SnapshotBegin`], the node rejects the snapshot by responding with this variant.
     #[n(5)]
     Installed(#[n(0)] WireVote),
@@ -341,25 +342,26 @@ pub(crate) enum Response {
     /// The response to [`Request::Admit`] when the cluster has admitted the requesting node.
     #[n(7)]
     Admitted(#[n(0)] Box<Admission>),
-    /// The event log rows that were requested with [`Request::Events`]. The rows are consecutive and
-    /// start at the first requested row.
+    /// The events that were requested with [`Request::Events`]. The records are consecutive and
+    /// start at the first requested record.
     #[n(8)]
     Events(#[n(0)] Vec<EventRecord>),
-    /// The responding node does not have the first row that [`Request::Events`] requested.
+    /// The responding node does not have the first record that [`Request::Events`] requested.
     #[n(9)]
     EventsMissing {
-        /// The sequence number of the first available row after the missing rows. `None` if no
-        /// later row is available.
+        /// The sequence number of the first available record after the missing records. `None` if
+        /// no later record is available.
         #[n(0)]
         next: Option<u64>,
     },
-    /// The response to [`Request::Lags`]: each member's replication lag in log entries, keyed by raft
-    /// id.
+    /// The response to [`Request::Lags`]: each member's replication lag in log entries, keyed by
+    /// raft id.
     #[n(10)]
     Lags(#[n(0)] std::collections::BTreeMap<u64, u64>),
-    /// The responding node's status, sent in response to the liveness check [`Request::Ping`]. Older
-    /// Tern versions respond to a liveness check with [`Response::Yes`] instead. Sending this variant
-    /// to an older version is safe, because older versions accept any response to a liveness check.
+    /// The responding node's status, sent in response to the liveness check [`Request::Ping`].
+    /// Older Tern versions respond to a liveness check with [`Response::Yes`] instead. Sending this
+    /// variant to an older version is safe, because older versions accept any response to a
+    /// liveness check.
     #[n(11)]
     Pong(#[n(0)] NodeStatus),
     /// A summary of the responding node's Raft log, sent in response to [`Request::LogSummary`].
@@ -400,7 +402,7 @@ pub(crate) struct NodeStatus {
     pub(crate) unreachable: Option<u64>,
 }
 
-/// One row of the event log, as it is sent to other nodes.
+/// One event record, as it is sent to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct EventRecord {
     #[n(0)]
@@ -444,7 +446,7 @@ pub(crate) enum Notification {
         #[cbor(with = "minicbor::bytes")]
         Vec<u8>,
     ),
-    /// A message about the founding of a cluster.
+    /// A message about cluster bootstrap.
     #[n(1)]
     Bootstrap(
         #[n(0)]

@@ -90,7 +90,7 @@ fn is_refused(response: &Response) -> bool {
 }
 
 #[test]
-fn a_member_gets_a_snapshot_in_pieces_although_answers_are_lost() {
+fn a_member_gets_a_snapshot_in_chunks_although_responses_are_lost() {
     run(async {
         let hall = Hall::default();
         let short = Settings { snapshot_entries: 50, keep_entries: 1, ..settings() };
@@ -110,7 +110,7 @@ fn a_member_gets_a_snapshot_in_pieces_although_answers_are_lost() {
         }
         assert_eq!(tape.commands(), (0..400).map(command).collect::<Vec<_>>());
         let sent = hall.chunks.load(Ordering::Relaxed);
-        assert!((350..500).contains(&sent), "{sent}: no piece but those lost was sent again");
+        assert!((350..500).contains(&sent), "{sent}: no chunk but those lost was sent again");
         assert!(hall.farthest.load(Ordering::Relaxed) > 300, "progress is shown");
         assert_eq!(late.status().receiving, None);
         // The leader might still be waiting for the follower to acknowledge the last snapshot
@@ -139,7 +139,7 @@ fn who_stands_still_is_not_alone_for_that() {
 }
 
 #[test]
-fn a_snapshot_built_here_spares_the_pieces_of_one_that_is_coming() {
+fn a_snapshot_built_here_spares_the_chunks_of_one_that_is_coming() {
     run(async {
         let (node, _, disk) = start(&TornDisk::default(), settings()).await;
         propose(&node, 0..20).await;
@@ -182,7 +182,7 @@ fn of_two_senders_the_newer_leader_s_snapshot_is_taken() {
 }
 
 #[test]
-fn a_piece_that_comes_twice_counts_once_and_none_is_left_out() {
+fn a_chunk_that_comes_twice_counts_once_and_none_is_left_out() {
     run(async {
         let (node, _, disk) = start(&TornDisk::default(), settings()).await;
         propose(&node, 0..1).await;
@@ -207,7 +207,7 @@ fn a_piece_that_comes_twice_counts_once_and_none_is_left_out() {
 }
 
 #[test]
-fn a_full_disk_refuses_a_piece_and_takes_it_later() {
+fn a_full_disk_refuses_a_chunk_and_takes_it_later() {
     run(async {
         let torn = TornDisk::default();
         let (node, _, disk) = start(&torn, settings()).await;
@@ -226,7 +226,7 @@ fn a_full_disk_refuses_a_piece_and_takes_it_later() {
 }
 
 #[test]
-fn an_fsync_that_fails_under_a_piece_stops_the_node() {
+fn an_fsync_that_fails_under_a_chunk_stops_the_node() {
     run(async {
         let torn = TornDisk::default();
         let (node, _, _) = start(&torn, settings()).await;
@@ -242,7 +242,7 @@ fn an_fsync_that_fails_under_a_piece_stops_the_node() {
 }
 
 #[test]
-fn pieces_of_a_snapshot_cut_short_by_a_power_cut_are_swept() {
+fn chunks_of_a_snapshot_cut_short_by_a_power_cut_are_swept() {
     run(async {
         let torn = TornDisk::default();
         let (node, _, disk) = start(&torn, settings()).await;

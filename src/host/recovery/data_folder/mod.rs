@@ -5,9 +5,9 @@
 //! A Raft member must never forget its votes or the log entries that it has acknowledged. A copy of
 //! the storage file lacks any votes and log entries that the member wrote after the copy was made.
 //! To detect that the storage file has been copied, the node records the file's inode and creation
-//! time ([`Stamp`]) inside the file. A node that boots from a copied storage file therefore cannot
-//! simply resume its role in Raft. The [`crate::recovery::rollback_check`] module decides how a
-//! node with a copied storage file can rejoin the cluster.
+//! time ([`FileStamp`]) inside the file. A node that boots from a copied storage file therefore
+//! cannot simply resume its role in Raft. The [`crate::recovery::rollback_check`] module decides
+//! how a node with a copied storage file can rejoin the cluster.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -134,7 +134,8 @@ struct KeyFingerprints {
 /// checks.
 ///
 /// * `node`: the public half of the node's identity key.
-/// * Errors: [`BootstrapError::ForeignDataKey`], [`BootstrapError::ForeignNodeKey`], or a storage error.
+/// * Errors: [`BootstrapError::ForeignDataKey`], [`BootstrapError::ForeignNodeKey`], or a storage
+///   error.
 pub(crate) async fn check_keys(
     disk: &impl Disk,
     node: NodeKey,

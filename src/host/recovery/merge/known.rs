@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn only_events_that_the_other_cluster_never_had_are_lacking() {
+    fn only_events_that_the_other_cluster_never_had_are_missing() {
         let fingerprints = vec![Fingerprint::of(&uplink(1, 50, 7, 1_000))];
         let mut known = KnownEvents::default();
         known.add(&FingerprintPage { merges: 0, bounds: (50, 51), fingerprints, until: 51 });

@@ -192,7 +192,7 @@ impl<R: AsyncRuntime, D: Disk> Backfill<R, D> {
         missing.remove(0, first);
         if from < to {
             missing.add(from, to);
-            tracing::info!(from, to, "event rows are missing here and are fetched from members");
+            tracing::info!(from, to, "events are missing here and are fetched from members");
         }
         if *missing != known {
             // Save the list of missing events without an fsync. Writes reach the disk in order, so
@@ -257,7 +257,7 @@ impl<R: AsyncRuntime, D: Disk> Backfill<R, D> {
     }
 
     fn give_up(&self, from: u64, to: u64) {
-        tracing::error!(from, to, "event rows are lost: no member has them");
+        tracing::error!(from, to, "events are lost: no member has them");
         let mut missing = self.missing();
         missing.remove(from, to);
         drop(self.disk.commit(Batch::new().with(missing.note()).lazily()));
@@ -289,15 +289,23 @@ enum FetchOutcome {
 /// A background task that fetches missing events from the other members. The task runs for the
 /// lifetime of the node.
 pub(crate) struct Fetcher<W: World> {
-    pub(crate) peers: Peers<W>,
-    pub(crate) context: Arc<MemberContext<W>>,
-    pub(crate) backfill: Arc<Backfill<W::Runtime, W::Disk>>,
+    peers: Peers<W>,
+    context: Arc<MemberContext<W>>,
+    backfill: Arc<Backfill<W::Runtime, W::Disk>>,
     /// Raft id of the member from which this node last fetched events. The node asks this member
     /// first when it needs the next chunk.
-    pub(crate) source: Option<u64>,
+    source: Option<u64>,
 }
 
 impl<W: World> Fetcher<W> {
+    pub(crate) const fn new(
+        peers: Peers<W>,
+        context: Arc<MemberContext<W>>,
+        backfill: Arc<Backfill<W::Runtime, W::Disk>>,
+    ) -> Self {
+        Self { peers, context, backfill, source: None }
+    }
+
     pub(crate) async fn run(mut self, mut woken: Inbox<W::Runtime, ()>) {
         let mut logged: Option<(Instant, Duration)> = None;
         let mut barren: Option<(u64, Instant)> = None;
@@ -311,7 +319,7 @@ impl<W: World> Fetcher<W> {
             self.backfill.trim(first);
             let Some((from, to)) = self.backfill.next() else {
                 if logged.take().is_some() {
-                    tracing::info!("no event rows are missing any more");
+                    tracing::info!("no events are missing any more");
                 }
                 self.notify_loop();
                 if woken.take().await.is_none() {
@@ -336,7 +344,7 @@ impl<W: World> Fetcher<W> {
                     RETRY_DELAY
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "event rows are not fetched now");
+                    tracing::debug!(%error, "events are not fetched now");
                     RETRY_DELAY
                 }
             };
@@ -411,7 +419,7 @@ impl<W: World> Fetcher<W> {
         let now = self.peers.now();
         if logged.is_none_or(|(at, pause)| now.since(at) >= pause) {
             *logged = Some((now, logged.map_or(LOG_INTERVAL, |(_, pause)| pause * 2)));
-            tracing::info!(records, "event rows still missing");
+            tracing::info!(rows = records, "events still missing");
         }
     }
 }

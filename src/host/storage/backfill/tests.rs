@@ -77,7 +77,7 @@ fn ranges_are_added_merged_and_taken_away() {
 }
 
 #[test]
-fn a_node_that_has_all_its_rows_misses_none() {
+fn a_node_that_has_all_its_events_misses_none() {
     let disk = Inline::open(&TornDisk::default());
     disk.put(1..100);
     let backfill = backfill(&disk);
@@ -131,7 +131,7 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
 }
 
 #[test]
-fn rows_that_a_full_disk_keeps_for_later_are_still_missing() {
+fn events_that_a_full_disk_keeps_for_later_are_still_missing() {
     let torn = TornDisk::default();
     let disk = Inline::open(&torn);
     let backfill = backfill(&disk);
@@ -165,8 +165,8 @@ fn what_the_log_keeps_no_more_is_not_wanted() {
 }
 
 #[test]
-fn an_answer_counts_up_to_its_first_gap_or_lie() {
-    // These test rows do not contain validly encoded events, so all of them must be rejected.
+fn a_response_counts_up_to_its_first_gap_or_lie() {
+    // These test records do not contain validly encoded events, so all of them must be rejected.
     assert!(validate(records(5..9), 5, 9).is_empty());
     assert!(validate(records(6..9), 5, 9).is_empty());
 }

@@ -1,0 +1,119 @@
+//! Starts the background tasks of a member, and reports the state of its links to the event loop.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clock::Duration;
+use futures_util::FutureExt as _;
+use node::Input;
+
+use crate::env::mailbox::{Inbox, Mailbox};
+use crate::env::runtime::{AsyncRuntime, detach};
+use crate::env::world::World;
+use crate::event_loop::message::{Fatal, Local, ProposerMessage, StopReason};
+use crate::health::clock_skew;
+use crate::health::regions;
+use crate::membership::reconciler;
+use crate::membership::rejoin;
+use crate::peer::Peers;
+use crate::peer::outages;
+use crate::peer::rpc::{MemberContext, PeerRpc};
+use crate::raft::early_election;
+use crate::raft::proposer::Proposer;
+use crate::raft::quorum;
+use crate::recovery::parent_check;
+use crate::recovery::rollback_check;
+
+/// How often the node checks the state of its links to the members.
+const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// If a peer connection stays silent for this many consecutive checks, the node assumes that the
+/// network is partitioned or the peer has lost power. A process crash is different: the peer's
+/// operating system keeps running and closes the connection immediately.
+const SILENT_CHECKS: u32 = 30;
+/// Smallest change in a peer link's latency that is reported to the node's event loop.
+const TRANSIT_CHANGE_MIN: Duration = Duration::from_millis(5);
+
+/// Starts the background tasks that connect the Raft log to the node's event loop and to other
+/// nodes.
+pub(super) fn spawn_tasks<W: World>(
+    world: &W,
+    rpc: &Arc<PeerRpc<W>>,
+    context: &Arc<MemberContext<W>>,
+    proposer_rx: Inbox<W::Runtime, ProposerMessage<W::Runtime>>,
+    failure: Fatal<W::Runtime>,
+) {
+    let (peers, consensus, local) = (&rpc.peers, context.consensus.clone(), context.local.clone());
+    let proposer = Proposer {
+        world: world.clone(),
+        peers: peers.clone(),
+        consensus: consensus.clone(),
+        inbox: proposer_rx,
+        own: context.proposer.clone(),
+        local: local.clone(),
+        measured: Arc::clone(&context.proposals),
+    };
+    proposer.spawn();
+    let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
+    open(early_election::watch::<W>(consensus.clone(), peers.clone()).boxed());
+    quorum::spawn::<W>(consensus, peers.clone(), local.clone(), failure.clone());
+    open(
+        rollback_check::stop_if_rolled_back(peers.clone(), Arc::clone(context), failure.clone())
+            .boxed(),
+    );
+    open(parent_check::watch(peers.clone(), Arc::clone(context)).boxed());
+    open(rejoin::watch(Arc::clone(rpc), Arc::clone(context)).boxed());
+    open(reconciler::run(world.clone(), peers.clone(), Arc::clone(context)).boxed());
+    open(clock_skew::watch(world.clone(), peers.clone(), Arc::clone(context)).boxed());
+    open(outages::watch(peers.clone()).boxed());
+    open(watch_links(peers.clone(), local, failure).boxed());
+}
+
+/// Tells the node's event loop which other nodes are reachable, and shuts the node down if it has
+/// been removed from the cluster.
+async fn watch_links<W: World>(
+    peers: Peers<W>,
+    local: Mailbox<W::Runtime, Local<W::Runtime>>,
+    fatal: Fatal<W::Runtime>,
+) {
+    let mut reported: BTreeMap<u64, (Option<u64>, Duration)> = BTreeMap::new();
+    let mut silences: BTreeMap<u64, u32> = BTreeMap::new();
+    loop {
+        let states = peers.statuses();
+        silences.retain(|id, _| states.get(id).is_some_and(|state| state.silent));
+        for (id, _) in states.iter().filter(|(_, state)| state.silent) {
+            let checks = silences.entry(*id).or_default();
+            *checks += 1;
+            if *checks == SILENT_CHECKS {
+                local.push(Local::Input(Input::PeerSilent { node: *id }));
+            }
+        }
+        for (id, state) in &states {
+            if state.removed {
+                fatal.raise(StopReason::Removed);
+            }
+            let (node, transit) = (*id, state.transit);
+            let report = |up| local.push(Local::Input(Input::PeerLink { node, up, transit }));
+            let before = reported.get(id).copied();
+            let is_as_before = |(responsive, reported): (Option<u64>, Duration)| {
+                responsive == state.responsive && transit.abs_diff(reported) <= TRANSIT_CHANGE_MIN
+            };
+            if before.is_some_and(is_as_before) {
+                continue;
+            }
+            reported.insert(node, (state.responsive, transit));
+            // A new connection implies that the previous connection broke, so report the link as
+            // down before reporting it as up.
+            let last = before.and_then(|(responsive, _)| responsive);
+            if state.responsive.is_none() || last.is_some_and(|last| Some(last) != state.responsive)
+            {
+                report(false);
+            }
+            if state.responsive.is_some() {
+                report(true);
+                regions::note(&peers, *id);
+            }
+        }
+        reported.retain(|id, _| states.contains_key(id));
+        W::Runtime::sleep(LINK_CHECK_INTERVAL).await;
+    }
+}
