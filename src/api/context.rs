@@ -63,7 +63,7 @@ pub(super) enum Action {
     NoSuchUser { password: Secret },
     /// Log out. The fields are the login token's hash and expiry time.
     Logout([u8; 32], WallTime),
-    /// Respond with rows from the event log.
+    /// Respond with records from the event log.
     Read { reader: EventReader, wait: bool },
     /// Respond with recent entries from the activity feed that `tern watch` displays.
     Watch { watcher: Watcher, wait: bool },

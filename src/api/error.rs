@@ -73,7 +73,7 @@ pub enum Unavailable {
          its cluster yet: its log and /health/ready say what it waits for"
     )]
     Copied,
-    /// This node's copy of the event log is incomplete. Other nodes have the missing rows.
+    /// This node's copy of the event log is incomplete. Other nodes have the missing records.
     #[error("this node is catching up and does not have these events yet: try again, or wait")]
     CatchingUp,
     /// The node is stopping.

@@ -1,8 +1,8 @@
-//! Serves API requests that read the event log or the live view (the activity feed that
-//! `tern watch` displays). The `EventReader` struct holds the state of one request to read the event
-//! log. The `Watcher` struct holds the state of one `tern watch` request. A client can long-poll,
-//! which means that its request stays pending until the next event. The node responds to a long
-//! poll as soon as one matching event occurs. To receive further events, the client must send a new
+//! Serves API requests that read the event log or the live view (the activity feed that `tern
+//! watch` displays). The `EventReader` struct holds the state of one request to read the event log.
+//! The `Watcher` struct holds the state of one `tern watch` request. A client can long-poll, which
+//! means that its request stays pending until the next event. The node responds to a long poll as
+//! soon as one matching event occurs. To receive further events, the client must send a new
 //! request. Because clients pull events in this way, a slow client delays neither the node nor
 //! other clients.
 
@@ -122,8 +122,8 @@ pub(super) struct Feeds {
     /// return.
     readings: BTreeMap<Token, (CallId, bool)>,
     waiting: VecDeque<EventReader>,
-    /// The event log rows that are not yet on this node's disk. If an API request needs event log
-    /// rows that this node has not fetched yet, the request waits in the queue below.
+    /// The event records that are not yet on this node's disk. If an API request needs event
+    /// records that this node has not fetched yet, the request waits in the queue below.
     missing: MissingEvents,
     stalled: VecDeque<EventReader>,
     ring: VecDeque<WatchItem>,
@@ -132,7 +132,7 @@ pub(super) struct Feeds {
 }
 
 impl Feeds {
-    /// Starts reading the event log for an API request. If there are no new rows, the request
+    /// Starts reading the event log for an API request. If there are no new records, the request
     /// either stays pending or is completed with an empty page.
     pub(super) fn read(
         &mut self,
@@ -174,10 +174,10 @@ impl Feeds {
         queue.push_back(reader);
     }
 
-    /// Updates the list of event log rows that this node lacks.
+    /// Updates the list of event records that this node lacks.
     ///
-    /// * Returns all requests that were waiting for this node to fetch missing rows. The caller
-    ///   must retry these requests. If the node still lacks the event log rows that a retried
+    /// * Returns all requests that were waiting for this node to fetch missing records. The caller
+    ///   must retry these requests. If the node still lacks the event records that a retried
     ///   request needs, the request waits again.
     pub(super) fn set_missing_events(&mut self, missing: MissingEvents) -> VecDeque<EventReader> {
         self.missing = missing;
@@ -198,11 +198,11 @@ impl Feeds {
         self.readings.remove(&token).map(|(_, wait)| wait)
     }
 
-    /// Responds to an event log request, using the rows that the I/O layer has read from disk.
+    /// Responds to an event log request, using the records that the I/O layer has read from disk.
     ///
-    /// * If more rows must be read from disk, the method hands the request back as `Some(reader)`
-    ///   instead of responding. For example, another read is needed if no row has matched the
-    ///   request's filters yet.
+    /// * If more records must be read from disk, the method hands the request back as
+    ///   `Some(reader)` instead of responding. For example, another read is needed if no record has
+    ///   matched the request's filters yet.
     pub(super) fn scanned(
         &mut self,
         view: &ApiView<'_>,
@@ -210,7 +210,7 @@ impl Feeds {
         effects: &mut VecDeque<Effect>,
     ) -> Option<EventReader> {
         let Scan { mut reader, events, progress, began, missing, .. } = scan;
-        // This node tracks which event log rows it lacks, and that list changed during the disk
+        // This node tracks which event records it lacks, and that list changed during the disk
         // read. The read might have skipped events, so start it again from the beginning.
         if missing != self.missing {
             reader.from = began;
@@ -309,7 +309,7 @@ fn page(call: CallId, lines: Vec<WatchItem>, next: u64, missed: u64) -> Effect {
     Effect::Reply { call, result: Ok(Outcome::Watch(page)) }
 }
 
-/// Converts an event log row to its API representation.
+/// Converts an event record to its API representation.
 pub(super) fn item(record: &EventRecord) -> EventItem {
     EventItem {
         sequence: record.sequence,

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn guesses_take_neither_all_places_nor_all_that_wait() {
+    fn failed_logins_take_neither_all_checks_nor_the_whole_queue() {
         let mut limiter = LoginLimiter::default();
         let mut tokens = (0..).map(Token);
         let mut check = |limiter: &mut LoginLimiter, from| {

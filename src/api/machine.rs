@@ -63,7 +63,7 @@ pub struct ApiView<'a> {
 
 impl core::fmt::Debug for ApiView<'_> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "View({:?})", self.now)
+        write!(f, "ApiView({:?})", self.now)
     }
 }
 
@@ -328,7 +328,7 @@ impl Api {
                 ProposalError::NoQuorum => ApiError::Unavailable(Unavailable::NoQuorum),
                 ProposalError::DiskFull => ApiError::Unavailable(Unavailable::DiskFull),
                 ProposalError::TooLarge => {
-                    ApiError::invalid("request", "this is too large for one entry of the log")
+                    ApiError::invalid("request", "this is too large for one entry of the Raft log")
                 }
                 ProposalError::Stopping => ApiError::Unavailable(Unavailable::Stopping),
                 ProposalError::Unknown => ApiError::UnknownOutcome,
@@ -369,7 +369,7 @@ impl Api {
         true
     }
 
-    /// Handles a batch of event log rows that the I/O layer has read for an API client.
+    /// Handles a batch of event records that the I/O layer has read for an API client.
     pub fn handle_events_scanned(&mut self, view: &ApiView<'_>, token: Token, scan: Scan) {
         if let Some(wait) = self.feeds.take_reading(token)
             && let Some(reader) = self.feeds.scanned(view, scan, &mut self.effects)
@@ -378,7 +378,7 @@ impl Api {
         }
     }
 
-    /// Records which event log rows are missing from this node's disk.
+    /// Records which event records are missing from this node's disk.
     pub fn handle_missing_events(&mut self, view: &ApiView<'_>, missing: MissingEvents) {
         for reader in self.feeds.set_missing_events(missing) {
             self.read(view, reader, true);
@@ -393,7 +393,7 @@ impl Api {
         }
     }
 
-    /// Delivers a new event log row to the API clients that are waiting for it.
+    /// Delivers a new event record to the API clients that are waiting for it.
     pub fn handle_event(&mut self, record: &EventRecord) {
         self.feeds.handle_event(record, &mut self.effects);
     }
@@ -415,7 +415,7 @@ impl Api {
 
     fn begin(&mut self, call: CallId, commands: Vec<Command>, outcome: Outcome) {
         if self.writes.len() >= WRITES_MAX {
-            let text = format!("{WRITES_MAX} calls wait for the log already: try again later");
+            let text = format!("{WRITES_MAX} calls wait for a commit already: try again later");
             return self.reply(call, Err(ApiError::ResourceExhausted(text)));
         }
         if sabotage::planted(Bug::ResponseBeforeCommit)

@@ -8,7 +8,7 @@ use super::wire::{
     DeviceKeys, DeviceKeysDetails, DeviceListItem, DeviceProfile, DeviceProfileDetails,
     DeviceProfileListItem, DeviceVerdict, DevicesExport, DevicesImport, DiscoveryInfo, Empty,
     EventPage, ExportQuery, Gateway, GatewayDetails, GatewayListItem, Health, ImportReport, List,
-    ListQuery, LoginToken, MemberEventPage, MembershipAnswer, Metric, MqttClients, MqttRoutes,
+    ListQuery, LoginToken, MemberEventPage, MembershipResponse, Metric, MqttClients, MqttRoutes,
     MqttSession, MqttUser, MqttUserCreated, NewPassword, NewUser, NextFCntDown, NodeInfo,
     PartitionInfo, Profile, QueueItem, QueueItems, RandomDevAddr, RouteCheck, Tenant,
     TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,
@@ -406,7 +406,7 @@ pub enum Operation {
     BackUp {
         /// The passphrase that encrypts the keys in the backup.
         passphrase: Secret,
-        /// Whether the backup omits the rows of the event log.
+        /// Whether the backup omits the records of the event log.
         without_events: bool,
     },
     /// Serve a read-only operation from this node's local state, even if that state is stale. The
@@ -524,7 +524,7 @@ pub enum Outcome {
     ClusterSettings(Box<ClusterSettings>),
     /// The response to [`Operation::JoinCluster`], [`Operation::LeaveCluster`] and
     /// [`Operation::RemoveMember`].
-    Membership(MembershipAnswer),
+    Membership(MembershipResponse),
     /// The response to [`Operation::GetHealth`].
     Health(Health),
     /// The response to [`Operation::GetMetrics`]. Metrics are not serialized as JSON, because the

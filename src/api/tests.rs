@@ -190,14 +190,14 @@ impl Fixture {
         call
     }
 
-    fn answer(&mut self, call: CallId) -> Option<Result<Outcome, ApiError>> {
+    fn response(&mut self, call: CallId) -> Option<Result<Outcome, ApiError>> {
         let at = self.responses.iter().position(|(other, _)| *other == call)?;
         self.responses.remove(at).map(|(_, result)| result)
     }
 
     fn call(&mut self, credentials: &Credentials, op: Operation) -> Result<Outcome, ApiError> {
         let call = self.begin(credentials, op);
-        self.answer(call).expect("this call is answered at once")
+        self.response(call).expect("this call is answered at once")
     }
 
     /// Calls the API with the credentials of the local socket, and converts the response to JSON.

@@ -58,7 +58,8 @@ struct QueryResponse {
     clients: Vec<ClientInfo>,
     /// This node stores a copy of each peer's topic filters. This map summarises each peer's topic
     /// filters, as stored on this node, with a count and a checksum. The key is the peer's Raft ID.
-    tallies: BTreeMap<u64, FilterDigest>,
+    #[serde(rename = "tallies")]
+    digests: BTreeMap<u64, FilterDigest>,
     /// Every node stores a copy of this node's topic filters. For each peer, this map holds the
     /// expected count and checksum of the topic filters that the peer has copied from this node.
     /// The key is the Raft ID of the node that stores the copy.
@@ -164,7 +165,7 @@ impl Broker {
             Query::Check | Query::Routes(_) => {
                 report.due =
                     self.relay.expected_digests().map(|(node, one)| (node.0, one)).collect();
-                report.tallies = self.relay.digests().map(|(node, one)| (node.0, one)).collect();
+                report.digests = self.relay.digests().map(|(node, one)| (node.0, one)).collect();
             }
         }
         report
@@ -239,7 +240,7 @@ impl PendingQuery {
         for (owner, report) in &self.reports {
             route_count += report.due.get(&owner.0).map_or(0, |tally| tally.count);
             let wrong = self.reports.iter().filter(|(holder, one)| {
-                let copy = one.tallies.get(&owner.0);
+                let copy = one.digests.get(&owner.0);
                 *holder != owner && (copy.is_none() || copy != report.due.get(&holder.0))
             });
             let pair =

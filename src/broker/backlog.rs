@@ -30,7 +30,7 @@ const SLOW_PAUSE: Duration = Duration::from_millis(20);
 /// The broker waits at most this long for slow clients before it delivers the next batch of missed
 /// events.
 const SLOW_MAX: Duration = Duration::from_secs(1);
-/// Delay before retrying the read of an event log row that should be on the node's disk.
+/// Delay before retrying the read of an event record that should be on the node's disk.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The broker's progress in delivering the events that its MQTT clients have missed. A node misses
@@ -111,7 +111,7 @@ impl Broker {
         }
     }
 
-    /// Records which event log rows are missing from this node's disk.
+    /// Records which event records are missing from this node's disk.
     pub fn handle_missing_events(&mut self, view: BrokerView<'_>, missing: MissingEvents) {
         self.missing_events = missing;
         self.resume_stalled(view);
@@ -218,7 +218,7 @@ impl Broker {
         }
     }
 
-    /// Handles event log rows that the I/O layer has read from disk. Returns `false` if `token`
+    /// Handles event records that the I/O layer has read from disk. Returns `false` if `token`
     /// does not match the pending disk read that `catch_up` started.
     pub(super) fn backlog_read(
         &mut self,

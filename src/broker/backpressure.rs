@@ -5,16 +5,17 @@
 
 use super::{Broker, StreamId};
 
-/// From this many undecided proposals on, a client that adds another is not read any further.
+/// From this many uncommitted proposals on, a client that adds another is not read any further.
 pub(super) const PROPOSALS_MAX: usize = 512;
 
 impl Broker {
-    /// A log that decides nothing is not congested: its clients are refused or sent away instead.
+    /// A cluster that commits nothing is not congested: its clients are refused or sent away
+    /// instead.
     fn is_congested(&self) -> bool {
         self.quorum && self.retries.is_empty() && self.waiting.len() >= PROPOSALS_MAX
     }
 
-    /// Pauses `stream` if its last bytes have raised the undecided proposals from `before` to too
+    /// Pauses `stream` if its last bytes have raised the uncommitted proposals from `before` to too
     /// many.
     pub(super) fn throttle(&mut self, stream: StreamId, before: usize) {
         if self.waiting.len() > before && self.is_congested() && self.throttled.insert(stream) {

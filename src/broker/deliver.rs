@@ -330,7 +330,7 @@ impl Broker {
         loaded
     }
 
-    /// Handles event log rows that the I/O layer has read from disk. Returns `false` if the broker
+    /// Handles event records that the I/O layer has read from disk. Returns `false` if the broker
     /// has no pending read with this `token`.
     pub fn handle_events_read(
         &mut self,

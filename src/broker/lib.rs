@@ -70,7 +70,7 @@ const DEQUEUE_MAX: usize = 256;
 /// Maximum number of events in the broker's in-memory cache. Events that are queued for persistent
 /// sessions are read from this cache when possible.
 const RECENT_MAX: usize = 2_048;
-/// Maximum number of event log rows that the broker reads in one request.
+/// Maximum number of event records that the broker reads in one request.
 const EVENTS_PER_READ: usize = 64;
 /// Maximum number of concurrent MQTT password checks.
 const PASSWORDS_MAX: usize = 16;
@@ -181,7 +181,7 @@ pub struct Broker {
     slices: retained_delivery::Slices,
     /// The clients that are not read until the log has caught up with the broker's proposals.
     throttled: BTreeSet<StreamId>,
-    /// The event log rows that are not on this node's disk yet.
+    /// The event records that are not on this node's disk yet.
     missing_events: MissingEvents,
     /// The broker's progress in delivering the events that its MQTT clients have missed. A node
     /// misses events when it installs a Raft snapshot instead of applying each log entry. `None` if
@@ -395,7 +395,7 @@ impl Broker {
         let queries = self.queries.values().map(|query| query.until);
         let peers = queries.chain(deferred).chain(self.relay.poll_timeout()).min();
         let peers = peers.map(|at| (at, "mqtt peers"));
-        let stats = Some((self.stats.due(), "mqtt figures"));
+        let stats = Some((self.stats.due(), "mqtt stats"));
         let again = self.retry_at.map(|at| (at, "mqtt retry"));
         let missed = self.backlog_deadline().map(|at| (at, "mqtt missed events"));
         let retained = self.slices.poll_timeout().map(|at| (at, "mqtt retained"));

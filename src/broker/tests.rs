@@ -42,7 +42,7 @@ struct Fixture {
     scripted: BTreeMap<StreamId, Vec<u8>>,
     /// Proposals that have not been committed yet.
     proposed: Vec<Proposal>,
-    /// Rows of the event log that are on the node's disk.
+    /// Records of the event log that are on the node's disk.
     events: Vec<EventRecord>,
 }
 
@@ -390,7 +390,7 @@ fn a_5_0_client_is_told_that_its_message_finds_no_room_and_stays() {
 }
 
 #[test]
-fn what_the_log_did_not_take_is_told_again_before_what_came_later() {
+fn a_failed_proposal_is_retried_before_what_came_later() {
     let mut bench = with_m1_heard_by(lasting("listener"));
     // The client has acknowledged message m1, and now disconnects. The broker tries to commit the
     // acknowledgement and the disconnect, but both proposals fail because the disk is full.
@@ -420,7 +420,7 @@ fn a_message_of_qos_0_that_finds_no_room_does_not_come_in_the_place_of_a_newer_o
 }
 
 #[test]
-fn a_client_whose_message_is_not_decided_says_it_again_before_what_came_later() {
+fn a_client_whose_message_is_not_committed_resends_it_before_what_came_later() {
     for why in [ProposalError::Unknown, ProposalError::NoQuorum] {
         let mut bench = Fixture::serving();
         bench.connect(1, lasting("listener"));

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_bytes_and_answers_read_as_meant_or_not_at_all() {
+    fn numbers_bytes_and_booleans_read_as_meant_or_not_at_all() {
         for (text, number) in
             [("7", 7), (" 7 ", 7), ("7.0", 7), ("-3", -3), ("1e3", 1_000), ("+5", 5)]
         {

@@ -54,8 +54,8 @@ pub enum Effect {
         /// The response to send.
         result: Result<Outcome, ApiError>,
     },
-    /// Compute the response to an API call by calling the [`ListRequest::answer`] method, and send the
-    /// response to the client. Computing the response can be slow, so the I/O layer must do it
+    /// Compute the response to an API call by calling the [`ListRequest::run`] method, and send
+    /// the response to the client. Computing the response can be slow, so the I/O layer must do it
     /// outside the node's main loop.
     RunList {
         /// The API call to respond to.
@@ -71,9 +71,9 @@ pub enum Effect {
     /// Cancel a pending Raft proposal. After the cancellation, the I/O layer must not append the
     /// proposal to the Raft log.
     Withdraw(RequestId),
-    /// Write `value` under `key` in the cursor table, which is the node's local key-value store on
-    /// disk. After the fsync, the I/O layer must send [`crate::Input::RecordPersisted`] to the
-    /// node. The I/O layer must not reorder writes to the same key.
+    /// Write `value` under `key` in the node's table of local records on disk. After the fsync, the
+    /// I/O layer must send [`crate::Input::RecordPersisted`] to the node. The I/O layer must not
+    /// reorder writes to the same key.
     PersistRecord {
         /// A request ID, which the I/O layer passes back in [`crate::Input::RecordPersisted`].
         token: Token,
@@ -82,7 +82,7 @@ pub enum Effect {
         /// The value of the record to write.
         value: Vec<u8>,
     },
-    /// Delete a record from the node's local key-value store on disk. The deletion does not have to
+    /// Delete a record from the node's table of local records. The deletion does not have to
     /// be made durable immediately.
     DeleteRecord {
         /// The key of the record to delete.
@@ -92,13 +92,13 @@ pub enum Effect {
     ReadEvents {
         /// A request ID, which the I/O layer passes back in [`crate::Input::EventsRead`].
         token: Token,
-        /// Sequence number of the first row to read.
+        /// Sequence number of the first record to read.
         from: u64,
-        /// Maximum number of rows to read.
+        /// Maximum number of records to read.
         limit: usize,
     },
-    /// Read rows from the event log for an API call, until [`Scan::next`] returns `None`. The I/O
-    /// layer must read the rows outside the node's main loop.
+    /// Read records from the event log for an API call, until [`Scan::next`] returns `None`. The
+    /// I/O layer must read the records outside the node's main loop.
     ScanEvents {
         /// A request ID, which the I/O layer passes back in [`crate::Input::EventsScanned`].
         token: Token,
@@ -200,13 +200,13 @@ impl From<api::Effect> for Effect {
     }
 }
 
-/// The result of applying Raft log entries. The I/O layer stores the new event rows together with
-/// the index of the last applied entry.
+/// The result of applying Raft log entries. The I/O layer stores the new event records together
+/// with the index of the last applied entry.
 #[derive(Debug, Default)]
 pub struct AppliedEvents {
-    /// New rows for the event log.
+    /// New records for the event log.
     pub events: Vec<EventRecord>,
-    /// The I/O layer is allowed to delete all event log rows whose sequence number is below this
+    /// The I/O layer is allowed to delete all event records whose sequence number is below this
     /// value.
     pub drop_below: Option<u64>,
     /// The replicated state machine's replies to all proposals in the applied entries. The list

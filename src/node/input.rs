@@ -88,14 +88,14 @@ pub enum Input {
     /// only after the I/O layer has confirmed that the downlink's frame counter is recorded on
     /// disk.
     RecordPersisted {
-        /// The request ID that the node passed in [`crate::Effect::PersistCursor`].
+        /// The request ID that the node passed in [`crate::Effect::PersistRecord`].
         token: Token,
     },
     /// The I/O layer has read the events that the node requested from the event log.
     EventsRead {
         /// The request ID that the node passed in [`crate::Effect::ReadEvents`].
         token: Token,
-        /// The event log rows, ordered by sequence number.
+        /// The event records, ordered by sequence number.
         events: Vec<EventRecord>,
     },
     /// The I/O layer has scanned part of the event log for an API call.
@@ -105,12 +105,12 @@ pub enum Input {
         /// The result of the scan: the matching events, and the position that the scan has reached.
         scan: Box<Scan>,
     },
-    /// Some rows of the event log have not been copied to this node's disk yet. A Raft snapshot
+    /// Some records of the event log have not been copied to this node's disk yet. A Raft snapshot
     /// does not include the event log. Before the node installs a snapshot, the I/O layer tells it
-    /// which event log rows will be missing. The I/O layer sends an updated `EventsMissing` after it
-    /// has fetched some event log rows from another node.
+    /// which event records will be missing. The I/O layer sends an updated `EventsMissing` after it
+    /// has fetched some event records from another node.
     EventsMissing {
-        /// The missing rows as ranges of sequence numbers. Each range is `(start, end)`, where
+        /// The missing records as ranges of sequence numbers. Each range is `(start, end)`, where
         /// `end` is exclusive.
         missing: Vec<(u64, u64)>,
     },
@@ -163,7 +163,8 @@ pub enum Input {
     Peer {
         /// Raft id of the other node.
         from: u64,
-        /// The encoded message, exactly as the sending node passed it to [`crate::Effect::SendPeer`].
+        /// The encoded message, exactly as the sending node passed it to
+        /// [`crate::Effect::SendPeer`].
         bytes: Bytes,
     },
     /// Begin a graceful shutdown. The node finishes processing everything that it has acknowledged,

@@ -51,10 +51,10 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The initial data of a new cluster.
 #[derive(Clone, Debug)]
 pub struct BootstrapConfig {
-    /// The cluster ID that the founding nodes have agreed on; `None` if this node must generate the
-    /// ID.
+    /// The cluster ID that the bootstrap nodes have agreed on; `None` if this node must generate
+    /// the ID.
     pub cluster_id: Option<Id>,
-    /// All founding nodes of the cluster, each with its Raft ID.
+    /// All bootstrap nodes of the cluster, each with its Raft ID.
     pub founders: Vec<(NodeId, NodeIdentity)>,
     /// The cluster's human-readable name. The cluster name is also the salt for deriving the key
     /// that secures the links between nodes.
@@ -82,8 +82,8 @@ pub struct Config {
     pub api: ApiSettings,
     /// The node's name, its public key, and the address at which other nodes can reach it.
     pub identity: NodeIdentity,
-    /// The data needed to create a new cluster. Only a founding node uses this data, and only while
-    /// its Raft log is empty.
+    /// The data needed to create a new cluster. Only a bootstrap node uses this data, and only
+    /// while its Raft log is empty.
     pub bootstrap: Option<BootstrapConfig>,
     /// Information about this node, for display in the API.
     pub info: NodeInfo,

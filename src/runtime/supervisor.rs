@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::wire::{Health, MembershipAnswer, NodeState};
+use api::wire::{Health, MembershipResponse, NodeState};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
@@ -108,7 +108,7 @@ impl Supervisor {
         {
             reason.recover(*end_sessions);
             let message = "This node goes on alone, unless a node with more data answers.";
-            return Ok(Outcome::Membership(MembershipAnswer {
+            return Ok(Outcome::Membership(MembershipResponse {
                 state: "underway".to_owned(),
                 message: message.to_owned(),
                 node: self.settings.cluster.name.clone(),

@@ -46,8 +46,8 @@ impl Vault {
         hmac(&self.login_key, payload).finalize().into_bytes().into()
     }
 
-    /// Verifies the HMAC-SHA256 signature of a login token. `payload` is the signed part of the token,
-    /// and `seal` is the signature to check. The comparison runs in constant time.
+    /// Verifies the HMAC-SHA256 signature of a login token. `payload` is the signed part of the
+    /// token, and `seal` is the signature to check. The comparison runs in constant time.
     pub fn is_login_seal(&self, payload: &[u8], seal: &[u8]) -> bool {
         hmac(&self.login_key, payload).verify_slice(seal).is_ok()
     }

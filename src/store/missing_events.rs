@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_ends_before_the_first_row_that_is_here() {
+    fn a_gap_ends_before_the_first_event_that_is_here() {
         let missing = MissingEvents::new(vec![(20, 30), (5, 10)]);
         assert_eq!([4, 5, 9, 10].map(|at| missing.gap_end(at)), [None, Some(10), Some(10), None]);
         assert_eq!(missing.gap_end(29), Some(30));

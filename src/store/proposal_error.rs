@@ -5,13 +5,13 @@
 pub enum ProposalError {
     /// The cluster has no quorum or no leader. The proposal was not appended to the Raft log, so it
     /// is safe to retry.
-    #[error("no quorum: this cannot be decided now")]
+    #[error("no quorum: this cannot be committed now")]
     NoQuorum,
     /// The disk is full, so the proposal was not written.
     #[error("the disk is full: nothing can be written until space is freed")]
     DiskFull,
     /// The proposal exceeds the maximum size of a Raft log entry.
-    #[error("too large for the log")]
+    #[error("too large for the Raft log")]
     TooLarge,
     /// It is unknown whether the proposal was appended to the Raft log. The cluster might still
     /// commit the proposal, so callers must not treat it as rejected.

@@ -21,7 +21,7 @@ const ADDRESS_TRIES: usize = 64;
 
 impl RequestContext<'_> {
     /// Carries out an operation on devices.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`answer` hands over nothing else")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "`handle` passes nothing else")]
     pub(crate) fn handle_device(&mut self, operation: Operation) -> Result<Action, ApiError> {
         use Operation as O;
         match operation {
@@ -57,7 +57,7 @@ impl RequestContext<'_> {
             O::ImportDevice(import) => self.import_device(*import),
             O::ImportDevices(import) => self.import_devices(import),
             O::ExportDevices(query) => self.export_devices(&query),
-            other => unreachable!("answered elsewhere: {other:?}"),
+            other => unreachable!("handled elsewhere: {other:?}"),
         }
     }
 

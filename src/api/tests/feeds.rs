@@ -9,7 +9,7 @@ use store::{DeviceInfo, Event};
 use super::*;
 use crate::watch::{WatchLevel, WatchLine};
 
-fn row(sequence: u64, dev_eui: &str, tenant: u8) -> EventRecord {
+fn record(sequence: u64, dev_eui: &str, tenant: u8) -> EventRecord {
     EventRecord {
         sequence,
         id: store::Id([4; 16]),
@@ -35,30 +35,30 @@ fn filter(after: Option<u64>, wait: bool) -> EventFilter {
 }
 
 #[test]
-fn a_reader_without_rows_gets_an_empty_page_at_once() {
+fn a_reader_without_events_gets_an_empty_page_at_once() {
     let mut world = Fixture::new();
     let page = world.ok(Operation::ReadEvents(filter(Some(0), false)));
     assert_eq!(page["events"], json!([]));
 }
 
 #[test]
-fn a_waiting_reader_is_answered_once_by_the_first_row_it_may_see() {
+fn a_waiting_reader_is_answered_once_by_the_first_event_it_may_see() {
     let mut world = Fixture::new();
     let reader = world.user("reader@home", wire::UserTenant::default());
     let call = world.begin(&reader, Operation::ReadEvents(filter(None, true)));
     let of_device = EventFilter { dev_eui: "0000000000000002".into(), ..filter(None, true) };
     let other = world.begin(&Credentials::Local, Operation::ReadEvents(of_device));
-    assert!(world.answer(call).is_none() && world.answer(other).is_none());
+    assert!(world.response(call).is_none() && world.response(other).is_none());
     let first = world.state.next_event();
-    world.with(|api, _| api.handle_event(&row(first, "0000000000000001", 0xEE)));
-    assert!(world.answer(call).is_none(), "another tenant's");
-    world.with(|api, _| api.handle_event(&row(first + 1, "0000000000000002", 0x01)));
-    let page = json(world.answer(call).unwrap());
+    world.with(|api, _| api.handle_event(&record(first, "0000000000000001", 0xEE)));
+    assert!(world.response(call).is_none(), "another tenant's");
+    world.with(|api, _| api.handle_event(&record(first + 1, "0000000000000002", 0x01)));
+    let page = json(world.response(call).unwrap());
     assert_eq!(page["events"].as_array().map(Vec::len), Some(1));
     assert_eq!(page["events"][0]["event"], "join");
     assert_eq!(page["next"], first + 1);
-    assert_eq!(json(world.answer(other).unwrap())["next"], first + 1);
-    world.with(|api, _| api.handle_event(&row(first + 2, "0000000000000002", 0x01)));
+    assert_eq!(json(world.response(other).unwrap())["next"], first + 1);
+    world.with(|api, _| api.handle_event(&record(first + 2, "0000000000000002", 0x01)));
     assert!(world.responses.is_empty(), "no reader waits any more");
 }
 
@@ -73,7 +73,7 @@ fn a_caller_who_left_is_forgotten() {
         api.handle_call_dropped(watching);
     });
     world.with(|api, view| {
-        api.handle_event(&row(1, "0000000000000001", 1));
+        api.handle_event(&record(1, "0000000000000001", 1));
         let line = WatchLine::new(view.now, "node", WatchLevel::Note, "x".into());
         api.handle_watch(view, &line);
     });
@@ -81,7 +81,7 @@ fn a_caller_who_left_is_forgotten() {
 }
 
 #[test]
-fn the_live_view_tells_what_it_forgot() {
+fn the_live_view_reports_what_it_forgot() {
     let mut world = Fixture::new();
     for number in 0..1_500 {
         world.with(|api, view| {

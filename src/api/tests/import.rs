@@ -67,7 +67,7 @@ fn all_are_written_or_none_and_a_second_time_changes_nothing() {
     let before = world.index;
     let done = world.ok(devices(KEY));
     assert_eq!((&done["created"], &done["changed"]), (&json!(2), &json!(1)));
-    assert_eq!(world.index, before + 1, "one entry of the log");
+    assert_eq!(world.index, before + 1, "one entry of the Raft log");
     let keys = world.ok(Operation::GetDeviceKeys("70b3d57ed0000002".into()));
     assert_eq!(keys["deviceKeys"]["nwkKey"], KEY);
     let epoch = world.state.device(EUI.parse().unwrap()).unwrap().last_epoch;
@@ -182,7 +182,7 @@ fn an_activation_that_overtakes_an_import_stays() {
     again(&mut world, json!({"session": session("01020304", 8)}), json!({}));
     world.apply(proposal);
     world.drain();
-    assert_eq!(world.answer(call).unwrap().unwrap_err().http_status(), 409);
+    assert_eq!(world.response(call).unwrap().unwrap_err().http_status(), 409);
     assert_eq!(activation(&mut world), (json!("01020304"), json!(8)));
 }
 

@@ -188,7 +188,7 @@ fn an_api_key_acts_for_its_tenant_until_it_is_deleted() {
 }
 
 #[test]
-fn a_node_that_cannot_decide_says_so_and_an_unknown_outcome_is_not_a_refusal() {
+fn a_node_that_cannot_commit_says_so_and_an_unknown_outcome_is_not_a_refusal() {
     let mut world = Fixture::new();
     let tenant =
         || Operation::CreateTenant(wire::Tenant { name: "t".into(), ..wire::Tenant::default() });

@@ -60,7 +60,7 @@ pub struct ClusterInfo {
     pub no_quorum_since: Option<WallTime>,
     /// Statistics on the uplinks that the responding node is buffering until the cluster can commit
     /// them.
-    pub kept: KeptFrames,
+    pub kept: BufferedUplinks,
     /// Raft id of the leader, if one is known.
     pub leader: Option<u64>,
     /// All members, sorted by raft id.
@@ -73,7 +73,8 @@ pub struct ClusterInfo {
 /// them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub struct KeptFrames {
+#[schemars(rename = "KeptFrames")]
+pub struct BufferedUplinks {
     /// Number of buffered uplinks.
     pub frames: u64,
     /// Number of buffered uplinks for which the node has sent, or might have sent, an ACK to the
@@ -92,7 +93,8 @@ pub struct KeptFrames {
 /// node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub struct MembershipAnswer {
+#[schemars(rename = "MembershipAnswer")]
+pub struct MembershipResponse {
     /// The status of the membership change: `done`, `underway` or `ignored`. The status `ignored`
     /// means that there was nothing to do, for example because a node was told to join itself.
     /// While the status is `underway`, you can follow the progress in the list of cluster members.

@@ -14,7 +14,8 @@ use super::schema::Time;
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
-pub enum MemberNews {
+#[schemars(rename = "MemberNews")]
+pub enum MemberEventKind {
     /// The member has been admitted to the cluster, but has not caught up with the replicated log
     /// yet.
     Joining,
@@ -61,7 +62,7 @@ pub struct MemberEvent {
     /// An event from the replicated log has the same sequence number on every node.
     pub sequence: u64,
     /// What happened to the member.
-    pub event: MemberNews,
+    pub event: MemberEventKind,
     /// Name of the member, like `tern@host`.
     pub name: String,
     /// Raft id of the member.

@@ -31,7 +31,7 @@ pub use broker::{
     MqttClient, MqttClients, MqttRoute, MqttRoutes, MqttSession, RouteCheck, RouteDifference,
 };
 pub use cluster::{
-    Autoheal, ClusterInfo, ClusterSettings, KeptFrames, MemberInfo, MembershipAnswer,
+    Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
     PartitionInfo, PartitionView,
 };
 pub use device::{
@@ -47,7 +47,7 @@ pub use import::{
     DeviceChange, DeviceImport, DeviceToImport, DeviceVerdict, DevicesExport, DevicesImport,
     ExportQuery, GivenDevice, ImportAction, ImportReport, ImportedItem, ImportedSession,
 };
-pub use member::{MemberEvent, MemberEventPage, MemberNews};
+pub use member::{MemberEvent, MemberEventKind, MemberEventPage};
 pub use node::{DropInfo, Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};
 pub use profile::{DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement};
 pub use tenant::{

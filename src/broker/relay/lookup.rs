@@ -67,9 +67,9 @@ impl RouteLookups {
 impl Relay {
     /// Starts a route lookup on another node. The response lists the nodes that do not subscribe to
     /// `topic`. The caller has already put a copy of the message in several peers' send queues. The
-    /// `unrouted` argument lists these copies. The queued copies stay on hold until the route lookup
-    /// completes or times out. This method does nothing if no reachable node holds the topic's
-    /// shard of the route table.
+    /// `unrouted` argument lists these copies. The queued copies stay on hold until the route
+    /// lookup completes or times out. This method does nothing if no reachable node holds the
+    /// topic's shard of the route table.
     pub(super) fn look_up(&mut self, now: Instant, topic: &str, unrouted: Vec<UnroutedMessage>) {
         if unrouted.is_empty()
             || self.lookups.open.len() >= OPEN_MAX

@@ -116,7 +116,8 @@ impl Outbox {
     }
 
     /// Removes the entry with the sequence number `ticket`. Only an unsent entry can be removed.
-    /// The caller should have put the entry on hold with `set_blocked` to prevent it from being sent.
+    /// The caller should have put the entry on hold with `set_blocked` to prevent it from being
+    /// sent.
     pub(super) fn withdraw(&mut self, ticket: u64) {
         let position = self.position(ticket);
         let Some(entry) = position.and_then(|at| self.entries.remove(at)) else { return };

@@ -58,8 +58,8 @@ pub(crate) enum BrokerMessage {
     /// request is sent to a node that stores the relevant shard of the route table.
     #[n(4)]
     LookupRequest(#[n(0)] Vec<(u64, String)>),
-    /// The response to [`Self::LookupRequest`]. Each entry contains the ID of a route lookup, and the
-    /// nodes that have no subscriber for the requested topic.
+    /// The response to [`Self::LookupRequest`]. Each entry contains the ID of a route lookup, and
+    /// the nodes that have no subscriber for the requested topic.
     #[n(5)]
     LookupResponse(#[n(0)] Vec<(u64, FilterVersions)>),
 }

@@ -33,7 +33,7 @@ fn each_client_learns_of_the_stop_in_the_way_of_its_version() {
 }
 
 #[test]
-fn a_client_whose_message_is_undecided_stays_for_a_moment() {
+fn a_client_whose_message_is_uncommitted_stays_for_a_moment() {
     let mut bench = Fixture::serving();
     bench.connect(1, lasting("listener"));
     bench.subscribe(1, "plant/#");
@@ -41,7 +41,7 @@ fn a_client_whose_message_is_undecided_stays_for_a_moment() {
     bench.connect(2, config(Version::V5, "publisher"));
     bench.publish(2, "plant/a", "m1");
     disconnect_for_drain(&mut bench, false);
-    assert!(bench.peer(2).is_connected(), "the log has not decided m1");
+    assert!(bench.peer(2).is_connected(), "m1 is not committed");
     bench.commit();
     assert_eq!(bench.peer(2).unacknowledged(), 0);
     disconnect_for_drain(&mut bench, false);

@@ -134,7 +134,7 @@ fn uplink(f_cnt: u32) -> Command {
     }))
 }
 
-/// Applies a command to a state, and returns the new rows of the event log.
+/// Applies a command to a state, and returns the new records of the event log.
 fn commit(state: &mut State, index: u64, command: Command) -> Vec<EventRecord> {
     let mut name = [9; 16];
     name[..8].copy_from_slice(&index.to_be_bytes());
@@ -159,10 +159,10 @@ impl Fixture {
     /// Simulates uplinks that the cluster commits while this node is disconnected. The node then
     /// catches up by installing a Raft snapshot.
     ///
-    /// * Returns the event log rows for these uplinks. The returned rows are not on the node's
-    ///   simulated disk yet. To simulate the arrival of the rows from another node, a test passes
-    ///   them to the `fetched` method.
-    /// * `earlier`: event log rows that are still missing after a previous call to this method.
+    /// * Returns the event records for these uplinks. The returned records are not on the node's
+    ///   simulated disk yet. To simulate the arrival of the records from another node, a test
+    ///   passes them to the `fetched` method.
+    /// * `earlier`: event records that are still missing after a previous call to this method.
     fn jump(&mut self, f_cnts: std::ops::Range<u32>, earlier: &[EventRecord]) -> Vec<EventRecord> {
         let before = self.state.next_event();
         let mut events = Vec::new();
@@ -290,7 +290,7 @@ fn without_anybody_who_listens_nothing_is_kept_back() {
 }
 
 #[test]
-fn a_lasting_session_gets_its_queue_when_the_rows_have_come() {
+fn a_persistent_session_gets_its_queue_after_the_backfill() {
     let mut bench = with_listener();
     bench.connect(2, lasting("lasting"));
     bench.subscribe(2, "application/#");

@@ -44,7 +44,7 @@ fn make_room(bench: &mut Fixture) {
     bench.commit();
 }
 
-fn is_kept(bench: &Fixture) -> bool {
+fn is_retained(bench: &Fixture) -> bool {
     bench.state.retained("plant/a").is_some()
 }
 
@@ -63,7 +63,7 @@ fn a_message_without_room_is_said_again_and_taken_when_there_is_some() {
         );
         make_room(&mut bench);
         bench.reconnect(1, 2);
-        assert!(is_kept(&bench));
+        assert!(is_retained(&bench));
         assert_eq!(bench.peer(2).unacknowledged(), 0);
     }
 }
@@ -108,21 +108,21 @@ fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_agai
     bench.commit();
     make_room(&mut bench);
     bench.reconnect(1, 2);
-    assert!(is_kept(&bench));
+    assert!(is_retained(&bench));
 }
 
 #[test]
-fn a_message_that_comes_again_before_it_is_decided_is_answered_with_the_decision() {
+fn a_message_that_is_resent_before_its_commit_is_acknowledged_after_it() {
     let mut bench = Fixture::serving_at(Feature::ReplicatedQos2.level_before());
     bench.connect(1, lasting("publisher"));
     bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
     bench.fail(ProposalError::NoQuorum);
     bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));
     bench.reconnect(1, 2);
-    assert_eq!((is_kept(&bench), bench.peer(2).unacknowledged()), (false, 1));
+    assert_eq!((is_retained(&bench), bench.peer(2).unacknowledged()), (false, 1));
     bench.pass(200);
     bench.commit();
-    assert_eq!((is_kept(&bench), bench.peer(2).unacknowledged()), (true, 0));
+    assert_eq!((is_retained(&bench), bench.peer(2).unacknowledged()), (true, 0));
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn with_books(feature_level: u32) -> Fixture {
 }
 
 #[test]
-fn a_publisher_that_resends_after_a_crash_is_heard_once() {
+fn a_message_that_is_resent_after_a_crash_is_delivered_once() {
     for is_committed in [false, true] {
         let mut bench = with_books(Feature::ReplicatedQos2.level());
         bench.resume(2, "till");
@@ -94,7 +94,7 @@ fn a_subscriber_gets_the_pubrel_again_and_never_the_message_after_it() {
 }
 
 #[test]
-fn a_publisher_whose_message_is_not_decided_resends_it_in_order() {
+fn a_publisher_whose_message_is_not_committed_resends_it_in_order() {
     let mut bench = with_books(Feature::ReplicatedQos2.level());
     bench.resume(2, "till");
     bench.send(2, &["publish pay m1 2 1", "publish pay m2 2 2"]);

@@ -65,7 +65,7 @@ fn a_topic_stays_in_order_behind_a_message_to_be_retained() {
 }
 
 #[test]
-fn what_a_client_says_as_it_leaves_for_good_is_kept_and_told() {
+fn what_a_client_publishes_as_it_leaves_for_good_is_retained_and_delivered() {
     let mut bench = watching(Version::V5);
     bench.connect(3, config(Version::V311, "script"));
     bench.say(3, "plant/a", "done", QOS1, true);
@@ -75,7 +75,7 @@ fn what_a_client_says_as_it_leaves_for_good_is_kept_and_told() {
 }
 
 #[test]
-fn more_than_may_wait_is_told_in_order() {
+fn more_than_may_wait_is_delivered_in_order() {
     let mut bench = watching(Version::V5);
     bench.say(2, "plant/a", "kept", QOS1, true);
     for number in 0..=100 {
@@ -86,7 +86,7 @@ fn more_than_may_wait_is_told_in_order() {
 }
 
 #[test]
-fn what_cannot_be_retained_at_qos_0_is_told_to_those_connected() {
+fn what_cannot_be_retained_at_qos_0_is_delivered_to_those_connected() {
     let mut bench = watching(Version::V5);
     bench.say(2, "plant/a", "disk full", Qos::AtMostOnce, true);
     bench.fail(ProposalError::DiskFull);

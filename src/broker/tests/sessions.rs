@@ -82,7 +82,7 @@ fn one_session_too_many_is_told_so_and_the_operator_too() {
 }
 
 #[test]
-fn identifiers_and_the_retain_flag_as_published_come_through_a_kept_session() {
+fn identifiers_and_the_retain_flag_as_published_come_through_a_persistent_session() {
     let mut bench = Fixture::serving();
     bench.connect(1, lasting("listener"));
     let client_id = format!("{ACCOUNT}/listener");

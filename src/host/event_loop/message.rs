@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::wire::MembershipAnswer;
+use api::wire::MembershipResponse;
 use api::{ApiError, CallId, Outcome, Scan};
 use broker::StreamId;
 use bytes::Bytes;
@@ -174,7 +174,7 @@ pub type CallReply = Result<Outcome, ApiError>;
 
 /// Builds the response to an API call that changes the cluster's membership.
 pub(crate) fn membership_reply(state: &str, message: &str, node: &str) -> CallReply {
-    Ok(Outcome::Membership(MembershipAnswer {
+    Ok(Outcome::Membership(MembershipResponse {
         state: state.to_owned(),
         message: message.to_owned(),
         node: node.to_owned(),

@@ -36,7 +36,7 @@ fn device_json() -> serde_json::Value {
     })
 }
 
-fn row(event: Event) -> EventRecord {
+fn record(event: Event) -> EventRecord {
     EventRecord {
         sequence: 1,
         id: Id([4; 16]),
@@ -51,7 +51,7 @@ const LORA: Modulation =
 
 #[test]
 fn an_uplink_has_every_field() {
-    let up = row(Event::Up(Box::new(UpEvent {
+    let up = record(Event::Up(Box::new(UpEvent {
         dev_addr: DevAddr::from_be_bytes([1, 2, 3, 4]),
         adr: true,
         dr: 5,
@@ -125,7 +125,7 @@ fn zero_and_false_are_values() {
         missing: None,
     };
     let heard = |locations| {
-        row(Event::Up(Box::new(UpEvent {
+        record(Event::Up(Box::new(UpEvent {
             dev_addr: DevAddr::default(),
             adr: false,
             dr: 0,
@@ -159,7 +159,7 @@ fn zero_and_false_are_values() {
 
 #[test]
 fn a_status_counts_the_charge_in_single_precision() {
-    let status = |battery| body(&row(Event::Status { margin_db: 10, battery }));
+    let status = |battery| body(&record(Event::Status { margin_db: 10, battery }));
     let charged = status(128);
     assert_eq!(charged["margin"], 10);
     assert_eq!(charged["batteryLevel"], 50.393_699_645_996_094);
@@ -177,19 +177,20 @@ fn a_status_counts_the_charge_in_single_precision() {
 #[test]
 fn an_acknowledgement_and_a_join_say_what_they_are_about() {
     for (acknowledged, f_cnt_down) in [(true, 12), (false, 0)] {
-        let ack = body(&row(Event::Ack { queue_item_id: Id([5; 16]), acknowledged, f_cnt_down }));
+        let ack =
+            body(&record(Event::Ack { queue_item_id: Id([5; 16]), acknowledged, f_cnt_down }));
         assert_eq!(ack["queueItemId"], "05050505-0505-0505-0505-050505050505");
         assert_eq!(ack["acknowledged"], acknowledged);
         assert_eq!(ack["fCntDown"], f_cnt_down);
     }
-    let join = body(&row(Event::Join { dev_addr: DevAddr::from_be_bytes([0, 0x12, 0, 1]) }));
+    let join = body(&record(Event::Join { dev_addr: DevAddr::from_be_bytes([0, 0x12, 0, 1]) }));
     assert_eq!(join["devAddr"], "00120001");
     assert_eq!(join["regionConfigId"], "eu868");
 }
 
 #[test]
 fn a_transmission_is_reported_as_the_gateway_sent_it() {
-    let sent = row(Event::TxAck(TxAckEvent {
+    let sent = record(Event::TxAck(TxAckEvent {
         downlink_id: 99,
         queue_item_id: None,
         f_cnt_down: 3,
@@ -218,7 +219,7 @@ fn a_transmission_is_reported_as_the_gateway_sent_it() {
 fn a_log_event_says_how_bad_it_is() {
     let log = |level, code| {
         let context = Tags::from([("devNonce".to_owned(), "7".to_owned())]);
-        body(&row(Event::Log { level, code, description: "text".into(), context }))
+        body(&record(Event::Log { level, code, description: "text".into(), context }))
     };
     assert_eq!(
         log(LogLevel::Error, LogCode::DownlinkPayloadSize),

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use api::Outcome;
-use api::wire::KeptFrames;
+use api::wire::BufferedUplinks;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::DevEui;
@@ -219,7 +219,7 @@ impl Node {
             Outcome::Cluster(mut info) => {
                 let stats = self.mac.buffer_stats();
                 let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-                info.kept = KeptFrames {
+                info.kept = BufferedUplinks {
                     frames: number(stats.frames),
                     acknowledged: number(stats.acked),
                     since: stats.since,
@@ -240,8 +240,9 @@ impl Node {
                         many => format!("{many} frames wait"),
                     };
                     info.advice.push(format!(
-                        "this node still takes frames, acknowledges them from its granted numbers \
-                         and keeps them: {waits}; they become events when the majority is back"
+                        "this node still takes frames, acknowledges them with its reserved frame \
+                         counters and buffers them: {waits}; they become events when the majority \
+                         is back"
                     ));
                 }
                 Outcome::Cluster(info)
@@ -271,8 +272,8 @@ impl Node {
         let missing: Vec<&str> = missing.map(|(_, member)| &*member.identity.name).collect();
         tracing::warn!(
             unreachable = missing.join(","),
-            "no majority of the cluster answers: this node takes frames, acknowledges them from \
-             its granted numbers, and keeps them until the others are back"
+            "no majority of the cluster answers: this node takes frames, acknowledges them with \
+             its reserved frame counters, and buffers them until the others are back"
         );
     }
 
@@ -367,7 +368,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_disk_gives_back_used_numbers_and_frames_and_says_what_is_newer() {
+    fn the_disk_gives_back_used_f_cnts_and_uplinks_and_says_what_is_newer() {
         let device = [[7; 8].to_vec(), b"n".to_vec()].concat();
         let used_key = [USED, &device].concat();
         let value = |bytes: &[u8]| Bytes::copy_from_slice(bytes);

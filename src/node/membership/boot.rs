@@ -20,9 +20,9 @@ impl Node {
     /// Returns the first Raft proposal to make after booting. Normally the first proposal is
     /// `Boot`, which announces that the node has booted. A node that boots from a copied data
     /// folder might not know which downlink frame counters were already used. To avoid reusing a
-    /// frame counter, the node first proposes a `SkipFCnts` command, and only then announces its boot.
-    /// `SkipFCnts` advances the downlink frame counters. Proposing the same `SkipFCnts` command twice is
-    /// harmless, because the counters advance only the first time.
+    /// frame counter, the node first proposes a `SkipFCnts` command, and only then announces its
+    /// boot. `SkipFCnts` advances the downlink frame counters. Proposing the same `SkipFCnts`
+    /// command twice is harmless, because the counters advance only the first time.
     pub(crate) fn first_report(&self) -> Housekeeping {
         let can_skip = self.state.supports(Feature::SkipFCnts);
         self.copied_at.filter(|_| can_skip).map_or(Housekeeping::Boot, Housekeeping::SkipFCnts)

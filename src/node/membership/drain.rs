@@ -5,23 +5,23 @@
 //! as a drain begins, the node tells load balancers and the other nodes that it is out of service.
 //! A graceful shutdown has three steps:
 //!
-//! 1. `DrainStep::MovingGateways`: the draining node waits until its gateways have connected to other nodes. A
-//!    gateway is considered connected to another node as soon as that node receives a PULL_DATA
-//!    from it. While waiting, the draining node keeps accepting uplinks from its gateways. It also
-//!    keeps relaying downlinks to its gateways, including downlinks from other nodes. If no other
-//!    node is available to take over the gateways, the draining node does not wait for them to
-//!    move.
-//! 2. `DrainStep::Finishing`: the node finishes processing its pending uplinks. It no longer accepts
-//!    uplinks from gateways or acknowledges gateway packets. The node waits until every uplink that
-//!    it has accepted is committed and any resulting downlink is sent.
-//! 3. `DrainStep::Disconnecting`: as the last step of the shutdown, the node disconnects its MQTT clients. If
-//!    another node can take the MQTT clients immediately, the draining node disconnects them in an
-//!    earlier step.
+//! 1. `DrainStep::MovingGateways`: the draining node waits until its gateways have connected to
+//!    other nodes. A gateway is considered connected to another node as soon as that node receives
+//!    a PULL_DATA from it. While waiting, the draining node keeps accepting uplinks from its
+//!    gateways. It also keeps relaying downlinks to its gateways, including downlinks from other
+//!    nodes. If no other node is available to take over the gateways, the draining node does not
+//!    wait for them to move.
+//! 2. `DrainStep::Finishing`: the node finishes processing its pending uplinks. It no longer
+//!    accepts uplinks from gateways or acknowledges gateway packets. The node waits until every
+//!    uplink that it has accepted is committed and any resulting downlink is sent.
+//! 3. `DrainStep::Disconnecting`: as the last step of the shutdown, the node disconnects its MQTT
+//!    clients. If another node can take the MQTT clients immediately, the draining node disconnects
+//!    them in an earlier step.
 //!
 //! Each shutdown step has a time limit, because a node without a quorum would otherwise wait
 //! forever for its uplinks to be committed. An operator can also take a node out of service without
-//! shutting it down. The node then stays in `DrainStep::MovingGateways` until the operator puts it back into
-//! service.
+//! shutting it down. The node then stays in `DrainStep::MovingGateways` until the operator puts it
+//! back into service.
 
 use broker::BrokerView;
 use clock::{Duration, Instant, Now};
@@ -252,7 +252,7 @@ impl Node {
                     }
                     if is_blocked {
                         let frames = self.mac.frames_in_progress();
-                        tracing::warn!(frames, "the log has not decided all frames in time");
+                        tracing::warn!(frames, "not all frames were committed in time");
                         self.mac.buffer_uncommitted(now);
                     }
                     self.disconnect_clients(now, &mut drain);

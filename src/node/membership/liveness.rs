@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use api::wire::{MemberEvent, MemberNews};
+use api::wire::{MemberEvent, MemberEventKind};
 use broker::BrokerView;
 use clock::{Duration, Instant, Now};
 use cluster::failure_detector::{Effect, FailureDetector, PeerState};
@@ -128,7 +128,7 @@ impl Liveness {
 
     /// Records a member's current status, and returns the events to emit for the status change, in
     /// order.
-    fn transitions(&mut self, id: NodeId, member: &Member) -> Vec<MemberNews> {
+    fn transitions(&mut self, id: NodeId, member: &Member) -> Vec<MemberEventKind> {
         let before = self.known.insert(
             id,
             KnownStatus {
@@ -148,27 +148,27 @@ impl Liveness {
             return Vec::new();
         }
         match member.status {
-            MemberStatus::Joining => vec![MemberNews::Joining],
-            MemberStatus::Leaving => vec![MemberNews::Leaving],
-            MemberStatus::Cleaned => vec![MemberNews::Cleaned],
-            MemberStatus::Revoked => vec![MemberNews::Left],
+            MemberStatus::Joining => vec![MemberEventKind::Joining],
+            MemberStatus::Leaving => vec![MemberEventKind::Leaving],
+            MemberStatus::Cleaned => vec![MemberEventKind::Cleaned],
+            MemberStatus::Revoked => vec![MemberEventKind::Left],
             MemberStatus::Down => {
                 known.down_boot = Some(member.boot);
-                vec![MemberNews::Down]
+                vec![MemberEventKind::Down]
             }
             MemberStatus::Healing => {
                 known.partitioned = known.down_boot == Some(member.boot);
                 // If this node noticed the member going silent, it has already emitted a
                 // `PartitionOccurred` event. Do not emit a second `PartitionOccurred` event.
                 let is_new = known.partitioned && !known.reported;
-                let partitioned = is_new.then_some(MemberNews::PartitionOccurred);
-                partitioned.into_iter().chain([MemberNews::Healing]).collect()
+                let partitioned = is_new.then_some(MemberEventKind::PartitionOccurred);
+                partitioned.into_iter().chain([MemberEventKind::Healing]).collect()
             }
             MemberStatus::Up => {
                 let healed = core::mem::take(&mut known.partitioned);
                 (known.reported, known.down_boot) = (false, None);
-                let healed = healed.then_some(MemberNews::PartitionHealed);
-                healed.into_iter().chain([MemberNews::Up]).collect()
+                let healed = healed.then_some(MemberEventKind::PartitionHealed);
+                healed.into_iter().chain([MemberEventKind::Up]).collect()
             }
         }
     }
@@ -249,7 +249,7 @@ impl Node {
     /// same as a peer behind a network partition.
     pub(crate) fn handle_peer_silent(&mut self, now: Now, node: NodeId) {
         if self.liveness.mark_reported(node) {
-            self.seen(now, node, MemberNews::PartitionOccurred);
+            self.seen(now, node, MemberEventKind::PartitionOccurred);
         }
     }
 
@@ -319,13 +319,15 @@ impl Node {
                     let target = NodeId(target);
                     self.peers.send(NodeId(via), PeerMessage::Probe { target });
                 }
-                Effect::Suspected { node } => self.seen(now, NodeId(node), MemberNews::Suspected),
+                Effect::Suspected { node } => {
+                    self.seen(now, NodeId(node), MemberEventKind::Suspected)
+                }
                 Effect::Down { node } => {
                     self.liveness.reports.remove(&NodeId(node));
-                    self.seen(now, NodeId(node), MemberNews::Unheard);
+                    self.seen(now, NodeId(node), MemberEventKind::Unheard);
                 }
                 Effect::Up { node } => {
-                    self.seen(now, NodeId(node), MemberNews::Heard);
+                    self.seen(now, NodeId(node), MemberEventKind::Heard);
                     self.short_partition_ended(now, NodeId(node));
                 }
             }
@@ -341,28 +343,28 @@ impl Node {
     fn short_partition_ended(&mut self, now: Now, node: NodeId) {
         let Some(known) = self.liveness.known.get_mut(&node) else { return };
         if known.status == MemberStatus::Up && core::mem::take(&mut known.reported) {
-            self.seen(now, node, MemberNews::PartitionHealed);
+            self.seen(now, node, MemberEventKind::PartitionHealed);
         }
     }
 
     /// Publishes a membership event that this node detected locally, such as a member falling
     /// silent. This method also counts the event in the `tern_members_total` metric.
-    fn seen(&mut self, now: Now, node: NodeId, event: MemberNews) {
+    fn seen(&mut self, now: Now, node: NodeId, event: MemberEventKind) {
         self.metrics.count(
             "tern_members_total",
             match event {
-                MemberNews::Suspected => "suspected",
-                MemberNews::Unheard => "unheard",
-                MemberNews::Heard => "heard",
-                MemberNews::PartitionOccurred => "partition_occurred",
-                MemberNews::PartitionHealed => "partition_healed",
-                MemberNews::Joining
-                | MemberNews::Up
-                | MemberNews::Down
-                | MemberNews::Healing
-                | MemberNews::Leaving
-                | MemberNews::Cleaned
-                | MemberNews::Left => return,
+                MemberEventKind::Suspected => "suspected",
+                MemberEventKind::Unheard => "unheard",
+                MemberEventKind::Heard => "heard",
+                MemberEventKind::PartitionOccurred => "partition_occurred",
+                MemberEventKind::PartitionHealed => "partition_healed",
+                MemberEventKind::Joining
+                | MemberEventKind::Up
+                | MemberEventKind::Down
+                | MemberEventKind::Healing
+                | MemberEventKind::Leaving
+                | MemberEventKind::Cleaned
+                | MemberEventKind::Left => return,
             },
         );
         let index = self.state.applied_index();
@@ -397,7 +399,9 @@ impl Node {
             let (name, time) = (member.identity.name.clone(), self.state.now());
             // A booting node replays old Raft entries, and must not write log messages about those
             // past changes a second time.
-            if matches!(event, MemberNews::Down) && self.phase == Phase::Serving && id != self.node
+            if matches!(event, MemberEventKind::Down)
+                && self.phase == Phase::Serving
+                && id != self.node
             {
                 tracing::info!(node = name, "the cluster counts a member as down");
             }
@@ -523,7 +527,7 @@ mod tests {
 
     #[test]
     fn a_partition_is_told_from_a_restart_by_the_number_of_starts() {
-        use MemberNews as N;
+        use MemberEventKind as N;
         use MemberStatus as S;
         let mut live = Liveness::new(NodeId(1), Duration::from_secs(10), [1; 32]);
         let id = NodeId(2);
@@ -543,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn decided_events_have_the_same_number_on_every_node_whatever_each_has_seen() {
+    fn committed_events_have_the_same_sequence_on_every_node_whatever_each_has_seen() {
         let mut live = Liveness::new(NodeId(1), Duration::from_secs(10), [1; 32]);
         let mut other = Liveness::new(NodeId(2), Duration::from_secs(10), [2; 32]);
         assert_eq!(live.next_sequence(7, false), Some(7 * 256 + 128));

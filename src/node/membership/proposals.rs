@@ -48,7 +48,7 @@ impl Node {
         if self.leader.is_none() || self.quorum_loss.has_reported || !self.housekeeping.is_empty() {
             return;
         }
-        // If no cluster exists yet, this node proposes creating one. If another founding node has
+        // If no cluster exists yet, this node proposes creating one. If another bootstrap node has
         // already created the cluster, this node just announces that it has booted.
         let own = match self.bootstrap.take() {
             Some(bootstrap) if self.state.cluster().is_none() => Housekeeping::Bootstrap(bootstrap),
@@ -101,8 +101,8 @@ impl Node {
     /// Handles the result of one of this node's housekeeping proposals.
     pub(crate) fn handle_housekeeping_reply(&mut self, request: RequestId, reply: &Reply) {
         match (self.housekeeping.remove(&request), reply) {
-            // The cluster now exists. It does not matter whether this node or another founding node
-            // created the cluster.
+            // The cluster now exists. It does not matter whether this node or another bootstrap
+            // node created the cluster.
             (Some(Housekeeping::Bootstrap(_) | Housekeeping::SkipFCnts(_)), _) => {
                 self.start_housekeeping(Housekeeping::Boot)
             }

@@ -82,7 +82,7 @@ impl LocalView<'_> {
             ),
             gauge(
                 "tern_frames_kept",
-                "Frames of devices that wait on this node's disk, because the log does not decide.",
+                "Uplinks buffered on this node's disk until the cluster can commit them.",
                 number(readings.buffer.frames),
             ),
             gauge(
@@ -233,7 +233,7 @@ mod tests {
         let mut alone = SingleNode::new();
         let values = alone.values();
         for name in ["tern_ready", "tern_quorum", "tern_leader", "tern_cluster_members up"] {
-            assert_eq!(values[name], 0.0, "{name} before the founding");
+            assert_eq!(values[name], 0.0, "{name} before the bootstrap");
         }
         alone.handle(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         let gateways = [1, 2].map(|number| GatewayEui::from_be_bytes([number; 8]));

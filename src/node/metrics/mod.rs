@@ -20,12 +20,12 @@ const COUNTERS: [(&str, &str); 10] = [
     ("tern_mqtt_closed_total", "MQTT connections ended, by cause."),
     ("tern_mqtt_refused_total", "Messages of MQTT clients that were refused."),
     ("tern_network_total", "Datagrams not sent, and connections and messages not accepted."),
-    ("tern_events_total", "Rows written to the event log, by kind."),
+    ("tern_events_total", "Events written to the event log, by kind."),
     ("tern_members_total", "What this node has seen of other nodes: suspected, unheard, heard."),
-    ("tern_proposals_failed_total", "Proposals that the log has not answered, by reason."),
+    ("tern_proposals_failed_total", "Raft proposals that failed or timed out, by reason."),
     (
         "tern_uplinks_total",
-        "Frames of devices that were received, passed on or decided; status reports of gateways.",
+        "Frames of devices that were received, forwarded or committed; status reports of gateways.",
     ),
     ("tern_uplinks_refused_total", "Frames of devices that were refused, by reason."),
 ];
@@ -193,7 +193,7 @@ impl Metrics {
         [
             family(
                 "tern_uplink_accept_seconds",
-                "Time from the first copy of a frame until the log has accepted the frame.",
+                "Time from the first copy of a frame until the frame is committed.",
                 &self.accepted,
             ),
             family(

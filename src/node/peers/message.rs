@@ -1,5 +1,5 @@
 //! The messages that the state machines of two nodes exchange. Nodes use these messages to forward
-//! an uplink to the node responsible for the device (its *home node*). A node can also ask a peer
+//! an uplink to the device's owner. A node can also ask a peer
 //! to send a downlink, and the peer then reports the result. Nodes also tell each other which
 //! gateways they can reach, and check whether their peers are alive.
 //!
@@ -19,7 +19,7 @@ use minicbor::{Decode, Encode};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum PeerMessage {
     /// Forwards an uplink that the sending node has received from one of its gateways. The message
-    /// is sent to the node that is responsible for the device.
+    /// is sent to the device's owner.
     #[n(0)]
     Uplink(#[n(0)] Box<ForwardedUplink>),
     /// Asks the receiving node to send a downlink through a gateway. The request goes to the node
@@ -133,7 +133,7 @@ pub(crate) enum PeerMessage {
     Broker(#[n(0)] broker::Envelope),
 }
 
-/// An uplink and its radio metadata, as forwarded to the node that is responsible for the device.
+/// An uplink and its radio metadata, as forwarded to the device's owner.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ForwardedUplink {
     /// Time elapsed since the sending node received the uplink, in microseconds.

@@ -186,7 +186,7 @@ impl Peers {
         self.statuses.get(&node).map_or(Duration::ZERO, |one| one.transit)
     }
 
-    /// Chooses the node responsible for a device (its *home node*). The home node is normally the
+    /// Chooses a device's owner. The owner is normally the
     /// node that has reserved the device's downlink frame counters. This function is the fallback
     /// if no such node is available. The choice is made by rendezvous hashing over all nodes that
     /// are ready to serve devices, including this node.
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_finds_the_same_home_and_devices_spread_over_all() {
+    fn every_node_finds_the_same_owner_and_devices_spread_over_all() {
         let ids = [1, 2, 1_007].map(NodeId);
         let nodes = ids.map(|own| {
             let mut peers = Peers::new(own);

@@ -28,11 +28,11 @@ const ENTRIES_MAX: usize = 1_000;
 /// Maximum number of gateways stored per peer.
 const GATEWAYS_MAX: usize = 65_536;
 
-/// Another node's latest report about one gateway. `received_at` is the time when the peer's message
-/// arrived. `seen_age` is the age of the gateway's last message, and `pull_age` is the age of its
-/// last PULL_DATA. `seen_age` and `pull_age` are relative to `received_at`, and are not updated as time
-/// passes. The values are stored as durations because an `Instant` cannot represent a time before
-/// this node's clock started.
+/// Another node's latest report about one gateway. `received_at` is the time when the peer's
+/// message arrived. `seen_age` is the age of the gateway's last message, and `pull_age` is the age
+/// of its last PULL_DATA. `seen_age` and `pull_age` are relative to `received_at`, and are not
+/// updated as time passes. The values are stored as durations because an `Instant` cannot represent
+/// a time before this node's clock started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RemotePath {
     received_at: Instant,
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_freshest_path_counts_whatever_order_it_was_told_in() {
+    fn the_freshest_path_counts_whatever_order_it_was_reported_in() {
         let mut paths = Paths::default();
         let at = Instant::from_secs(100);
         assert!(!paths.handle_update(at, N2, &update(1, true, &[entry(1, 4_000)])));
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_told_at_once_and_a_refresh_with_others() {
+    fn a_change_is_sent_at_once_and_a_refresh_with_others() {
         let mut paths = Paths::default();
         let at = Instant::from_secs;
         paths.note_own(at(10), gateway(1), true);

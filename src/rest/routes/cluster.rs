@@ -2,7 +2,7 @@
 //! `/api/servers` endpoints provide compatibility with the API of the lorawan-server project.
 
 use api::wire::{
-    ClusterInfo, ClusterSettings, DiscoveryInfo, Empty, MembershipAnswer, PartitionInfo,
+    ClusterInfo, ClusterSettings, DiscoveryInfo, Empty, MembershipResponse, PartitionInfo,
 };
 use api::{ApiError, Operation as O};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -146,7 +146,7 @@ fn views() -> Vec<Route> {
 
 fn members() -> Vec<Route> {
     use HttpMethod::Post;
-    let done = schema::<MembershipAnswer>;
+    let done = schema::<MembershipResponse>;
     vec![
         route(
             Post,
@@ -216,7 +216,7 @@ fn discovery() -> Vec<Route> {
             "/api/v1/discovery/enable",
             "Let a node that has left its cluster join the one that discovery finds.",
             Some(schema::<Empty>),
-            schema::<MembershipAnswer>,
+            schema::<MembershipResponse>,
             |_| Ok(O::EnableDiscovery),
         ),
     ]
@@ -239,7 +239,7 @@ fn servers() -> Vec<Route> {
             "/api/servers",
             "Attach another node, whose data is set aside.",
             Some(schema::<AttachNode>),
-            schema::<MembershipAnswer>,
+            schema::<MembershipResponse>,
             |p| {
                 let AttachNode { sname, confirm } = p.whole()?;
                 let target = named(sname, "sname")?;
@@ -254,7 +254,7 @@ fn servers() -> Vec<Route> {
             "/api/servers/{sname}",
             "Remove a member; its process ends, its data is set aside.",
             None,
-            schema::<MembershipAnswer>,
+            schema::<MembershipResponse>,
             |p| Ok(O::RemoveMember { member: p.path("sname") }),
         ),
     ]
