@@ -104,7 +104,7 @@ features! {
         SessionBatches: "ending many MQTT sessions without delaying frames",
         /// A queue over its limit is not cut at once, and a snapshot has a session in many records.
         MqttLimits: "higher MQTT limits, and changing them with `tern cluster set`",
-        /// [`crate::Holdings`] also decides whether a cluster can dissolve.
+        /// [`crate::Inventory`] also decides whether a cluster can dissolve.
         Merge: "counters, sessions and events of a node that joins with data",
     }
 }
