@@ -5,7 +5,7 @@
 use std::hint::black_box;
 
 use api::wire::MqttUser;
-use api::{Operation, Outcome};
+use api::{Outcome, ops};
 use broker::{Broker, BrokerConfig, BrokerView, Effect, Origin, StreamId};
 use bytes::BytesMut;
 use clock::{Instant, Now, WallTime};
@@ -66,7 +66,7 @@ fn drain(broker: &mut Broker, view: BrokerView<'_>) -> u64 {
 fn delivery(criterion: &mut Criterion) {
     let mut node = Loopback::new();
     let user = MqttUser { name: "all".into(), all: true, can_publish: true, ..MqttUser::default() };
-    let made = node.call(Operation::CreateMqttUser(user));
+    let made = node.call(ops::CreateMqttUser(user).into());
     let Ok(Outcome::MqttUserCreated(account)) = made else { panic!("{made:?}") };
     let mut state = store::State::new();
     for (index, entry) in &node.log {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use api::wire::{self, NodeInfo};
-use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome};
+use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome, ops};
 use broker::{BrokerConfig, StreamId};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
@@ -104,40 +104,38 @@ impl Bench {
     fn provision(&mut self) {
         let named = |text: &str| text.to_owned();
         let application = wire::Application { name: named("meters"), ..Default::default() };
-        self.ok(Operation::CreateApplication(application));
+        self.ok(ops::CreateApplication(application).into());
         let profile = wire::DeviceProfile {
             name: named("class A"),
             supports_otaa: true,
             ..Default::default()
         };
-        self.ok(Operation::CreateDeviceProfile(Box::new(profile)));
+        self.ok(ops::CreateDeviceProfile(Box::new(profile)).into());
         for place in 0..2 {
             let gateway_id = gateway(place).to_string();
             let gateway =
                 wire::Gateway { name: gateway_id.clone(), gateway_id, ..Default::default() };
-            self.ok(Operation::CreateGateway(gateway));
+            self.ok(ops::CreateGateway(gateway).into());
         }
         let device = device();
-        self.ok(Operation::CreateDevice(device));
+        self.ok(ops::CreateDevice(device).into());
         let (dev_eui, nwk_key) = (DEVICE.to_string(), hex::encode(APP_KEY.expose()));
-        self.ok(Operation::CreateDeviceKeys(wire::DeviceKeys {
-            dev_eui,
-            nwk_key,
-            ..Default::default()
-        }));
+        self.ok(ops::CreateDeviceKeys(wire::DeviceKeys { dev_eui, nwk_key, ..Default::default() })
+            .into());
     }
 
     /// Activates the device. The next uplink in the device's new session has the frame counter
     /// `f_cnt_up`.
     pub(super) fn activate(&mut self, f_cnt_up: u32) {
-        self.ok(Operation::ActivateDevice(wire::DeviceActivation {
+        self.ok(ops::ActivateDevice(wire::DeviceActivation {
             dev_eui: DEVICE.to_string(),
             dev_addr: ADDRESS.to_string(),
             f_nwk_s_int_key: hex::encode(NWK_S_KEY.expose()),
             app_s_key: hex::encode(APP_S_KEY.expose()),
             f_cnt_up,
             ..Default::default()
-        }));
+        })
+        .into());
     }
 
     fn now(&self) -> Now {
@@ -188,7 +186,7 @@ impl Bench {
             confirmed,
             ..Default::default()
         };
-        self.call(Operation::Enqueue { item, flush: false }).is_some()
+        self.call(ops::Enqueue { item, flush: false }.into()).is_some()
     }
 
     /// Makes a simulated gateway receive a frame and forward it to the node. The `place` argument

@@ -1,7 +1,7 @@
 //! Checks that each deliberately planted bug in the MQTT broker has its intended effect. These bugs
 //! affect client sessions, message queues and retained messages.
 
-use api::{Operation, Outcome, wire};
+use api::{Outcome, ops, wire};
 use broker::StreamId;
 use bytes::Bytes;
 use mqtt::{ClientConfig, Qos, Session, SessionLimits, TopicName, Version};
@@ -19,7 +19,7 @@ fn account(bench: &mut Bench) -> wire::MqttUserCreated {
         can_publish: true,
         ..Default::default()
     };
-    let Outcome::MqttUserCreated(made) = bench.ok(Operation::CreateMqttUser(user)) else {
+    let Outcome::MqttUserCreated(made) = bench.ok(ops::CreateMqttUser(user).into()) else {
         panic!("an account was asked for, and something else came");
     };
     made

@@ -1,7 +1,7 @@
 //! Enables each of the simulator's deliberate downlink bugs, and checks that the node misbehaves as
 //! expected. These bugs affect frame counters, queues, receive windows and transmit power.
 
-use api::Operation;
+use api::ops;
 use clock::Duration;
 use store::{Entry, NodeId, Proposal, RequestId};
 
@@ -167,7 +167,7 @@ fn a_look_shows_what_the_last_one_should_have() {
         let mut bench = Bench::new();
         let mut look = || {
             let device = DEVICE.to_string();
-            let queue = bench.ok(Operation::GetQueue { device, count_only: true });
+            let queue = bench.ok(ops::GetQueue { device, count_only: true }.into());
             let api::Outcome::Queue(queue) = queue else { panic!() };
             bench.enqueue("AQI=", false);
             queue.total_count

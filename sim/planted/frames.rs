@@ -1,7 +1,7 @@
 //! Checks that each deliberately planted bug in frame handling has its intended effect. These bugs
 //! affect uplinks, device activation and malformed datagrams.
 
-use api::{Operation, Outcome};
+use api::{Outcome, ops};
 use gateway::semtech::{Header, Version};
 use gateway::semtech::{Server, UNREGISTERED_MAX, encode_pull_data};
 use lorawan::GatewayEui;
@@ -123,7 +123,7 @@ fn two_join_accepts_carry_one_join_nonce() {
 fn a_counter_reset_reserves_downlink_counters_again() {
     let granted_from = || {
         let mut bench = Bench::new();
-        bench.ok(Operation::UpdateDevice(api::wire::Device { skip_fcnt_check: true, ..device() }));
+        bench.ok(ops::UpdateDevice(api::wire::Device { skip_fcnt_check: true, ..device() }).into());
         bench.activate(0);
         [0, 1, 2, 0].into_iter().for_each(|f_cnt| bench.uplink(f_cnt, true));
         let session = bench.node.state().device(DEVICE).unwrap().session.clone().unwrap();
@@ -133,7 +133,7 @@ fn a_counter_reset_reserves_downlink_counters_again() {
 }
 
 fn refusals(bench: &mut Bench) -> f64 {
-    let Outcome::Metrics(metrics) = bench.ok(Operation::GetMetrics) else { panic!() };
+    let Outcome::Metrics(metrics) = bench.ok(ops::GetMetrics.into()) else { panic!() };
     let refused = metrics.iter().find(|one| one.name == "tern_gateway_refused_total").unwrap();
     refused.samples.iter().map(|(_, value)| value).sum()
 }

@@ -14,7 +14,7 @@ use api::wire::{
     self, Application, Device, DeviceActivation, DeviceKeys, DeviceProfile, EventItem, Gateway,
     MqttUser,
 };
-use api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavailable};
+use api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavailable, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -196,7 +196,7 @@ impl Operator {
     async fn is_served(&self) -> bool {
         for machine in self.order() {
             let Some(node) = machine.node() else { continue };
-            let call = node.call(Credentials::Local, Operation::GetHealth);
+            let call = node.call(Credentials::Local, ops::GetHealth.into());
             let answer = MadsimRuntime::timeout(PATIENCE, call).await;
             if let Ok(Ok(Outcome::Health(wire::Health { ready: true, .. }))) = answer {
                 self.prefer(&machine, 0);
@@ -210,7 +210,7 @@ impl Operator {
     ///
     /// Errors: the text of the API error.
     pub(crate) async fn cluster(&self) -> Result<[u8; 16], String> {
-        let Outcome::Node(info) = self.call(Operation::GetNode).await? else {
+        let Outcome::Node(info) = self.call(ops::GetNode.into()).await? else {
             return Err("the node was asked for, and something else came".to_owned());
         };
         let id: Result<store::Id, _> = info.cluster_id.parse();
@@ -233,7 +233,7 @@ impl Operator {
             tenant_id: tenant_id.clone(),
             ..Application::default()
         };
-        self.make(&Operation::CreateApplication(application)).await?;
+        self.make(&ops::CreateApplication(application).into()).await?;
         for (name, supports_otaa) in [(PROFILE, true), (PROFILE_ABP, false)] {
             let profile = DeviceProfile {
                 name: name.to_owned(),
@@ -242,7 +242,7 @@ impl Operator {
                 supports_otaa,
                 ..DeviceProfile::default()
             };
-            self.make(&Operation::CreateDeviceProfile(Box::new(profile))).await?;
+            self.make(&ops::CreateDeviceProfile(Box::new(profile)).into()).await?;
         }
         let mut known = BTreeSet::new();
         for (name, eui) in gateways.iter().filter(|(_, eui)| known.insert(*eui)) {
@@ -252,7 +252,7 @@ impl Operator {
                 tenant_id: tenant_id.clone(),
                 ..Gateway::default()
             };
-            self.make(&Operation::CreateGateway(gateway)).await?;
+            self.make(&ops::CreateGateway(gateway).into()).await?;
         }
         for some in devices.chunks(REGISTERS_AT_ONCE) {
             let register = |(name, dev_eui, root): (String, DevEui, RegisteredKeys)| {
@@ -284,15 +284,16 @@ impl Operator {
             join_eui: root.join_eui.to_string(),
             ..Device::default()
         };
-        self.make(&Operation::CreateDevice(device)).await?;
+        self.make(&ops::CreateDevice(device).into()).await?;
         let made = match personal {
-            Some(personal) => Operation::ActivateDevice(self.activation(dev_eui, personal)),
+            Some(personal) => ops::ActivateDevice(self.activation(dev_eui, personal)).into(),
             // For a device with LoRaWAN 1.0.x, the API field `nwk_key` contains the AppKey.
-            None => Operation::CreateDeviceKeys(DeviceKeys {
+            None => ops::CreateDeviceKeys(DeviceKeys {
                 dev_eui: dev_eui_text,
                 nwk_key: hex::encode(root.app_key.expose()),
                 ..DeviceKeys::default()
-            }),
+            })
+            .into(),
         };
         self.make(&made).await?;
         self.record.introduce_device(dev_eui, root.clone());
@@ -340,7 +341,7 @@ impl Operator {
             can_publish: matches!(part, ClientRole::Publisher { .. }),
             ..MqttUser::default()
         };
-        let create = Operation::CreateMqttUser(user);
+        let create = Operation::from(ops::CreateMqttUser(user));
         let made = loop {
             match self.make(&create).await? {
                 Some(Outcome::MqttUserCreated(made)) => break made,
@@ -349,7 +350,7 @@ impl Operator {
                 // reveals the password only in that response. Delete the account and create it
                 // again.
                 None => {
-                    self.call(Operation::DeleteMqttUser(name.to_owned())).await?;
+                    self.call(ops::DeleteMqttUser(name.to_owned()).into()).await?;
                 }
             }
         };
@@ -366,7 +367,7 @@ impl Operator {
             tenant_id: TENANT.to_owned(),
             ..Application::default()
         };
-        match self.try_call(Operation::CreateApplication(application)).await {
+        match self.try_call(ops::CreateApplication(application).into()).await {
             Ok(_) | Err(ApiError::AlreadyExists(_)) => Ok(()),
             Err(error) => Err(error.to_string()),
         }
@@ -390,7 +391,7 @@ impl Operator {
             ..wire::QueueItem::default()
         };
         let since = virtual_now();
-        let result = self.try_call(Operation::Enqueue { item, flush: false }).await;
+        let result = self.try_call(ops::Enqueue { item, flush: false }.into()).await;
         let answer = outcome_of(&result);
         let text = match &result {
             Ok(_) => "queued".to_owned(),
@@ -404,7 +405,8 @@ impl Operator {
         self.record.fact("oper", &text, fact);
         if let (true, Ok(Outcome::Created(made))) = (repents, result) {
             sleep_virtual(pause).await;
-            let cancel = Operation::CancelItem { device: dev_eui.to_string(), item: made.id };
+            let cancel =
+                Operation::from(ops::CancelItem { device: dev_eui.to_string(), item: made.id });
             let answer = outcome_of(&self.try_call(cancel).await);
             let text = format!("cancels downlink {number} for {dev_eui}: {answer:?}");
             let fact = Fact::Cancelled { device: dev_eui, payload, outcome: answer };
@@ -420,7 +422,7 @@ impl Operator {
         let mut from = after;
         loop {
             let filter = EventFilter { after: Some(from), limit: PAGE, ..EventFilter::default() };
-            let Outcome::Events(page) = self.call(Operation::ReadEvents(filter)).await? else {
+            let Outcome::Events(page) = self.call(ops::ReadEvents(filter).into()).await? else {
                 return Err("events were asked for, and something else came".to_owned());
             };
             let full = page.events.len() >= PAGE as usize;

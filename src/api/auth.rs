@@ -8,9 +8,9 @@ use sha2::{Digest as _, Sha256};
 use store::model::PasswordHash;
 use store::{Id, State};
 
+use super::call::Credentials;
 use super::error::ApiError;
 use super::login::{Login, RevokedLogins};
-use super::operation::Credentials;
 
 /// The prefix of every API key. An API key has the form `tk_<id>_<secret>`.
 pub(super) const API_KEY_PREFIX: &str = "tk_";

@@ -1,22 +1,20 @@
 //! Handles one API request: checks the caller's permissions, and looks up the objects that the
 //! request refers to.
 
-use clock::WallTime;
 use lorawan::{DevEui, GatewayEui, ParseIdError};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::Rng;
-use secrets::Secret;
-use store::model::{Application, Device, DeviceProfile, Gateway, PasswordHash, Tenant, User};
-use store::{Command, Id};
+use store::Id;
+use store::levels::FINISH_FIRST;
+use store::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
 
+use super::action::Action;
 use super::auth::{Principal, Rights};
+use super::endpoint::{Access, Endpoint, Kind};
 use super::error::ApiError;
-use super::feed::{EventReader, Watcher};
-use super::list_query::ListRequest;
 use super::machine::{ApiSettings, ApiView};
-use super::operation::{Operation, Outcome};
-use super::wire::{Empty, Tags, WatchLine};
-use crate::effect::{ClusterRequest, Query};
+use super::ops::Outcome;
+use super::wire::{Created, Tags};
 
 /// Maximum number of items on one page of a list.
 pub(super) const PAGE_MAX: u32 = 1_000;
@@ -30,73 +28,6 @@ const TAGS_MAX: usize = 64;
 /// Maximum combined size of an object's tag names and values, in bytes.
 const TAGS_BYTES_MAX: usize = 8_192;
 
-/// A callback that takes a password hash and builds the commands to propose to the cluster.
-pub(super) type WithHash = Box<dyn FnOnce(PasswordHash) -> Vec<Command> + Send>;
-
-/// A login whose password is being checked.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct LoginCheck {
-    pub(super) user: Id,
-    pub(super) generation: u32,
-}
-
-/// The action needed to complete an API request.
-pub(super) enum Action {
-    /// Send this response to the caller immediately.
-    Respond(Outcome),
-    /// Let the I/O layer compute the response to a list query, outside the node's main loop.
-    List(Box<ListRequest>),
-    /// Propose the commands to the cluster one at a time, then respond with `outcome`.
-    Propose { commands: Vec<Command>, outcome: Outcome },
-    /// Hash a password, then propose the Raft commands that depend on the hash. The `then` callback
-    /// builds the commands from the hash.
-    Hash { password: Secret, then: WithHash, outcome: Outcome },
-    /// Verify the password of a login attempt.
-    CheckPassword { password: Secret, phc: String, check: LoginCheck },
-    /// Complete a login whose password has been verified.
-    AcceptLogin(LoginCheck),
-    /// Reject a login, but take as long as a real password check, so that the response time reveals
-    /// nothing. This variant is used if the user is unknown or inactive. This variant also rejects
-    /// a wrong password for an account with a server-generated password. Server-generated passwords
-    /// are checked much faster than others. Without the delay, the unusually fast response would
-    /// reveal that the account exists.
-    NoSuchUser { password: Secret },
-    /// Log out. The fields are the login token's hash and expiry time.
-    Logout([u8; 32], WallTime),
-    /// Respond with records from the event log.
-    Read { reader: EventReader, wait: bool },
-    /// Respond with recent entries from the activity feed that `tern watch` displays.
-    Watch { watcher: Watcher, wait: bool },
-    /// Send the cluster's membership events to the caller.
-    WatchMembers { after: Option<u64>, wait: bool },
-    /// Stop serving gateways, at an operator's request.
-    Drain,
-    /// Put a drained node back into service.
-    EndDrain,
-    /// Pass a cluster operation to the I/O layer. The I/O layer carries out the operation and
-    /// responds to the caller.
-    Host(ClusterRequest),
-    /// Pass the request to the MQTT broker, which responds to the caller. An example is a request
-    /// to list the MQTT clients.
-    Broker(Query),
-    /// Add an entry to the live view, the activity feed that `tern watch` displays.
-    Report(WatchLine),
-}
-
-impl Action {
-    /// Proposes one command to the cluster, then responds with an empty JSON object.
-    pub(super) fn one(command: Command) -> Result<Self, ApiError> {
-        Self::done(vec![command], Outcome::Empty(Empty {}))
-    }
-
-    /// Proposes commands to the cluster. If they all succeed, the API client receives `outcome` as
-    /// the response.
-    #[expect(clippy::unnecessary_wraps, reason = "ends every operation, which may fail")]
-    pub(super) fn done(commands: Vec<Command>, outcome: Outcome) -> Result<Self, ApiError> {
-        Ok(Self::Propose { commands, outcome })
-    }
-}
-
 /// The context needed to handle one API request.
 pub(super) struct RequestContext<'a> {
     pub(super) view: &'a ApiView<'a>,
@@ -106,80 +37,29 @@ pub(super) struct RequestContext<'a> {
 }
 
 impl<'a> RequestContext<'a> {
-    /// Handles an API request from an authenticated caller.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "what is left is answered elsewhere")]
-    pub(super) fn handle(&mut self, operation: Operation) -> Result<Action, ApiError> {
-        use Operation as O;
-        match operation {
-            O::CreateTenant(tenant) => self.create_tenant(tenant),
-            O::GetTenant(id) => self.get_tenant(&id),
-            O::UpdateTenant(tenant) => self.update_tenant(tenant),
-            O::DeleteTenant(id) => self.delete_tenant(&id),
-            O::ListTenants(query) => self.list_tenants(&query),
-            O::AddTenantUser(row) => self.set_tenant_user(&row, false),
-            O::GetTenantUser { tenant, user } => self.get_tenant_user(&tenant, &user),
-            O::UpdateTenantUser(row) => self.set_tenant_user(&row, true),
-            O::DeleteTenantUser { tenant, user } => self.delete_tenant_user(&tenant, &user),
-            O::ListTenantUsers(query) => self.list_tenant_users(&query),
-            O::CreateUser(user) => self.create_user(user),
-            O::GetUser(id) => self.get_user(&id),
-            O::UpdateUser(user) => self.update_user(&user),
-            O::DeleteUser(id) => self.delete_user(&id),
-            O::ListUsers(query) => self.list_users(&query),
-            O::SetPassword { user, password } => self.set_password(&user, password),
-            O::CreateApiKey(key) => self.create_api_key(&key),
-            O::DeleteApiKey(id) => self.delete_api_key(&id),
-            O::ListApiKeys(query) => self.list_api_keys(&query),
-            O::Logout => self.logout(),
-            O::GetProfile => self.get_profile(),
-            O::CreateApplication(one) => self.create_application(one),
-            O::GetApplication(id) => self.get_application(&id),
-            O::UpdateApplication(one) => self.update_application(one),
-            O::DeleteApplication(id) => self.delete_application(&id),
-            O::ListApplications(query) => self.list_applications(&query),
-            O::CreateDeviceProfile(profile) => self.create_device_profile(*profile),
-            O::GetDeviceProfile(id) => self.get_device_profile(&id),
-            O::UpdateDeviceProfile(profile) => self.update_device_profile(*profile),
-            O::DeleteDeviceProfile(id) => self.delete_device_profile(&id),
-            O::ListDeviceProfiles(query) => self.list_device_profiles(&query),
-            O::CreateGateway(gateway) => self.create_gateway(gateway),
-            O::GetGateway(id) => self.get_gateway(&id),
-            O::UpdateGateway(gateway) => self.update_gateway(gateway),
-            O::DeleteGateway(id) => self.delete_gateway(&id),
-            O::ListGateways(query) => self.list_gateways(&query),
-            O::ListUnknownGateways => self.list_unknown_gateways(),
-            O::ReadEvents(filter) => self.read_events(&filter),
-            O::Watch(filter) => self.watch(&filter),
-            O::WatchMembers(filter) => self.watch_members(&filter),
-            O::GetNode => self.get_node(),
-            O::Drain => self.drain(),
-            O::EndDrain => self.end_drain(),
-            O::GetCluster => self.get_cluster(ClusterRequest::Describe),
-            O::GetDiscovery => self.get_cluster(ClusterRequest::DescribeDiscovery),
-            O::EnableDiscovery => self.change_cluster(ClusterRequest::EnableDiscovery),
-            O::GetUpgrade => self.get_cluster(ClusterRequest::Upgrade { finish: false }),
-            O::FinishUpgrade => self.change_cluster(ClusterRequest::Upgrade { finish: true }),
-            O::RotateCookie(rotation) => {
-                self.change_cluster(ClusterRequest::RotateCookie(rotation))
+    /// Checks the caller's rights and runs the handler of an operation.
+    pub(super) fn dispatch<E: Endpoint>(
+        &mut self,
+        operation: E,
+    ) -> Result<Action<Outcome>, ApiError> {
+        self.require(E::ACCESS)?;
+        let action = E::handle(self, operation)?;
+        // A read may be retried, and a node-local operation passes no read barrier.
+        let proposes = matches!(action, Action::Propose { .. } | Action::Hash { .. });
+        debug_assert!(!proposes || E::KIND == Kind::Write, "only a write proposes commands");
+        Ok(action.map(Into::into))
+    }
+
+    /// Returns an error if the caller lacks the role that `access` names.
+    pub(super) fn require(&self, access: Access) -> Result<(), ApiError> {
+        match access {
+            Access::Public | Access::Authenticated | Access::PerObject => Ok(()),
+            Access::AdminRead | Access::ClusterRead if self.caller.is_admin => Ok(()),
+            Access::AdminRead => Err(denied("a global administrator")),
+            Access::ClusterRead => {
+                Err(ApiError::PermissionDenied("this needs a global administrator".into()))
             }
-            O::GetPartitions => self.get_partitions(),
-            O::GetClusterSettings => self.get_cluster_settings(),
-            O::SetClusterSettings(settings) => self.set_cluster_settings(*settings),
-            O::JoinCluster { target, discard_local, attach } => {
-                self.change_cluster(ClusterRequest::Join { target, discard_local, attach })
-            }
-            O::LeaveCluster => self.change_cluster(ClusterRequest::Leave),
-            O::StandAlone => self.change_cluster(ClusterRequest::StandAlone),
-            O::RemoveMember { member } => self.change_cluster(ClusterRequest::Remove { member }),
-            O::BackUp { passphrase, .. } => self.may_back_up(&passphrase),
-            O::RecoverCluster { end_sessions } => {
-                self.change_cluster(ClusterRequest::Recover { end_sessions })
-            }
-            O::NoteRefusals { reason, count } => self.note_refusals(&reason, count),
-            O::GetHealth | O::GetMetrics | O::Login { .. } | O::Locally(_) => {
-                unreachable!("answered before the caller is identified")
-            }
-            other => self.handle_broker(other),
+            Access::Admin => self.need_admin(),
         }
     }
 
@@ -325,6 +205,11 @@ fn only<'a, T>(
     Ok(one)
 }
 
+/// Builds the response that returns a newly created object's ID.
+pub(super) fn created(id: Id) -> Created {
+    Created { id: id.to_string() }
+}
+
 /// The error for an object that does not exist or that the caller is not allowed to see.
 pub(super) fn missing(kind: &str, text: &str) -> ApiError {
     let text: String = text.chars().take(64).collect();
@@ -337,6 +222,12 @@ pub(super) fn missing(kind: &str, text: &str) -> ApiError {
 /// The error for a caller that lacks the role `role`.
 pub(super) fn denied(role: &str) -> ApiError {
     ApiError::PermissionDenied(format!("this needs {role} (and no read-only key)"))
+}
+
+/// Returns the error for a change that has to wait until the cluster upgrade is finished. Nodes
+/// that run an older Tern version could not decode the resulting Raft log entry.
+pub(super) fn unfinished_upgrade() -> ApiError {
+    ApiError::Conflict(format!("this is switched off until an upgrade is finished: {FINISH_FIRST}"))
 }
 
 /// Parses an EUI. An empty string is an error.

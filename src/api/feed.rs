@@ -13,7 +13,7 @@ use store::{EventRecord, Id, MissingEvents};
 
 use super::error::{ApiError, Unavailable};
 use super::machine::ApiView;
-use super::operation::Outcome;
+use super::ops::Outcome;
 use super::scan::{Scan, ScanState};
 use super::wire::{EventItem, EventPage, WatchItem, WatchLine, WatchPage};
 use crate::effect::{CallId, Effect, Token};

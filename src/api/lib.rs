@@ -8,24 +8,29 @@
 //! reports back after it has proposed a Raft command, read the event log, or hashed or verified a
 //! password. After calling any `handle_` method, drain all effects with [`Api::poll_effect`].
 //!
+//! Each operation is declared once, in [`ops`], with its routes, rights, kind and response type.
+//!
 //! Fields, paths and roles are the same as in ChirpStack's REST API. Fields that ChirpStack's API
 //! lacks are identified as such in their comments.
 
+mod action;
 mod auth;
+mod call;
 mod context;
 mod dev_addr;
 mod effect;
+mod endpoint;
 mod error;
 mod feed;
 pub mod frequency_plan;
-mod list_devices;
+pub mod http;
 mod list_query;
 mod login;
 mod login_throttle;
 mod machine;
 mod member_feed;
-mod operation;
-mod ops;
+pub mod ops;
+mod password_check;
 mod rx_windows;
 mod scan;
 mod search;
@@ -35,11 +40,13 @@ mod view;
 mod watch;
 pub mod wire;
 
+pub use call::{Credentials, EventFilter, MemberFilter, WatchFilter};
 pub use effect::{CallId, ClusterRequest, Effect, Query, Token};
+pub use endpoint::{Access, Kind};
 pub use error::{ApiError, Unavailable};
 pub use list_query::ListRequest;
 pub use machine::{Api, ApiSettings, ApiView};
-pub use operation::{Credentials, EventFilter, MemberFilter, Operation, Outcome, WatchFilter};
+pub use ops::{Operation, Outcome};
 pub use scan::Scan;
 pub use view::{GatewayPath, NodeView};
 pub use watch::{Watch, WatchLevel, WatchLine};

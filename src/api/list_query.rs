@@ -13,33 +13,15 @@ use sabotage::Bug;
 use secrets::Vault;
 use store::State;
 
+use super::action::Action;
 use super::auth::Principal;
-use super::context::{Action, RequestContext};
+use super::context::RequestContext;
+use super::endpoint::Kind;
 use super::error::ApiError;
 use super::machine::{ApiSettings, ApiView};
-use super::operation::{Operation, Outcome};
+use super::ops::{Operation, Outcome};
 use super::view::{GatewayPath, NodeView};
 use super::wire::{Metric, NodeInfo, NodeState, UnknownGateway};
-
-impl Operation {
-    /// Returns whether the operation is a list request that runs outside the node's main loop.
-    pub(super) const fn is_list(&self) -> bool {
-        matches!(
-            self,
-            Self::ListTenants(_)
-                | Self::ListTenantUsers(_)
-                | Self::ListUsers(_)
-                | Self::ListApiKeys(_)
-                | Self::ListApplications(_)
-                | Self::ListDeviceProfiles(_)
-                | Self::ListDevices(_)
-                | Self::ExportDevices(_)
-                | Self::ListGateways(_)
-                | Self::ListMqttUsers(_)
-                | Self::ListMqttSessions(_)
-        )
-    }
-}
 
 /// An API request to list objects, such as devices. The struct carries all the data that is needed
 /// to compute the response outside the node's main loop.
@@ -70,7 +52,7 @@ impl ListRequest {
         seed: [u8; 32],
     ) -> Self {
         let mut paths = BTreeMap::new();
-        if let Operation::ListGateways(_) = operation {
+        if operation.kind() == Kind::ListWithPaths {
             let ids = view.state.gateways().map(|gateway| gateway.gateway_id);
             paths = ids.filter_map(|id| Some((id, view.node.gateway_path(id)?))).collect();
         }
@@ -97,14 +79,14 @@ impl ListRequest {
 pub(super) fn execute(
     context: &mut RequestContext<'_>,
     operation: Operation,
-) -> Result<Action, ApiError> {
+) -> Result<Action<Outcome>, ApiError> {
     if sabotage::planted(Bug::StaleRead) {
         let description = format!("{operation:?}");
-        let action = context.handle(operation)?;
+        let action = operation.handle(context)?;
         let Action::Respond(outcome) = action else { return Ok(action) };
         return Ok(Action::Respond(sabotage::last_response(description, outcome)));
     }
-    context.handle(operation)
+    operation.handle(context)
 }
 
 /// A snapshot of the node's status (such as booting or ready) and its gateway connections. A

@@ -15,8 +15,8 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use clock::{Duration, Instant};
 
+use super::call::Credentials;
 use super::error::ApiError;
-use super::operation::Credentials;
 use crate::effect::{Effect, Token};
 
 /// Maximum number of failed logins from one address with one user name within [`WINDOW`]. After the

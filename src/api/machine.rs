@@ -15,18 +15,22 @@ use store::{
     Command, EventRecord, MissingEvents, Proposal, ProposalError, Refusal, Reply, RequestId, State,
 };
 
-use super::auth::identify;
-use super::context::{Action, LoginCheck, RequestContext, WithHash};
+use super::action::{Action, Task, WithHash};
+use super::auth::{Principal, identify};
+use super::call::Credentials;
+use super::context::{RequestContext, unfinished_upgrade};
+use super::endpoint::{Access, Kind};
 use super::error::{ApiError, Unavailable};
 use super::feed::{EventReader, Feeds};
 use super::list_query::{ListRequest, execute};
 use super::login::{LOGIN_LIFETIME, Login, RevokedLogins};
 use super::login_throttle::{ClientIp, LoginAttempt, LoginLimiter};
 use super::member_feed::MemberFeed;
-use super::operation::{Credentials, Operation, Outcome};
+use super::ops::{self, Operation, Outcome};
+use super::password_check::{self, LoginCheck, LoginStep};
 use super::scan::Scan;
 use super::view::NodeView;
-use super::wire::{Empty, Health, LoginToken, MemberEvent, NodeState};
+use super::wire::{Empty, LoginToken, MemberEvent, NodeState};
 use crate::effect::{CallId, Effect, Query, Token};
 use crate::watch::WatchLine;
 
@@ -160,13 +164,10 @@ impl Api {
         credentials: &Credentials,
         operation: Operation,
     ) {
-        let attempt = LoginAttempt::new(credentials, operation.login_name());
-        let from = attempt.from;
-        let action = self.perform(view, credentials, &attempt, operation);
+        let action = self.perform(view, credentials, operation);
         match action.and_then(|action| check_level(view, action)) {
             Err(error) => self.reply(call, Err(error)),
             Ok(Action::Respond(outcome)) => self.reply(call, Ok(outcome)),
-            Ok(Action::List(request)) => self.effects.push_back(Effect::RunList { call, request }),
             Ok(Action::Propose { commands, outcome }) => self.begin(call, commands, outcome),
             Ok(Action::Hash { password, then, outcome }) => {
                 let salt = self.random_bytes();
@@ -177,7 +178,59 @@ impl Api {
                     salt,
                 });
             }
-            Ok(Action::CheckPassword { password, phc, check }) => {
+            Ok(Action::Defer(task)) => self.start(view, call, credentials, task),
+        }
+    }
+
+    fn start(&mut self, view: &ApiView<'_>, call: CallId, credentials: &Credentials, task: Task) {
+        match task {
+            Task::List(request) => self.effects.push_back(Effect::RunList { call, request }),
+            Task::Login(login) => self.log_in(view, call, credentials, login),
+            Task::Logout(hash, ends) => {
+                self.logins.end(hash, ends, view.now.wall);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Task::Report(line) => {
+                self.feeds.line(view, line, &mut self.effects);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Task::Drain => {
+                self.drain_request = Some(true);
+                self.effects.push_back(Effect::TransferLeadership);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Task::EndDrain => {
+                self.drain_request = Some(false);
+                self.reply(call, Ok(Outcome::Empty(Empty {})));
+            }
+            Task::Broker(query) => self.queries.push((call, query)),
+            Task::Host(request) => self.effects.push_back(Effect::Cluster { call, request }),
+            Task::Read { mut reader, wait } => {
+                reader.call = call;
+                self.read(view, reader, wait);
+            }
+            Task::Watch { watcher, wait } => {
+                self.feeds.watch(view, call, watcher, wait, &mut self.effects);
+            }
+            Task::WatchMembers { after, wait } => {
+                self.members.watch(call, after, wait, &mut self.effects);
+            }
+        }
+    }
+
+    fn log_in(
+        &mut self,
+        view: &ApiView<'_>,
+        call: CallId,
+        credentials: &Credentials,
+        login: ops::Login,
+    ) {
+        let attempt = LoginAttempt::new(credentials, &login.email);
+        let from = attempt.from;
+        let wait = self.limiter.must_wait(&attempt, view.now.instant);
+        match password_check::login(view, wait, &login.email, login.password) {
+            Err(error) => self.reply(call, Err(error)),
+            Ok(LoginStep::CheckPassword { password, phc, check }) => {
                 let token = self.login_token(view, &check);
                 let slow = PasswordJob::Login { call, attempt, token };
                 self.password_jobs(call, from, slow, |token| Effect::CheckPassword {
@@ -188,7 +241,7 @@ impl Api {
             }
             // The login fails, but the node hashes the password anyway before it rejects the login.
             // A fast rejection would reveal whether the user exists.
-            Ok(Action::NoSuchUser { password }) => {
+            Ok(LoginStep::NoSuchUser { password }) => {
                 let salt = self.random_bytes();
                 let slow = PasswordJob::NoSuchUser { call, attempt };
                 self.password_jobs(call, from, slow, |token| Effect::HashPassword {
@@ -197,94 +250,46 @@ impl Api {
                     salt,
                 });
             }
-            Ok(Action::AcceptLogin(check)) => {
+            Ok(LoginStep::AcceptLogin(check)) => {
                 let token = self.login_token(view, &check);
                 self.reply(call, Ok(Outcome::Login(token)));
-            }
-            Ok(Action::Logout(hash, ends)) => {
-                self.logins.end(hash, ends, view.now.wall);
-                self.reply(call, Ok(Outcome::Empty(Empty {})));
-            }
-            Ok(Action::Report(line)) => {
-                self.feeds.line(view, line, &mut self.effects);
-                self.reply(call, Ok(Outcome::Empty(Empty {})));
-            }
-            Ok(Action::Drain) => {
-                self.drain_request = Some(true);
-                self.effects.push_back(Effect::TransferLeadership);
-                self.reply(call, Ok(Outcome::Empty(Empty {})));
-            }
-            Ok(Action::EndDrain) => {
-                self.drain_request = Some(false);
-                self.reply(call, Ok(Outcome::Empty(Empty {})));
-            }
-            Ok(Action::Broker(query)) => self.queries.push((call, query)),
-            Ok(Action::Host(request)) => self.effects.push_back(Effect::Cluster { call, request }),
-            Ok(Action::Read { mut reader, wait }) => {
-                reader.call = call;
-                self.read(view, reader, wait);
-            }
-            Ok(Action::Watch { watcher, wait }) => {
-                self.feeds.watch(view, call, watcher, wait, &mut self.effects);
-            }
-            Ok(Action::WatchMembers { after, wait }) => {
-                self.members.watch(call, after, wait, &mut self.effects);
             }
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others need an identified caller")]
     fn perform(
         &mut self,
         view: &ApiView<'_>,
         credentials: &Credentials,
-        attempt: &LoginAttempt,
         operation: Operation,
-    ) -> Result<Action, ApiError> {
+    ) -> Result<Action<Outcome>, ApiError> {
         let state = view.node.state();
         // A booting node cannot become ready until the cluster has a quorum. A node that is not
         // ready still serves reads if the client explicitly accepts local, possibly stale data.
-        let (operation, is_local) = match operation {
-            Operation::Locally(operation) => (*operation, view.state.cluster().is_some()),
-            operation => (operation, false),
+        let (operation, is_local) = if let Operation::Locally(operation) = operation {
+            (*operation, view.state.cluster().is_some())
+        } else {
+            (operation, false)
         };
-        match operation {
-            Operation::GetHealth => {
-                let ready = state == NodeState::Ready;
-                let health = Health { ready, state, ..Health::default() };
-                return Ok(Action::Respond(Outcome::Health(health)));
-            }
-            Operation::GetMetrics => {
-                return Ok(Action::Respond(Outcome::Metrics(view.node.metrics())));
-            }
-            // These calls work even while the node is booting. The `GetCluster` response explains
-            // why the node is slow to become ready. If the cluster has lost its quorum, a booting
-            // node never becomes ready. Backup and recovery must therefore work on a node that is
-            // stuck booting.
-            Operation::GetCluster
-            | Operation::GetDiscovery
-            | Operation::RecoverCluster { .. }
-            | Operation::BackUp { .. } => {}
-            _ if state == NodeState::Starting && !is_local => {
-                return Err(ApiError::Unavailable(Unavailable::Starting));
-            }
-            _ if state == NodeState::Stopping => {
-                return Err(ApiError::Unavailable(Unavailable::Stopping));
-            }
-            Operation::Login { email, password } => {
-                let wait = self.limiter.must_wait(attempt, view.now.instant);
-                return super::ops::credentials::login(view, wait, &email, password);
-            }
-            _ => {}
+        let kind = operation.kind();
+        if kind != Kind::AlwaysLocal && state == NodeState::Starting && !is_local {
+            return Err(ApiError::Unavailable(Unavailable::Starting));
+        }
+        if kind != Kind::AlwaysLocal && state == NodeState::Stopping {
+            return Err(ApiError::Unavailable(Unavailable::Stopping));
+        }
+        if operation.access() == Access::Public {
+            let (caller, rng, settings) = (&Principal::default(), &mut self.rng, &self.settings);
+            return operation.handle(&mut RequestContext { view, caller, rng, settings });
         }
         let caller = identify(credentials, view.state, view.vault, &self.logins, view.now)?;
         let caller = caller.ok_or_else(|| {
             ApiError::Unauthenticated("log in first, or give a token: Authorization: Bearer".into())
         })?;
-        if operation.is_list() {
+        if kind.is_list() {
             let (settings, seed) = (self.settings.clone(), self.random_bytes());
             let request = ListRequest::new(view, caller, operation, settings, seed);
-            return Ok(Action::List(Box::new(request)));
+            return Ok(Action::Defer(Task::List(Box::new(request))));
         }
         let mut context =
             RequestContext { view, caller: &caller, rng: &mut self.rng, settings: &self.settings };
@@ -510,11 +515,11 @@ pub(super) fn checked_password(password: String) -> Result<Secret, ApiError> {
 }
 
 /// Refuses an action that would propose a command before all members can read it.
-fn check_level(view: &ApiView<'_>, action: Action) -> Result<Action, ApiError> {
+fn check_level(view: &ApiView<'_>, action: Action<Outcome>) -> Result<Action<Outcome>, ApiError> {
     if let Action::Propose { commands, .. } = &action
         && !commands.iter().all(|command| view.state.may_propose(command))
     {
-        return Err(super::ops::node::unfinished_upgrade());
+        return Err(unfinished_upgrade());
     }
     Ok(action)
 }

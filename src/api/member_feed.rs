@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::operation::Outcome;
+use super::ops::Outcome;
 use super::wire::{MemberEvent, MemberEventPage};
 use crate::effect::{CallId, Effect};
 

@@ -13,6 +13,7 @@ use super::wire::{self, ListQuery};
 use super::*;
 use crate::effect::{CallId, Effect};
 
+mod access;
 mod devices;
 mod feeds;
 mod import;
@@ -183,7 +184,8 @@ impl Fixture {
     }
 
     /// Starts an API call without waiting for the response.
-    fn begin(&mut self, credentials: &Credentials, operation: Operation) -> CallId {
+    fn begin(&mut self, credentials: &Credentials, operation: impl Into<Operation>) -> CallId {
+        let operation = operation.into();
         self.calls += 1;
         let call = CallId(self.calls);
         self.with(|api, view| api.handle_call(view, call, credentials, operation));
@@ -195,18 +197,22 @@ impl Fixture {
         self.responses.remove(at).map(|(_, result)| result)
     }
 
-    fn call(&mut self, credentials: &Credentials, op: Operation) -> Result<Outcome, ApiError> {
+    fn call(
+        &mut self,
+        credentials: &Credentials,
+        op: impl Into<Operation>,
+    ) -> Result<Outcome, ApiError> {
         let call = self.begin(credentials, op);
         self.response(call).expect("this call is answered at once")
     }
 
     /// Calls the API with the credentials of the local socket, and converts the response to JSON.
     /// The test fails if the call fails.
-    fn ok(&mut self, operation: Operation) -> serde_json::Value {
+    fn ok(&mut self, operation: impl Into<Operation>) -> serde_json::Value {
         json(self.call(&Credentials::Local, operation))
     }
 
-    fn error(&mut self, credentials: &Credentials, operation: Operation) -> ApiError {
+    fn error(&mut self, credentials: &Credentials, operation: impl Into<Operation>) -> ApiError {
         self.call(credentials, operation).expect_err("this call is refused")
     }
 
@@ -221,7 +227,7 @@ impl Fixture {
         password: &str,
     ) -> Result<Credentials, ApiError> {
         let password = Secret::new(password.into());
-        let login = Operation::Login { email: email.into(), password };
+        let login = ops::Login { email: email.into(), password };
         let outcome = self.call(from, login)?;
         let Outcome::Login(login) = outcome else { panic!("{outcome:?}") };
         Ok(Credentials::Bearer(Secret::new(login.jwt)))
@@ -232,18 +238,18 @@ impl Fixture {
         let user = wire::User { email: email.into(), is_active: true, ..wire::User::default() };
         let tenants = vec![wire::UserTenant { tenant_id: "home".into(), ..rights }];
         let new = wire::NewUser { user, password: "long enough".into(), tenants };
-        self.ok(Operation::CreateUser(new));
+        self.ok(ops::CreateUser(new));
         self.login(email, "long enough").unwrap()
     }
 
     /// Creates an application `app` and the device profiles `otaa` and `abp`, all in tenant `home`.
     fn network(&mut self) {
-        self.ok(Operation::CreateApplication(wire::Application {
+        self.ok(ops::CreateApplication(wire::Application {
             name: "app".into(),
             ..wire::Application::default()
         }));
         for (name, supports_otaa) in [("otaa", true), ("abp", false)] {
-            self.ok(Operation::CreateDeviceProfile(Box::new(wire::DeviceProfile {
+            self.ok(ops::CreateDeviceProfile(Box::new(wire::DeviceProfile {
                 name: name.into(),
                 tenant_id: "home".into(),
                 supports_otaa,
@@ -253,7 +259,7 @@ impl Fixture {
     }
 
     fn device(&mut self, dev_eui: &str, profile: &str) {
-        self.ok(Operation::CreateDevice(wire::Device {
+        self.ok(ops::CreateDevice(wire::Device {
             dev_eui: dev_eui.into(),
             name: format!("device {dev_eui}"),
             application_id: "app".into(),

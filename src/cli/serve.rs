@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use api::{Credentials, Operation, Outcome};
+use api::{Credentials, Outcome, ops};
 use clap::Args;
 use client::{CliError, SOCKET};
 use demo::DemoArgs;
@@ -306,7 +306,7 @@ async fn print_banner(running: Running, node: &NodeHandle, http: &HttpServer, co
     let join = |addresses: &[SocketAddr]| {
         addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     };
-    let result = node.call(Credentials::Local, Operation::GetNode).await;
+    let result = node.call(Credentials::Local, ops::GetNode.into()).await;
     match &result {
         Ok(Outcome::Node(info)) if !info.reason.is_empty() => {
             say!("tern {} runs and is not ready: {}", env!("CARGO_PKG_VERSION"), info.reason);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use api::wire::{Application, Created, DeviceProfile, Gateway, MqttUser, MqttUserCreated};
-use api::{Credentials, Operation, Outcome};
+use api::{Credentials, Operation, Outcome, ops};
 use lorawan::NetId;
 use runtime::{LocalNode, Running, ServeSettings};
 
@@ -102,7 +102,7 @@ impl DemoNode {
     pub async fn application(&self, name: &str) -> Result<String, DemoError> {
         let tenant_id = TENANT.to_owned();
         let one = Application { name: name.to_owned(), tenant_id, ..Application::default() };
-        self.create("application", Operation::CreateApplication(one)).await
+        self.create("application", ops::CreateApplication(one).into()).await
     }
 
     /// Creates a device profile in the default tenant.
@@ -110,7 +110,7 @@ impl DemoNode {
     /// * Returns the id of the device profile.
     pub async fn profile(&self, mut one: DeviceProfile) -> Result<String, DemoError> {
         one.tenant_id = TENANT.to_owned();
-        self.create("device profile", Operation::CreateDeviceProfile(Box::new(one))).await
+        self.create("device profile", ops::CreateDeviceProfile(Box::new(one)).into()).await
     }
 
     /// Registers a gateway.
@@ -121,7 +121,7 @@ impl DemoNode {
             tenant_id: TENANT.to_owned(),
             ..Gateway::default()
         };
-        self.call("gateway", Operation::CreateGateway(one)).await.map(|_| ())
+        self.call("gateway", ops::CreateGateway(one).into()).await.map(|_| ())
     }
 
     /// Creates an MQTT account that can read all topics and can publish.
@@ -129,7 +129,7 @@ impl DemoNode {
         let user =
             MqttUser { name: name.to_owned(), all: true, can_publish: true, ..MqttUser::default() };
         let what = "MQTT account";
-        let outcome = self.call(what, Operation::CreateMqttUser(user)).await?;
+        let outcome = self.call(what, ops::CreateMqttUser(user).into()).await?;
         let Outcome::MqttUserCreated(created) = &outcome else {
             return Err(DemoError::unexpected(what, outcome));
         };

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use api::{ApiError, Operation, Unavailable};
+use api::{ApiError, Operation, Unavailable, ops};
 use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use futures_util::stream;
@@ -14,7 +14,9 @@ use super::response::{error_response, with_type};
 /// Starts a backup if the caller has the necessary permissions.
 pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Body> {
     let begun = async {
-        let Operation::BackUp { passphrase, without_events } = request.operation.clone() else {
+        let Operation::BackUp(ops::BackUp { passphrase, without_events }) =
+            request.operation.clone()
+        else {
             return Err(ApiError::Unimplemented("only backups have this form".to_owned()));
         };
         app.node.call(request.credentials, request.operation).await?;

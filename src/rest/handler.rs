@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api::http::{HttpMethod, Params, ResponseFormat, Route};
 use api::wire::STALE_HEADER;
-use api::{ApiError, Credentials, Operation, Outcome};
+use api::{ApiError, Credentials, Operation, Outcome, ops};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::ws::WebSocketUpgrade;
@@ -14,15 +15,11 @@ use axum::extract::{FromRequestParts, Query, RawPathParams};
 use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use axum::routing::{MethodRouter, delete, get, post, put};
 use secrets::Secret;
-use serde_json::Value;
 
 use super::json::parse_body;
 use super::listener::HttpSettings;
 use super::metrics::HttpMetrics;
-use super::params::Params;
 use super::response::{error_response, json_response, outcome_response, plain_error, with_type};
-use super::route::{HttpMethod, ResponseFormat, Route};
-use super::routes::{chirpstack, cluster, native};
 use super::{backup, openapi, servers, stale, stream, websocket};
 use crate::node_handle::{CallResult, NodeHandle};
 
@@ -66,10 +63,7 @@ impl App {
         data: Option<PathBuf>,
         settings: &HttpSettings,
     ) -> Arc<Self> {
-        let mut routes = chirpstack::chirpstack_routes();
-        routes.extend(native::own_routes());
-        routes.extend(cluster::cluster_routes());
-        let routes = routes.into_iter().map(Arc::new).collect();
+        let routes = ops::routes().into_iter().map(Arc::new).collect();
         let HttpSettings { body_time_max, ping_every, .. } = *settings;
         Arc::new(Self {
             node,
@@ -94,7 +88,7 @@ impl App {
             // Send the report to the node from a separate task, so that the HTTP response is not
             // delayed. Ignore errors: at worst, the node's activity feed misses one line.
             tokio::spawn(async move {
-                let note = Operation::NoteRefusals { reason, count };
+                let note = Operation::from(ops::NoteRefusals { reason, count });
                 let _ = node.call(Credentials::Local, note).await;
             });
         }
@@ -132,7 +126,7 @@ async fn respond(app: Arc<App>, route: Arc<Route>, request: Request<Body>) -> Re
     let (begun, mut waits) = (Instant::now(), false);
     let response = match translate(&app, &route, request).await {
         Ok(request) => {
-            waits = waits_from(&request.operation).is_some();
+            waits = request.operation.timeout_response().is_some();
             execute(&app, &route, request).await
         }
         Err(Refused::Api(error)) => {
@@ -200,7 +194,7 @@ async fn translate(
     let operation = (route.build)(&params)?;
     // Identify a login attempt by its IP address and ignore any bearer token, so that wrong
     // passwords are always counted per address.
-    if let (Operation::Login { .. }, Some(Origin::Network(from))) = (&operation, origin) {
+    if let (Operation::Login(_), Some(Origin::Network(from))) = (&operation, origin) {
         credentials = Credentials::AnonymousFrom(from);
     }
     let upgrade = match route.form == ResponseFormat::Events
@@ -273,7 +267,7 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
         | ResponseFormat::Servers
         | ResponseFormat::Metrics => {}
     }
-    let next = waits_from(&request.operation);
+    let next = request.operation.timeout_response();
     let limit = if next.is_some() { WAIT_TIME_MAX } else { CALL_TIME_MAX };
     let again = stale::ReadRequest::of(&request);
     let called = app.node.call(request.credentials, request.operation);
@@ -319,23 +313,5 @@ fn response_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Bo
             json_response(StatusCode::OK, list.to_string().into_bytes())
         }
         Ok(outcome) => outcome_response(&outcome),
-    }
-}
-
-/// Builds the empty response that a long-polling client receives when its request times out.
-/// Returns `None` if the request does not set the `wait` parameter.
-#[expect(clippy::wildcard_enum_match_arm, reason = "three operations wait, all others do not")]
-fn waits_from(operation: &Operation) -> Option<Value> {
-    match operation {
-        Operation::ReadEvents(filter) if filter.wait => {
-            Some(serde_json::json!({"events": [], "next": filter.after}))
-        }
-        Operation::WatchMembers(filter) if filter.wait => {
-            Some(serde_json::json!({"events": [], "next": filter.after, "missed": false}))
-        }
-        Operation::Watch(filter) if filter.wait => {
-            Some(serde_json::json!({"lines": [], "next": filter.after, "missed": 0}))
-        }
-        _ => None,
     }
 }

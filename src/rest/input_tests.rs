@@ -2,6 +2,7 @@
 //! formats and interfaces. The tests supply input through REST, MQTT, the settings file,
 //! environment variables and the command line.
 
+use api::http::Params;
 use api::wire::{DeviceKeys, QueueItem};
 use integration::command_down;
 use lorawan::DevEui;
@@ -9,7 +10,6 @@ use runtime::config::RawSettings;
 use serde_json::json;
 
 use super::json::parse_body;
-use super::params::Params;
 
 const EUI: &str = "70b3d57ed0001234";
 

@@ -2,6 +2,7 @@
 //! snake case, and null means that a field is not set.
 
 use api::ApiError;
+use api::http::camel_name;
 use lenient::strict_json;
 use serde_json::{Map, Value};
 
@@ -52,23 +53,6 @@ fn camel_value(value: Value) -> Result<Value, ApiError> {
         }
         plain @ (Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_)) => plain,
     })
-}
-
-/// Converts a field name into camel case, so that `dev_eui` and `devEui` are the same name.
-pub(super) fn camel_name(name: &str) -> String {
-    let mut camel = String::with_capacity(name.len());
-    let mut upper = false;
-    for character in name.chars() {
-        if character == '_' {
-            upper = true;
-        } else if upper {
-            camel.extend(character.to_uppercase());
-            upper = false;
-        } else {
-            camel.push(character);
-        }
-    }
-    camel
 }
 
 #[cfg(test)]

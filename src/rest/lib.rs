@@ -1,10 +1,8 @@
 //! The web layer translates HTTP requests into operations of the node's API, and serializes the
 //! results as JSON. The application logic is in the node, not in the web layer.
 //!
-//! The paths and field names match version 4.20 of ChirpStack's REST API. Source: the
-//! `google.api.http` annotations in `api/proto/api` of the chirpstack/chirpstack repository.
-//! Endpoints that are specific to Tern are under `/api/v1`. [`HttpSettings`] defines the web
-//! layer's limits. The web layer counts rejected requests, grouped by reason.
+//! The routes come from the declarations in [`api::ops`]. [`HttpSettings`] defines the web layer's
+//! limits. The web layer counts rejected requests, grouped by reason.
 
 mod backup;
 mod connection_limit;
@@ -14,10 +12,7 @@ mod listener;
 mod metrics;
 mod node_handle;
 mod openapi;
-mod params;
 mod response;
-mod route;
-mod routes;
 mod servers;
 mod stale;
 mod stream;

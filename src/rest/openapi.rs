@@ -4,54 +4,82 @@
 
 use std::sync::OnceLock;
 
+use api::http::{ResponseFormat, Route, SchemaFn, schema};
+use api::wire::{EventItem, WatchItem};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
-use schemars::{Schema, SchemaGenerator};
+use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
-use super::route::{ResponseFormat, Route, SchemaFn};
+use super::servers;
 
 /// Suffix for the schema names of types that are used in requests. A field can be optional in a
 /// request but always present in a response. A type that is used in both requests and responses
 /// therefore needs two schemas.
 const INPUT: &str = "Input";
 
-/// The name and the meaning of each query parameter, for the OpenAPI document and the manual.
-pub(super) const QUERY: [(&str, &str); 22] = [
+/// The type of a query parameter, as [`api::http::Params`] parses it.
+#[derive(Clone, Copy)]
+pub(super) enum QueryType {
+    Text,
+    Bool,
+    Int32,
+    Int64,
+    /// A parameter like `tags[room]=5` is one entry of a map.
+    Map,
+}
+
+/// The name, type and meaning of each query parameter, for the OpenAPI document and the manual.
+pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     (
         "limit",
+        QueryType::Int32,
         "Most items in the answer; more than 1,000 counts as 1,000. Without it, a list answers \
          only `totalCount`, and the event log answers 100 events.",
     ),
-    ("afterFilter", "List the routes behind this topic filter."),
-    ("offset", "Items to leave out at the front."),
-    ("search", "Text that the name must contain, in either case; also part of an EUI."),
-    ("tenantId", "Only what belongs to this tenant."),
-    ("applicationId", "Only what belongs to this application."),
-    ("deviceProfileId", "Only devices with this profile."),
-    ("userId", "Only tenants of this user."),
+    ("afterFilter", QueryType::Text, "List the routes behind this topic filter."),
+    ("offset", QueryType::Int32, "Items to leave out at the front."),
+    (
+        "search",
+        QueryType::Text,
+        "Text that the name must contain, in either case; also part of an EUI.",
+    ),
+    ("tenantId", QueryType::Text, "Only what belongs to this tenant."),
+    ("applicationId", QueryType::Text, "Only what belongs to this application."),
+    ("deviceProfileId", QueryType::Text, "Only devices with this profile."),
+    ("userId", QueryType::Text, "Only tenants of this user."),
     (
         "orderBy",
+        QueryType::Text,
         "`NAME`, which is the default, or `LAST_SEEN_AT`. For devices also `DEV_EUI` and \
          `DEVICE_PROFILE_NAME`, for gateways also `GATEWAY_ID`.",
     ),
-    ("orderByDesc", "`true`: backwards."),
-    ("tags[name]", "Only items that have this tag with this value: `tags[room]=5`."),
-    ("globalOnly", "`true`: only device profiles that belong to no tenant."),
-    ("tenantOnly", "`true`: only device profiles that belong to a tenant."),
-    ("isAdmin", "`true`: the API keys of global administrators."),
-    ("from", "The first DevEUI of the page: `nextFrom` of the page before."),
-    ("keys", "`true`: with root keys."),
-    ("sessions", "`true`: with sessions, their keys and their counters."),
-    ("countOnly", "`true`: only `totalCount`."),
+    ("orderByDesc", QueryType::Bool, "`true`: backwards."),
+    (
+        "tags[name]",
+        QueryType::Map,
+        "Only items that have this tag with this value: `tags[room]=5`.",
+    ),
+    ("globalOnly", QueryType::Bool, "`true`: only device profiles that belong to no tenant."),
+    ("tenantOnly", QueryType::Bool, "`true`: only device profiles that belong to a tenant."),
+    ("isAdmin", QueryType::Bool, "`true`: the API keys of global administrators."),
+    ("from", QueryType::Text, "The first DevEUI of the page: `nextFrom` of the page before."),
+    ("keys", QueryType::Bool, "`true`: with root keys."),
+    ("sessions", QueryType::Bool, "`true`: with sessions, their keys and their counters."),
+    ("countOnly", QueryType::Bool, "`true`: only `totalCount`."),
     (
         "after",
+        QueryType::Int64,
         "Only what has a higher `sequence`. Without it, the answer begins with the oldest. With \
          `wait` and without `after`, the answer has only what is new.",
     ),
-    ("wait", "`true`: if there is nothing, the answer waits for the next event, up to 25 s."),
-    ("devEui", "Only this device, by DevEUI or name."),
-    ("gatewayId", "Only this gateway, by its EUI."),
+    (
+        "wait",
+        QueryType::Bool,
+        "`true`: if there is nothing, the answer waits for the next event, up to 25 s.",
+    ),
+    ("devEui", QueryType::Text, "Only this device, by DevEUI or name."),
+    ("gatewayId", QueryType::Text, "Only this gateway, by its EUI."),
 ];
 
 /// Returns the OpenAPI document as text. The document is generated once and cached, because the
@@ -98,17 +126,8 @@ pub(super) fn document(routes: &[&Route]) -> Value {
 fn operation(route: &Route, responses: &mut Schemas, requests: &mut Schemas) -> Value {
     let mut parameters: Vec<Value> = names_in(route.path).map(in_path).collect();
     parameters.extend(route.query.iter().map(|name| in_query(name)));
-    let content_type = match route.form {
-        ResponseFormat::Metrics => "text/plain",
-        ResponseFormat::EventStream | ResponseFormat::WatchStream => "application/x-ndjson",
-        ResponseFormat::Backup => "application/octet-stream",
-        ResponseFormat::Json
-        | ResponseFormat::Events
-        | ResponseFormat::Servers
-        | ResponseFormat::Health
-        | ResponseFormat::OpenApi => "application/json",
-    };
-    let content = json!({content_type: {"schema": responses.schema(route.response)}});
+    let (content_type, response) = response_body(route);
+    let content = json!({content_type: {"schema": responses.schema(response)}});
     let reference = json!({"$ref": "#/components/schemas/Error"});
     let mut responses = json!({
         "200": {"description": "Done.", "content": content},
@@ -140,29 +159,41 @@ fn operation(route: &Route, responses: &mut Schemas, requests: &mut Schemas) -> 
     operation
 }
 
+/// Returns the content type and the schema of the body that the HTTP server sends for a route.
+fn response_body(route: &Route) -> (&'static str, SchemaFn) {
+    match route.form {
+        ResponseFormat::Json | ResponseFormat::Events | ResponseFormat::Health => {
+            ("application/json", route.response)
+        }
+        ResponseFormat::Servers => ("application/json", servers::schema),
+        ResponseFormat::OpenApi => ("application/json", schema::<Map<String, Value>>),
+        ResponseFormat::Metrics => ("text/plain", route.response),
+        ResponseFormat::EventStream => ("application/x-ndjson", schema::<EventItem>),
+        ResponseFormat::WatchStream => ("application/x-ndjson", schema::<WatchItem>),
+        ResponseFormat::Backup => {
+            ("application/octet-stream", |_| json_schema!({"type": "string", "format": "binary"}))
+        }
+    }
+}
+
 fn in_path(name: &str) -> Value {
     json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})
 }
 
-/// Returns the OpenAPI definition of a query parameter. The declared type matches the type that
-/// [`super::params::Params`] expects in the query string.
+/// Returns the OpenAPI definition of a query parameter.
 fn in_query(name: &str) -> Value {
-    let known = QUERY.iter().find(|(known, _)| *known == name);
-    let meaning = known.map_or("", |(_, meaning)| *meaning);
-    // A parameter like `tags[room]=5` is one entry of a map.
-    if let Some(map) = name.strip_suffix("[name]") {
-        let schema = json!({"type": "object", "additionalProperties": {"type": "string"}});
-        return json!({"name": map, "in": "query", "description": meaning, "style": "deepObject",
-            "explode": true, "schema": schema});
-    }
-    let schema = match name {
-        "after" => json!({"type": "integer", "format": "int64", "minimum": 0}),
-        "limit" | "offset" => json!({"type": "integer", "format": "int32", "minimum": 0}),
-        "countOnly" | "globalOnly" | "isAdmin" | "orderByDesc" | "tenantOnly" | "wait" => {
-            json!({"type": "boolean"})
+    let known = QUERY.iter().find(|(known, ..)| *known == name);
+    let (_, of_type, meaning) = known.expect("QUERY lists each query parameter");
+    let schema = match of_type {
+        QueryType::Text => json!({"type": "string"}),
+        QueryType::Bool => json!({"type": "boolean"}),
+        QueryType::Int32 => json!({"type": "integer", "format": "int32", "minimum": 0}),
+        QueryType::Int64 => json!({"type": "integer", "format": "int64", "minimum": 0}),
+        QueryType::Map => {
+            let schema = json!({"type": "object", "additionalProperties": {"type": "string"}});
+            return json!({"name": name.trim_end_matches("[name]"), "in": "query",
+                "description": meaning, "style": "deepObject", "explode": true, "schema": schema});
         }
-        "keys" | "sessions" => json!({"type": "boolean"}),
-        _ => json!({"type": "string"}),
     };
     json!({"name": name, "in": "query", "description": meaning, "schema": schema})
 }

@@ -1,17 +1,16 @@
 //! Tests the OpenAPI description of the API. [`OpenApiDocument`] uses the OpenAPI document as a
 //! client would: it looks up the schema of a body and validates values against that schema.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use api::http::{HttpMethod, Params, ResponseFormat, Route};
+use api::ops::routes;
 use api::{Credentials, Outcome};
 use clock::WallTime;
 use runtime::{LocalNode, ServeSettings};
 use serde_json::{Map, Value, json};
 
 use super::openapi;
-use super::params::Params;
-use super::route::{HttpMethod, ResponseFormat, Route};
-use super::routes::{chirpstack, cluster, native};
 use super::servers;
 
 /// The OpenAPI document.
@@ -137,13 +136,6 @@ impl OpenApiDocument {
     }
 }
 
-fn routes() -> Vec<Route> {
-    let mut routes = chirpstack::chirpstack_routes();
-    routes.extend(native::own_routes());
-    routes.extend(cluster::cluster_routes());
-    routes
-}
-
 #[test]
 fn the_description_is_openapi_3_0() {
     let described = OpenApiDocument::new(&routes());
@@ -203,8 +195,8 @@ fn schemas_say_what_is_sent() {
 }
 
 /// Requests that populate a fresh node with test objects, as (path, body) pairs. The requests must
-/// be sent in the order listed.
-const FILLING: [(&str, &str); 15] = [
+/// be sent in the order listed. A collection that is not listed gets the example of its route.
+const FILLING: [(&str, &str); 14] = [
     ("/api/applications", r#"{"application": {"name": "office", "tags": {"a": "b"}}}"#),
     (
         "/api/device-profiles",
@@ -241,25 +233,25 @@ const FILLING: [(&str, &str); 15] = [
     ("/api/v1/users/{id}/reset-password", "{}"),
     ("/api/internal/api-keys", r#"{"apiKey": {"name": "importer", "isAdmin": true}}"#),
     ("/api/v1/mqtt-users", r#"{"mqttUser": {"name": "dashboard", "all": true}}"#),
-    ("/api/tenants", r#"{"tenant": {"name": "acme"}}"#),
 ];
 
 /// Makes the API call that an HTTP route maps to, and validates the node's response against the
-/// route's schema.
-async fn call_route(node: &LocalNode, described: &OpenApiDocument, route: &Route, body: &str) {
+/// route's schema. `ids` holds the ID of the newest object for each OpenAPI tag.
+async fn call_route(
+    node: &LocalNode,
+    described: &OpenApiDocument,
+    ids: &mut BTreeMap<&str, String>,
+    route: &Route,
+    body: &str,
+) {
     let title = format!("{} {}", route.verb.name(), route.path);
     let body: Value = serde_json::from_str(body).unwrap();
     if let Some(schema) = described.request(route) {
         assert_eq!(described.misfit(schema, &body), None, "{title} takes {body}");
     }
-    let id = match openapi::tag(route.path) {
-        "applications" => "office",
-        "device-profiles" => "room-sensor",
-        "users" => "anna",
-        _ => "tern",
-    };
+    let tag = openapi::tag(route.path);
     let path = [
-        ("id", id),
+        ("id", ids.get(tag).map_or("", String::as_str)),
         ("userId", "anna"),
         ("devEui", "70b3d57ed0001234"),
         ("gatewayId", "0016c001ff10a235"),
@@ -277,6 +269,9 @@ async fn call_route(node: &LocalNode, described: &OpenApiDocument, route: &Route
     };
     let misfit = described.misfit(described.response(route), &response);
     assert_eq!(misfit, None, "{title} answers {response}");
+    if let (HttpMethod::Post, Some(id)) = (route.verb, response["id"].as_str()) {
+        ids.insert(tag, id.to_owned());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -287,9 +282,27 @@ async fn responses_of_a_node_fit_their_schemas() {
     let data = folder.path().join("data");
     let settings = ServeSettings { region: "EU868".into(), ..ServeSettings::on_loopback(data) };
     let node = runtime::start(&settings, None).await.unwrap().handle;
+    let mut ids = BTreeMap::new();
     for (path, body) in FILLING {
         let route = routes.iter().find(|one| (one.verb, one.path) == (HttpMethod::Post, path));
-        call_route(&node, &described, route.unwrap(), body).await;
+        call_route(&node, &described, &mut ids, route.unwrap(), body).await;
+    }
+    let is_collection = |path: &str| {
+        let item = format!("{path}/{{");
+        routes.iter().any(|one| one.verb == HttpMethod::Get && one.path.starts_with(&item))
+    };
+    for route in routes.iter().filter(|one| one.verb == HttpMethod::Post && is_collection(one.path))
+    {
+        if FILLING.iter().all(|(path, _)| *path != route.path) {
+            call_route(
+                &node,
+                &described,
+                &mut ids,
+                route,
+                route.body_example().expect("an example"),
+            )
+            .await;
+        }
     }
     let is_asked = |route: &&Route| match route.form {
         ResponseFormat::Json
@@ -303,7 +316,7 @@ async fn responses_of_a_node_fit_their_schemas() {
         | ResponseFormat::Backup => false,
     };
     for route in routes.iter().filter(is_asked) {
-        call_route(&node, &described, route, "{}").await;
+        call_route(&node, &described, &mut ids, route, "{}").await;
     }
     node.stop().await;
 }

@@ -8,15 +8,39 @@
 use std::path::Path;
 
 use api::wire::{ClusterInfo, MemberInfo};
+use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Value, json};
 
 /// A node reports an alert when its memory usage or disk usage exceeds this percentage.
 const ALMOST_FULL_PERCENT: u64 = 80;
 
 /// Returns a template for one item in the `/api/servers` response, with all fields empty.
-pub(super) fn sample() -> Value {
+fn sample() -> Value {
     json!({"sname": "", "router_perf": [], "modules": {}, "memory": {}, "disk": [],
         "health_alerts": [], "health_decay": 0})
+}
+
+/// Returns the schema of the server list that [`list`] produces. Only the entry for the
+/// responding node includes memory and disk usage.
+pub(super) fn schema(_: &mut SchemaGenerator) -> Schema {
+    let number = json!({"type": "integer", "format": "int64"});
+    let text = json!({"type": "string"});
+    let disk = json!({"id": text, "size_kb": number, "percent_used": number});
+    let server = json!({
+        "sname": text,
+        "router_perf": {"type": "array", "items": {}},
+        "modules": {"type": "object", "additionalProperties": text},
+        "memory": {"type": "object", "additionalProperties": number},
+        "disk": {"type": "array", "items": {"type": "object", "properties": disk}},
+        "health_alerts": {"type": "array", "items": text},
+        "health_decay": number,
+    });
+    let required = ["sname", "health_alerts", "health_decay"];
+    json_schema!({
+        "type": "array",
+        "items": {"type": "object", "required": required, "properties": server},
+        "example": [sample()],
+    })
 }
 
 /// Returns the list of all members of the cluster.

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use clock::WallTime;
 
 use super::handler::ApiRequest;
@@ -27,7 +27,7 @@ pub(super) struct ReadRequest {
 impl ReadRequest {
     /// Copies a read-only request so that it can be retried. Returns `None` for any other request.
     pub(super) fn of(request: &ApiRequest) -> Option<Self> {
-        request.operation.only_reads().then(|| Self {
+        request.operation.kind().allows_stale().then(|| Self {
             credentials: request.credentials.clone(),
             operation: request.operation.clone(),
             since: Instant::now(),
@@ -64,7 +64,7 @@ impl ReadRequest {
 /// is long enough for a normal leader election. After the timeout, the node serves read requests
 /// from its local state without waiting for a quorum.
 async fn is_long_cut_off(node: &NodeHandle) -> bool {
-    let result = node.call(Credentials::Local, Operation::GetCluster).await;
+    let result = node.call(Credentials::Local, ops::GetCluster.into()).await;
     let Ok(Outcome::Cluster(info)) = result else { return false };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = WallTime::from_unix_micros(i64::try_from(now.as_micros()).unwrap_or(i64::MAX));

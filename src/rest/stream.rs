@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::{ApiError, Credentials, Operation, Outcome};
+use api::{ApiError, Credentials, Operation, Outcome, ops};
 use axum::body::{Body, Bytes};
 use axum::http::{Response, StatusCode};
 use futures_util::stream;
@@ -71,8 +71,8 @@ impl Pages {
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other operation is streamed")]
     fn set_wait(&mut self, wait: bool) {
         match &mut self.operation {
-            Operation::ReadEvents(filter) => filter.wait = wait,
-            Operation::Watch(filter) => filter.wait = wait,
+            Operation::ReadEvents(ops::ReadEvents(filter)) => filter.wait = wait,
+            Operation::Watch(ops::Watch(filter)) => filter.wait = wait,
             _ => {}
         }
     }
@@ -105,13 +105,13 @@ impl Pages {
     async fn fetch(&mut self) -> Result<(), ApiError> {
         let outcome = self.app.node.call(self.credentials.clone(), self.operation.clone()).await?;
         match (outcome, &mut self.operation) {
-            (Outcome::Events(page), Operation::ReadEvents(filter)) => {
+            (Outcome::Events(page), Operation::ReadEvents(ops::ReadEvents(filter))) => {
                 filter.after = Some(page.next);
                 for event in page.events {
                     self.ready.push_back(framed(self.is_sse, event.sequence, &event.event, &event));
                 }
             }
-            (Outcome::Watch(page), Operation::Watch(filter)) => {
+            (Outcome::Watch(page), Operation::Watch(ops::Watch(filter))) => {
                 filter.after = Some(page.next);
                 for item in page.lines {
                     self.ready.push_back(framed(self.is_sse, item.sequence, "line", &item));

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use api::wire::{self, Empty, EventItem, EventPage, Health, Metric, MetricKind};
-use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use node::metrics::{Histogram, gauge};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -34,7 +34,7 @@ fn node(
         let result = respond(&operation);
         // Do not record `NoteRefusals` operations, because the web layer sends them in the
         // background at unpredictable times.
-        if !matches!(operation, Operation::NoteRefusals { .. }) {
+        if !matches!(operation, Operation::NoteRefusals(_)) {
             own.lock().unwrap().push((who, operation));
         }
         async move { result }
@@ -135,12 +135,7 @@ async fn a_request_becomes_the_operation_it_means() {
             "",
             "ReadEvents(EventFilter { after: Some(7), limit: 3,",
         ),
-        (
-            "POST",
-            "/api/v1/users/admin/reset-password",
-            "",
-            "SetPassword { user: \"admin\", password: None }",
-        ),
+        ("POST", "/api/v1/users/admin/reset-password", "", "ResetPassword(\"admin\")"),
     ] {
         let (status, _) = call(&http, method, path, "", body).await;
         assert_eq!(status, 200, "{method} {path}");
@@ -181,7 +176,7 @@ async fn the_caller_is_identified_by_token_or_socket() {
 #[tokio::test]
 async fn errors_have_the_form_of_chirpstack() {
     let (handle, _) = node(|operation| {
-        let Operation::GetTenant(id) = operation else {
+        let Operation::GetTenant(ops::GetTenant(id)) = operation else {
             return Err(ApiError::Unavailable(Unavailable::NoQuorum));
         };
         Err(if id == "x" {
@@ -285,7 +280,7 @@ async fn beyond_the_limit_the_longest_idle_connection_goes_and_the_metrics_tell(
 #[tokio::test]
 async fn gauges_and_histograms_come_in_the_text_format_of_prometheus() {
     let (handle, _) = node(|operation| {
-        if !matches!(operation, Operation::GetMetrics) {
+        if !matches!(operation, Operation::GetMetrics(_)) {
             return done(operation);
         }
         let times = Histogram::new(&[250]);
@@ -358,7 +353,7 @@ async fn every_route_is_described() {
 
 /// A mock response function that serves three events, followed by empty pages.
 fn three_events(operation: &Operation) -> CallResult {
-    let Operation::ReadEvents(filter) = operation else { return done(operation) };
+    let Operation::ReadEvents(ops::ReadEvents(filter)) = operation else { return done(operation) };
     let after = filter.after.unwrap_or(0);
     let events: Vec<_> = (after + 1..=3)
         .map(|sequence| EventItem { sequence, event: "up".into(), ..EventItem::default() })
@@ -390,11 +385,7 @@ async fn events_stream_as_lines_or_as_server_sent_events() {
         assert!(!text.contains("\"sequence\":1,") && !text.contains("id: 1\n"), "{text}");
     }
     let calls = calls.lock().unwrap();
-    assert!(
-        calls.iter().any(
-            |(_, operation)| matches!(operation, Operation::ReadEvents(filter) if filter.wait)
-        )
-    );
+    assert!(calls.iter().any(|(_, operation)| operation.timeout_response().is_some()));
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use axum::body::{Body, Bytes};
 use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
 use axum::http::Response;
@@ -85,7 +85,7 @@ pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Bod
 
 impl Feed {
     fn wait(&mut self, wait: bool) {
-        if let Operation::ReadEvents(filter) = &mut self.operation {
+        if let Operation::ReadEvents(ops::ReadEvents(filter)) = &mut self.operation {
             filter.wait = wait;
         }
     }
@@ -106,7 +106,7 @@ impl Feed {
     async fn page(&mut self) -> Result<Vec<String>, ApiError> {
         let outcome = self.app.node.call(self.credentials.clone(), self.operation.clone()).await?;
         let mut messages = Vec::new();
-        if let (Outcome::Events(page), Operation::ReadEvents(filter)) =
+        if let (Outcome::Events(page), Operation::ReadEvents(ops::ReadEvents(filter))) =
             (outcome, &mut self.operation)
         {
             filter.after = Some(page.next);

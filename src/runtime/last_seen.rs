@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::wire::{GatewayState, ListQuery};
-use api::{Credentials, Operation, Outcome};
+use api::{Credentials, Outcome, ops};
 use clock::WallTime;
 use host::service::Handle;
 
@@ -76,7 +76,7 @@ impl LastSeen {
                 order_by_desc: true,
                 ..ListQuery::default()
             };
-            let result = node.call(Credentials::Local, Operation::ListGateways(query)).await;
+            let result = node.call(Credentials::Local, ops::ListGateways(query).into()).await;
             let Ok(Outcome::Gateways(page)) = result else { break };
             let before = offset;
             let mut known = self.known();

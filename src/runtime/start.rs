@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::wire::{Health, NodeState};
-use api::{Credentials, Operation, Outcome};
+use api::{Credentials, Outcome, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use host::peer::CookieKey;
@@ -207,7 +207,7 @@ impl Started {
         let Self { handle, folder, password, founder } = self;
         let (mut reported_at, mut pause) = (std::time::Instant::now(), REPORT_EVERY);
         loop {
-            let health = handle.call(Credentials::Anonymous, Operation::GetHealth).await;
+            let health = handle.call(Credentials::Anonymous, ops::GetHealth.into()).await;
             // Two kinds of node never become ready: witnesses, which only vote in Raft, and nodes
             // that have left their cluster. Exit the loop for those nodes too.
             let is_done = |state| matches!(state, NodeState::Left | NodeState::Witness);

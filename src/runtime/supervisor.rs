@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::wire::{Health, MembershipResponse, NodeState};
-use api::{ApiError, Credentials, Operation, Outcome, Unavailable};
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use host::health::readiness;
@@ -84,7 +84,7 @@ impl Supervisor {
     ) -> Result<Outcome, ApiError> {
         let reason = self.reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let (waits, board) = (reason.text(), &self.settings.cluster.discovery.board);
-        if matches!(operation, Operation::GetHealth) {
+        if matches!(operation, Operation::GetHealth(_)) {
             let state = NodeState::Forming;
             let usual = || {
                 let why = why_waiting(&self.settings.cluster);
@@ -93,18 +93,21 @@ impl Supervisor {
             let reason = Some(waits).filter(|why| !why.is_empty()).unwrap_or_else(usual);
             return Ok(Outcome::Health(Health { state, reason, ..Health::default() }));
         }
-        if matches!(operation, Operation::GetMetrics) {
+        if matches!(operation, Operation::GetMetrics(_)) {
             let help = "1 if the node is ready, as `/health` says, else 0.";
             return Ok(Outcome::Metrics(vec![gauge(READY, help, 0.0)]));
         }
         let is_held_back = !waits.is_empty();
         // The node has not finished booting, so it cannot verify tokens yet. Only an operator on
         // the local Unix socket is allowed to read the discovery status or to request a recovery.
-        if let (Operation::GetDiscovery, Credentials::Local) = (operation, credentials) {
+        if let (Operation::GetDiscovery(_), Credentials::Local) = (operation, credentials) {
             return Ok(Outcome::Discovery(Box::new(board.info())));
         }
-        if let (Operation::RecoverCluster { end_sessions }, Credentials::Local, true) =
-            (operation, credentials, is_held_back)
+        if let (
+            Operation::RecoverCluster(ops::RecoverCluster { end_sessions }),
+            Credentials::Local,
+            true,
+        ) = (operation, credentials, is_held_back)
         {
             reason.recover(*end_sessions);
             let message = "This node goes on alone, unless a node with more data answers.";

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use api::wire::{
     Application, Device, DeviceActivation, DeviceProfile, Gateway, ListQuery, NodeInfo,
 };
-use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome};
+use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome, ops};
 use broker::BrokerConfig;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
@@ -71,29 +71,38 @@ impl Loopback {
 
     fn provision(&mut self) {
         let tenants =
-            self.call(Operation::ListTenants(ListQuery { limit: 10, ..ListQuery::default() }));
+            self.call(ops::ListTenants(ListQuery { limit: 10, ..ListQuery::default() }).into());
         let Ok(Outcome::Tenants(tenants)) = tenants else { panic!("{tenants:?}") };
         let tenant_id = tenants.result[0].id.clone();
         let name = || "bench".to_owned();
-        self.application = self.created(Operation::CreateApplication(Application {
-            name: name(),
-            tenant_id: tenant_id.clone(),
-            ..Application::default()
-        }));
-        self.profile = self.created(Operation::CreateDeviceProfile(Box::new(DeviceProfile {
-            name: name(),
-            tenant_id: tenant_id.clone(),
-            region: "EU868".into(),
-            mac_version: "LORAWAN_1_0_4".into(),
-            supports_otaa: true,
-            ..DeviceProfile::default()
-        })));
-        self.done(Operation::CreateGateway(Gateway {
-            gateway_id: GATEWAY.into(),
-            name: name(),
-            tenant_id,
-            ..Gateway::default()
-        }));
+        self.application = self.created(
+            ops::CreateApplication(Application {
+                name: name(),
+                tenant_id: tenant_id.clone(),
+                ..Application::default()
+            })
+            .into(),
+        );
+        self.profile = self.created(
+            ops::CreateDeviceProfile(Box::new(DeviceProfile {
+                name: name(),
+                tenant_id: tenant_id.clone(),
+                region: "EU868".into(),
+                mac_version: "LORAWAN_1_0_4".into(),
+                supports_otaa: true,
+                ..DeviceProfile::default()
+            }))
+            .into(),
+        );
+        self.done(
+            ops::CreateGateway(Gateway {
+                gateway_id: GATEWAY.into(),
+                name: name(),
+                tenant_id,
+                ..Gateway::default()
+            })
+            .into(),
+        );
         // The gateway sends a PULL_DATA, so that the node can send downlinks to it.
         let eui: GatewayEui = GATEWAY.parse().expect("an EUI");
         let mut pull = vec![2, 0, 1, 2];
@@ -104,23 +113,29 @@ impl Loopback {
     /// Registers and activates an ABP device whose keys are derived from the argument `number`.
     pub fn add_device(&mut self, number: u32) -> Abp {
         let abp = Abp::new(number);
-        self.done(Operation::CreateDevice(Device {
-            dev_eui: abp.dev_eui(),
-            name: format!("device {number}"),
-            application_id: self.application.clone(),
-            device_profile_id: self.profile.clone(),
-            ..Device::default()
-        }));
+        self.done(
+            ops::CreateDevice(Device {
+                dev_eui: abp.dev_eui(),
+                name: format!("device {number}"),
+                application_id: self.application.clone(),
+                device_profile_id: self.profile.clone(),
+                ..Device::default()
+            })
+            .into(),
+        );
         let nwk = hex::encode(abp.nwk.expose());
-        self.done(Operation::ActivateDevice(DeviceActivation {
-            dev_eui: abp.dev_eui(),
-            dev_addr: abp.dev_addr.to_string(),
-            app_s_key: hex::encode(abp.app.expose()),
-            nwk_s_enc_key: nwk.clone(),
-            s_nwk_s_int_key: nwk.clone(),
-            f_nwk_s_int_key: nwk,
-            ..DeviceActivation::default()
-        }));
+        self.done(
+            ops::ActivateDevice(DeviceActivation {
+                dev_eui: abp.dev_eui(),
+                dev_addr: abp.dev_addr.to_string(),
+                app_s_key: hex::encode(abp.app.expose()),
+                nwk_s_enc_key: nwk.clone(),
+                s_nwk_s_int_key: nwk.clone(),
+                f_nwk_s_int_key: nwk,
+                ..DeviceActivation::default()
+            })
+            .into(),
+        );
         abp
     }
 

@@ -13,7 +13,7 @@
 //! `Refusal::Odd`).
 
 use api::wire::{Application, Device, Gateway, QueueItem, Tags};
-use api::{ApiError, Operation, Outcome, Unavailable};
+use api::{ApiError, Operation, Outcome, Unavailable, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use host::service::CallReply;
@@ -104,7 +104,7 @@ impl TestObject {
     /// needs no setup.
     pub(super) fn creation(&self) -> Option<Operation> {
         let Self::Queue(id) = self else { return None };
-        Some(Operation::CreateDevice(device(*id, "a silent device")))
+        Some(ops::CreateDevice(device(*id, "a silent device")).into())
     }
 
     /// Converts a test operation (`request`) into an API request for this object.
@@ -113,22 +113,22 @@ impl TestObject {
         match (self, request) {
             (Self::Queue(id), ApiRequest::Queue(input)) => queue_operation(*id, input),
             (Self::Device(id), ApiRequest::Register(input)) => match input {
-                I::Create(value) => Operation::CreateDevice(device(*id, value)),
-                I::Update(value) => Operation::UpdateDevice(device(*id, value)),
-                I::Delete => Operation::DeleteDevice(id.to_string()),
-                I::Get => Operation::GetDevice(id.to_string()),
+                I::Create(value) => ops::CreateDevice(device(*id, value)).into(),
+                I::Update(value) => ops::UpdateDevice(device(*id, value)).into(),
+                I::Delete => ops::DeleteDevice(id.to_string()).into(),
+                I::Get => ops::GetDevice(id.to_string()).into(),
             },
             (Self::Gateway(id), ApiRequest::Register(input)) => match input {
-                I::Create(value) => Operation::CreateGateway(gateway(*id, value)),
-                I::Update(value) => Operation::UpdateGateway(gateway(*id, value)),
-                I::Delete => Operation::DeleteGateway(id.to_string()),
-                I::Get => Operation::GetGateway(id.to_string()),
+                I::Create(value) => ops::CreateGateway(gateway(*id, value)).into(),
+                I::Update(value) => ops::UpdateGateway(gateway(*id, value)).into(),
+                I::Delete => ops::DeleteGateway(id.to_string()).into(),
+                I::Get => ops::GetGateway(id.to_string()).into(),
             },
             (Self::Application(name), ApiRequest::Register(input)) => match input {
-                I::Create(value) => Operation::CreateApplication(application(name, value)),
-                I::Update(value) => Operation::UpdateApplication(application(name, value)),
-                I::Delete => Operation::DeleteApplication(name.clone()),
-                I::Get => Operation::GetApplication(name.clone()),
+                I::Create(value) => ops::CreateApplication(application(name, value)).into(),
+                I::Update(value) => ops::UpdateApplication(application(name, value)).into(),
+                I::Delete => ops::DeleteApplication(name.clone()).into(),
+                I::Get => ops::GetApplication(name.clone()).into(),
             },
             (Self::Device(_) | Self::Gateway(_) | Self::Application(_), ApiRequest::Queue(_))
             | (Self::Queue(_), ApiRequest::Register(_)) => {
@@ -206,11 +206,11 @@ fn queue_operation(id: DevEui, input: &QueueInput) -> Operation {
                 data: STANDARD.encode(name),
                 ..QueueItem::default()
             };
-            Operation::Enqueue { item, flush: false }
+            ops::Enqueue { item, flush: false }.into()
         }
-        QueueInput::Flush => Operation::FlushQueue(device),
-        QueueInput::Cancel(name) => Operation::CancelItem { device, item: item_id(name) },
-        QueueInput::List => Operation::GetQueue { device, count_only: false },
+        QueueInput::Flush => ops::FlushQueue(device).into(),
+        QueueInput::Cancel(name) => ops::CancelItem { device, item: item_id(name) }.into(),
+        QueueInput::List => ops::GetQueue { device, count_only: false }.into(),
     }
 }
 
@@ -370,7 +370,9 @@ mod tests {
     #[test]
     fn items_are_read_as_they_were_queued() {
         let input = QueueInput::Enqueue("a".to_owned());
-        let Operation::Enqueue { item, .. } = queue_operation(DevEui::default(), &input) else {
+        let Operation::Enqueue(ops::Enqueue { item, .. }) =
+            queue_operation(DevEui::default(), &input)
+        else {
             panic!()
         };
         let other = QueueItem { id: item_id("b"), is_pending: true, ..item.clone() };

@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use api::wire::{Application, DeviceProfile};
-use api::{Credentials, Operation};
+use api::{Credentials, Operation, ops};
 use api_call::TestObject;
 use host::service::CallReply;
 use lorawan::{DevEui, GatewayEui};
@@ -129,8 +129,8 @@ impl TestObjects {
         let application = Application { name, tenant_id, ..Application::default() };
         let Application { name, tenant_id, .. } = application.clone();
         let profile = DeviceProfile { name, tenant_id, ..DeviceProfile::default() };
-        let first = Operation::CreateApplication(application);
-        let second = Operation::CreateDeviceProfile(Box::new(profile));
+        let first = Operation::from(ops::CreateApplication(application));
+        let second = Operation::from(ops::CreateDeviceProfile(Box::new(profile)));
         let queues = self.objects.iter().filter_map(|(object, _)| object.creation());
         for operation in [first, second].into_iter().chain(queues) {
             let calling = api(operation).ok_or("the node is not running")?;

@@ -123,7 +123,7 @@ fn callers_repeat_from_their_seed() {
 fn forgetful(api: ApiHandle) -> ApiHandle {
     let cache: Arc<Mutex<BTreeMap<String, Outcome>>> = Arc::default();
     Arc::new(move |operation| {
-        let Operation::GetDevice(id) = &operation else { return api(operation) };
+        let Operation::GetDevice(ops::GetDevice(id)) = &operation else { return api(operation) };
         let (id, cache) = (id.clone(), Arc::clone(&cache));
         let calling = api(operation)?;
         Some(Box::pin(async move {
@@ -136,8 +136,10 @@ fn forgetful(api: ApiHandle) -> ApiHandle {
 /// Simulates a faulty node that confirms the deletion of a gateway but keeps the gateway.
 fn lazy(api: ApiHandle) -> ApiHandle {
     Arc::new(move |operation| {
-        let Operation::DeleteGateway(id) = operation else { return api(operation) };
-        let calling = api(Operation::GetGateway(id))?;
+        let Operation::DeleteGateway(ops::DeleteGateway(id)) = operation else {
+            return api(operation);
+        };
+        let calling = api(ops::GetGateway(id).into())?;
         Some(Box::pin(async move {
             calling.await?;
             Ok(Outcome::Empty(api::wire::Empty {}))

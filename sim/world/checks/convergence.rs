@@ -17,7 +17,7 @@
 use std::time::Duration;
 
 use api::wire::EventItem;
-use api::{Operation, Outcome};
+use api::{Outcome, ops};
 
 use super::audit::{Findings, audit, last_entry};
 use crate::clocks::virtual_now;
@@ -74,7 +74,7 @@ impl World {
         let end = virtual_now() + ROUTES_WITHIN;
         loop {
             let is_last = virtual_now() >= end;
-            let answer = self.operator.of(first).try_call(Operation::CheckRoutes).await;
+            let answer = self.operator.of(first).try_call(ops::CheckRoutes.into()).await;
             if let Ok(Outcome::RouteCheck(check)) = &answer
                 && !check.unanswered.iter().any(counts)
                 && !check.differences.iter().any(|one| counts(&one.holder) && counts(&one.owner))

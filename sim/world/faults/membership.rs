@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use api::{ApiError, Operation, Outcome};
+use api::{ApiError, Operation, Outcome, ops};
 use madsim::task::NodeId;
 use scenario::{Fault, FaultKind};
 
@@ -104,7 +104,7 @@ impl World {
     pub(crate) async fn have_leave(&self, machine: &Machine, fault: &Fault) {
         machine.dismiss(false);
         let operator = self.operator.of(machine);
-        self.insist(&operator, &Operation::LeaveCluster, machine, fault).await;
+        self.insist(&operator, &ops::LeaveCluster.into(), machine, fault).await;
         self.wait_until_out(machine, fault).await;
     }
 
@@ -116,7 +116,7 @@ impl World {
         let member = machine.member_name();
         let others: Vec<Machine> = self.others(machine).cloned().collect();
         let operator = Operator::new(&others, &self.record);
-        self.insist(&operator, &Operation::RemoveMember { member }, machine, fault).await;
+        self.insist(&operator, &ops::RemoveMember { member }.into(), machine, fault).await;
     }
 
     /// Returns all nodes except `machine`.
@@ -173,7 +173,7 @@ impl World {
         machine.excuse();
         let (operator, end) = (self.operator.of(machine), virtual_now() + MOVES_MAX);
         while self.is_in_force(fault) && virtual_now() < end {
-            let recover = Operation::RecoverCluster { end_sessions: false };
+            let recover = Operation::from(ops::RecoverCluster { end_sessions: false });
             match operator.try_call(recover).await {
                 Ok(_) => {
                     self.record.note("oper", "the survivor goes on alone");
@@ -245,7 +245,7 @@ pub(crate) async fn watch(machine: Machine, operator: Operator) {
 
 /// Returns whether a node regards itself as a running member of the cluster.
 async fn is_member(operator: &Operator) -> bool {
-    let answer = operator.try_call(Operation::GetCluster).await;
+    let answer = operator.try_call(ops::GetCluster.into()).await;
     let Ok(Outcome::Cluster(cluster)) = answer else { return false };
     let own = cluster.members.iter().find(|member| member.node_id == cluster.node_id);
     own.is_some_and(|own| own.status == "up")

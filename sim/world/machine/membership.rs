@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::{Credentials, Operation};
+use api::{Credentials, Operation, ops};
 use host::service::{self, StartError, StopReason};
 use openraft_rt::AsyncRuntime;
 
@@ -133,7 +133,7 @@ impl Machine {
         };
         let discard_local = locked(&self.0.boot).recovered;
         let target = format!("{}:{}", member.member_name(), settings::PORT_PEERS);
-        let join = Operation::JoinCluster { target, discard_local, attach: false };
+        let join = Operation::from(ops::JoinCluster { target, discard_local });
         let call = handle.call(Credentials::Local, join);
         let answer = MadsimRuntime::timeout(JOIN_MAX, call).await;
         let text = match &answer {

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use api::wire::EventItem;
-use api::{Operation, Outcome};
+use api::{Outcome, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -184,7 +184,7 @@ pub(crate) async fn audit(machine: Machine, operator: Operator, record: Record) 
             boot = machine.boot_number();
             reading = EventReader::default();
         }
-        if let Ok(Outcome::Metrics(metrics)) = operator.call(Operation::GetMetrics).await {
+        if let Ok(Outcome::Metrics(metrics)) = operator.call(ops::GetMetrics.into()).await {
             record.metrics(&format!("{} {boot}", machine.name()), &metrics);
         }
         let Ok(events) = operator.events(reading.last).await else { continue };

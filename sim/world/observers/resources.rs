@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use api::wire::Metric;
-use api::{Operation, Outcome};
+use api::{Outcome, ops};
 use madsim::runtime::Handle;
 
 use crate::net::Net;
@@ -55,7 +55,7 @@ async fn compare(machine: &Machine, operator: &Operator, record: &Record) -> boo
     }
     // A node that was paused might have a backlog of datagrams. The node processes all queued
     // datagrams before it responds to this API call.
-    if operator.call(Operation::GetMetrics).await.is_err() {
+    if operator.call(ops::GetMetrics.into()).await.is_err() {
         return true;
     }
     let (boot, before) = (machine.boot_number(), arrived());
@@ -63,7 +63,7 @@ async fn compare(machine: &Machine, operator: &Operator, record: &Record) -> boo
     if arrived() != before {
         return false;
     }
-    let Ok(Outcome::Metrics(families)) = operator.call(Operation::GetMetrics).await else {
+    let Ok(Outcome::Metrics(families)) = operator.call(ops::GetMetrics.into()).await else {
         return true;
     };
     if (machine.boot_number(), arrived()) != (boot, before) {
@@ -102,7 +102,7 @@ pub(crate) fn tasks_of(machine: &Machine) -> usize {
 
 /// Returns how many unregistered gateways a node remembers, or `None` if the node does not respond.
 pub(crate) async fn strangers_of(operator: &Operator) -> Option<usize> {
-    match operator.call(Operation::ListUnknownGateways).await {
+    match operator.call(ops::ListUnknownGateways.into()).await {
         Ok(Outcome::UnknownGateways(list)) => Some(list.result.len()),
         Ok(_) | Err(_) => None,
     }

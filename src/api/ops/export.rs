@@ -8,20 +8,48 @@ use mac::{DeviceSession, MacProfile, Sealed};
 use secrets::aad_root;
 use store::model::Device;
 
-use super::device::newest_session;
-use crate::context::{Action, PAGE_MAX, RequestContext, denied, parse_eui};
+use super::activation::newest_session;
+use crate::action::Action;
+use crate::context::{PAGE_MAX, RequestContext, denied, parse_eui};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
-use crate::operation::Outcome;
+use crate::http::{Binding, get};
 use crate::wire::{
     DeviceKeys, DeviceToImport, DevicesExport, ExportQuery, GivenDevice, ImportedSession,
 };
 
-impl RequestContext<'_> {
-    pub(crate) fn export_devices(&self, query: &ExportQuery) -> Result<Action, ApiError> {
-        let state = self.view.state;
+/// Read a page of devices in the form that an import takes.
+#[derive(Clone, Debug)]
+pub struct ExportDevices(pub ExportQuery);
+
+impl Endpoint for ExportDevices {
+    type Response = DevicesExport;
+    const KIND: Kind = Kind::List;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get(
+                "/api/v1/devices/export",
+                "Up to 1,000 devices in the form that an import takes.",
+                |p| {
+                    Ok(Self(ExportQuery {
+                        application_id: p.text("applicationId"),
+                        from: p.text("from"),
+                        keys: p.flag("keys")?,
+                        sessions: p.flag("sessions")?,
+                    }))
+                },
+            )
+            .query(&["applicationId", "from", "keys", "sessions"]),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+        let state = cx.view.state;
         let application = match query.application_id.as_str() {
             "" => None,
-            text => Some(self.application(text)?.id),
+            text => Some(cx.application(text)?.id),
         };
         let first = match query.from.as_str() {
             "" => DevEui::from_be_bytes([0; 8]),
@@ -29,14 +57,16 @@ impl RequestContext<'_> {
         };
         let mut all = state.devices_from(first).filter(|one| {
             application.is_none_or(|id| id == one.application_id)
-                && state.tenant_of(one.application_id).is_some_and(|id| self.rights(id).read)
+                && state.tenant_of(one.application_id).is_some_and(|id| cx.rights(id).read)
         });
         let page = all.by_ref().take(usize::try_from(PAGE_MAX).unwrap_or(usize::MAX));
-        let devices = page.map(|one| self.exported(one, query)).collect::<Result<_, _>>()?;
+        let devices = page.map(|one| cx.exported(one, &query)).collect::<Result<_, _>>()?;
         let next_from = all.next().map_or_else(String::new, |one| one.dev_eui.to_string());
-        Ok(Action::Respond(Outcome::Exported(DevicesExport { devices, next_from })))
+        Ok(Action::Respond(DevicesExport { devices, next_from }))
     }
+}
 
+impl RequestContext<'_> {
     fn exported(&self, one: &Device, query: &ExportQuery) -> Result<DeviceToImport, ApiError> {
         let application = self.application(&one.application_id.to_string())?;
         let tenant = application.tenant_id;

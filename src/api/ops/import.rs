@@ -17,12 +17,14 @@ use store::limits::IMPORT_DEVICES_MAX;
 use store::model::{Device, ItemState, QueueItem};
 use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
 
-use super::device::{activated, parse_dev_addr, session_keys};
-use super::profile::parse_channels;
-use crate::context::{Action, RequestContext, denied, parse_eui};
+use super::activation::{activated, parse_dev_addr, session_keys};
+use super::device_profiles::parse_channels;
+use crate::action::Action;
+use crate::context::{RequestContext, denied, parse_eui};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::frequency_plan;
-use crate::operation::Outcome;
+use crate::http::{Binding, post, schema};
 use crate::wire::{
     self, DeviceChange, DeviceVerdict, DevicesImport, GivenDevice, ImportAction, ImportReport,
     ImportedItem, ImportedSession,
@@ -31,10 +33,37 @@ use crate::wire::{
 /// Maximum number of downlinks that one import can add to the queue of a device.
 const IMPORTED_ITEMS_MAX: usize = 256;
 
-/// Single-device import.
-impl RequestContext<'_> {
-    pub(crate) fn import_device(&mut self, import: wire::DeviceImport) -> Result<Action, ApiError> {
-        self.need_admin()?;
+/// Import a device from another server (see [`wire::DeviceImport`]).
+#[derive(Clone, Debug)]
+pub struct ImportDevice(pub Box<wire::DeviceImport>);
+
+impl Endpoint for ImportDevice {
+    type Response = DeviceVerdict;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::Admin;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/v1/devices/import",
+                "Import a device from another server, with its activation.",
+                schema::<wire::DeviceImport>,
+                |p| Ok(Self(Box::new(p.whole::<wire::DeviceImport>()?))),
+            )
+            .example(
+                r#"{"device": {"devEui": "70b3d57ed0001234", "name": "room-5",
+                "applicationId": "office", "deviceProfileId": "room-sensor"},
+                "deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff"},
+                "session": {"devAddr": "01020304",
+                "nwkSEncKey": "00112233445566778899aabbccddeeff",
+                "appSKey": "ffeeddccbbaa99887766554433221100", "fCntUp": 8, "nFCntDown": 5},
+                "queue": [{"fPort": 10, "data": "AQI="}]}"#,
+            ),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(import): Self) -> Handled<Self> {
+        let import = *import;
         let wire::DeviceImport { device, device_keys, session, queue, .. } = import;
         let options = DevicesImport {
             replace_session: import.replace_session,
@@ -43,14 +72,76 @@ impl RequestContext<'_> {
         };
         let given = wire::DeviceToImport { device, device_keys, session, queue, region: None };
         let mut verdict = DeviceVerdict::default();
-        match self.import_of(given, &options, &mut verdict)? {
-            Some(one) => {
-                Action::done(self.import_commands(vec![one]), Outcome::ImportedOne(verdict))
-            }
-            None => Ok(Action::Respond(Outcome::ImportedOne(verdict))),
+        match cx.import_of(given, &options, &mut verdict)? {
+            Some(one) => Action::done(cx.import_commands(vec![one]), verdict),
+            None => Ok(Action::Respond(verdict)),
         }
     }
+}
 
+/// Import many devices, or only report what the import would change.
+#[derive(Clone, Debug)]
+pub struct ImportDevices(pub DevicesImport);
+
+impl Endpoint for ImportDevices {
+    type Response = ImportReport;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/v1/devices/import-many",
+                "Import up to 256 devices, all or none; with `dryRun` only show what would be \
+                 done.",
+                schema::<DevicesImport>,
+                |p| Ok(Self(p.whole()?)),
+            )
+            .example(
+                r#"{"applicationId": "office", "deviceProfileId": "room-sensor", "dryRun": true,
+                "devices": [{"device": {"devEui": "70b3d57ed0001234", "name": "room-5"},
+                "deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff"}}]}"#,
+            ),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(mut import): Self) -> Handled<Self> {
+        let count = import.devices.len();
+        if count > IMPORT_DEVICES_MAX {
+            let why = format!("{count} devices, at most {IMPORT_DEVICES_MAX} in one request");
+            return Err(ApiError::invalid("devices", why));
+        }
+        let (devices, dry_run) = (core::mem::take(&mut import.devices), import.dry_run);
+        let mut report = ImportReport { dry_run, ..ImportReport::default() };
+        let (mut wanted, mut names) = (Vec::new(), BTreeSet::new());
+        for (at, given) in devices.into_iter().enumerate() {
+            let mut verdict = DeviceVerdict::default();
+            let one = cx.import_of(given, &import, &mut verdict).and_then(|one| match &one {
+                Some(again) if !names.insert(again.put.value.dev_eui) => {
+                    Err(ApiError::invalid("devEui", "another device of this import has it"))
+                }
+                Some(_) | None => Ok(one),
+            });
+            match one {
+                Ok(one) => wanted.extend(one),
+                Err(error) if dry_run => {
+                    (verdict.action, verdict.error) = (ImportAction::Refused, error.to_string());
+                }
+                Err(error) => {
+                    let why = format!("{error} (nothing was written; dryRun shows every reason)");
+                    return Err(ApiError::invalid(&format!("devices[{at}]"), why));
+                }
+            }
+            report.count(verdict);
+        }
+        if dry_run || wanted.is_empty() {
+            return Ok(Action::Respond(report));
+        }
+        Action::done(cx.import_commands(wanted), report)
+    }
+}
+
+impl RequestContext<'_> {
     /// Converts an imported device from its API representation to its Raft command representation.
     fn imported(
         &mut self,
@@ -177,44 +268,6 @@ impl RequestContext<'_> {
             item.state = ItemState::AwaitsAck { f_cnt_down, since };
         }
         Ok(item)
-    }
-}
-
-/// Bulk import.
-impl RequestContext<'_> {
-    pub(crate) fn import_devices(&mut self, mut import: DevicesImport) -> Result<Action, ApiError> {
-        let count = import.devices.len();
-        if count > IMPORT_DEVICES_MAX {
-            let why = format!("{count} devices, at most {IMPORT_DEVICES_MAX} in one request");
-            return Err(ApiError::invalid("devices", why));
-        }
-        let (devices, dry_run) = (core::mem::take(&mut import.devices), import.dry_run);
-        let mut report = ImportReport { dry_run, ..ImportReport::default() };
-        let (mut wanted, mut names) = (Vec::new(), BTreeSet::new());
-        for (at, given) in devices.into_iter().enumerate() {
-            let mut verdict = DeviceVerdict::default();
-            let one = self.import_of(given, &import, &mut verdict).and_then(|one| match &one {
-                Some(again) if !names.insert(again.put.value.dev_eui) => {
-                    Err(ApiError::invalid("devEui", "another device of this import has it"))
-                }
-                Some(_) | None => Ok(one),
-            });
-            match one {
-                Ok(one) => wanted.extend(one),
-                Err(error) if dry_run => {
-                    (verdict.action, verdict.error) = (ImportAction::Refused, error.to_string());
-                }
-                Err(error) => {
-                    let why = format!("{error} (nothing was written; dryRun shows every reason)");
-                    return Err(ApiError::invalid(&format!("devices[{at}]"), why));
-                }
-            }
-            report.count(verdict);
-        }
-        if dry_run || wanted.is_empty() {
-            return Ok(Action::Respond(Outcome::Imported(report)));
-        }
-        Action::done(self.import_commands(wanted), Outcome::Imported(report))
     }
 
     /// Returns the data to write for one imported device, or `None` if nothing would change.

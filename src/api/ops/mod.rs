@@ -1,12 +1,133 @@
-//! The handlers of the API's operations, one file for each group of resources.
+//! The operations of the API, one file for each resource. Each operation is a type that implements
+//! `Endpoint`: it states its routes, rights, kind, response type and handler there. This file only
+//! lists the operations and the response types.
 
-pub(crate) mod credentials;
-pub(crate) mod device;
+mod activation;
+mod api_keys;
+mod applications;
+mod backup;
+mod cluster_status;
+mod device_keys;
+mod device_list;
+mod device_profiles;
+mod devices;
+mod events;
 mod export;
+mod gateways;
 mod import;
-mod mqtt;
-mod network;
+mod login;
+mod macros;
+mod membership;
+mod mqtt_clients;
+mod mqtt_users;
 pub(crate) mod node;
-mod profile;
 mod queue;
+mod servers;
+mod tenant_users;
+mod tenants;
+mod upgrade;
 mod users;
+
+use self::macros::{operations, outcomes};
+use crate::action::Action;
+use crate::context::RequestContext;
+use crate::endpoint::{Access, Endpoint, Kind};
+use crate::error::ApiError;
+use crate::http::Route;
+use crate::wire::{self, List};
+
+// The manual shows the routes in this order.
+operations! {
+    tenants: CreateTenant, ListTenants, GetTenant, UpdateTenant, DeleteTenant;
+    tenant_users: AddTenantUser, ListTenantUsers, GetTenantUser, UpdateTenantUser, DeleteTenantUser;
+    users: CreateUser, ListUsers, GetUser, UpdateUser, DeleteUser, SetPassword, ResetPassword;
+    login: Login, GetProfile;
+    api_keys: CreateApiKey, ListApiKeys, DeleteApiKey;
+    login: Logout;
+    applications: CreateApplication, ListApplications, GetApplication, UpdateApplication,
+        DeleteApplication;
+    device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile, UpdateDeviceProfile,
+        DeleteDeviceProfile;
+    devices: CreateDevice;
+    device_list: ListDevices;
+    devices: GetDevice, UpdateDevice, DeleteDevice;
+    device_keys: CreateDeviceKeys, GetDeviceKeys, UpdateDeviceKeys, DeleteDeviceKeys,
+        FlushDevNonces;
+    activation: ActivateDevice, GetActivation, DeactivateDevice, GetRandomDevAddr, GetNextFCntDown;
+    queue: Enqueue, GetQueue, FlushQueue, CancelItem;
+    import: ImportDevice, ImportDevices;
+    export: ExportDevices;
+    gateways: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
+        ListUnknownGateways;
+    events: ReadEvents, WatchMembers, Watch, NoteRefusals;
+    mqtt_users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
+    mqtt_clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
+        CheckRoutes;
+    node: GetHealth, GetMetrics, GetOpenApi, GetNode, Drain, EndDrain;
+    backup: BackUp;
+    servers: ListServers, AttachServer, RemoveServer;
+    cluster_status: GetCluster, GetPartitions, GetClusterSettings, SetClusterSettings;
+    membership: JoinCluster, LeaveCluster, StandAlone, RemoveMember, RecoverCluster, GetDiscovery,
+        EnableDiscovery;
+    upgrade: GetUpgrade, FinishUpgrade, RotateCookie;
+}
+
+outcomes! {
+    inline {
+        Empty(wire::Empty),
+        Created(wire::Created),
+        Tenant(wire::TenantDetails),
+        Tenants(List<wire::TenantListItem>),
+        TenantUser(wire::TenantUserDetails),
+        TenantUsers(List<wire::TenantUserListItem>),
+        UserCreated(wire::UserCreated),
+        User(wire::UserDetails),
+        Users(List<wire::UserListItem>),
+        Password(wire::NewPassword),
+        ApiKeyCreated(wire::ApiKeyCreated),
+        ApiKeys(List<wire::ApiKey>),
+        Login(wire::LoginToken),
+        Profile(wire::Profile),
+        Application(wire::ApplicationDetails),
+        Applications(List<wire::ApplicationListItem>),
+        DeviceProfiles(List<wire::DeviceProfileListItem>),
+        Devices(List<wire::DeviceListItem>),
+        Imported(wire::ImportReport),
+        ImportedOne(wire::DeviceVerdict),
+        Exported(wire::DevicesExport),
+        DeviceKeys(wire::DeviceKeysDetails),
+        Activation(wire::ActivationDetails),
+        DevAddr(wire::RandomDevAddr),
+        NextFCntDown(wire::NextFCntDown),
+        Queue(wire::QueueItems),
+        Gateways(List<wire::GatewayListItem>),
+        UnknownGateways(List<wire::UnknownGateway>),
+        MqttUserCreated(wire::MqttUserCreated),
+        MqttUser(wire::MqttUser),
+        MqttUsers(List<wire::MqttUser>),
+        Events(wire::EventPage),
+        Watch(wire::WatchPage),
+        MemberEvents(wire::MemberEventPage),
+        Upgrade(wire::UpgradeInfo),
+        CookieRotation(wire::CookieRotation),
+        MqttClients(wire::MqttClients),
+        MqttSessions(List<wire::MqttSession>),
+        MqttRoutes(wire::MqttRoutes),
+        RouteCheck(wire::RouteCheck),
+        Membership(wire::MembershipResponse),
+        Health(wire::Health),
+        // The HTTP server writes metrics in the text format of Prometheus.
+        #[serde(skip_serializing)]
+        Metrics(Vec<wire::Metric>),
+    }
+    boxed {
+        DeviceProfile(wire::DeviceProfileDetails),
+        Device(wire::DeviceDetails),
+        Gateway(wire::GatewayDetails),
+        Node(wire::NodeInfo),
+        Cluster(wire::ClusterInfo),
+        Partitions(wire::PartitionInfo),
+        Discovery(wire::DiscoveryInfo),
+        ClusterSettings(wire::ClusterSettings),
+    }
+}

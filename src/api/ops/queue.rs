@@ -3,29 +3,53 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::json;
 use store::model::{ItemState, QueueItem};
 use store::{Command, Id};
 
-use super::users::created;
-use crate::context::{Action, RequestContext, missing};
+use crate::action::Action;
+use crate::context::{RequestContext, created, missing};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
-use crate::operation::Outcome;
-use crate::wire::{self, QueueItems};
+use crate::http::{Binding, delete, get, post, schema};
+use crate::wire::{self, Created, Empty, QueueItems};
 
 /// Maximum length of the application payload of a downlink in bytes. This limit is called `N` in
 /// the LoRaWAN Regional Parameters. N never exceeds 242 bytes, in any region or at any data rate.
 const DOWNLINK_BYTES_MAX: usize = 242;
 
-/// Operations on the downlink queue of a device.
-impl RequestContext<'_> {
-    pub(crate) fn enqueue(
-        &mut self,
-        item: wire::QueueItem,
-        flush: bool,
-    ) -> Result<Action, ApiError> {
-        let dev_eui = self.device_to_change(&item.dev_eui)?.dev_eui;
-        let item = self.item_of_wire(item)?;
+/// Add a downlink to a device's queue.
+#[derive(Clone, Debug)]
+pub struct Enqueue {
+    /// The new downlink.
+    pub item: wire::QueueItem,
+    /// Whether to flush the device's queue before adding the new downlink.
+    pub flush: bool,
+}
+
+impl Endpoint for Enqueue {
+    type Response = Created;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post("/api/devices/{devEui}/queue", "Queue a downlink.", downlink_body, |p| {
+                let set = |one: &mut wire::QueueItem, id| one.dev_eui = id;
+                let item = p.with_path("queueItem", "devEui", set)?;
+                Ok(Self { item, flush: p.part("flushQueue")? })
+            })
+            .example(
+                r#"{"queueItem": {"fPort": 10, "data": "AQI=", "confirmed": true},
+                "flushQueue": false}"#,
+            ),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self { item, flush }: Self) -> Handled<Self> {
+        let dev_eui = cx.device_to_change(&item.dev_eui)?.dev_eui;
+        let item = cx.item_of_wire(item)?;
         let id = item.id;
         let mut commands = Vec::new();
         if flush {
@@ -34,9 +58,108 @@ impl RequestContext<'_> {
         commands.push(Command::Enqueue { dev_eui, item });
         Action::done(commands, created(id))
     }
+}
 
+/// Show the downlink queue of a device.
+#[derive(Clone, Debug)]
+pub struct GetQueue {
+    /// DevEUI or name of the device.
+    pub device: String,
+    /// Whether to return only the number of downlinks, and not the downlinks themselves.
+    pub count_only: bool,
+}
+
+impl Endpoint for GetQueue {
+    type Response = QueueItems;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/devices/{devEui}/queue", "The queue.", |p| {
+                let count_only = p.flag("countOnly")?;
+                Ok(Self { device: p.path("devEui"), count_only })
+            })
+            .query(&["countOnly"]),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self { device, count_only }: Self) -> Handled<Self> {
+        let (device, _) = cx.device(&device)?;
+        let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
+        let item = |item: &QueueItem| wire::QueueItem {
+            id: item.id.to_string(),
+            dev_eui: device.dev_eui.to_string(),
+            confirmed: item.confirmed,
+            f_port: item.f_port.into(),
+            data: STANDARD.encode(&item.data),
+            object: None,
+            is_pending: item.state != ItemState::Queued,
+            f_cnt_down: match item.state {
+                ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down,
+                ItemState::Queued | ItemState::Assigned => item.encrypted_f_cnt.unwrap_or(0),
+            },
+            is_encrypted: item.encrypted_f_cnt.is_some(),
+            expires_at: item.expires_at,
+        };
+        let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
+        Ok(Action::Respond(QueueItems { total_count, result }))
+    }
+}
+
+/// Flush a device's downlink queue. Downlinks that are already in flight stay in the queue.
+#[derive(Clone, Debug)]
+pub struct FlushQueue(pub String);
+
+impl Endpoint for FlushQueue {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete("/api/devices/{devEui}/queue", "Drop what waits.", |p| {
+            Ok(Self(p.path("devEui")))
+        })]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        Action::one(Command::FlushQueue(cx.device_to_change(&id)?.dev_eui))
+    }
+}
+
+/// Delete one downlink from the queue of a device. If the downlink is already in flight, the call
+/// fails with a conflict error.
+#[derive(Clone, Debug)]
+pub struct CancelItem {
+    /// DevEUI or name of the device.
+    pub device: String,
+    /// Identifier of the downlink.
+    pub item: String,
+}
+
+impl Endpoint for CancelItem {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete(
+            "/api/v1/devices/{devEui}/queue/{id}",
+            "Remove a downlink from the queue; 409 if it is already being sent.",
+            |p| Ok(Self { device: p.path("devEui"), item: p.path("id") }),
+        )]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self { device, item }: Self) -> Handled<Self> {
+        let dev_eui = cx.device_to_change(&device)?.dev_eui;
+        let item_id: Id = item.parse().map_err(|_| missing("queue item", &item))?;
+        Action::one(Command::CancelItem { dev_eui, item_id })
+    }
+}
+
+impl RequestContext<'_> {
     /// Validates a downlink from an API request, and converts it into a `QueueItem`.
-    pub(crate) fn item_of_wire(&mut self, item: wire::QueueItem) -> Result<QueueItem, ApiError> {
+    pub(super) fn item_of_wire(&mut self, item: wire::QueueItem) -> Result<QueueItem, ApiError> {
         let f_port = u8::try_from(item.f_port).ok().filter(|port| (1..=223).contains(port));
         let f_port = f_port
             .ok_or_else(|| ApiError::invalid("fPort", format!("1 to 223, not {}", item.f_port)))?;
@@ -70,32 +193,15 @@ impl RequestContext<'_> {
             created_at: self.view.now.wall,
         })
     }
+}
 
-    pub(crate) fn get_queue(&self, device: &str, count_only: bool) -> Result<Action, ApiError> {
-        let (device, _) = self.device(device)?;
-        let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
-        let item = |item: &QueueItem| wire::QueueItem {
-            id: item.id.to_string(),
-            dev_eui: device.dev_eui.to_string(),
-            confirmed: item.confirmed,
-            f_port: item.f_port.into(),
-            data: STANDARD.encode(&item.data),
-            object: None,
-            is_pending: item.state != ItemState::Queued,
-            f_cnt_down: match item.state {
-                ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down,
-                ItemState::Queued | ItemState::Assigned => item.encrypted_f_cnt.unwrap_or(0),
-            },
-            is_encrypted: item.encrypted_f_cnt.is_some(),
-            expires_at: item.expires_at,
-        };
-        let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
-        Ok(Action::Respond(Outcome::Queue(QueueItems { total_count, result })))
-    }
-
-    pub(crate) fn cancel_item(&self, device: &str, item: &str) -> Result<Action, ApiError> {
-        let dev_eui = self.device_to_change(device)?.dev_eui;
-        let item_id: Id = item.parse().map_err(|_| missing("queue item", item))?;
-        Action::one(Command::CancelItem { dev_eui, item_id })
-    }
+fn downlink_body(generator: &mut SchemaGenerator) -> Schema {
+    let item = schema::<wire::QueueItem>(generator);
+    json_schema!({"type": "object", "required": ["queueItem"], "properties": {
+        "queueItem": item,
+        "flushQueue": {
+            "type": "boolean",
+            "description": "Whether to delete the waiting downlinks of the device first.",
+        },
+    }})
 }

@@ -9,7 +9,7 @@ const EUI: &str = "70b3d57ed0001234";
 const KEY: &str = "000102030405060708090a0b0c0d0e0f";
 
 fn activation(n_f_cnt_down: u32) -> Operation {
-    Operation::ActivateDevice(wire::DeviceActivation {
+    ops::ActivateDevice(wire::DeviceActivation {
         dev_eui: EUI.into(),
         dev_addr: "01020304".into(),
         nwk_s_enc_key: KEY.into(),
@@ -18,6 +18,7 @@ fn activation(n_f_cnt_down: u32) -> Operation {
         n_f_cnt_down,
         ..wire::DeviceActivation::default()
     })
+    .into()
 }
 
 fn item(f_port: u32, data: &str) -> wire::QueueItem {
@@ -32,16 +33,16 @@ fn a_device_is_found_by_eui_in_any_form_and_by_name() {
     for form in
         [EUI, "70-B3-D5-7E-D0-00-12-34", "70:b3:d5:7e:d0:00:12:34", "device 70b3d57ed0001234"]
     {
-        let seen = world.ok(Operation::GetDevice(form.into()));
+        let seen = world.ok(ops::GetDevice(form.into()));
         assert_eq!(seen["device"]["devEui"], EUI, "{form}");
         assert_eq!(seen["classEnabled"], "CLASS_A");
     }
-    let mut named = world.ok(Operation::GetDevice(EUI.into()))["device"].clone();
+    let mut named = world.ok(ops::GetDevice(EUI.into()))["device"].clone();
     named["name"] = json!("2026.12.18_00000001");
-    world.ok(Operation::UpdateDevice(serde_json::from_value(named).unwrap()));
-    let seen = world.ok(Operation::GetDevice("2026.12.18_00000001".into()));
+    world.ok(ops::UpdateDevice(serde_json::from_value(named).unwrap()));
+    let seen = world.ok(ops::GetDevice("2026.12.18_00000001".into()));
     assert_eq!(seen["device"]["devEui"], EUI, "a name with the digits of an EUI");
-    let missing = world.error(&Credentials::Local, Operation::GetDevice("nothing".into()));
+    let missing = world.error(&Credentials::Local, ops::GetDevice("nothing".into()));
     assert_eq!(missing, ApiError::NotFound("there is no device `nothing`".into()));
 }
 
@@ -51,7 +52,7 @@ fn what_stands_in_every_event_is_bounded() {
     world.network();
     let device = |description: usize, tags: usize| {
         let tag = |number| (format!("tag {number}"), "x".repeat(100));
-        Operation::CreateDevice(wire::Device {
+        ops::CreateDevice(wire::Device {
             dev_eui: EUI.into(),
             application_id: "app".into(),
             device_profile_id: "otaa".into(),
@@ -76,21 +77,18 @@ fn root_keys_come_back_to_whom_may_change_the_device() {
         nwk_key: nwk.into(),
         app_key: app.into(),
     };
-    let wrong = Operation::CreateDeviceKeys(keys("", KEY));
+    let wrong = ops::CreateDeviceKeys(keys("", KEY));
     let error = world.error(&Credentials::Local, wrong);
     assert!(error.to_string().contains("the AppKey goes here"), "{error}");
-    let short = world.error(&Credentials::Local, Operation::CreateDeviceKeys(keys("0102", "")));
+    let short = world.error(&Credentials::Local, ops::CreateDeviceKeys(keys("0102", "")));
     assert_eq!(short.http_status(), 400);
-    world.ok(Operation::CreateDeviceKeys(keys(
-        "00-01-02-03-04-05-06-07-08-09-0A-0B-0C-0D-0E-0F",
-        "",
-    )));
-    let seen = world.ok(Operation::GetDeviceKeys(EUI.into()));
+    world.ok(ops::CreateDeviceKeys(keys("00-01-02-03-04-05-06-07-08-09-0A-0B-0C-0D-0E-0F", "")));
+    let seen = world.ok(ops::GetDeviceKeys(EUI.into()));
     assert_eq!(seen["deviceKeys"], json!({"devEui": EUI, "nwkKey": KEY, "appKey": ""}));
-    let twice = world.error(&Credentials::Local, Operation::CreateDeviceKeys(keys(KEY, "")));
+    let twice = world.error(&Credentials::Local, ops::CreateDeviceKeys(keys(KEY, "")));
     assert_eq!(twice.http_status(), 409);
     let reader = world.user("reader@home", wire::UserTenant::default());
-    let refused = world.error(&reader, Operation::GetDeviceKeys(EUI.into()));
+    let refused = world.error(&reader, ops::GetDeviceKeys(EUI.into()));
     assert_eq!(refused.http_status(), 403);
     let stored = format!("{:?}", world.state.device(EUI.parse().unwrap()));
     assert!(!stored.contains(KEY));
@@ -101,19 +99,19 @@ fn an_activation_shows_next_uplink_and_reported_downlink_counter() {
     let mut world = Fixture::new();
     world.network();
     world.device(EUI, "abp");
-    let none = world.ok(Operation::GetActivation(EUI.into()));
+    let none = world.ok(ops::GetActivation(EUI.into()));
     assert_eq!(none, json!({"deviceActivation": null}));
     world.ok(activation(5));
-    let seen = world.ok(Operation::GetActivation(EUI.into()));
+    let seen = world.ok(ops::GetActivation(EUI.into()));
     let seen = &seen["deviceActivation"];
     assert_eq!((&seen["fCntUp"], &seen["nFCntDown"]), (&json!(8), &json!(5)));
     assert_eq!((&seen["sNwkSIntKey"], &seen["appSKey"]), (&json!(KEY), &json!(KEY)));
     let reader = world.user("reader@home", wire::UserTenant::default());
-    let seen = world.call(&reader, Operation::GetActivation(EUI.into())).unwrap();
+    let seen = world.call(&reader, ops::GetActivation(EUI.into())).unwrap();
     let seen = serde_json::to_value(seen).unwrap();
     assert_eq!(seen["deviceActivation"]["appSKey"], "", "keys are for device administrators");
-    world.ok(Operation::DeactivateDevice(EUI.into()));
-    assert_eq!(world.ok(Operation::GetActivation(EUI.into())), json!({"deviceActivation": null}));
+    world.ok(ops::DeactivateDevice(EUI.into()));
+    assert_eq!(world.ok(ops::GetActivation(EUI.into())), json!({"deviceActivation": null}));
 }
 
 /// Builds the command that a node proposes after verifying a join-request.
@@ -146,18 +144,18 @@ fn a_join_is_seen_before_the_first_uplink() {
     world.network();
     world.device(EUI, "otaa");
     let keys = wire::DeviceKeys { dev_eui: EUI.into(), nwk_key: KEY.into(), app_key: "".into() };
-    world.ok(Operation::CreateDeviceKeys(keys));
+    world.ok(ops::CreateDeviceKeys(keys));
     let join_eui = "70b3d57ed0fffff1";
     let command = join_request(&world, join_eui);
     world.apply(Proposal { request: RequestId([5; 16]), command });
-    let seen = world.ok(Operation::GetActivation(EUI.into()));
+    let seen = world.ok(ops::GetActivation(EUI.into()));
     assert_eq!(seen["deviceActivation"]["devAddr"], "01a2b3c4");
     assert_eq!(seen["deviceActivation"]["fCntUp"], 0);
-    let seen = world.ok(Operation::GetDevice(EUI.into()));
+    let seen = world.ok(ops::GetDevice(EUI.into()));
     assert_eq!(seen["device"]["joinEui"], join_eui);
 
     let back = serde_json::from_value(seen["device"].clone()).unwrap();
-    world.ok(Operation::UpdateDevice(back));
+    world.ok(ops::UpdateDevice(back));
     let bound_to = world.state.device(EUI.parse().unwrap()).unwrap().join_eui;
     assert_eq!(bound_to, None, "it may name any join server as before");
 }
@@ -181,24 +179,24 @@ fn a_queue_holds_what_was_asked_and_refuses_what_no_frame_carries() {
     world.ok(activation(0));
     let long = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, [0; 243]);
     for wrong in [item(0, ""), item(224, ""), item(1, "%"), item(1, &long)] {
-        let enqueue = Operation::Enqueue { item: wrong, flush: false };
+        let enqueue = ops::Enqueue { item: wrong, flush: false };
         assert_eq!(world.error(&Credentials::Local, enqueue).http_status(), 400);
     }
     let with_object = wire::QueueItem { object: Some(json!({"led": 1})), ..item(1, "") };
-    let enqueue = Operation::Enqueue { item: with_object, flush: false };
+    let enqueue = ops::Enqueue { item: with_object, flush: false };
     assert_eq!(world.error(&Credentials::Local, enqueue).http_status(), 400);
     let empty_object = wire::QueueItem { object: Some(json!({})), ..item(10, "AQI=") };
-    let first = world.ok(Operation::Enqueue { item: empty_object, flush: false });
-    let queue = world.ok(Operation::GetQueue { device: EUI.into(), count_only: false });
+    let first = world.ok(ops::Enqueue { item: empty_object, flush: false });
+    let queue = world.ok(ops::GetQueue { device: EUI.into(), count_only: false });
     assert_eq!(queue["totalCount"], 1);
     assert_eq!(queue["result"][0]["id"], first["id"]);
     assert_eq!(queue["result"][0]["data"], "AQI=");
-    world.ok(Operation::Enqueue { item: item(11, ""), flush: true });
-    let queue = world.ok(Operation::GetQueue { device: EUI.into(), count_only: false });
+    world.ok(ops::Enqueue { item: item(11, ""), flush: true });
+    let queue = world.ok(ops::GetQueue { device: EUI.into(), count_only: false });
     assert_eq!((&queue["totalCount"], &queue["result"][0]["fPort"]), (&json!(1), &json!(11)));
     let id = queue["result"][0]["id"].as_str().unwrap().to_owned();
-    world.ok(Operation::CancelItem { device: EUI.into(), item: id.clone() });
-    let gone = Operation::CancelItem { device: EUI.into(), item: id };
+    world.ok(ops::CancelItem { device: EUI.into(), item: id.clone() });
+    let gone = ops::CancelItem { device: EUI.into(), item: id };
     assert_eq!(world.error(&Credentials::Local, gone).http_status(), 404);
 }
 
@@ -218,20 +216,20 @@ fn an_import_brings_the_session_in_as_the_other_server_left_it() {
         ],
     }))
     .unwrap();
-    world.ok(Operation::ImportDevice(Box::new(import.clone())));
+    world.ok(ops::ImportDevice(Box::new(import.clone())));
     let device = world.state.device(EUI.parse().unwrap()).unwrap();
     assert!(device.is_disabled && device.skip_f_cnt_check);
     let session = device.session.as_ref().unwrap();
     assert_eq!(session.uplink.last, Some(7));
     assert_eq!((session.n_f_cnt_down.next, session.rx1_delay_s, session.abp), (5, 3, false));
     assert!(session.status_requested_at.is_some());
-    let queue = world.ok(Operation::GetQueue { device: EUI.into(), count_only: false });
+    let queue = world.ok(ops::GetQueue { device: EUI.into(), count_only: false });
     assert_eq!(queue["result"][0]["isPending"], true);
     assert_eq!(queue["result"][0]["fCntDown"], 4);
     assert_eq!(queue["result"][1]["isPending"], false);
     let rights = wire::UserTenant { is_admin: true, ..wire::UserTenant::default() };
     let tenant_admin = world.user("boss@home", rights);
-    let refused = world.error(&tenant_admin, Operation::ImportDevice(Box::new(import)));
+    let refused = world.error(&tenant_admin, ops::ImportDevice(Box::new(import)));
     assert_eq!(refused.http_status(), 403, "only a global administrator moves sessions in");
     let unknown = serde_json::from_value::<wire::DeviceImport>(json!({"sesion": {}}));
     assert!(unknown.is_err(), "a misspelt name in a migration file must not be ignored");
@@ -243,7 +241,7 @@ fn a_profile_refuses_what_the_server_cannot_do_and_names_sub_bands() {
     let profile = |fields: serde_json::Value| -> Operation {
         let mut value = json!({"name": "p", "tenantId": "home", "supportsOtaa": true});
         value.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-        Operation::CreateDeviceProfile(Box::new(serde_json::from_value(value).unwrap()))
+        ops::CreateDeviceProfile(Box::new(serde_json::from_value(value).unwrap())).into()
     };
     for wrong in [
         json!({"supportsClassC": true}),
@@ -264,15 +262,12 @@ fn a_profile_refuses_what_the_server_cannot_do_and_names_sub_bands() {
         assert_eq!(status, 400, "{wrong}");
     }
     world.ok(profile(json!({"region": "US915", "regionConfigId": "us915_1"})));
-    let seen = world.ok(Operation::GetDeviceProfile("p".into()));
+    let seen = world.ok(ops::GetDeviceProfile("p".into()));
     assert_eq!(seen["deviceProfile"]["channels"], "8-15+65");
     assert_eq!(seen["deviceProfile"]["macVersion"], "LORAWAN_1_0_3");
     let again: wire::DeviceProfile = serde_json::from_value(seen["deviceProfile"].clone()).unwrap();
-    world.ok(Operation::UpdateDeviceProfile(Box::new(again)));
-    assert_eq!(
-        world.ok(Operation::GetDeviceProfile("p".into()))["deviceProfile"],
-        seen["deviceProfile"]
-    );
+    world.ok(ops::UpdateDeviceProfile(Box::new(again)));
+    assert_eq!(world.ok(ops::GetDeviceProfile("p".into()))["deviceProfile"], seen["deviceProfile"]);
 }
 
 #[test]
@@ -283,12 +278,12 @@ fn a_profile_comes_back_as_it_was_given_and_says_what_was_taken() {
         value.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         let profile: wire::DeviceProfile = lenient::tolerant_json::read(&value).unwrap();
         let operation = if profile.id.is_empty() {
-            Operation::CreateDeviceProfile(Box::new(profile))
+            Operation::from(ops::CreateDeviceProfile(Box::new(profile)))
         } else {
-            Operation::UpdateDeviceProfile(Box::new(profile))
+            Operation::from(ops::UpdateDeviceProfile(Box::new(profile)))
         };
         world.ok(operation);
-        world.ok(Operation::GetDeviceProfile("p".into()))["deviceProfile"].clone()
+        world.ok(ops::GetDeviceProfile("p".into()))["deviceProfile"].clone()
     };
     let given = json!({
         "uplinkInterval": 3_600, "regionConfigId": "us915_1", "autoDetectMeasurements": true,
@@ -326,14 +321,14 @@ fn a_profile_comes_back_as_it_was_given_and_says_what_was_taken() {
 fn profiles_of_a_tenant_and_those_of_none_are_told_apart() {
     let mut world = Fixture::new();
     world.network();
-    world.ok(Operation::CreateDeviceProfile(Box::new(wire::DeviceProfile {
+    world.ok(ops::CreateDeviceProfile(Box::new(wire::DeviceProfile {
         name: "shared".into(),
         supports_otaa: true,
         ..wire::DeviceProfile::default()
     })));
     let mut names = |global_only: bool, tenant_only: bool| -> Vec<String> {
         let query = ListQuery { global_only, tenant_only, tenant_id: "home".into(), ..all() };
-        let seen = world.ok(Operation::ListDeviceProfiles(query));
+        let seen = world.ok(ops::ListDeviceProfiles(query));
         let items = seen["result"].as_array().unwrap();
         assert_eq!(seen["totalCount"], items.len());
         items.iter().map(|one| one["name"].as_str().unwrap().to_owned()).collect()
@@ -348,18 +343,18 @@ fn profiles_of_a_tenant_and_those_of_none_are_told_apart() {
 fn a_gateway_says_whether_it_is_there() {
     let mut world = Fixture::new();
     for id in ["0000000000000001", "0000000000000002"] {
-        world.ok(Operation::CreateGateway(wire::Gateway {
+        world.ok(ops::CreateGateway(wire::Gateway {
             gateway_id: id.into(),
             name: format!("gw {id}"),
             antenna_gain: 2.15,
             ..wire::Gateway::default()
         }));
     }
-    let seen = world.ok(Operation::GetGateway("00-00-00-00-00-00-00-01".into()));
+    let seen = world.ok(ops::GetGateway("00-00-00-00-00-00-00-01".into()));
     assert_eq!(seen["state"], "OFFLINE", "61 s is more than twice 30 s");
     assert_eq!(seen["pullAge"], 12.5);
     assert_eq!(seen["gateway"]["antennaGain"], 2.2, "kept in tenths of a dBi");
-    let list = world.ok(Operation::ListGateways(all()));
+    let list = world.ok(ops::ListGateways(all()));
     assert_eq!(list["result"][1]["state"], "NEVER_SEEN");
     let nan = wire::Location { latitude: f64::NAN, ..wire::Location::default() };
     let wrong = wire::Gateway {
@@ -368,7 +363,7 @@ fn a_gateway_says_whether_it_is_there() {
         location: nan,
         ..wire::Gateway::default()
     };
-    let refused = world.error(&Credentials::Local, Operation::CreateGateway(wrong));
+    let refused = world.error(&Credentials::Local, ops::CreateGateway(wrong));
     assert_eq!(refused.http_status(), 400);
 }
 
@@ -380,16 +375,16 @@ fn lists_page_search_and_order() {
         world.device(&format!("70b3d57ed00012{number:02x}"), "otaa");
     }
     let query = ListQuery { limit: 10, offset: 20, application_id: "app".into(), ..all() };
-    let page = world.ok(Operation::ListDevices(query));
+    let page = world.ok(ops::ListDevices(query));
     assert_eq!(page["totalCount"], 25);
     assert_eq!(page["result"].as_array().map(Vec::len), Some(5));
-    let count = world.ok(Operation::ListDevices(ListQuery { limit: 0, ..all() }));
+    let count = world.ok(ops::ListDevices(ListQuery { limit: 0, ..all() }));
     assert_eq!(
         (&count["totalCount"], count["result"].as_array().map(Vec::len)),
         (&json!(25), Some(0))
     );
     let found = ListQuery { search: "D000120A".into(), ..all() };
-    assert_eq!(world.ok(Operation::ListDevices(found))["totalCount"], 1);
+    assert_eq!(world.ok(ops::ListDevices(found))["totalCount"], 1);
     // All devices in this test have the same profile, and none has sent a frame. When sorted by
     // profile name or last-seen time, all devices therefore compare equal, and the DevEUI decides
     // the order. Each device is named after its DevEUI, so sorting by name gives DevEUI order too.
@@ -397,7 +392,7 @@ fn lists_page_search_and_order() {
         let order_by = order_by.to_owned();
         let query = ListQuery { limit: 2, offset: 3, order_by, ..ListQuery::default() };
         let found = |world: &mut Fixture, query: ListQuery| {
-            let list = world.ok(Operation::ListDevices(query));
+            let list = world.ok(ops::ListDevices(query));
             assert_eq!(list["totalCount"], 25);
             let found = list["result"].as_array().unwrap().iter();
             found.map(|one| one["devEui"].as_str().unwrap()[14..].to_owned()).collect::<Vec<_>>()
@@ -415,14 +410,14 @@ fn a_list_is_answered_beside_the_loop_as_things_were_when_it_was_asked() {
     world.device(EUI, "otaa");
     let now = world.now();
     let view = ApiView { now, state: &world.state, vault: &world.vault, node: &world.node };
-    let list = Operation::ListDevices(all());
-    world.api.handle_call(&view, CallId(99), &Credentials::Local, list);
+    let list = ops::ListDevices(all());
+    world.api.handle_call(&view, CallId(99), &Credentials::Local, list.into());
     let Some(Effect::RunList { call: CallId(99), request }) = world.api.poll_effect() else {
         panic!("the node would wait for the list")
     };
-    world.ok(Operation::DeleteDevice(EUI.into()));
+    world.ok(ops::DeleteDevice(EUI.into()));
     assert_eq!(json(request.run())["totalCount"], 1);
-    assert_eq!(world.ok(Operation::ListDevices(all()))["totalCount"], 0);
+    assert_eq!(world.ok(ops::ListDevices(all()))["totalCount"], 0);
 }
 
 #[test]
@@ -430,7 +425,7 @@ fn random_addresses_belong_to_the_network() {
     let mut world = Fixture::new();
     world.network();
     world.device(EUI, "abp");
-    let drawn = world.ok(Operation::GetRandomDevAddr(EUI.into()));
+    let drawn = world.ok(ops::GetRandomDevAddr(EUI.into()));
     let drawn = drawn["devAddr"].as_str().unwrap();
     assert!(drawn.starts_with("00") || drawn.starts_with("01"), "{drawn}");
 }
@@ -443,7 +438,7 @@ fn an_application_with_many_devices_goes_in_parts() {
         world.device(&format!("70b3d57ed0012{number:03x}"), "otaa");
     }
     let before = world.index;
-    world.ok(Operation::DeleteApplication("app".into()));
+    world.ok(ops::DeleteApplication("app".into()));
     assert_eq!(world.index - before, 3, "250 devices, 10 devices, the application");
     assert_eq!((world.state.device_count(), world.state.applications().count()), (0, 0));
 }
@@ -456,14 +451,14 @@ fn lists_of_devices_and_gateways_know_tags() {
         [("floor", floor), ("kind", "door")].map(|(a, b)| (a.to_owned(), b.to_owned())).into()
     };
     for (number, floor) in ["1", "2", "2"].into_iter().enumerate() {
-        world.ok(Operation::CreateDevice(wire::Device {
+        world.ok(ops::CreateDevice(wire::Device {
             dev_eui: format!("70b3d57ed000000{number}"),
             application_id: "app".into(),
             device_profile_id: "otaa".into(),
             tags: tags(floor),
             ..wire::Device::default()
         }));
-        world.ok(Operation::CreateGateway(wire::Gateway {
+        world.ok(ops::CreateGateway(wire::Gateway {
             gateway_id: format!("000000000000000{number}"),
             name: format!("gw {number}"),
             tags: tags(floor),
@@ -474,7 +469,7 @@ fn lists_of_devices_and_gateways_know_tags() {
     window.insert("kind".into(), "window".into());
     for (tags, count) in [(tags("2"), 2), (tags("3"), 0), (window, 0), (wire::Tags::new(), 3)] {
         let query = ListQuery { tags, ..all() };
-        assert_eq!(world.ok(Operation::ListDevices(query.clone()))["totalCount"], count);
-        assert_eq!(world.ok(Operation::ListGateways(query))["totalCount"], count);
+        assert_eq!(world.ok(ops::ListDevices(query.clone()))["totalCount"], count);
+        assert_eq!(world.ok(ops::ListGateways(query))["totalCount"], count);
     }
 }

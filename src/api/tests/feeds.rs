@@ -37,7 +37,7 @@ fn filter(after: Option<u64>, wait: bool) -> EventFilter {
 #[test]
 fn a_reader_without_events_gets_an_empty_page_at_once() {
     let mut world = Fixture::new();
-    let page = world.ok(Operation::ReadEvents(filter(Some(0), false)));
+    let page = world.ok(ops::ReadEvents(filter(Some(0), false)));
     assert_eq!(page["events"], json!([]));
 }
 
@@ -45,9 +45,9 @@ fn a_reader_without_events_gets_an_empty_page_at_once() {
 fn a_waiting_reader_is_answered_once_by_the_first_event_it_may_see() {
     let mut world = Fixture::new();
     let reader = world.user("reader@home", wire::UserTenant::default());
-    let call = world.begin(&reader, Operation::ReadEvents(filter(None, true)));
+    let call = world.begin(&reader, ops::ReadEvents(filter(None, true)));
     let of_device = EventFilter { dev_eui: "0000000000000002".into(), ..filter(None, true) };
-    let other = world.begin(&Credentials::Local, Operation::ReadEvents(of_device));
+    let other = world.begin(&Credentials::Local, ops::ReadEvents(of_device));
     assert!(world.response(call).is_none() && world.response(other).is_none());
     let first = world.state.next_event();
     world.with(|api, _| api.handle_event(&record(first, "0000000000000001", 0xEE)));
@@ -65,9 +65,9 @@ fn a_waiting_reader_is_answered_once_by_the_first_event_it_may_see() {
 #[test]
 fn a_caller_who_left_is_forgotten() {
     let mut world = Fixture::new();
-    let call = world.begin(&Credentials::Local, Operation::ReadEvents(filter(None, true)));
+    let call = world.begin(&Credentials::Local, ops::ReadEvents(filter(None, true)));
     let watch = WatchFilter { wait: true, ..WatchFilter::default() };
-    let watching = world.begin(&Credentials::Local, Operation::Watch(watch));
+    let watching = world.begin(&Credentials::Local, ops::Watch(watch));
     world.with(|api, _| {
         api.handle_call_dropped(call);
         api.handle_call_dropped(watching);
@@ -90,13 +90,13 @@ fn the_live_view_reports_what_it_forgot() {
         });
     }
     let from_start = WatchFilter { after: Some(0), ..WatchFilter::default() };
-    let page = world.ok(Operation::Watch(from_start));
+    let page = world.ok(ops::Watch(from_start));
     assert_eq!((&page["missed"], page["lines"].as_array().map(Vec::len)), (&json!(500), Some(500)));
     assert_eq!(page["lines"][0]["verdict"], "500");
     let on = WatchFilter { after: page["next"].as_u64(), ..WatchFilter::default() };
-    let page = world.ok(Operation::Watch(on));
+    let page = world.ok(ops::Watch(on));
     assert_eq!((&page["missed"], &page["lines"][0]["sequence"]), (&json!(0), &json!(1_001)));
-    let now_on = world.ok(Operation::Watch(WatchFilter::default()));
+    let now_on = world.ok(ops::Watch(WatchFilter::default()));
     assert_eq!((&now_on["lines"], &now_on["next"]), (&json!([]), &json!(1_500)));
 }
 
@@ -114,9 +114,9 @@ fn a_tenants_reader_sees_lines_of_its_own_devices_alone() {
         });
     }
     let all_lines = WatchFilter { after: Some(0), ..WatchFilter::default() };
-    let seen = json(world.call(&reader, Operation::Watch(all_lines.clone())));
+    let seen = json(world.call(&reader, ops::Watch(all_lines.clone())));
     assert_eq!(seen["lines"].as_array().map(Vec::len), Some(1));
     assert_eq!(seen["lines"][0]["devEui"], "0000000000000001");
-    let seen = world.ok(Operation::Watch(all_lines));
+    let seen = world.ok(ops::Watch(all_lines));
     assert_eq!(seen["lines"].as_array().map(Vec::len), Some(3));
 }

@@ -9,7 +9,7 @@ const KEY: &str = "000102030405060708090a0b0c0d0e0f";
 const OTHER_KEY: &str = "ff0102030405060708090a0b0c0d0e0f";
 
 fn import(body: serde_json::Value) -> Operation {
-    Operation::ImportDevices(serde_json::from_value(body).unwrap())
+    ops::ImportDevices(serde_json::from_value(body).unwrap()).into()
 }
 
 fn network() -> Fixture {
@@ -68,7 +68,7 @@ fn all_are_written_or_none_and_a_second_time_changes_nothing() {
     let done = world.ok(devices(KEY));
     assert_eq!((&done["created"], &done["changed"]), (&json!(2), &json!(1)));
     assert_eq!(world.index, before + 1, "one entry of the Raft log");
-    let keys = world.ok(Operation::GetDeviceKeys("70b3d57ed0000002".into()));
+    let keys = world.ok(ops::GetDeviceKeys("70b3d57ed0000002".into()));
     assert_eq!(keys["deviceKeys"]["nwkKey"], KEY);
     let epoch = world.state.device(EUI.parse().unwrap()).unwrap().last_epoch;
     let again = world.ok(devices(KEY));
@@ -89,7 +89,7 @@ fn what_is_not_given_stays_and_new_only_leaves_all() {
     assert_eq!(done["devices"][0]["changes"][0]["field"], "tags");
     let note = format!("`{foreign}` is an id of another server: not used");
     assert_eq!(done["devices"][0]["notes"], json!([note]));
-    let device = world.ok(Operation::GetDevice(EUI.into()));
+    let device = world.ok(ops::GetDevice(EUI.into()));
     assert_eq!(device["device"]["name"], format!("device {EUI}"));
     assert_eq!(device["device"]["tags"], json!({"floor": "2"}));
 }
@@ -129,7 +129,7 @@ fn again(
 }
 
 fn activation(world: &mut Fixture) -> (serde_json::Value, serde_json::Value) {
-    let mut seen = world.ok(Operation::GetActivation(EUI.into()))["deviceActivation"].take();
+    let mut seen = world.ok(ops::GetActivation(EUI.into()))["deviceActivation"].take();
     (seen["devAddr"].take(), seen["fCntUp"].take())
 }
 
@@ -145,7 +145,7 @@ fn session_keys_and_queue_of_an_activated_device_are_replaced_only_on_request() 
     assert_eq!(seen["keptFields"], json!(["keys", "session", "queue"]));
     let mut single = sheet.clone();
     single["device"]["devEui"] = json!(EUI);
-    let single = Operation::ImportDevice(serde_json::from_value(single).unwrap());
+    let single = ops::ImportDevice(serde_json::from_value(single).unwrap());
     assert_eq!(world.ok(single), seen);
     assert_eq!(world.index, before, "nothing went into the log");
 
@@ -153,7 +153,7 @@ fn session_keys_and_queue_of_an_activated_device_are_replaced_only_on_request() 
     assert_eq!(seen["keptFields"], json!(["keys"]));
     assert_eq!(activation(&mut world), (json!("0a0b0c0d"), json!(0)));
     again(&mut world, sheet, json!({"replaceKeys": true}));
-    assert_eq!(world.ok(Operation::GetDeviceKeys(EUI.into()))["deviceKeys"]["nwkKey"], OTHER_KEY);
+    assert_eq!(world.ok(ops::GetDeviceKeys(EUI.into()))["deviceKeys"]["nwkKey"], OTHER_KEY);
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn an_export_has_secrets_only_for_who_asks_and_may_see_them() {
     let live = json!({"deviceKeys": {"nwkKey": KEY}, "session": session("01020304", 8)});
     again(&mut world, live, json!({}));
     let export = |keys, sessions| {
-        Operation::ExportDevices(wire::ExportQuery { keys, sessions, ..Default::default() })
+        ops::ExportDevices(wire::ExportQuery { keys, sessions, ..Default::default() })
     };
     let reader = world.user("reader@home", wire::UserTenant::default());
     let plain = json(world.call(&reader, export(false, false))).to_string();

@@ -9,44 +9,44 @@ fn device_admin() -> wire::UserTenant {
 #[test]
 fn nobody_in_particular_may_ask_for_health_and_nothing_else() {
     let mut world = Fixture::new();
-    let health = json(world.call(&Credentials::Anonymous, Operation::GetHealth));
+    let health = json(world.call(&Credentials::Anonymous, ops::GetHealth));
     assert_eq!(health, serde_json::json!({"ready": true, "state": "ready", "load": 0}));
     for operation in [
-        Operation::ListTenants(all()),
-        Operation::GetNode,
-        Operation::Drain,
-        Operation::ReadEvents(EventFilter::default()),
-        Operation::Logout,
+        Operation::from(ops::ListTenants(all())),
+        ops::GetNode.into(),
+        ops::Drain.into(),
+        ops::ReadEvents(EventFilter::default()).into(),
+        ops::Logout.into(),
     ] {
         let error = world.error(&Credentials::Anonymous, operation.clone());
         assert_eq!(error.http_status(), 401, "{operation:?}");
     }
     let wrong = Credentials::Bearer(Secret::new("tl_nonsense".into()));
-    assert_eq!(world.error(&wrong, Operation::GetProfile).http_status(), 401);
+    assert_eq!(world.error(&wrong, ops::GetProfile).http_status(), 401);
 }
 
 #[test]
 fn a_login_lasts_a_day_and_ends_with_a_new_password() {
     let mut world = Fixture::new();
     let admin = world.login("admin", ADMIN_PASSWORD).unwrap();
-    let profile = json(world.call(&admin, Operation::GetProfile));
+    let profile = json(world.call(&admin, ops::GetProfile));
     assert_eq!(profile["user"]["email"], "admin");
     world.seconds += 24 * 3_600 + 1;
-    assert_eq!(world.error(&admin, Operation::GetProfile).http_status(), 401, "a day later");
+    assert_eq!(world.error(&admin, ops::GetProfile).http_status(), 401, "a day later");
     let admin = world.login("admin", ADMIN_PASSWORD).unwrap();
-    let password = Some(Secret::new("second password".into()));
-    world.ok(Operation::SetPassword { user: "admin".into(), password });
-    assert_eq!(world.error(&admin, Operation::GetProfile).http_status(), 401, "new password");
+    let password = Secret::new("second password".into());
+    world.ok(ops::SetPassword { user: "admin".into(), password });
+    assert_eq!(world.error(&admin, ops::GetProfile).http_status(), 401, "new password");
     assert_eq!(world.login("admin", ADMIN_PASSWORD).unwrap_err().http_status(), 401);
     let admin = world.login("admin", "second password").unwrap();
-    world.call(&admin, Operation::Logout).unwrap();
-    assert_eq!(world.error(&admin, Operation::GetProfile).http_status(), 401, "logged out");
+    world.call(&admin, ops::Logout).unwrap();
+    assert_eq!(world.error(&admin, ops::GetProfile).http_status(), 401, "logged out");
 }
 
 #[test]
 fn a_reset_password_is_drawn_shown_once_and_works() {
     let mut world = Fixture::new();
-    let reset = Operation::SetPassword { user: "admin".into(), password: None };
+    let reset = ops::ResetPassword("admin".into());
     let shown = world.ok(reset)["password"].as_str().unwrap().to_owned();
     assert_eq!(shown.len(), 24);
     assert!(world.login("admin", &shown).is_ok());
@@ -76,27 +76,24 @@ fn wrong_passwords_slow_down_that_login_from_there_and_lock_no_name() {
 fn a_tenants_people_see_their_tenant_alone() {
     let mut world = Fixture::new();
     world.network();
-    world.ok(Operation::CreateTenant(wire::Tenant {
-        name: "other".into(),
-        ..wire::Tenant::default()
-    }));
-    world.ok(Operation::CreateApplication(wire::Application {
+    world.ok(ops::CreateTenant(wire::Tenant { name: "other".into(), ..wire::Tenant::default() }));
+    world.ok(ops::CreateApplication(wire::Application {
         name: "theirs".into(),
         tenant_id: "other".into(),
         ..wire::Application::default()
     }));
     let reader = world.user("reader@home", wire::UserTenant::default());
-    let tenants = json(world.call(&reader, Operation::ListTenants(all())));
+    let tenants = json(world.call(&reader, ops::ListTenants(all())));
     assert_eq!(tenants["totalCount"], 1);
-    let applications = json(world.call(&reader, Operation::ListApplications(all())));
+    let applications = json(world.call(&reader, ops::ListApplications(all())));
     assert_eq!(applications["result"][0]["name"], "app");
     assert_eq!(applications["totalCount"], 1);
     for hidden in [
-        Operation::GetTenant("other".into()),
-        Operation::GetApplication("theirs".into()),
-        Operation::ListUnknownGateways,
-        Operation::ListUsers(all()),
-        Operation::CreateTenant(wire::Tenant::default()),
+        Operation::from(ops::GetTenant("other".into())),
+        ops::GetApplication("theirs".into()).into(),
+        ops::ListUnknownGateways.into(),
+        ops::ListUsers(all()).into(),
+        ops::CreateTenant(wire::Tenant::default()).into(),
     ] {
         let status = world.error(&reader, hidden.clone()).http_status();
         assert!(matches!(status, 403 | 404), "{hidden:?}: {status}");
@@ -112,7 +109,7 @@ fn each_role_reaches_its_own_and_no_further() {
     let gateways = world.user("gateways@home", gateways);
     let devices = world.user("devices@home", device_admin());
     let device = |eui: &str| {
-        Operation::CreateDevice(wire::Device {
+        ops::CreateDevice(wire::Device {
             dev_eui: eui.into(),
             application_id: "app".into(),
             device_profile_id: "otaa".into(),
@@ -120,7 +117,7 @@ fn each_role_reaches_its_own_and_no_further() {
         })
     };
     let gateway = |id: &str| {
-        Operation::CreateGateway(wire::Gateway {
+        ops::CreateGateway(wire::Gateway {
             gateway_id: id.into(),
             name: "gateway".into(),
             tenant_id: "home".into(),
@@ -133,19 +130,19 @@ fn each_role_reaches_its_own_and_no_further() {
     assert_eq!(world.error(&reader, gateway("0000000000000002")).http_status(), 403);
     assert_eq!(world.error(&devices, gateway("0000000000000002")).http_status(), 403);
     assert!(world.call(&gateways, gateway("0000000000000002")).is_ok());
-    let add_user = Operation::AddTenantUser(wire::TenantUser {
+    let add_user = ops::AddTenantUser(wire::TenantUser {
         tenant_id: "home".into(),
         email: "admin".into(),
         ..wire::TenantUser::default()
     });
     assert_eq!(world.error(&devices, add_user).http_status(), 403);
-    let drain = world.error(&devices, Operation::Drain);
+    let drain = world.error(&devices, ops::Drain);
     assert_eq!(drain.http_status(), 403);
-    assert_eq!(world.error(&devices, Operation::EndDrain).http_status(), 403);
+    assert_eq!(world.error(&devices, ops::EndDrain).http_status(), 403);
     assert_eq!(world.api.take_drain(), None);
-    world.ok(Operation::Drain);
+    world.ok(ops::Drain);
     assert_eq!(world.api.take_drain(), Some(true));
-    world.ok(Operation::EndDrain);
+    world.ok(ops::EndDrain);
     assert_eq!(world.api.take_drain(), Some(false));
 }
 
@@ -154,7 +151,7 @@ fn an_api_key_acts_for_its_tenant_until_it_is_deleted() {
     let mut world = Fixture::new();
     world.network();
     let key = |is_read_only| {
-        Operation::CreateApiKey(wire::ApiKey {
+        ops::CreateApiKey(wire::ApiKey {
             name: "key".into(),
             tenant_id: "home".into(),
             is_read_only,
@@ -167,7 +164,7 @@ fn an_api_key_acts_for_its_tenant_until_it_is_deleted() {
     let writing = world.ok(key(false));
     let reading = world.ok(key(true));
     let application = |name: &str| {
-        Operation::CreateApplication(wire::Application {
+        ops::CreateApplication(wire::Application {
             name: name.into(),
             tenant_id: "home".into(),
             ..wire::Application::default()
@@ -176,22 +173,21 @@ fn an_api_key_acts_for_its_tenant_until_it_is_deleted() {
     assert!(world.call(&bearer(&writing), application("by key")).is_ok());
     let refused = world.error(&bearer(&reading), application("by reader"));
     assert_eq!(refused.http_status(), 403);
-    let seen = json(world.call(&bearer(&reading), Operation::ListApplications(all())));
+    let seen = json(world.call(&bearer(&reading), ops::ListApplications(all())));
     assert_eq!(seen["totalCount"], 2);
     let id = writing["id"].as_str().unwrap().to_owned();
-    world.ok(Operation::DeleteApiKey(id));
-    assert_eq!(world.error(&bearer(&writing), Operation::GetProfile).http_status(), 401);
+    world.ok(ops::DeleteApiKey(id));
+    assert_eq!(world.error(&bearer(&writing), ops::GetProfile).http_status(), 401);
     let mut forged = reading["token"].as_str().unwrap().to_owned();
     forged.pop();
     let forged = Credentials::Bearer(Secret::new(forged + "~"));
-    assert_eq!(world.error(&forged, Operation::GetProfile).http_status(), 401);
+    assert_eq!(world.error(&forged, ops::GetProfile).http_status(), 401);
 }
 
 #[test]
 fn a_node_that_cannot_commit_says_so_and_an_unknown_outcome_is_not_a_refusal() {
     let mut world = Fixture::new();
-    let tenant =
-        || Operation::CreateTenant(wire::Tenant { name: "t".into(), ..wire::Tenant::default() });
+    let tenant = || ops::CreateTenant(wire::Tenant { name: "t".into(), ..wire::Tenant::default() });
     for (why, expected) in [
         (ProposalError::NoQuorum, ApiError::Unavailable(Unavailable::NoQuorum)),
         (ProposalError::DiskFull, ApiError::Unavailable(Unavailable::DiskFull)),
@@ -203,9 +199,9 @@ fn a_node_that_cannot_commit_says_so_and_an_unknown_outcome_is_not_a_refusal() {
     }
     world.fail = None;
     world.node.state = wire::NodeState::Starting;
-    let starting = world.error(&Credentials::Local, Operation::ListTenants(all()));
+    let starting = world.error(&Credentials::Local, ops::ListTenants(all()));
     assert_eq!(starting, ApiError::Unavailable(Unavailable::Starting));
-    let health = json(world.call(&Credentials::Anonymous, Operation::GetHealth));
+    let health = json(world.call(&Credentials::Anonymous, ops::GetHealth));
     assert_eq!(health["ready"], false);
 }
 
@@ -220,15 +216,15 @@ fn an_mqtt_account_needs_one_scope_and_its_password_is_never_shown_again() {
         ..wire::MqttUser::default()
     };
     for wrong in [user("", false), user("app", true)] {
-        let error = world.error(&Credentials::Local, Operation::CreateMqttUser(wrong));
+        let error = world.error(&Credentials::Local, ops::CreateMqttUser(wrong));
         assert_eq!(error.http_status(), 400);
     }
-    let made = world.ok(Operation::CreateMqttUser(user("app", false)));
+    let made = world.ok(ops::CreateMqttUser(user("app", false)));
     assert_eq!(made["password"].as_str().map(str::len), Some(24));
     assert_eq!(made["port"], 1883);
-    let again = world.error(&Credentials::Local, Operation::CreateMqttUser(user("app", false)));
+    let again = world.error(&Credentials::Local, ops::CreateMqttUser(user("app", false)));
     assert_eq!(again.http_status(), 409);
-    let seen = world.ok(Operation::GetMqttUser("dashboard".into()));
+    let seen = world.ok(ops::GetMqttUser("dashboard".into()));
     assert_eq!(seen.get("password"), None);
     let id = seen["applicationId"].as_str().unwrap();
     assert_eq!(made["topic"], format!("application/{id}/device/+/event/+"));
@@ -243,17 +239,17 @@ fn only_a_global_administrator_reaches_beyond_the_topics_of_a_tenant() {
     let plain = wire::MqttUser { name, application_id, ..wire::MqttUser::default() };
     let ruled = wire::MqttUser { rules: Some(vec!["allow all #".into()]), ..plain.clone() };
     for operation in [
-        Operation::CreateMqttUser(ruled),
-        Operation::ListMqttClients(all()),
-        Operation::ListMqttSessions(all()),
-        Operation::KickMqttClient("a".into(), "b".into()),
-        Operation::EndMqttSession("a".into(), "b".into()),
-        Operation::ListRoutes(String::new()),
-        Operation::CheckRoutes,
+        Operation::from(ops::CreateMqttUser(ruled)),
+        ops::ListMqttClients(all()).into(),
+        ops::ListMqttSessions(all()).into(),
+        ops::KickMqttClient("a".into(), "b".into()).into(),
+        ops::EndMqttSession("a".into(), "b".into()).into(),
+        ops::ListRoutes(String::new()).into(),
+        ops::CheckRoutes.into(),
     ] {
         assert_eq!(world.error(&user, operation).http_status(), 403);
     }
     let nameless = wire::MqttUser { name: "$anonymous".into(), ..plain.clone() };
-    assert_eq!(world.error(&user, Operation::CreateMqttUser(nameless)).http_status(), 400);
-    assert!(world.call(&user, Operation::CreateMqttUser(plain)).is_ok());
+    assert_eq!(world.error(&user, ops::CreateMqttUser(nameless)).http_status(), 400);
+    assert!(world.call(&user, ops::CreateMqttUser(plain)).is_ok());
 }

@@ -15,14 +15,14 @@ fn merged(mut base: Value, fields: &Value) -> Value {
 
 fn profile(fields: &Value) -> Operation {
     let profile = merged(json!({"name": "p", "tenantId": "home"}), fields);
-    Operation::CreateDeviceProfile(Box::new(serde_json::from_value(profile).unwrap()))
+    ops::CreateDeviceProfile(Box::new(serde_json::from_value(profile).unwrap())).into()
 }
 
 fn import(fields: &Value) -> Operation {
     let session = merged(json!({"devAddr": "01020304", "nwkSEncKey": KEY}), fields);
     let body = json!({"applicationId": "app", "deviceProfileId": "p",
         "devices": [{"device": {"devEui": EUI}, "session": session}]});
-    Operation::ImportDevices(serde_json::from_value(body).unwrap())
+    ops::ImportDevices(serde_json::from_value(body).unwrap()).into()
 }
 
 fn world(fields: &Value) -> Fixture {
@@ -61,9 +61,9 @@ fn an_abp_device_is_first_answered_after_the_delay_with_which_it_starts() {
     let mut world = world(&json!({"rx1Delay": 5, "abpRx1Delay": 1}));
     world.device(EUI, "p");
     let activation = json!({"devEui": EUI, "devAddr": "01020304", "nwkSEncKey": KEY});
-    world.ok(Operation::ActivateDevice(serde_json::from_value(activation).unwrap()));
+    world.ok(ops::ActivateDevice(serde_json::from_value(activation).unwrap()));
     assert_eq!(session(&world).rx1_delay_s, 1);
-    let seen = &world.ok(Operation::GetDeviceProfile("p".into()))["deviceProfile"];
+    let seen = &world.ok(ops::GetDeviceProfile("p".into()))["deviceProfile"];
     assert_eq!((&seen["rx1Delay"], &seen["abpRx1Delay"]), (&json!(5), &json!(1)));
 }
 

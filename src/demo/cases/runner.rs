@@ -8,7 +8,7 @@ use api::wire::{
     self, ActivationDetails, DeviceImport, DeviceKeys, DeviceProfile, ImportedItem,
     ImportedSession, QueueItem,
 };
-use api::{Operation, Outcome};
+use api::{Operation, Outcome, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
@@ -107,7 +107,7 @@ async fn provision(case: &Case, node: &DemoNode) -> Result<(), String> {
             Step::DeviceProfileUpdate(update) => {
                 let mut one = profile_of(update);
                 one.id.clone_from(&profile_id);
-                node.call("profile", Operation::UpdateDeviceProfile(Box::new(one)))
+                node.call("profile", ops::UpdateDeviceProfile(Box::new(one)).into())
                     .await
                     .map_err(text)?;
             }
@@ -120,9 +120,9 @@ async fn provision(case: &Case, node: &DemoNode) -> Result<(), String> {
         for item in mine().filter(|item| item.is_pending) {
             import.queue.push(ImportedItem { item: item_of(item)?, sent_at: None });
         }
-        node.call("import", Operation::ImportDevice(Box::new(import))).await.map_err(text)?;
+        node.call("import", ops::ImportDevice(Box::new(import)).into()).await.map_err(text)?;
         for item in mine().filter(|item| !item.is_pending) {
-            let enqueue = Operation::Enqueue { item: item_of(item)?, flush: false };
+            let enqueue = Operation::from(ops::Enqueue { item: item_of(item)?, flush: false });
             node.call("enqueue", enqueue).await.map_err(text)?;
         }
     }
@@ -356,14 +356,14 @@ async fn read_sessions(
 ) -> Result<(), String> {
     for device in &case.provision.devices {
         let dev_eui = device.dev_eui.clone();
-        let activation = Operation::GetActivation(dev_eui.clone());
+        let activation = Operation::from(ops::GetActivation(dev_eui.clone()));
         let outcome = node.call("activation", activation).await.map_err(text)?;
         if let Outcome::Activation(ActivationDetails { device_activation: Some(activation) }) =
             outcome
         {
             observed.activations.insert(dev_eui.clone(), activation);
         }
-        let found = node.call("device", Operation::GetDevice(dev_eui.clone())).await;
+        let found = node.call("device", ops::GetDevice(dev_eui.clone()).into()).await;
         if let Outcome::Device(found) = found.map_err(text)? {
             observed.classes.insert(dev_eui, found.class_enabled);
         }

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use api::wire::WatchLine;
-use api::{Credentials, Operation, Outcome, WatchFilter};
+use api::{Credentials, Outcome, WatchFilter, ops};
 use client::SOCKET;
 use futures_util::future::{join_all, select_all, try_join_all};
 use rest::NodeHandle;
@@ -123,7 +123,7 @@ impl Member {
             let mut after = None;
             loop {
                 let filter = WatchFilter { after, wait: true, ..WatchFilter::default() };
-                let result = handle.call(Credentials::Local, Operation::Watch(filter)).await;
+                let result = handle.call(Credentials::Local, ops::Watch(filter).into()).await;
                 let Ok(Outcome::Watch(page)) = result else {
                     tokio::time::sleep(WATCH_PAUSE).await;
                     continue;

@@ -215,7 +215,7 @@ impl<W: World> Handle<W> {
     pub async fn call(&self, credentials: Credentials, operation: Operation) -> CallReply {
         // Wait until this node has applied all log entries that were committed before the call.
         // This way a caller sees every previously committed change, whichever node it queries.
-        let of_cluster = !operation.is_of_this_node() && !self.consensus.is_alone();
+        let of_cluster = operation.kind().needs_read_barrier() && !self.consensus.is_alone();
         let is_bound = of_cluster && !sabotage::planted(Bug::ReadWithoutBarrier);
         if is_bound && !self.context.read_barrier(&self.peers).await {
             return Err(ApiError::Unavailable(Unavailable::NoQuorum));

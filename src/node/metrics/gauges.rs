@@ -130,7 +130,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use api::wire::{self, NodeInfo};
-    use api::{ApiSettings, CallId, Credentials, Operation, Outcome};
+    use api::{ApiSettings, CallId, Credentials, Operation, Outcome, ops};
     use broker::BrokerConfig;
     use clock::{Duration, Instant, Now, WallTime};
     use gateway::semtech::{Header, Version, encode_pull_data};
@@ -217,7 +217,7 @@ mod tests {
         /// Returns the value of each metric sample. Each map key is the metric's name followed by
         /// its label values.
         fn values(&mut self) -> BTreeMap<String, f64> {
-            let Outcome::Metrics(metrics) = self.call(Operation::GetMetrics) else { panic!() };
+            let Outcome::Metrics(metrics) = self.call(ops::GetMetrics.into()) else { panic!() };
             let samples = metrics.iter().flat_map(|metric| {
                 metric.samples.iter().map(move |(labels, value)| {
                     let labels = labels.iter().map(|(_, label)| format!(" {label}"));
@@ -240,7 +240,7 @@ mod tests {
         for gateway in gateways {
             let (gateway_id, name) = (gateway.to_string(), gateway.to_string());
             let gateway = wire::Gateway { gateway_id, name, ..wire::Gateway::default() };
-            alone.call(Operation::CreateGateway(gateway));
+            alone.call(ops::CreateGateway(gateway).into());
         }
         let head = Header { version: Version::V2, token: 1, gateway: gateways[0] };
         let (from, bytes) = (([192, 0, 2, 1], 1_700).into(), encode_pull_data(head).into());

@@ -3,14 +3,16 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::sync::LazyLock;
 
+use api::http::{Params, Route};
+use api::ops::routes;
+use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
 use super::super::openapi_tests::OpenApiDocument;
-use super::super::params::Params;
-use super::super::route::Route;
 use super::events;
-use super::examples::{FIELDS, MEMBERS, REQUESTS, RESPONSES};
+use super::examples::{FIELDS, RESPONSES};
 use super::fields::Types;
 use super::pretty_json::Tree;
 use super::title;
@@ -19,24 +21,16 @@ use super::title;
 const EXPLAINED: [&str; 3] = ["createdAt", "updatedAt", "totalCount"];
 /// The manual's field tables omit these JSON fields, because each one merely wraps an object or a
 /// list of objects.
-const WRAPPERS: [&str; 16] = [
-    "apiKey",
-    "application",
-    "device",
-    "deviceActivation",
-    "deviceKeys",
-    "deviceProfile",
-    "devices",
-    "events",
-    "gateway",
-    "lines",
-    "mqttUser",
-    "queueItem",
-    "result",
-    "tenant",
-    "tenantUser",
-    "user",
-];
+static WRAPPERS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
+    let mut names = BTreeSet::from(["devices", "events", "lines", "result"].map(str::to_owned));
+    for request in routes().iter().filter_map(|route| route.request) {
+        let schema = request(&mut SchemaGenerator::default()).to_value();
+        let fields = schema["properties"].as_object().into_iter().flatten();
+        let objects = fields.filter(|(_, field)| field.get("$ref").is_some());
+        names.extend(objects.map(|(name, _)| name.clone()));
+    }
+    names
+});
 
 /// An example is shown inline if it is at most this many characters long. Longer examples get a
 /// code block.
@@ -72,14 +66,8 @@ impl<'t> Bodies<'t> {
         if sample == json!({}) {
             return;
         }
-        // If this path has no example body, use the example for its parent path. For instance,
-        // `PUT /api/devices/{devEui}` shares the example body of `POST /api/devices`.
-        let above = route.path.rsplit_once('/').map_or("", |(path, _)| path);
-        let mut all = REQUESTS.iter().chain(&MEMBERS);
-        let example = all.clone().find(|(path, _)| *path == route.path);
-        let example = example.or_else(|| all.find(|(path, _)| *path == above));
         let title = title(route);
-        let (_, text) = example.unwrap_or_else(|| panic!("{title} needs an example"));
+        let text = route.body_example().unwrap_or_else(|| panic!("{title} needs an example"));
         let value = read(&title, text);
         assert_eq!(self.described.misfit(schema, &value), None, "{title}");
         let body = value.as_object().cloned().unwrap_or_default();
@@ -134,7 +122,7 @@ impl<'t> Bodies<'t> {
         };
         for (name, kind, meaning) in self.meanings(object) {
             let inner = object.get(&name).unwrap_or(&Value::Null);
-            let wraps = WRAPPERS.contains(&&*name);
+            let wraps = WRAPPERS.contains(&name);
             let place = format!("{before}{name}");
             if !wraps && !EXPLAINED.contains(&&*name) && self.is_news(&place, &meaning) {
                 writeln!(rows, "| `{place}` | {kind} | {meaning} |").unwrap();
@@ -168,7 +156,7 @@ impl<'t> Bodies<'t> {
         }
         let field = |name: &&str| {
             let known = FIELDS.iter().find(|(known, ..)| known == name);
-            let known = known.or(WRAPPERS.contains(name).then_some(&("", "", "")));
+            let known = known.or(WRAPPERS.contains(*name).then_some(&("", "", "")));
             let (_, kind, meaning) = known.unwrap_or_else(|| panic!("FIELDS lacks {name}"));
             ((*name).to_owned(), (*kind).to_owned(), (*meaning).to_owned())
         };
@@ -224,7 +212,7 @@ fn fill(value: &mut Value, of: &str) {
             for (name, value) in fields {
                 let exact = RESPONSES.iter().find(|(known, _)| *known == format!("{of}.{name}"));
                 let found = exact.or_else(|| RESPONSES.iter().find(|(known, _)| known == name));
-                let inner = if WRAPPERS.contains(&name.as_str()) { of } else { name };
+                let inner = if WRAPPERS.contains(name) { of } else { name };
                 match found {
                     Some((_, text)) => *value = read(name, text),
                     None => fill(value, inner),

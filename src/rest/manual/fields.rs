@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::json::camel_name;
+use api::http::camel_name;
 
 /// A field of a JSON object.
 #[derive(Clone, Debug)]

@@ -16,17 +16,10 @@ use std::fmt::Write as _;
 use self::template::check_page;
 use super::openapi::{QUERY, tag};
 use super::openapi_tests::OpenApiDocument;
-use super::route::{ResponseFormat, Route};
-use super::routes::{chirpstack, cluster, native};
+use api::http::{ResponseFormat, Route};
+use api::ops::routes;
 use bodies::Bodies;
 use fields::Types;
-
-fn routes() -> Vec<Route> {
-    let mut routes = chirpstack::chirpstack_routes();
-    routes.extend(native::own_routes());
-    routes.extend(cluster::cluster_routes());
-    routes
-}
 
 /// Returns the title of a route, like `GET /api/tenants`.
 fn title(route: &Route) -> String {
@@ -60,7 +53,7 @@ fn group(routes: &[&Route], types: &Types, described: &OpenApiDocument) -> Strin
 fn query(routes: &[Route]) -> String {
     let mut text = "| Name | Meaning |\n|---|---|\n".to_owned();
     let mut used: BTreeSet<_> = routes.iter().flat_map(|route| route.query).copied().collect();
-    for (name, meaning) in QUERY {
+    for (name, _, meaning) in QUERY {
         assert!(used.remove(name), "no route takes {name}");
         writeln!(text, "| `{name}` | {meaning} |").unwrap();
     }

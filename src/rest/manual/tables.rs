@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use api::wire::{Metric, NodeInfo};
-use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome, Unavailable};
+use api::{ApiError, ApiSettings, CallId, Credentials, Outcome, Unavailable, ops};
 use broker::BrokerConfig;
 use clock::{Instant, Now, WallTime};
 use host::event_loop::metrics::Stats;
@@ -74,7 +74,7 @@ fn of_node() -> Vec<Metric> {
     };
     let mut node = Node::new(config, 1, [0; 32]);
     let now = Now { instant: Instant::from_secs(1), wall: WallTime::UNIX_EPOCH };
-    let (credentials, operation) = (Credentials::Anonymous, Operation::GetMetrics);
+    let (credentials, operation) = (Credentials::Anonymous, ops::GetMetrics.into());
     node.handle(now, Input::Call { call: CallId(1), credentials, operation });
     let response = std::iter::from_fn(|| node.poll_effect()).find_map(|effect| {
         let Effect::Reply { result: Ok(Outcome::Metrics(metrics)), .. } = effect else {

@@ -30,7 +30,7 @@ fn node(log: &Arc<Log>) -> NodeHandle {
     NodeHandle::new(move |credentials, operation| {
         let log = Arc::clone(&log);
         async move {
-            let Operation::ReadEvents(filter) = operation else {
+            let Operation::ReadEvents(ops::ReadEvents(filter)) = operation else {
                 return Ok(Outcome::Events(EventPage::default()));
             };
             if !matches!(&credentials, Credentials::Bearer(token) if token.expose() == "good") {

@@ -8,12 +8,13 @@ use mac::{ChannelSet, MacProfile, MacVersion};
 use store::model::{DeviceProfile, UnusedSettings};
 use store::{Command, Feature, Id, Put};
 
-use super::users::created;
-use crate::context::{Action, RequestContext, check_text, checked_name, contains, denied, page};
+use crate::action::Action;
+use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
-use crate::operation::Outcome;
+use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::rx_windows;
-use crate::wire::{self, List, ListQuery};
+use crate::wire::{self, Created, Empty, List, ListQuery};
 
 /// The revisions of the LoRaWAN Regional Parameters, as named in ChirpStack's API.
 const REVISIONS: [&str; 8] = [
@@ -26,74 +27,81 @@ const REVISIONS: [&str; 8] = [
     "RP002_1_0_4",
     "RP002_1_0_5",
 ];
-
 /// Maximum size of a payload codec script, in bytes.
 const SCRIPT_BYTES_MAX: usize = 64 * 1024;
 
-impl RequestContext<'_> {
-    pub(crate) fn create_device_profile(
-        &mut self,
-        profile: wire::DeviceProfile,
-    ) -> Result<Action, ApiError> {
+/// Create a device profile.
+#[derive(Clone, Debug)]
+pub struct CreateDeviceProfile(pub Box<wire::DeviceProfile>);
+
+impl Endpoint for CreateDeviceProfile {
+    type Response = Created;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/device-profiles",
+                "Make a device profile.",
+                wrapped::<wire::DeviceProfile>,
+                |p| Ok(Self(Box::new(p.needed("deviceProfile")?))),
+            )
+            .example(
+                r#"{"deviceProfile": {"name": "room-sensor", "region": "EU868",
+                "macVersion": "LORAWAN_1_0_3", "supportsOtaa": true}}"#,
+            ),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(profile): Self) -> Handled<Self> {
+        let profile = *profile;
         // If the request specifies no tenant and the caller is a global administrator, the profile
         // is shared by all tenants. If the caller belongs to exactly one tenant, the profile is
         // created in that tenant.
         let tenant_id = match profile.tenant_id.as_str() {
-            "" if self.caller.is_writing_admin() => None,
-            text => Some(self.tenant(text)?.id),
+            "" if cx.caller.is_writing_admin() => None,
+            text => Some(cx.tenant(text)?.id),
         };
-        self.need_profile_right(tenant_id)?;
-        let id = self.new_id();
-        let value = self.profile_of_wire(id, tenant_id, profile)?;
+        cx.need_profile_right(tenant_id)?;
+        let id = cx.new_id();
+        let value = cx.profile_of_wire(id, tenant_id, profile)?;
         let command = Command::PutDeviceProfile(Put { must_exist: Some(false), value });
         Action::done(vec![command], created(id))
     }
+}
 
-    fn need_profile_right(&self, tenant: Option<Id>) -> Result<(), ApiError> {
-        match tenant {
-            None => self.need_admin(),
-            Some(tenant) if self.rights(tenant).devices => Ok(()),
-            Some(_) => Err(denied("a device administrator")),
-        }
+/// List device profiles. If a tenant is given, the list contains that tenant's profiles and the
+/// global profiles. If no tenant is given, the list contains every profile that the caller can see.
+#[derive(Clone, Debug)]
+pub struct ListDeviceProfiles(pub ListQuery);
+
+impl Endpoint for ListDeviceProfiles {
+    type Response = List<wire::DeviceProfileListItem>;
+    const KIND: Kind = Kind::List;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/device-profiles", "List device profiles.", |p| Ok(Self(p.list()?))).query(&[
+                "limit",
+                "offset",
+                "search",
+                "tenantId",
+                "globalOnly",
+                "tenantOnly",
+            ]),
+        ]
     }
 
-    fn profile_to_change(&self, id: &str) -> Result<&DeviceProfile, ApiError> {
-        let old = self.profile(id, None)?;
-        self.need_profile_right(old.tenant_id)?;
-        Ok(old)
-    }
-
-    pub(crate) fn get_device_profile(&self, id: &str) -> Result<Action, ApiError> {
-        let one = self.profile(id, None)?;
-        Ok(Action::Respond(Outcome::DeviceProfile(Box::new(wire::DeviceProfileDetails {
-            device_profile: profile_to_wire(one),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-        }))))
-    }
-
-    pub(crate) fn update_device_profile(
-        &self,
-        mut profile: wire::DeviceProfile,
-    ) -> Result<Action, ApiError> {
-        let old = self.profile_to_change(&profile.id)?;
-        reconcile_channels(&mut profile, &profile_to_wire(old));
-        let value = self.profile_of_wire(old.id, old.tenant_id, profile)?;
-        Action::one(Command::PutDeviceProfile(Put { must_exist: Some(true), value }))
-    }
-
-    pub(crate) fn delete_device_profile(&self, id: &str) -> Result<Action, ApiError> {
-        Action::one(Command::DeleteDeviceProfile(self.profile_to_change(id)?.id))
-    }
-
-    pub(crate) fn list_device_profiles(&self, query: &ListQuery) -> Result<Action, ApiError> {
+    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
         let of = match query.tenant_id.as_str() {
             "" => None,
-            tenant => Some(self.tenant(tenant)?.id),
+            tenant => Some(cx.tenant(tenant)?.id),
         };
-        let state = self.view.state;
+        let state = cx.view.state;
         let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
-        let tenants = tenants.filter(|one| self.rights(one.id).read);
+        let tenants = tenants.filter(|one| cx.rights(one.id).read);
         let own = tenants.flat_map(|tenant| state.profiles_of(tenant.id));
         // If both `global_only` and `tenant_only` are set, no profile matches, as in ChirpStack's
         // `storage/device_profile.rs`.
@@ -114,7 +122,97 @@ impl RequestContext<'_> {
             supports_class_c: false,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(Outcome::DeviceProfiles(List { total_count, result })))
+        Ok(Action::Respond(List { total_count, result }))
+    }
+}
+
+/// Show one device profile, by id or name.
+#[derive(Clone, Debug)]
+pub struct GetDeviceProfile(pub String);
+
+impl Endpoint for GetDeviceProfile {
+    type Response = wire::DeviceProfileDetails;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/device-profiles/{id}", "One device profile.", |p| Ok(Self(p.path("id"))))]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        let one = cx.profile(&id, None)?;
+        Ok(Action::Respond(wire::DeviceProfileDetails {
+            device_profile: profile_to_wire(one),
+            created_at: Some(one.created_at),
+            updated_at: Some(one.updated_at),
+        }))
+    }
+}
+
+/// Change a device profile.
+#[derive(Clone, Debug)]
+pub struct UpdateDeviceProfile(pub Box<wire::DeviceProfile>);
+
+impl Endpoint for UpdateDeviceProfile {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![put(
+            "/api/device-profiles/{id}",
+            "Change a device profile.",
+            wrapped::<wire::DeviceProfile>,
+            |p| {
+                let set = |one: &mut wire::DeviceProfile, id| one.id = id;
+                let profile = p.with_path("deviceProfile", "id", set)?;
+                Ok(Self(Box::new(profile)))
+            },
+        )]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(profile): Self) -> Handled<Self> {
+        let mut profile = *profile;
+        let old = cx.profile_to_change(&profile.id)?;
+        reconcile_channels(&mut profile, &profile_to_wire(old));
+        let value = cx.profile_of_wire(old.id, old.tenant_id, profile)?;
+        Action::one(Command::PutDeviceProfile(Put { must_exist: Some(true), value }))
+    }
+}
+
+/// Delete a device profile that no device uses.
+#[derive(Clone, Debug)]
+pub struct DeleteDeviceProfile(pub String);
+
+impl Endpoint for DeleteDeviceProfile {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete("/api/device-profiles/{id}", "Delete a device profile.", |p| {
+            Ok(Self(p.path("id")))
+        })]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        Action::one(Command::DeleteDeviceProfile(cx.profile_to_change(&id)?.id))
+    }
+}
+
+impl RequestContext<'_> {
+    fn need_profile_right(&self, tenant: Option<Id>) -> Result<(), ApiError> {
+        match tenant {
+            None => self.need_admin(),
+            Some(tenant) if self.rights(tenant).devices => Ok(()),
+            Some(_) => Err(denied("a device administrator")),
+        }
+    }
+
+    fn profile_to_change(&self, id: &str) -> Result<&DeviceProfile, ApiError> {
+        let old = self.profile(id, None)?;
+        self.need_profile_right(old.tenant_id)?;
+        Ok(old)
     }
 
     fn profile_of_wire(
@@ -281,7 +379,7 @@ fn reconcile_channels(new: &mut wire::DeviceProfile, old: &wire::DeviceProfile) 
 }
 
 /// Parses a list of uplink channels. Each channel must be in the channel plan of the region.
-pub(crate) fn parse_channels(text: &str, region: &Region) -> Result<ChannelSet, ApiError> {
+pub(super) fn parse_channels(text: &str, region: &Region) -> Result<ChannelSet, ApiError> {
     let set: ChannelSet = text.parse().map_err(|error: lorawan::ChannelTextError| {
         ApiError::invalid("channels", error.to_string())
     })?;

@@ -2,30 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use api::wire::{ListQuery, Tags};
-use api::{ApiError, EventFilter, MemberFilter, WatchFilter};
 use lenient::tolerant_json;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::json::camel_name;
+use crate::call::{EventFilter, MemberFilter, WatchFilter};
+use crate::error::ApiError;
+use crate::wire::{ListQuery, Tags};
 
 /// Maximum number of parameters in a query string.
 const QUERY_PAIRS_MAX: usize = 64;
 
 /// The parameters of one HTTP request.
 #[derive(Debug, Default)]
-pub(super) struct Params {
-    pub(super) path: BTreeMap<String, String>,
-    pub(super) query: BTreeMap<String, String>,
-    pub(super) body: Map<String, Value>,
+pub struct Params {
+    /// The parameters in the path, by the names that the route gives them.
+    pub path: BTreeMap<String, String>,
+    /// The parameters of the query string, with names in camel case.
+    pub query: BTreeMap<String, String>,
+    /// The JSON body, with field names in camel case.
+    pub body: Map<String, Value>,
 }
 
 impl Params {
     /// Stores the parameters from a query string. Parameter names can be in camel case or snake
     /// case. A map key in brackets, such as `room` in `tags[room]`, is stored without case
     /// conversion.
-    pub(super) fn set_query(&mut self, pairs: Vec<(String, String)>) -> Result<(), ApiError> {
+    pub fn set_query(&mut self, pairs: Vec<(String, String)>) -> Result<(), ApiError> {
         if pairs.len() > QUERY_PAIRS_MAX {
             return Err(ApiError::invalid("query", format!("at most {QUERY_PAIRS_MAX} values")));
         }
@@ -48,17 +51,17 @@ impl Params {
     }
 
     /// Returns the value of the path parameter called `name`.
-    pub(super) fn path(&self, name: &str) -> String {
+    pub(crate) fn path(&self, name: &str) -> String {
         self.path.get(name).cloned().unwrap_or_default()
     }
 
     /// Returns the value of a query parameter, or an empty string if the parameter is missing.
-    pub(super) fn text(&self, name: &str) -> String {
+    pub(crate) fn text(&self, name: &str) -> String {
         self.query.get(name).cloned().unwrap_or_default()
     }
 
     /// Parses an integer query parameter, accepting the same notations as in a request body.
-    pub(super) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
+    pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         match self.query.get(name).map(String::as_str) {
             None | Some("") => Ok(None),
             Some(text) => lenient::whole(text)
@@ -76,7 +79,7 @@ impl Params {
     }
 
     /// Parses a boolean query parameter.
-    pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
+    pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.query.get(name).map(String::as_str) {
             None | Some("") => Ok(false),
             Some(text) => lenient::yes_or_no(text)
@@ -101,7 +104,7 @@ impl Params {
     /// Parses the paging, filtering and sorting parameters of a list request. If the request has no
     /// `limit`, the response contains only the total count, which is the behavior that ChirpStack
     /// clients expect.
-    pub(super) fn list(&self) -> Result<ListQuery, ApiError> {
+    pub(crate) fn list(&self) -> Result<ListQuery, ApiError> {
         // Reject the unsupported `multicastGroupId` filter. If the server ignored the filter, the
         // client would receive all devices instead of only the multicast group's devices.
         if !self.text("multicastGroupId").trim().is_empty() {
@@ -128,7 +131,7 @@ impl Params {
     /// Parses the query parameters of a request for events. If the client sets neither `after` nor
     /// `wait`, the response starts at the oldest stored event. If the query has a `wait` parameter
     /// but no `after` parameter, the client receives only events that occur after the request.
-    pub(super) fn events(&self) -> Result<EventFilter, ApiError> {
+    pub(crate) fn events(&self) -> Result<EventFilter, ApiError> {
         let after = self.number("after")?;
         let wait = self.flag("wait")?;
         Ok(EventFilter {
@@ -142,7 +145,7 @@ impl Params {
 
     /// Parses the query parameters of a request for the live view, which shows the node's activity
     /// in real time. The `after` and `wait` parameters work as they do in `Self::events`.
-    pub(super) fn watch(&self) -> Result<WatchFilter, ApiError> {
+    pub(crate) fn watch(&self) -> Result<WatchFilter, ApiError> {
         let after = self.number("after")?;
         let wait = self.flag("wait")?;
         Ok(WatchFilter {
@@ -155,7 +158,7 @@ impl Params {
 
     /// Parses the query parameters of a request for cluster membership events. The `after` and
     /// `wait` parameters work as they do in `Self::events`.
-    pub(super) fn members(&self) -> Result<MemberFilter, ApiError> {
+    pub(crate) fn members(&self) -> Result<MemberFilter, ApiError> {
         let after = self.number("after")?;
         let wait = self.flag("wait")?;
         Ok(MemberFilter { after: if wait { after } else { Some(after.unwrap_or(0)) }, wait })
@@ -165,7 +168,7 @@ impl Params {
     /// value is returned.
     ///
     /// * Errors: the field has a value of the wrong type.
-    pub(super) fn part<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, ApiError> {
+    pub(crate) fn part<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, ApiError> {
         match self.body.get(name) {
             None => Ok(T::default()),
             Some(value) => tolerant_json::read(value)
@@ -174,7 +177,7 @@ impl Params {
     }
 
     /// Deserializes a required field of the request body.
-    pub(super) fn needed<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, ApiError> {
+    pub fn needed<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, ApiError> {
         if !self.body.contains_key(name) {
             let why = format!("this is missing: {{\"{name}\": {{..}}}} is the form of the body");
             return Err(ApiError::invalid(name, why));
@@ -182,9 +185,39 @@ impl Params {
         self.part(name)
     }
 
+    /// Deserializes the required field `part` of the body, and gives it the path parameter `name`
+    /// as its identifier.
+    pub(crate) fn with_path<T: DeserializeOwned + Default>(
+        &self,
+        part: &str,
+        name: &str,
+        set: fn(&mut T, String),
+    ) -> Result<T, ApiError> {
+        let mut value: T = self.needed(part)?;
+        set(&mut value, self.path(name));
+        Ok(value)
+    }
+
     /// Deserializes the entire request body as one value.
-    pub(super) fn whole<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+    pub(crate) fn whole<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         tolerant_json::read(&Value::Object(self.body.clone()))
             .map_err(|error| ApiError::invalid("body", error.to_string()))
     }
+}
+
+/// Converts a field name into camel case, so that `dev_eui` and `devEui` are the same name.
+pub fn camel_name(name: &str) -> String {
+    let mut camel = String::with_capacity(name.len());
+    let mut upper = false;
+    for character in name.chars() {
+        if character == '_' {
+            upper = true;
+        } else if upper {
+            camel.extend(character.to_uppercase());
+            upper = false;
+        } else {
+            camel.push(character);
+        }
+    }
+    camel
 }

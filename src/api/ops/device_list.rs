@@ -8,12 +8,95 @@ use lorawan::DevEui;
 use store::model::Device;
 use store::{Id, State};
 
-use super::context::{Action, PAGE_MAX, RequestContext, page};
-use super::error::ApiError;
-use super::operation::Outcome;
-use super::ops::device::status_to_wire;
-use super::search::{Search, has_tags};
-use super::wire::{self, List, ListQuery, Tags};
+use super::devices::status_to_wire;
+use crate::action::Action;
+use crate::context::{PAGE_MAX, RequestContext, page};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, get};
+use crate::search::{Search, has_tags};
+use crate::wire::{self, List, ListQuery, Tags};
+
+/// List the devices of an application or a profile, or all devices that the caller can see.
+#[derive(Clone, Debug)]
+pub struct ListDevices(pub ListQuery);
+
+impl Endpoint for ListDevices {
+    type Response = List<wire::DeviceListItem>;
+    const KIND: Kind = Kind::List;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/devices", "List devices.", |p| Ok(Self(p.list()?))).query(&[
+            "limit",
+            "offset",
+            "search",
+            "applicationId",
+            "deviceProfileId",
+            "tenantId",
+            "orderBy",
+            "orderByDesc",
+            "tags[name]",
+        ])]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+        let state = cx.view.state;
+        let wanted = cx.wanted_devices(&query)?;
+        let profile_name = |one: &Device| {
+            state.device_profile(one.device_profile_id).map_or("", |profile| &profile.name)
+        };
+        let (total_count, items) = match query.order_by.as_str() {
+            "DEV_EUI" => wanted.page(state, &query, state.devices().map(named)),
+            "LAST_SEEN_AT" => wanted.ranked(state, &query, |one| one.last_seen_at),
+            "DEVICE_PROFILE_NAME" => wanted.ranked(state, &query, profile_name),
+            _ => wanted.page(state, &query, state.device_names()),
+        };
+        let item = |one: &Device| wire::DeviceListItem {
+            dev_eui: one.dev_eui.to_string(),
+            created_at: Some(one.created_at),
+            updated_at: Some(one.updated_at),
+            last_seen_at: one.last_seen_at,
+            name: one.name.clone(),
+            description: one.description.clone(),
+            device_profile_id: one.device_profile_id.to_string(),
+            device_profile_name: profile_name(one).to_owned(),
+            device_status: one.status.map(status_to_wire),
+            tags: one.tags.clone(),
+            application_id: one.application_id.to_string(),
+        };
+        let items = items.into_iter().filter_map(|dev_eui| state.device(dev_eui));
+        let result = items.map(item).collect();
+        Ok(Action::Respond(List { total_count, result }))
+    }
+}
+
+impl RequestContext<'_> {
+    fn wanted_devices<'q>(&self, query: &'q ListQuery) -> Result<DeviceFilter<'q>, ApiError> {
+        let state = self.view.state;
+        let application = match query.application_id.as_str() {
+            "" => None,
+            text => Some(self.application(text)?),
+        };
+        let tenant = match query.tenant_id.as_str() {
+            "" => application.map(|one| one.tenant_id),
+            text => Some(self.tenant(text)?.id),
+        };
+        let profile = match query.device_profile_id.as_str() {
+            "" => None,
+            text => Some(self.profile(text, tenant)?.id),
+        };
+        let is_all = self.caller.is_admin && tenant.is_none() && application.is_none();
+        let applications = (!is_all).then(|| {
+            let tenants = state.tenants().filter(|one| tenant.is_none_or(|of| of == one.id));
+            let tenants = tenants.filter(|one| self.rights(one.id).read);
+            let all = tenants.flat_map(|one| state.applications_of(one.id)).map(|one| one.id);
+            all.filter(|id| application.is_none_or(|of| of.id == *id)).collect()
+        });
+        let search = Search::new(&query.search);
+        Ok(DeviceFilter { applications, profile, tags: &query.tags, search })
+    }
+}
 
 /// The criteria that a device must meet to be included in the response.
 struct DeviceFilter<'q> {
@@ -116,61 +199,4 @@ fn named(one: &Device) -> NamedDevice<'_> {
 fn bounds(query: &ListQuery) -> (usize, usize) {
     let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
     (size(query.offset), size(query.limit.min(PAGE_MAX)))
-}
-
-impl RequestContext<'_> {
-    fn wanted_devices<'q>(&self, query: &'q ListQuery) -> Result<DeviceFilter<'q>, ApiError> {
-        let state = self.view.state;
-        let application = match query.application_id.as_str() {
-            "" => None,
-            text => Some(self.application(text)?),
-        };
-        let tenant = match query.tenant_id.as_str() {
-            "" => application.map(|one| one.tenant_id),
-            text => Some(self.tenant(text)?.id),
-        };
-        let profile = match query.device_profile_id.as_str() {
-            "" => None,
-            text => Some(self.profile(text, tenant)?.id),
-        };
-        let is_all = self.caller.is_admin && tenant.is_none() && application.is_none();
-        let applications = (!is_all).then(|| {
-            let tenants = state.tenants().filter(|one| tenant.is_none_or(|of| of == one.id));
-            let tenants = tenants.filter(|one| self.rights(one.id).read);
-            let all = tenants.flat_map(|one| state.applications_of(one.id)).map(|one| one.id);
-            all.filter(|id| application.is_none_or(|of| of.id == *id)).collect()
-        });
-        let search = Search::new(&query.search);
-        Ok(DeviceFilter { applications, profile, tags: &query.tags, search })
-    }
-
-    pub(super) fn list_devices(&self, query: &ListQuery) -> Result<Action, ApiError> {
-        let state = self.view.state;
-        let wanted = self.wanted_devices(query)?;
-        let profile_name = |one: &Device| {
-            state.device_profile(one.device_profile_id).map_or("", |profile| &profile.name)
-        };
-        let (total_count, items) = match query.order_by.as_str() {
-            "DEV_EUI" => wanted.page(state, query, state.devices().map(named)),
-            "LAST_SEEN_AT" => wanted.ranked(state, query, |one| one.last_seen_at),
-            "DEVICE_PROFILE_NAME" => wanted.ranked(state, query, profile_name),
-            _ => wanted.page(state, query, state.device_names()),
-        };
-        let item = |one: &Device| wire::DeviceListItem {
-            dev_eui: one.dev_eui.to_string(),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-            last_seen_at: one.last_seen_at,
-            name: one.name.clone(),
-            description: one.description.clone(),
-            device_profile_id: one.device_profile_id.to_string(),
-            device_profile_name: profile_name(one).to_owned(),
-            device_status: one.status.map(status_to_wire),
-            tags: one.tags.clone(),
-            application_id: one.application_id.to_string(),
-        };
-        let items = items.into_iter().filter_map(|dev_eui| state.device(dev_eui));
-        let result = items.map(item).collect();
-        Ok(Action::Respond(Outcome::Devices(List { total_count, result })))
-    }
 }

@@ -1,23 +1,28 @@
 //! Defines the entries of the route table. Each route maps an HTTP method and a path to an API
 //! operation.
 
-use api::{ApiError, Operation};
-use schemars::{Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::params::Params;
+use crate::error::ApiError;
+use crate::ops::{Operation, routes};
 
 /// The HTTP methods that the API uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum HttpMethod {
+pub enum HttpMethod {
+    /// Reads a resource.
     Get,
+    /// Creates a resource, or starts an action.
     Post,
+    /// Changes a resource.
     Put,
+    /// Removes a resource.
     Delete,
 }
 
 impl HttpMethod {
     /// Returns the lowercase method name that OpenAPI uses.
-    pub(super) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
             Self::Post => "post",
@@ -27,14 +32,14 @@ impl HttpMethod {
     }
 
     /// Returns whether requests with this method have a body.
-    pub(super) const fn has_body(self) -> bool {
+    pub const fn has_body(self) -> bool {
         matches!(self, Self::Post | Self::Put)
     }
 }
 
 /// The format of a route's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ResponseFormat {
+pub enum ResponseFormat {
     /// A JSON body.
     Json,
     /// A JSON body that reports the node's health, with status 200 or 503.
@@ -59,69 +64,52 @@ pub(super) enum ResponseFormat {
 
 /// A function that generates the schema of a request or response body. The `SchemaGenerator`
 /// argument collects the schemas of all types that the body uses.
-pub(super) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
+pub type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
+
+type Build = dyn Fn(&Params) -> Result<Operation, ApiError> + Send + Sync;
 
 /// One entry of the route table.
-#[derive(Debug)]
-pub(super) struct Route {
+pub struct Route {
     /// HTTP method of the route.
-    pub(super) verb: HttpMethod,
+    pub verb: HttpMethod,
     /// The route's path, with path parameters in braces.
-    pub(super) path: &'static str,
+    pub path: &'static str,
     /// A one-sentence, human-readable description of the route.
-    pub(super) summary: &'static str,
+    pub summary: &'static str,
     /// Names of the query parameters.
-    pub(super) query: &'static [&'static str],
+    pub query: &'static [&'static str],
     /// Schema of the request body, if the route accepts a body.
-    pub(super) request: Option<SchemaFn>,
-    /// Schema of the response body.
-    pub(super) response: SchemaFn,
+    pub request: Option<SchemaFn>,
+    /// A request body with the fields that clients usually set, for the manual and for tests.
+    pub(super) example: Option<&'static str>,
+    /// Schema of the operation's response. Some formats convert the response into another body.
+    pub response: SchemaFn,
     /// The format of the response.
-    pub(super) form: ResponseFormat,
+    pub form: ResponseFormat,
     /// Whether clients can call the route without authentication.
-    pub(super) is_public: bool,
+    pub is_public: bool,
     /// Builds the API operation from a request's parameters.
-    pub(super) build: fn(&Params) -> Result<Operation, ApiError>,
-}
-
-/// Creates a route that has a JSON response and no query parameters.
-pub(super) const fn route(
-    verb: HttpMethod,
-    path: &'static str,
-    summary: &'static str,
-    request: Option<SchemaFn>,
-    response: SchemaFn,
-    build: fn(&Params) -> Result<Operation, ApiError>,
-) -> Route {
-    Route {
-        verb,
-        path,
-        summary,
-        query: &[],
-        request,
-        response,
-        form: ResponseFormat::Json,
-        is_public: false,
-        build,
-    }
+    pub build: Box<Build>,
 }
 
 impl Route {
-    /// Sets the names of the route's query parameters.
-    pub(super) const fn query(mut self, names: &'static [&'static str]) -> Self {
-        self.query = names;
-        self
+    /// Returns the example of this route's body. A route without one shares the example of another
+    /// route with the same path, or else that of its parent path: `PUT /api/devices/{devEui}` has
+    /// the example of `POST /api/devices`.
+    pub fn body_example(&self) -> Option<&'static str> {
+        let all = routes();
+        let of = |path| all.iter().find_map(|other| other.example.filter(|_| other.path == path));
+        self.example.or_else(|| of(self.path)).or_else(|| of(self.path.rsplit_once('/')?.0))
     }
+}
 
-    /// Sets the route's response format.
-    pub(super) const fn form(mut self, form: ResponseFormat) -> Self {
-        self.form = form;
-        self
+impl core::fmt::Debug for Route {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Route({} {})", self.verb.name(), self.path)
     }
+}
 
-    /// Allows clients to call the route without authentication.
-    pub(super) const fn public(mut self) -> Self {
-        self.is_public = true;
-        self
-    }
+/// Returns the schema of a type.
+pub fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+    generator.subschema_for::<T>()
 }

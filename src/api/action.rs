@@ -1,0 +1,87 @@
+//! What the handler of an operation returns: a response, or the work that leads to one.
+
+use clock::WallTime;
+use secrets::Secret;
+use store::Command;
+use store::model::PasswordHash;
+
+use super::effect::{ClusterRequest, Query};
+use super::error::ApiError;
+use super::feed::{EventReader, Watcher};
+use super::list_query::ListRequest;
+use super::ops;
+use super::wire::{Empty, WatchLine};
+
+/// A callback that takes a password hash and builds the commands to propose to the cluster.
+pub(super) type WithHash = Box<dyn FnOnce(PasswordHash) -> Vec<Command> + Send>;
+
+/// The action needed to complete an API request whose response is a `T`.
+pub(super) enum Action<T> {
+    /// Send this response to the caller immediately.
+    Respond(T),
+    /// Propose the commands to the cluster one at a time, then respond with `outcome`.
+    Propose { commands: Vec<Command>, outcome: T },
+    /// Hash a password, then propose the Raft commands that depend on the hash. The `then` callback
+    /// builds the commands from the hash.
+    Hash { password: Secret, then: WithHash, outcome: T },
+    /// Hand the request to another part of the node, which builds the response.
+    Defer(Task),
+}
+
+/// Work that a handler cannot do, because it needs more than the replicated state.
+pub(super) enum Task {
+    /// Let the I/O layer compute the response to a list query, outside the node's main loop.
+    List(Box<ListRequest>),
+    /// Check a name and a password, subject to the limits on failed logins.
+    Login(ops::Login),
+    /// Log out. The fields are the login token's hash and expiry time.
+    Logout([u8; 32], WallTime),
+    /// Respond with rows from the event log.
+    Read { reader: EventReader, wait: bool },
+    /// Respond with recent entries from the activity feed that `tern watch` displays.
+    Watch { watcher: Watcher, wait: bool },
+    /// Send the cluster's membership events to the caller.
+    WatchMembers { after: Option<u64>, wait: bool },
+    /// Stop serving gateways, at an operator's request.
+    Drain,
+    /// Put a drained node back into service.
+    EndDrain,
+    /// Pass a cluster operation to the I/O layer. The I/O layer carries out the operation and
+    /// responds to the caller.
+    Host(ClusterRequest),
+    /// Pass the request to the MQTT broker, which responds to the caller. An example is a request
+    /// to list the MQTT clients.
+    Broker(Query),
+    /// Add an entry to the live view, the activity feed that `tern watch` displays.
+    Report(WatchLine),
+}
+
+impl Action<Empty> {
+    /// Proposes one command to the cluster, then responds with an empty JSON object.
+    pub(super) fn one(command: Command) -> Result<Self, ApiError> {
+        Self::done(vec![command], Empty {})
+    }
+}
+
+impl<T> Action<T> {
+    /// Proposes commands to the cluster. If they all succeed, the API client receives `outcome` as
+    /// the response.
+    #[expect(clippy::unnecessary_wraps, reason = "ends every operation, which may fail")]
+    pub(super) fn done(commands: Vec<Command>, outcome: T) -> Result<Self, ApiError> {
+        Ok(Self::Propose { commands, outcome })
+    }
+
+    /// Converts the response.
+    pub(super) fn map<U>(self, convert: fn(T) -> U) -> Action<U> {
+        match self {
+            Self::Respond(outcome) => Action::Respond(convert(outcome)),
+            Self::Propose { commands, outcome } => {
+                Action::Propose { commands, outcome: convert(outcome) }
+            }
+            Self::Hash { password, then, outcome } => {
+                Action::Hash { password, then, outcome: convert(outcome) }
+            }
+            Self::Defer(task) => Action::Defer(task),
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! The parts of a call that are not specific to one operation: credentials, and filters of feeds.
+
+use secrets::Secret;
+
+/// The credentials of a caller of the API.
+#[derive(Clone, Debug)]
+pub enum Credentials {
+    /// The caller has no credentials. An anonymous caller can only log in, check the node's health
+    /// and read metrics.
+    Anonymous,
+    /// The caller has no credentials, but the caller's IP address is known. Failed logins are
+    /// counted per IP address.
+    AnonymousFrom(core::net::IpAddr),
+    /// The caller is connected through the local Unix socket. The socket has mode 0600, so only
+    /// local processes that run under the server's uid can open it. The caller has the rights of a
+    /// global administrator. Only the code that serves the local socket is allowed to use this
+    /// variant.
+    Local,
+    /// The caller has supplied a login token or an API key.
+    Bearer(Secret),
+}
+
+/// Selects the events that a call reads from the event log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EventFilter {
+    /// Return only events after this sequence number. `None` selects only future events.
+    pub after: Option<u64>,
+    /// Maximum number of events in the response, 1..=1,000. The value 0 selects the default of 100.
+    pub limit: u32,
+    /// ID or name of the application to filter by. An empty string matches all applications that
+    /// the caller can see.
+    pub application_id: String,
+    /// DevEUI or name of the device to filter by. An empty string matches any device.
+    pub dev_eui: String,
+    /// Whether to wait for a matching event if there is none yet.
+    pub wait: bool,
+}
+
+/// A filter for the activity feed that `tern watch` displays.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WatchFilter {
+    /// Return only feed entries with a sequence number greater than this value. `None` selects only
+    /// future activity.
+    pub after: Option<u64>,
+    /// DevEUI or name of the device to filter by. An empty string matches any device.
+    pub dev_eui: String,
+    /// EUI of the gateway to filter by. An empty string matches any gateway.
+    pub gateway_id: String,
+    /// Whether to delay the response until the activity feed contains a matching entry.
+    pub wait: bool,
+}
+
+/// Selects the cluster membership events that a call returns.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberFilter {
+    /// Return only events after this sequence number. `None` selects only future events.
+    pub after: Option<u64>,
+    /// Whether to wait for a new event if there is none yet.
+    pub wait: bool,
+}

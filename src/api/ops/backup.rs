@@ -1,0 +1,68 @@
+//! The operation that begins a backup. Only global administrators can take a backup, because it
+//! contains the keys of all devices.
+
+use schemars::JsonSchema;
+use secrets::Secret;
+use serde::Deserialize;
+
+use crate::action::Action;
+use crate::context::RequestContext;
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, ResponseFormat, post, schema};
+use crate::wire::Empty;
+
+/// Minimum length of a backup passphrase, in characters. Anyone who obtains the backup file could
+/// brute-force a short passphrase.
+const PASSPHRASE_MIN: usize = 8;
+
+/// Check whether the caller is allowed to take a backup with this passphrase. The HTTP server
+/// issues this operation internally before it writes a backup.
+#[derive(Clone, Debug)]
+pub struct BackUp {
+    /// The passphrase that encrypts the keys in the backup.
+    pub passphrase: Secret,
+    /// Whether the backup omits the records of the event log.
+    pub without_events: bool,
+}
+
+impl Endpoint for BackUp {
+    type Response = Empty;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::Admin;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/v1/backup",
+                "Everything that the cluster has committed, as a file for `tern restore`.",
+                schema::<BackupOrder>,
+                |p| {
+                    let BackupOrder { passphrase, without_events } = p.whole()?;
+                    Ok(Self { passphrase: Secret::new(passphrase), without_events })
+                },
+            )
+            .form(ResponseFormat::Backup)
+            .example(r#"{"passphrase": "correct horse battery"}"#),
+        ]
+    }
+
+    fn handle(_: &mut RequestContext<'_>, Self { passphrase, .. }: Self) -> Handled<Self> {
+        if passphrase.expose().chars().count() < PASSPHRASE_MIN {
+            let why = format!("at least {PASSPHRASE_MIN} characters are needed");
+            return Err(ApiError::invalid("passphrase", why));
+        }
+        Ok(Action::Respond(Empty {}))
+    }
+}
+
+/// The options of a backup.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["passphrase"]))]
+struct BackupOrder {
+    /// The passphrase that encrypts the keys in the file.
+    passphrase: String,
+    /// Whether the backup omits the events.
+    without_events: bool,
+}

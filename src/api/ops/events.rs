@@ -1,0 +1,194 @@
+//! Operations that read a feed: the event log, the live view, and the events of cluster members.
+
+use lorawan::{DevEui, GatewayEui};
+use serde_json::{Value, json};
+
+use crate::action::{Action, Task};
+use crate::call::{EventFilter, MemberFilter, WatchFilter};
+use crate::context::{RequestContext, parse_eui};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::feed::{EventReader, TenantScope, Watcher};
+use crate::http::{Binding, ResponseFormat, get};
+use crate::wire::{self, Empty, WatchLine};
+
+/// Default number of events per page.
+const EVENTS_DEFAULT: u32 = 100;
+/// Maximum number of events per page, even if the caller requests more.
+const EVENTS_MAX: u32 = 1_000;
+
+/// Fetch events from the event log.
+#[derive(Clone, Debug)]
+pub struct ReadEvents(pub EventFilter);
+
+impl Endpoint for ReadEvents {
+    type Response = wire::EventPage;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get(
+                "/api/v1/events",
+                "The event log above `after`; with `wait` the answer waits for the next event. \
+                 As a WebSocket: one event a message, as they come.",
+                |p| Ok(Self(p.events()?)),
+            )
+            .query(&["after", "limit", "applicationId", "devEui", "wait"])
+            .form(ResponseFormat::Events),
+            get(
+                "/api/v1/events/stream",
+                "Events as they come: text/event-stream if accepted, else one JSON a line.",
+                |p| Ok(Self(p.events()?)),
+            )
+            .query(&["after", "applicationId", "devEui"])
+            .form(ResponseFormat::EventStream),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
+        let state = cx.view.state;
+        let application = match filter.application_id.as_str() {
+            "" => None,
+            text => Some(cx.application(text)?.id),
+        };
+        // Accept any well-formed DevEUI without looking it up, so that a deleted device's events
+        // remain readable.
+        let device = match filter.dev_eui.as_str() {
+            "" => None,
+            text => match text.parse::<DevEui>() {
+                Ok(dev_eui) => Some(dev_eui),
+                Err(_) => Some(cx.device(text)?.0.dev_eui),
+            },
+        };
+        let from = filter.after.map_or(state.next_event(), |after| after.saturating_add(1));
+        let limit = if filter.limit == 0 { EVENTS_DEFAULT } else { filter.limit.min(EVENTS_MAX) };
+        let reader = EventReader::new(from.max(1), limit, application, device, cx.tenant_scope());
+        Ok(Action::Defer(Task::Read { reader, wait: filter.wait }))
+    }
+
+    fn timeout_response(&self) -> Option<Value> {
+        self.0.wait.then(|| json!({"events": [], "next": self.0.after}))
+    }
+}
+
+/// Fetch the events that record changes in cluster membership.
+#[derive(Clone, Debug)]
+pub struct WatchMembers(pub MemberFilter);
+
+impl Endpoint for WatchMembers {
+    type Response = wire::MemberEventPage;
+    const KIND: Kind = Kind::Local;
+    const ACCESS: Access = Access::AdminRead;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get(
+                "/api/v1/cluster/events",
+                "What has happened to members of the cluster; with `wait` the next event.",
+                |p| Ok(Self(p.members()?)),
+            )
+            .query(&["after", "wait"]),
+        ]
+    }
+
+    fn handle(_: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
+        Ok(Action::Defer(Task::WatchMembers { after: filter.after, wait: filter.wait }))
+    }
+
+    fn timeout_response(&self) -> Option<Value> {
+        self.0.wait.then(|| json!({"events": [], "next": self.0.after, "missed": false}))
+    }
+}
+
+/// Fetch entries from the live view, the activity feed that `tern watch` displays.
+#[derive(Clone, Debug)]
+pub struct Watch(pub WatchFilter);
+
+impl Endpoint for Watch {
+    type Response = wire::WatchPage;
+    const KIND: Kind = Kind::Local;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get(
+                "/api/v1/watch",
+                "The live view: the last frames and their verdicts; with `wait` the next line.",
+                |p| Ok(Self(p.watch()?)),
+            )
+            .query(&["after", "devEui", "gatewayId", "wait"]),
+            get(
+                "/api/v1/watch/stream",
+                "The live view as a stream: text/event-stream if accepted, else one JSON a line.",
+                |p| Ok(Self(p.watch()?)),
+            )
+            .query(&["after", "devEui", "gatewayId"])
+            .form(ResponseFormat::WatchStream),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
+        let device = match filter.dev_eui.as_str() {
+            "" => None,
+            text => match text.parse::<DevEui>() {
+                Ok(dev_eui) => Some(dev_eui),
+                Err(_) => Some(cx.device(text)?.0.dev_eui),
+            },
+        };
+        let gateway = match filter.gateway_id.as_str() {
+            "" => None,
+            text => Some(parse_eui::<GatewayEui>("gatewayId", text)?),
+        };
+        let watcher =
+            Watcher { after: filter.after, device, gateway, tenant_scope: cx.tenant_scope() };
+        Ok(Action::Defer(Task::Watch { watcher, wait: filter.wait }))
+    }
+
+    fn timeout_response(&self) -> Option<Value> {
+        self.0.wait.then(|| json!({"lines": [], "next": self.0.after, "missed": 0}))
+    }
+}
+
+/// Add an entry to the `tern watch` feed, saying that the HTTP server has rejected requests. This
+/// operation is internal to the HTTP server and has no URL.
+#[derive(Clone, Debug)]
+pub struct NoteRefusals {
+    /// The reason why the requests were rejected.
+    pub reason: String,
+    /// Number of requests that have been rejected since the previous report.
+    pub count: u64,
+}
+
+impl Endpoint for NoteRefusals {
+    type Response = Empty;
+    const KIND: Kind = Kind::Local;
+    const ACCESS: Access = Access::Admin;
+
+    fn routes() -> Vec<Binding<Self>> {
+        Vec::new()
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self { reason, count }: Self) -> Handled<Self> {
+        Ok(Action::Defer(Task::Report(WatchLine {
+            time: cx.view.now.wall,
+            kind: "http".to_owned(),
+            verdict: match count {
+                1 => format!("request refused: {reason}"),
+                count => format!("{count} requests refused: {reason}"),
+            },
+            ..WatchLine::default()
+        })))
+    }
+}
+
+impl RequestContext<'_> {
+    /// Returns the tenants whose events and live activity the caller is allowed to see.
+    fn tenant_scope(&self) -> TenantScope {
+        if self.caller.is_admin {
+            return TenantScope::All;
+        }
+        let state = self.view.state;
+        let tenants = state.tenants().map(|one| one.id);
+        TenantScope::Tenants(tenants.filter(|id| self.rights(*id).read).collect())
+    }
+}

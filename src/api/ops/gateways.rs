@@ -1,0 +1,319 @@
+//! Operations on gateways.
+
+use clock::WallTime;
+use lorawan::GatewayEui;
+use store::model::{Gateway, Location};
+use store::{Command, Put};
+
+use crate::action::Action;
+use crate::context::{RequestContext, check_text, checked_name, denied, page, parse_eui};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::search::{Search, has_tags};
+use crate::wire::{self, Empty, GatewayState, List, ListQuery};
+
+/// Default interval between a gateway's status reports, in seconds.
+const STATS_INTERVAL_S: u32 = 30;
+
+/// Register a gateway.
+#[derive(Clone, Debug)]
+pub struct CreateGateway(pub wire::Gateway);
+
+impl Endpoint for CreateGateway {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post("/api/gateways", "Register a gateway.", wrapped::<wire::Gateway>, |p| {
+                Ok(Self(p.needed("gateway")?))
+            })
+            .example(
+                r#"{"gateway": {"gatewayId": "0016c001ff10a235", "name": "roof",
+                "tenantId": "acme", "location": {"latitude": 52.5, "longitude": 13.4,
+                "altitude": 40}}}"#,
+            ),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+        let tenant = cx.tenant(&one.tenant_id)?;
+        if !cx.rights(tenant.id).gateways {
+            return Err(denied("a gateway administrator"));
+        }
+        let old = Gateway {
+            gateway_id: parse_eui::<GatewayEui>("gatewayId", &one.gateway_id)?,
+            tenant_id: tenant.id,
+            name: String::new(),
+            description: String::new(),
+            location: Location::default(),
+            tags: wire::Tags::new(),
+            metadata: wire::Tags::new(),
+            stats_interval_s: STATS_INTERVAL_S,
+            antenna_gain_ddbi: 0,
+            max_eirp_dbm: None,
+            downlink_rf_chain: None,
+            created_at: WallTime::UNIX_EPOCH,
+            updated_at: WallTime::UNIX_EPOCH,
+        };
+        if let Some(other) = cx.view.state.gateway(old.gateway_id) {
+            let text = format!("gateway {} is registered already", other.gateway_id);
+            return Err(ApiError::AlreadyExists(text));
+        }
+        let value = gateway_of_wire(one, old)?;
+        Action::one(Command::PutGateway(Box::new(Put { must_exist: Some(false), value })))
+    }
+}
+
+/// List the gateways of a tenant, or all gateways that the caller can see.
+#[derive(Clone, Debug)]
+pub struct ListGateways(pub ListQuery);
+
+impl Endpoint for ListGateways {
+    type Response = List<wire::GatewayListItem>;
+    const KIND: Kind = Kind::ListWithPaths;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/gateways", "List gateways.", |p| Ok(Self(p.list()?))).query(&[
+            "limit",
+            "offset",
+            "search",
+            "tenantId",
+            "orderBy",
+            "orderByDesc",
+            "tags[name]",
+        ])]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+        let of = match query.tenant_id.as_str() {
+            "" => None,
+            tenant => Some(cx.tenant(tenant)?.id),
+        };
+        let search = Search::new(&query.search);
+        let visible = |one: &&Gateway| {
+            of.is_none_or(|of| of == one.tenant_id)
+                && cx.rights(one.tenant_id).read
+                && search.finds(&one.name, one.gateway_id.to_be_bytes())
+                && has_tags(&one.tags, &query.tags)
+        };
+        let mut all: Vec<_> = cx.view.state.gateways().filter(visible).collect();
+        match query.order_by.as_str() {
+            "GATEWAY_ID" | "DEV_EUI" => {}
+            "LAST_SEEN_AT" => all.sort_by_cached_key(|one| cx.connectivity_of(one).0),
+            _ => all.sort_by(|a, b| a.name.cmp(&b.name)),
+        }
+        if query.order_by_desc {
+            all.reverse();
+        }
+        let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+        let item = |one: &Gateway| {
+            let (last_seen_at, state, _) = cx.connectivity_of(one);
+            wire::GatewayListItem {
+                tenant_id: one.tenant_id.to_string(),
+                gateway_id: one.gateway_id.to_string(),
+                name: one.name.clone(),
+                description: one.description.clone(),
+                location: location_to_wire(one.location),
+                properties: one.metadata.clone(),
+                created_at: Some(one.created_at),
+                updated_at: Some(one.updated_at),
+                last_seen_at,
+                state,
+            }
+        };
+        let result = items.into_iter().map(item).collect();
+        Ok(Action::Respond(List { total_count, result }))
+    }
+}
+
+/// Show one gateway, by id or name.
+#[derive(Clone, Debug)]
+pub struct GetGateway(pub String);
+
+impl Endpoint for GetGateway {
+    type Response = wire::GatewayDetails;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/gateways/{gatewayId}", "One gateway.", |p| Ok(Self(p.path("gatewayId"))))]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        let one = cx.gateway(&id)?;
+        let (last_seen_at, state, pull_age) = cx.connectivity_of(one);
+        Ok(Action::Respond(wire::GatewayDetails {
+            gateway: wire::Gateway {
+                gateway_id: one.gateway_id.to_string(),
+                name: one.name.clone(),
+                description: one.description.clone(),
+                location: location_to_wire(one.location),
+                tenant_id: one.tenant_id.to_string(),
+                tags: one.tags.clone(),
+                metadata: one.metadata.clone(),
+                stats_interval: one.stats_interval_s,
+                antenna_gain: f64::from(one.antenna_gain_ddbi) / 10.0,
+                max_eirp: one.max_eirp_dbm,
+                downlink_rf_chain: one.downlink_rf_chain,
+            },
+            created_at: Some(one.created_at),
+            updated_at: Some(one.updated_at),
+            last_seen_at,
+            state,
+            pull_age,
+        }))
+    }
+}
+
+/// Change the registration of a gateway.
+#[derive(Clone, Debug)]
+pub struct UpdateGateway(pub wire::Gateway);
+
+impl Endpoint for UpdateGateway {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![put("/api/gateways/{gatewayId}", "Change a gateway.", wrapped::<wire::Gateway>, |p| {
+            let set = |one: &mut wire::Gateway, id| one.gateway_id = id;
+            Ok(Self(p.with_path("gateway", "gatewayId", set)?))
+        })]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+        let old = cx.gateway_to_change(&one.gateway_id)?.clone();
+        let value = gateway_of_wire(one, old)?;
+        Action::one(Command::PutGateway(Box::new(Put { must_exist: Some(true), value })))
+    }
+}
+
+/// Delete a gateway.
+#[derive(Clone, Debug)]
+pub struct DeleteGateway(pub String);
+
+impl Endpoint for DeleteGateway {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete("/api/gateways/{gatewayId}", "Delete a gateway.", |p| {
+            Ok(Self(p.path("gatewayId")))
+        })]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        Action::one(Command::DeleteGateway(cx.gateway_to_change(&id)?.gateway_id))
+    }
+}
+
+/// List the gateways that send messages to this node but are not registered.
+#[derive(Clone, Debug)]
+pub struct ListUnknownGateways;
+
+impl Endpoint for ListUnknownGateways {
+    type Response = List<wire::UnknownGateway>;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get(
+            "/api/v1/gateways/unknown",
+            "Gateways that send to this server but are not registered.",
+            |_| Ok(Self),
+        )]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
+        let state = cx.view.state;
+        let may = cx.caller.is_admin || state.tenants().any(|one| cx.rights(one.id).gateways);
+        if !may {
+            return Err(denied("a gateway administrator"));
+        }
+        let result = cx.view.node.unknown_gateways();
+        let total_count = u32::try_from(result.len()).unwrap_or(u32::MAX);
+        Ok(Action::Respond(List { total_count, result }))
+    }
+}
+
+impl RequestContext<'_> {
+    fn gateway_to_change(&self, id: &str) -> Result<&Gateway, ApiError> {
+        let one = self.gateway(id)?;
+        let may = self.rights(one.tenant_id).gateways;
+        if may { Ok(one) } else { Err(denied("a gateway administrator")) }
+    }
+
+    /// Returns the gateway's last-seen time, its online state, and the age of its last PULL_DATA in
+    /// seconds.
+    fn connectivity_of(&self, one: &Gateway) -> (Option<WallTime>, GatewayState, Option<f64>) {
+        let Some(path) = self.view.node.gateway_path(one.gateway_id) else {
+            return (None, GatewayState::NeverSeen, None);
+        };
+        let online = path.is_online(one.stats_interval_s);
+        let state = if online { GatewayState::Online } else { GatewayState::Offline };
+        let pull = path.pull_age_ms.map(|age| {
+            let age = u32::try_from(age).unwrap_or(u32::MAX);
+            f64::from(age) / 1_000.0
+        });
+        (Some(path.last_seen_at), state, pull)
+    }
+}
+
+fn location_to_wire(location: Location) -> wire::Location {
+    let Location { latitude, longitude, altitude } = location;
+    wire::Location { latitude, longitude, altitude }
+}
+
+/// Applies the fields of an API request to an existing gateway record, and returns the updated
+/// record.
+///
+/// * Errors: a field of the request is out of range.
+fn gateway_of_wire(one: wire::Gateway, old: Gateway) -> Result<Gateway, ApiError> {
+    check_text(&one.description, &[("tags", &one.tags), ("metadata", &one.metadata)])?;
+    let wire::Location { latitude, longitude, altitude } = one.location;
+    if !(-90.0..=90.0).contains(&latitude) {
+        return Err(ApiError::invalid("location.latitude", "-90 to 90 degrees"));
+    }
+    if !(-180.0..=180.0).contains(&longitude) {
+        return Err(ApiError::invalid("location.longitude", "-180 to 180 degrees"));
+    }
+    if !(-1_000.0..=20_000.0).contains(&altitude) {
+        return Err(ApiError::invalid("location.altitude", "-1,000 to 20,000 metres"));
+    }
+    let gain = (one.antenna_gain * 10.0).round();
+    if !(-300.0..=300.0).contains(&gain) {
+        return Err(ApiError::invalid("antennaGain", "-30 to 30 dBi"));
+    }
+    if one.max_eirp.is_some_and(|eirp| !(0..=36).contains(&eirp)) {
+        return Err(ApiError::invalid("maxEirp", "0 to 36 dBm"));
+    }
+    if one.downlink_rf_chain.is_some_and(|chain| chain > 3) {
+        return Err(ApiError::invalid("downlinkRfChain", "0 to 3"));
+    }
+    if one.stats_interval > 86_400 {
+        return Err(ApiError::invalid("statsInterval", "at most 86,400 seconds"));
+    }
+    #[expect(clippy::cast_possible_truncation, reason = "rounded and within -300..=300")]
+    let antenna_gain_ddbi = gain as i16;
+    Ok(Gateway {
+        name: checked_name("name", &one.name)?,
+        description: one.description,
+        location: Location { latitude, longitude, altitude },
+        tags: one.tags,
+        metadata: one.metadata,
+        stats_interval_s: if one.stats_interval == 0 {
+            STATS_INTERVAL_S
+        } else {
+            one.stats_interval
+        },
+        antenna_gain_ddbi,
+        max_eirp_dbm: one.max_eirp,
+        downlink_rf_chain: one.downlink_rf_chain,
+        ..old
+    })
+}

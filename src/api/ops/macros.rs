@@ -1,0 +1,119 @@
+//! Generates `Operation` and `Outcome` from the lists in `mod.rs`.
+
+/// Defines `Operation` with one variant for each listed `Endpoint`, and delegates to the endpoints.
+macro_rules! operations {
+    ($($module:ident: $($name:ident),+;)+) => {
+        $(pub use $module::{$($name),+};)+
+
+        /// Any operation of the API. An operation can refer to an object by ID or by name. A lookup
+        /// by name fails if the caller can see several objects with that name. EUIs can contain
+        /// dashes, colons or spaces, and letters in upper or lower case.
+        #[derive(Clone)]
+        pub enum Operation {
+            $($(
+                #[doc = concat!("See [`", stringify!($name), "`].")]
+                $name($name),
+            )+)+
+            /// Serve a read-only operation from this node's local state, even if that state is
+            /// stale. The HTTP server falls back to this operation when there is no quorum, and
+            /// flags the response as possibly stale.
+            Locally(Box<Self>),
+        }
+
+        $($(impl From<$name> for Operation {
+            fn from(operation: $name) -> Self {
+                Self::$name(operation)
+            }
+        })+)+
+
+        impl core::fmt::Debug for Operation {
+            fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+                match self {
+                    $($(Self::$name(operation) => operation.fmt(f),)+)+
+                    Self::Locally(operation) => f.debug_tuple("Locally").field(operation).finish(),
+                }
+            }
+        }
+
+        impl Operation {
+            /// Returns what the operation needs from the cluster.
+            pub fn kind(&self) -> Kind {
+                match self {
+                    $($(Self::$name(operation) => operation.kind(),)+)+
+                    Self::Locally(_) => Kind::Local,
+                }
+            }
+
+            /// Returns who may call the operation.
+            pub fn access(&self) -> Access {
+                match self {
+                    $($(Self::$name(_) => $name::ACCESS,)+)+
+                    Self::Locally(operation) => operation.access(),
+                }
+            }
+
+            /// If this call is a long poll, returns the response to send when nothing happens in
+            /// time.
+            pub fn timeout_response(&self) -> Option<serde_json::Value> {
+                match self {
+                    $($(Self::$name(operation) => operation.timeout_response(),)+)+
+                    Self::Locally(operation) => operation.timeout_response(),
+                }
+            }
+
+            /// Checks the caller's rights and runs the handler.
+            pub(crate) fn handle(
+                self,
+                cx: &mut RequestContext<'_>,
+            ) -> Result<Action<Outcome>, ApiError> {
+                match self {
+                    $($(Self::$name(operation) => cx.dispatch(operation),)+)+
+                    Self::Locally(operation) => operation.handle(cx),
+                }
+            }
+        }
+
+        /// Returns the HTTP routes of all operations.
+        pub fn routes() -> Vec<Route> {
+            let all = [$($(Route::of::<$name>(),)+)+];
+            all.into_iter().flatten().collect()
+        }
+    };
+}
+
+/// Defines `Outcome` with one variant for each listed response type.
+macro_rules! outcomes {
+    (
+        inline { $($(#[$attribute:meta])* $name:ident($type:ty),)+ }
+        boxed { $($boxed_name:ident($boxed_type:ty),)+ }
+    ) => {
+        /// The response to any operation. It is serialized as the JSON of the value that it holds.
+        #[derive(Clone, Debug, serde::Serialize)]
+        #[serde(untagged)]
+        pub enum Outcome {
+            $(
+                #[doc = concat!("A response of type `", stringify!($type), "`.")]
+                $(#[$attribute])*
+                $name($type),
+            )+
+            $(
+                #[doc = concat!("A response of type `", stringify!($boxed_type), "`.")]
+                $boxed_name(Box<$boxed_type>),
+            )+
+        }
+
+        $(impl From<$type> for Outcome {
+            fn from(response: $type) -> Self {
+                Self::$name(response)
+            }
+        })+
+
+        $(impl From<$boxed_type> for Outcome {
+            fn from(response: $boxed_type) -> Self {
+                Self::$boxed_name(Box::new(response))
+            }
+        })+
+    };
+}
+
+pub(super) use {operations, outcomes};
