@@ -294,14 +294,8 @@ async fn responses_of_a_node_fit_their_schemas() {
     for route in routes.iter().filter(|one| one.verb == HttpMethod::Post && is_collection(one.path))
     {
         if FILLING.iter().all(|(path, _)| *path != route.path) {
-            call_route(
-                &node,
-                &described,
-                &mut ids,
-                route,
-                route.body_example().expect("an example"),
-            )
-            .await;
+            let body = route.body_example().expect("a collection has an example");
+            call_route(&node, &described, &mut ids, route, body).await;
         }
     }
     let is_asked = |route: &&Route| match route.form {
