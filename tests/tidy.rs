@@ -5,6 +5,8 @@
 //! Other tests check that release builds contain none of the deliberate bugs that are used to test
 //! the simulator.
 
+mod features;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
