@@ -29,6 +29,7 @@ mod login;
 mod login_throttle;
 mod machine;
 mod member_feed;
+pub mod metrics;
 pub mod ops;
 mod password_check;
 mod rx_windows;

@@ -7,7 +7,7 @@ mod input;
 mod live_view;
 mod machine;
 mod membership;
-pub mod metrics;
+mod metrics;
 mod mqtt_admin;
 mod peers;
 mod views;

@@ -241,21 +241,6 @@ pub(crate) fn broker(now: Now, note: &Incident) -> Option<WatchLine> {
     Some(WatchLine::new(now, "mqtt", level, verdict))
 }
 
-/// Returns the metric name and the `reason` label under which an MQTT client event is counted.
-pub(crate) const fn incident_metric(note: &Incident) -> (&'static str, &'static str) {
-    match note {
-        Incident::Ended { cause, .. } => ("tern_mqtt_closed_total", cause.name()),
-        Incident::NotAllowed { .. } => ("tern_mqtt_refused_total", "not_allowed"),
-        Incident::NotGranted { reason, .. } | Incident::PublishRefused { reason } => {
-            ("tern_mqtt_refused_total", reason.name())
-        }
-        Incident::NotReading { .. } => ("tern_mqtt_refused_total", "slow_reader"),
-        Incident::NoSession { .. } => ("tern_mqtt_refused_total", "no_session"),
-        Incident::QuotaExceeded { .. } => ("tern_mqtt_refused_total", "refused_by_log"),
-        Incident::BadCommand { .. } => ("tern_mqtt_refused_total", "bad_command"),
-    }
-}
-
 /// Converts the severity of a `log` event to the type that the event log stores.
 pub(crate) const fn log_level(level: mac::LogLevel) -> store::LogLevel {
     match level {

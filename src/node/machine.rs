@@ -353,7 +353,7 @@ impl Node {
             self.broker.handle_retained(view, *request, message);
         }
         for record in &events {
-            self.metrics.count("tern_events_total", event_json::kind(&record.event));
+            self.metrics.events.count(event_json::kind(&record.event));
             self.api.handle_event(record);
         }
         for change in &changes {
@@ -395,7 +395,7 @@ impl Node {
     /// Records that the I/O layer has refused an MQTT connection because too many connections were
     /// open.
     pub fn handle_refused_connection(&mut self, now: Now, peer: SocketAddr) {
-        self.metrics.count("tern_network_total", "connection_over_limit");
+        self.metrics.network.count("connection_over_limit");
         self.show(now, live_view::refused_connection(now, peer));
         self.settle(now);
     }
@@ -403,7 +403,7 @@ impl Node {
     /// Counts a datagram that could not be sent.
     pub fn count_datagram_not_sent(&mut self, now: Now) {
         self.metrics.drops.add(now, DropReason::DatagramNotSent, 1, "");
-        self.metrics.count("tern_network_total", "datagram_not_sent");
+        self.metrics.network.count("datagram_not_sent");
     }
 
     fn node_state(&self) -> NodeState {
@@ -493,7 +493,7 @@ impl Node {
     }
 
     fn proposal_failed(&mut self, now: Now, request: RequestId, why: ProposalError) {
-        self.metrics.count("tern_proposals_failed_total", why.reason());
+        self.metrics.proposals_failed.count(why.reason());
         let retry = why != ProposalError::TooLarge;
         self.mac.handle_proposal_failed(now, request, retry);
         let view = BrokerView { now, state: &self.state };

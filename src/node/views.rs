@@ -3,7 +3,8 @@
 //! decrypt device keys. The API reads the status of the gateways and of this node's peers. The
 //! adapters in this module only hold references, and have no state of their own.
 
-use api::wire::{Metric, MetricKind, NodeInfo, NodeState, PartitionInfo, UnknownGateway};
+use api::metrics::catalog;
+use api::wire::{Metric, NodeInfo, NodeState, PartitionInfo, UnknownGateway};
 use api::{GatewayPath, NodeView};
 use clock::{Duration, Now, WallTime};
 use cluster::autoclean;
@@ -20,8 +21,8 @@ use store::model::Device;
 
 use crate::membership::autoclean::clean_rules;
 use crate::membership::partition::Connectivity;
+use crate::metrics::Metrics;
 use crate::metrics::gauges::GaugeValues;
-use crate::metrics::{Metrics, number};
 use crate::peers::{Ages, Peers};
 
 /// Gives the `mac` crate read access to the node's state and keys.
@@ -232,13 +233,8 @@ impl NodeView for LocalView<'_> {
 
 /// Returns the metric that counts gateway datagrams, summed over all listening sockets.
 fn datagrams(gateways: &Gateways) -> Metric {
-    let sample = |(kind, sum): (&str, u64)| (vec![("reason", kind.to_owned())], number(sum));
-    Metric {
-        name: "tern_gateway_datagrams_total",
-        help: "Datagrams of gateways, each counted once, by what became of it.",
-        kind: MetricKind::Counter,
-        samples: gateways.stats().into_iter().map(sample).collect(),
-    }
+    let sample = |(kind, sum): (&str, u64)| ([kind.to_owned()], sum);
+    catalog::GATEWAY_DATAGRAMS.export(gateways.stats().into_iter().map(sample))
 }
 
 #[cfg(test)]

@@ -11,8 +11,8 @@ use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use api::metrics::{Histogram, ReasonCounts, catalog};
 use api::wire::{Metric, MetricKind};
-use node::metrics::{Histogram, number};
 
 /// Rate limit for reporting rejected requests in the operator's activity feed. The feed shows each
 /// rejection reason at most once every five seconds.
@@ -39,7 +39,7 @@ struct Requests {
 #[derive(Debug, Default)]
 pub(super) struct HttpMetrics {
     requests: Mutex<Requests>,
-    refused: Mutex<BTreeMap<&'static str, u64>>,
+    refused: Mutex<ReasonCounts>,
     reported: Mutex<BTreeMap<&'static str, (Option<Instant>, u64)>>,
 }
 
@@ -72,7 +72,7 @@ impl HttpMetrics {
 
     /// Counts a rejected request or connection.
     pub(super) fn refused(&self, reason: &'static str) {
-        *lock(&self.refused).entry(reason).or_insert(0) += 1;
+        lock(&self.refused).count(reason);
     }
 
     /// Records a rejected request or connection, and decides whether to report it in the node's
@@ -104,40 +104,17 @@ impl HttpMetrics {
     }
 
     fn metrics(&self) -> [Metric; 3] {
-        let of_route = |(method, route): RouteKey| {
-            vec![("method", method.to_owned()), ("route", route.to_owned())]
-        };
         let requests = lock(&self.requests);
-        let counts = requests.counts.iter().map(|((route, status), count)| {
-            let mut labels = of_route(*route);
-            labels.push(("status", status.to_string()));
-            (labels, number(*count))
+        let counts = requests.counts.iter().map(|(&((method, route), status), count)| {
+            ([method.to_owned(), route.to_owned(), status.to_string()], count)
         });
+        let times = requests.times.iter();
         let times =
-            requests.times.iter().flat_map(|(route, times)| times.samples(&of_route(*route)));
-        let refused = lock(&self.refused);
-        let refused = refused
-            .iter()
-            .map(|(reason, count)| (vec![("reason", (*reason).to_owned())], number(*count)));
+            times.map(|(&(method, route), times)| ([method.to_owned(), route.to_owned()], times));
         [
-            Metric {
-                name: "tern_http_requests_total",
-                help: "Requests answered.",
-                kind: MetricKind::Counter,
-                samples: counts.collect(),
-            },
-            Metric {
-                name: "tern_http_refused_total",
-                help: "Requests and connections refused, by reason.",
-                kind: MetricKind::Counter,
-                samples: refused.collect(),
-            },
-            Metric {
-                name: "tern_http_request_seconds",
-                help: "Time to answer a request, by route. Requests with `wait` are left out.",
-                kind: MetricKind::Histogram,
-                samples: times.collect(),
-            },
+            catalog::HTTP_REQUESTS.export(counts),
+            catalog::HTTP_REFUSED.export(lock(&self.refused).samples()),
+            catalog::HTTP_REQUEST_SECONDS.export(times),
         ]
     }
 }

@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use api::wire::{self, Empty, EventItem, EventPage, Health, Metric, MetricKind};
+use api::metrics::{Histogram, catalog};
+use api::wire::{self, Empty, EventItem, EventPage, Health};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
-use node::metrics::{Histogram, gauge};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
@@ -286,9 +286,10 @@ async fn gauges_and_histograms_come_in_the_text_format_of_prometheus() {
         let times = Histogram::new(&[250]);
         times.observe(Duration::from_millis(200));
         times.observe(Duration::from_millis(300));
-        let (name, help, kind) = ("tern_proposal_seconds", "Time.", MetricKind::Histogram);
-        let times = Metric { name, help, kind, samples: times.samples(&[]) };
-        Ok(Outcome::Metrics(vec![gauge("tern_devices", "Devices.", 42.0), times]))
+        Ok(Outcome::Metrics(vec![
+            catalog::DEVICES.single(42.0),
+            catalog::PROPOSAL_SECONDS.single(times),
+        ]))
     });
     let http = server(handle, None).await;
     assert_eq!(call(&http, "GET", "/api/tenants", "", "").await.0, 200);
@@ -298,7 +299,7 @@ async fn gauges_and_histograms_come_in_the_text_format_of_prometheus() {
     assert_eq!(status, 200);
     for part in [
         "content-type: text/plain; version=0.0.4; charset=utf-8\r\n",
-        "# HELP tern_devices Devices.\n# TYPE tern_devices gauge\ntern_devices 42\n",
+        "# HELP tern_devices Registered devices.\n# TYPE tern_devices gauge\ntern_devices 42\n",
         "# TYPE tern_proposal_seconds histogram\n\
          tern_proposal_seconds_bucket{le=\"0.25\"} 1\n\
          tern_proposal_seconds_bucket{le=\"+Inf\"} 2\n\

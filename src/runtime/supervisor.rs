@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use api::metrics::catalog::READY;
 use api::wire::{Health, MembershipResponse, NodeState};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use host::health::readiness;
 use host::service::{self, Handle, StartError, StopReason};
-use node::metrics::{READY, gauge};
 use secrets::Secret;
 
 use crate::backup::take::{BackupOptions, Chunks, take};
@@ -94,8 +94,7 @@ impl Supervisor {
             return Ok(Outcome::Health(Health { state, reason, ..Health::default() }));
         }
         if matches!(operation, Operation::GetMetrics(_)) {
-            let help = "1 if the node is ready, as `/health` says, else 0.";
-            return Ok(Outcome::Metrics(vec![gauge(READY, help, 0.0)]));
+            return Ok(Outcome::Metrics(vec![READY.single(0.0)]));
         }
         let is_held_back = !waits.is_empty();
         // The node has not finished booting, so it cannot verify tokens yet. Only an operator on

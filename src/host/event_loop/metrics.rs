@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use api::wire::{Metric, MetricKind};
+use api::metrics::{Histogram, catalog, number};
+use api::wire::Metric;
 use clock::Duration;
 use cluster::clock_skew::seconds;
-use node::metrics::{Histogram, gauge, gauge_by, number};
 
 /// Upper bounds of the histogram buckets for the commit latency of proposals, in milliseconds.
 ///
@@ -75,55 +75,20 @@ impl Stats {
     /// Converts the measurements to `Metric` values, the type that [`node::Node`] also uses for its
     /// own metrics.
     pub fn metrics(&self) -> Vec<Metric> {
-        let lags = self.lags.iter().map(|(member, lag)| (member.to_string(), number(*lag)));
+        let lags = self.lags.iter().map(|(member, lag)| ([member.to_string()], number(*lag)));
         let known = self.clocks.iter().filter_map(|(member, ahead)| Some((member, (*ahead)?)));
-        let clocks = known.map(|(member, ahead)| (member.to_string(), seconds(ahead)));
-        let full = self.full.iter().map(|(name, full)| (name.clone(), f64::from(*full)));
+        let clocks = known.map(|(member, ahead)| ([member.to_string()], seconds(ahead)));
+        let full = self.full.iter().map(|(name, full)| ([name.clone()], f64::from(*full)));
         vec![
-            gauge(
-                "tern_load_ratio",
-                "Share of the last seconds in which the node's loop was busy, 0 to 1.",
-                f64::from(self.load) / 100.0,
-            ),
-            gauge(
-                "tern_disk_free_bytes",
-                "Free disk space for new data, without the reserve.",
-                self.free_bytes.map(number),
-            ),
-            gauge_by(
-                "tern_disk_full",
-                "1 if this member's disk is full, so that space must be freed there, else 0.",
-                "name",
-                full,
-            ),
-            gauge_by(
-                "tern_log_lag_entries",
-                "Log entries that a member lacks, by raft id. Only the leader knows them.",
-                "member",
-                lags,
-            ),
-            gauge_by(
-                "tern_clock_offset_seconds",
-                "Seconds by which a member's clock is ahead of this node's, by raft id.",
-                "member",
-                clocks,
-            ),
-            gauge(
-                "tern_proposals_waiting",
-                "Proposals of this node that are not committed yet.",
-                number(self.proposals.waiting.load(Ordering::Relaxed)),
-            ),
-            gauge(
-                "tern_messages_waiting",
-                "Messages from other nodes that this node has not handled yet.",
-                number(self.messages),
-            ),
-            Metric {
-                name: "tern_proposal_seconds",
-                help: "Time from a proposal of this node until this node has applied the decision.",
-                kind: MetricKind::Histogram,
-                samples: self.proposals.times.samples(&[]),
-            },
+            catalog::LOAD_RATIO.single(f64::from(self.load) / 100.0),
+            catalog::DISK_FREE_BYTES.export(self.free_bytes.map(|bytes| ([], number(bytes)))),
+            catalog::DISK_FULL.export(full),
+            catalog::LOG_LAG_ENTRIES.export(lags),
+            catalog::CLOCK_OFFSET_SECONDS.export(clocks),
+            catalog::PROPOSALS_WAITING
+                .single(number(self.proposals.waiting.load(Ordering::Relaxed))),
+            catalog::MESSAGES_WAITING.single(number(self.messages)),
+            catalog::PROPOSAL_SECONDS.single(&self.proposals.times),
         ]
     }
 }

@@ -11,9 +11,9 @@
 
 use std::sync::atomic::Ordering;
 
+use api::metrics::catalog::READY;
 use api::wire::{Health, NodeInfo, NodeState};
 use api::{ApiError, Outcome};
-use node::metrics::READY;
 
 use crate::env::world::{StateFile, World};
 use crate::event_loop::message::{CallReply, membership_reply};
@@ -163,11 +163,11 @@ impl<W: World> MemberContext<W> {
                 Outcome::Cluster(info)
             }
             Outcome::Metrics(mut metrics) => {
-                let ready = metrics.iter_mut().find(|metric| metric.name == READY);
+                let ready = metrics.iter_mut().find(|metric| READY.describes(metric));
                 if let Some(ready) = ready
                     && self.is_left().await
                 {
-                    ready.samples = vec![(Vec::new(), 0.0)];
+                    *ready = READY.single(0.0);
                 }
                 Outcome::Metrics(metrics)
             }

@@ -31,14 +31,14 @@ impl Node {
             Phase::Draining(drain) => drain.takes_frames(),
         };
         if !takes_frames {
-            return self.metrics.count("tern_uplinks_refused_total", "not_serving");
+            return self.metrics.uplinks_refused.count("not_serving");
         }
         let gateway = uplink.gateway;
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
         match self.mac.handle_uplink(now, &devices, uplink) {
-            Ok(()) => self.metrics.count("tern_uplinks_total", "taken_up"),
+            Ok(()) => self.metrics.uplinks.count("taken_up"),
             Err(error) => {
-                self.metrics.count("tern_uplinks_refused_total", error.reason());
+                self.metrics.uplinks_refused.count(error.reason());
                 if matches!(error, mac::UplinkError::Overloaded { .. }) {
                     self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
                 }
@@ -53,7 +53,7 @@ impl Node {
                 self.effects.push_back(Effect::SendDatagram { listener, to, bytes });
             }
             Output::Uplink(uplink) => self.handle_uplink(now, uplink),
-            Output::Stat { .. } => self.metrics.count("tern_uplinks_total", "gateway_stat"),
+            Output::Stat { .. } => self.metrics.uplinks.count("gateway_stat"),
             Output::TxAck(ack) => match self.peer_downlinks.remove(&(ack.gateway, ack.downlink_id))
             {
                 Some(node) => {
@@ -69,7 +69,7 @@ impl Node {
             // window.
             Output::TxAckTimeout { gateway, downlink_id } => {
                 self.peer_downlinks.remove(&(gateway, downlink_id));
-                self.metrics.count("tern_downlinks_total", "no_tx_ack");
+                self.metrics.downlinks.count("no_tx_ack");
             }
             Output::PathConfirmed { gateway, before } => self.note_path(now, gateway, before),
             Output::StrayTxAck { gateway, datagram } => {
@@ -89,7 +89,7 @@ impl Node {
                 self.show(now, live_view::unknown_gateway(now, gateway, from));
             }
             Output::Refused { from, gateway, refusal } => {
-                self.metrics.count("tern_gateway_refused_total", refusal.reason());
+                self.metrics.gateway_refused.count(refusal.reason());
                 if let Refusal::Semtech(semtech::Refusal::Unregistered { frames }) = refusal {
                     self.unregistered_frames += frames as u64;
                 }
@@ -115,27 +115,27 @@ impl Node {
             mac::Effect::ForwardUplink { to, uplink } => {
                 let message =
                     PeerMessage::Uplink(Box::new(ForwardedUplink::of(&uplink, now.instant)));
-                self.metrics.count("tern_uplinks_total", "handed_over");
+                self.metrics.uplinks.count("handed_over");
                 return self.peers.send(to, message);
             }
             mac::Effect::Report(verdict) => {
-                let name = match verdict.outcome {
+                let counts = match verdict.outcome {
                     mac::FrameOutcome::Accepted { .. }
                     | mac::FrameOutcome::Buffered { .. }
                     | mac::FrameOutcome::Late { .. }
                     | mac::FrameOutcome::Joined { .. }
                     | mac::FrameOutcome::WrongPlan(_)
-                    | mac::FrameOutcome::Repeated { .. } => "tern_uplinks_total",
+                    | mac::FrameOutcome::Repeated { .. } => &mut self.metrics.uplinks,
                     mac::FrameOutcome::Refused(_) | mac::FrameOutcome::Dropped { .. } => {
-                        "tern_uplinks_refused_total"
+                        &mut self.metrics.uplinks_refused
                     }
                     mac::FrameOutcome::Sent { .. }
                     | mac::FrameOutcome::GatewayRefused { .. }
                     | mac::FrameOutcome::NotSent(_)
                     | mac::FrameOutcome::ItemUnsent
-                    | mac::FrameOutcome::GivenUp => "tern_downlinks_total",
+                    | mac::FrameOutcome::GivenUp => &mut self.metrics.downlinks,
                 };
-                self.metrics.count(name, verdict.outcome.reason());
+                counts.count(verdict.outcome.reason());
                 self.count_dropped_uplink(now, &verdict);
                 tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
                 return self.show(now, live_view::verdict(now, &verdict));
@@ -156,7 +156,7 @@ impl Node {
             && own_age.is_none_or(|own| age < own)
         {
             let request = PeerMessage::Send(Box::new(DownlinkRequest::of(downlink, now.instant)));
-            self.metrics.count("tern_downlinks_total", "over_another_node");
+            self.metrics.downlinks.count("over_another_node");
             return self.peers.send(node, request);
         }
         if !self.send_locally(now, downlink) {
@@ -175,7 +175,7 @@ impl Node {
                 true
             }
             Err(_) => {
-                self.metrics.count("tern_downlinks_total", "no_path");
+                self.metrics.downlinks.count("no_path");
                 false
             }
         }

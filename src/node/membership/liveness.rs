@@ -350,23 +350,20 @@ impl Node {
     /// Publishes a membership event that this node detected locally, such as a member falling
     /// silent. This method also counts the event in the `tern_members_total` metric.
     fn seen(&mut self, now: Now, node: NodeId, event: MemberEventKind) {
-        self.metrics.count(
-            "tern_members_total",
-            match event {
-                MemberEventKind::Suspected => "suspected",
-                MemberEventKind::Unheard => "unheard",
-                MemberEventKind::Heard => "heard",
-                MemberEventKind::PartitionOccurred => "partition_occurred",
-                MemberEventKind::PartitionHealed => "partition_healed",
-                MemberEventKind::Joining
-                | MemberEventKind::Up
-                | MemberEventKind::Down
-                | MemberEventKind::Healing
-                | MemberEventKind::Leaving
-                | MemberEventKind::Cleaned
-                | MemberEventKind::Left => return,
-            },
-        );
+        self.metrics.members.count(match event {
+            MemberEventKind::Suspected => "suspected",
+            MemberEventKind::Unheard => "unheard",
+            MemberEventKind::Heard => "heard",
+            MemberEventKind::PartitionOccurred => "partition_occurred",
+            MemberEventKind::PartitionHealed => "partition_healed",
+            MemberEventKind::Joining
+            | MemberEventKind::Up
+            | MemberEventKind::Down
+            | MemberEventKind::Healing
+            | MemberEventKind::Leaving
+            | MemberEventKind::Cleaned
+            | MemberEventKind::Left => return,
+        });
         let index = self.state.applied_index();
         let name = self.state.member_name(node);
         if let Some(sequence) = self.liveness.next_sequence(index, false) {

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use api::wire::{DropInfo, Metric, MetricKind};
+use api::metrics::catalog;
+use api::wire::{DropInfo, Metric};
 use broker::Incident;
 use clock::{Duration, Instant, Now, WallTime};
 use mac::{FrameOutcome, FrameReport, UplinkError};
@@ -11,7 +12,6 @@ use store::{Dropped, Event, EventRecord};
 
 use crate::live_view;
 use crate::machine::{Node, Phase};
-use crate::metrics::number;
 
 /// Drops of one reason are logged again only after they have paused for this long.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
@@ -159,13 +159,7 @@ impl Drops {
     }
 
     pub(crate) fn metric(&self) -> Metric {
-        let sample = |one: DropInfo| (vec![("reason", one.reason)], number(one.count));
-        Metric {
-            name: "tern_dropped_total",
-            help: "Uplinks, downlinks and MQTT messages that were dropped, by reason.",
-            kind: MetricKind::Counter,
-            samples: self.list().into_iter().map(sample).collect(),
-        }
+        catalog::DROPPED.export(self.list().into_iter().map(|one| ([one.reason], one.count)))
     }
 }
 
@@ -225,12 +219,11 @@ impl Node {
             ("slow_reader_queue", DropReason::SlowReader, self.broker.take_overflowed()),
             ("event_not_found", DropReason::EventNotFound, self.broker.take_events_missed()),
         ] {
-            self.metrics.add("tern_mqtt_refused_total", label, count);
+            self.metrics.mqtt_refused.add(label, count);
             self.metrics.drops.add(now, reason, count, "");
         }
         for note in self.broker.take_incidents() {
-            let (name, reason) = live_view::incident_metric(&note);
-            self.metrics.count(name, reason);
+            self.metrics.count_incident(&note);
             if let Incident::NotAllowed { name, .. } = &note {
                 self.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
             } else if let Incident::QuotaExceeded { name, .. }

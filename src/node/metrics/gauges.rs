@@ -3,10 +3,11 @@
 //! Raft log.
 
 use api::NodeView;
+use api::metrics::catalog;
+use api::metrics::number;
 use api::wire::{Metric, NodeState};
 use store::MemberStatus;
 
-use crate::metrics::{READY, gauge, gauge_by, number};
 use crate::views::LocalView;
 
 /// The member statuses, in the order in which the `tern_cluster_members` gauge lists them. Nodes
@@ -41,55 +42,19 @@ impl LocalView<'_> {
         let (state, readings) = (self.replicated, self.gauges);
         let uptime_s = number(self.now.instant.as_micros()) / 1e6;
         vec![
-            gauge("tern_uptime_seconds", "Time since the node started.", uptime_s),
-            gauge(
-                READY,
-                "1 if the node is ready, as `/health` says, else 0.",
-                f64::from(self.state == NodeState::Ready),
-            ),
-            gauge(
-                "tern_quorum",
-                "1 if this node is in contact with a majority of the voters, else 0.",
-                f64::from(readings.has_quorum),
-            ),
-            gauge(
-                "tern_leader",
-                "1 if this node leads the cluster, else 0.",
-                f64::from(readings.leads),
-            ),
+            catalog::UPTIME_SECONDS.single(uptime_s),
+            catalog::READY.single(f64::from(self.state == NodeState::Ready)),
+            catalog::QUORUM.single(f64::from(readings.has_quorum)),
+            catalog::LEADER.single(f64::from(readings.leads)),
             self.members(),
-            gauge(
-                "tern_log_applied_index",
-                "Index of the last log entry that this node has applied.",
-                number(self.applied),
-            ),
-            gauge("tern_devices", "Registered devices.", number(state.device_count())),
+            catalog::LOG_APPLIED_INDEX.single(number(self.applied)),
+            catalog::DEVICES.single(number(state.device_count())),
             self.gateways_by_state(),
-            gauge(
-                "tern_mqtt_clients",
-                "MQTT clients that are logged in on this node.",
-                number(readings.mqtt_clients),
-            ),
-            gauge(
-                "tern_mqtt_sessions",
-                "Persistent MQTT sessions of the cluster, with and without a client.",
-                number(state.client_session_count()),
-            ),
-            gauge(
-                "tern_frames_in_hand",
-                "Frames of devices that this node still handles.",
-                number(readings.frames_in_flight),
-            ),
-            gauge(
-                "tern_frames_kept",
-                "Uplinks buffered on this node's disk until the cluster can commit them.",
-                number(readings.buffer.frames),
-            ),
-            gauge(
-                "tern_frames_kept_bytes",
-                "Memory and disk space of the frames that wait, in bytes.",
-                number(readings.buffer.bytes),
-            ),
+            catalog::MQTT_CLIENTS.single(number(readings.mqtt_clients)),
+            catalog::MQTT_SESSIONS.single(number(state.client_session_count())),
+            catalog::FRAMES_IN_HAND.single(number(readings.frames_in_flight)),
+            catalog::FRAMES_KEPT.single(number(readings.buffer.frames)),
+            catalog::FRAMES_KEPT_BYTES.single(number(readings.buffer.bytes)),
         ]
     }
 
@@ -98,10 +63,9 @@ impl LocalView<'_> {
     fn members(&self) -> Metric {
         let members = |status: MemberStatus| {
             let of_status = self.replicated.members().filter(|(_, one)| one.status == status);
-            (status.name().to_owned(), number(of_status.count()))
+            ([status.name().to_owned()], number(of_status.count()))
         };
-        let help = "Members of the cluster, by status.";
-        gauge_by("tern_cluster_members", help, "status", STATUSES.map(members))
+        catalog::CLUSTER_MEMBERS.export(STATUSES.map(members))
     }
 
     /// Returns a gauge that counts the registered gateways by state. A gateway is online if any
@@ -119,9 +83,8 @@ impl LocalView<'_> {
             }
         }
         let states = [("online", online), ("offline", offline), ("never_seen", never_seen)];
-        let states = states.map(|(state, count)| (state.to_owned(), number(count)));
-        let help = "Registered gateways: online, offline, or never seen.";
-        gauge_by("tern_gateways", help, "state", states)
+        let states = states.map(|(state, count)| ([state.to_owned()], number(count)));
+        catalog::GATEWAYS.export(states)
     }
 }
 

@@ -4,35 +4,13 @@
 pub(crate) mod drops;
 pub(crate) mod gauges;
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-
-use api::wire::{Metric, MetricKind, Sample};
+use api::metrics::{Histogram, ReasonCounts, catalog};
+use api::wire::Metric;
+use broker::Incident;
 use clock::Duration;
 use mac::Milestone;
 
-use crate::metrics::drops::Drops;
-
-/// The names of the counters, with their help texts. Each counter has a single label, `reason`.
-const COUNTERS: [(&str, &str); 10] = [
-    ("tern_downlinks_total", "Downlinks by result, and frames that were given up."),
-    ("tern_gateway_refused_total", "Datagrams of gateways, and parts of them, that were refused."),
-    ("tern_mqtt_closed_total", "MQTT connections ended, by cause."),
-    ("tern_mqtt_refused_total", "Messages of MQTT clients that were refused."),
-    ("tern_network_total", "Datagrams not sent, and connections and messages not accepted."),
-    ("tern_events_total", "Events written to the event log, by kind."),
-    ("tern_members_total", "What this node has seen of other nodes: suspected, unheard, heard."),
-    ("tern_proposals_failed_total", "Raft proposals that failed or timed out, by reason."),
-    (
-        "tern_uplinks_total",
-        "Frames of devices that were received, forwarded or committed; status reports of gateways.",
-    ),
-    ("tern_uplinks_refused_total", "Frames of devices that were refused, by reason."),
-];
-
-/// Name of the gauge that shows whether the node is ready. If the node is no longer a cluster
-/// member, the I/O layer reports `tern_ready` as 0.
-pub const READY: &str = "tern_ready";
+use self::drops::Drops;
 
 /// Upper bounds of the buckets in the uplink latency histograms, in milliseconds.
 ///
@@ -48,159 +26,107 @@ pub const READY: &str = "tern_ready";
 /// Parameters, RECEIVE_DELAY and JOIN_ACCEPT_DELAY).
 const FRAME_MS: [u64; 9] = [100, 250, 350, 500, 700, 800, 1_800, 4_800, 5_800];
 
-/// A histogram of durations. The histogram is lock-free, and can be shared between threads.
+/// A node's counters and its uplink latency histograms. [`catalog`] describes each of them.
 #[derive(Debug)]
-pub struct Histogram {
-    /// Upper bounds of the buckets in milliseconds, in ascending order. The last bucket is
-    /// unbounded, so it has no entry in this list.
-    limits_ms: &'static [u64],
-    /// Number of observations in each bucket. The counts are not cumulative: each observation is
-    /// counted in exactly one bucket.
-    counts: Vec<AtomicU64>,
-    /// Sum of all observed durations, in microseconds.
-    sum_micros: AtomicU64,
-}
-
-impl Histogram {
-    /// Creates an empty histogram.
-    ///
-    /// * `limits_ms`: upper bounds of the buckets in milliseconds, in ascending order.
-    pub fn new(limits_ms: &'static [u64]) -> Self {
-        let counts = (0..=limits_ms.len()).map(|_| AtomicU64::new(0)).collect();
-        Self { limits_ms, counts, sum_micros: AtomicU64::new(0) }
-    }
-
-    /// Records one duration.
-    pub fn observe(&self, duration: Duration) {
-        let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
-        let bucket = self.limits_ms.partition_point(|limit| limit * 1_000 < micros);
-        if let Some(count) = self.counts.get(bucket) {
-            count.fetch_add(1, Ordering::Relaxed);
-            self.sum_micros.fetch_add(micros, Ordering::Relaxed);
-        }
-    }
-
-    /// Returns the samples of the histogram, in the form that [`MetricKind::Histogram`] describes.
-    ///
-    /// * `labels`: the labels to attach to every sample.
-    pub fn samples(&self, labels: &[(&'static str, String)]) -> Vec<Sample> {
-        let limits = self.limits_ms.iter().map(|limit| (number(*limit) / 1_000.0).to_string());
-        let mut total = 0;
-        let mut samples = Vec::with_capacity(self.counts.len() + 1);
-        for (limit, count) in limits.chain(["+Inf".to_owned()]).zip(&self.counts) {
-            total += count.load(Ordering::Relaxed);
-            let labels = labels.iter().cloned().chain([("le", limit)]).collect();
-            samples.push((labels, number(total)));
-        }
-        let sum_s = number(self.sum_micros.load(Ordering::Relaxed)) / 1e6;
-        samples.push((labels.to_vec(), sum_s));
-        samples
-    }
-}
-
-/// Converts an integer count to `f64`, the type of all metric values. Integers above 2^53 may lose
-/// precision in the conversion.
-#[expect(clippy::cast_precision_loss, reason = "2^53 of anything are enough")]
-pub fn number(count: impl TryInto<u64>) -> f64 {
-    let count: u64 = count.try_into().unwrap_or(u64::MAX);
-    count as f64
-}
-
-/// Creates a gauge without labels. If `value` is `None`, the gauge has no sample.
-pub fn gauge(name: &'static str, help: &'static str, value: impl Into<Option<f64>>) -> Metric {
-    let value: Option<f64> = value.into();
-    let samples = value.into_iter().map(|value| (Vec::new(), value)).collect();
-    Metric { name, help, kind: MetricKind::Gauge, samples }
-}
-
-/// Creates a gauge with one label.
-///
-/// * `values`: one `(label value, measurement)` pair for each sample.
-pub fn gauge_by(
-    name: &'static str,
-    help: &'static str,
-    label: &'static str,
-    values: impl IntoIterator<Item = (String, f64)>,
-) -> Metric {
-    let samples = values.into_iter().map(|(of, value)| (vec![(label, of)], value)).collect();
-    Metric { name, help, kind: MetricKind::Gauge, samples }
-}
-
-/// A node's counters and its uplink latency histograms. Each counter is identified by a metric name
-/// and a `reason` label.
-#[derive(Debug)]
-pub struct Metrics {
-    counters: BTreeMap<(&'static str, &'static str), u64>,
-    accepted: Histogram,
-    answered: Histogram,
+pub(crate) struct Metrics {
+    pub(crate) downlinks: ReasonCounts,
+    pub(crate) gateway_refused: ReasonCounts,
+    pub(crate) mqtt_closed: ReasonCounts,
+    pub(crate) mqtt_refused: ReasonCounts,
+    pub(crate) network: ReasonCounts,
+    pub(crate) events: ReasonCounts,
+    pub(crate) members: ReasonCounts,
+    pub(crate) proposals_failed: ReasonCounts,
+    pub(crate) uplinks: ReasonCounts,
+    pub(crate) uplinks_refused: ReasonCounts,
     pub(crate) drops: Drops,
+    accepted: Histogram,
+    responded: Histogram,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        let (accepted, answered) = (Histogram::new(&FRAME_MS), Histogram::new(&FRAME_MS));
-        Self { counters: BTreeMap::new(), accepted, answered, drops: Drops::default() }
+        Self {
+            downlinks: ReasonCounts::default(),
+            gateway_refused: ReasonCounts::default(),
+            mqtt_closed: ReasonCounts::default(),
+            mqtt_refused: ReasonCounts::default(),
+            network: ReasonCounts::default(),
+            events: ReasonCounts::default(),
+            members: ReasonCounts::default(),
+            proposals_failed: ReasonCounts::default(),
+            uplinks: ReasonCounts::default(),
+            uplinks_refused: ReasonCounts::default(),
+            drops: Drops::default(),
+            accepted: Histogram::new(&FRAME_MS),
+            responded: Histogram::new(&FRAME_MS),
+        }
     }
 }
 
 impl Metrics {
-    /// Adds 1 to a counter.
-    pub fn count(&mut self, name: &'static str, reason: &'static str) {
-        self.add(name, reason, 1);
-    }
-
-    /// Adds `amount` to a counter.
-    pub fn add(&mut self, name: &'static str, reason: &'static str, amount: u64) {
-        if amount > 0 {
-            *self.counters.entry((name, reason)).or_insert(0) += amount;
+    /// Records how long an uplink took to reach the processing step `step`, measured from the
+    /// arrival of its first copy.
+    pub(crate) fn reached(&self, step: Milestone, after: Duration) {
+        match step {
+            Milestone::Accepted => self.accepted.observe(after),
+            Milestone::Responded => self.responded.observe(after),
         }
     }
 
-    /// Returns the value of one counter.
-    pub fn get(&self, name: &'static str, reason: &'static str) -> u64 {
-        self.counters.get(&(name, reason)).copied().unwrap_or(0)
-    }
-
-    /// Records how long an uplink took to reach the processing step `step`, measured from the
-    /// arrival of its first copy.
-    pub fn reached(&self, step: Milestone, after: Duration) {
-        match step {
-            Milestone::Accepted => self.accepted.observe(after),
-            Milestone::Responded => self.answered.observe(after),
+    pub(crate) fn count_incident(&mut self, incident: &Incident) {
+        let refused = &mut self.mqtt_refused;
+        match incident {
+            Incident::Ended { cause, .. } => self.mqtt_closed.count(cause.name()),
+            Incident::NotAllowed { .. } => refused.count("not_allowed"),
+            Incident::NotGranted { reason, .. } | Incident::PublishRefused { reason } => {
+                refused.count(reason.name());
+            }
+            Incident::NotReading { .. } => refused.count("slow_reader"),
+            Incident::NoSession { .. } => refused.count("no_session"),
+            Incident::QuotaExceeded { .. } => refused.count("refused_by_log"),
+            Incident::BadCommand { .. } => refused.count("bad_command"),
         }
     }
 
     /// Returns all counters, for the HTTP layer to render as text.
-    pub fn export(&self) -> Vec<Metric> {
-        let family = |(name, help): &(&'static str, &'static str)| {
-            let lowest = (*name, "");
-            let of_name = self.counters.range(lowest..).take_while(|((n, _), _)| n == name);
-            let sample = |(_, reason): &(&str, &'static str), value: &u64| {
-                (vec![("reason", (*reason).to_owned())], number(*value))
-            };
-            let samples = of_name.map(|(key, value)| sample(key, value)).collect();
-            Metric { name, help, kind: MetricKind::Counter, samples }
-        };
-        COUNTERS.iter().map(family).chain([self.drops.metric()]).collect()
+    pub(crate) fn export(&self) -> Vec<Metric> {
+        // Without `..`, a counter that is not exported does not compile.
+        let Self {
+            downlinks,
+            gateway_refused,
+            mqtt_closed,
+            mqtt_refused,
+            network,
+            events,
+            members,
+            proposals_failed,
+            uplinks,
+            uplinks_refused,
+            drops,
+            accepted: _,
+            responded: _,
+        } = self;
+        vec![
+            catalog::DOWNLINKS.export(downlinks.samples()),
+            catalog::GATEWAY_REFUSED.export(gateway_refused.samples()),
+            catalog::MQTT_CLOSED.export(mqtt_closed.samples()),
+            catalog::MQTT_REFUSED.export(mqtt_refused.samples()),
+            catalog::NETWORK.export(network.samples()),
+            catalog::EVENTS.export(events.samples()),
+            catalog::MEMBERS.export(members.samples()),
+            catalog::PROPOSALS_FAILED.export(proposals_failed.samples()),
+            catalog::UPLINKS.export(uplinks.samples()),
+            catalog::UPLINKS_REFUSED.export(uplinks_refused.samples()),
+            drops.metric(),
+        ]
     }
 
     /// Returns the uplink latency histograms, for the HTTP layer to render.
-    pub fn export_times(&self) -> [Metric; 2] {
-        let family = |name, help, times: &Histogram| {
-            let samples = times.samples(&[]);
-            Metric { name, help, kind: MetricKind::Histogram, samples }
-        };
+    pub(crate) fn export_times(&self) -> [Metric; 2] {
         [
-            family(
-                "tern_uplink_accept_seconds",
-                "Time from the first copy of a frame until the frame is committed.",
-                &self.accepted,
-            ),
-            family(
-                "tern_uplink_answer_seconds",
-                "Time from the receipt of a frame until a gateway is asked to send the answer.",
-                &self.answered,
-            ),
+            catalog::UPLINK_ACCEPT_SECONDS.single(&self.accepted),
+            catalog::UPLINK_ANSWER_SECONDS.single(&self.responded),
         ]
     }
 }
@@ -212,10 +138,10 @@ mod tests {
     #[test]
     fn counters_come_out_grouped_by_name() {
         let mut metrics = Metrics::default();
-        metrics.count("tern_uplinks_refused_total", "mic");
-        metrics.count("tern_uplinks_refused_total", "mic");
-        metrics.count("tern_uplinks_refused_total", "crc");
-        metrics.count("tern_uplinks_total", "accepted");
+        metrics.uplinks_refused.count("mic");
+        metrics.uplinks_refused.count("mic");
+        metrics.uplinks_refused.count("crc");
+        metrics.uplinks.count("accepted");
         let families = metrics.export();
         let of = |name: &str| families.iter().find(|family| family.name == name).unwrap();
         let reason = |text: &str, value: f64| (vec![("reason", text.to_owned())], value);
@@ -225,21 +151,5 @@ mod tests {
         );
         assert_eq!(of("tern_uplinks_total").samples, [reason("accepted", 1.0)]);
         assert!(of("tern_mqtt_closed_total").samples.is_empty());
-    }
-
-    #[test]
-    fn a_bucket_counts_its_limit_and_all_shorter_durations() {
-        let times = Histogram::new(&[100, 2_500]);
-        for millis in [0, 100, 101, 2_500, 60_000] {
-            times.observe(Duration::from_millis(millis));
-        }
-        times.observe(Duration::from_micros(100_001));
-        let color = || ("color", "red".to_owned());
-        let bucket = |le: &str, count: f64| (vec![color(), ("le", le.to_owned())], count);
-        let sum = (vec![color()], 62.801_001);
-        assert_eq!(
-            times.samples(&[color()]),
-            [bucket("0.1", 2.0), bucket("2.5", 5.0), bucket("+Inf", 6.0), sum]
-        );
     }
 }

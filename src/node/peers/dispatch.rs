@@ -52,7 +52,7 @@ impl Node {
         self.handle_alive(now, from);
         self.peers.request_status_again(now.instant, from);
         let Some(message) = PeerMessage::decode(bytes) else {
-            return self.metrics.count("tern_network_total", "peer_message_unknown");
+            return self.metrics.network.count("peer_message_unknown");
         };
         match message {
             PeerMessage::Uplink(handed_over) => {
@@ -141,15 +141,15 @@ impl Node {
             Phase::Draining(drain) => drain.takes_forwarded_frames(),
         };
         if !takes_over {
-            return self.metrics.count("tern_uplinks_refused_total", "not_serving");
+            return self.metrics.uplinks_refused.count("not_serving");
         }
         let uplink = handed_over.build(now.instant, self.peers.transit(from));
         let gateway = uplink.gateway;
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
         match self.mac.handle_forwarded(now, &devices, uplink, from) {
-            Ok(()) => self.metrics.count("tern_uplinks_total", "taken_over"),
+            Ok(()) => self.metrics.uplinks.count("taken_over"),
             Err(error) => {
-                self.metrics.count("tern_uplinks_refused_total", error.reason());
+                self.metrics.uplinks_refused.count(error.reason());
                 self.show(now, live_view::refused_uplink(now, gateway, &error));
             }
         }

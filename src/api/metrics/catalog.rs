@@ -1,0 +1,99 @@
+//! Every metric of `/metrics`, with its name, kind, labels and help text. Dashboards and alerts
+//! depend on a released metric, so its name, kind and labels must not change.
+
+use super::{Counter, Durations, Gauge};
+
+/// The help text is also the constant's documentation.
+macro_rules! metrics {
+    ($($id:ident: $kind:ty = $name:literal $labels:tt $help:literal;)*) => {
+        $(#[doc = $help] pub const $id: $kind = <$kind>::new($name, $labels, $help);)*
+    };
+}
+
+// Measured by `node`.
+metrics! {
+    DOWNLINKS: Counter<1> = "tern_downlinks_total" ["reason"]
+        "Downlinks by result, and frames that were given up.";
+    GATEWAY_REFUSED: Counter<1> = "tern_gateway_refused_total" ["reason"]
+        "Datagrams of gateways, and parts of them, that were refused.";
+    MQTT_CLOSED: Counter<1> = "tern_mqtt_closed_total" ["reason"]
+        "MQTT connections ended, by cause.";
+    MQTT_REFUSED: Counter<1> = "tern_mqtt_refused_total" ["reason"]
+        "Messages of MQTT clients that were refused.";
+    NETWORK: Counter<1> = "tern_network_total" ["reason"]
+        "Datagrams not sent, and connections and messages not accepted.";
+    EVENTS: Counter<1> = "tern_events_total" ["reason"]
+        "Events written to the event log, by kind.";
+    MEMBERS: Counter<1> = "tern_members_total" ["reason"]
+        "What this node has seen of other nodes: suspected, unheard, heard.";
+    PROPOSALS_FAILED: Counter<1> = "tern_proposals_failed_total" ["reason"]
+        "Raft proposals that failed or timed out, by reason.";
+    UPLINKS: Counter<1> = "tern_uplinks_total" ["reason"]
+        "Frames of devices that were received, forwarded or committed; status reports of gateways.";
+    UPLINKS_REFUSED: Counter<1> = "tern_uplinks_refused_total" ["reason"]
+        "Frames of devices that were refused, by reason.";
+    DROPPED: Counter<1> = "tern_dropped_total" ["reason"]
+        "Uplinks, downlinks and MQTT messages that were dropped, by reason.";
+    GATEWAY_DATAGRAMS: Counter<1> = "tern_gateway_datagrams_total" ["reason"]
+        "Datagrams of gateways, each counted once, by what became of it.";
+    UPTIME_SECONDS: Gauge<0> = "tern_uptime_seconds" []
+        "Time since the node started.";
+    READY: Gauge<0> = "tern_ready" []
+        "1 if the node is ready, as `/health` says, else 0.";
+    QUORUM: Gauge<0> = "tern_quorum" []
+        "1 if this node is in contact with a majority of the voters, else 0.";
+    LEADER: Gauge<0> = "tern_leader" []
+        "1 if this node leads the cluster, else 0.";
+    LOG_APPLIED_INDEX: Gauge<0> = "tern_log_applied_index" []
+        "Index of the last log entry that this node has applied.";
+    DEVICES: Gauge<0> = "tern_devices" []
+        "Registered devices.";
+    MQTT_CLIENTS: Gauge<0> = "tern_mqtt_clients" []
+        "MQTT clients that are logged in on this node.";
+    MQTT_SESSIONS: Gauge<0> = "tern_mqtt_sessions" []
+        "Persistent MQTT sessions of the cluster, with and without a client.";
+    FRAMES_IN_HAND: Gauge<0> = "tern_frames_in_hand" []
+        "Frames of devices that this node still handles.";
+    FRAMES_KEPT: Gauge<0> = "tern_frames_kept" []
+        "Uplinks buffered on this node's disk until the cluster can commit them.";
+    FRAMES_KEPT_BYTES: Gauge<0> = "tern_frames_kept_bytes" []
+        "Memory and disk space of the frames that wait, in bytes.";
+    CLUSTER_MEMBERS: Gauge<1> = "tern_cluster_members" ["status"]
+        "Members of the cluster, by status.";
+    GATEWAYS: Gauge<1> = "tern_gateways" ["state"]
+        "Registered gateways: online, offline, or never seen.";
+    UPLINK_ACCEPT_SECONDS: Durations<0> = "tern_uplink_accept_seconds" []
+        "Time from the first copy of a frame until the frame is committed.";
+    UPLINK_ANSWER_SECONDS: Durations<0> = "tern_uplink_answer_seconds" []
+        "Time from the receipt of a frame until a gateway is asked to send the answer.";
+}
+
+// Measured by `host`.
+metrics! {
+    LOAD_RATIO: Gauge<0> = "tern_load_ratio" []
+        "Share of the last seconds in which the node's loop was busy, 0 to 1.";
+    DISK_FREE_BYTES: Gauge<0> = "tern_disk_free_bytes" []
+        "Free disk space for new data, without the reserve.";
+    PROPOSALS_WAITING: Gauge<0> = "tern_proposals_waiting" []
+        "Proposals of this node that are not committed yet.";
+    MESSAGES_WAITING: Gauge<0> = "tern_messages_waiting" []
+        "Messages from other nodes that this node has not handled yet.";
+    DISK_FULL: Gauge<1> = "tern_disk_full" ["name"]
+        "1 if this member's disk is full, so that space must be freed there, else 0.";
+    LOG_LAG_ENTRIES: Gauge<1> = "tern_log_lag_entries" ["member"]
+        "Log entries that a member lacks, by raft id. Only the leader knows them.";
+    CLOCK_OFFSET_SECONDS: Gauge<1> = "tern_clock_offset_seconds" ["member"]
+        "Seconds by which a member's clock is ahead of this node's, by raft id.";
+    PROPOSAL_SECONDS: Durations<0> = "tern_proposal_seconds" []
+        "Time from a proposal of this node until this node has applied the decision.";
+}
+
+// Measured by the HTTP server.
+metrics! {
+    HTTP_REQUESTS: Counter<3> = "tern_http_requests_total" ["method", "route", "status"]
+        "Requests answered.";
+    HTTP_REFUSED: Counter<1> = "tern_http_refused_total" ["reason"]
+        "Requests and connections refused, by reason.";
+    HTTP_REQUEST_SECONDS: Durations<2> = "tern_http_request_seconds" ["method", "route"]
+        "Time to answer a request, by route. Requests with `wait` are left out.";
+}
