@@ -201,7 +201,7 @@ fn ten_thousand_commands_outlive_power_cuts() {
             // Dropping the `Consensus` handle simulates a process crash. The next loop iteration
             // simulates a restart, which must recover the state from the disk.
             drop(consensus);
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            torn.released().await;
             torn.reboot(&mut rng);
         }
         let (consensus, tape, disk) = start(&torn, settings()).await;
@@ -246,7 +246,7 @@ fn what_was_answered_before_a_power_cut_in_mid_flight_is_there_after_it() {
             }
             torn.cut();
             drop(consensus);
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            torn.released().await;
             torn.reboot(&mut rng);
         }
         assert!(!responded.is_empty() && unknown > 0, "{} and {unknown}", responded.len());
@@ -288,7 +288,7 @@ fn snapshots_shorten_the_log_and_a_start_reads_them() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         drop((consensus, disk));
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        torn.released().await;
         torn.cut();
         torn.reboot(&mut Rng(3));
         let (consensus, tape, disk) = start(&torn, small).await;

@@ -181,6 +181,17 @@ impl TornDisk {
         self.with(|state| state.dark = true);
     }
 
+    /// Waits until the tasks of a dropped node have let go of the disk.
+    pub(crate) async fn released(&self) {
+        for _ in 0..10_000 {
+            if Arc::strong_count(&self.0) == 1 {
+                return;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        }
+        panic!("a task still holds the disk");
+    }
+
     /// Randomly keeps or discards each unsynced sector, and then powers the disk on again.
     pub(crate) fn reboot(&self, rng: &mut Rng) {
         self.with(|state| {

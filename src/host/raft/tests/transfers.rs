@@ -250,7 +250,7 @@ fn chunks_of_a_snapshot_cut_short_by_a_power_cut_are_swept() {
         let transfer = begin(&node, opening(50, 1_000, 2)).await;
         assert_eq!(chunk(&node, transfer, 0).await, Response::Yes);
         drop((node, disk));
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        torn.released().await;
         torn.cut();
         torn.reboot(&mut Rng(7));
         let (node, tape, disk) = start(&torn, settings()).await;
