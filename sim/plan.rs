@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use scenario::{Fault, FaultKind, Numbers, Scenario, Shape, SpanRange};
+use scenario::{Fault, FaultKind, NumberRange, Scenario, Shape, SpanRange};
 
 use crate::partition;
 use crate::rng::{Rng, Seed};
@@ -74,7 +74,7 @@ fn draw_once(scenario: &Scenario, fault: &Fault, rng: &mut Rng) -> Fault {
     let place = rng.draw();
     let write = fault.write.as_ref().map(|write| {
         let width = write.0.end() - write.0.start() + 1;
-        Numbers::fixed(write.0.start() + place % width.max(1))
+        NumberRange::fixed(write.0.start() + place % width.max(1))
     });
     let one_of = |name: &Option<String>, prefix: &str, count: u32| match name.as_deref() {
         Some(ANY) => Some(format!("{prefix}{}", choice % u64::from(count.max(1)) + 1)),

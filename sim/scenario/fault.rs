@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::fault_key::Key;
-use crate::value::{Numbers, Share, Span, SpanRange};
+use crate::value::{NumberRange, Share, Span, SpanRange};
 
 /// The kind of a simulated fault.
 #[derive(
@@ -283,7 +283,7 @@ pub struct Fault {
     /// 16,000).
     pub per_s: Option<u32>,
     /// The disk write at which the fault occurs, counting from 1.
-    pub write: Option<Numbers>,
+    pub write: Option<NumberRange>,
     /// Number of flipped bits or failed writes (1 to 10,000; default 1). For a `split` partition,
     /// this is the number of nodes on one side (default: random).
     pub count: Option<u32>,

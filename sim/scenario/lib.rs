@@ -54,7 +54,7 @@ pub use tables::{
     Bounds, Callers, Clients, DeviceVersion, Devices, Disk, Expect, Gateways, Link, Network, Nodes,
     Workload,
 };
-pub use value::{Numbers, Share, Span, SpanRange};
+pub use value::{NumberRange, Share, Span, SpanRange};
 
 /// Maximum size of a scenario file in bytes.
 pub const TEXT_LEN_MAX: usize = 256 * 1024;

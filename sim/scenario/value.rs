@@ -31,7 +31,7 @@ pub struct SpanRange(pub Range<Duration>);
 /// A number such as `7`, or a range such as `"1..400"`, which includes both ends. If a range is
 /// given, each simulation run picks a random number within it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Numbers(pub RangeInclusive<u64>);
+pub struct NumberRange(pub RangeInclusive<u64>);
 
 /// A probability or a fraction, from 0 to 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -125,7 +125,7 @@ impl fmt::Display for SpanRange {
     }
 }
 
-impl fmt::Display for Numbers {
+impl fmt::Display for NumberRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.start() == self.0.end() {
             return self.0.start().fmt(f);
@@ -134,7 +134,7 @@ impl fmt::Display for Numbers {
     }
 }
 
-impl Numbers {
+impl NumberRange {
     /// Creates a range that contains a single number.
     pub const fn fixed(number: u64) -> Self {
         Self(number..=number)
@@ -158,9 +158,9 @@ impl<T> Visitor<'_> for Text<T> {
 
 /// Converts a number or a range from a scenario file. In the TOML file, a range must be quoted
 /// (`"1..400"`), but a single number can be written without quotes.
-struct NumbersText;
+struct NumberRangeVisitor;
 
-impl Visitor<'_> for NumbersText {
+impl Visitor<'_> for NumberRangeVisitor {
     type Value = RangeInclusive<u64>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -195,9 +195,9 @@ impl<'de> Deserialize<'de> for SpanRange {
     }
 }
 
-impl<'de> Deserialize<'de> for Numbers {
+impl<'de> Deserialize<'de> for NumberRange {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(NumbersText).map(Self)
+        deserializer.deserialize_any(NumberRangeVisitor).map(Self)
     }
 }
 
@@ -224,7 +224,7 @@ impl Serialize for SpanRange {
     }
 }
 
-impl Serialize for Numbers {
+impl Serialize for NumberRange {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if self.0.start() == self.0.end() {
             self.0.start().serialize(serializer)
@@ -261,7 +261,7 @@ impl JsonSchema for SpanRange {
     }
 }
 
-impl JsonSchema for Numbers {
+impl JsonSchema for NumberRange {
     fn schema_name() -> Cow<'static, str> {
         "NumberOrRange".into()
     }
@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(Span(Duration::from_secs(120)).to_string(), "2m");
         assert_eq!(Span(Duration::from_millis(1_500)).to_string(), "1500ms");
         assert_eq!(SpanRange::ms(1, 6).to_string(), "1ms..6ms");
-        assert_eq!(Numbers(3..=9).to_string(), "3..9");
+        assert_eq!(NumberRange(3..=9).to_string(), "3..9");
     }
 
     #[test]

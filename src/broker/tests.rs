@@ -15,13 +15,13 @@ use super::*;
 
 mod drain;
 mod missed;
-mod no_room;
 mod order;
 mod qos2;
 mod retained;
 mod scripted;
 mod sessions;
 mod slices;
+mod store_full;
 mod wills;
 
 use sha2::{Digest as _, Sha256};

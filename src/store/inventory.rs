@@ -5,7 +5,7 @@ use core::fmt;
 
 use crate::State;
 use crate::state::Core;
-use crate::table::Holds;
+use crate::table::Contents;
 
 /// What would be lost if a cluster's data were set aside. Displays as a list for operators, such as
 /// `2 gateways, 1 MQTT account`.
@@ -43,12 +43,12 @@ impl State {
         }
         for table in self.tables().filter(|table| table.len > 0) {
             match table.holds {
-                Holds::Nothing => {}
-                Holds::CountedUnless(_, is_initial) if is_initial(self) => {}
-                Holds::Counted(noun) | Holds::CountedUnless(noun, _) => {
+                Contents::Nothing => {}
+                Contents::CountedUnless(_, is_initial) if is_initial(self) => {}
+                Contents::Counted(noun) | Contents::CountedUnless(noun, _) => {
                     inventory.counted.push((table.len, noun));
                 }
-                Holds::Uncounted(text) => inventory.uncounted.push(text),
+                Contents::Uncounted(text) => inventory.uncounted.push(text),
             }
         }
         let of_core = self.core.inventory().into_iter();

@@ -18,7 +18,7 @@ use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
 use crate::snapshot::format::{Format as _, Pairs, Replies, Sessions, SharedPairs, Values};
-use crate::table::Holds::{Counted, CountedUnless, Nothing, Uncounted};
+use crate::table::Contents::{Counted, CountedUnless, Nothing, Uncounted};
 use crate::table::Restore::{Adjust, Clear, Keep};
 use crate::table::tables;
 use crate::{Id, MqttWill, Reply};

@@ -5,7 +5,7 @@ use crate::State;
 
 /// Whether a table holds data that would be lost if the cluster were set aside or dissolved.
 #[derive(Clone, Copy)]
-pub(crate) enum Holds {
+pub(crate) enum Contents {
     /// Only the cluster's own bookkeeping.
     Nothing,
     /// Objects that operators know by this noun, in the singular.
@@ -31,7 +31,7 @@ pub(crate) enum Restore {
 /// One map of the state.
 pub(crate) struct Table {
     pub(crate) len: usize,
-    pub(crate) holds: Holds,
+    pub(crate) holds: Contents,
 }
 
 /// Takes one line for each map of [`State`]: `field: section, format, holds, restore;`. The code

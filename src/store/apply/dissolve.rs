@@ -7,7 +7,7 @@
 
 use super::ApplyResult;
 use crate::properties::Class;
-use crate::table::Holds;
+use crate::table::Contents;
 use crate::{Feature, Refusal, Reply, State};
 
 impl State {
@@ -22,7 +22,7 @@ impl State {
             && self.users.values().all(|one| one.updated_at == one.created_at)
             && self.tenants.values().all(|one| one.updated_at == one.created_at);
         // The rule of Tern 0.2.0 counts neither events nor queued messages.
-        let tables = self.tables().filter(|table| !matches!(table.holds, Holds::Nothing));
+        let tables = self.tables().filter(|table| !matches!(table.holds, Contents::Nothing));
         let records = tables.map(|table| table.len).sum::<usize>() - self.messages.len();
         let is_restored = self.cluster().is_some_and(|cluster| cluster.parent.is_some());
         let is_empty = records == self.users.len() + self.tenants.len();
