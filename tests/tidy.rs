@@ -543,8 +543,10 @@ fn no_release_is_built_with_a_planted_bug() {
 
 #[test]
 fn the_binary_knows_no_bug_by_name() {
-    let binary = fs::read(env!("CARGO_BIN_EXE_tern-under-test")).expect("the tests' binary");
-    let holds = |text: &str| binary.windows(text.len()).any(|bytes| bytes == text.as_bytes());
+    let holds = |text: &str| {
+        let arguments = ["-qaF", text, env!("CARGO_BIN_EXE_tern-under-test")];
+        Command::new("grep").args(arguments).env("LC_ALL", "C").status().expect("grep").success()
+    };
     assert!(holds("fcnt-down:"), "the check itself must be able to find a text");
     // The binary contains either every bug name or none, because the names are stored in one table.
     // Checking three names is therefore enough.

@@ -25,15 +25,13 @@ fn every_crate_is_tested_with_the_features_of_the_whole_workspace() {
     let (own, libraries): (BTreeSet<_>, BTreeSet<_>) = packages(&[]).into_iter().partition(is_own);
     assert!(own.len() > 10 && libraries.len() > 100, "the tree is read");
     for package in own {
-        let (name, rest) = package.split_once(" v").expect("a name and a version");
-        // A library is called `lorawan`, too.
-        let spec = format!("{name}@{}", rest.split(' ').next().expect("a version"));
-        let alone = packages(&["-p", &spec]);
-        let missing: Vec<_> = libraries.difference(&alone).collect();
+        let name = package.split(' ').next().expect("a name");
+        let mut other = packages(&["-p", name]);
+        other.retain(|package| !is_own(package) && !libraries.contains(package));
         assert!(
-            missing.is_empty(),
+            other.is_empty(),
             "{name} needs the dev-dependency workspace-hack, or tests/workspace-hack/Cargo.toml \
-             lacks a library or a feature: {missing:#?}"
+             lacks a library or a feature. Compiled twice: {other:#?}"
         );
     }
 }

@@ -131,7 +131,7 @@ impl Model {
         } else {
             settle(device, session, uplink.ack, timeout, now)
         };
-        let dev_addr = session.dev_addr;
+        let (dev_addr, time) = (session.dev_addr, uplink.received_at);
         device.session = Some(session.clone());
         let status = status_of(&uplink.mac_commands);
         if let Some((battery, margin_db)) = status {
@@ -139,7 +139,6 @@ impl Model {
         }
         device.last_seen_at = device.last_seen_at.max(Some(uplink.received_at.min(now)));
         device.last_owner = Some(uplink.owner);
-        let time = uplink.received_at;
         self.emit_dropped(dev_eui, &queue);
         self.emit_single_f_cnt_warning(dev_eui, was_single);
         if let Some((battery, margin_db)) = status {
