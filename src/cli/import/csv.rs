@@ -77,7 +77,6 @@ impl<'a> CsvRecords<'a> {
         let text = &rest[..rest.floor_char_boundary(ROW_BYTES_MAX + 1)];
         let is_blank = |one: char| one.is_whitespace() && !['\n', '\r', separator].contains(&one);
         let (mut values, mut at) = (Vec::new(), 0);
-        self.reader.reset();
         loop {
             let trimmed = text[at..].trim_start_matches(is_blank);
             if trimmed.starts_with('"') {
@@ -147,6 +146,7 @@ mod tests {
             (4, vec![" c".into(), String::new()]),
         ];
         assert_eq!(rows("a, \"b,ü\"\n\r\n\n c,", ','), wanted);
+        assert_eq!(rows("a\r\n\u{feff}\r\nb", ',')[2], (3, vec!["b".into()]));
         assert_eq!(rows("\t\"a\"", '\t'), [(1, vec![String::new(), "a".into()])]);
     }
 
