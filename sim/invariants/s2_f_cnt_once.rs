@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn an_f_cnt_reserved_twice_or_never_or_out_of_order_or_for_two_frames_is_caught() {
         let twice = found([reserved(1, 1, 0, 16), reserved(2, 2, 15, 31)]);
-        assert!(twice.len() == 1 && twice[0].contains("a part was to (1, 1)"), "{twice:?}");
+        assert!(twice.len() == 1 && twice[0].contains("a part was for (1, 1)"), "{twice:?}");
         let never = found([reserved(1, 1, 0, 16), frame(16, b"sixteen")]);
         assert!(never.len() == 1 && never[0].contains("it was reserved for no node"), "{never:?}");
         let turned = found([reserved(1, 1, 0, 16), frame(1, b"one"), frame(0, b"zero")]);

@@ -359,6 +359,6 @@ mod tests {
         ];
         assert!(judge(&mut queue, history).is_empty());
         let words = queue.closing().unwrap();
-        assert!(words.contains("2 downlinks asked for: 0 sent") && words.contains("1 queued and"));
+        assert!(words.contains("2 downlinks requested: 0 sent") && words.contains("1 queued and"));
     }
 }
