@@ -122,7 +122,7 @@ impl<'t> Bodies<'t> {
         };
         for (name, kind, meaning) in self.meanings(object) {
             let inner = object.get(&name).unwrap_or(&Value::Null);
-            let wraps = WRAPPERS.contains(&name);
+            let wraps = WRAPPERS.contains(&name) && (inner.is_object() || inner.is_array());
             let place = format!("{before}{name}");
             if !wraps && !EXPLAINED.contains(&&*name) && self.is_news(&place, &meaning) {
                 writeln!(rows, "| `{place}` | {kind} | {meaning} |").unwrap();
