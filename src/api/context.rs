@@ -1,12 +1,13 @@
 //! Handles one API request: checks the caller's permissions, and looks up the objects that the
 //! request refers to.
 
+use clock::WallTime;
 use lorawan::{DevEui, GatewayEui, ParseIdError};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::Rng;
-use store::Id;
 use store::levels::FINISH_FIRST;
 use store::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
+use store::{Command, Feature, Id, Update};
 
 use super::action::Action;
 use super::auth::{Principal, Rights};
@@ -86,6 +87,36 @@ impl<'a> RequestContext<'a> {
     /// Generates a random identifier.
     pub(super) fn new_id(&mut self) -> Id {
         Id::from_random(self.random_bytes())
+    }
+
+    /// Checks the version `if_updated_at`, if the caller has given one. Returns the version that
+    /// `apply` must check again, because another node can accept a change at the same moment.
+    ///
+    /// Before an upgrade is finished, `apply` cannot do that, and only this check is made.
+    pub(super) fn check_version(
+        &self,
+        update: &Update,
+        if_updated_at: Option<WallTime>,
+    ) -> Result<Option<WallTime>, ApiError> {
+        let Some(read) = if_updated_at else { return Ok(None) };
+        let state = self.view.state;
+        let is_supported = state.supports(Feature::ConditionalUpdates);
+        if !is_supported && matches!(update, Update::MqttAccount(_)) {
+            return Err(unfinished_upgrade());
+        }
+        let checked = state.check_unchanged(update, read);
+        checked.map_err(|refusal| ApiError::Conflict(refusal.to_string()))?;
+        Ok(is_supported.then_some(read))
+    }
+
+    /// Returns the command for a change that must not overwrite one after `if_updated_at`.
+    pub(super) fn update_command(
+        &self,
+        update: Update,
+        if_updated_at: Option<WallTime>,
+    ) -> Result<Command, ApiError> {
+        let version = self.check_version(&update, if_updated_at)?;
+        Ok(update.into_command(version))
     }
 
     /// Finds a tenant by its id or name, if the caller can see it. If `text` is empty and the

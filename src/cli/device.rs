@@ -8,24 +8,20 @@ use serde_json::{Value, json};
 
 use super::delete::Confirmation;
 use super::examples;
+use super::fleet;
 use super::import;
-use super::network::{ListArgs, TagArgs, change, id, set, text};
+use super::network::{TagArgs, change, id, set, text};
 use super::parents::Parent;
 use super::print::Printer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum DeviceCommand {
     /// List devices.
-    List {
-        #[command(flatten)]
-        list: ListArgs,
-        #[arg(long)]
-        application: Option<String>,
-        #[arg(long)]
-        profile: Option<String>,
-    },
+    List(fleet::DeviceListArgs),
     /// Show a device.
     Get { device: String },
+    /// Show what a device is doing: its state, MAC state and counters, without keys.
+    State { device: String },
     /// Register a device.
     #[command(visible_alias = "create", after_help = examples::DEVICE_ADD)]
     Add(AddArgs),
@@ -52,9 +48,16 @@ pub(super) enum DeviceCommand {
         #[command(flatten)]
         tags: TagArgs,
     },
-    /// Delete a device.
+    /// Give devices another application or profile. They keep their activations and queues.
+    Move(fleet::MoveArgs),
+    /// Delete devices.
     Delete {
-        device: String,
+        /// Devices, by name or DevEUI.
+        #[arg(value_name = "DEVICE", required = true)]
+        devices: Vec<String>,
+        /// Show what would be done, and delete nothing.
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         sure: Confirmation,
     },
@@ -172,17 +175,9 @@ pub(super) fn device(
 ) -> Result<(), CliError> {
     use DeviceCommand as C;
     match command {
-        C::List { list, application, profile } => {
-            let more = [("applicationId", application), ("deviceProfileId", profile)];
-            out.list(
-                &client.get(&format!("/api/devices{}", list.query(&more)))?,
-                &[
-                    ("DEVICE", "/devEui"),
-                    ("NAME", "/name"),
-                    ("PROFILE", "/deviceProfileName"),
-                    ("LAST SEEN", "/lastSeenAt"),
-                ],
-            )
+        C::List(args) => fleet::list(args, client, out),
+        C::State { device } => {
+            out.object(&client.get(&format!("/api/v1/devices/{}/state", part(&device)))?)
         }
         C::Get { device } => out.object(&client.get(&one(&device))?),
         C::Add(args) => add(&args, client, out),
@@ -212,11 +207,14 @@ pub(super) fn device(
             })?;
             out.done(&format!("device {device} changed"), &response)
         }
-        C::Delete { device, sure } => {
-            sure.confirm_device(out, &device)?;
-            let response = client.delete(&one(&device))?;
-            out.done(&format!("device {device} deleted"), &response)
-        }
+        C::Move(args) => fleet::move_devices(args, client, out),
+        C::Delete { devices, dry_run, sure } => match devices.as_slice() {
+            [device] if !dry_run => {
+                sure.confirm_device(out, device)?;
+                out.done(&format!("device {device} deleted"), &client.delete(&one(device))?)
+            }
+            _ => fleet::delete_devices(&devices, dry_run, sure, client, out),
+        },
         C::Keys { device, keys } => self::keys(&device, &keys, client, out),
         C::Activation { device } => {
             let response = client.get(&format!("{}/activation", one(&device)))?;

@@ -217,6 +217,7 @@ mod tests {
             password: PasswordHash::Sha256([0; 32]),
             created_at: clock::WallTime::UNIX_EPOCH,
             rules: Some(filters.iter().map(rule).collect()),
+            updated_at: None,
         }
     }
 

@@ -16,7 +16,7 @@ use crate::model::{
 };
 use crate::{
     ClusterSettings, Feature, Id, ImportedDevice, MemberStatus, MqttMessage, MqttSubscription,
-    MqttWill, NodeIdentity, Qos2Ack, Qos2Publish, Stamp,
+    MqttWill, NodeIdentity, Qos2Ack, Qos2Publish, Stamp, Update,
 };
 
 /// One Raft log entry, which holds a batch of proposals that the leader appended together.
@@ -142,6 +142,19 @@ pub enum Command {
         /// Hash of the new password.
         #[n(1)]
         password: PasswordHash,
+    },
+    /// End one login of a user on all nodes.
+    #[n(70)]
+    LogOut {
+        /// The user who logs out.
+        #[n(0)]
+        user_id: Id,
+        /// The first half of the SHA-256 hash of the login token.
+        #[n(1)]
+        login: Id,
+        /// When the token expires.
+        #[n(2)]
+        ends: WallTime,
     },
     /// Delete a user.
     #[n(11)]
@@ -461,6 +474,34 @@ pub enum Command {
         #[n(1)]
         events: Vec<crate::EventRecord>,
     },
+    /// Change an object, unless it has been changed since the caller read it.
+    #[n(64)]
+    UpdateIfUnchanged {
+        /// The `updated_at` that the caller has read.
+        #[n(0)]
+        updated_at: WallTime,
+        /// The new value of the object.
+        #[n(1)]
+        update: Box<Update>,
+    },
+    /// Give devices another application or profile. The command is rejected as a whole if one of
+    /// them is no longer in its listed application.
+    #[n(65)]
+    MoveDevices {
+        /// The devices, each with the application that it is in.
+        #[n(0)]
+        devices: Vec<(DevEui, Id)>,
+        /// The new application; `None` if each device keeps its own.
+        #[n(1)]
+        application_id: Option<Id>,
+        /// The new device profile; `None` if each device keeps its own.
+        #[n(2)]
+        device_profile_id: Option<Id>,
+    },
+    /// Delete devices, each listed with the application that it is in. Unlike `DeleteDevices`, the
+    /// command is rejected as a whole if one of them is no longer there.
+    #[n(66)]
+    DeleteDeviceBatch(#[n(0)] Vec<(DevEui, Id)>),
 }
 
 impl Command {

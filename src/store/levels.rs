@@ -94,6 +94,8 @@ features! {
         ImportGuard: "protection of a device that joins during an import",
         /// The commands `PublishQos2` and `AckQos2`.
         ReplicatedQos2: "QoS 2 exchanges of MQTT sessions that go on at another node",
+        /// The command `LogOut`.
+        Logouts: "logouts that hold on all nodes",
         /// A stored will contains the keep-alive of its client.
         WillKeepAlive: "wills behind a silent node as soon as their keep-alive is over",
         /// An ABP device that restarts gets back the MAC state with which it began.
@@ -106,6 +108,10 @@ features! {
         MqttLimits: "higher MQTT limits, and changing them with `tern cluster set`",
         /// [`crate::Inventory`] also decides whether a cluster can dissolve.
         Merge: "counters, sessions and events of a node that joins with data",
+        /// Each change also gives its object another `updated_at`, and MQTT accounts have one.
+        ConditionalUpdates: "refusing the second of two changes that are made at the same moment",
+        /// The commands `MoveDevices` and `DeleteDeviceBatch`.
+        DeviceBatches: "moving and deleting a selection of devices",
     }
 }
 

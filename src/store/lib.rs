@@ -56,6 +56,7 @@ mod snapshot;
 mod state;
 mod subscriptions;
 mod table;
+mod update;
 mod work;
 
 pub use acl::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
@@ -89,6 +90,7 @@ pub use retained::{RetainedDiff, RetainedScan, ScanStep};
 pub use shares::{ShareGroup, ShareStrategy};
 pub use snapshot::{CHUNK_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
 pub use state::{Cluster, Parent, State};
+pub use update::Update;
 
 #[cfg(test)]
 mod tests;

@@ -39,6 +39,8 @@ pub const DEVICE_QUEUE_MAX: usize = 256;
 /// Maximum number of devices that a single command can import. A command of the maximum size takes
 /// a few milliseconds to apply.
 pub const IMPORT_DEVICES_MAX: usize = 256;
+/// Maximum number of devices that one `MoveDevices` or `DeleteDeviceBatch` changes.
+pub const DEVICE_BATCH_MAX: usize = 256;
 /// Maximum length of an application payload in a downlink, in bytes. No region allows a longer
 /// payload.
 pub const DOWNLINK_BYTES_MAX: usize = 242;

@@ -3,7 +3,7 @@
 use core::slice;
 
 use crate::work::Work;
-use crate::{Command, Feature, MemberStatus, State};
+use crate::{Command, Feature, MemberStatus, State, Update};
 
 /// When a command is accepted, and where its reply is cached for retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,8 +75,12 @@ impl Command {
             | Self::DeleteDevice(_)
             | Self::FlushQueue(_)
             | Self::CancelItem { .. } => (Maintenance, None, Single),
+            Self::LogOut { .. } => (Maintenance, Some(F::Logouts), Single),
             Self::ImportDevices(_) => (Write, Some(F::BulkDevices), Single),
             Self::DeleteDevices { .. } => (Maintenance, Some(F::BulkDevices), Single),
+            Self::UpdateIfUnchanged { .. } => (Write, Some(F::ConditionalUpdates), Single),
+            Self::MoveDevices { .. } => (Write, Some(F::DeviceBatches), Single),
+            Self::DeleteDeviceBatch(_) => (Maintenance, Some(F::DeviceBatches), Single),
 
             Self::OpenClientSession { client_id, clean_start: ends, .. }
             | Self::CloseClientSession { client_id, end: ends, .. } => {
@@ -125,6 +129,12 @@ impl State {
     /// that it does not know.
     pub fn may_propose(&self, command: &Command) -> bool {
         if let Command::PutDeviceProfile(put) = command
+            && self.lacks_region(&put.value)
+        {
+            return false;
+        }
+        if let Command::UpdateIfUnchanged { update, .. } = command
+            && let Update::DeviceProfile(put) = update.as_ref()
             && self.lacks_region(&put.value)
         {
             return false;

@@ -145,6 +145,8 @@ pub struct State {
     pub(crate) tenants: OrdMap<Id, Arc<Tenant>>,
     pub(crate) tenant_users: OrdMap<(Id, Id), TenantUser>,
     pub(crate) users: OrdMap<Id, Arc<User>>,
+    /// When each login that a logout has ended would expire, by user and login.
+    pub(crate) logouts: OrdMap<(Id, Id), WallTime>,
     pub(crate) api_keys: OrdMap<Id, Arc<ApiKey>>,
     pub(crate) mqtt_accounts: OrdMap<String, Arc<MqttAccount>>,
     pub(crate) applications: OrdMap<Id, Arc<Application>>,
@@ -176,6 +178,7 @@ tables! {
         CountedUnless("tenant", Self::has_only_first_tenant), Keep;
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;
     tenant_users: 3, Pairs, Counted("tenant user"), Keep;
+    logouts: 17, Pairs, Nothing, Keep;
     api_keys: 5, Values(|one: &ApiKey| one.id), Counted("API key"), Keep;
     mqtt_accounts: 6, Values(|one: &MqttAccount| one.name.clone()), Counted("MQTT account"), Keep;
     client_sessions: 11, Sessions, Counted("MQTT session"), Adjust;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use clock::WallTime;
 use lenient::tolerant_json;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -42,7 +43,7 @@ impl Params {
 
     /// Collects all query parameters of the form `name[key]=value` into a map. Source:
     /// `runtime/query.go` in the grpc-ecosystem/grpc-gateway repository.
-    fn map(&self, name: &str) -> Tags {
+    pub(crate) fn map(&self, name: &str) -> Tags {
         let entry = |(pair, value): (&String, &String)| {
             let key = pair.strip_prefix(name)?.strip_prefix('[')?.strip_suffix(']')?;
             Some((key.to_owned(), value.clone()))
@@ -85,6 +86,24 @@ impl Params {
             Some(text) => lenient::yes_or_no(text)
                 .ok_or_else(|| ApiError::invalid(name, "true or false is needed")),
         }
+    }
+
+    /// Parses a query parameter that names a value of an enum, like `NEVER_SEEN` or `never-seen`.
+    pub(crate) fn choice<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ApiError> {
+        let text = self.text(name).trim().to_ascii_uppercase().replace('-', "_");
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let value = serde_json::from_value(Value::String(text.chars().take(64).collect()));
+        value.map(Some).map_err(|error| ApiError::invalid(name, error.to_string()))
+    }
+
+    /// Parses the version that the caller of a PUT has read. An empty value is an error, because it
+    /// would overwrite another person's change in silence.
+    pub(crate) fn if_updated_at(&self) -> Result<Option<WallTime>, ApiError> {
+        let Some(text) = self.query.get("ifUpdatedAt") else { return Ok(None) };
+        let why = "the `updatedAt` that you have read is needed, like 2026-11-20T12:00:00.250Z";
+        text.parse().map(Some).map_err(|_| ApiError::invalid("ifUpdatedAt", why))
     }
 
     /// Returns the sort order that the client requested for a list. A client can specify the sort

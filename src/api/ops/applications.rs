@@ -1,8 +1,9 @@
 //! Operations on applications.
 
+use clock::WallTime;
 use lorawan::DevEui;
 use store::model::Application;
-use store::{Command, Feature, Id, Put};
+use store::{Command, Feature, Id, Put, Update};
 
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
@@ -123,8 +124,9 @@ impl Endpoint for GetApplication {
 }
 
 /// Change an application.
+/// The second field is `ifUpdatedAt`.
 #[derive(Clone, Debug)]
-pub struct UpdateApplication(pub wire::Application);
+pub struct UpdateApplication(pub wire::Application, pub Option<WallTime>);
 
 impl Endpoint for UpdateApplication {
     type Response = Empty;
@@ -132,18 +134,21 @@ impl Endpoint for UpdateApplication {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put(
-            "/api/applications/{id}",
-            "Change an application.",
-            wrapped::<wire::Application>,
-            |p| {
-                let set = |one: &mut wire::Application, id| one.id = id;
-                Ok(Self(p.with_path("application", "id", set)?))
-            },
-        )]
+        vec![
+            put(
+                "/api/applications/{id}",
+                "Change an application.",
+                wrapped::<wire::Application>,
+                |p| {
+                    let set = |one: &mut wire::Application, id| one.id = id;
+                    Ok(Self(p.with_path("application", "id", set)?, p.if_updated_at()?))
+                },
+            )
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
         let old = cx.application_to_change(&one.id)?;
         check_text(&one.description, &[("tags", &one.tags)])?;
         let value = Application {
@@ -152,7 +157,8 @@ impl Endpoint for UpdateApplication {
             tags: one.tags,
             ..old.clone()
         };
-        Action::one(Command::PutApplication(Put { must_exist: Some(true), value }))
+        let update = Update::Application(Put { must_exist: Some(true), value });
+        Action::one(cx.update_command(update, version)?)
     }
 }
 

@@ -43,15 +43,7 @@ impl Endpoint for ListDevices {
     fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
         let state = cx.view.state;
         let wanted = cx.wanted_devices(&query)?;
-        let profile_name = |one: &Device| {
-            state.device_profile(one.device_profile_id).map_or("", |profile| &profile.name)
-        };
-        let (total_count, items) = match query.order_by.as_str() {
-            "DEV_EUI" => wanted.page(state, &query, state.devices().map(named)),
-            "LAST_SEEN_AT" => wanted.ranked(state, &query, |one| one.last_seen_at),
-            "DEVICE_PROFILE_NAME" => wanted.ranked(state, &query, profile_name),
-            _ => wanted.page(state, &query, state.device_names()),
-        };
+        let (total_count, items) = wanted.sorted(state, &query);
         let item = |one: &Device| wire::DeviceListItem {
             dev_eui: one.dev_eui.to_string(),
             created_at: Some(one.created_at),
@@ -60,7 +52,7 @@ impl Endpoint for ListDevices {
             name: one.name.clone(),
             description: one.description.clone(),
             device_profile_id: one.device_profile_id.to_string(),
-            device_profile_name: profile_name(one).to_owned(),
+            device_profile_name: profile_name(state, one).to_owned(),
             device_status: one.status.map(status_to_wire),
             tags: one.tags.clone(),
             application_id: one.application_id.to_string(),
@@ -72,7 +64,10 @@ impl Endpoint for ListDevices {
 }
 
 impl RequestContext<'_> {
-    fn wanted_devices<'q>(&self, query: &'q ListQuery) -> Result<DeviceFilter<'q>, ApiError> {
+    pub(super) fn wanted_devices<'q>(
+        &self,
+        query: &'q ListQuery,
+    ) -> Result<DeviceFilter<'q>, ApiError> {
         let state = self.view.state;
         let application = match query.application_id.as_str() {
             "" => None,
@@ -94,26 +89,54 @@ impl RequestContext<'_> {
             all.filter(|id| application.is_none_or(|of| of.id == *id)).collect()
         });
         let search = Search::new(&query.search);
-        Ok(DeviceFilter { applications, profile, tags: &query.tags, search })
+        Ok(DeviceFilter {
+            applications,
+            profile,
+            tags: &query.tags,
+            search,
+            addressed: BTreeSet::new(),
+            condition: None,
+        })
     }
 }
 
 /// The criteria that a device must meet to be included in the response.
-struct DeviceFilter<'q> {
+pub(super) struct DeviceFilter<'q> {
     /// Only devices in these applications are listed. `None` means all applications.
     applications: Option<BTreeSet<Id>>,
     profile: Option<Id>,
     tags: &'q Tags,
     search: Search,
+    /// The devices that the search finds by their DevAddr.
+    addressed: BTreeSet<DevEui>,
+    /// A further test that each device must pass.
+    pub(super) condition: Option<&'q dyn Fn(&Device) -> bool>,
 }
 
 /// The name, the DevEUI and the application of a device.
 type NamedDevice<'a> = (&'a str, DevEui, Id);
 
 impl DeviceFilter<'_> {
+    /// Lets the search also find the devices whose DevAddr is `text`.
+    pub(super) fn find_dev_addr(&mut self, state: &State, text: &str) {
+        if let Ok(dev_addr) = text.trim().parse() {
+            self.addressed.extend(state.sessions_by_addr(dev_addr).map(|(one, ..)| one.dev_eui));
+        }
+    }
+
+    /// Returns the number of matching devices, and the requested page in the requested order.
+    pub(super) fn sorted(&self, state: &State, query: &ListQuery) -> (u32, Vec<DevEui>) {
+        match query.order_by.as_str() {
+            "DEV_EUI" => self.page(state, query, state.devices().map(named)),
+            "LAST_SEEN_AT" => self.ranked(state, query, |one| one.last_seen_at),
+            "DEVICE_PROFILE_NAME" => self.ranked(state, query, |one| profile_name(state, one)),
+            _ => self.page(state, query, state.device_names()),
+        }
+    }
+
     /// Returns the number of devices that match the query. This method uses the device counts that
     /// the state maintains, and does not scan the devices. Returns `None` if the query filters by
-    /// search term, profile or tags, because such a query requires a scan.
+    /// anything but applications, because such a query requires a scan.
     fn count(&self, state: &State) -> Option<u32> {
         if !self.search.is_empty() || self.needs_records() {
             return None;
@@ -127,18 +150,18 @@ impl DeviceFilter<'_> {
 
     fn covers(&self, state: &State, (name, dev_eui, application): NamedDevice<'_>) -> bool {
         self.applications.as_ref().is_none_or(|ids| ids.contains(&application))
-            && self.search.finds(name, dev_eui.to_be_bytes())
+            && (self.search.finds(name, dev_eui.to_be_bytes()) || self.addressed.contains(&dev_eui))
             && (!self.needs_records()
                 || state.device(dev_eui).is_some_and(|one| {
                     self.profile.is_none_or(|id| id == one.device_profile_id)
                         && has_tags(&one.tags, self.tags)
+                        && self.condition.is_none_or(|fits| fits(one))
                 }))
     }
 
-    /// Returns true if the query filters by device profile, by tags, or by both. To check a
-    /// device's profile or tags, the server has to look up the full `Device` record.
+    /// Returns true if the query filters by something that only the full `Device` record has.
     fn needs_records(&self) -> bool {
-        self.profile.is_some() || !self.tags.is_empty()
+        self.profile.is_some() || !self.tags.is_empty() || self.condition.is_some()
     }
 
     /// Returns the requested page of matching devices. The devices in `all` must already be sorted.
@@ -168,7 +191,7 @@ impl DeviceFilter<'_> {
 
     /// Sorts the matching devices by `key`, and returns the requested page. Devices with equal sort
     /// keys are ordered by DevEUI.
-    fn ranked<'a, K: Ord>(
+    pub(super) fn ranked<'a, K: Ord>(
         &self,
         state: &'a State,
         query: &ListQuery,
@@ -189,6 +212,10 @@ impl DeviceFilter<'_> {
         all.sort_unstable_by(order);
         (count, all.into_iter().skip(offset).map(|(_, dev_eui)| dev_eui).collect())
     }
+}
+
+fn profile_name<'a>(state: &'a State, one: &Device) -> &'a str {
+    state.device_profile(one.device_profile_id).map_or("", |profile| &profile.name)
 }
 
 fn named(one: &Device) -> NamedDevice<'_> {

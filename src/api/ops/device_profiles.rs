@@ -6,7 +6,7 @@ use clock::WallTime;
 use lorawan::Region;
 use mac::{ChannelSet, MacProfile, MacVersion};
 use store::model::{DeviceProfile, UnusedSettings};
-use store::{Command, Feature, Id, Put};
+use store::{Command, Feature, Id, Put, Update};
 
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
@@ -150,8 +150,9 @@ impl Endpoint for GetDeviceProfile {
 }
 
 /// Change a device profile.
+/// The second field is `ifUpdatedAt`.
 #[derive(Clone, Debug)]
-pub struct UpdateDeviceProfile(pub Box<wire::DeviceProfile>);
+pub struct UpdateDeviceProfile(pub Box<wire::DeviceProfile>, pub Option<WallTime>);
 
 impl Endpoint for UpdateDeviceProfile {
     type Response = Empty;
@@ -159,24 +160,27 @@ impl Endpoint for UpdateDeviceProfile {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put(
-            "/api/device-profiles/{id}",
-            "Change a device profile.",
-            wrapped::<wire::DeviceProfile>,
-            |p| {
-                let set = |one: &mut wire::DeviceProfile, id| one.id = id;
-                let profile = p.with_path("deviceProfile", "id", set)?;
-                Ok(Self(Box::new(profile)))
-            },
-        )]
+        vec![
+            put(
+                "/api/device-profiles/{id}",
+                "Change a device profile.",
+                wrapped::<wire::DeviceProfile>,
+                |p| {
+                    let set = |one: &mut wire::DeviceProfile, id| one.id = id;
+                    Ok(Self(Box::new(p.with_path("deviceProfile", "id", set)?), p.if_updated_at()?))
+                },
+            )
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(profile): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(profile, version): Self) -> Handled<Self> {
         let mut profile = *profile;
         let old = cx.profile_to_change(&profile.id)?;
         reconcile_channels(&mut profile, &profile_to_wire(old));
         let value = cx.profile_of_wire(old.id, old.tenant_id, profile)?;
-        Action::one(Command::PutDeviceProfile(Put { must_exist: Some(true), value }))
+        let update = Update::DeviceProfile(Box::new(Put { must_exist: Some(true), value }));
+        Action::one(cx.update_command(update, version)?)
     }
 }
 

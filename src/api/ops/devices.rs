@@ -3,7 +3,7 @@
 use clock::WallTime;
 use lorawan::{DevEui, JoinEui};
 use store::model::{Device, DeviceStatus};
-use store::{Command, Put};
+use store::{Command, Put, Update};
 
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, denied, parse_eui};
@@ -83,8 +83,9 @@ impl Endpoint for GetDevice {
 }
 
 /// Change the registration of a device.
+/// The second field is `ifUpdatedAt`.
 #[derive(Clone, Debug)]
-pub struct UpdateDevice(pub wire::Device);
+pub struct UpdateDevice(pub wire::Device, pub Option<WallTime>);
 
 impl Endpoint for UpdateDevice {
     type Response = Empty;
@@ -92,13 +93,16 @@ impl Endpoint for UpdateDevice {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put("/api/devices/{devEui}", "Change a device.", wrapped::<wire::Device>, |p| {
-            let set = |one: &mut wire::Device, id| one.dev_eui = id;
-            Ok(Self(p.with_path("device", "devEui", set)?))
-        })]
+        vec![
+            put("/api/devices/{devEui}", "Change a device.", wrapped::<wire::Device>, |p| {
+                let set = |one: &mut wire::Device, id| one.dev_eui = id;
+                Ok(Self(p.with_path("device", "devEui", set)?, p.if_updated_at()?))
+            })
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(device): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(device, version): Self) -> Handled<Self> {
         let old = cx.device_to_change(&device.dev_eui)?;
         let mut value = cx.device_of_wire(old.dev_eui, device)?;
         // If a device is registered without a JoinEUI, the API reports the JoinEUI that the device
@@ -108,7 +112,8 @@ impl Endpoint for UpdateDevice {
         if old.join_eui.is_none() && value.join_eui == old.last_join_eui {
             value.join_eui = None;
         }
-        Action::one(Command::PutDevice(Box::new(Put { must_exist: Some(true), value })))
+        let update = Update::Device(Box::new(Put { must_exist: Some(true), value }));
+        Action::one(cx.update_command(update, version)?)
     }
 }
 

@@ -3,7 +3,7 @@
 use clock::WallTime;
 use lorawan::GatewayEui;
 use store::model::{Gateway, Location};
-use store::{Command, Put};
+use store::{Command, Put, Update};
 
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, denied, page, parse_eui};
@@ -170,8 +170,9 @@ impl Endpoint for GetGateway {
 }
 
 /// Change the registration of a gateway.
+/// The second field is `ifUpdatedAt`.
 #[derive(Clone, Debug)]
-pub struct UpdateGateway(pub wire::Gateway);
+pub struct UpdateGateway(pub wire::Gateway, pub Option<WallTime>);
 
 impl Endpoint for UpdateGateway {
     type Response = Empty;
@@ -179,16 +180,20 @@ impl Endpoint for UpdateGateway {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put("/api/gateways/{gatewayId}", "Change a gateway.", wrapped::<wire::Gateway>, |p| {
-            let set = |one: &mut wire::Gateway, id| one.gateway_id = id;
-            Ok(Self(p.with_path("gateway", "gatewayId", set)?))
-        })]
+        vec![
+            put("/api/gateways/{gatewayId}", "Change a gateway.", wrapped::<wire::Gateway>, |p| {
+                let set = |one: &mut wire::Gateway, id| one.gateway_id = id;
+                Ok(Self(p.with_path("gateway", "gatewayId", set)?, p.if_updated_at()?))
+            })
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
         let old = cx.gateway_to_change(&one.gateway_id)?.clone();
         let value = gateway_of_wire(one, old)?;
-        Action::one(Command::PutGateway(Box::new(Put { must_exist: Some(true), value })))
+        let update = Update::Gateway(Box::new(Put { must_exist: Some(true), value }));
+        Action::one(cx.update_command(update, version)?)
     }
 }
 
@@ -250,7 +255,10 @@ impl RequestContext<'_> {
 
     /// Returns the gateway's last-seen time, its online state, and the age of its last PULL_DATA in
     /// seconds.
-    fn connectivity_of(&self, one: &Gateway) -> (Option<WallTime>, GatewayState, Option<f64>) {
+    pub(super) fn connectivity_of(
+        &self,
+        one: &Gateway,
+    ) -> (Option<WallTime>, GatewayState, Option<f64>) {
         let Some(path) = self.view.node.gateway_path(one.gateway_id) else {
             return (None, GatewayState::NeverSeen, None);
         };

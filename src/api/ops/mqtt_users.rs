@@ -1,10 +1,11 @@
 //! Operations on the accounts of the MQTT broker, and the text form of their access rules.
 
+use clock::WallTime;
 use mqtt::TopicFilter;
 use secrets::KnownHash;
 use store::limits::MQTT_RULES_MAX;
 use store::model::{MqttAccount, MqttScope, PasswordHash};
-use store::{Command, MqttRule, Put};
+use store::{Command, Feature, MqttRule, Put, State, Update};
 
 use crate::action::Action;
 use crate::auth::digest;
@@ -66,6 +67,7 @@ impl Endpoint for CreateMqttUser {
             password: PasswordHash::Sha256([0; 32]),
             rules,
             created_at: cx.view.now.wall,
+            updated_at: None,
         };
         let mut made =
             MqttUserCreated { name, password: String::new(), topic, port: cx.settings.mqtt_port };
@@ -110,7 +112,7 @@ impl Endpoint for ListMqttUsers {
                 contains(&query.search, &[&account.name]) && cx.may_manage(account)
             });
         let (total_count, items) = page(query.limit, query.offset, all);
-        let result = items.into_iter().map(mqtt_to_wire).collect();
+        let result = items.into_iter().map(|one| mqtt_to_wire(cx.view.state, one)).collect();
         Ok(Action::Respond(List { total_count, result }))
     }
 }
@@ -131,14 +133,15 @@ impl Endpoint for GetMqttUser {
     }
 
     fn handle(cx: &mut RequestContext<'_>, Self(name): Self) -> Handled<Self> {
-        let user = mqtt_to_wire(cx.mqtt_account(&name)?);
+        let user = mqtt_to_wire(cx.view.state, cx.mqtt_account(&name)?);
         Ok(Action::Respond(user))
     }
 }
 
 /// Change an MQTT account. If the caller gives no new password, the old password stays valid.
+/// The second field is `ifUpdatedAt`.
 #[derive(Clone, Debug)]
-pub struct UpdateMqttUser(pub MqttUser);
+pub struct UpdateMqttUser(pub MqttUser, pub Option<WallTime>);
 
 impl Endpoint for UpdateMqttUser {
     type Response = Empty;
@@ -146,13 +149,16 @@ impl Endpoint for UpdateMqttUser {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put("/api/v1/mqtt-users/{name}", "Change an account.", wrapped::<MqttUser>, |p| {
-            let user = MqttUser { name: p.path("name"), ..p.needed("mqttUser")? };
-            Ok(Self(user))
-        })]
+        vec![
+            put("/api/v1/mqtt-users/{name}", "Change an account.", wrapped::<MqttUser>, |p| {
+                let set = |one: &mut MqttUser, id| one.name = id;
+                Ok(Self(p.with_path("mqttUser", "name", set)?, p.if_updated_at()?))
+            })
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(user): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(user, version): Self) -> Handled<Self> {
         let old = cx.mqtt_account(&user.name)?.clone();
         let rules = user.rules.as_ref().map_or(Ok(old.rules.clone()), |new| cx.read_rules(new))?;
         let scope = cx.scope_of(&user, rules.is_some() || old.scope == MqttScope::Nothing)?;
@@ -161,15 +167,15 @@ impl Endpoint for UpdateMqttUser {
             cx.view.state.session_batches(|one| ends_sessions && one.name == old.name);
         let password = cx.imported_hash(&user)?.unwrap_or(old.password);
         let account = MqttAccount { scope, rules, password, can_publish: user.can_publish, ..old };
+        let update = |value| Update::MqttAccount(Put { must_exist: Some(true), value });
+        let version = cx.check_version(&update(account.clone()), version)?;
         if user.password.is_empty() {
-            let put = Put { must_exist: Some(true), value: account };
-            commands.push(Command::PutMqttAccount(put));
+            commands.push(update(account).into_command(version));
             return Action::done(commands, Empty {});
         }
         let password = checked_password(user.password)?;
         let then = Box::new(move |password| {
-            let value = MqttAccount { password, ..account };
-            commands.push(Command::PutMqttAccount(Put { must_exist: Some(true), value }));
+            commands.push(update(MqttAccount { password, ..account }).into_command(version));
             commands
         });
         Ok(Action::Hash { password, then, outcome: Empty {} })
@@ -290,12 +296,13 @@ impl RequestContext<'_> {
     }
 }
 
-fn mqtt_to_wire(account: &MqttAccount) -> MqttUser {
+fn mqtt_to_wire(state: &State, account: &MqttAccount) -> MqttUser {
     let mut user = MqttUser {
         name: account.name.clone(),
         can_publish: account.can_publish,
         rules: Some(account.rules.iter().flatten().map(rule_text).collect()),
         created_at: Some(account.created_at),
+        updated_at: state.supports(Feature::ConditionalUpdates).then_some(account.changed_at()),
         ..MqttUser::default()
     };
     match account.scope {

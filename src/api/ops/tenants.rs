@@ -1,7 +1,8 @@
 //! Operations on tenants.
 
+use clock::WallTime;
 use store::model::Tenant;
-use store::{Command, Id, Put};
+use store::{Command, Id, Put, Update};
 
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, missing, page};
@@ -114,8 +115,9 @@ impl Endpoint for GetTenant {
 }
 
 /// Change a tenant. The request replaces all of the tenant's fields.
+/// The second field is `ifUpdatedAt`.
 #[derive(Clone, Debug)]
-pub struct UpdateTenant(pub wire::Tenant);
+pub struct UpdateTenant(pub wire::Tenant, pub Option<WallTime>);
 
 impl Endpoint for UpdateTenant {
     type Response = Empty;
@@ -123,14 +125,19 @@ impl Endpoint for UpdateTenant {
     const ACCESS: Access = Access::Admin;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put("/api/tenants/{id}", "Change a tenant.", wrapped::<wire::Tenant>, |p| {
-            Ok(Self(p.with_path("tenant", "id", |one: &mut wire::Tenant, id| one.id = id)?))
-        })]
+        vec![
+            put("/api/tenants/{id}", "Change a tenant.", wrapped::<wire::Tenant>, |p| {
+                let set = |one: &mut wire::Tenant, id| one.id = id;
+                Ok(Self(p.with_path("tenant", "id", set)?, p.if_updated_at()?))
+            })
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(tenant): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(tenant, version): Self) -> Handled<Self> {
         let value = tenant_of_wire(cx.tenant(&tenant.id)?.id, tenant)?;
-        Action::one(Command::PutTenant(Put { must_exist: Some(true), value }))
+        let update = Update::Tenant(Put { must_exist: Some(true), value });
+        Action::one(cx.update_command(update, version)?)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Operations on users and their passwords.
 
+use clock::WallTime;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use secrets::Secret;
 use store::model::{PasswordHash, TenantUser, User};
-use store::{Command, Put};
+use store::{Command, Put, Update};
 
 use crate::action::{Action, WithHash};
 use crate::auth::digest;
@@ -127,8 +128,9 @@ impl Endpoint for GetUser {
 }
 
 /// Replace all of a user's fields except the password.
+/// The second field is `ifUpdatedAt`.
 #[derive(Clone, Debug)]
-pub struct UpdateUser(pub wire::User);
+pub struct UpdateUser(pub wire::User, pub Option<WallTime>);
 
 impl Endpoint for UpdateUser {
     type Response = Empty;
@@ -138,13 +140,15 @@ impl Endpoint for UpdateUser {
     fn routes() -> Vec<Binding<Self>> {
         vec![
             put("/api/users/{id}", "Change a user.", wrapped::<wire::User>, |p| {
-                Ok(Self(p.with_path("user", "id", |one: &mut wire::User, id| one.id = id)?))
+                let set = |one: &mut wire::User, id| one.id = id;
+                Ok(Self(p.with_path("user", "id", set)?, p.if_updated_at()?))
             })
+            .query(&["ifUpdatedAt"])
             .example(r#"{"user": {"email": "anna", "isActive": true}}"#),
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(user): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(user, version): Self) -> Handled<Self> {
         let named = if user.id.is_empty() { &user.email } else { &user.id };
         let old = cx.user(named)?;
         if cx.caller.user == Some(old.id) && !(user.is_active && user.is_admin) {
@@ -158,7 +162,8 @@ impl Endpoint for UpdateUser {
             is_active: user.is_active,
             ..old.clone()
         };
-        Action::one(Command::PutUser(Put { must_exist: Some(true), value }))
+        let update = Update::User(Put { must_exist: Some(true), value });
+        Action::one(cx.update_command(update, version)?)
     }
 }
 

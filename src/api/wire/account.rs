@@ -243,6 +243,10 @@ pub struct MqttUser {
     /// When the account was created. The server sets this field.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
+    /// When the account was last changed, or null until an upgrade is finished. The server sets
+    /// this field.
+    #[schemars(with = "Option<Time>")]
+    pub updated_at: Option<WallTime>,
 }
 
 impl core::fmt::Debug for MqttUser {

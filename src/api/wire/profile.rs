@@ -50,8 +50,8 @@ pub struct DeviceProfile {
     pub payload_codec_script: String,
     /// Whether the server empties the downlink queue when the device activates.
     pub flush_queue_on_activate: bool,
-    /// Expected interval between uplinks, in seconds. The server stores and returns this value, but
-    /// does not use it.
+    /// Expected interval between uplinks, in seconds. A device counts as `SILENT` after three
+    /// intervals without a frame, or after a day if the interval is 0.
     pub uplink_interval: u32,
     /// How many times a day the server requests the device's status. The value 0 disables status
     /// requests.

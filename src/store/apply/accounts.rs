@@ -17,7 +17,7 @@ impl State {
         }
         let now = self.time();
         let mut tenant = put.value.clone();
-        tenant.updated_at = now;
+        tenant.updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
         tenant.created_at = old.as_ref().map_or(now, |old| old.created_at);
         if let Some(old) = old {
             self.index.tenant_names.remove(&old.name);
@@ -101,6 +101,7 @@ impl State {
         let mut user = User { created_at: now, updated_at: now, ..put.value.clone() };
         if let Some(old) = old {
             user.created_at = old.created_at;
+            user.updated_at = self.next_updated_at(Some(old.updated_at));
             user.password = old.password.clone();
             let turned = u32::from(old.is_active != user.is_active);
             user.generation = old.generation.saturating_add(turned);
@@ -112,14 +113,14 @@ impl State {
     }
 
     pub(super) fn set_password(&mut self, user_id: Id, password: &PasswordHash) -> ApplyResult {
-        let now = self.time();
+        let updated_at = self.next_updated_at(self.user(user_id).map(|old| old.updated_at));
         let Some(user) = self.users.get_mut(&user_id) else {
             return Err(Refusal::NotFound(format!("user {user_id}")));
         };
         let user = Arc::make_mut(user);
         user.password = password.clone();
         user.generation = user.generation.saturating_add(1);
-        user.updated_at = now;
+        user.updated_at = updated_at;
         Ok(Reply::Done)
     }
 
@@ -128,6 +129,7 @@ impl State {
             return Err(Refusal::NotFound(format!("user {id}")));
         };
         self.index.user_emails.remove(&user.email);
+        self.forget_logouts(id, |_| true);
         let tenants = self.tenant_users.keys().filter(|(_, user)| *user == id);
         for key in tenants.copied().collect::<Vec<_>>() {
             self.tenant_users.remove(&key);
@@ -182,10 +184,12 @@ impl State {
         }
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
+        let changed = old.as_ref().filter(|_| self.supports(Feature::ConditionalUpdates));
+        let updated_at = changed.map(|old| self.next_updated_at(Some(old.changed_at())));
         if old.is_some_and(|old| old.scope != put.value.scope || old.rules != put.value.rules) {
             self.end_sessions_of(name, applied);
         }
-        let account = MqttAccount { created_at, ..put.value.clone() };
+        let account = MqttAccount { created_at, updated_at, ..put.value.clone() };
         self.mqtt_accounts.insert(name.clone(), Arc::new(account));
         applied.changes.push(Change::MqttAccount(name.clone()));
         Ok(Reply::Done)

@@ -58,7 +58,7 @@ impl State {
                 let old = old.as_ref().clone();
                 Device {
                     created_at: old.created_at,
-                    updated_at: now,
+                    updated_at: self.next_updated_at(Some(old.updated_at)),
                     ..keep_runtime_state(value, old)
                 }
             }

@@ -20,6 +20,7 @@ mod bootstrap;
 mod client_queue;
 mod clients;
 mod device;
+mod device_batch;
 mod dissolve;
 mod downlink;
 mod dropped_items;
@@ -27,6 +28,7 @@ mod event_writer;
 mod import;
 mod join;
 mod late_uplink;
+mod logouts;
 mod members;
 mod merge;
 mod network;
@@ -35,6 +37,7 @@ mod queue;
 mod renew;
 mod shares;
 mod time;
+mod update;
 mod uplink;
 mod wills;
 
@@ -283,6 +286,7 @@ impl State {
             }
             C::PutUser(put) => self.put_user(put),
             C::SetPassword { user_id, password } => self.set_password(*user_id, password),
+            C::LogOut { user_id, login, ends } => self.log_out(*user_id, *login, *ends),
             C::DeleteUser(id) => self.delete_user(*id),
             C::CreateApiKey(key) => self.create_api_key(key),
             C::DeleteApiKey(id) => self.delete_api_key(*id),
@@ -299,6 +303,13 @@ impl State {
             C::DeleteDevices { application_id, dev_euis } => {
                 self.delete_devices(*application_id, dev_euis, applied)
             }
+            C::UpdateIfUnchanged { updated_at, update } => {
+                self.update_if_unchanged(*updated_at, update, applied)
+            }
+            C::MoveDevices { devices, application_id, device_profile_id } => {
+                self.move_devices(devices, *application_id, *device_profile_id, applied)
+            }
+            C::DeleteDeviceBatch(devices) => self.delete_device_batch(devices, applied),
             C::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key } => {
                 self.set_device_keys(*dev_eui, *must_exist, nwk_key, app_key.as_ref(), applied)
             }

@@ -24,10 +24,11 @@ impl State {
         }
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
+        let updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
         if let Some(old) = old {
             self.index.application_names.remove(&(old.tenant_id, old.name.clone()));
         }
-        let application = Application { created_at, updated_at: now, ..value.clone() };
+        let application = Application { created_at, updated_at, ..value.clone() };
         self.index.application_added(&application);
         self.applications.insert(id, Arc::new(application));
         Ok(Reply::Done)
@@ -69,10 +70,11 @@ impl State {
         }
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
+        let updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
         if let Some(old) = old {
             self.index.profile_names.remove(&(old.tenant_id, old.name.clone()));
         }
-        let profile = DeviceProfile { created_at, updated_at: now, ..value.clone() };
+        let profile = DeviceProfile { created_at, updated_at, ..value.clone() };
         self.index.profile_added(&profile);
         self.device_profiles.insert(id, Arc::new(profile));
         Ok(Reply::Done)
@@ -119,7 +121,8 @@ impl State {
         }
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
-        let gateway = Gateway { created_at, updated_at: now, ..value.clone() };
+        let updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
+        let gateway = Gateway { created_at, updated_at, ..value.clone() };
         self.index.gateway_added(&gateway);
         self.gateways.insert(id, Arc::new(gateway));
         Ok(Reply::Done)

@@ -131,4 +131,15 @@ pub struct MqttAccount {
     /// rules. Access rules require [`crate::Feature::ClusteredBroker`].
     #[n(5)]
     pub rules: Option<Vec<crate::MqttRule>>,
+    /// When the account was last changed; `None` if it has not been changed since the cluster has
+    /// [`crate::Feature::ConditionalUpdates`].
+    #[n(6)]
+    pub updated_at: Option<WallTime>,
+}
+
+impl MqttAccount {
+    /// The time of the last recorded change, or else of the creation.
+    pub fn changed_at(&self) -> WallTime {
+        self.updated_at.unwrap_or(self.created_at)
+    }
 }

@@ -31,7 +31,8 @@ pub struct DeviceProfile {
     /// example `A`, `B` or `RP002_1_0_0`.
     #[n(5)]
     pub reg_params_revision: String,
-    /// Expected time between two uplinks in seconds, for display only.
+    /// Expected time between two uplinks in seconds. Only the API uses it, to find silent
+    /// devices.
     #[n(6)]
     pub uplink_interval_s: u32,
     /// Whether the device's downlink queue is emptied when the device activates.

@@ -7,7 +7,7 @@ use super::*;
 use crate::Qos2Ack::{Pubcomp, Pubrec, Pubrel};
 use crate::model::TenantUser;
 use crate::{
-    ClusterSettings, ImportedDevice, ImportedKeys, MemberStatus, MqttMessage, NodeIdentity,
+    ClusterSettings, ImportedDevice, ImportedKeys, MemberStatus, MqttMessage, NodeIdentity, Update,
     encode_entry,
 };
 
@@ -80,6 +80,7 @@ pub(super) fn samples() -> Vec<Command> {
         },
         Command::PutUser(create(user(ADMIN, "u"))),
         Command::SetPassword { user_id: ADMIN, password: PasswordHash::Sha256([1; 32]) },
+        Command::LogOut { user_id: ADMIN, login: id(5), ends: wall(0) },
         Command::DeleteUser(ADMIN),
         Command::CreateApiKey(registry::api_key(id(5), Some(TENANT))),
         Command::DeleteApiKey(id(5)),
@@ -108,6 +109,13 @@ pub(super) fn samples() -> Vec<Command> {
         Command::MergeDevices(log.state.devices_to_merge().collect()),
         Command::MergeEvents { merges: 1, events },
         Command::EndClientSessions(vec!["c".into()]),
+        Update::Tenant(change(tenant(TENANT, "t"))).into_command(Some(wall(0))),
+        Command::MoveDevices {
+            devices: vec![(DEVICE, APPLICATION)],
+            application_id: None,
+            device_profile_id: Some(PROFILE),
+        },
+        Command::DeleteDeviceBatch(vec![(DEVICE, APPLICATION)]),
     ]
 }
 
@@ -188,6 +196,9 @@ const BYTES: &[&str] = &[
     // SetPassword
     "820a8250040404040404040404040404040404048201815820010101010101010101010101010101010101010101\
      0101010101010101010101",
+    // LogOut
+    "82184683500404040404040404040404040404040450050505050505050505050505050505051b00065bfeda25e0\
+     00",
     // DeleteUser
     "820b815004040404040404040404040404040404",
     // CreateApiKey
@@ -257,6 +268,14 @@ const BYTES: &[&str] = &[
      753836388200818b4401020304f4050801f443010203801a33be27a0820083071a0001e84800f4",
     // EndClientSessions
     "82183781816163",
+    // UpdateIfUnchanged
+    "821840821b00065bfeda25e00082008182f58b5001010101010101010101010101010101617460f50000f4f4a000\
+     00",
+    // MoveDevices
+    "8218418381824802020304050607085002020202020202020202020202020202f650030303030303030303030303\
+     03030303",
+    // DeleteDeviceBatch
+    "8218428181824802020304050607085002020202020202020202020202020202",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

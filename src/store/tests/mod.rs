@@ -13,6 +13,7 @@ mod groups;
 mod import;
 mod item_outcomes;
 mod late_uplinks;
+mod logouts;
 mod merge;
 mod model;
 mod mqtt_limits;
@@ -24,6 +25,7 @@ mod renew;
 mod retained;
 mod snapshots;
 mod time;
+mod updates;
 
 use std::collections::BTreeMap;
 
@@ -415,6 +417,7 @@ fn enqueue(item: QueueItem) -> Command {
 fn account(name: &str, scope: MqttScope) -> MqttAccount {
     MqttAccount {
         rules: None,
+        updated_at: None,
         name: name.into(),
         scope,
         can_publish: true,

@@ -1,0 +1,173 @@
+//! Operations that move or delete a batch of devices. Each device is checked by itself, and the
+//! response names those that are refused. The others are changed by one log entry: all or none.
+
+use lorawan::DevEui;
+use store::limits::DEVICE_BATCH_MAX;
+use store::model::{Application, Device, DeviceProfile};
+use store::{Command, Feature, Id, State};
+
+use super::device_status::counted;
+use crate::action::Action;
+use crate::context::{RequestContext, denied, unfinished_upgrade};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, post, schema};
+use crate::wire::{self, BatchReport};
+
+/// Give many devices another application, another device profile, or both.
+#[derive(Clone, Debug)]
+pub struct MoveDevices(pub wire::DevicesMove);
+
+impl Endpoint for MoveDevices {
+    type Response = BatchReport;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/v1/devices/move-many",
+                "Give up to 256 devices another application or profile.",
+                schema::<wire::DevicesMove>,
+                |p| Ok(Self(p.whole()?)),
+            )
+            .example(
+                r#"{"devEuis": ["70b3d57ed0001234"], "applicationId": "office", "dryRun": true}"#,
+            ),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(request): Self) -> Handled<Self> {
+        cx.check_batch(&request.dev_euis)?;
+        let state = cx.view.state;
+        let application = match request.application_id.as_str() {
+            "" => None,
+            text => Some(cx.application(text)?),
+        };
+        let tenant = application.map(|one| one.tenant_id);
+        let profile = match request.device_profile_id.as_str() {
+            "" => None,
+            text => Some(cx.profile(text, tenant)?),
+        };
+        if application.is_none() && profile.is_none() {
+            let why = "say where the devices go: an application, a device profile, or both";
+            return Err(ApiError::invalid("applicationId", why));
+        }
+        let changes = |one: &Device| moves(state, one, application, profile);
+        let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
+        let (application_id, device_profile_id) =
+            (application.map(|one| one.id), profile.map(|one| one.id));
+        Ok(finish(Command::MoveDevices { devices, application_id, device_profile_id }, report))
+    }
+}
+
+/// Delete many devices.
+#[derive(Clone, Debug)]
+pub struct DeleteDevices(pub wire::DevicesDelete);
+
+impl Endpoint for DeleteDevices {
+    type Response = BatchReport;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/v1/devices/delete-many",
+                "Delete up to 256 devices.",
+                schema::<wire::DevicesDelete>,
+                |p| Ok(Self(p.whole()?)),
+            )
+            .example(r#"{"devEuis": ["70b3d57ed0001234"], "dryRun": true}"#),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(request): Self) -> Handled<Self> {
+        cx.check_batch(&request.dev_euis)?;
+        let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, |_| Ok(true));
+        Ok(finish(Command::DeleteDeviceBatch(devices), report))
+    }
+}
+
+impl RequestContext<'_> {
+    /// Checks what concerns the batch as a whole. A dry run fails here, too, if the batch would.
+    fn check_batch(&self, names: &[String]) -> Result<(), ApiError> {
+        let state = self.view.state;
+        if !state.tenants().any(|one| self.rights(one.id).devices) {
+            return Err(denied("a device administrator"));
+        }
+        if !(1..=DEVICE_BATCH_MAX).contains(&names.len()) {
+            let why = format!("1 to {DEVICE_BATCH_MAX} devices at once, not {}", names.len());
+            return Err(ApiError::invalid("devEuis", why));
+        }
+        if state.supports(Feature::DeviceBatches) { Ok(()) } else { Err(unfinished_upgrade()) }
+    }
+
+    /// Returns the devices to change, each with its application, and the report about all.
+    ///
+    /// * `changes`: says whether a device would change, or why it must stay as it is.
+    fn sort_batch(
+        &self,
+        names: &[String],
+        dry_run: bool,
+        changes: impl Fn(&Device) -> Result<bool, String>,
+    ) -> (Vec<(DevEui, Id)>, BatchReport) {
+        let mut devices = Vec::new();
+        let mut report = BatchReport { dry_run, ..BatchReport::default() };
+        for name in names {
+            let found = self.device_to_change(name).map_err(|error| error.to_string());
+            match found.and_then(|one| changes(one).map(|yes| (one, yes))) {
+                Err(reason) => {
+                    report.refused.push(wire::RefusedDevice { dev_eui: name.clone(), reason });
+                }
+                Ok((one, true)) if !devices.contains(&(one.dev_eui, one.application_id)) => {
+                    devices.push((one.dev_eui, one.application_id));
+                    report.changed += 1;
+                    report.activated += u32::from(is_activated(one));
+                    report.queued += counted(one.queue.len());
+                }
+                Ok(_) => report.unchanged += 1,
+            }
+        }
+        (devices, report)
+    }
+}
+
+fn finish(command: Command, report: BatchReport) -> Action<BatchReport> {
+    if report.dry_run || report.changed == 0 {
+        return Action::Respond(report);
+    }
+    Action::Propose { commands: vec![command], outcome: report }
+}
+
+const fn is_activated(device: &Device) -> bool {
+    device.session.is_some() || device.pending_session.is_some()
+}
+
+/// Returns whether a move changes `device`.
+///
+/// * Errors: the reason why the device cannot go there.
+fn moves(
+    state: &State,
+    device: &Device,
+    application: Option<&Application>,
+    profile: Option<&DeviceProfile>,
+) -> Result<bool, String> {
+    let tenant = state.tenant_of(device.application_id);
+    if application.is_some_and(|new| Some(new.tenant_id) != tenant) {
+        return Err("the application belongs to another tenant than the device".to_owned());
+    }
+    if profile.is_some_and(|new| new.tenant_id.is_some() && new.tenant_id != tenant) {
+        return Err("the device profile belongs to another tenant than the device".to_owned());
+    }
+    // The channels and receive windows of a session mean nothing in another region.
+    if let (Some(new), Some(old)) = (profile, state.device_profile(device.device_profile_id))
+        && new.mac.region != old.mac.region
+        && is_activated(device)
+    {
+        let (old, new) = (&old.mac.region, &new.mac.region);
+        return Err(format!("it is activated in {old}, and the profile is for {new}"));
+    }
+    Ok(application.is_some_and(|new| new.id != device.application_id)
+        || profile.is_some_and(|new| new.id != device.device_profile_id))
+}

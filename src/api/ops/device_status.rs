@@ -1,0 +1,278 @@
+//! Operations that show what devices are doing: a list across applications, and the MAC state of
+//! one device. Every reader of a tenant may call them, so they never touch a key.
+
+use std::collections::BTreeMap;
+
+use clock::{Duration, WallTime};
+use mac::DeviceSession;
+use store::model::{Device, DeviceProfile};
+use store::{Id, State};
+
+use super::devices::status_to_wire;
+use crate::action::Action;
+use crate::context::RequestContext;
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, get};
+use crate::wire::{self, BatteryState, DeviceState, List, ListQuery};
+
+/// A device is silent after this many of its uplink intervals. Two lost frames in a row are common.
+const SILENT_INTERVALS: u32 = 3;
+/// Seconds after which a device is silent if its profile has no uplink interval.
+const SILENT_DEFAULT_S: u32 = 24 * 3_600;
+/// The lowest level of a DevStatusAns, 1..=254, that is 20 percent or more.
+const BATTERY_OK_MIN: u8 = 51;
+const ORDERS: [&str; 5] = ["NAME", "DEV_EUI", "LAST_SEEN_AT", "DEVICE_PROFILE_NAME", "BATTERY"];
+
+/// List devices with their state, across all applications that the caller can see.
+#[derive(Clone, Debug, Default)]
+pub struct FindDevices {
+    /// Paging, order, search, and the filters that all device lists have.
+    pub query: ListQuery,
+    /// Only devices in this state.
+    pub state: Option<DeviceState>,
+    /// Only devices with this battery state.
+    pub battery: Option<BatteryState>,
+    /// Only devices whose last frame is at least this many seconds old.
+    pub silent_for_s: Option<u64>,
+}
+
+impl Endpoint for FindDevices {
+    type Response = List<wire::DeviceSummary>;
+    const KIND: Kind = Kind::List;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/v1/devices", "List devices with their state.", |p| {
+                Ok(Self {
+                    query: p.list()?,
+                    state: p.choice("state")?,
+                    battery: p.choice("battery")?,
+                    silent_for_s: p.number("silentFor")?,
+                })
+            })
+            .query(&[
+                "limit",
+                "offset",
+                "search",
+                "state",
+                "battery",
+                "silentFor",
+                "applicationId",
+                "deviceProfileId",
+                "tenantId",
+                "orderBy",
+                "orderByDesc",
+                "tags[name]",
+            ]),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, find: Self) -> Handled<Self> {
+        let Self { query, state: wanted, battery, silent_for_s } = find;
+        let order = query.order_by.as_str();
+        if !order.is_empty() && !ORDERS.contains(&order) {
+            return Err(ApiError::invalid("orderBy", format!("one of {}", ORDERS.join(", "))));
+        }
+        let state = cx.view.state;
+        let activity = Activity::new(state, cx.view.now.wall);
+        let fits = |one: &Device| {
+            let is_as_old = |seconds| activity.silence(one).is_some_and(|s| s.as_secs() >= seconds);
+            wanted.is_none_or(|wanted| wanted == activity.state(one))
+                && battery.is_none_or(|battery| battery == battery_of(one))
+                && silent_for_s.is_none_or(is_as_old)
+        };
+        let mut filter = cx.wanted_devices(&query)?;
+        filter.find_dev_addr(state, &query.search);
+        if wanted.is_some() || battery.is_some() || silent_for_s.is_some() {
+            filter.condition = Some(&fits);
+        }
+        let (total_count, found) = match order {
+            "BATTERY" => filter.ranked(state, &query, battery_rank),
+            _ => filter.sorted(state, &query),
+        };
+        let found = found.into_iter().filter_map(|dev_eui| state.device(dev_eui));
+        let result = found.map(|one| summary_of(state, one, activity.state(one))).collect();
+        Ok(Action::Respond(List { total_count, result }))
+    }
+}
+
+/// Show the state of one device, with its MAC state and counters.
+#[derive(Clone, Debug)]
+pub struct GetDeviceState(pub String);
+
+impl Endpoint for GetDeviceState {
+    type Response = wire::DeviceStateDetails;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get(
+            "/api/v1/devices/{devEui}/state",
+            "State, MAC state and counters of a device, without keys.",
+            |p| Ok(Self(p.path("devEui"))),
+        )]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        let (one, rights) = cx.device(&id)?;
+        let state = cx.view.state;
+        let profile = state.device_profile(one.device_profile_id);
+        let silent_after = profile.map_or(SILENT_DEFAULT_S, silent_after_s);
+        let nonces = one.keys.iter().flat_map(|keys| &keys.dev_nonces);
+        Ok(Action::Respond(wire::DeviceStateDetails {
+            device: summary_of(state, one, state_of(one, cx.view.now.wall, silent_after)),
+            region: profile.map_or_else(String::new, |profile| profile.mac.region.clone()),
+            supports_otaa: profile.is_some_and(|profile| profile.mac.supports_otaa),
+            silent_after,
+            status_at: one.status.map(|status| status.at),
+            has_root_keys: one.keys.is_some(),
+            dev_nonces: counted(nonces.map(|used| used.nonces.len()).sum()),
+            session: one.session.as_ref().map(|session| mac_state(state, session)),
+            pending_session: one.pending_session.as_ref().map(|session| mac_state(state, session)),
+            can_change: rights.devices,
+        }))
+    }
+}
+
+/// Tells the states of many devices at one moment.
+pub(super) struct Activity {
+    now: WallTime,
+    /// [`silent_after_s`] of each device profile.
+    limits_s: BTreeMap<Id, u32>,
+}
+
+impl Activity {
+    pub(super) fn new(state: &State, now: WallTime) -> Self {
+        let own = state.tenants().flat_map(|tenant| state.profiles_of(tenant.id));
+        let profiles = own.chain(state.global_profiles());
+        Self { now, limits_s: profiles.map(|one| (one.id, silent_after_s(one))).collect() }
+    }
+
+    pub(super) fn state(&self, device: &Device) -> DeviceState {
+        let limit_s = self.limits_s.get(&device.device_profile_id).copied();
+        state_of(device, self.now, limit_s.unwrap_or(SILENT_DEFAULT_S))
+    }
+
+    /// The age of the device's last frame; `None` if it has never sent one.
+    pub(super) fn silence(&self, device: &Device) -> Option<Duration> {
+        device.last_seen_at.map(|at| self.now.since(at))
+    }
+}
+
+const fn silent_after_s(profile: &DeviceProfile) -> u32 {
+    match profile.uplink_interval_s {
+        0 => SILENT_DEFAULT_S,
+        interval => interval.saturating_mul(SILENT_INTERVALS),
+    }
+}
+
+fn state_of(device: &Device, now: WallTime, limit_s: u32) -> DeviceState {
+    if device.is_disabled {
+        return DeviceState::Disabled;
+    }
+    if device.keys.is_none() && device.session.is_none() && device.pending_session.is_none() {
+        return DeviceState::NoKeys;
+    }
+    let Some(seen_at) = device.last_seen_at else { return DeviceState::NeverSeen };
+    if now.since(seen_at) > Duration::from_secs(limit_s.into()) {
+        return DeviceState::Silent;
+    }
+    // A device that missed its join-accept can go on in the old session, and the new one stays
+    // pending.
+    let goes_on = |session: &DeviceSession| {
+        device.pending_session.is_none() || session.uplink.at >= Some(seen_at)
+    };
+    let is_active = device.session.as_ref().is_some_and(goes_on);
+    if is_active { DeviceState::Active } else { DeviceState::Joining }
+}
+
+/// Source: LoRaWAN 1.0.4 §5.5 (DevStatusAns).
+pub(super) fn battery_of(device: &Device) -> BatteryState {
+    match device.status.map(|status| status.battery) {
+        None | Some(255) => BatteryState::Unknown,
+        Some(0) => BatteryState::External,
+        Some(level) if level < BATTERY_OK_MIN => BatteryState::Low,
+        Some(_) => BatteryState::Ok,
+    }
+}
+
+/// Sorts the emptiest battery first, then external power, then the unknown.
+fn battery_rank(device: &Device) -> u16 {
+    match device.status.map(|status| status.battery) {
+        None | Some(255) => 256,
+        Some(0) => 255,
+        Some(level) => level.into(),
+    }
+}
+
+/// Converts a number of objects for a response.
+pub(super) fn counted(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+fn summary_of(state: &State, one: &Device, device_state: DeviceState) -> wire::DeviceSummary {
+    let application = state.application(one.application_id);
+    let profile = state.device_profile(one.device_profile_id);
+    let session = one.session.as_ref().or(one.pending_session.as_ref());
+    wire::DeviceSummary {
+        dev_eui: one.dev_eui.to_string(),
+        name: one.name.clone(),
+        tenant_id: application.map_or_else(String::new, |of| of.tenant_id.to_string()),
+        application_id: one.application_id.to_string(),
+        application_name: application.map_or_else(String::new, |of| of.name.clone()),
+        device_profile_id: one.device_profile_id.to_string(),
+        device_profile_name: profile.map_or_else(String::new, |of| of.name.clone()),
+        state: device_state,
+        battery: battery_of(one),
+        device_status: one.status.map(status_to_wire),
+        last_seen_at: one.last_seen_at,
+        dev_addr: session.map_or_else(String::new, |session| session.dev_addr.to_string()),
+        queued: counted(one.queue.len()),
+        tags: one.tags.clone(),
+    }
+}
+
+fn mac_state(state: &State, session: &DeviceSession) -> wire::MacState {
+    let owner = session.n_f_cnt_down.range.map(|range| state.member_name(range.owner));
+    wire::MacState {
+        dev_addr: session.dev_addr.to_string(),
+        mac_version: session.mac_version.api_name().to_owned(),
+        is_abp: session.abp,
+        f_cnt_up: session.uplink.last.map_or(0, |last| last.saturating_add(1)),
+        n_f_cnt_down: session.n_f_cnt_down.reported,
+        a_f_cnt_down: session.a_f_cnt_down.reported,
+        f_cnt_down_reserved: session.n_f_cnt_down.next,
+        owner: owner.unwrap_or_default(),
+        last_uplink_at: session.uplink.at,
+        dr: session.dr,
+        tx_power_index: session.tx_power,
+        nb_trans: session.nb_trans,
+        adr: session.adr,
+        rx1_delay: session.rx1_delay_s,
+        rx1_dr_offset: session.rx1_dr_offset,
+        rx2_dr: session.rx2_dr,
+        rx2_frequency: session.rx2_frequency_hz,
+        enabled_channels: session.channels.iter().collect(),
+        extra_frequencies: session.extra_channels.values().map(|one| one.frequency_hz).collect(),
+        pending_requests: session.pending.iter().map(|one| request(one.cid, one.tries)).collect(),
+        rejected_requests: session.rejected.iter().map(|(cid, n)| request(*cid, *n)).collect(),
+    }
+}
+
+/// Source: LoRaWAN 1.0.4 §5 (MAC commands).
+fn request(cid: u8, count: u8) -> wire::MacRequestCount {
+    let name = match cid {
+        0x03 => "LinkADRReq",
+        0x04 => "DutyCycleReq",
+        0x05 => "RXParamSetupReq",
+        0x06 => "DevStatusReq",
+        0x07 => "NewChannelReq",
+        0x08 => "RXTimingSetupReq",
+        0x09 => "TxParamSetupReq",
+        0x0A => "DlChannelReq",
+        _ => return wire::MacRequestCount { name: format!("CID 0x{cid:02X}"), count },
+    };
+    wire::MacRequestCount { name: name.to_owned(), count }
+}

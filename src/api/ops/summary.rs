@@ -1,0 +1,96 @@
+//! Counts the devices and gateways of a network by their state. It visits every device, so it runs
+//! outside the node's main loop.
+
+use std::collections::BTreeSet;
+
+use store::Id;
+use store::model::Device;
+
+use super::device_status::{Activity, battery_of, counted};
+use crate::action::Action;
+use crate::context::RequestContext;
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::http::{Binding, get};
+use crate::wire::{BatteryState, DeviceState, GatewayState, Summary};
+
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 24 * HOUR_S;
+const WEEK_S: u64 = 7 * DAY_S;
+
+/// Count the objects of one tenant, by id or name. If the text is empty, count those of all tenants
+/// that the caller can see.
+#[derive(Clone, Debug)]
+pub struct GetSummary(pub String);
+
+impl Endpoint for GetSummary {
+    type Response = Summary;
+    const KIND: Kind = Kind::ListWithPaths;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/v1/summary", "Count devices and gateways by their state.", |p| {
+                Ok(Self(p.text("tenantId")))
+            })
+            .query(&["tenantId"]),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(tenant): Self) -> Handled<Self> {
+        let (state, now) = (cx.view.state, cx.view.now.wall);
+        let tenants: Vec<Id> = match tenant.as_str() {
+            "" => state.tenants().map(|one| one.id).filter(|id| cx.rights(*id).read).collect(),
+            text => vec![cx.tenant(text)?.id],
+        };
+        let applications: BTreeSet<Id> =
+            tenants.iter().flat_map(|id| state.applications_of(*id)).map(|one| one.id).collect();
+        let profiles = tenants.iter().flat_map(|id| state.profiles_of(*id));
+        let mut summary = Summary {
+            time: Some(now),
+            tenants: counted(tenants.len()),
+            applications: counted(applications.len()),
+            device_profiles: counted(profiles.chain(state.global_profiles()).count()),
+            ..Summary::default()
+        };
+        let activity = Activity::new(state, now);
+        for device in state.devices().filter(|one| applications.contains(&one.application_id)) {
+            count_device(&mut summary, &activity, device);
+        }
+        let gateways = &mut summary.gateways;
+        for gateway in tenants.iter().flat_map(|id| state.gateways_of(*id)) {
+            gateways.total += 1;
+            match cx.connectivity_of(gateway).1 {
+                GatewayState::Online => gateways.online += 1,
+                GatewayState::Offline => gateways.offline += 1,
+                GatewayState::NeverSeen => gateways.never_seen += 1,
+            }
+        }
+        Ok(Action::Respond(summary))
+    }
+}
+
+fn count_device(summary: &mut Summary, activity: &Activity, device: &Device) {
+    let Summary { devices, battery, silence, .. } = summary;
+    devices.total += 1;
+    match activity.state(device) {
+        DeviceState::Active => devices.active += 1,
+        DeviceState::Joining => devices.joining += 1,
+        DeviceState::Silent => devices.silent += 1,
+        DeviceState::NeverSeen => devices.never_seen += 1,
+        DeviceState::NoKeys => devices.no_keys += 1,
+        DeviceState::Disabled => devices.disabled += 1,
+    }
+    match battery_of(device) {
+        BatteryState::Ok => battery.ok += 1,
+        BatteryState::Low => battery.low += 1,
+        BatteryState::External => battery.external += 1,
+        BatteryState::Unknown => battery.unknown += 1,
+    }
+    match activity.silence(device).map(|age| age.as_secs()) {
+        None => silence.never += 1,
+        Some(0..HOUR_S) => silence.under_hour += 1,
+        Some(HOUR_S..DAY_S) => silence.under_day += 1,
+        Some(DAY_S..WEEK_S) => silence.under_week += 1,
+        Some(_) => silence.longer += 1,
+    }
+}

@@ -1,0 +1,167 @@
+//! The API's data types for the state of devices: in a list across applications, and with the MAC
+//! state of one device. None of them contains a key. ChirpStack's API has none of them.
+
+use clock::WallTime;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::schema::Time;
+use super::{DeviceStatus, Tags};
+
+/// What a device is doing. The first state in this list that fits a device is its state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum DeviceState {
+    /// The server ignores all frames of the device.
+    Disabled,
+    /// The device has neither root keys nor a session, so the server can accept none of its frames.
+    NoKeys,
+    /// The server has never accepted a frame of the device.
+    #[default]
+    NeverSeen,
+    /// The last frame is older than three times the `uplinkInterval` of the device profile, or
+    /// older than a day if the profile has no interval.
+    Silent,
+    /// The device has joined and has sent no uplink since, or it has to join again.
+    Joining,
+    /// The device sends uplinks.
+    Active,
+}
+
+/// The battery level that a device last reported.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum BatteryState {
+    /// The charge is 20 percent or more.
+    Ok,
+    /// The charge is below 20 percent.
+    Low,
+    /// The device runs on external power.
+    External,
+    /// The device has reported no status, or cannot measure its battery.
+    #[default]
+    Unknown,
+}
+
+/// A device with its state.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DeviceSummary {
+    /// DevEUI of the device.
+    pub dev_eui: String,
+    /// Human-readable name of the device.
+    pub name: String,
+    /// Tenant that owns the device.
+    pub tenant_id: String,
+    /// Application to which the device belongs.
+    pub application_id: String,
+    /// Name of the application.
+    pub application_name: String,
+    /// Device profile of the device.
+    pub device_profile_id: String,
+    /// Name of the device profile.
+    pub device_profile_name: String,
+    /// What the device is doing.
+    pub state: DeviceState,
+    /// The battery level that the device last reported.
+    pub battery: BatteryState,
+    /// The latest status that the device has reported.
+    pub device_status: Option<DeviceStatus>,
+    /// When the server last accepted a frame of the device.
+    #[schemars(with = "Option<Time>")]
+    pub last_seen_at: Option<WallTime>,
+    /// Device address (DevAddr) of the session in use, or else of the pending one. It is empty if
+    /// the device has neither.
+    pub dev_addr: String,
+    /// Number of downlinks in the device's queue.
+    pub queued: u32,
+    /// Tags of the device: names and values that the user chooses.
+    pub tags: Tags,
+}
+
+/// The state of one device, with its MAC state and its counters.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DeviceStateDetails {
+    /// The device, as lists show it.
+    pub device: DeviceSummary,
+    /// Region of the device profile, such as `EU868`.
+    pub region: String,
+    /// Whether the device profile says that the device activates over the air.
+    pub supports_otaa: bool,
+    /// Seconds without a frame after which the device counts as `SILENT`.
+    pub silent_after: u32,
+    /// When the device last reported its battery level and margin.
+    #[schemars(with = "Option<Time>")]
+    pub status_at: Option<WallTime>,
+    /// Whether the device has root keys.
+    pub has_root_keys: bool,
+    /// Number of used DevNonces that the server remembers.
+    pub dev_nonces: u32,
+    /// The session in use, or null if the device is not activated.
+    pub session: Option<MacState>,
+    /// The session of the last join, until its first uplink arrives.
+    pub pending_session: Option<MacState>,
+    /// Whether the caller can change the device, queue downlinks for it and read its keys.
+    pub can_change: bool,
+}
+
+/// The counters and radio settings of a session.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MacState {
+    /// Device address (DevAddr), 8 hexadecimal digits.
+    pub dev_addr: String,
+    /// LoRaWAN version of the session, such as `LORAWAN_1_0_3`.
+    pub mac_version: String,
+    /// Whether the device was activated by personalisation (ABP).
+    pub is_abp: bool,
+    /// The uplink counter value that the server expects next: the last accepted value plus one.
+    pub f_cnt_up: u32,
+    /// One more than the last downlink counter that a gateway reported as sent.
+    pub n_f_cnt_down: u32,
+    /// The same for the application downlink counter, which only LoRaWAN 1.1 has.
+    pub a_f_cnt_down: u32,
+    /// The first downlink counter that the cluster has not reserved for any node.
+    pub f_cnt_down_reserved: u32,
+    /// Name of the node for which downlink counters are reserved; empty if there is none.
+    pub owner: String,
+    /// When the server accepted the last uplink of this session.
+    #[schemars(with = "Option<Time>")]
+    pub last_uplink_at: Option<WallTime>,
+    /// Data rate index of the last uplink.
+    pub dr: u8,
+    /// The TXPower index that the device last acknowledged. 0 is the highest power.
+    pub tx_power_index: u8,
+    /// How often the device sends each uplink (NbTrans).
+    pub nb_trans: u8,
+    /// Whether the last uplink had its ADR bit set.
+    pub adr: bool,
+    /// Seconds from the end of an uplink to the first receive window (RX1).
+    pub rx1_delay: u8,
+    /// Data rate offset of RX1.
+    pub rx1_dr_offset: u8,
+    /// Data rate index of the second receive window (RX2).
+    pub rx2_dr: u8,
+    /// Frequency of RX2 in hertz.
+    pub rx2_frequency: u32,
+    /// Indices of the uplink channels that the device uses.
+    pub enabled_channels: Vec<u8>,
+    /// Frequencies of the channels that the device has beyond the region's defaults, in hertz.
+    pub extra_frequencies: Vec<u32>,
+    /// MAC requests that the device has not answered yet, with how often each was sent.
+    pub pending_requests: Vec<MacRequestCount>,
+    /// MAC requests that the device has rejected, with how often. After two rejections the server
+    /// stops sending a request.
+    pub rejected_requests: Vec<MacRequestCount>,
+}
+
+/// A MAC request with a count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MacRequestCount {
+    /// Name of the MAC command, such as `LinkADRReq`.
+    pub name: String,
+    /// How often the request was sent or rejected.
+    pub count: u8,
+}
