@@ -1,0 +1,163 @@
+// Edits an object without overwriting what somebody else has saved since the form opened.
+import { type ComponentChildren, Fragment } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { toApiError } from '../api/client.ts';
+import { changedFields, isSame, merge } from '../text/merge.ts';
+import { Button } from './Button.tsx';
+import { Form, useValues } from './Form.tsx';
+import { Notice } from './feedback.tsx';
+import { Facts } from './layout.tsx';
+import { Name } from './values.tsx';
+
+const SHOWN_CHARACTERS_MAX = 200;
+
+/** An object as the server had it at one time. */
+export interface Version<T> {
+  value: T;
+  updatedAt: string | null;
+}
+
+export interface EditOptions<T> {
+  /** Read once, when the form opens. Give the whole object: the PUT replaces all of its fields. */
+  opened: Version<T>;
+  /** Reads the object anew. */
+  read: () => Promise<Version<T>>;
+  /** Sends the PUT with `query`, and throws if it is refused. */
+  write: (value: T, query: { ifUpdatedAt?: string }) => Promise<unknown>;
+  /** The fields' labels, where they are not the API's names in words. */
+  labels?: Partial<Record<keyof T, string>>;
+  /** Writes a value that means nothing to people as it is, like an id. */
+  show?: (name: keyof T, value: T) => string | undefined;
+}
+
+interface Conflict<T> {
+  /** The fields that the other person has changed. */
+  fields: (keyof T & string)[];
+  clashes: string[];
+}
+
+/** Like `useValues`, for an `EditForm`. `base` is the version that the edit will replace. */
+export function useEdit<T extends object>(options: EditOptions<T>) {
+  const [base, setBase] = useState(options.opened);
+  const [conflict, setConflict] = useState<Conflict<T>>();
+  const [round, setRound] = useState(0);
+  const form = useValues(base.value);
+  const typed = useRef(form.values);
+  typed.current = form.values;
+
+  const replace = (changes: Partial<T>) => {
+    form.set(changes);
+    setRound((last) => last + 1);
+  };
+  const write = ({ updatedAt }: Version<T>) =>
+    options.write(typed.current, updatedAt ? { ifUpdatedAt: updatedAt } : {});
+
+  /** Resolves to false if the user must first look at another person's changes. */
+  const save = async (): Promise<boolean> => {
+    try {
+      await write(base);
+      return true;
+    } catch (error) {
+      if (toApiError(error).status !== 409) throw error;
+      const theirs = await options.read();
+      // A name that is taken has the status 409, too.
+      if (theirs.updatedAt === base.updatedAt) throw error;
+      setBase(theirs);
+      const fields = changedFields(base.value, theirs.value);
+      // An earlier attempt of this form may have been saved although its answer was lost.
+      if (fields.length === 0 || isSame(theirs.value, typed.current)) {
+        await write(theirs);
+        return true;
+      }
+      const { value, clashes } = merge(base.value, typed.current, theirs.value);
+      replace(value);
+      setConflict({ fields, clashes });
+      return false;
+    }
+  };
+  return { ...form, base: base.value, conflict, round, options, replace, save };
+}
+
+export type Edit<T extends object> = ReturnType<typeof useEdit<T>>;
+
+function words(name: string): string {
+  const text = name.replace(/[A-Z]/g, (capital) => ` ${capital.toLowerCase()}`);
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+function textOf(value: unknown): string {
+  if (typeof value === 'boolean') return value ? 'yes' : 'no';
+  if (Array.isArray(value)) return value.map(textOf).join(', ');
+  if (typeof value !== 'object' || value === null) return String(value ?? '');
+  const pairs = Object.entries(value).map(([name, one]) => `${name}: ${textOf(one)}`);
+  return pairs.join(', ');
+}
+
+function TheirValue<T extends object>({ edit, name }: { edit: Edit<T>; name: keyof T & string }) {
+  const { base, values, options, conflict } = edit;
+  const text = options.show?.(name, base) ?? textOf(base[name]);
+  const isLong = text.length > SHOWN_CHARACTERS_MAX;
+  const isOpen = conflict?.clashes.includes(name) && !isSame(base[name], values[name]);
+  return (
+    <span class="row">
+      <Name value={isLong ? `${text.slice(0, SHOWN_CHARACTERS_MAX)}…` : text || '(empty)'} />
+      {isOpen && (
+        <>
+          <strong>You changed this, too. Saving keeps yours.</strong>
+          <Button
+            isSmall
+            label={`Take theirs: ${options.labels?.[name] ?? words(name)}`}
+            onClick={() => edit.replace({ ...values, [name]: base[name] })}
+          >
+            Take theirs
+          </Button>
+        </>
+      )}
+    </span>
+  );
+}
+
+function EditConflict<T extends object>({ edit }: { edit: Edit<T> }) {
+  const box = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    if (edit.round > 0) box.current?.focus();
+  }, [edit.round]);
+  if (!edit.conflict) return null;
+  const facts = edit.conflict.fields.map((name) => {
+    const label = edit.options.labels?.[name] ?? words(name);
+    return [label, <TheirValue key={name} edit={edit} name={name} />] as const;
+  });
+  return (
+    <div ref={box} tabIndex={-1}>
+      <Notice tone="warning" title="Somebody else has changed this meanwhile" isAlert>
+        <div class="stack tight">
+          <p>Nothing of yours is saved yet. The form now also holds what they saved:</p>
+          <Facts facts={facts} />
+        </div>
+      </Notice>
+    </div>
+  );
+}
+
+interface Props<T extends object> {
+  edit: Edit<T>;
+  command?: string | undefined;
+  isDisabled?: boolean;
+  onSaved: () => void;
+  onCancel?: () => void;
+  children: ComponentChildren;
+}
+
+/** A `Form` that saves `edit`. After a conflict it stays open with both people's changes. */
+export function EditForm<T extends object>({ edit, onSaved, children, ...props }: Props<T>) {
+  const onSubmit = async () => {
+    if (await edit.save()) onSaved();
+  };
+  // The key makes anew those fields that read their value only once.
+  return (
+    <Form {...props} submit="Save" onSubmit={onSubmit}>
+      <Fragment key={edit.round}>{children}</Fragment>
+      <EditConflict edit={edit} />
+    </Form>
+  );
+}
