@@ -1,0 +1,42 @@
+// Bundles the page into a map from path to content. All links are relative, so that the page also
+// works below a proxy's sub-path.
+import { readFile } from 'node:fs/promises';
+import { relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+
+const here = fileURLToPath(new URL('.', import.meta.url));
+
+/** The addresses that serve the page, with the way back to the root and the first view. */
+const DOCUMENTS = [
+  { path: 'index.html', root: './', start: '/' },
+  { path: 'admin/nodes/index.html', root: '../../', start: '/admin/nodes' },
+  { path: 'db/cluster.html', root: '../', start: '/db/cluster' },
+];
+
+export async function bundle({ minify }) {
+  const { outputFiles } = await build({
+    absWorkingDir: here,
+    entryPoints: { tern: 'src/main.tsx', icon: 'src/icon.svg' },
+    outdir: 'assets',
+    entryNames: '[name]-[hash]',
+    assetNames: '[name]-[hash]',
+    loader: { '.svg': 'copy', '.png': 'dataurl' },
+    bundle: true,
+    format: 'esm',
+    target: ['chrome111', 'firefox115', 'safari16.4'],
+    sourcemap: minify ? false : 'inline',
+    minify,
+    write: false,
+    logLevel: 'warning',
+  });
+  const files = new Map(outputFiles.map((file) => [relative(here, file.path), file.contents]));
+  const asset = (ending) => [...files.keys()].find((path) => path.endsWith(ending));
+  const assets = { script: asset('.js'), style: asset('.css'), icon: asset('.svg') };
+  const template = await readFile(new URL('src/index.html', import.meta.url), 'utf8');
+  for (const { path, ...place } of DOCUMENTS) {
+    const values = { ...assets, ...place };
+    files.set(path, Buffer.from(template.replace(/%(\w+)%/g, (_, name) => values[name])));
+  }
+  return files;
+}

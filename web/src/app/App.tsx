@@ -1,0 +1,75 @@
+// The root: the login form, or the view that the address names inside the shell.
+import { Bug, Compass, Lock } from 'lucide-preact';
+import { useErrorBoundary } from 'preact/hooks';
+import { needsLogin } from '../api/connection.ts';
+import { routes as cluster } from '../cluster/routes.tsx';
+import { routes as addDevice } from '../devices/add/routes.tsx';
+import { routes as devices } from '../devices/routes.tsx';
+import { routes as frames } from '../frames/routes.tsx';
+import { routes as gateways } from '../gateways/routes.tsx';
+import { routes as files } from '../import/routes.tsx';
+import { routes as manage } from '../manage/routes.tsx';
+import { routes as mqtt } from '../mqtt/routes.tsx';
+import { routes as overview } from '../overview/routes.tsx';
+import { Button, Empty, Page, Toasts } from '../ui/index.ts';
+import { LoginDialog, LoginPage, Waiting } from './Login.tsx';
+import { address, match } from './router.ts';
+import { Shell } from './Shell.tsx';
+import { isAdmin, profile } from './session.ts';
+
+// `/devices/new` and `/devices/import` stand before `/devices/:devEui`.
+const ROUTES = [
+  overview,
+  frames,
+  addDevice,
+  files,
+  devices,
+  gateways,
+  cluster,
+  manage,
+  mqtt,
+].flat();
+
+function View({ path }: { path: string }) {
+  const [error] = useErrorBoundary((thrown) => console.error(thrown));
+  const home = <Button href="#/">Go to the overview</Button>;
+  if (error) {
+    return (
+      <Page title="This view has failed">
+        <Empty icon={Bug} title="This is a bug in Tern" action={home}>
+          {String(error)}
+        </Empty>
+      </Page>
+    );
+  }
+  for (const route of ROUTES) {
+    const params = match(route.path, path);
+    if (!params) continue;
+    if (!route.isForAdmins || isAdmin.value) return route.view((name) => params.get(name) ?? '');
+    return (
+      <Page title="Not allowed">
+        <Empty icon={Lock} title="This page is for administrators of the server" action={home} />
+      </Page>
+    );
+  }
+  return (
+    <Page title="Not found">
+      <Empty icon={Compass} title="There is no page at this address" action={home} />
+    </Page>
+  );
+}
+
+export function App() {
+  const user = profile.value?.user;
+  if (!user) return needsLogin.value ? <LoginPage /> : <Waiting />;
+  const { path } = address.value;
+  return (
+    <>
+      <Shell>
+        <View key={path} path={path} />
+      </Shell>
+      {needsLogin.value && <LoginDialog email={user.email} />}
+      <Toasts />
+    </>
+  );
+}

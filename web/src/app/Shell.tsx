@@ -1,0 +1,147 @@
+// The frame around every view: navigation, the choice of a tenant, the user.
+import {
+  Activity,
+  Boxes,
+  Building,
+  Cpu,
+  Gauge,
+  KeyRound,
+  LogOut,
+  Menu,
+  MessagesSquare,
+  Moon,
+  Network,
+  RadioTower,
+  ScrollText,
+  SlidersHorizontal,
+  Sun,
+  Users,
+} from 'lucide-preact';
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { toApiError } from '../api/client.ts';
+import { Button, type Icon, Name, Select, toast } from '../ui/index.ts';
+import { Banner } from './Banner.tsx';
+import { Logo } from './Logo.tsx';
+import { address } from './router.ts';
+import { chooseTenant, isAdmin, logOut, may, profile, tenantId, tenants } from './session.ts';
+import { isDark, toggleTheme } from './theme.ts';
+
+type Entry = [path: string, label: string, icon: Icon, isShown?: boolean];
+
+function sections(): [string, Entry[]][] {
+  const network: Entry[] = [
+    ['/', 'Overview', Gauge],
+    ['/frames', 'Live frames', Activity],
+    ['/devices', 'Devices', Cpu],
+    ['/gateways', 'Gateways', RadioTower],
+    ['/events', 'Events', ScrollText],
+    ['/cluster', 'Cluster', Network, isAdmin.value],
+  ];
+  const setup: Entry[] = [
+    ['/applications', 'Applications', Boxes],
+    ['/profiles', 'Device profiles', SlidersHorizontal],
+    ['/mqtt', 'MQTT', MessagesSquare, may('tenant')],
+  ];
+  const access: Entry[] = [
+    ['/tenants', 'Tenants', Building],
+    ['/users', 'Users', Users, isAdmin.value],
+    ['/api-keys', 'API keys', KeyRound, may('tenant')],
+  ];
+  return [
+    ['Network', network],
+    ['Setup', setup],
+    ['Access', access],
+  ];
+}
+
+function Links() {
+  const current = `/${address.value.path.split('/')[1]}`;
+  return sections().map(([title, entries]) => (
+    <div key={title} class="nav-section">
+      <div class="nav-title">{title}</div>
+      {entries
+        .filter(([, , , isShown = true]) => isShown)
+        .map(([path, label, Icon]) => (
+          <a key={path} href={`#${path}`} aria-current={path === current ? 'page' : undefined}>
+            <Icon size={17} aria-hidden="true" />
+            {label}
+          </a>
+        ))}
+    </div>
+  ));
+}
+
+function Account() {
+  const leave = () => logOut().catch((error) => toast(toApiError(error).message, 'bad'));
+  return (
+    <div class="nav-account">
+      <a href="#/account" class="truncate" title="Your account">
+        <Name value={profile.value?.user.email ?? ''} />
+      </a>
+      <Button
+        kind="quiet"
+        icon={isDark.value ? Sun : Moon}
+        label={isDark.value ? 'Light theme' : 'Dark theme'}
+        onClick={toggleTheme}
+      />
+      <Button kind="quiet" icon={LogOut} label="Log out" onClick={leave} />
+    </div>
+  );
+}
+
+export function Shell({ children }: { children: ComponentChildren }) {
+  const { path } = address.value;
+  const [openAt, setOpenAt] = useState<string>();
+  const isOpen = openAt === path;
+  const main = useRef<HTMLElement>(null);
+  const shownPath = useRef(path);
+  useEffect(() => {
+    if (shownPath.current === path) return;
+    shownPath.current = path;
+    setOpenAt(undefined);
+    scrollTo(0, 0);
+    if (!main.current?.contains(document.activeElement))
+      main.current?.focus({ preventScroll: true });
+  }, [path]);
+  const choices = tenants.value.map((tenant) => [tenant.id, tenant.name] as const);
+  return (
+    <div class="shell">
+      <header class="side" data-open={isOpen}>
+        <button type="button" class="button skip" onClick={() => main.current?.focus()}>
+          Skip to the content
+        </button>
+        <div class="side-head">
+          <a href="#/">
+            <Logo />
+          </a>
+          <button
+            type="button"
+            class="button quiet icon-only menu-button"
+            aria-label="Menu"
+            aria-expanded={isOpen}
+            onClick={() => setOpenAt(isOpen ? undefined : path)}
+          >
+            <Menu size={20} aria-hidden="true" />
+          </button>
+        </div>
+        <nav aria-label="Main">
+          {choices.length > 1 && (
+            <Select
+              label="Show tenant"
+              options={[['', 'All tenants'], ...choices]}
+              value={tenantId.value ?? ''}
+              onChange={chooseTenant}
+            />
+          )}
+          <Links />
+          <Account />
+        </nav>
+      </header>
+      <main ref={main} tabIndex={-1}>
+        <Banner />
+        {children}
+      </main>
+    </div>
+  );
+}

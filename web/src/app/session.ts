@@ -1,0 +1,76 @@
+// Who is logged in, what they may do, and which tenant they look at.
+import { computed, effect, signal } from '@preact/signals';
+import { api, call, type Schema, toApiError } from '../api/client.ts';
+import { generation, needsLogin } from '../api/connection.ts';
+
+const TENANTS_MAX = 1_000;
+const RETRY_MS = 2_000;
+const TENANT_KEY = 'tern.tenant';
+
+export const profile = signal<Schema<'Profile'> | undefined>(undefined);
+export const tenants = signal<readonly Schema<'TenantListItem'>[]>([]);
+/** Why the profile could not be read. */
+export const sessionError = signal('');
+const chosenTenant = signal(localStorage.getItem(TENANT_KEY) ?? '');
+
+/** The tenant that lists are narrowed to, or `undefined` for all that the user can see. */
+export const tenantId = computed(() => {
+  return tenants.value.find((tenant) => tenant.id === chosenTenant.value)?.id;
+});
+
+export function chooseTenant(id: string): void {
+  localStorage.setItem(TENANT_KEY, id);
+  chosenTenant.value = id;
+}
+
+export const isAdmin = computed(() => profile.value?.user.isAdmin ?? false);
+
+/** `tenant`: its users, API keys and MQTT accounts. `devices`: also applications and profiles. */
+export type Right = 'tenant' | 'devices' | 'gateways';
+
+/** Whether the user has a right in a tenant: by default the chosen one, or else any. */
+export function may(right: Right, tenant = tenantId.value): boolean {
+  if (isAdmin.value) return true;
+  return (profile.value?.tenants ?? []).some(
+    (role) =>
+      (tenant === undefined || role.tenantId === tenant) &&
+      (role.isAdmin ||
+        (right === 'devices' && role.isDeviceAdmin) ||
+        (right === 'gateways' && role.isGatewayAdmin)),
+  );
+}
+
+async function readSession(): Promise<void> {
+  const read = await call(api.GET('/api/internal/profile'));
+  const list = await call(api.GET('/api/tenants', { params: { query: { limit: TENANTS_MAX } } }));
+  // Another tab has logged in as somebody else: nothing of the old user's may stay on the page.
+  const last = profile.peek();
+  if (last && last.user.id !== read.user.id) location.reload();
+  tenants.value = list.result;
+  profile.value = read;
+}
+
+/** Reads the profile, which shows the login form if necessary, and again after each change. */
+export async function loadSession(): Promise<void> {
+  while (!profile.peek()) {
+    await readSession().catch(async (error) => {
+      sessionError.value = toApiError(error).message;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    });
+  }
+  const loadedAt = generation.peek();
+  effect(() => {
+    // The banner tells of a node that does not answer, and the old profile serves until it does.
+    if (generation.value !== loadedAt) readSession().catch(() => undefined);
+  });
+}
+
+export async function logIn(email: string, password: string): Promise<void> {
+  await call(api.POST('/api/v1/session', { body: { email, password } }));
+  needsLogin.value = false;
+}
+
+export async function logOut(): Promise<void> {
+  await call(api.DELETE('/api/v1/session'));
+  location.reload();
+}

@@ -1,0 +1,48 @@
+// Numbers, sizes, times and bytes as people read them.
+
+const numbers = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+
+export function number(value: number): string {
+  return numbers.format(value);
+}
+
+/** "1 device", "1,200 devices". */
+export function count(value: number, one: string, many = `${one}s`): string {
+  return `${number(value)} ${value === 1 ? one : many}`;
+}
+
+export function size(bytes: number): string {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
+  const power = Math.min(Math.floor(Math.log10(Math.max(bytes, 1)) / 3), units.length - 1);
+  return `${number(bytes / 1000 ** power)} ${units[power]}`;
+}
+
+/** In its largest unit: "40 s", "3 min", "5 h", "12 days". */
+export function duration(seconds: number): string {
+  if (seconds < 60) return `${Math.floor(seconds)} s`;
+  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
+  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} h`;
+  return `${Math.floor(seconds / 86_400)} days`;
+}
+
+const two = (value: number) => String(value).padStart(2, '0');
+
+/** "14:03:09", in the browser's time zone. */
+export function timeOfDay(time: string | number): string {
+  const date = new Date(time);
+  return [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':');
+}
+
+/** "2026-03-01 14:03:09", in the browser's time zone. */
+export function dateAndTime(time: string | number): string {
+  const date = new Date(time);
+  const day = [date.getFullYear(), date.getMonth() + 1, date.getDate()].map(two).join('-');
+  return `${day} ${timeOfDay(time)}`;
+}
+
+/** The server's messages begin in lower case and have no full stop. */
+export function sentence(text: string): string {
+  const isName = /^[a-z]+[A-Z.:@_]/.test(text);
+  const start = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
+  return /[.!?]$/.test(start) ? start : `${start}.`;
+}

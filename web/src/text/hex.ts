@@ -1,0 +1,22 @@
+// EUIs, keys and payloads in the spellings of labels, data sheets and source code.
+
+/**
+ * Returns lower-case digits, or `undefined` if the text is not whole bytes in hexadecimal. Takes
+ * dashes, colons, dots, spaces, `0x`, `eui-` and C arrays.
+ */
+export function parseHex(text: string, bytes?: number): string | undefined {
+  const plain = text.normalize('NFKC').trim().toLowerCase().replace(/^eui-/, '');
+  const parts = plain.split(/[\s\p{Pd}\p{Cf}:.,;{}[\]"']+/u).filter(Boolean);
+  // C drops a leading zero: 0x5 is the byte 05.
+  const digits = parts.map((part) => part.replace(/^0x(.)$/, '0$1').replace(/^0x/, '')).join('');
+  const fits = bytes === undefined || digits.length === bytes * 2;
+  return fits && /^([0-9a-f]{2})*$/.test(digits) ? digits : undefined;
+}
+
+export function hexOfBase64(base64: string): string {
+  return [...atob(base64)].map((byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join('');
+}
+
+export function base64OfHex(hex: string): string {
+  return btoa(hex.replace(/../g, (byte) => String.fromCharCode(Number.parseInt(byte, 16))));
+}

@@ -1,0 +1,22 @@
+// The components that all views are made of.
+export { Button, type Icon } from './Button.tsx';
+export { Chart, type Series } from './Chart.tsx';
+export { Code, Command, CopyButton, Secret } from './Copy.tsx';
+export { ConfirmDialog, Dialog } from './Dialog.tsx';
+export { Form, useValues } from './Form.tsx';
+export { Badge, Empty, Loaded, Meter, Notice, type Tone } from './feedback.tsx';
+export {
+  CheckField,
+  NumberField,
+  type Options,
+  SearchBox,
+  Select,
+  SelectField,
+  TagsField,
+  TextField,
+} from './fields.tsx';
+export { Card, Facts, Page, Stat, Tabs } from './layout.tsx';
+export { ApplicationField, ProfileField, TenantField } from './pickers.tsx';
+export { type Column, Pager, pageQuery, Table } from './Table.tsx';
+export { Toasts, toast } from './Toasts.tsx';
+export { Ago, Hex, Name, Tags } from './values.tsx';
