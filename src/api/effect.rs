@@ -3,6 +3,7 @@
 use secrets::Secret;
 use store::Proposal;
 
+use crate::wire::EliasPeer;
 use crate::{ApiError, ListRequest, Outcome, Scan};
 
 /// Identifies an API call. The I/O layer assigns these IDs, which are unique until the node
@@ -112,6 +113,61 @@ pub enum ClusterRequest {
         /// Whether to end all device sessions, so that every device has to activate again.
         end_sessions: bool,
     },
+    /// Ask members about themselves, or tell one to drain.
+    Members(MemberRequest),
+    /// Answer in the format of EliasDB.
+    Elias(EliasRequest),
+}
+
+/// A request that this node passes on to other nodes. Each `member` is a name, with or without
+/// `@host`, or a raft id. An empty one means this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberRequest {
+    /// Collect the reports of all members.
+    List,
+    /// Fetch the recent log of a member.
+    Log {
+        /// The member.
+        member: String,
+        /// Fetch only lines with a higher sequence number.
+        after: u64,
+    },
+    /// Say what would follow from draining or removing a member.
+    Preview {
+        /// The member.
+        member: String,
+    },
+    /// Drain a member, or put it back into service.
+    Drain {
+        /// The member.
+        member: String,
+        /// Whether to end the drain.
+        undo: bool,
+    },
+    /// Ping another node.
+    Ping {
+        /// A member, or any node as `name@host`, `name@host:port` or `host:port`.
+        target: String,
+    },
+}
+
+/// The operations of EliasDB's cluster API.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EliasRequest {
+    /// List the members, and those that have failed.
+    State,
+    /// List the URLs of the members' terminals.
+    MemberInfos,
+    /// Return this node's recent log.
+    Log,
+    /// Leave the lines so far out of [`Self::Log`].
+    ClearLog,
+    /// Ping another node.
+    Ping(EliasPeer),
+    /// Form one cluster with another node.
+    Join(EliasPeer),
+    /// Remove the member with this name.
+    Eject(String),
 }
 
 /// An authorised call to which the node's MQTT broker must respond.

@@ -12,6 +12,7 @@ use cluster::join::{JOINED, LEFT, REMOVED};
 use serde_json::{Value, json};
 
 use super::cookie::CookieCommand;
+use super::members;
 use super::mqtt_limits::MqttLimits;
 use super::netsplit;
 use super::print::{Printer, clean, table};
@@ -53,6 +54,20 @@ pub(super) enum ClusterCommand {
     Remove {
         /// Name or raft id of the member.
         node: String,
+        /// Only show what would follow.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Move a member's gateways, MQTT clients and leadership to other nodes.
+    Drain {
+        /// Name or raft id of the member.
+        node: String,
+        /// Stop draining, so that the member accepts traffic again.
+        #[arg(long)]
+        undo: bool,
+        /// Only show what would follow.
+        #[arg(long, conflicts_with = "undo")]
+        dry_run: bool,
     },
     /// Create a new single-node cluster from this node's data. Use this command if a majority of
     /// the nodes is permanently lost.
@@ -74,6 +89,21 @@ pub(super) enum ClusterCommand {
         /// Also show each member's address, boot count and number of missing log entries.
         #[arg(long)]
         detailed: bool,
+    },
+    /// Show each member's version, state, memory, disk and alerts.
+    Members,
+    /// Check that the server reaches another node, and that both have the same cookie.
+    Ping {
+        /// A member by name or raft id, or any node as name@host, name@host:port or host:port.
+        node: String,
+    },
+    /// Show the last 500 lines of a member's log.
+    Log {
+        /// Name or raft id of the member; by default, the node that this command talks to.
+        node: Option<String>,
+        /// Keep printing new lines.
+        #[arg(long, short)]
+        follow: bool,
     },
     /// Show which nodes can reach each other, and which nodes have a quorum.
     Netsplit,
@@ -123,27 +153,21 @@ pub(super) fn cluster(
             let response = client.post("/api/v1/cluster/standalone", &json!({}))?;
             out.done(response["message"].as_str().unwrap_or_default(), &response)
         }
-        ClusterCommand::Remove { node } => remove(&node, client, out),
+        ClusterCommand::Remove { node, dry_run: false } => remove(&node, client, out),
+        ClusterCommand::Remove { node, dry_run: true } => {
+            members::preview(&node, "remove", client, out)
+        }
+        ClusterCommand::Drain { node, dry_run: true, .. } => {
+            members::preview(&node, "drain", client, out)
+        }
+        ClusterCommand::Drain { node, undo, .. } => members::drain(&node, undo, client, out),
+        ClusterCommand::Members => members::list(client, out),
+        ClusterCommand::Ping { node } => members::ping(&node, client, out),
+        ClusterCommand::Log { node, follow } => members::log(node, follow, client, out),
         ClusterCommand::Recover { accept_data_loss, end_sessions } => {
             recover(accept_data_loss, end_sessions, client, out)
         }
-        ClusterCommand::Status => {
-            let info = client.get("/api/v1/cluster")?;
-            if out.json {
-                return out.line(&with_lists(&info).to_string());
-            }
-            out.line(&status_line(&info))?;
-            for line in members(&info, true) {
-                out.line(&line)?;
-            }
-            let quorum = if info["quorum"] == json!(true) { "yes" } else { "NO" };
-            out.line(&format!("quorum: {quorum}"))?;
-            if let Some(line) = full_disks(&info) {
-                out.line(&line)?;
-            }
-            advise(&info);
-            Ok(())
-        }
+        ClusterCommand::Status => status(client, out),
         ClusterCommand::List { detailed } => {
             let info = client.get("/api/v1/cluster")?;
             if out.json {
@@ -162,6 +186,24 @@ pub(super) fn cluster(
         ClusterCommand::Upgrade { command } => upgrade::upgrade(command.as_ref(), client, out),
         ClusterCommand::Cookie { .. } => Ok(()),
     }
+}
+
+fn status(client: &Client, out: &Printer) -> Result<(), CliError> {
+    let info = client.get("/api/v1/cluster")?;
+    if out.json {
+        return out.line(&with_lists(&info).to_string());
+    }
+    out.line(&status_line(&info))?;
+    for line in members(&info, true) {
+        out.line(&line)?;
+    }
+    let quorum = if info["quorum"] == json!(true) { "yes" } else { "NO" };
+    out.line(&format!("quorum: {quorum}"))?;
+    if let Some(line) = full_disks(&info) {
+        out.line(&line)?;
+    }
+    advise(&info);
+    Ok(())
 }
 
 fn join(node: &str, discard_local: bool, client: &Client, out: &Printer) -> Result<(), CliError> {

@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use api::wire::{DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now};
 use cluster::cookie_rotation::{Report, Step};
 use host::env::world::{StateFile, World};
@@ -20,6 +21,7 @@ use crate::listeners::{MqttListener, TcpConnection, TcpListenerBound};
 use crate::partition::LinkFilter;
 use crate::system_clock::SystemClock;
 use crate::udp::UdpSocketBound;
+use crate::{machine_usage, recent_log};
 
 /// Receive buffer size of each UDP socket for gateways, in bytes. The buffer is large enough to
 /// absorb a burst of datagrams.
@@ -225,6 +227,18 @@ impl World for RealWorld {
         let cookies = self.cookies.clone().ok_or("there is no data folder")?;
         let turned = tokio::task::spawn_blocking(move || cookies.turn(&step));
         turned.await.map_err(|error| error.to_string())?
+    }
+
+    async fn usage(&self) -> (Option<MemoryUsage>, Option<DiskUsage>) {
+        let folder = self.folder.clone();
+        let measured = tokio::task::spawn_blocking(move || {
+            (machine_usage::memory(), folder.and_then(|folder| machine_usage::disk(folder.path())))
+        });
+        measured.await.unwrap_or_default()
+    }
+
+    fn recent_log(&self, after: u64) -> MemberLog {
+        recent_log::after(after)
     }
 
     fn explain(&self, why: &str) {

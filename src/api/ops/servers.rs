@@ -6,7 +6,7 @@ use serde::Deserialize;
 use super::membership::named_node;
 use crate::action::{Action, Task};
 use crate::context::RequestContext;
-use crate::effect::ClusterRequest;
+use crate::effect::{ClusterRequest, MemberRequest};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, ResponseFormat, delete, get, post, schema};
@@ -24,23 +24,19 @@ const WARNING: &str = "Database on the node you enter will be DELETED, then it w
 pub struct ListServers;
 
 impl Endpoint for ListServers {
-    type Response = wire::ClusterInfo;
+    type Response = wire::ClusterMembers;
     const KIND: Kind = Kind::AlwaysLocal;
     const ACCESS: Access = Access::ClusterRead;
 
     fn routes() -> Vec<Binding<Self>> {
         vec![
-            get(
-                "/api/servers",
-                "The members, with the memory and the disk of the node that answers.",
-                |_| Ok(Self),
-            )
-            .form(ResponseFormat::Servers),
+            get("/api/servers", "The members, with their memory, disk and alerts.", |_| Ok(Self))
+                .form(ResponseFormat::Servers),
         ]
     }
 
     fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Describe)))
+        Ok(Action::Defer(Task::Host(ClusterRequest::Members(MemberRequest::List))))
     }
 }
 

@@ -9,6 +9,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 
+use api::wire::{DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now};
 use cluster::cookie_rotation::{Report, Step};
 use openraft_rt::AsyncRuntime;
@@ -167,6 +168,17 @@ pub trait World: Clone + Send + Sync + 'static {
     fn rotate_cookie(&self, step: Step) -> impl Future<Output = Result<Report, String>> + Send {
         drop(step);
         async { Err("this node cannot store a cookie".to_owned()) }
+    }
+
+    /// Measures the machine's memory, and the disk under the data folder. A figure that the system
+    /// does not tell is `None`.
+    fn usage(&self) -> impl Future<Output = (Option<MemoryUsage>, Option<DiskUsage>)> + Send {
+        std::future::ready((None, None))
+    }
+
+    /// Returns the process's recent log lines whose sequence number is above `after`.
+    fn recent_log(&self, after: u64) -> MemberLog {
+        MemberLog { next: after, ..MemberLog::default() }
     }
 
     /// Stores a value durably, replacing any previous value. Passing `None` deletes the value.

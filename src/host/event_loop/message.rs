@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::wire::MembershipResponse;
+use api::wire::{MemberReport, MembershipResponse};
 use api::{ApiError, CallId, Outcome, Scan};
 use broker::StreamId;
 use bytes::Bytes;
@@ -85,6 +85,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
     },
     /// Report how many frames the node has refused because their gateway is not registered.
     CountRefused(OnceTx<R, u64>),
+    /// Report the figures that [`node::Node`] knows about itself.
+    Report(OnceTx<R, MemberReport>),
     /// Stop the node for the given reason.
     End(StopReason),
     /// The response to an API call. This variant is for calls that this crate handles itself,

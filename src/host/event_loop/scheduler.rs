@@ -164,6 +164,10 @@ impl<W: World> EventLoop<W> {
                         self.node.unregistered_frames(),
                     );
                 }
+                Local::Report(to) => {
+                    let report = self.node.member_report(self.world.now());
+                    crate::raft::machine::respond::<W::Runtime, _>(to, report);
+                }
                 Local::End(ended) => self.fatal.raise(ended),
                 Local::Response(call, reply) => {
                     let reply = reply.map(|outcome| self.node.completed(outcome));

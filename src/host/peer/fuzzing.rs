@@ -76,6 +76,7 @@ fn build<R: AsyncRuntime>(request: Request) {
         | Request::MayJoin
         | Request::Merge { .. }
         | Request::Lags
+        | Request::Member(_)
         | Request::Cookie(_)
         | Request::LogSummary => {}
     }

@@ -5,7 +5,7 @@
 //! that belongs to a different cluster is never sent this cluster's log entries or event records.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use clock::{Duration, Instant};
@@ -20,6 +20,8 @@ use crate::env::disk::Disk;
 use crate::env::mailbox::Mailbox;
 use crate::env::runtime::{AsyncRuntime, detach, once};
 use crate::env::world::{StateFile, World};
+use crate::event_loop::api_queue::ApiSender;
+use crate::event_loop::load::Load;
 use crate::event_loop::message::{Local, ProposerMessage};
 use crate::event_loop::metrics::ProposalStats;
 use crate::membership::bootstrap::BootstrapMessage;
@@ -86,6 +88,11 @@ pub(crate) struct MemberContext<W: World> {
     /// A cluster can be rebuilt from a backup or from a surviving node's data. If this cluster was
     /// rebuilt and a node of the old cluster is still running, this field records that node.
     pub(crate) parent: ParentCluster,
+    /// The queue of this node's API, for what other members ask on behalf of an operator.
+    pub(crate) callers: ApiSender<W::Runtime>,
+    pub(crate) load: Arc<Load>,
+    /// The sequence number of the last log line that EliasDB's API leaves out.
+    pub(crate) log_cleared: AtomicU64,
 }
 
 /// Handles requests and one-way messages from other nodes.
@@ -220,6 +227,7 @@ impl<W: World> RpcHandler for PeerRpc<W> {
                 .unwrap_or(Response::No(Rejection::NotReady)),
             Request::Cookie(step) => self.peers.take_cookie_step(caller, step).await,
             Request::Lags => context.own_lags(),
+            Request::Member(call) => context.answer_member(&self.peers, caller, call).await,
             Request::LogSummary => context.log_summary(&self.peers, caller).await,
         }
     }

@@ -187,6 +187,7 @@ fn unexpected<R: AsyncRuntime>(response: &Response) -> RPCError<TypeConfig<R>> {
         | Response::Cookie(_)
         | Response::Fingerprints(_)
         | Response::Merged(_)
+        | Response::Member(_)
         | Response::EventsMissing { .. } => RPCError::Network(NetworkError::from_string(text)),
     }
 }

@@ -109,6 +109,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             | Request::MayJoin
             | Request::Merge { .. }
             | Request::Lags
+            | Request::Member(_)
             | Request::Cookie(_)
             | Request::LogSummary => return None,
         })

@@ -1,7 +1,11 @@
 //! Carries out the operator's commands `cluster join`, `leave`, `remove` and `status` on a running
-//! node. The submodule `join` handles `cluster join`.
+//! node. The submodule `join` handles `cluster join`, `members` and `ping` what is asked of other
+//! nodes, and `eliasdb` the same in the format of EliasDB.
 
+mod eliasdb;
 mod join;
+mod members;
+mod ping;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -142,6 +146,8 @@ impl<W: World> MembershipApi<W> {
             }
             ClusterRequest::Remove { member } => self.remove(context, &member).await.into(),
             ClusterRequest::Recover { end_sessions } => self.recover(context, end_sessions).await?,
+            ClusterRequest::Members(request) => self.serve_members(context, request).await.into(),
+            ClusterRequest::Elias(request) => self.serve_elias(context, request).await?,
         })
     }
 

@@ -5,7 +5,7 @@ mod tasks;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use cluster::discovery::{DiscoveryState, Lookup};
@@ -358,6 +358,9 @@ impl<W: World> Member<W> {
             queued_messages,
             proposals: Arc::default(),
             parent: ParentCluster::default(),
+            callers: callers.clone(),
+            load: Arc::clone(&load),
+            log_cleared: AtomicU64::new(0),
         });
         rpc.context.set(Arc::clone(&context)).ok();
         address_gossip::spawn(&peers, listed, first_failure.clone());

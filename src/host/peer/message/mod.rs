@@ -7,6 +7,7 @@
 //! supports.
 
 pub(crate) mod log_state;
+pub(crate) mod member;
 pub(crate) mod merge;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -18,6 +19,7 @@ use minicbor::{Decode, Encode};
 use store::Id;
 
 use log_state::{LogState, LogSummary};
+use member::MemberCall;
 use merge::{FingerprintPage, MergeRequest};
 
 use crate::raft::wire::{
@@ -283,6 +285,9 @@ pub(crate) enum Request {
         #[n(1)]
         step: MergeRequest,
     },
+    /// Asks another member about itself, or tells it to drain. Only an operator's call sends this.
+    #[n(17)]
+    Member(#[n(0)] MemberCall),
     /// Asks another member to perform one step of rotating the cluster cookie.
     #[n(60)]
     Cookie(#[n(0)] cluster::cookie_rotation::Step),
@@ -373,6 +378,9 @@ pub(crate) enum Response {
     /// The number of events that the cluster has taken from [`MergeRequest::Events`].
     #[n(14)]
     Merged(#[n(0)] u64),
+    /// The report or the log that [`Request::Member`] has asked for, in the JSON of the API.
+    #[n(15)]
+    Member(#[n(0)] String),
     /// The response to [`Request::Cookie`]. The node performs the requested step of the cookie
     /// rotation, and saves the result to disk before responding.
     #[n(60)]

@@ -1,0 +1,113 @@
+//! Answers what an operator asks this node through any member: its figures, its log, a drain.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use api::wire::MemberReport;
+use api::{ApiError, Credentials, Operation, Outcome, ops};
+use serde::Serialize;
+
+use crate::env::runtime::once;
+use crate::env::world::World;
+use crate::event_loop::api_queue;
+use crate::event_loop::message::{CallReply, Local};
+use crate::peer::Peers;
+use crate::peer::acceptor::Caller;
+use crate::peer::message::member::MemberCall;
+use crate::peer::message::{Rejection, Response};
+use crate::peer::rpc::MemberContext;
+
+impl<W: World> MemberContext<W> {
+    /// Calls this node's API with the rights of a global administrator. The node that has received
+    /// the operator's call has checked the operator's rights.
+    pub(crate) async fn call_api(&self, peers: &Peers<W>, operation: Operation) -> CallReply {
+        let (response, reply) = once::<W::Runtime, _>();
+        let waiting = Arc::new(());
+        let to = api_queue::Caller { response, caller: Arc::downgrade(&waiting) };
+        self.callers.send(Credentials::Local, operation, to);
+        let outcome = reply.await.unwrap_or(Err(ApiError::UnknownOutcome))?;
+        drop(waiting);
+        Ok(self.corrected(peers, outcome).await)
+    }
+
+    /// Answers another member. A node that merely knows the cookie gets nothing.
+    pub(crate) async fn answer_member(
+        &self,
+        peers: &Peers<W>,
+        caller: &Caller,
+        call: MemberCall,
+    ) -> Response {
+        if peers.member(caller.key).is_none() {
+            return Response::No(Rejection::NotReady);
+        }
+        self.answer(peers, call).await
+    }
+
+    /// Answers a call, whether it comes from this node or from another member.
+    pub(crate) async fn answer(&self, peers: &Peers<W>, call: MemberCall) -> Response {
+        let operation = match call {
+            MemberCall::Report => {
+                let report = self.report(peers).await;
+                return report.map_or(Response::No(Rejection::NotReady), |report| json(&report));
+            }
+            MemberCall::Log { after } => return json(&peers.world().recent_log(after)),
+            MemberCall::Drain => ops::Drain.into(),
+            MemberCall::EndDrain => ops::EndDrain.into(),
+        };
+        match self.call_api(peers, operation).await {
+            Ok(_) => Response::Yes,
+            Err(error) => Response::No(Rejection::Refused(error.to_string())),
+        }
+    }
+
+    async fn report(&self, peers: &Peers<W>) -> Option<MemberReport> {
+        let (to, report) = once::<W::Runtime, _>();
+        self.local.push(Local::Report(to));
+        let report: MemberReport = report.await.ok()?;
+        let Ok(Outcome::Health(health)) = self.call_api(peers, ops::GetHealth.into()).await else {
+            return None;
+        };
+        let (memory, disk) = peers.world().usage().await;
+        Some(MemberReport {
+            state: health.state,
+            reason: health.reason,
+            load: self.load.percent(peers.now()),
+            url: url(&report.url, self.address.host()),
+            memory,
+            disk,
+            ..report
+        })
+    }
+}
+
+fn json(value: &impl Serialize) -> Response {
+    let failed = |error: serde_json::Error| Response::No(Rejection::Refused(error.to_string()));
+    serde_json::to_string(value).map_or_else(failed, Response::Member)
+}
+
+/// Returns the URL of an HTTP listener, or an empty text if the system has chosen its port.
+///
+/// * `host`: where the other members reach this node; it stands in for `0.0.0.0` and `[::]`.
+fn url(listener: &str, host: &str) -> String {
+    let Ok(listener) = listener.parse::<SocketAddr>() else { return String::new() };
+    let host = host.trim_matches(['[', ']']);
+    match (listener.port(), listener.ip().is_unspecified()) {
+        (0, _) => String::new(),
+        (_, false) => format!("http://{listener}"),
+        (port, true) if host.contains(':') => format!("http://[{host}]:{port}"),
+        (port, true) => format!("http://{host}:{port}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_on_all_interfaces_is_named_by_the_host_of_the_node() {
+        assert_eq!(url("0.0.0.0:8080", "n1.example"), "http://n1.example:8080");
+        assert_eq!(url("[::]:8080", "fd00::1"), "http://[fd00::1]:8080");
+        assert_eq!(url("127.0.0.1:8080", "n1.example"), "http://127.0.0.1:8080");
+        assert_eq!(url("0.0.0.0:0", "n1.example"), "");
+    }
+}

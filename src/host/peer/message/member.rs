@@ -1,0 +1,25 @@
+//! What one member asks of another on behalf of an operator.
+
+use minicbor::{Decode, Encode};
+
+/// A question to a member about itself, or an order to drain. An older version cannot decode the
+/// request and says so.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum MemberCall {
+    /// Asks for the member's [`api::wire::MemberReport`].
+    #[n(0)]
+    Report,
+    /// Asks for the member's [`api::wire::MemberLog`].
+    #[n(1)]
+    Log {
+        /// Only lines with a higher sequence number are wanted.
+        #[n(0)]
+        after: u64,
+    },
+    /// Tells the member to drain.
+    #[n(2)]
+    Drain,
+    /// Tells the member to serve again.
+    #[n(3)]
+    EndDrain,
+}
