@@ -1,0 +1,116 @@
+// Chromium, and the checks that apply to every page that a test opens.
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import axe from 'axe-core';
+import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
+import { PATIENCE_MS, SOURCES } from './env.ts';
+
+const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
+const WIDE = { width: 1280, height: 800 };
+const NARROW = { width: 390, height: 844 };
+
+export interface Look {
+  /** The screen of a phone. */
+  isNarrow?: boolean;
+  isDark?: boolean;
+}
+
+export function launch(): Promise<Browser> {
+  const folders = (process.env.PATH ?? '').split(delimiter);
+  const candidates = NAMES.flatMap((name) => folders.map((folder) => join(folder, name)));
+  const executablePath = process.env.CHROMIUM ?? candidates.find((path) => existsSync(path));
+  if (!executablePath) throw new Error('no chromium on PATH: install it, or set CHROMIUM');
+  const args = [
+    '--disable-gpu',
+    '--disable-quic',
+    '--no-proxy-server',
+    '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+  ];
+  return chromium.launch({ executablePath, args });
+}
+
+/** Runs in the page. Reports markup that came from a name, and inline scripts. */
+function watchDocument(): void {
+  new MutationObserver(() => {
+    const found = document.querySelector('[data-injected], script:not([src])');
+    if (found) console.error(`not escaped: ${found.outerHTML}`);
+  }).observe(document, { childList: true, subtree: true });
+}
+
+/** Opens a browser profile. Whatever no page may do is added to `faults`. */
+export async function newContext(
+  browser: Browser,
+  origin: string,
+  look: Look,
+  faults: Set<string>,
+) {
+  const context = await browser.newContext({
+    viewport: look.isNarrow ? NARROW : WIDE,
+    colorScheme: look.isDark ? 'dark' : 'light',
+    reducedMotion: 'reduce',
+    locale: 'en-GB',
+    timezoneId: 'UTC',
+    permissions: ['clipboard-read', 'clipboard-write'],
+  });
+  context.setDefaultTimeout(PATIENCE_MS);
+  await context.addInitScript(watchDocument);
+  context.on('request', (request) => {
+    const url = new URL(request.url());
+    const isLocal = url.hostname === '127.0.0.1' || ['data:', 'blob:'].includes(url.protocol);
+    if (!isLocal) faults.add(`request to an outside address: ${url}`);
+  });
+  context.on('response', (response) => {
+    const status = response.status();
+    const isMissingAsset = status === 404 && response.url().includes('/assets/');
+    if (isMissingAsset || status === 405 || status === 500) {
+      faults.add(`status ${status}: ${response.url()}`);
+    }
+  });
+  // The browser also reports violations of the content security policy here. Refused calls and
+  // dead nodes are what many tests are about.
+  context.on('console', (message) => {
+    const isFault = message.type() === 'error' && !message.text().startsWith('Failed to load');
+    if (isFault) faults.add(`console: ${message.text()}`);
+  });
+  context.on('weberror', (thrown) => faults.add(`uncaught: ${thrown.error().stack}`));
+  if (SOURCES) await serveSources(context, origin, SOURCES);
+  return context;
+}
+
+/** Answers the requests for the page's files in place of the node, under the node's policy. */
+async function serveSources(context: BrowserContext, url: string, files: Map<string, Uint8Array>) {
+  const policy = (await fetch(url, { method: 'HEAD' })).headers.get('content-security-policy');
+  const headers: Record<string, string> = policy ? { 'content-security-policy': policy } : {};
+  const types = { html: 'text/html', js: 'text/javascript', css: 'text/css', svg: 'image/svg+xml' };
+  const fileOf = ({ pathname }: URL) => pathname.replace(/\/$/, '/index.html').slice(1);
+  await context.route(
+    (wanted) => files.has(fileOf(wanted)),
+    (route) => {
+      const file = fileOf(new URL(route.request().url()));
+      const contentType = types[file.split('.').pop() as keyof typeof types];
+      return route.fulfill({ headers, contentType, body: Buffer.from(files.get(file) ?? []) });
+    },
+  );
+}
+
+/** Returns the serious and critical violations that axe-core finds in what the page shows now. */
+export async function violations(page: Page): Promise<string[]> {
+  await page.evaluate(`if (!window.axe) { ${axe.source} }`);
+  const found = await page.evaluate<axe.AxeResults>(`axe.run({ resultTypes: ['violations'] })`);
+  return found.violations
+    .filter(({ impact }) => impact === 'serious' || impact === 'critical')
+    .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html}: ${node.failureSummary}`));
+}
+
+export async function assertAccessible(page: Page): Promise<void> {
+  assert.deepEqual(await violations(page), []);
+}
+
+/** Fills in the login form, and waits for the navigation. */
+export async function logInByClick(page: Page, login: { email: string; password: string }) {
+  await page.getByLabel('User').fill(login.email);
+  await page.getByLabel('Password').fill(login.password);
+  await page.getByRole('button', { name: 'Log in', exact: true }).click();
+  await page.locator('nav[aria-label="Main"]').waitFor({ state: 'attached' });
+}
