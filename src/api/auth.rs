@@ -10,7 +10,7 @@ use store::{Id, State};
 
 use super::call::Credentials;
 use super::error::ApiError;
-use super::login::{Login, RevokedLogins};
+use super::login::{Login, RevokedLogins, login_id};
 
 /// The prefix of every API key. An API key has the form `tk_<id>_<secret>`.
 pub(super) const API_KEY_PREFIX: &str = "tk_";
@@ -120,7 +120,8 @@ pub(super) fn identify(
     }
     let hash = digest(token.as_bytes());
     let login = Login::of_token(vault, token).ok_or_else(unknown)?;
-    if !logins.is_valid(&hash, &login, now.wall) {
+    let is_logged_out = state.is_logged_out(login.user, login_id(&hash));
+    if is_logged_out || !logins.is_valid(&hash, &login, now.wall) {
         return Err(unknown());
     }
     let user = state.user(login.user);

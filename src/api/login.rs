@@ -6,10 +6,9 @@
 //! node can verify a token's signature, even after a restart.
 //!
 //! Changing a password revokes all of that user's login tokens on all nodes. Deactivating a user
-//! also revokes all of that user's tokens. A logout affects only the node that handled it. A node
-//! keeps its list of logged-out tokens only in memory. After a restart, a node therefore forgets
-//! all logouts and accepts the affected tokens again. To log a user out on every node, change that
-//! user's password.
+//! also revokes all of that user's tokens. A logout goes through the Raft log, and holds on all
+//! nodes. Until an upgrade has enabled [`store::Feature::Logouts`], it holds only on the node that
+//! handled it, and only until that node restarts.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +19,7 @@ use secrets::Vault;
 use store::Id;
 
 /// How long a login is valid.
-pub(super) const LOGIN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+pub const LOGIN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of logged-out tokens in a node's revocation list. When the revocation list is
 /// full, the node evicts the token that expires first.
 const LOGOUTS_MAX: usize = 10_000;
@@ -81,6 +80,11 @@ impl Login {
             ends: WallTime::from_unix_micros(i64::from_be_bytes(*ends)),
         })
     }
+}
+
+/// Returns the identifier under which a logout is replicated: the first half of its token's hash.
+pub(super) fn login_id(hash: &[u8; 32]) -> Id {
+    Id(core::array::from_fn(|at| hash[at]))
 }
 
 /// The login tokens that have been revoked by logging out on this node.

@@ -14,7 +14,7 @@ use client::{CliError, SOCKET};
 use demo::DemoArgs;
 use futures_util::FutureExt as _;
 use rest::NodeHandle;
-use rest::{HttpError, HttpServer, HttpSettings};
+use rest::{HttpError, HttpServer, HttpSettings, Page, PageFile};
 use runtime::Running;
 use runtime::Supervisor;
 use runtime::config::{Config, ConfigError, RawSettings};
@@ -119,7 +119,11 @@ impl ServeArgs {
 }
 
 /// Runs a node until a shutdown signal arrives or the node cannot continue.
-pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, CliError> {
+pub(super) fn run(
+    args: &ServeArgs,
+    data: Option<&Path>,
+    page: &'static [PageFile],
+) -> Result<ExitCode, CliError> {
     let signals =
         Signals::install().map_err(|error| CliError::Serve(format!("signals: {error}")))?;
     let config = await_network(&args.source(data)?);
@@ -127,7 +131,7 @@ pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, Cli
     start_logging(&config.serve.log_level)?;
     config.warnings.iter().for_each(|remark| tracing::warn!("{remark}"));
     raise_file_limit();
-    runtime()?.block_on(serve(&config, &signals, args.until_stdin_ends))
+    runtime()?.block_on(serve(&config, page, &signals, args.until_stdin_ends))
 }
 
 /// Builds the node's configuration from the settings. If the machine has no network address yet, as
@@ -171,6 +175,8 @@ fn raise_file_limit() {
 }
 
 fn start_logging(level: &str) -> Result<(), CliError> {
+    use tracing_subscriber::layer::SubscriberExt as _;
+    use tracing_subscriber::util::SubscriberInitExt as _;
     // At INFO level, openraft logs every step that it takes. While a cluster member is down,
     // openraft logs more than ten warnings per second. Suppress openraft's messages below ERROR
     // level, unless the `log.level` setting mentions openraft explicitly.
@@ -186,12 +192,13 @@ fn start_logging(level: &str) -> Result<(), CliError> {
         .log_internal_errors(false)
         .with_ansi(std::io::stderr().is_terminal());
     // If logging is already set up in this process, as in tests, the first setup stays in effect.
-    let _ = subscriber.try_init();
+    let _ = subscriber.finish().with(runtime::RecentLog).try_init();
     Ok(())
 }
 
 async fn serve(
     config: &Config,
+    files: &'static [PageFile],
     signals: &Signals,
     until_stdin_ends: bool,
 ) -> Result<ExitCode, CliError> {
@@ -211,6 +218,12 @@ async fn serve(
         https: config.serve.https.zip(config.serve.tls.clone()),
         socket: Some(prepared.folder().path().join(SOCKET)),
         connections_max: config.serve.http_connections_max,
+        page: Page {
+            files,
+            map_tiles: config.serve.map_tiles.template.clone(),
+            map_origin: config.serve.map_tiles.origin.clone(),
+            map_attribution: config.serve.map_attribution.clone(),
+        },
         ..HttpSettings::default()
     };
     let http = HttpServer::start(node.clone(), settings).await;
@@ -333,6 +346,9 @@ async fn print_banner(running: Running, node: &NodeHandle, http: &HttpServer, co
     if let Some(address) = http.https() {
         say!("  https     tcp {address}");
     }
+    if let Some(address) = http.addresses().first() {
+        say!("  page      {}", page_url(*address));
+    }
     if let Some(password) = &running.new_password {
         // Print the password only on a terminal, so that it never ends up in a service log.
         if std::io::stderr().is_terminal() {
@@ -340,5 +356,16 @@ async fn print_banner(running: Running, node: &NodeHandle, http: &HttpServer, co
         } else {
             say!("  user      admin, password in {}", running.password_file.display());
         }
+    } else {
+        let command = format!("tern --data {} user reset-password admin", data.display());
+        say!("  login     if you have no password: {command}");
+    }
+}
+
+/// Returns the URL under which a browser on this machine finds the web page.
+fn page_url(address: SocketAddr) -> String {
+    match address.ip().is_unspecified() {
+        true => format!("http://localhost:{}/", address.port()),
+        false => format!("http://{address}/"),
     }
 }

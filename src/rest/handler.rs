@@ -1,7 +1,6 @@
 //! Handles HTTP requests: identifies the caller, parses the request, and calls the node.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,6 +11,7 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::{FromRequestParts, Query, RawPathParams};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use axum::routing::{MethodRouter, delete, get, post, put};
 use secrets::Secret;
@@ -19,8 +19,10 @@ use secrets::Secret;
 use super::json::parse_body;
 use super::listener::HttpSettings;
 use super::metrics::HttpMetrics;
+use super::page::{self, Page};
 use super::response::{error_response, json_response, outcome_response, plain_error, with_type};
-use super::{backup, openapi, servers, stale, stream, websocket};
+use super::upload::{self, UnreadFile};
+use super::{backup, cookie, export_file, openapi, servers, stale, stream, websocket};
 use crate::node_handle::{CallResult, NodeHandle};
 
 /// Maximum size of a request body, in bytes.
@@ -48,19 +50,16 @@ pub(super) struct App {
     pub(super) node: NodeHandle,
     pub(super) counts: HttpMetrics,
     pub(super) routes: Vec<Arc<Route>>,
-    /// Path of the data folder. `/api/servers` reports the usage of the disk that holds this
-    /// folder.
-    pub(super) data: Option<PathBuf>,
     body_time_max: Duration,
     /// How long a WebSocket can be idle before the server sends a ping.
     pub(super) ping_every: Duration,
+    pub(super) page: Page,
 }
 
 impl App {
     /// Creates the web layer of a node.
     pub(super) fn new(
         node: NodeHandle,
-        data: Option<PathBuf>,
         settings: &HttpSettings,
     ) -> Arc<Self> {
         let routes = ops::routes().into_iter().map(Arc::new).collect();
@@ -69,9 +68,9 @@ impl App {
             node,
             counts: HttpMetrics::default(),
             routes,
-            data,
             body_time_max,
             ping_every,
+            page: settings.page.clone(),
         })
     }
 
@@ -95,9 +94,9 @@ impl App {
     }
 }
 
-/// Builds an axum router with all API routes.
+/// Builds an axum router with all API routes and the files of the web page.
 pub(super) fn router(app: &Arc<App>) -> Router {
-    let mut router = Router::new();
+    let mut router = page::add_routes(Router::new(), app);
     for route in &app.routes {
         let (app, own) = (Arc::clone(app), Arc::clone(route));
         let handler = move |request: Request<Body>| respond(app, own, request);
@@ -122,12 +121,16 @@ pub(super) fn router(app: &Arc<App>) -> Router {
         })
 }
 
-async fn respond(app: Arc<App>, route: Arc<Route>, request: Request<Body>) -> Response<Body> {
+async fn respond(app: Arc<App>, route: Arc<Route>, mut request: Request<Body>) -> Response<Body> {
     let (begun, mut waits) = (Instant::now(), false);
+    let file = UnreadFile::take(&route, &mut request, app.body_time_max);
     let response = match translate(&app, &route, request).await {
         Ok(request) => {
-            waits = request.operation.timeout_response().is_some();
-            execute(&app, &route, request).await
+            waits = file.is_some() || request.operation.timeout_response().is_some();
+            match file {
+                Some(file) => upload::respond(&app, request, file).await,
+                None => execute(&app, &route, request).await,
+            }
         }
         Err(Refused::Api(error)) => {
             app.refuse(error.reason());
@@ -148,6 +151,8 @@ pub(super) struct ApiRequest {
     pub(super) credentials: Credentials,
     pub(super) operation: Operation,
     pub(super) is_sse: bool,
+    /// Whether the client uses HTTPS, to this server or to a proxy.
+    is_https: bool,
     /// The handle for upgrading the connection to a WebSocket, if the client requested an upgrade.
     pub(super) upgrade: Option<WebSocketUpgrade>,
 }
@@ -170,7 +175,7 @@ async fn translate(
 ) -> Result<ApiRequest, Refused> {
     let (mut parts, body) = request.into_parts();
     let origin = parts.extensions.get::<Origin>().copied();
-    let mut credentials = credentials(&parts.headers, origin)?;
+    let mut credentials = credentials(route, &parts, origin)?;
     let mut params = Params::default();
     let path = RawPathParams::from_request_parts(&mut parts, &()).await;
     let path = path.map_err(|_| ApiError::invalid("path", "this is not UTF-8"))?;
@@ -206,7 +211,7 @@ async fn translate(
         }
         false => None,
     };
-    Ok(ApiRequest { credentials, operation, is_sse, upgrade })
+    Ok(ApiRequest { credentials, operation, is_sse, is_https: cookie::is_https(&parts), upgrade })
 }
 
 async fn read_body(
@@ -228,20 +233,38 @@ async fn read_body(
 
 /// Extracts the credentials from a request. Bearer tokens are accepted both over TCP and over the
 /// Unix socket. A request that arrives over the Unix socket without a token is treated as coming
-/// from the local operator.
-fn credentials(headers: &HeaderMap, origin: Option<Origin>) -> Result<Credentials, ApiError> {
+/// from the local operator. A bearer token wins over a cookie.
+fn credentials(
+    route: &Route,
+    request: &Parts,
+    origin: Option<Origin>,
+) -> Result<Credentials, ApiError> {
+    let headers = &request.headers;
     let given = headers.get(header::AUTHORIZATION);
     let given = given.or_else(|| headers.get("grpc-metadata-authorization"));
-    let Some(given) = given else {
+    let given = given.map(|given| {
+        let text = given.to_str().unwrap_or("").trim();
+        text.split_once(' ').unwrap_or(("", text))
+    });
+    let is_bearer = given.is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+    // Behind a proxy with a login of its own, a browser sends `Authorization: Basic`, too.
+    let in_cookie = cookie::token(headers).filter(|_| !is_bearer && !route.is_public);
+    let changes_cookie =
+        matches!(route.form, ResponseFormat::SetCookie | ResponseFormat::ClearCookie);
+    if in_cookie.is_some() || changes_cookie {
+        cookie::check_origin(request)?;
+    }
+    if let Some(token) = in_cookie {
+        return Ok(Credentials::Bearer(Secret::new(token.to_owned())));
+    }
+    let Some((_, token)) = given.filter(|_| is_bearer || !route.is_public) else {
         return Ok(match origin {
             Some(Origin::Socket) => Credentials::Local,
             Some(Origin::Network(_)) | None => Credentials::Anonymous,
         });
     };
-    let text = given.to_str().unwrap_or("").trim();
-    let (scheme, token) = text.split_once(' ').unwrap_or(("", text));
     let token = token.trim();
-    if !scheme.eq_ignore_ascii_case("bearer") || token.is_empty() || token.len() > 1_024 {
+    if !is_bearer || token.is_empty() || token.len() > 1_024 {
         let why = "give a token: Authorization: Bearer TOKEN".to_owned();
         return Err(ApiError::Unauthenticated(why));
     }
@@ -254,15 +277,22 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
             let routes: Vec<&Route> = app.routes.iter().map(AsRef::as_ref).collect();
             return json_response(StatusCode::OK, openapi::text(&routes));
         }
-        ResponseFormat::EventStream | ResponseFormat::WatchStream => {
+        ResponseFormat::EventStream | ResponseFormat::WatchStream | ResponseFormat::FrameStream => {
             return stream::respond(app, request).await;
         }
+        ResponseFormat::WebSettings => return app.page.settings(),
         ResponseFormat::Backup => return backup::respond(app, request).await,
+        ResponseFormat::DevicesCsv | ResponseFormat::DevicesJsonLines => {
+            return export_file::respond(app, route.form, request).await;
+        }
         ResponseFormat::Events if request.upgrade.is_some() => {
             return websocket::respond(app, request).await;
         }
         ResponseFormat::Events
         | ResponseFormat::Json
+        | ResponseFormat::ImportProgress
+        | ResponseFormat::SetCookie
+        | ResponseFormat::ClearCookie
         | ResponseFormat::Health
         | ResponseFormat::Servers
         | ResponseFormat::Metrics => {}
@@ -282,7 +312,11 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
         (Err(error), Some(again)) => again.respond(&app.node, error).await,
         (result, _) => (result, false),
     };
-    let mut response = response_to(app, route, result);
+    let mut response = response_to(app, route, result, request.is_https);
+    // Also after an error: without a quorum, a logout at least holds in this browser.
+    if route.form == ResponseFormat::ClearCookie {
+        cookie::clear(&mut response, request.is_https);
+    }
     if is_stale {
         response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
     }
@@ -290,11 +324,14 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
 }
 
 /// Converts the result of an API call into an HTTP response.
-fn response_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Body> {
+fn response_to(app: &App, route: &Route, result: CallResult, is_https: bool) -> Response<Body> {
     match result {
         Err(error) => {
             app.refuse(error.reason());
             error_response(&error)
+        }
+        Ok(Outcome::Login(login)) if route.form == ResponseFormat::SetCookie => {
+            cookie::set(&login, is_https)
         }
         Ok(Outcome::Metrics(metrics)) => {
             let text = app.counts.text(&metrics);
@@ -308,8 +345,8 @@ fn response_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Bo
             response.headers_mut().insert("x-load", health.load.into());
             response
         }
-        Ok(Outcome::Cluster(cluster)) if route.form == ResponseFormat::Servers => {
-            let list = servers::list(&cluster, app.data.as_deref());
+        Ok(Outcome::Members(cluster)) if route.form == ResponseFormat::Servers => {
+            let list = servers::list(&cluster);
             json_response(StatusCode::OK, list.to_string().into_bytes())
         }
         Ok(outcome) => outcome_response(&outcome),

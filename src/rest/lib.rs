@@ -6,21 +6,26 @@
 
 mod backup;
 mod connection_limit;
+mod cookie;
+mod export_file;
 mod handler;
+mod import_job;
 mod json;
 mod listener;
 mod metrics;
 mod node_handle;
 mod openapi;
+mod page;
 mod response;
 mod servers;
 mod stale;
 mod stream;
+mod upload;
 mod websocket;
 
-pub use json::camel_object;
 pub use listener::{HttpError, HttpServer, HttpSettings};
 pub use node_handle::{CallResult, NodeHandle};
+pub use page::{Page, PageFile};
 
 #[cfg(test)]
 mod input_tests;

@@ -28,6 +28,7 @@ use tower_service::Service;
 
 use super::connection_limit::{Admission, BusyBody, ConnectionSlots, Slot};
 use super::handler::{App, Origin, router};
+use super::page::Page;
 use super::response::plain_error;
 use crate::node_handle::NodeHandle;
 
@@ -56,6 +57,8 @@ pub struct HttpSettings {
     pub body_time_max: Duration,
     /// How long a WebSocket can be idle before the server sends a ping.
     pub ping_every: Duration,
+    /// The web page.
+    pub page: Page,
 }
 
 impl Default for HttpSettings {
@@ -69,6 +72,7 @@ impl Default for HttpSettings {
             head_time_max: Duration::from_secs(30),
             body_time_max: Duration::from_secs(20),
             ping_every: Duration::from_secs(15),
+            page: Page::default(),
         }
     }
 }
@@ -94,11 +98,16 @@ pub enum HttpError {
     },
 }
 
+/// Marks a request that arrived at the HTTPS listener.
+#[derive(Clone, Copy)]
+pub(super) struct OverTls;
+
 /// Data that every HTTP connection needs.
 #[derive(Clone)]
 struct Web {
     app: Arc<App>,
     routes: Router,
+    is_tls: bool,
     head_bytes_max: usize,
     head_time_max: Duration,
 }
@@ -118,10 +127,10 @@ impl HttpServer {
     ///
     /// * Errors: a TCP address is already in use, or the Unix socket cannot be created.
     pub async fn start(node: NodeHandle, settings: HttpSettings) -> Result<Self, HttpError> {
-        let data = settings.socket.as_ref().and_then(|socket| socket.parent());
-        let app = App::new(node, data.map(Path::to_owned), &settings);
+        let app = App::new(node, &settings);
         let web = Web {
             routes: router(&app),
+            is_tls: false,
             app,
             head_bytes_max: settings.head_bytes_max,
             head_time_max: settings.head_time_max,
@@ -149,7 +158,8 @@ impl HttpServer {
         }
         for (listener, tls) in listeners {
             let slots = Arc::clone(&slots);
-            tokio::spawn(serve_tcp(listener, tls, slots, web.clone(), stopped.clone()));
+            let web = Web { is_tls: tls.is_some(), ..web.clone() };
+            tokio::spawn(serve_tcp(listener, tls, slots, web, stopped.clone()));
         }
         Ok(Self { addresses, https, socket: settings.socket, _stop: stop })
     }
@@ -327,10 +337,13 @@ async fn serve_connection<S>(
 ) where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let Web { app, routes, head_bytes_max, head_time_max } = web;
+    let Web { app, routes, is_tls, head_bytes_max, head_time_max } = web;
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(origin);
+        if is_tls {
+            request.extensions_mut().insert(OverTls);
+        }
         let is_refused = slot.as_ref().is_some_and(|slot| slot.is_for_health)
             && !request.uri().path().starts_with("/health");
         let work = slot.as_ref().map(|slot| slot.work());

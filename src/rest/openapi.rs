@@ -5,13 +5,13 @@
 use std::sync::OnceLock;
 
 use api::http::{ResponseFormat, Route, SchemaFn, schema};
-use api::wire::{EventItem, WatchItem};
+use api::wire::{DeviceToImport, FileImportProgress, EventItem, WatchItem, WebSession, WebSettings};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
-use super::servers;
+use super::{cookie, servers};
 
 /// Suffix for the schema names of types that are used in requests. A field can be optional in a
 /// request but always present in a response. A type that is used in both requests and responses
@@ -47,6 +47,20 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     ("tenantId", QueryType::Text, "Only what belongs to this tenant."),
     ("applicationId", QueryType::Text, "Only what belongs to this application."),
     ("deviceProfileId", QueryType::Text, "Only devices with this profile."),
+    (
+        "state",
+        QueryType::Text,
+        "Only devices in this state: `ACTIVE`, `JOINING`, `SILENT`, `NEVER_SEEN`, `NO_KEYS` or \
+         `DISABLED`.",
+    ),
+    ("battery", QueryType::Text, "Only devices with `OK`, `LOW`, `EXTERNAL` or `UNKNOWN`."),
+    ("silentFor", QueryType::Int64, "Only devices whose last frame is this many seconds old."),
+    (
+        "ifUpdatedAt",
+        QueryType::Text,
+        "The `updatedAt` that you have read. If the object has been changed since, the answer is \
+         409. Until an upgrade is finished, two changes at the same moment can both succeed.",
+    ),
     ("userId", QueryType::Text, "Only tenants of this user."),
     (
         "orderBy",
@@ -66,6 +80,29 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     ("from", QueryType::Text, "The first DevEUI of the page: `nextFrom` of the page before."),
     ("keys", QueryType::Bool, "`true`: with root keys."),
     ("sessions", QueryType::Bool, "`true`: with sessions, their keys and their counters."),
+    (
+        "defaultApplicationId",
+        QueryType::Text,
+        "The application for new devices, unless the file names one that exists here.",
+    ),
+    (
+        "defaultDeviceProfileId",
+        QueryType::Text,
+        "The device profile for new devices, unless the file names one that exists here.",
+    ),
+    (
+        "columns[name]",
+        QueryType::Map,
+        "What a column of the file holds: `columns[Secret]=app_key`, `columns[Floor]=tag.floor`. \
+         `none` leaves it out.",
+    ),
+    ("sheet", QueryType::Text, "The sheet to read, if several sheets of a workbook list devices."),
+    ("newOnly", QueryType::Bool, "`true`: existing devices are not changed."),
+    ("replaceSession", QueryType::Bool, "`true`: the file replaces sessions and queues."),
+    ("replaceKeys", QueryType::Bool, "`true`: the file replaces keys of activated devices."),
+    ("allowKeyless", QueryType::Bool, "`true`: take devices without a key from a file with keys."),
+    ("keepGoing", QueryType::Bool, "`true`: import the valid rows even if others are refused."),
+    ("reverseEuis", QueryType::Bool, "`true`: reverse EUIs that are written backwards."),
     ("countOnly", QueryType::Bool, "`true`: only `totalCount`."),
     (
         "after",
@@ -78,6 +115,14 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
         QueryType::Bool,
         "`true`: if there is nothing, the answer waits for the next event, up to 25 s.",
     ),
+    ("cursor", QueryType::Text, "The `cursor` of an earlier answer: only what has come since."),
+    ("devAddr", QueryType::Text, "Only frames with this DevAddr."),
+    ("kind", QueryType::Text, "Only frames of this kind: `uplink`, `join` or `other`."),
+    ("outcome", QueryType::Text, "Only `accepted`, `buffered`, `repeated`, `refused` or `unknown`."),
+    ("problems", QueryType::Bool, "`true`: only frames whose `level` is `bad`."),
+    ("event", QueryType::Text, "Only events of this kind, like `up`."),
+    ("newestFirst", QueryType::Bool, "`true`: begin with the newest event, and go back."),
+    ("before", QueryType::Int64, "With `newestFirst`: only what has a lower `sequence`."),
     ("devEui", QueryType::Text, "Only this device, by DevEUI or name."),
     ("gatewayId", QueryType::Text, "Only this gateway, by its EUI."),
 ];
@@ -116,9 +161,19 @@ pub(super) fn document(routes: &[&Route]) -> Value {
         "servers": [{"url": "/"}],
         "components": {
             "schemas": schemas,
-            "securitySchemes": {"bearer": {"type": "http", "scheme": "bearer"}},
+            "securitySchemes": {
+                "bearer": {"type": "http", "scheme": "bearer"},
+                "cookie": {
+                    "type": "apiKey",
+                    "in": "cookie",
+                    "name": cookie::NAME,
+                    "description": "Set by POST /api/v1/session; over HTTPS its name begins with \
+                        `__Secure-`. That request, and every POST, PUT and DELETE with the cookie, \
+                        needs the header `X-Requested-With: tern`.",
+                },
+            },
         },
-        "security": [{"bearer": []}],
+        "security": [{"bearer": []}, {"cookie": []}],
         "paths": paths,
     })
 }
@@ -150,8 +205,10 @@ fn operation(route: &Route, responses: &mut Schemas, requests: &mut Schemas) -> 
         let schema = requests.schema(request);
         // Clients can omit a body whose schema has no fields.
         let is_needed = schema.get("$ref").or_else(|| schema.get("properties")).is_some();
-        operation["requestBody"] =
-            json!({"required": is_needed, "content": {"application/json": {"schema": schema}}});
+        let is_file = route.form == ResponseFormat::ImportProgress;
+        let content_type = if is_file { "application/octet-stream" } else { "application/json" };
+        let content = json!({content_type: {"schema": schema}});
+        operation["requestBody"] = json!({"required": is_needed || is_file, "content": content});
     }
     if route.is_public {
         operation["security"] = json!([]);
@@ -165,11 +222,18 @@ fn response_body(route: &Route) -> (&'static str, SchemaFn) {
         ResponseFormat::Json | ResponseFormat::Events | ResponseFormat::Health => {
             ("application/json", route.response)
         }
+        ResponseFormat::SetCookie => ("application/json", schema::<WebSession>),
+        ResponseFormat::ClearCookie => ("application/json", route.response),
+        ResponseFormat::WebSettings => ("application/json", schema::<WebSettings>),
         ResponseFormat::Servers => ("application/json", servers::schema),
         ResponseFormat::OpenApi => ("application/json", schema::<Map<String, Value>>),
         ResponseFormat::Metrics => ("text/plain", route.response),
         ResponseFormat::EventStream => ("application/x-ndjson", schema::<EventItem>),
+        ResponseFormat::FrameStream => ("application/x-ndjson", route.response),
         ResponseFormat::WatchStream => ("application/x-ndjson", schema::<WatchItem>),
+        ResponseFormat::ImportProgress => ("application/x-ndjson", schema::<FileImportProgress>),
+        ResponseFormat::DevicesJsonLines => ("application/x-ndjson", schema::<DeviceToImport>),
+        ResponseFormat::DevicesCsv => ("text/csv", schema::<String>),
         ResponseFormat::Backup => {
             ("application/octet-stream", |_| json_schema!({"type": "string", "format": "binary"}))
         }

@@ -264,7 +264,7 @@ async fn call_route(
     let outcome =
         node.call(Credentials::Local, (route.build)(&params).unwrap()).await.expect(&title);
     let response = match (&outcome, route.form) {
-        (Outcome::Cluster(cluster), ResponseFormat::Servers) => servers::list(cluster, None),
+        (Outcome::Members(cluster), ResponseFormat::Servers) => servers::list(cluster),
         _ => serde_json::to_value(&outcome).unwrap(),
     };
     let misfit = described.misfit(described.response(route), &response);
@@ -306,9 +306,18 @@ async fn responses_of_a_node_fit_their_schemas() {
         ResponseFormat::Metrics
         | ResponseFormat::EventStream
         | ResponseFormat::WatchStream
+        | ResponseFormat::FrameStream
+        | ResponseFormat::SetCookie
+        | ResponseFormat::ClearCookie
+        | ResponseFormat::WebSettings
         | ResponseFormat::OpenApi
+        | ResponseFormat::ImportProgress
+        | ResponseFormat::DevicesCsv
+        | ResponseFormat::DevicesJsonLines
         | ResponseFormat::Backup => false,
     };
+    // No gateway sends to this node, so there is no frame to ask for.
+    let is_asked = |route: &&Route| is_asked(route) && route.path != "/api/v1/frames/{id}";
     for route in routes.iter().filter(is_asked) {
         call_route(&node, &described, &mut ids, route, "{}").await;
     }

@@ -18,6 +18,7 @@ mod peers;
 mod rules;
 mod settings;
 mod tls;
+mod web;
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -29,6 +30,7 @@ use self::declare::{DEFAULT, Value};
 pub use self::peers::ClusterSettings;
 use self::settings::Values;
 pub use self::settings::{NAMES, ServeSettings};
+pub use self::web::MapTiles;
 
 /// The `TERN_` environment variables that are not node settings. The CLI reads these variables.
 const OTHER_VARIABLES: [&str; 5] =

@@ -56,10 +56,24 @@ pub enum ResponseFormat {
     /// A real-time stream of the node's activity, as shown by `tern watch`. The stream continues
     /// until the client disconnects.
     WatchStream,
+    /// Pages of frames, one after the other, until the client disconnects.
+    FrameStream,
+    /// A login whose token goes into a cookie, and not into the body.
+    SetCookie,
+    /// A JSON body, with a header that deletes the login's cookie.
+    ClearCookie,
+    /// The settings of the web page.
+    WebSettings,
     /// The OpenAPI description of all routes.
     OpenApi,
     /// A backup file.
     Backup,
+    /// The progress of an import, one JSON object a line. The body of the request is a file.
+    ImportProgress,
+    /// All pages of an export, as one CSV file.
+    DevicesCsv,
+    /// All pages of an export, as one JSON object a line.
+    DevicesJsonLines,
 }
 
 /// A function that generates the schema of a request or response body. The `SchemaGenerator`

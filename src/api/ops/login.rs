@@ -2,15 +2,17 @@
 
 use schemars::{Schema, SchemaGenerator, json_schema};
 use secrets::Secret;
-use store::Id;
 use store::model::TenantUser;
+use store::{Command, Feature, Id};
 
 use super::users::user_to_wire;
 use crate::action::{Action, Task};
 use crate::auth::Rights;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get, post, schema};
+use crate::error::ApiError;
+use crate::http::{Binding, Params, ResponseFormat, delete, get, post, schema};
+use crate::login::login_id;
 use crate::wire::{self, Empty};
 
 /// Log in with the name and the password of a user. A login counts as a read, because it changes no
@@ -24,23 +26,36 @@ pub struct Login {
     pub password: Secret,
 }
 
+impl Login {
+    fn read(params: &Params) -> Result<Self, ApiError> {
+        let password = Secret::new(params.part("password")?);
+        Ok(Self { email: params.part("email")?, password })
+    }
+}
+
 impl Endpoint for Login {
     type Response = wire::LoginToken;
     const KIND: Kind = Kind::Read;
     const ACCESS: Access = Access::Public;
 
     fn routes() -> Vec<Binding<Self>> {
+        let example = r#"{"email": "admin", "password": "correct horse"}"#;
         vec![
             post(
                 "/api/internal/login",
                 "Log in; the token goes into Authorization: Bearer.",
                 login_body,
-                |p| {
-                    let password = Secret::new(p.part("password")?);
-                    Ok(Self { email: p.part("email")?, password })
-                },
+                Self::read,
             )
-            .example(r#"{"email": "admin", "password": "correct horse"}"#),
+            .example(example),
+            post(
+                "/api/v1/session",
+                "Log a browser in; the token goes into a cookie. Send X-Requested-With: tern.",
+                login_body,
+                Self::read,
+            )
+            .example(example)
+            .form(ResponseFormat::SetCookie),
         ]
     }
 
@@ -87,12 +102,21 @@ impl Endpoint for Logout {
     const ACCESS: Access = Access::Authenticated;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![post("/api/v1/logout", "End the login of this token.", schema::<Empty>, |_| Ok(Self))]
+        vec![
+            post("/api/v1/logout", "End the login of this token.", schema::<Empty>, |_| Ok(Self)),
+            delete("/api/v1/session", "End the login of this cookie, and delete it.", |_| Ok(Self))
+                .form(ResponseFormat::ClearCookie),
+        ]
     }
 
     fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        let nothing = Action::Respond(Empty {});
-        Ok(cx.caller.login.map_or(nothing, |(hash, ends)| Action::Defer(Task::Logout(hash, ends))))
+        let Some((user_id, (hash, ends))) = cx.caller.user.zip(cx.caller.login) else {
+            return Ok(Action::Respond(Empty {}));
+        };
+        if !cx.view.state.supports(Feature::Logouts) {
+            return Ok(Action::Defer(Task::Logout(hash, ends)));
+        }
+        Action::one(Command::LogOut { user_id, login: login_id(&hash), ends })
     }
 }
 

@@ -12,6 +12,7 @@ use node::MemberSettings;
 use tls::Tls;
 
 use super::declare::{DEFAULT, Value, settings};
+use super::web::{self, MapTiles};
 use super::{ClusterSettings, ConfigError, RawSettings, parse};
 use crate::listeners::MqttOptions;
 
@@ -78,6 +79,10 @@ settings! {
         => routing_mode;
     "http.connections_max" = "1024", "most HTTP connections at a time"
         => http_connections_max: usize = parse::number;
+    "web.map_tiles" = "", "URL of the map's tiles, with {z}, {x} and {y}; if empty, it has none"
+        => map_tiles: MapTiles = web::map_tiles;
+    "web.map_attribution" = "", "credit that the map shows for these tiles"
+        => map_attribution: String = |text| Ok(text.into());
     "storage.reserve" = "64MiB", "disk space held back for the case that the disk runs full"
         => reserve_bytes: u64 = parse::bytes;
     "storage.hold" = "256MiB", "memory and disk space for frames that wait for a quorum"
