@@ -16,6 +16,7 @@ mod outage;
 mod output;
 mod processes;
 mod provision;
+mod radio;
 mod split;
 mod stats;
 
@@ -62,6 +63,9 @@ pub enum DemoCommand {
         /// File of test cases, in the format used in tests/data/cases.
         file: PathBuf,
     },
+    /// Run simulated gateways and devices that take orders in JSON from standard input.
+    #[command(hide = true)]
+    Radio,
 }
 
 /// The reason why the demo failed.
@@ -122,6 +126,7 @@ impl DemoError {
 pub async fn run(args: DemoArgs, json: bool) -> Result<(), DemoError> {
     match args.command {
         Some(DemoCommand::Cases { file }) => cases::run_file(&file).await,
+        Some(DemoCommand::Radio) => tokio::task::block_in_place(radio::run),
         None if args.split => split::run(&args, output::Output::new(json)).await,
         None => main_loop::run(&args, output::Output::new(json)).await,
     }

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use super::mqtt_client::MqttClient;
 use super::outage::{Outage, OutageStep};
 use super::output::{Event, Output, readable, time_of_day};
-use super::processes::Nodes;
+use super::processes::{Node, Nodes};
 use super::provision::{GATEWAYS, Provisioned, Sensor, provision};
 use super::stats::Stats;
 use super::{DemoArgs, DemoError};
@@ -76,9 +76,11 @@ pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError
         () = &mut interrupted => return Ok(()),
     };
     let provisioned = provision(&nodes.all[0].admin(), nodes.all.len(), region, args.devices)?;
+    let reset = nodes.all[0].admin().post("/api/v1/users/admin/reset-password", &json!({}))?;
+    let password = reset["password"].as_str().unwrap_or_default();
     let (report, events) = mpsc::channel(FLEET_EVENTS_MAX);
     let mut demo = Demo::open(nodes, provisioned, region, output, report)?;
-    demo.greet(region, args.duration.is_none())?;
+    demo.greet(region, password, args.duration.is_none())?;
     demo.run(args.duration, events, interrupted).await?;
     demo.close()
 }
@@ -135,13 +137,17 @@ impl Demo {
         Ok(demo)
     }
 
-    fn greet(&self, region: &Region, endless: bool) -> Result<(), DemoError> {
+    fn greet(&self, region: &Region, password: &str, endless: bool) -> Result<(), DemoError> {
         let join = |addresses: Vec<String>| addresses.join(", ");
         let udp = join(self.nodes.all.iter().map(|node| node.udp.to_string()).collect());
         let mqtt = join(self.nodes.all.iter().map(|node| node.mqtt.to_string()).collect());
+        let url = |node: &Node| format!("http://{}/", node.http);
+        let page = self.nodes.all.iter().map(url).collect::<Vec<_>>().join("  ");
         let (data, device) = (self.nodes.all[0].data(), &self.sensors[0].name);
         let text = format!(
             "{} simulated gateways send to udp {udp}; {} devices ({}) join through them.\n\
+             To watch them in a browser, log in as admin with the password {password} at\n  \
+             {page}\n\
              To send a downlink to one of them, type this in a second terminal:\n  \
              tern --data {} queue push {device} --fport 10 --hex 414243\n\
              Events as MQTT delivers them from tcp {mqtt}, and what devices hear{}:\n",
@@ -151,7 +157,10 @@ impl Demo {
             data.display(),
             if endless { " (Ctrl-C ends)" } else { "" },
         );
-        self.output.note(&text, &json!({"note": "ready", "udp": udp, "mqtt": mqtt}))
+        let page = url(&self.nodes.all[0]);
+        let json =
+            json!({"note": "ready", "udp": udp, "mqtt": mqtt, "page": page, "password": password});
+        self.output.note(&text, &json)
     }
 
     async fn run(

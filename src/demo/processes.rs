@@ -41,6 +41,8 @@ pub(super) struct Node {
     pub(super) udp: SocketAddr,
     /// TCP address to which MQTT clients connect.
     pub(super) mqtt: SocketAddr,
+    /// TCP address of the API and the web page.
+    pub(super) http: SocketAddr,
     folder: PathBuf,
     child: Option<Child>,
 }
@@ -72,7 +74,8 @@ impl Nodes {
             let own = folder.path().join(&short);
             let text = ports.config(&short, &own, region, &cookie, &seeds);
             io_at("the demonstration's folder", write_config(&own, &text))?;
-            all.push(Node { short, udp: ports.udp, mqtt: ports.mqtt, folder: own, child: None });
+            let Ports { udp, mqtt, http, .. } = *ports;
+            all.push(Node { short, udp, mqtt, http, folder: own, child: None });
         }
         let mut nodes = Self { all, _reserved: reserved, _folder: folder };
         for node in &mut nodes.all {

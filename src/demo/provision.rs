@@ -1,7 +1,7 @@
 //! Registers the demo's gateways, devices, application and MQTT account through one node's HTTP
 //! API.
 
-use api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, MqttUser};
+use api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, Location, MqttUser};
 use clock::Instant;
 use emulator::{DeviceConfig, Signal};
 use lorawan::{DevEui, GatewayEui, JoinEui, Key, Region};
@@ -21,6 +21,9 @@ pub(super) const GATEWAYS: [(u64, &str); 5] = [
     (0x0016_C001_F153_A14F, "tower"),
     (0x0016_C001_F153_A150, "barn"),
 ];
+/// Latitude and longitude of these gateways, a few kilometres apart, for the map of the web page.
+const PLACES: [(f64, f64); 5] =
+    [(53.551, 9.993), (53.542, 9.951), (53.574, 10.031), (53.528, 10.024), (53.583, 9.962)];
 /// The DevEUI of the first device. The other devices have consecutive DevEUIs.
 const FIRST_DEVICE: u64 = 0x70B3_D57E_D000_0001;
 /// Name of the tenant that every new cluster has.
@@ -111,11 +114,13 @@ pub(super) fn provision(
     };
     let profile = id(&node.post("/api/device-profiles", &json!({"deviceProfile": profile}))?);
     let mut gateways = Vec::new();
-    for (eui, name) in GATEWAYS.into_iter().take(nodes.max(2)) {
+    let placed = GATEWAYS.into_iter().zip(PLACES);
+    for ((eui, name), (latitude, longitude)) in placed.take(nodes.max(2)) {
         let one = Gateway {
             gateway_id: format!("{eui:016x}"),
             name: name.to_owned(),
             tenant_id: TENANT.to_owned(),
+            location: Location { latitude, longitude, altitude: 30.0 },
             ..Gateway::default()
         };
         node.post("/api/gateways", &json!({"gateway": one}))?;

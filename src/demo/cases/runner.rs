@@ -107,7 +107,7 @@ async fn provision(case: &Case, node: &DemoNode) -> Result<(), String> {
             Step::DeviceProfileUpdate(update) => {
                 let mut one = profile_of(update);
                 one.id.clone_from(&profile_id);
-                node.call("profile", ops::UpdateDeviceProfile(Box::new(one)).into())
+                node.call("profile", ops::UpdateDeviceProfile(Box::new(one), None).into())
                     .await
                     .map_err(text)?;
             }
