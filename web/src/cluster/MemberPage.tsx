@@ -1,0 +1,199 @@
+// One member: its alerts, figures and log, and the buttons that ping, drain and remove it.
+import { Play, Power, Radio, SearchX, Trash2 } from 'lucide-preact';
+import { useEffect, useState } from 'preact/hooks';
+import { api, call, type Schema, toApiError } from '../api/client.ts';
+import { serverNow } from '../api/connection.ts';
+import { useAction } from '../api/useAction.ts';
+import { go } from '../app/router.ts';
+import { count, duration, number, sentence, size } from '../text/format.ts';
+import {
+  Button,
+  Card,
+  Chart,
+  Empty,
+  Facts,
+  Loaded,
+  Name,
+  Notice,
+  Page,
+  Stat,
+  toast,
+} from '../ui/index.ts';
+import { ActionDialog, type MemberAction, pathOf, perform } from './ActionDialog.tsx';
+import { MemberLog } from './Log.tsx';
+import { FreeDisk, FreeMemory, role, StateBadge } from './status.tsx';
+import { useCluster } from './useCluster.ts';
+import { type Cluster, type Member, memberProblems } from './verdict.ts';
+import { Waiting } from './Waiting.tsx';
+
+/** Ten minutes of reports. */
+const SAMPLES_MAX = 600;
+
+type Report = Schema<'MemberReport'>;
+
+function Figures({ report }: { report: Report }) {
+  const only = report.exclusiveGateways > 0 && `${number(report.exclusiveGateways)} only here`;
+  return (
+    <div class="stats">
+      <Stat label="Gateways" value={number(report.gateways)} note={only} />
+      <Stat label="MQTT clients" value={number(report.mqttClients)} />
+      <Stat label="Waiting frames" value={number(report.kept.frames)} />
+      <Stat label="Running for" value={duration(report.uptime)} />
+    </div>
+  );
+}
+
+function Performance({ member }: { member: Member }) {
+  const [samples, setSamples] = useState<{ time: number; report: Report | null }[]>([]);
+  useEffect(() => {
+    const sample = { time: serverNow() / 1_000, report: member.report };
+    setSamples((last) =>
+      [...last.filter(({ time }) => time < sample.time), sample].slice(-SAMPLES_MAX),
+    );
+  }, [member]);
+  const loads = samples.map(({ report }) => report?.load ?? null);
+  const memory = samples.map(({ report }) =>
+    report?.memory ? report.memory.processBytes / 1e6 : null,
+  );
+  return (
+    <Card title="Performance since this page was opened">
+      <Chart
+        label="Load and memory of the process"
+        kind="counts"
+        height={220}
+        times={samples.map(({ time }) => time)}
+        series={[
+          { label: 'Load', tone: 'info', unit: '%', values: loads },
+          { label: 'Memory', tone: 'neutral', unit: 'MB', values: memory },
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Details({ member }: { member: Member }) {
+  const { report, lag, clockOffset } = member;
+  return (
+    <Card title="Details">
+      <Facts
+        facts={[
+          ['Role', `${role(member)}, raft id ${member.nodeId}`],
+          ['Version', report?.version],
+          ['Address', member.address],
+          ['Free memory', report?.memory && <FreeMemory member={member} />],
+          ['Process', report?.memory && size(report.memory.processBytes)],
+          ['Free disk', report?.disk && <FreeDisk member={member} />],
+          ['Data folder', report?.disk && <Name value={report.disk.path} />],
+          ['Database', 'RAM and disc copy of all data'],
+          ['Lag', lag !== null && count(lag, 'log entry', 'log entries')],
+          ['Clock offset', clockOffset !== null && `${number(Math.round(clockOffset * 1e3))} ms`],
+          ['Starts', number(member.boot)],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Body({ cluster, member }: { cluster: Cluster; member: Member }) {
+  const { report } = member;
+  return (
+    <>
+      {memberProblems(cluster, member).map(({ key, tone, title, text }) => (
+        <Notice key={key} tone={tone} title={title}>
+          {text}
+        </Notice>
+      ))}
+      {member.running && !report && (
+        <Notice tone="warning" title="It runs, but has sent no figures">
+          {sentence(member.error)}
+        </Notice>
+      )}
+      <Waiting cluster={cluster} member={member} />
+      {report && <Figures report={report} />}
+      <div class="columns">
+        <Details member={member} />
+        {report && <Performance member={member} />}
+      </div>
+      <MemberLog key={member.nodeId} member={member} />
+    </>
+  );
+}
+
+function Actions({ member, ask }: { member: Member; ask: (action: MemberAction) => void }) {
+  const tell = (error: unknown) => toast(toApiError(error).message, 'bad');
+  const ping = useAction(() =>
+    call(api.POST('/api/v1/cluster/ping', { body: { node: String(member.nodeId) } })).then(
+      ({ answered, roundTripMs, error }) =>
+        answered
+          ? toast(`Pong from ${member.name} in ${number(roundTripMs ?? 0)} ms.`)
+          : toast(`No pong from ${member.name}: ${error}`, 'bad'),
+      tell,
+    ),
+  );
+  const undo = useAction(() =>
+    call(api.DELETE('/api/v1/cluster/members/{member}/drain', { params: pathOf(member) })).then(
+      () => toast(`${member.name} serves again.`),
+      tell,
+    ),
+  );
+  return (
+    <>
+      <Button icon={Radio} isBusy={ping.isBusy} onClick={ping.run}>
+        Ping
+      </Button>
+      {member.report?.state === 'draining' ? (
+        <Button kind="primary" icon={Play} isBusy={undo.isBusy} onClick={undo.run}>
+          Serve again
+        </Button>
+      ) : (
+        <Button icon={Power} onClick={() => ask('drain')}>
+          Drain
+        </Button>
+      )}
+      <Button icon={Trash2} onClick={() => ask('remove')}>
+        Remove
+      </Button>
+    </>
+  );
+}
+
+export function MemberPage({ name }: { name: string }) {
+  const query = useCluster();
+  // The dialog keeps its member, which leaves the list before a removal is answered.
+  const [asked, setAsked] = useState<{ action: MemberAction; member: Member }>();
+  const named = query.data?.members.filter((one) => one.name === name) ?? [];
+  const member = named.find((one) => one.running) ?? named[0];
+  return (
+    <Page
+      title={name}
+      parent={['Cluster', '#/cluster']}
+      status={member && <StateBadge member={member} />}
+      subtitle={member && member.nodeId === query.data?.nodeId && 'The node that serves this page'}
+      actions={member && <Actions member={member} ask={(action) => setAsked({ action, member })} />}
+    >
+      <Loaded query={query}>
+        {(cluster) =>
+          member ? (
+            <Body cluster={cluster} member={member} />
+          ) : (
+            <Empty
+              icon={SearchX}
+              title="The cluster has no member of this name"
+              action={<Button href="#/cluster">See the members</Button>}
+            />
+          )
+        }
+      </Loaded>
+      {asked && (
+        <ActionDialog
+          {...asked}
+          onConfirm={async () => {
+            await perform(asked.action, asked.member);
+            if (asked.action === 'remove') go('#/cluster');
+          }}
+          onClose={() => setAsked(undefined)}
+        />
+      )}
+    </Page>
+  );
+}

@@ -1,0 +1,18 @@
+// The addresses of the cluster's views.
+import './cluster.css';
+import type { Route } from '../app/router.ts';
+import { ClusterPage } from './ClusterPage.tsx';
+import { MemberPage } from './MemberPage.tsx';
+import { NodesPage } from './NodesPage.tsx';
+import { TerminalPage } from './TerminalPage.tsx';
+
+export const routes: Route[] = [
+  { path: '/cluster', view: () => <ClusterPage />, isForAdmins: true },
+  {
+    path: '/cluster/:name',
+    view: (param) => <MemberPage name={param('name')} />,
+    isForAdmins: true,
+  },
+  { path: '/admin/nodes', view: () => <NodesPage />, isForAdmins: true },
+  { path: '/db/cluster', view: () => <TerminalPage />, isForAdmins: true },
+];

@@ -1,0 +1,111 @@
+// Says in words how a cluster does: how many failures it survives, and what is wrong with it.
+import type { Schema } from '../api/client.ts';
+import { count, number, sentence } from '../text/format.ts';
+import type { Tone } from '../ui/index.ts';
+
+export type Cluster = Schema<'ClusterMembers'>;
+export type Member = Schema<'MemberDetails'>;
+
+export interface Verdict {
+  tone: Tone;
+  title: string;
+  text: string;
+}
+
+export interface Problem extends Verdict {
+  /** Unique among the problems of one cluster. */
+  key: string;
+  /** The page with the details and the remedy. */
+  href: string;
+}
+
+export function memberLink(member: Pick<Member, 'name'>): string {
+  return `#/cluster/${encodeURIComponent(member.name)}`;
+}
+
+/** How many more failures the cluster survives, and why. */
+export function verdict(cluster: Cluster): Verdict {
+  const voters = cluster.members.filter((member) => member.votes);
+  const running = voters.filter((member) => member.running).length;
+  const needed = Math.floor(voters.length / 2) + 1;
+  const votes = `${running} of ${count(voters.length, 'voter')}`;
+  if (!cluster.quorum) {
+    const text =
+      running >= needed
+        ? `This node reaches ${votes}, but they have no leader yet.`
+        : `This node reaches ${votes}, and a change needs ${needed}.`;
+    return { tone: 'bad', title: 'No majority', text: `${text} Frames are kept until then.` };
+  }
+  if (cluster.members.length <= 1) {
+    const text = 'With three nodes, the network goes on when one of them fails.';
+    return { tone: 'info', title: 'One node, which survives no failure', text };
+  }
+  const text = `${votes} are running, and a change needs ${needed}.`;
+  if (cluster.failureTolerance === 0) {
+    const remedy = running < voters.length ? 'Bring the missing nodes back.' : 'Add a third node.';
+    return { tone: 'warning', title: 'Survives no further failure', text: `${text} ${remedy}` };
+  }
+  const failures =
+    cluster.failureTolerance === 1
+      ? 'one more failure'
+      : `${cluster.failureTolerance} more failures`;
+  return { tone: 'good', title: `Survives ${failures}`, text };
+}
+
+function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster): Verdict {
+  const { name, report } = member;
+  const warning = (title: string, text: string): Verdict => ({ tone: 'warning', title, text });
+  switch (alert) {
+    case 'disconnected': {
+      const remedy = `Start it, or check the network to ${member.address}.`;
+      const text = `${sentence(member.error || 'it is silent')} ${remedy}`;
+      return { tone: 'bad', title: `${name} is not reached`, text };
+    }
+    case 'system_memory_high_watermark':
+      return warning(`${name} is short of memory`, 'Its machine uses more than 80 % of it.');
+    case 'disk_almost_full':
+      return member.diskFull
+        ? { tone: 'bad', title: `The disk of ${name} is full`, text: 'Free some space on it.' }
+        : warning(`The disk of ${name} is almost full`, 'More than 80 % of it is in use.');
+    case 'raft_no_leader':
+      return warning(`${name} knows no leader`, 'It keeps its frames until it finds one.');
+    case 'replication_lag':
+      return warning(`${name} lags behind`, `It lacks ${number(member.lag ?? 0)} log entries.`);
+    case 'clock_skew':
+      return warning(`The clock of ${name} is wrong`, 'Let its machine take the time from NTP.');
+    case 'partitioned': {
+      const unheard = cluster.members.filter((other) => !report?.hears.includes(other.name));
+      const names = unheard.map((other) => other.name).join(', ');
+      return warning(`${name} does not hear ${names}`, 'Check the firewalls between them.');
+    }
+  }
+}
+
+/** What is wrong with one member. */
+export function memberProblems(cluster: Cluster, member: Member): Problem[] {
+  // Without a majority, the verdict has said that there is no leader.
+  const alerts = member.alerts.filter((alert) => cluster.quorum || alert !== 'raft_no_leader');
+  const found = alerts.map((alert) => [alert as string, explain(member, alert, cluster)] as const);
+  const dropped = member.report?.kept.dropped ?? 0;
+  if (dropped > 0) {
+    const title = `${member.name} has dropped ${count(dropped, 'frame')}`;
+    found.push([
+      'dropped',
+      { tone: 'bad', title, text: 'Its buffer was full: raise storage.hold.' },
+    ]);
+  }
+  if (member.report?.state === 'draining') {
+    const text = 'Gateways and MQTT clients turn to other nodes.';
+    found.push(['draining', { tone: 'info', title: `${member.name} is drained`, text }]);
+  }
+  const href = memberLink(member);
+  return found.map(([kind, words]) => ({ ...words, key: `${member.nodeId} ${kind}`, href }));
+}
+
+/** What is wrong with the cluster and its members, the worst first. */
+export function problems(cluster: Cluster): Problem[] {
+  const all = cluster.members.flatMap((member) => memberProblems(cluster, member));
+  if (!cluster.quorum) all.unshift({ ...verdict(cluster), key: 'quorum', href: '#/cluster' });
+  const order: Tone[] = ['bad', 'warning', 'info'];
+  return all.sort((one, other) => order.indexOf(one.tone) - order.indexOf(other.tone));
+}
