@@ -1,0 +1,152 @@
+// Chooses the application and the profile of new devices, and makes those that are missing.
+import { useState } from 'preact/hooks';
+import { ApiError, api, call, type Schema } from '../../api/client.ts';
+import { useQuery } from '../../api/useQuery.ts';
+import { may, tenantId } from '../../app/session.ts';
+import { ApplicationField, SelectField, TenantField, TextField } from '../../ui/index.ts';
+
+/** The most that the API lists at once. */
+const LIMIT = 1_000;
+/** The value of the choice that makes a profile. */
+const NEW = 'new';
+/** As on the command line. */
+const DEFAULT_NAME = 'default';
+
+type Profile = Schema<'DeviceProfileListItem'>;
+
+export interface Place {
+  applicationId: string;
+  deviceProfileId: string;
+}
+
+function describe({ name, region, macVersion }: Profile): string {
+  return `${name} (${region}, ${macVersion.replace('LORAWAN_', '').replaceAll('_', '.')})`;
+}
+
+function freeName(wanted: string, taken: readonly Profile[]): string {
+  let name = wanted;
+  for (let number = 2; taken.some((one) => one.name === name); number += 1) {
+    name = `${wanted}-${number}`;
+  }
+  return name;
+}
+
+function useApplication(first: string) {
+  const [chosen, setChosen] = useState(first);
+  const [newName, setNewName] = useState(DEFAULT_NAME);
+  const [newTenant, setNewTenant] = useState('');
+  const query = { limit: LIMIT, tenantId: tenantId.value };
+  const list = useQuery(
+    (signal) => api.GET('/api/applications', { params: { query }, signal }),
+    [query],
+  );
+  const usable = list.data?.result.filter((one) => may('devices', one.tenantId));
+  const id = chosen || (usable?.length === 1 && usable[0]?.id) || '';
+  const listed = usable?.find((one) => one.id === id);
+  // A search can find an application beyond the first page.
+  const searched = useQuery(
+    (signal) => api.GET('/api/applications/{id}', { params: { path: { id } }, signal }),
+    [id],
+    { isEnabled: Boolean(id && usable && !listed) },
+  );
+  const found = listed ?? searched.data?.application;
+  const isMissing = usable?.length === 0 && !id;
+  const tenant = isMissing ? newTenant : (found?.tenantId ?? tenantId.value);
+
+  const ensure = async () => {
+    if (!isMissing) return id;
+    const body = { application: { name: newName, tenantId: newTenant } };
+    const made = await call(api.POST('/api/applications', { body }));
+    setChosen(made.id);
+    return made.id;
+  };
+  const field = isMissing ? (
+    <>
+      <TenantField right="devices" value={newTenant} onChange={setNewTenant} />
+      <TextField
+        label="New application"
+        hint="It groups devices and their data."
+        isRequired
+        value={newName}
+        onChange={setNewName}
+      />
+    </>
+  ) : (
+    <ApplicationField value={id} onChange={setChosen} />
+  );
+  const name = isMissing ? newName : (found?.name ?? '');
+  return { id, name, tenant, isMissing, isKnown: Boolean(usable), ensure, field };
+}
+
+function useProfile(tenant: string | undefined, isOtaa: boolean | undefined) {
+  const [chosen, setChosen] = useState('');
+  const query = { limit: LIMIT, tenantId: tenant || undefined };
+  const list = useQuery(
+    (signal) => api.GET('/api/device-profiles', { params: { query }, signal }),
+    [query],
+  );
+  const all = list.data?.result;
+  const fitting = all?.filter((one) => isOtaa === undefined || one.supportsOtaa === isOtaa) ?? [];
+  const only = fitting.length === 1 ? fitting[0] : undefined;
+  const isMissing = all !== undefined && (chosen === NEW || fitting.length === 0);
+  const found = isMissing ? undefined : (fitting.find((one) => one.id === chosen) ?? only);
+  const name = found?.name ?? freeName(isOtaa === false ? 'abp' : DEFAULT_NAME, all ?? []);
+
+  const ensure = async () => {
+    if (!isMissing) return found?.id ?? '';
+    const deviceProfile = { name, tenantId: tenant, supportsOtaa: isOtaa ?? true };
+    const made = await call(api.POST('/api/device-profiles', { body: { deviceProfile } }));
+    setChosen(made.id);
+    return made.id;
+  };
+  const options = fitting.map((one) => [one.id, describe(one)] as const);
+  if (!found && !isMissing) options.unshift(['', all ? 'Choose…' : 'Loading…']);
+  if (all) options.push([NEW, isMissing ? `New profile “${name}”` : 'New profile']);
+  const field = (
+    <SelectField
+      label="Device profile"
+      hint={isMissing && 'LoRaWAN 1.0.3, in the region of the server.'}
+      error={all ? undefined : list.error?.message}
+      isRequired
+      options={options}
+      value={isMissing ? NEW : (found?.id ?? '')}
+      onChange={setChosen}
+    />
+  );
+  const isNamed = found || isMissing;
+  return { found, name: isNamed ? name : '', isMissing, isKnown: Boolean(all), ensure, field };
+}
+
+interface Options {
+  /** If given, only the profiles for that kind of activation are offered. */
+  isOtaa?: boolean;
+  /** The application that is chosen at first. */
+  applicationId?: string;
+}
+
+export function usePlacement({ isOtaa, applicationId = '' }: Options = {}) {
+  const application = useApplication(applicationId);
+  const profile = useProfile(application.tenant, isOtaa);
+  return {
+    /** What exists and has been chosen. An id is empty otherwise. */
+    place: { applicationId: application.id, deviceProfileId: profile.found?.id ?? '' } as Place,
+    /** For a command line. */
+    names: { application: application.name, profile: profile.name },
+    missing: [application.isMissing && 'application', profile.isMissing && 'profile'].filter(
+      (word) => word !== false,
+    ),
+    isKnown: application.isKnown && profile.isKnown,
+    hasTwoRootKeys: profile.found?.macVersion.startsWith('LORAWAN_1_1') ?? false,
+    /** Makes what is missing. */
+    ensure: async (): Promise<Place> => {
+      if (!application.isKnown) throw new ApiError(503, 'the applications could not be read yet');
+      return { applicationId: await application.ensure(), deviceProfileId: await profile.ensure() };
+    },
+    fields: (
+      <div class="field-row">
+        {application.field}
+        {profile.field}
+      </div>
+    ),
+  };
+}

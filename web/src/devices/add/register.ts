@@ -1,0 +1,89 @@
+// Registers one device with its keys, and writes the command line that does the same.
+import { ApiError, api, call } from '../../api/client.ts';
+import { tern } from '../../text/command.ts';
+import { parseHex } from '../../text/hex.ts';
+import { BYTES, type HexField, hexProblem, TITLES } from './label.ts';
+import type { Place } from './Placement.tsx';
+
+export interface NewDevice extends Record<HexField, string> {
+  activation: 'otaa' | 'abp';
+  name: string;
+  skipFcntCheck: boolean;
+}
+
+/** The fields that a kind of activation has. All but the JoinEUI are required. */
+export function fieldsOf(device: NewDevice, hasTwoRootKeys: boolean): HexField[] {
+  if (device.activation === 'abp') return ['devEui', 'devAddr', 'nwkSKey', 'appSKey'];
+  return ['devEui', 'joinEui', 'appKey', ...(hasTwoRootKeys ? (['nwkKey'] as const) : [])];
+}
+
+/** Returns the device with plain digits in `fields` and nothing in the others, or throws. */
+export function checked(device: NewDevice, fields: readonly HexField[]): NewDevice {
+  const plain = { ...device };
+  for (const field of Object.keys(BYTES) as HexField[]) {
+    const text = fields.includes(field) ? device[field] : '';
+    const isMissing = fields.includes(field) && field !== 'joinEui' && !text.trim();
+    const problem = isMissing ? 'it is missing' : hexProblem(field, text);
+    if (problem) throw new ApiError(400, `${TITLES[field]}: ${problem}`, { [field]: problem });
+    plain[field] = parseHex(text) ?? '';
+  }
+  return plain;
+}
+
+/**
+ * Writes the device and its root keys in one step. Only a global administrator may import a
+ * session, so ABP takes a second step; `begun` has the DevEUIs whose first step this form has sent,
+ * so that a repeat completes them.
+ */
+export async function register(device: NewDevice, place: Place, begun: Set<string>): Promise<void> {
+  const { devEui, joinEui, name, appKey, nwkKey } = device;
+  const isAbp = device.activation === 'abp';
+  const skipFcntCheck = isAbp && device.skipFcntCheck;
+  // The API has the AppKey of LoRaWAN 1.0 in `nwkKey`.
+  const keys = nwkKey ? { nwkKey, appKey } : { nwkKey: appKey };
+  const given = { devEui, joinEui, name, skipFcntCheck, ...place };
+  const body = {
+    devices: [{ device: given, deviceKeys: isAbp ? null : keys }],
+    newOnly: !begun.has(devEui),
+  };
+  for (const dryRun of [true, false]) {
+    if (!dryRun) begun.add(devEui);
+    const report = await call(
+      api.POST('/api/v1/devices/import-many', { body: { ...body, dryRun } }),
+    );
+    if (report.refused > 0) throw new ApiError(400, report.devices[0]?.error ?? 'it is refused');
+    if (report.kept > 0) {
+      begun.delete(devEui);
+      const why = 'it is registered already';
+      throw new ApiError(409, `device ${devEui} is registered already`, { devEui: why });
+    }
+  }
+  if (!isAbp) return;
+  const { devAddr, nwkSKey: nwkSEncKey, appSKey } = device;
+  await call(
+    api.POST('/api/devices/{devEui}/activate', {
+      params: { path: { devEui } },
+      body: { deviceActivation: { devAddr, nwkSEncKey, appSKey } },
+    }),
+  );
+}
+
+/** Keys are left as placeholders, so that none ends up in a shell's history by a copy. */
+export function commandOf(
+  device: NewDevice,
+  fields: readonly HexField[],
+  names: { application: string; profile: string },
+): string {
+  const eui = parseHex(device.devEui, 8) ?? 'DEV_EUI';
+  const shared = { name: device.name, ...names };
+  if (device.activation === 'otaa') {
+    const keys = { 'app-key': 'KEY', 'nwk-key': fields.includes('nwkKey') && 'KEY' };
+    const joinEui = parseHex(device.joinEui, 8);
+    return tern('device add', [eui], { ...shared, 'join-eui': joinEui, ...keys });
+  }
+  const address = parseHex(device.devAddr, 4) ?? 'ADDRESS';
+  return [
+    tern('device add', [eui], { ...shared, 'skip-fcnt-check': device.skipFcntCheck }),
+    tern('device activate', [eui], { 'dev-addr': address, 'nwk-s-key': 'KEY', 'app-s-key': 'KEY' }),
+  ].join('\n');
+}
