@@ -1,0 +1,223 @@
+// The dialogs that add and edit a device profile: the few fields that matter, and the rest folded.
+import { api, call, type Schema } from '../api/client.ts';
+import { root } from '../api/connection.ts';
+import { go, link } from '../app/router.ts';
+import { isAdmin, tenantId, tenants } from '../app/session.ts';
+import { EditForm, useEdit } from '../ui/EditConflict.tsx';
+import {
+  CheckField,
+  Dialog,
+  Form,
+  NumberField,
+  SelectField,
+  TagsField,
+  TenantField,
+  TextField,
+  toast,
+  useValues,
+} from '../ui/index.ts';
+import { asOperand, commandOf, option } from './commands.ts';
+import { Fold, tenantName } from './parts.tsx';
+import {
+  activationName,
+  BLANK,
+  bodyOf,
+  type Draft,
+  draftOf,
+  HAS_FIXED_PLAN,
+  hertzOf,
+  LABELS,
+  NO_CHANNELS,
+  REGIONS,
+  REVISIONS,
+  spellingsOf,
+  VERSIONS,
+} from './profile.ts';
+
+/** `base` holds the values with which the form opened. */
+type Props = { form: ReturnType<typeof useValues<Draft>>; base: Draft };
+
+const entries = <K extends string>(names: Record<K, string>) =>
+  Object.entries(names) as [K, string][];
+
+function fieldsOf({ bind }: Props['form']) {
+  return <K extends keyof typeof LABELS>(name: K) => ({ label: LABELS[name], ...bind(name) });
+}
+
+const hasBadChannel = (draft: Draft) => !hertzOf(draft.extraChannels).every(Number.isFinite);
+
+function RadioFields({ form, base }: Props) {
+  const { values, set } = form;
+  const field = fieldsOf(form);
+  const revisions = base.regParamsRevision ? [] : [['', 'As the version has it'] as const];
+  return (
+    <>
+      {HAS_FIXED_PLAN[values.region] ? (
+        <TextField hint="Like 8-15+65. Empty: the server's." isCode {...field('channels')} />
+      ) : (
+        <TextField
+          hint="Up to five, like 867.1, 867.3"
+          error={hasBadChannel(values) ? 'write numbers, like 867.1, 867.3' : undefined}
+          isCode
+          {...field('extraChannels')}
+        />
+      )}
+      {base.regionConfigId && <TextField isCode {...field('regionConfigId')} />}
+      <div class="field-row">
+        <SelectField
+          label={LABELS.regParamsRevision}
+          options={[...revisions, ...entries(REVISIONS)]}
+          value={values.regParamsRevision ?? ''}
+          onChange={(revision) => set({ regParamsRevision: revision || undefined })}
+        />
+        <NumberField min={1} max={15} {...field('rx1Delay')} />
+      </div>
+      {!values.supportsOtaa && (
+        <div class="field-row">
+          <NumberField min={0} max={15} hint="0: the RX1 delay" {...field('abpRx1Delay')} />
+          <NumberField min={0} max={7} {...field('abpRx1DrOffset')} />
+          <NumberField min={0} max={15} {...field('abpRx2Dr')} />
+          <NumberField min={0} hint="0: the region's" {...field('abpRx2Freq')} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function ProfileFields({ form, base }: Props) {
+  const { values, set } = form;
+  const field = fieldsOf(form);
+  const setRegion = (region: Draft['region']) => {
+    const { channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq } =
+      region === base.region ? base : NO_CHANNELS;
+    set({ region, channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq });
+  };
+  return (
+    <>
+      <TextField isRequired {...field('name')} />
+      <div class="field-row">
+        <SelectField
+          options={REGIONS.map((region) => [region, region] as const)}
+          {...field('region')}
+          onChange={setRegion}
+        />
+        <SelectField options={entries(VERSIONS)} {...field('macVersion')} />
+      </div>
+      <div class="field-row">
+        <SelectField
+          label={LABELS.supportsOtaa}
+          hint="The data sheet says which."
+          options={entries({ OTAA: 'Over the air (OTAA)', ABP: 'By personalisation (ABP)' })}
+          value={activationName(values.supportsOtaa)}
+          onChange={(name) => set({ supportsOtaa: name === 'OTAA' })}
+        />
+        <NumberField
+          min={0}
+          hint="A device is silent after three. With 0, after a day."
+          {...field('uplinkInterval')}
+        />
+      </div>
+      <Fold title="Channels and receive windows">
+        <RadioFields form={form} base={base} />
+      </Fold>
+      <Fold title="Battery, downlinks, description and tags">
+        <div class="field-row">
+          <NumberField
+            min={0}
+            hint="For battery level and link margin. 0: none."
+            {...field('deviceStatusReqInterval')}
+          />
+          <NumberField min={0} hint="0: until the next uplink" {...field('confirmedTimeout')} />
+        </div>
+        <CheckField {...field('flushQueueOnActivate')} />
+        <TextField rows={2} {...field('description')} />
+        <TagsField hint="Every event of its devices carries them." {...field('tags')} />
+      </Fold>
+    </>
+  );
+}
+
+function OwnerField({ bind }: Pick<Props['form'], 'bind'>) {
+  if (!isAdmin.value) return <TenantField right="devices" {...bind('tenantId')} />;
+  const own = tenants.value.map(({ id, name }) => [id, name] as const);
+  const options = [['', 'Shared by all tenants'] as const, ...own];
+  return <SelectField label="Tenant" options={options} {...bind('tenantId')} />;
+}
+
+export function AddProfile({ region, onClose }: { region: Draft['region']; onClose: () => void }) {
+  const base: Draft = { ...BLANK, region };
+  const form = useValues({ ...base, tenantId: isAdmin.value ? (tenantId.value ?? '') : '' });
+  const { values } = form;
+  const body = bodyOf(values);
+  // The command always names the region, because a server may have no default one.
+  const other = values.region === 'EU868' ? 'US915' : 'EU868';
+  const command = commandOf<Draft>({
+    command: 'profile add',
+    operand: values.name,
+    from: { ...BLANK, region: other },
+    to: values,
+    spellings: {
+      ...spellingsOf(values),
+      name: asOperand,
+      tenantId: (id) => ({ tenant: tenantName(id) }),
+      supportsOtaa: () => ({ abp: true }),
+    },
+    request: [root, 'POST', '/api/device-profiles', body],
+  });
+  const add = async () => {
+    const { id } = await call(api.POST('/api/device-profiles', { body }));
+    go(link(['profiles', id]));
+  };
+  const props = { command, isDisabled: hasBadChannel(values), onCancel: onClose };
+  return (
+    <Dialog title="Add a device profile" onClose={onClose}>
+      <Form submit="Add profile" onSubmit={add} {...props}>
+        <OwnerField bind={form.bind} />
+        <ProfileFields form={form} base={base} />
+      </Form>
+    </Dialog>
+  );
+}
+
+type Details = Schema<'DeviceProfileDetails'>;
+
+function versionOf({ deviceProfile, updatedAt }: Details) {
+  return { value: draftOf(deviceProfile), updatedAt };
+}
+
+function valueName(name: keyof Draft, draft: Draft): string | undefined {
+  if (name === 'supportsOtaa') return activationName(draft.supportsOtaa);
+  return name === 'macVersion' ? VERSIONS[draft.macVersion] : undefined;
+}
+
+export function EditProfile({ details, onClose }: { details: Details; onClose: () => void }) {
+  const path = { id: details.deviceProfile.id };
+  const edit = useEdit({
+    opened: versionOf(details),
+    read: () => call(api.GET('/api/device-profiles/{id}', { params: { path } })).then(versionOf),
+    write: (draft, query) =>
+      call(api.PUT('/api/device-profiles/{id}', { params: { path, query }, body: bodyOf(draft) })),
+    labels: LABELS,
+    show: valueName,
+  });
+  const command = commandOf({
+    command: 'profile update',
+    operand: path.id,
+    from: edit.base,
+    to: edit.values,
+    spellings: { ...spellingsOf(edit.values), name: option('rename') },
+    request: [root, 'PUT', `/api/device-profiles/${path.id}`, bodyOf(edit.values)],
+  });
+  const saved = () => {
+    toast('The device profile is saved.');
+    onClose();
+  };
+  const props = { command, isDisabled: hasBadChannel(edit.values), onCancel: onClose };
+  return (
+    <Dialog title="Edit the device profile" onClose={onClose}>
+      <EditForm edit={edit} onSaved={saved} {...props}>
+        <ProfileFields form={edit} base={edit.base} />
+      </EditForm>
+    </Dialog>
+  );
+}

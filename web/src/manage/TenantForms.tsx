@@ -1,0 +1,117 @@
+// The dialogs that add and edit a tenant.
+import { api, call, type Schema } from '../api/client.ts';
+import { root } from '../api/connection.ts';
+import { go, link } from '../app/router.ts';
+import { EditForm, useEdit } from '../ui/EditConflict.tsx';
+import {
+  CheckField,
+  Dialog,
+  Form,
+  NumberField,
+  TagsField,
+  TextField,
+  toast,
+  useValues,
+} from '../ui/index.ts';
+import { asOperand, commandOf, option, tagOptions } from './commands.ts';
+import { Fold } from './parts.tsx';
+
+type Fields = Omit<Schema<'Tenant'>, 'id' | 'privateGatewaysUp' | 'privateGatewaysDown'>;
+
+const BLANK: Fields = {
+  name: '',
+  description: '',
+  canHaveGateways: true,
+  maxDeviceCount: 0,
+  maxGatewayCount: 0,
+  tags: {},
+};
+const LABELS = {
+  canHaveGateways: 'May own gateways',
+  maxDeviceCount: 'Most devices',
+  maxGatewayCount: 'Most gateways',
+};
+const SPELLINGS = { description: option('description'), tags: tagOptions };
+
+function TenantFields({ bind }: Pick<ReturnType<typeof useValues<Fields>>, 'bind'>) {
+  const limit = { min: 0, hint: '0 is no limit' };
+  return (
+    <>
+      <TextField label="Name" isRequired {...bind('name')} />
+      <TextField label="Description" rows={2} {...bind('description')} />
+      <CheckField label={LABELS.canHaveGateways} {...bind('canHaveGateways')} />
+      <Fold title="Limits and tags">
+        <div class="field-row">
+          <NumberField label={LABELS.maxDeviceCount} {...limit} {...bind('maxDeviceCount')} />
+          <NumberField label={LABELS.maxGatewayCount} {...limit} {...bind('maxGatewayCount')} />
+        </div>
+        <TagsField label="Tags" {...bind('tags')} />
+      </Fold>
+    </>
+  );
+}
+
+export function AddTenant({ onClose }: { onClose: () => void }) {
+  const { values, bind } = useValues(BLANK);
+  const body = { tenant: values };
+  const command = commandOf({
+    command: 'tenant add',
+    operand: values.name,
+    from: BLANK,
+    to: values,
+    spellings: {
+      ...SPELLINGS,
+      name: asOperand,
+      canHaveGateways: () => ({ 'no-gateways': true }),
+      maxDeviceCount: option('max-devices'),
+    },
+    request: [root, 'POST', '/api/tenants', body],
+  });
+  const add = async () => {
+    const { id } = await call(api.POST('/api/tenants', { body }));
+    go(link(['tenants', id]));
+  };
+  return (
+    <Dialog title="Add a tenant" onClose={onClose}>
+      <Form submit="Add tenant" command={command} onSubmit={add} onCancel={onClose}>
+        <TenantFields bind={bind} />
+      </Form>
+    </Dialog>
+  );
+}
+
+const versionOf = ({ tenant, updatedAt }: Schema<'TenantDetails'>) => ({
+  value: tenant,
+  updatedAt,
+});
+
+export function EditTenant(props: { details: Schema<'TenantDetails'>; onClose: () => void }) {
+  const { details, onClose } = props;
+  const path = { id: details.tenant.id };
+  const edit = useEdit<Fields>({
+    opened: versionOf(details),
+    read: () => call(api.GET('/api/tenants/{id}', { params: { path } })).then(versionOf),
+    write: (tenant, query) =>
+      call(api.PUT('/api/tenants/{id}', { params: { path, query }, body: { tenant } })),
+    labels: LABELS,
+  });
+  const command = commandOf({
+    command: 'tenant update',
+    operand: edit.base.name,
+    from: edit.base,
+    to: edit.values,
+    spellings: { ...SPELLINGS, name: option('rename') },
+    request: [root, 'PUT', `/api/tenants/${path.id}`, { tenant: edit.values }],
+  });
+  const saved = () => {
+    toast('The tenant is saved.');
+    onClose();
+  };
+  return (
+    <Dialog title="Edit the tenant" onClose={onClose}>
+      <EditForm edit={edit} command={command} onSaved={saved} onCancel={onClose}>
+        <TenantFields bind={edit.bind} />
+      </EditForm>
+    </Dialog>
+  );
+}

@@ -1,0 +1,123 @@
+// A device profile as its form holds it, and the names of its fields and values.
+import type { Schema } from '../api/client.ts';
+import { option, type Spellings, tagOptions } from './commands.ts';
+
+type Profile = Schema<'DeviceProfile'>;
+
+/** The fields that the form shows. The draft of an edit carries all others along. */
+export type Draft = Pick<
+  Profile,
+  Exclude<keyof typeof LABELS, 'extraChannels' | 'regParamsRevision'> | 'tenantId'
+> & {
+  /** As typed, in MHz. */
+  extraChannels: string;
+  /** Without it the server takes the one that fits the version. */
+  regParamsRevision?: Profile['regParamsRevision'] | undefined;
+};
+
+export const LABELS = {
+  name: 'Name',
+  description: 'Description',
+  region: 'Region',
+  macVersion: 'LoRaWAN version',
+  supportsOtaa: 'Activation',
+  uplinkInterval: 'Uplink interval (s)',
+  regParamsRevision: 'Regional parameters',
+  channels: 'Channels',
+  extraChannels: 'Extra channels (MHz)',
+  regionConfigId: 'Region configuration',
+  rx1Delay: 'RX1 delay (s)',
+  deviceStatusReqInterval: 'Status requests a day',
+  confirmedTimeout: 'Acknowledgement timeout (s)',
+  flushQueueOnActivate: 'Empty the queue at activation',
+  abpRx1Delay: 'Initial RX1 delay (s)',
+  abpRx1DrOffset: 'RX1 data rate offset',
+  abpRx2Dr: 'RX2 data rate',
+  abpRx2Freq: 'RX2 frequency (Hz)',
+  tags: 'Tags',
+} as const;
+
+/** Whether a region's channel plan is fixed. A region that the API gains must be named here. */
+export const HAS_FIXED_PLAN: Record<Profile['region'], boolean> = { EU868: false, US915: true };
+
+export const REGIONS = Object.keys(HAS_FIXED_PLAN) as Profile['region'][];
+
+export const VERSIONS: Record<Profile['macVersion'], string> = {
+  LORAWAN_1_0_0: '1.0.0',
+  LORAWAN_1_0_1: '1.0.1',
+  LORAWAN_1_0_2: '1.0.2',
+  LORAWAN_1_0_3: '1.0.3',
+  LORAWAN_1_0_4: '1.0.4',
+  LORAWAN_1_1_0: '1.1.0',
+};
+
+export const REVISIONS: Record<Profile['regParamsRevision'], string> = {
+  A: 'Revision A',
+  B: 'Revision B',
+  RP002_1_0_0: 'RP002-1.0.0',
+  RP002_1_0_1: 'RP002-1.0.1',
+  RP002_1_0_2: 'RP002-1.0.2',
+  RP002_1_0_3: 'RP002-1.0.3',
+  RP002_1_0_4: 'RP002-1.0.4',
+  RP002_1_0_5: 'RP002-1.0.5',
+};
+
+export const activationName = (isOtaa: boolean) => (isOtaa ? 'OTAA' : 'ABP');
+
+/** The settings that hold in one region only. */
+export const NO_CHANNELS = {
+  channels: '',
+  extraChannels: '',
+  regionConfigId: '',
+  abpRx2Dr: 0,
+  abpRx2Freq: 0,
+};
+
+/** What `tern profile add` makes without options, but for the region. */
+export const BLANK: Omit<Draft, 'region'> = {
+  ...NO_CHANNELS,
+  tenantId: '',
+  name: '',
+  description: '',
+  macVersion: 'LORAWAN_1_0_3',
+  supportsOtaa: true,
+  uplinkInterval: 0,
+  rx1Delay: 1,
+  deviceStatusReqInterval: 0,
+  confirmedTimeout: 0,
+  flushQueueOnActivate: false,
+  abpRx1Delay: 0,
+  abpRx1DrOffset: 0,
+  tags: {},
+};
+
+export function spellingsOf(draft: Draft): Spellings<Draft> {
+  return {
+    description: option('description'),
+    region: option('region'),
+    macVersion: (version) => ({ 'mac-version': VERSIONS[version] }),
+    channels: option('channels'),
+    // Given alone, `--rx1-delay` also moves the delay with which ABP devices start.
+    rx1Delay: (delay) => ({
+      'rx1-delay': delay,
+      'abp-rx1-delay': draft.supportsOtaa ? undefined : draft.abpRx1Delay,
+    }),
+    abpRx1Delay: option('abp-rx1-delay'),
+    deviceStatusReqInterval: option('status-requests'),
+    tags: tagOptions,
+  };
+}
+
+/** Reads "867.1, 867.3" as hertz. A word that is no number becomes `NaN`. */
+export function hertzOf(megahertz: string): number[] {
+  const words = megahertz.split(/[\s,;]+/).filter(Boolean);
+  return words.map((word) => Math.round(Number(word) * 1e6));
+}
+
+export function draftOf(profile: Profile): Draft {
+  return { ...profile, extraChannels: profile.extraChannels.map((hz) => hz / 1e6).join(', ') };
+}
+
+export function bodyOf(draft: Draft): { deviceProfile: Schema<'DeviceProfileInput'> } {
+  return { deviceProfile: { ...draft, extraChannels: hertzOf(draft.extraChannels) } };
+}
