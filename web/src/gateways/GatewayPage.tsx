@@ -1,0 +1,253 @@
+// One gateway: its state and what to do about it, its place, its statistics and its frames.
+import { MapPin, Pencil, Settings2, Trash2 } from 'lucide-preact';
+import { useState } from 'preact/hooks';
+import { api, call, type Schema } from '../api/client.ts';
+import type { QueryState } from '../api/useQuery.ts';
+import { go, link } from '../app/router.ts';
+import { may, tenants } from '../app/session.ts';
+import { FrameList } from '../frames/FrameList.tsx';
+import { tern } from '../text/command.ts';
+import { dateAndTime, number } from '../text/format.ts';
+import {
+  Ago,
+  Badge,
+  Button,
+  Card,
+  type Column,
+  ConfirmDialog,
+  Dialog,
+  Empty,
+  Facts,
+  Hex,
+  Loaded,
+  Name,
+  Notice,
+  Page,
+  Table,
+  Tags,
+  toast,
+} from '../ui/index.ts';
+import { ForwarderSettings } from './ForwarderSettings.tsx';
+import { isPlaced, positionText } from './location.ts';
+import { MapView } from './MapView.tsx';
+import { reportedLocation, useGateway, useReports } from './queries.ts';
+import { Reports } from './Reports.tsx';
+import { GatewayBadge, STATES } from './state.tsx';
+
+/** Whoever mounts a gateway waits on this page for its first datagram. */
+const EVERY_MS = 2_000;
+/** A downlink needs a PULL_DATA that is at most this old. */
+const PULL_AGE_MAX_S = 60;
+
+type Details = Schema<'GatewayDetails'>;
+type Gateway = Schema<'Gateway'>;
+
+const hasPath = (pullAge: number | null) => pullAge !== null && pullAge <= PULL_AGE_MAX_S;
+
+function Trouble({ details: { gateway, state, lastSeenAt, pullAge } }: { details: Details }) {
+  if (state === 'ONLINE') {
+    return (
+      !hasPath(pullAge) && (
+        <Notice tone="warning" title="This gateway cannot get downlinks">
+          No PULL_DATA has come from it in the last minute, so it can answer no join. Check{' '}
+          <code>serv_port_down</code> in its packet forwarder, and the firewall.
+        </Notice>
+      )
+    );
+  }
+  return (
+    <Card>
+      {state === 'OFFLINE' ? (
+        <Notice tone="bad" title="This gateway has stopped sending">
+          Its last datagram came <Ago time={lastSeenAt} />. Check its power, its network and its
+          packet forwarder.
+        </Notice>
+      ) : (
+        <Notice title="Waiting for this gateway">
+          Nothing has arrived from it since the server started. This page shows when it connects.
+        </Notice>
+      )}
+      <ForwarderSettings gatewayId={gateway.gatewayId} />
+    </Card>
+  );
+}
+
+function Nodes({ query }: { query: QueryState<Schema<'GatewayStats'>> }) {
+  const columns: Column<Schema<'GatewayNode'>>[] = [
+    { title: 'Node', cell: (one) => <Name value={one.node} /> },
+    { title: 'Sends from', cell: (one) => <span class="mono">{one.address}</span> },
+    { title: 'Last heard', cell: (one) => <Ago time={one.lastSeenAt} /> },
+    {
+      title: 'Downlinks',
+      cell: ({ pullAge }) =>
+        hasPath(pullAge) ? (
+          <Badge tone="good">Reachable</Badge>
+        ) : (
+          <Badge>No recent PULL_DATA</Badge>
+        ),
+    },
+  ];
+  if (!query.data?.nodes.length) return null;
+  return (
+    <Card title="Nodes that hear it" isFlush>
+      <Loaded query={query}>
+        {({ nodes }) => (
+          <Table
+            label="Nodes that hear it"
+            columns={columns}
+            rows={[...nodes].sort((a, b) => a.node.localeCompare(b.node))}
+            rowKey={(one) => one.node}
+            empty={null}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function radioText({ antennaGain, maxEirp, downlinkRfChain }: Gateway): string {
+  const parts = [
+    `${number(antennaGain)} dBi antenna`,
+    maxEirp !== null && `at most ${maxEirp} dBm EIRP`,
+    downlinkRfChain !== null && `RF chain ${downlinkRfChain}`,
+  ];
+  return parts.filter(Boolean).join(', ');
+}
+
+function About({ details }: { details: Details }) {
+  const { gateway, lastSeenAt, createdAt } = details;
+  const { gatewayId, location } = gateway;
+  const tenant = tenants.value.length > 1 && tenants.value.find((t) => t.id === gateway.tenantId);
+  const tags = (all: Gateway['tags']) => Object.keys(all).length > 0 && <Tags tags={all} />;
+  const altitude = location.altitude ? `, ${number(location.altitude)} m` : '';
+  return (
+    <Card title="Details">
+      <Facts
+        facts={[
+          ['EUI', <Hex key="eui" value={gatewayId} />],
+          ['Last heard', <Ago key="heard" time={lastSeenAt} never="not yet" />],
+          ['Location', isPlaced(location) && positionText(location) + altitude],
+          ['Radio', radioText(gateway)],
+          ['Reports', `every ${number(gateway.statsInterval)} s`],
+          ['Tenant', tenant && <Name value={tenant.name} />],
+          ['Tags', tags(gateway.tags)],
+          ['Metadata', tags(gateway.metadata)],
+          ['Registered', createdAt && dateAndTime(createdAt)],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Place({ details, reported }: { details: Details; reported?: Gateway['location'] }) {
+  const { gatewayId, name, location, tenantId } = details.gateway;
+  const position = isPlaced(location) ? location : reported;
+  if (!position) {
+    const edit = may('gateways', tenantId) && (
+      <Button href={link(['gateways', gatewayId, 'edit'])}>Set the location</Button>
+    );
+    return (
+      <Card isFlush>
+        <Empty icon={MapPin} title="No location" action={edit}>
+          With a location, the gateway appears on the maps.
+        </Empty>
+      </Card>
+    );
+  }
+  const label = position === location ? name : 'Reported by the gateway';
+  const markers = [{ ...position, label, tone: STATES[details.state].tone }];
+  return (
+    <Card isFlush>
+      <MapView label="Map with the gateway" markers={markers} focus={markers} />
+    </Card>
+  );
+}
+
+function Actions({ gateway: { gatewayId, name, tenantId } }: { gateway: Gateway }) {
+  const [dialog, setDialog] = useState<'settings' | 'delete'>();
+  const close = () => setDialog(undefined);
+  const remove = async () => {
+    await call(api.DELETE('/api/gateways/{gatewayId}', { params: { path: { gatewayId } } }));
+    toast(`Gateway ${gatewayId} is deleted.`);
+    go(link(['gateways']));
+  };
+  return (
+    <>
+      <Button icon={Settings2} onClick={() => setDialog('settings')}>
+        Forwarder
+      </Button>
+      {may('gateways', tenantId) && (
+        <>
+          <Button icon={Pencil} href={link(['gateways', gatewayId, 'edit'])}>
+            Edit
+          </Button>
+          <Button icon={Trash2} onClick={() => setDialog('delete')}>
+            Delete
+          </Button>
+        </>
+      )}
+      {dialog === 'settings' && (
+        <Dialog title="Settings of the packet forwarder" onClose={close}>
+          <ForwarderSettings gatewayId={gatewayId} />
+        </Dialog>
+      )}
+      {dialog === 'delete' && (
+        <ConfirmDialog
+          title="Delete this gateway?"
+          confirm="Delete gateway"
+          command={tern('gateway delete', [gatewayId])}
+          onConfirm={remove}
+          onClose={close}
+        >
+          <p>
+            The server will ignore all frames from <Name value={name} isStrong />. Devices that only
+            this gateway hears will fall silent.
+          </p>
+        </ConfirmDialog>
+      )}
+    </>
+  );
+}
+
+function Body({ details }: { details: Details }) {
+  const { gatewayId } = details.gateway;
+  const reports = useReports(gatewayId, details.state);
+  return (
+    <>
+      <Trouble details={details} />
+      <div class="columns gateway-columns">
+        <About details={details} />
+        <Place details={details} reported={reportedLocation(reports.data?.reports)} />
+      </div>
+      <Nodes query={reports} />
+      <Reports query={reports} />
+      <Card
+        title="Recent frames"
+        actions={
+          <Button isSmall href={link(['frames'], { gatewayId })}>
+            Watch live
+          </Button>
+        }
+        isFlush
+      >
+        <FrameList gatewayId={gatewayId} limit={15} />
+      </Card>
+    </>
+  );
+}
+
+export function GatewayPage({ gatewayId }: { gatewayId: string }) {
+  const query = useGateway(gatewayId, EVERY_MS);
+  const { gateway, state } = query.data ?? {};
+  return (
+    <Page
+      title={gateway?.name ?? 'Gateway'}
+      parent={['Gateways', link(['gateways'])]}
+      status={state && <GatewayBadge state={state} />}
+      subtitle={gateway?.description && <Name value={gateway.description} />}
+      actions={gateway && <Actions gateway={gateway} />}
+    >
+      <Loaded query={query}>{(details) => <Body details={details} />}</Loaded>
+    </Page>
+  );
+}
