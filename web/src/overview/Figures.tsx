@@ -1,0 +1,121 @@
+// The overview's figures, and its chart of frames per minute.
+import type { Schema } from '../api/client.ts';
+import { link } from '../app/router.ts';
+import { tenantId, tenants } from '../app/session.ts';
+import { count, number } from '../text/format.ts';
+import { Button, Card, Chart, Loaded, Stat } from '../ui/index.ts';
+import type { Network, Summary } from './queries.ts';
+
+type Minute = Schema<'TrafficMinute'>;
+
+/** A buffered uplink is counted again when it is committed, so it is left out. */
+const received = (one: Minute) =>
+  one.uplinks + one.joins + one.repeated + one.refused + one.unknown;
+
+function Share({ part, whole }: { part: number; whole: number }) {
+  return (
+    <>
+      {number(part)} <span class="stat-whole">of {number(whole)}</span>
+    </>
+  );
+}
+
+function TrafficStats({ minutes }: { minutes: readonly Minute[] | undefined }) {
+  const sum = (of: (one: Minute) => number) => minutes?.reduce((all, one) => all + of(one), 0) ?? 0;
+  const [last, present] = [minutes?.at(-2), minutes?.at(-1)];
+  const refused = sum((one) => one.refused);
+  return (
+    <>
+      <Stat
+        label="Frames per minute"
+        // The present minute is not over, but a network that has just begun has no other.
+        value={last && present ? number(Math.max(received(last), received(present))) : '–'}
+        note={minutes && `${number(sum(received))} in the last hour`}
+        href={link(['frames'])}
+      />
+      <Stat
+        label="Joins in the last hour"
+        value={minutes ? number(sum((one) => one.joins)) : '–'}
+        note={minutes && `${count(refused, 'frame')} refused`}
+        href={link(['frames'], { kind: 'join' })}
+      />
+    </>
+  );
+}
+
+function FleetStats({ summary: { devices, gateways } }: { summary: Summary }) {
+  const parts = (...all: [number, string][]) =>
+    all.flatMap(([total, state]) => (total > 0 ? `${number(total)} ${state}` : [])).join(', ');
+  return (
+    <>
+      <Stat
+        label="Active devices"
+        value={<Share part={devices.active} whole={devices.total} />}
+        note={parts([devices.silent, 'silent'], [devices.neverSeen, 'never seen']) || 'none silent'}
+        tone={devices.silent > 0 ? 'warning' : 'neutral'}
+        href={link(['devices'])}
+      />
+      <Stat
+        label="Gateways online"
+        value={<Share part={gateways.online} whole={gateways.total} />}
+        note={
+          parts([gateways.offline, 'offline'], [gateways.neverSeen, 'not heard']) || 'none offline'
+        }
+        tone={gateways.offline > 0 ? 'bad' : 'neutral'}
+        href={link(['gateways'])}
+      />
+    </>
+  );
+}
+
+export function Figures({ network: { summary, traffic } }: { network: Network }) {
+  return (
+    <Loaded query={summary}>
+      {(data) => (
+        <div class="stats">
+          <FleetStats summary={data} />
+          <TrafficStats minutes={traffic.data?.minutes} />
+        </div>
+      )}
+    </Loaded>
+  );
+}
+
+function Minutes({ traffic: { minutes, unreachable } }: { traffic: Schema<'Traffic'> }) {
+  // A minute that has just begun would look like an outage, so it is shown once it has caught up.
+  const [last, present] = minutes.slice(-2).map(received);
+  const shown = (present ?? 0) < (last ?? 0) ? minutes.slice(0, -1) : minutes;
+  const notes = [
+    unreachable.length > 0 && `Without the frames of ${unreachable.join(', ')}: no answer.`,
+    tenantId.value && tenants.value.length > 1 && 'Frames are counted over all your tenants.',
+  ].filter(Boolean);
+  return (
+    <>
+      <Chart
+        label="Frames per minute in the last hour"
+        kind="counts"
+        times={shown.map((one) => Date.parse(one.time) / 1_000)}
+        series={[
+          { label: 'Accepted', tone: 'info', values: shown.map((one) => one.uplinks + one.joins) },
+          { label: 'Downlinks', tone: 'good', values: shown.map((one) => one.downlinks) },
+          { label: 'Unknown', tone: 'neutral', values: shown.map((one) => one.unknown) },
+          { label: 'Refused', tone: 'bad', values: shown.map((one) => one.refused) },
+        ]}
+      />
+      {notes.length > 0 && <p class="muted small">{notes.join(' ')}</p>}
+    </>
+  );
+}
+
+export function TrafficCard({ network: { traffic } }: { network: Network }) {
+  const watch = (
+    <Button isSmall href={link(['frames'])}>
+      Watch live
+    </Button>
+  );
+  return (
+    <Card title="Frames per minute" actions={watch}>
+      <Loaded query={traffic}>{(data) => <Minutes traffic={data} />}</Loaded>
+    </Card>
+  );
+}

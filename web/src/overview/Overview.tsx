@@ -1,0 +1,74 @@
+// The first page: whether all is well, or the guide if no reading has ever arrived.
+import './overview.css';
+import { signal } from '@preact/signals';
+import { Plus } from 'lucide-preact';
+import { useLayoutEffect } from 'preact/hooks';
+import type { QueryState } from '../api/useQuery.ts';
+import { link, queryParam, setQuery } from '../app/router.ts';
+import { isAdmin, may } from '../app/session.ts';
+import { AddGatewayButton } from '../gateways/GatewayList.tsx';
+import { Button, Page } from '../ui/index.ts';
+import { ClusterCard, GatewaysCard, SilentCard } from './cards.tsx';
+import { Figures, TrafficCard } from './Figures.tsx';
+import { Guide } from './Guide.tsx';
+import { Problems } from './Problems.tsx';
+import { type Summary, useNetwork, useSummary } from './queries.ts';
+
+const SKIPPED_KEY = 'tern.guide-skipped';
+/** Whoever has registered more devices than this needs no guide. */
+const GUIDED_DEVICES_MAX = 20;
+
+const isSkipped = signal(localStorage.getItem(SKIPPED_KEY) !== null);
+
+function isNew({ devices }: Summary): boolean {
+  const { total, active, silent, disabled } = devices;
+  return total <= GUIDED_DEVICES_MAX && active + silent + disabled === 0;
+}
+
+function Dashboard({ summary }: { summary: QueryState<Summary> }) {
+  const network = useNetwork(summary);
+  const actions = (
+    <>
+      {may('devices') && summary.data && isNew(summary.data) && (
+        <Button href={link([], { guide: true })}>Get started</Button>
+      )}
+      <AddGatewayButton kind="plain" />
+      {may('devices') && (
+        <Button kind="primary" icon={Plus} href={link(['devices', 'new'])}>
+          Add device
+        </Button>
+      )}
+    </>
+  );
+  return (
+    <Page title="Overview" actions={actions}>
+      <Problems network={network} />
+      <Figures network={network} />
+      <TrafficCard network={network} />
+      <GatewaysCard network={network} />
+      <div class="columns overview-columns">
+        <SilentCard network={network} />
+        {isAdmin.value && <ClusterCard network={network} />}
+      </div>
+    </Page>
+  );
+}
+
+export function Overview() {
+  const isGuided = queryParam('guide') === 'true' && may('devices');
+  const summary = useSummary(isGuided);
+  const isUnused = summary.data !== undefined && isNew(summary.data);
+  const needsGuide = isUnused && !isGuided && !isSkipped.value && may('devices');
+  // The address keeps the guide open after the first reading, for its last step.
+  useLayoutEffect(() => {
+    if (needsGuide) setQuery({ guide: true });
+  });
+  const leave = (hasReading: boolean) => {
+    if (!hasReading) {
+      localStorage.setItem(SKIPPED_KEY, 'true');
+      isSkipped.value = true;
+    }
+    setQuery({ guide: undefined });
+  };
+  return isGuided ? <Guide onLeave={leave} /> : <Dashboard summary={summary} />;
+}
