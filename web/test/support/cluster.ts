@@ -22,10 +22,15 @@ export class Cluster {
     const joins = { 'cluster.join': first.peerAddress };
     const second = await TernNode.prepare('n2', joins);
     const third = await TernNode.prepare('n3', joins);
-    await first.start();
-    const cluster = new Cluster([first, second, third]);
-    await cluster.heal();
-    return cluster;
+    try {
+      await first.start();
+      const cluster = new Cluster([first, second, third]);
+      await cluster.heal();
+      return cluster;
+    } catch (error) {
+      for (const node of [first, second, third]) node.discard();
+      throw error;
+    }
   }
 
   /** Cuts `node` off from the others by suspending them. Only its side can be looked at. */

@@ -24,7 +24,7 @@ export async function until<T>(what: string, probe: () => T | Promise<T>): Promi
     } catch (error) {
       cause = error;
     }
-    if (Date.now() > end) throw new Error(`waited in vain: ${what}`, { cause });
+    if (Date.now() > end) throw new Error(`waited in vain: ${what}${cause ? `\n${cause}` : ''}`);
     await delay(POLL_MS);
   }
 }

@@ -107,7 +107,7 @@ export class TernNode {
     this.spawn();
     await until(`${this.name} is ready`, () => {
       return this.call('GET', '/health/ready').catch((cause) => {
-        throw new Error(this.log, { cause });
+        throw new Error(`${cause}\n${this.log}`);
       });
     });
   }

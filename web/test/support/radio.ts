@@ -21,6 +21,9 @@ export interface RadioEvent {
   why?: string;
 }
 
+/** A gateway, and the node that it sends to. */
+export type Placed = readonly [Gateway, TernNode];
+
 export interface Uplink {
   fPort?: number;
   hex?: string;
@@ -33,7 +36,7 @@ export class Radio {
   private readonly child: ChildProcessWithoutNullStreams;
 
   /** Every gateway hears every device, each less well than the one before it. */
-  constructor(gateways: readonly [Gateway, TernNode][], devices: readonly Device[]) {
+  constructor(gateways: readonly Placed[], devices: readonly Device[]) {
     this.child = spawn(BINARY, ['demo', 'radio'], { env: plainEnvironment() });
     this.child.stderr.pipe(process.stderr, { end: false });
     createInterface(this.child.stdout).on('line', (line) => this.events.push(JSON.parse(line)));

@@ -8,7 +8,7 @@ import { type Look, launch, newContext } from './browser.ts';
 import { Cluster, type Login } from './cluster.ts';
 import { TARGET } from './env.ts';
 import { type Settings, TernNode } from './node.ts';
-import { Radio } from './radio.ts';
+import { type Placed, Radio } from './radio.ts';
 import { type Device, type Gateway, Site } from './site.ts';
 
 const TEST_MAX_MS = 180_000;
@@ -67,9 +67,8 @@ export class World {
   }
 
   /** Switches gateways and devices on, registered or not. A gateway sends to the first node. */
-  radio(gateways: readonly (Gateway | [Gateway, TernNode])[], devices: readonly Device[] = []) {
-    const place = (one: (typeof gateways)[number]): [Gateway, TernNode] =>
-      Array.isArray(one) ? one : [one, this.node];
+  radio(gateways: readonly (Gateway | Placed)[], devices: readonly Device[] = []) {
+    const place = (one: Gateway | Placed): Placed => ('gatewayId' in one ? [one, this.node] : one);
     const radio = new Radio(gateways.map(place), devices);
     this.radios.push(radio);
     return radio;
@@ -119,7 +118,8 @@ let cluster: Cluster | undefined;
 let testsLeft = 0;
 
 async function run(name: string, body: (world: World) => Promise<void>): Promise<void> {
-  [browser, cluster] = await Promise.all([browser ?? launch(), cluster ?? Cluster.start()]);
+  browser ??= await launch();
+  cluster ??= await Cluster.start();
   const world = new World(cluster, browser);
   try {
     await body(world);

@@ -1,0 +1,61 @@
+// A small network at work, with a few problems, so that every view has something to show.
+import type { Schema } from '../../src/api/client.ts';
+import { until } from './env.ts';
+import { type Device, newDevice, newGateway } from './site.ts';
+import type { Subjects } from './views.ts';
+import type { World } from './world.ts';
+
+const GATEWAYS = [
+  { name: 'roof', latitude: 53.551, longitude: 9.993 },
+  { name: 'tower', latitude: 53.528, longitude: 10.024 },
+  { name: 'garage', latitude: 53.574, longitude: 10.031 },
+  { name: 'barn', latitude: 53.583, longitude: 9.962 },
+];
+const DEVICES = ['room-temp-1', 'room-temp-2', 'front-door', 'water-meter', 'soil-1', 'soil-2'];
+
+/** `rename` may change every name. Each device sends `rounds` uplinks, in two seconds each. */
+export async function fillNetwork(world: World, rounds: number, rename = (name: string) => name) {
+  const { node, cluster } = world;
+  const site = await world.site(rename('Harbour'));
+  const user = await site.user('deviceAdmin');
+  const gateways = await Promise.all(
+    GATEWAYS.map(({ name, ...location }) => site.gateway({ name: rename(name), location })),
+  );
+  const devices: Device[] = [];
+  for (const name of DEVICES) devices.push(await site.activeDevice({ name: rename(name) }));
+  await site.device({ name: rename('spare-sensor') });
+  const { applicationId, tenantId } = site;
+  await node.call('POST', '/api/v1/mqtt-users', { mqttUser: { name: 'dashboard', applicationId } });
+  const apiKey = { name: rename('importer'), tenantId };
+  await node.call('POST', '/api/internal/api-keys', { apiKey });
+  const devEui = devices[0]?.devEui ?? '';
+  const queueItem = { fPort: 10, data: 'AQI=', confirmed: true };
+  await node.call('POST', `/api/devices/${devEui}/queue`, { queueItem });
+
+  // The last gateway stays silent. One gateway and one device are not registered.
+  const stranger = newDevice();
+  const placed = cluster.nodes.map((one, at) => [gateways[at] ?? newGateway(), one] as const);
+  const radio = world.radio([...placed, newGateway()], [...devices, stranger]);
+  const refused = rounds > 2 && radio.join(stranger);
+  for (let round = 0; round < rounds; round++) {
+    const reading = (at: number) => Buffer.from(`2${(round + at) % 4}.${at} C`).toString('hex');
+    const send = (device: Device, at: number) => radio.send(device, { hex: reading(at) });
+    await Promise.all(devices.map(send));
+  }
+  await refused;
+
+  const frame = await until('a frame is recorded', async () => {
+    const path = `/api/v1/frames?devEui=${devEui}&limit=1`;
+    return (await node.call<Schema<'FramePage'>>('GET', path)).frames[0];
+  });
+  return {
+    applications: applicationId,
+    cluster: cluster.nodes[1].name,
+    devices: devEui,
+    frames: frame.id,
+    gateways: gateways[0]?.gatewayId ?? '',
+    profiles: site.deviceProfileId,
+    tenants: tenantId,
+    users: user.email,
+  } satisfies Subjects;
+}

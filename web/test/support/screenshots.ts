@@ -1,0 +1,64 @@
+// Writes every view into target/screenshots: wide and narrow, light and dark, full and empty. A few
+// are copied into docs/images. Fails for what axe-core finds, and for a view wider than its screen.
+import assert from 'node:assert/strict';
+import { copyFile, mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Page } from 'playwright-core';
+import { type Look, violations } from './browser.ts';
+import { TARGET, WEB } from './env.ts';
+import { fillNetwork } from './network.ts';
+import { type Subjects, scrollsSideways, settle, visitViews } from './views.ts';
+import { test, type World } from './world.ts';
+
+const FOLDER = join(TARGET, 'screenshots');
+const IMAGES = join(WEB, '../docs/images');
+const LOOKS: Record<string, Look> = {
+  'wide-light': {},
+  'wide-dark': { isDark: true },
+  'narrow-light': { isNarrow: true },
+  'narrow-dark': { isNarrow: true, isDark: true },
+};
+/** The pictures of the manual, by their names there. */
+const IN_MANUAL = {
+  overview: 'overview-full-wide-light',
+  frames: 'frames-full-wide-dark',
+  cluster: 'cluster-full-wide-light',
+  device: 'devices-one-full-narrow-light',
+};
+const ROUNDS = 12;
+const TIME_MAX_MS = 20 * 60_000;
+
+const flaws: string[] = [];
+
+async function photograph(page: Page, name: string): Promise<void> {
+  await page.screenshot({ path: join(FOLDER, `${name}.png`), fullPage: true });
+  if (await scrollsSideways(page)) flaws.push(`${name}: scrolls sideways`);
+  flaws.push(...(await violations(page)).map((text) => `${name}: ${text}`));
+}
+
+async function photographAll(world: World, subjects?: Subjects): Promise<void> {
+  const node = subjects ? world.node : await world.spare();
+  const state = subjects ? 'full' : 'empty';
+  for (const [lookName, look] of Object.entries(LOOKS)) {
+    const page = await world.open('/', { node, ...look });
+    await visitViews(page, subjects, (view) => photograph(page, `${view}-${state}-${lookName}`));
+    await page.context().clearCookies();
+    await page.reload();
+    await settle(page);
+    await photograph(page, `login-${lookName}`);
+    await page.close();
+  }
+}
+
+async function writeScreenshots(world: World): Promise<void> {
+  await rm(FOLDER, { recursive: true, force: true });
+  await photographAll(world, await fillNetwork(world, ROUNDS));
+  await photographAll(world);
+  await mkdir(IMAGES, { recursive: true });
+  for (const [name, source] of Object.entries(IN_MANUAL)) {
+    await copyFile(join(FOLDER, `${source}.png`), join(IMAGES, `${name}.png`));
+  }
+  assert.deepEqual(flaws, []);
+}
+
+test('screenshots of every view', writeScreenshots, TIME_MAX_MS);

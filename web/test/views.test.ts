@@ -1,0 +1,20 @@
+// What must hold on every view, also on one that no other test opens.
+import assert from 'node:assert/strict';
+import { violations } from './support/browser.ts';
+import { HOSTILE_NAME, test } from './support/index.ts';
+import { fillNetwork } from './support/network.ts';
+import { scrollsSideways, visitViews } from './support/views.ts';
+
+test('every view fits a phone, passes axe-core, and keeps names as text', async (world) => {
+  const subjects = await fillNetwork(world, 1, (name) => `${name} ${HOSTILE_NAME}`);
+  const page = await world.open('/', { isNarrow: true, isDark: true });
+  const flaws: string[] = [];
+  let views = 0;
+  await visitViews(page, subjects, async (view) => {
+    views += 1;
+    if (await scrollsSideways(page)) flaws.push(`${view}: scrolls sideways`);
+    flaws.push(...(await violations(page)).map((text) => `${view}: ${text}`));
+  });
+  assert.deepEqual(flaws, []);
+  assert.ok(views > 25, `only ${views} views were found`);
+});
