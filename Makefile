@@ -16,16 +16,20 @@ FUZZ_TARGETS := phy_payload mac_commands semtech_udp mqtt_packet commands device
 # `sim-test` builds this program. `cargo sim` would compile its largest crate once more.
 SIM := target/madsim/sim/sim
 
-.PHONY: help demo deb test quick explore soak lint bench fuzz cases setup sim-test sim-bench unit busy doc
+.PHONY: help demo deb test quick explore soak lint bench fuzz cases setup sim-test sim-bench unit busy doc \
+  nodejs web-dev web-test screenshots
+
+# With this, a page that cannot be bundled fails the build (src/server/build.rs).
+demo deb test quick lint unit web-test screenshots: export REQUIRE_WEB_PAGE := 1
 
 help: ## these lines
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
+	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
 
 # The profile `bench` is optimised like a release, and links in a fraction of the time.
-demo: ## three nodes with simulated gateways and devices; the leader is killed; until Ctrl-C
+demo: nodejs ## three nodes with simulated gateways and devices; the leader is killed; until Ctrl-C
 	cargo run --profile bench --bin tern -- demo --nodes 3
 
-deb: ## the Debian package, in target/debian
+deb: nodejs ## the Debian package, in target/debian
 	cargo build --locked --release -p tern
 	@deploy/deb.sh $(or $(CARGO_TARGET_DIR),target)/release/tern target/debian
 
@@ -39,22 +43,37 @@ quick: busy setup ## format, lint, and the tests of what has changed (since SINC
 busy:
 	@mkdir -p target/busy && touch target/busy/$$PPID
 
-setup: ## Debian packages, cargo-nextest and the crates that the tests use
+nodejs:
+	@deploy/nodejs.sh
+
+setup: nodejs ## Debian packages, cargo-nextest and the crates that the tests use
 	@deploy/setup.sh
 	@cargo fetch --locked --quiet
 
 # Clippy is the compiler of these builds (.cargo/rustc-wrapper), and the tests reuse them.
-lint: doc ## formatting, clippy, documentation
+lint: nodejs doc ## formatting, clippy, documentation; types and linter of the web page
 	cargo fmt --check
 	deploy/lint.sh test --all-targets --no-run
+	deploy/web.sh lint
 	deploy/lint.sh sim-build
 
 doc: ## links of the code's documentation
 	RUSTDOCFLAGS="-D warnings" RUSTC_WORKSPACE_WRAPPER= cargo doc --no-deps --locked --quiet
 
-unit: ## unit, property, process and client tests; corpus replay; tidiness and purity of the tree
+unit: ## unit, property, process, client and browser tests; corpus replay; tidiness and purity of the tree
 	cargo nextest run --locked
 	@deploy/slowest.sh
+
+web-dev: nodejs ## the web page from its sources, in front of a running node (NODE_URL); no Rust
+	@deploy/web.sh dev $(NODE_URL)
+
+web-test: setup ## the browser tests, all or those of PART=login
+	cargo test --locked -p tern --no-run
+	deploy/web.sh test $(PART)
+
+screenshots: setup ## every view of the web page into target/screenshots, a few into docs/images
+	cargo test --locked -p tern --no-run
+	deploy/web.sh screenshots
 
 sim-test: ## every scenario on fixed seeds, planted bugs until caught, the simulator's own tests
 	deploy/lint.sh sim-build

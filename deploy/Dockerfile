@@ -3,6 +3,8 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
+RUN deploy/nodejs.sh
+ENV REQUIRE_WEB_PAGE=1
 RUN cargo build --locked --release -p tern
 RUN deploy/image.sh target/release/tern /image
 

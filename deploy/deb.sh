@@ -54,12 +54,13 @@ install -m 644 README.md debian/changelog "$doc"
 sed -n 's/^| \[\(docs[^]]*\)\].*/\1/p' README.md | while read -r page; do
   install -m 644 "$tree/$page" "$doc/docs"
 done
-install -D -m 644 -t "$doc/examples" "$tree"/deploy/{keepalived,nginx}.conf
+install -D -m 644 -t "$doc/examples" "$tree"/deploy/{keepalived,nginx,nginx-web}.conf
 gzip -9n "$share"/man/man1/* "$doc/changelog"
 {
   echo "Tern is under the MIT licence below or, at your choice, under the Apache License 2.0"
   echo "in /usr/share/common-licenses/Apache-2.0. The program also contains the Rust libraries"
-  echo "that the file Cargo.lock of its source lists, each under its own licence."
+  echo "and npm packages that the files Cargo.lock and web/package-lock.json of its source list,"
+  echo "each under its own licence."
   echo
   cat "$tree/LICENSE-MIT"
 } >"$doc/copyright"

@@ -89,7 +89,7 @@ package() {
   # The steps before leave a binary.
   if [ -d "$work/folder" ]; then binary=$work/folder/bin/tern; fi
   if [ -d "$work/git" ]; then binary=$work/git/bin/tern; fi
-  [ -x "$binary" ] || cargo build --locked --release -p tern
+  [ -x "$binary" ] || REQUIRE_WEB_PAGE=1 cargo build --locked --release -p tern
   old=$(DEB_VERSION=0.0.1 DEB_COMPRESSION=none deploy/deb.sh "$binary" "$work/packages")
   new=$(deploy/deb.sh "$binary" "$work/packages")
   echo "the package: $(stat -c %s "$new") bytes"

@@ -13,6 +13,7 @@ trap 'exit 130' INT TERM
 cargo fmt --check
 nice -n 19 cargo sim-build --locked >/dev/null 2>&1 </dev/null &
 deploy/lint.sh test --all-targets --no-run
+deploy/web.sh lint
 nice -n 19 make --no-print-directory sim-test doc >"$log" 2>&1 </dev/null &
 background=$!
 set +m
