@@ -5,6 +5,7 @@ import { link } from '../app/router.ts';
 import { logIn, profile } from '../app/session.ts';
 import { curl } from '../text/command.ts';
 import { Card, Form, Name, Page, TextField, toast, useValues } from '../ui/index.ts';
+import { PASSWORD_PLACEHOLDER } from './commands.ts';
 import { NameLink, tenantName } from './parts.tsx';
 import { roleName } from './Roles.tsx';
 
@@ -24,7 +25,7 @@ function PasswordForm({ user }: { user: Schema<'User'> }) {
     await logIn(user.email, password).catch(() => undefined);
   };
   const shared = { type: 'password', autoComplete: 'new-password', isRequired: true } as const;
-  const example = { password: 'NEW_PASSWORD' };
+  const example = { password: PASSWORD_PLACEHOLDER };
   return (
     <Form
       submit="Change password"

@@ -2,8 +2,17 @@
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { go, link } from '../app/router.ts';
-import { EditForm, useEdit } from '../ui/EditConflict.tsx';
-import { Dialog, Form, TagsField, TenantField, TextField, toast, useValues } from '../ui/index.ts';
+import {
+  Dialog,
+  EditForm,
+  Form,
+  TagsField,
+  TenantField,
+  TextField,
+  toast,
+  useEdit,
+  useValues,
+} from '../ui/index.ts';
 import { asOperand, commandOf, option, tagOptions } from './commands.ts';
 import { tenantName } from './parts.tsx';
 

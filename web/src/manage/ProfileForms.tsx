@@ -3,10 +3,10 @@ import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { go, link } from '../app/router.ts';
 import { isAdmin, tenantId, tenants } from '../app/session.ts';
-import { EditForm, useEdit } from '../ui/EditConflict.tsx';
 import {
   CheckField,
   Dialog,
+  EditForm,
   Form,
   NumberField,
   SelectField,
@@ -14,6 +14,7 @@ import {
   TenantField,
   TextField,
   toast,
+  useEdit,
   useValues,
 } from '../ui/index.ts';
 import { asOperand, commandOf, option } from './commands.ts';
@@ -113,7 +114,7 @@ function ProfileFields({ form, base }: Props) {
         />
         <NumberField
           min={0}
-          hint="A device is silent after three. With 0, after a day."
+          hint="A device counts as silent after three intervals, or with 0 after a day."
           {...field('uplinkInterval')}
         />
       </div>

@@ -2,15 +2,16 @@
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { go, link } from '../app/router.ts';
-import { EditForm, useEdit } from '../ui/EditConflict.tsx';
 import {
   CheckField,
   Dialog,
+  EditForm,
   Form,
   NumberField,
   TagsField,
   TextField,
   toast,
+  useEdit,
   useValues,
 } from '../ui/index.ts';
 import { asOperand, commandOf, option, tagOptions } from './commands.ts';

@@ -7,16 +7,17 @@ import { go, link } from '../app/router.ts';
 import { profile, tenantId, tenants } from '../app/session.ts';
 import { tern } from '../text/command.ts';
 import { count } from '../text/format.ts';
-import { EditForm, useEdit } from '../ui/EditConflict.tsx';
 import {
   CheckField,
   ConfirmDialog,
   Dialog,
+  EditForm,
   Form,
   Loaded,
   SelectField,
   TextField,
   toast,
+  useEdit,
   useValues,
 } from '../ui/index.ts';
 import { commandOf, option, yesOrNo } from './commands.ts';
@@ -66,7 +67,7 @@ export function AddUser({ onClose }: Closable) {
       <Form submit="Add user" command={commands.join(' &&\n')} onSubmit={add} onCancel={onClose}>
         <TextField
           label={LABELS.email}
-          hint="An e-mail address or any other word. The server draws the password."
+          hint="An e-mail address or any other word. The server generates the password."
           isRequired
           {...bind('email')}
         />
@@ -139,7 +140,9 @@ export function ResetPassword({ user, onClose }: Props) {
   return (
     <Dialog title={`Reset the password of ${user.email}?`} onClose={onClose}>
       <Form submit="Reset password" command={command} onSubmit={reset} onCancel={onClose}>
-        <p>The server draws a new password and shows it once. The user is logged out everywhere.</p>
+        <p>
+          The server generates a new password and shows it once. The user is logged out everywhere.
+        </p>
       </Form>
     </Dialog>
   );

@@ -5,6 +5,9 @@ import { changedFields } from '../text/merge.ts';
 type Options = NonNullable<Parameters<typeof tern>[2]>;
 type Tags = Readonly<Record<string, string>>;
 
+/** Stands for a password. It is too short to be accepted if somebody pastes the line as it is. */
+export const PASSWORD_PLACEHOLDER = '<new>';
+
 /** For each field that the command can set: its options, or `undefined` for a value it cannot. */
 export type Spellings<T> = { [K in keyof T]?: (value: T[K], old: T[K]) => Options | undefined };
 

@@ -120,7 +120,7 @@ interface OnceProps {
   children?: ComponentChildren;
 }
 
-/** A secret that the server has just drawn. Escape does not close it, lest it be lost. */
+/** A secret that the server has just generated. It would be lost, so Escape does not close it. */
 export function ShownOnce({ title, what, secret, onClose, children }: OnceProps) {
   return (
     <Dialog title={title}>

@@ -4,17 +4,18 @@ import { api, call, type Schema } from '../api/client.ts';
 import { isAdmin, may } from '../app/session.ts';
 import { ShownOnce, tenantName } from '../manage/parts.tsx';
 import { isSame } from '../text/merge.ts';
-import { EditForm, useEdit } from '../ui/EditConflict.tsx';
 import {
   ApplicationField,
   CheckField,
   Dialog,
+  EditForm,
   Form,
   Notice,
   SelectField,
   TenantField,
   TextField,
   toast,
+  useEdit,
   useValues,
 } from '../ui/index.ts';
 import {
@@ -120,7 +121,7 @@ export function AddAccount(props: { applicationId?: string; onClose: () => void 
         <AccessFields form={form} />
         <TextField
           label="Password"
-          hint="Leave it empty, and the server draws one."
+          hint="Leave it empty, and the server generates one."
           {...PASSWORD}
           {...bind('password')}
         />

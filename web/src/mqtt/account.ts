@@ -1,7 +1,7 @@
 // An MQTT account as its form holds it, and its command lines.
 import type { Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
-import { commandOf, yesOrNo } from '../manage/commands.ts';
+import { commandOf, PASSWORD_PLACEHOLDER, yesOrNo } from '../manage/commands.ts';
 import { tenantName } from '../manage/parts.tsx';
 import { curl, tern } from '../text/command.ts';
 
@@ -17,7 +17,7 @@ export interface Draft {
   canPublish: boolean;
   /** One rule a line. */
   rules: string;
-  /** Empty: a new account gets a drawn one, and an old account keeps its own. */
+  /** Empty: a new account gets a generated one, and an old account keeps its own. */
   password: string;
 }
 
@@ -56,7 +56,7 @@ export function bodyOf(draft: Draft): { mqttUser: Schema<'MqttUserInput'> } {
 
 /** A typed password stays off the screen, and out of the shell's history. */
 function shownBody(draft: Draft) {
-  return bodyOf({ ...draft, password: draft.password && 'NEW_PASSWORD' });
+  return bodyOf({ ...draft, password: draft.password && PASSWORD_PLACEHOLDER });
 }
 
 export function addCommand(draft: Draft): string {
