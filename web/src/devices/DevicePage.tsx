@@ -1,0 +1,145 @@
+// One device: its head with the actions, and the tab that the address names.
+import { Pencil, Trash2 } from 'lucide-preact';
+import { useEffect, useState } from 'preact/hooks';
+import { api, call } from '../api/client.ts';
+import { useQuery } from '../api/useQuery.ts';
+import { go, link, queryParam } from '../app/router.ts';
+import { FrameList } from '../frames/FrameList.tsx';
+import { tern } from '../text/command.ts';
+import { count } from '../text/format.ts';
+import { Button, Card, ConfirmDialog, Hex, Loaded, Name, Page, Tabs, toast } from '../ui/index.ts';
+import { Downlinks } from './Downlinks.tsx';
+import { EditDialog } from './EditDialog.tsx';
+import { EventList } from './EventList.tsx';
+import { useEvents } from './events.ts';
+import { Keys } from './Keys.tsx';
+import { Overview } from './Overview.tsx';
+import { Session } from './Session.tsx';
+import { type Details, type Device, StateBadge } from './state.tsx';
+
+const PARENT: [string, string] = ['Devices', link(['devices'])];
+const TABS = [
+  ['', 'Overview'],
+  ['frames', 'Frames'],
+  ['events', 'Events'],
+  ['downlinks', 'Downlinks'],
+  ['session', 'MAC state'],
+  ['keys', 'Keys'],
+] as const;
+
+function DeleteDialog({ device, onClose }: { device: Device; onClose: () => void }) {
+  const { devEui, name, devAddr, queued } = device;
+  const remove = async () => {
+    await call(api.DELETE('/api/devices/{devEui}', { params: { path: { devEui } } }));
+    toast('The device is deleted');
+    go(link(['devices']));
+  };
+  const lost = [
+    'its keys',
+    devAddr && 'its session',
+    queued > 0 && count(queued, 'queued downlink'),
+  ];
+  const all = new Intl.ListFormat('en').format(lost.filter((one): one is string => Boolean(one)));
+  return (
+    <ConfirmDialog
+      title="Delete device"
+      confirm="Delete device"
+      command={tern('device delete', [devEui])}
+      onConfirm={remove}
+      onClose={onClose}
+    >
+      <p>
+        This deletes <Name value={name} isStrong /> with {all}. It cannot be undone.
+      </p>
+    </ConfirmDialog>
+  );
+}
+
+interface Props {
+  details: Details;
+  isStale: boolean;
+  /** Called with the sequence number of each new event. */
+  onEvent: (sequence: number) => void;
+}
+
+function Found({ details, isStale, onEvent }: Props) {
+  const { device, canChange } = details;
+  const events = useEvents(device.devEui);
+  useEffect(() => onEvent(events.newest), [events.newest, onEvent]);
+  const [dialog, setDialog] = useState<'edit' | 'delete'>();
+  const close = () => setDialog(undefined);
+  const offered = TABS.filter(([name]) => name !== 'keys' || canChange);
+  const tab = offered.find(([name]) => name === queryParam('tab'))?.[0] ?? '';
+  const tabs = offered.map(([name, label]) => ({
+    label,
+    href: link(['devices', device.devEui], { tab: name }),
+    isCurrent: name === tab,
+  }));
+  const actions = (
+    <>
+      <Button icon={Pencil} onClick={() => setDialog('edit')}>
+        Edit
+      </Button>
+      <Button icon={Trash2} onClick={() => setDialog('delete')}>
+        Delete
+      </Button>
+    </>
+  );
+  return (
+    <Page
+      title={device.name}
+      parent={PARENT}
+      status={<StateBadge state={device.state} />}
+      subtitle={
+        <>
+          <Hex value={device.devEui} /> in <Name value={device.applicationName} />
+        </>
+      }
+      actions={canChange && actions}
+    >
+      <Tabs tabs={tabs} />
+      <Loaded query={{ data: details, error: undefined, isStale, isLoading: false }}>
+        {() => (
+          <>
+            {tab === '' && (
+              <Overview details={details} events={events} onEdit={() => setDialog('edit')} />
+            )}
+            {tab === 'frames' && (
+              <Card isFlush>
+                <FrameList devEui={device.devEui} />
+              </Card>
+            )}
+            {tab === 'events' && <EventList events={events} />}
+            {tab === 'downlinks' && <Downlinks details={details} events={events} />}
+            {tab === 'session' && <Session details={details} />}
+            {tab === 'keys' && <Keys details={details} />}
+          </>
+        )}
+      </Loaded>
+      {dialog === 'edit' && <EditDialog device={device} onClose={close} />}
+      {dialog === 'delete' && <DeleteDialog device={device} onClose={close} />}
+    </Page>
+  );
+}
+
+/** `id` is a DevEUI or a name. */
+export function DevicePage({ id }: { id: string }) {
+  const [newest, setNewest] = useState(0);
+  const params = { path: { devEui: id } };
+  const state = useQuery(
+    (signal) => api.GET('/api/v1/devices/{devEui}/state', { params, signal }),
+    [id, newest],
+    { keepsPrevious: true },
+  );
+  if (state.data) {
+    const { data, isStale } = state;
+    return <Found key={data.device.devEui} details={data} isStale={isStale} onEvent={setNewest} />;
+  }
+  return (
+    <Page title="Device" parent={PARENT}>
+      <Card isFlush>
+        <Loaded query={state}>{() => null}</Loaded>
+      </Card>
+    </Page>
+  );
+}

@@ -1,0 +1,196 @@
+// Queues a downlink, and follows each one from the queue to its acknowledgement.
+import { Send, X } from 'lucide-preact';
+import { useState } from 'preact/hooks';
+import { api, call, type Schema } from '../api/client.ts';
+import { useAction } from '../api/useAction.ts';
+import { useQuery } from '../api/useQuery.ts';
+import { tern } from '../text/command.ts';
+import { count, sentence } from '../text/format.ts';
+import { base64OfHex, hexOfBase64, parseHex } from '../text/hex.ts';
+import {
+  Ago,
+  Badge,
+  Button,
+  Card,
+  CheckField,
+  ConfirmDialog,
+  Empty,
+  Form,
+  Hex,
+  Loaded,
+  Notice,
+  NumberField,
+  TextField,
+  type Tone,
+  toast,
+  useValues,
+} from '../ui/index.ts';
+import { type Delivery, deliveries, type Stage } from './delivery.ts';
+import type { Events } from './events.ts';
+import type { Details } from './state.tsx';
+
+const CONTENTS_MAX = 1_000;
+
+const STAGES: Record<Stage, [label: string, tone: Tone, meaning: string]> = {
+  waiting: ['Queued', 'neutral', 'It waits for an uplink: the device listens only after one.'],
+  sending: ['Being sent', 'info', 'It is on its way to a gateway.'],
+  awaitsAck: ['Sent', 'info', 'The device can acknowledge it with its next uplink.'],
+  sent: ['Sent', 'good', 'A gateway has sent it.'],
+  acknowledged: ['Acknowledged', 'good', 'The device has received it.'],
+  lost: ['Not acknowledged', 'bad', 'The device may not have received it. It is not sent again.'],
+  dropped: ['Dropped', 'bad', ''],
+};
+
+type Content = Pick<Schema<'QueueItem'>, 'fPort' | 'data' | 'confirmed'>;
+
+/** Events name a downlink only by its id, so the page remembers those that it has seen queued. */
+const contents = new Map<string, Content>();
+
+function remember(id: string, content: Content): void {
+  contents.set(id, content);
+  const [oldest] = contents.keys();
+  if (contents.size > CONTENTS_MAX && oldest) contents.delete(oldest);
+}
+
+function QueueForm({ devEui }: { devEui: string }) {
+  const { values, bind } = useValues({ data: '', fPort: 1, confirmed: false });
+  const { fPort, confirmed } = values;
+  const hex = parseHex(values.data);
+  const submit = async () => {
+    if (hex === undefined) {
+      throw new Error('The payload must be whole bytes in hexadecimal, like 01 ff');
+    }
+    const queueItem = { fPort, confirmed, data: base64OfHex(hex) };
+    const params = { path: { devEui } };
+    const { id } = await call(
+      api.POST('/api/devices/{devEui}/queue', { params, body: { queueItem } }),
+    );
+    remember(id, queueItem);
+  };
+  return (
+    <Form
+      submit="Queue downlink"
+      onSubmit={submit}
+      command={tern('queue push', [devEui], { fport: fPort, hex: hex ?? values.data, confirmed })}
+    >
+      <TextField
+        label="Payload"
+        isCode
+        placeholder="01 ff"
+        hint={hex ? count(hex.length / 2, 'byte') : 'Bytes in hexadecimal.'}
+        {...bind('data')}
+      />
+      <NumberField label="Port" min={1} max={223} isRequired {...bind('fPort')} />
+      <CheckField label="Confirmed" hint="The device must acknowledge it." {...bind('confirmed')} />
+    </Form>
+  );
+}
+
+function Row({ delivery, details }: { delivery: Delivery; details: Details }) {
+  const { id, stage, time, problem } = delivery;
+  const [label, tone, meaning] = STAGES[stage];
+  const content = contents.get(id);
+  const params = { path: { devEui: details.device.devEui, id } };
+  const cancel = useAction(() =>
+    call(api.DELETE('/api/v1/devices/{devEui}/queue/{id}', { params })),
+  );
+  return (
+    <li class="stack tight">
+      <div class="row spread">
+        <div class="row">
+          <Badge tone={tone}>{label}</Badge>
+          {content?.data && <Hex value={hexOfBase64(content.data)} />}
+          <span class="muted">
+            {content
+              ? `port ${content.fPort}${content.confirmed ? ', confirmed' : ''}`
+              : `id ${id.slice(0, 8)}`}
+          </span>
+        </div>
+        {stage === 'waiting' && details.canChange ? (
+          <Button kind="quiet" isSmall icon={X} isBusy={cancel.isBusy} onClick={cancel.run}>
+            Remove
+          </Button>
+        ) : (
+          time && <Ago time={time} />
+        )}
+      </div>
+      <span class="muted small">{`${problem ? sentence(problem) : ''} ${meaning}`}</span>
+      {cancel.error && (
+        <Notice tone="bad" isAlert>
+          {sentence(cancel.error.message)}
+        </Notice>
+      )}
+    </li>
+  );
+}
+
+function EmptyQueue({ devEui, waiting }: { devEui: string; waiting: number }) {
+  const [isOpen, setOpen] = useState(false);
+  const flush = async () => {
+    await call(api.DELETE('/api/devices/{devEui}/queue', { params: { path: { devEui } } }));
+    toast('The queue is emptied');
+  };
+  return (
+    <>
+      <Button isSmall onClick={() => setOpen(true)}>
+        Empty the queue
+      </Button>
+      {isOpen && (
+        <ConfirmDialog
+          title="Empty the queue"
+          confirm="Empty"
+          command={tern('queue flush', [devEui])}
+          onConfirm={flush}
+          onClose={() => setOpen(false)}
+        >
+          <p>{`This drops ${count(waiting, 'downlink')}. One that is being sent stays.`}</p>
+        </ConfirmDialog>
+      )}
+    </>
+  );
+}
+
+export function Downlinks({ details, events }: { details: Details; events: Events }) {
+  const { devEui } = details.device;
+  const queue = useQuery(
+    (signal) => api.GET('/api/devices/{devEui}/queue', { params: { path: { devEui } }, signal }),
+    [devEui, events.newest],
+    { keepsPrevious: true, everyMs: 3_000 },
+  );
+  const items = queue.data?.result ?? [];
+  for (const item of items) remember(item.id, item);
+  const all = deliveries(items, events.query.data ?? []);
+  const waiting = all.filter(({ stage }) => stage === 'waiting').length;
+  return (
+    <div class="columns">
+      {details.canChange && (
+        <Card title="New downlink">
+          <QueueForm devEui={devEui} />
+        </Card>
+      )}
+      <Card
+        title="Queued and recent downlinks"
+        isFlush
+        actions={
+          details.canChange && waiting > 1 && <EmptyQueue devEui={devEui} waiting={waiting} />
+        }
+      >
+        <Loaded query={queue}>
+          {() =>
+            all.length === 0 ? (
+              <Empty icon={Send} title="No downlinks">
+                A queued downlink is sent after the next uplink of the device.
+              </Empty>
+            ) : (
+              <ul class="list" aria-label="Downlinks" aria-live="polite">
+                {all.map((delivery) => (
+                  <Row key={delivery.id} delivery={delivery} details={details} />
+                ))}
+              </ul>
+            )
+          }
+        </Loaded>
+      </Card>
+    </div>
+  );
+}

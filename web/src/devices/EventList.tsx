@@ -1,0 +1,159 @@
+// The events of a device as its application gets them, each in one line and as JSON.
+import { Braces, Inbox } from 'lucide-preact';
+import { useState } from 'preact/hooks';
+import { useAction } from '../api/useAction.ts';
+import { count, number, sentence } from '../text/format.ts';
+import { hexOfBase64 } from '../text/hex.ts';
+import {
+  Ago,
+  Badge,
+  Button,
+  Card,
+  Code,
+  type Column,
+  Dialog,
+  Empty,
+  Facts,
+  Hex,
+  Loaded,
+  Table,
+  type Tone,
+} from '../ui/index.ts';
+import { type DeviceEvent, EVENTS_MAX, type Events } from './events.ts';
+
+export function kindOf({ event, body }: DeviceEvent): [label: string, tone: Tone] {
+  switch (event) {
+    case 'up':
+      return ['Uplink', 'good'];
+    case 'join':
+      return ['Join', 'info'];
+    case 'status':
+      return ['Status', 'neutral'];
+    case 'txack':
+      return ['Downlink', 'info'];
+    case 'ack':
+      return body.acknowledged ? ['Acknowledged', 'good'] : ['Not acknowledged', 'bad'];
+    case 'log':
+      if (body.level === 'INFO') return ['Note', 'neutral'];
+      return body.level === 'ERROR' ? ['Error', 'bad'] : ['Warning', 'warning'];
+  }
+}
+
+function power({ body }: DeviceEvent): string {
+  if (body.externalPowerSource) return 'External power';
+  if (body.batteryLevelUnavailable) return 'Battery unknown';
+  return `Battery ${Math.floor(body.batteryLevel ?? 0)} %`;
+}
+
+export function Content({ item }: { item: DeviceEvent }) {
+  const { body } = item;
+  switch (item.event) {
+    case 'up':
+      return (
+        <>
+          {body.data ? <Hex value={hexOfBase64(body.data)} /> : 'No payload'}{' '}
+          <span class="muted">
+            {`port ${body.fPort}, FCnt ${body.fCnt}, ${count(body.rxInfo?.length ?? 0, 'gateway')}`}
+          </span>
+        </>
+      );
+    case 'join':
+      return (
+        <>
+          New session with DevAddr <Hex value={body.devAddr ?? ''} />
+        </>
+      );
+    case 'status':
+      return <>{`${power(item)}, margin ${body.margin} dB`}</>;
+    case 'txack':
+      return (
+        <>
+          {`FCnt ${body.fCntDown}, sent by gateway `}
+          <Hex value={body.gatewayId ?? ''} />
+        </>
+      );
+    case 'ack':
+      return <>{`The confirmed downlink with FCnt ${body.fCntDown}`}</>;
+    case 'log':
+      return <>{sentence(body.description ?? '')}</>;
+  }
+}
+
+export function EventTable({ events, limit }: { events: Events; limit?: number }) {
+  const [opened, open] = useState<DeviceEvent>();
+  const columns: Column<DeviceEvent>[] = [
+    {
+      title: 'Event',
+      cell: (item) => {
+        const [label, tone] = kindOf(item);
+        return <Badge tone={tone}>{label}</Badge>;
+      },
+    },
+    { title: 'Time', cell: (item) => <Ago time={item.body.time} /> },
+    { title: 'Content', cell: (item) => <Content item={item} /> },
+    {
+      title: 'JSON',
+      kind: 'actions',
+      cell: (item) => (
+        <Button
+          kind="quiet"
+          isSmall
+          icon={Braces}
+          label={`JSON of event ${item.sequence}`}
+          onClick={() => open(item)}
+        />
+      ),
+    },
+  ];
+  const empty = (
+    <Empty icon={Inbox} title="No recent events">
+      Joins, readings and the results of downlinks appear here as the application gets them.
+    </Empty>
+  );
+  return (
+    <div class="device-events">
+      <Loaded query={events.query}>
+        {(all) => (
+          <Table
+            label="Events"
+            columns={columns}
+            rows={all.slice(0, limit)}
+            rowKey={(item) => String(item.sequence)}
+            empty={empty}
+          />
+        )}
+      </Loaded>
+      {opened && (
+        <Dialog title={`Event ${opened.sequence}`} isWide onClose={() => open(undefined)}>
+          <Facts facts={[['MQTT topic', <Hex key="topic" value={opened.topic} />]]} />
+          <Code text={JSON.stringify(opened.body, null, 2)} what="the event" />
+        </Dialog>
+      )}
+    </div>
+  );
+}
+
+export function EventList({ events }: { events: Events }) {
+  const older = useAction(events.readOlder);
+  const isFull = (events.query.data?.length ?? 0) >= EVENTS_MAX;
+  return (
+    <Card isFlush>
+      <EventTable events={events} />
+      {events.hasOlder && (
+        <div class="pager">
+          {older.error && <span role="alert">{sentence(older.error.message)}</span>}
+          {isFull ? (
+            <span class="muted">
+              {`The page keeps ${number(EVENTS_MAX)} events. `}
+              <code>tern events</code> reads all.
+            </span>
+          ) : (
+            <Button isBusy={older.isBusy} onClick={older.run}>
+              Look for older events
+            </Button>
+          )}
+        </div>
+      )}
+    </Card>
+  );
+}

@@ -1,0 +1,72 @@
+// Moves or deletes any number of devices, in batches of the size that the API takes.
+import { api, call, type Schema } from '../api/client.ts';
+import type { Filter } from './Filters.tsx';
+
+const BATCH_MAX = 256;
+const PAGE_MAX = 1_000;
+
+export interface Selection {
+  /** DevEUIs, or all that a filter finds. */
+  devices: readonly string[] | { filter: Filter; total: number };
+  /** The tenant of the devices, if it is known to be one. */
+  tenant: string | undefined;
+}
+
+export type Report = Omit<Schema<'BatchReport'>, 'dryRun'>;
+export type Send = (devEuis: string[], dryRun: boolean) => Promise<Report>;
+
+/** The sum of the reports about the first `done` devices. */
+export interface Progress extends Report {
+  done: number;
+}
+
+export const START: Progress = {
+  done: 0,
+  changed: 0,
+  unchanged: 0,
+  activated: 0,
+  queued: 0,
+  refused: [],
+};
+
+export function sizeOf({ devices }: Selection): number {
+  return 'filter' in devices ? devices.total : devices.length;
+}
+
+/** Fixes the selection as a list, so that the change concerns exactly what the preview did. */
+export async function collect(
+  { devices }: Selection,
+  signal: AbortSignal,
+  onProgress: (done: number) => void,
+): Promise<string[]> {
+  if (!('filter' in devices)) return [...devices];
+  const found = new Set<string>();
+  for (let offset = 0; ; offset += PAGE_MAX) {
+    const query = { ...devices.filter, orderBy: 'DEV_EUI', limit: PAGE_MAX, offset };
+    const { result } = await call(api.GET('/api/v1/devices', { params: { query }, signal }));
+    for (const { devEui } of result) found.add(devEui);
+    onProgress(found.size);
+    if (result.length < PAGE_MAX) return [...found];
+  }
+}
+
+/** Yields the progress after each batch, beginning behind `from`. */
+export async function* batches(
+  devEuis: readonly string[],
+  from: Progress,
+  send: (batch: string[]) => Promise<Report>,
+): AsyncGenerator<Progress> {
+  for (let sum = from; sum.done < devEuis.length; ) {
+    const batch = devEuis.slice(sum.done, sum.done + BATCH_MAX);
+    const report = await send(batch);
+    sum = {
+      done: sum.done + batch.length,
+      changed: sum.changed + report.changed,
+      unchanged: sum.unchanged + report.unchanged,
+      activated: sum.activated + report.activated,
+      queued: sum.queued + report.queued,
+      refused: sum.refused.concat(report.refused),
+    };
+    yield sum;
+  }
+}
