@@ -8,6 +8,7 @@ use store::model::PasswordHash;
 use super::effect::{ClusterRequest, Query};
 use super::error::ApiError;
 use super::feed::{EventReader, Watcher};
+use super::gather::Question;
 use super::list_query::ListRequest;
 use super::ops;
 use super::wire::{Empty, WatchLine};
@@ -34,12 +35,14 @@ pub(super) enum Task {
     List(Box<ListRequest>),
     /// Check a name and a password, subject to the limits on failed logins.
     Login(ops::Login),
-    /// Log out. The fields are the login token's hash and expiry time.
+    /// Log out on this node only. The fields are the login token's hash and expiry time.
     Logout([u8; 32], WallTime),
     /// Respond with rows from the event log.
     Read { reader: EventReader, wait: bool },
     /// Respond with recent entries from the activity feed that `tern watch` displays.
     Watch { watcher: Watcher, wait: bool },
+    /// Ask all nodes for what they keep in memory, and respond with their merged answers.
+    Gather(Box<Question>),
     /// Send the cluster's membership events to the caller.
     WatchMembers { after: Option<u64>, wait: bool },
     /// Stop serving gateways, at an operator's request.

@@ -2,6 +2,8 @@
 
 use secrets::Secret;
 
+use crate::wire::{FrameKind, FrameResult};
+
 /// The credentials of a caller of the API.
 #[derive(Clone, Debug)]
 pub enum Credentials {
@@ -34,6 +36,39 @@ pub struct EventFilter {
     pub dev_eui: String,
     /// Whether to wait for a matching event if there is none yet.
     pub wait: bool,
+    /// ID or name of the tenant to filter by. An empty string matches all that the caller can see.
+    pub tenant_id: String,
+    /// Kind of event to filter by, like `up`. An empty string matches any kind.
+    pub event: String,
+    /// Whether to begin with the newest event, and go back from there.
+    pub newest_first: bool,
+    /// With `newest_first`, return only events before this sequence number.
+    pub before: Option<u64>,
+}
+
+/// Selects records of frames. An empty string or `None` matches everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FrameFilter {
+    /// The `cursor` of an earlier response.
+    pub cursor: String,
+    /// Number of recent records for a caller without a cursor.
+    pub limit: Option<u64>,
+    /// DevEUI or name of the device.
+    pub dev_eui: String,
+    /// EUI or name of a gateway that heard the frame.
+    pub gateway_id: String,
+    /// ID or name of the tenant.
+    pub tenant_id: String,
+    /// ID or name of the application.
+    pub application_id: String,
+    /// The DevAddr.
+    pub dev_addr: String,
+    /// The kind of frame.
+    pub kind: Option<FrameKind>,
+    /// What became of the frame.
+    pub outcome: Option<FrameResult>,
+    /// Whether only frames match that need attention.
+    pub problems: bool,
 }
 
 /// A filter for the activity feed that `tern watch` displays.

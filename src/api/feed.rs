@@ -6,13 +6,15 @@
 //! request. Because clients pull events in this way, a slow client delays neither the node nor
 //! other clients.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use lorawan::{DevEui, GatewayEui};
-use store::{EventRecord, Id, MissingEvents};
+use store::{EventRecord, Id, MissingEvents, State};
 
 use super::error::{ApiError, Unavailable};
+use super::gather::{Position, Selection, Slice, TenantScope};
 use super::machine::ApiView;
+use super::newest_events::Backwards;
 use super::ops::Outcome;
 use super::scan::{Scan, ScanState};
 use super::wire::{EventItem, EventPage, WatchItem, WatchLine, WatchPage};
@@ -27,25 +29,6 @@ const LINES_MAX: usize = 500;
 /// response.
 const WAITING_MAX: usize = 1_024;
 
-/// The tenants whose events an API caller is allowed to see.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum TenantScope {
-    /// The caller can see the events of all tenants. This level of access also lets `tern watch`
-    /// show devices and gateways that belong to no tenant.
-    All,
-    /// The caller can see only the events of the given tenants.
-    Tenants(BTreeSet<Id>),
-}
-
-impl TenantScope {
-    fn covers(&self, tenant: Option<Id>) -> bool {
-        match self {
-            Self::All => true,
-            Self::Tenants(ids) => tenant.is_some_and(|tenant| ids.contains(&tenant)),
-        }
-    }
-}
-
 /// An API request that reads the event log.
 #[derive(Debug)]
 pub(super) struct EventReader {
@@ -55,6 +38,10 @@ pub(super) struct EventReader {
     application: Option<Id>,
     device: Option<DevEui>,
     tenant_scope: TenantScope,
+    /// The kind of event to filter by.
+    pub(super) kind: Option<&'static str>,
+    /// Set for a caller who wants the newest events first.
+    pub(super) backwards: Option<Backwards>,
 }
 
 impl EventReader {
@@ -68,12 +55,14 @@ impl EventReader {
         tenant_scope: TenantScope,
     ) -> Self {
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-        Self { call: CallId(0), from, limit, application, device, tenant_scope }
+        let (kind, backwards) = (None, None);
+        Self { call: CallId(0), from, limit, application, device, tenant_scope, kind, backwards }
     }
 
     pub(super) fn wants(&self, record: &EventRecord) -> bool {
         self.application.is_none_or(|id| id == record.device.application_id)
             && self.device.is_none_or(|dev_eui| dev_eui == record.device.dev_eui)
+            && self.kind.is_none_or(|kind| kind == integration::event_json::kind(&record.event))
             && self.tenant_scope.covers(Some(record.device.tenant_id))
     }
 
@@ -93,13 +82,12 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    fn wants(&self, view: &ApiView<'_>, line: &WatchLine) -> bool {
+    fn wants(&self, state: &State, line: &WatchLine) -> bool {
         if self.device.is_some_and(|dev_eui| line.dev_eui != Some(dev_eui))
             || self.gateway.is_some_and(|id| line.gateway_id != Some(id))
         {
             return false;
         }
-        let state = view.state;
         let device = line.dev_eui.and_then(|dev_eui| state.device(dev_eui));
         let by_device = device.and_then(|device| state.tenant_of(device.application_id));
         let gateway = line.gateway_id.and_then(|id| state.gateway(id));
@@ -143,7 +131,11 @@ impl Feeds {
         effects: &mut VecDeque<Effect>,
     ) {
         reader.from = reader.from.max(view.state.first_event());
-        if self.missing.gap_end(reader.from).is_some() {
+        // A backward search would step over a gap without noticing it.
+        let may_skip = reader.backwards.is_some() && self.missing != MissingEvents::default();
+        if let Some(page) = reader.take_newest() {
+            effects.push_back(Effect::Reply { call: reader.call, result: Ok(page.into()) });
+        } else if may_skip || self.missing.gap_end(reader.from).is_some() {
             if wait {
                 Self::wait(&mut self.stalled, reader, effects);
             } else {
@@ -210,6 +202,9 @@ impl Feeds {
         effects: &mut VecDeque<Effect>,
     ) -> Option<EventReader> {
         let Scan { mut reader, events, progress, began, missing, .. } = scan;
+        if reader.backwards.is_some() {
+            return Some(reader);
+        }
         // This node tracks which event records it lacks, and that list changed during the disk
         // read. The read might have skipped events, so start it again from the beginning.
         if missing != self.missing {
@@ -255,7 +250,7 @@ impl Feeds {
     ) {
         let after = watcher.after.unwrap_or(self.lines).min(self.lines);
         let newer = self.ring.iter().filter(|item| item.sequence > after);
-        let wanted = newer.filter(|item| watcher.wants(view, &item.line));
+        let wanted = newer.filter(|item| watcher.wants(view.state, &item.line));
         let lines: Vec<_> = wanted.take(LINES_MAX).cloned().collect();
         if lines.is_empty() && wait {
             if self.watchers.len() >= WAITING_MAX
@@ -272,6 +267,21 @@ impl Feeds {
         effects.push_back(page(call, lines, next, missed));
     }
 
+    /// Returns this node's lines for a caller who watches the whole cluster.
+    pub(super) fn select_lines(
+        &self,
+        state: &State,
+        (node, boot): (u64, u64),
+        scope: &TenantScope,
+        selection: &Selection,
+    ) -> Slice<WatchItem> {
+        let Selection { device, gateway, .. } = *selection;
+        let watcher = Watcher { after: None, device, gateway, tenant_scope: scope.clone() };
+        let newest = (node, Position { boot, sequence: self.lines });
+        let slice = selection.slice(newest, &self.ring, |item| watcher.wants(state, &item.line));
+        slice.map(|(_, item)| item.clone())
+    }
+
     /// Adds an entry to the activity feed behind `tern watch`. Each long-polling client receives
     /// the new entry immediately if the entry matches that client's filters.
     pub(super) fn line(
@@ -283,7 +293,7 @@ impl Feeds {
         self.lines += 1;
         let item = WatchItem { sequence: self.lines, line };
         for (call, watcher) in core::mem::take(&mut self.watchers) {
-            if watcher.wants(view, &item.line) {
+            if watcher.wants(view.state, &item.line) {
                 effects.push_back(page(call, vec![item.clone()], self.lines, 0));
             } else {
                 self.watchers.push_back((call, watcher));

@@ -22,6 +22,7 @@ use super::context::{RequestContext, unfinished_upgrade};
 use super::endpoint::{Access, Kind};
 use super::error::{ApiError, Unavailable};
 use super::feed::{EventReader, Feeds};
+use super::gather::{Question, Selection, Slice, TenantScope};
 use super::list_query::{ListRequest, execute};
 use super::login::{LOGIN_LIFETIME, Login, RevokedLogins};
 use super::login_throttle::{ClientIp, LoginAttempt, LoginLimiter};
@@ -30,7 +31,7 @@ use super::ops::{self, Operation, Outcome};
 use super::password_check::{self, LoginCheck, LoginStep};
 use super::scan::Scan;
 use super::view::NodeView;
-use super::wire::{Empty, LoginToken, MemberEvent, NodeState};
+use super::wire::{Empty, LoginToken, MemberEvent, NodeState, WatchItem};
 use crate::effect::{CallId, Effect, Query, Token};
 use crate::watch::WatchLine;
 
@@ -103,6 +104,7 @@ pub struct Api {
     /// into service.
     drain_request: Option<bool>,
     queries: Vec<(CallId, Query)>,
+    questions: Vec<(CallId, Question)>,
 }
 
 impl core::fmt::Debug for Api {
@@ -130,6 +132,7 @@ impl Api {
             next_token: 0,
             drain_request: None,
             queries: Vec::new(),
+            questions: Vec::new(),
         }
     }
 
@@ -147,6 +150,22 @@ impl Api {
     /// Removes and returns the pending API calls that the MQTT broker must answer.
     pub fn take_queries(&mut self) -> Vec<(CallId, Query)> {
         core::mem::take(&mut self.queries)
+    }
+
+    /// Removes and returns the pending API calls that all nodes must answer together.
+    pub fn take_questions(&mut self) -> Vec<(CallId, Question)> {
+        core::mem::take(&mut self.questions)
+    }
+
+    /// Returns lines of this node's live view. `own` is the node's raft id and boot.
+    pub fn select_lines(
+        &self,
+        state: &State,
+        own: (u64, u64),
+        scope: &TenantScope,
+        selection: &Selection,
+    ) -> Slice<WatchItem> {
+        self.feeds.select_lines(state, own, scope, selection)
     }
 
     /// Returns whether any API call is waiting for a Raft commit.
@@ -203,6 +222,7 @@ impl Api {
                 self.drain_request = Some(false);
                 self.reply(call, Ok(Outcome::Empty(Empty {})));
             }
+            Task::Gather(question) => self.questions.push((call, *question)),
             Task::Broker(query) => self.queries.push((call, query)),
             Task::Host(request) => self.effects.push_back(Effect::Cluster { call, request }),
             Task::Read { mut reader, wait } => {

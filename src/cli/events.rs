@@ -1,5 +1,9 @@
 //! Runs the commands `tern events` and `tern watch`.
 
+mod frames;
+
+use std::time::Duration;
+
 use clap::Args;
 use client::{CliError, Client, query};
 use serde_json::Value;
@@ -8,6 +12,8 @@ use super::print::{Colour, Printer, clean};
 
 /// Number of earlier lines that `tern watch` shows first.
 const LINES_BEFORE: usize = 20;
+/// Time between two requests of `tern watch`.
+const POLL_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct EventsArgs {
@@ -113,19 +119,57 @@ pub(super) struct WatchArgs {
     /// Show only this gateway, by its EUI.
     #[arg(long)]
     gateway: Option<String>,
+    /// Show the record of each frame, with its receptions and its answer.
+    #[arg(long)]
+    frames: bool,
+    /// Show all fields of one frame, by the ID that --frames prints, and end.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["device", "gateway", "frames"])]
+    frame: Option<String>,
 }
 
 pub(super) fn watch(args: &WatchArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
-    if !out.json && args.device.is_none() && args.gateway.is_none() {
-        show_gateways(client, out)?;
+    if let Some(id) = &args.frame {
+        return frames::show(id, client, out);
     }
-    let params = |after: u64| {
+    let params = |name: &'static str, value: String| {
         query(&[
-            ("after", Some(after.to_string())),
+            (name, Some(value)),
             ("devEui", args.device.clone()),
             ("gatewayId", args.gateway.clone()),
         ])
     };
+    let first = params("limit", LINES_BEFORE.to_string());
+    if args.frames {
+        return frames::follow(&first, client, out);
+    }
+    if !out.json && args.device.is_none() && args.gateway.is_none() {
+        show_gateways(client, out)?;
+    }
+    let mut page = match client.get(&format!("/api/v1/watch/cluster{first}")) {
+        // A server of an earlier version shows only its own lines.
+        Err(CliError::Refused { status: 404, .. }) => {
+            return watch_node(|after| params("after", after.to_string()), client, out);
+        }
+        page => page?,
+    };
+    let mut gaps = frames::Gaps::default();
+    loop {
+        gaps.report(&page, "lines");
+        for line in page["lines"].as_array().into_iter().flatten() {
+            print_line(line, out)?;
+        }
+        std::thread::sleep(POLL_EVERY);
+        let cursor = page["cursor"].as_str().unwrap_or_default().to_owned();
+        page = client.get(&format!("/api/v1/watch/cluster{}", params("cursor", cursor)))?;
+    }
+}
+
+/// Follows the live view of the one node that the client calls.
+fn watch_node(
+    params: impl Fn(u64) -> String,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
     let (mut after, mut before) = (0, Vec::new());
     loop {
         let page = client.get(&format!("/api/v1/watch{}", params(after)))?;
@@ -177,6 +221,11 @@ fn print_line(item: &Value, out: &Printer) -> Result<(), CliError> {
     if let Some(error) = item["error"].as_str() {
         return Err(CliError::Serve(error.to_owned()));
     }
+    print_verdict(item, "", out)
+}
+
+/// Prints time, kind, `prefix` and verdict of a line or a frame, and its remedy below.
+fn print_verdict(item: &Value, prefix: &str, out: &Printer) -> Result<(), CliError> {
     let field = |name: &str| clean(item[name].as_str().unwrap_or_default());
     let colour = match item["level"].as_str() {
         Some("good") => Colour::Green,
@@ -186,7 +235,7 @@ fn print_line(item: &Value, out: &Printer) -> Result<(), CliError> {
     let time = field("time");
     let clock = time.split_once('T').map_or(time.as_str(), |(_, clock)| clock);
     let clock = clock.get(..8).unwrap_or(clock);
-    let kind = format!("  {:<8}  ", field("kind"));
+    let kind = format!("  {:<8}  {prefix}", field("kind"));
     out.coloured(&[(Colour::Dim, clock), (Colour::Plain, &kind), (colour, &field("verdict"))])?;
     match item["remedy"].as_str() {
         Some(remedy) => out.line(&format!("          -> {}", clean(remedy))),

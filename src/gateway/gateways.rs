@@ -235,7 +235,7 @@ fn output_of(listener: u8, output: semtech::Output) -> Output {
     match output {
         Semtech::Send { to, bytes } => Output::Send { listener, to, bytes: bytes.into() },
         Semtech::Uplink(uplink) => Output::Uplink(uplink),
-        Semtech::Stat { gateway, .. } => Output::Stat { gateway },
+        Semtech::Stat { gateway, stat } => Output::Stat { gateway, stat },
         Semtech::TxAck(ack) => Output::TxAck(ack),
         Semtech::TxAckTimeout { gateway, downlink_id } => {
             Output::TxAckTimeout { gateway, downlink_id }

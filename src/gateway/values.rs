@@ -97,6 +97,8 @@ pub enum Output {
     Stat {
         /// The gateway that sent the statistics.
         gateway: GatewayEui,
+        /// What the gateway reports.
+        stat: semtech::Stat,
     },
     /// A gateway has accepted or rejected a downlink.
     TxAck(TxAck),

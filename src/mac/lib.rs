@@ -37,10 +37,11 @@ mod version;
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
 pub use machine::{
-    BUFFER_BYTES_DEFAULT, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT,
-    DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect, FCntWrite, FrameId, FrameOutcome,
-    FrameReport, GATEWAY_DELAY_DEFAULT, GatewayView, JoinView, LogCode, LogEvent, LogLevel, Mac,
-    MacConfig, Milestone, NotSent, Owner, PersistedFCnt, SessionView, UplinkError, WrongPlan,
+    AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats, BufferWrite, CounterKind,
+    DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect, FCntWrite, FrameId,
+    FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT, GatewayView, JoinView, LogCode,
+    LogEvent, LogLevel, Mac, MacConfig, Milestone, NotSent, Owner, PersistedFCnt, ReceptionTrace,
+    SessionView, UplinkContent, UplinkError, WrongPlan,
 };
 pub use profile::MacProfile;
 pub use proposal::{

@@ -10,6 +10,7 @@ mod membership;
 mod metrics;
 mod mqtt_admin;
 mod peers;
+mod records;
 mod views;
 
 pub use effect::{AppliedEvents, Effect};

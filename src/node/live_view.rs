@@ -14,9 +14,21 @@ use mac::{FrameOutcome, FrameReport, NotSent, UplinkError};
 use mqtt::{CloseCause, ReasonCode};
 use store::State;
 
+use crate::machine::Node;
+
+impl Node {
+    /// Adds a line to the live view, unless the rate limit drops it.
+    pub(crate) fn show(&mut self, now: Now, mut line: WatchLine) {
+        name(&self.state, &mut line);
+        for line in self.watch.add(now, line) {
+            self.with_api(now, |api, view| api.handle_watch(view, &line));
+        }
+    }
+}
+
 /// Prefixes a line in the activity feed with the name of the device that the line is about. If the
 /// line is about a gateway rather than a device, the prefix is the gateway's name.
-pub(crate) fn name(state: &State, line: &mut WatchLine) {
+fn name(state: &State, line: &mut WatchLine) {
     let device = line.dev_eui.and_then(|dev_eui| state.device(dev_eui));
     let name = match (device, line.dev_eui) {
         (Some(device), _) => Some(&device.name),
@@ -34,17 +46,21 @@ pub(crate) fn name(state: &State, line: &mut WatchLine) {
 /// cluster.
 pub(crate) fn refused_uplink(now: Now, gateway: GatewayEui, error: &UplinkError) -> WatchLine {
     let kind = if is_join(error) { "join" } else { "uplink" };
-    // A frame with an invalid MIC might simply come from another network's device that has the same
-    // DevAddr. Traffic from other networks is normal, so an invalid MIC is shown as a note rather
-    // than as a problem.
-    let is_wrong = error.remedy().is_some() && !matches!(error, UplinkError::Mic { .. });
-    let level = if is_wrong { WatchLevel::Bad } else { WatchLevel::Note };
-    let mut line = WatchLine::new(now, kind, level, error.to_string());
+    let mut line = WatchLine::new(now, kind, refusal_level(error), error.to_string());
     line.gateway_id = Some(gateway);
     line.dev_eui = error.dev_eui();
     line.dev_addr = error.dev_addr();
     line.remedy = error.remedy();
     line
+}
+
+/// Returns the severity of a frame that this node rejected without consulting the cluster.
+pub(crate) fn refusal_level(error: &UplinkError) -> WatchLevel {
+    // A frame with an invalid MIC might simply come from another network's device that has the same
+    // DevAddr. Traffic from other networks is normal, so an invalid MIC is shown as a note rather
+    // than as a problem.
+    let is_wrong = error.remedy().is_some() && !matches!(error, UplinkError::Mic { .. });
+    if is_wrong { WatchLevel::Bad } else { WatchLevel::Note }
 }
 
 const fn is_join(error: &UplinkError) -> bool {
@@ -62,9 +78,9 @@ const fn is_join(error: &UplinkError) -> bool {
     )
 }
 
-/// Describes what the server did with a frame, for the operator's activity feed.
-pub(crate) fn verdict(now: Now, verdict: &FrameReport) -> WatchLine {
-    let (kind, level, remedy) = match &verdict.outcome {
+/// Returns the kind of line for an outcome, its severity, and what an operator can do about it.
+pub(crate) fn assess(outcome: &FrameOutcome) -> (&'static str, WatchLevel, Option<String>) {
+    match outcome {
         FrameOutcome::Accepted { .. } | FrameOutcome::Late { .. } => {
             ("uplink", WatchLevel::Good, None)
         }
@@ -90,7 +106,12 @@ pub(crate) fn verdict(now: Now, verdict: &FrameReport) -> WatchLine {
         }
         FrameOutcome::ItemUnsent => ("downlink", WatchLevel::Note, None),
         FrameOutcome::GivenUp => ("uplink", WatchLevel::Bad, None),
-    };
+    }
+}
+
+/// Describes what the server did with a frame, for the operator's activity feed.
+pub(crate) fn verdict(now: Now, verdict: &FrameReport) -> WatchLine {
+    let (kind, level, remedy) = assess(&verdict.outcome);
     let mut line = WatchLine::new(now, kind, level, verdict.outcome.to_string());
     line.time = verdict.at;
     line.gateway_id = verdict.gateway;
@@ -99,7 +120,8 @@ pub(crate) fn verdict(now: Now, verdict: &FrameReport) -> WatchLine {
     line
 }
 
-const fn of_status(status: Option<TxStatus>) -> &'static str {
+/// Returns what an operator can do about a gateway that has not accepted a downlink.
+pub(crate) const fn of_status(status: Option<TxStatus>) -> &'static str {
     match status {
         Some(TxStatus::TxPower) => {
             "this power is not in the gateway's table: set maxEirp or antennaGain of the gateway"

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 use api::wire::{NodeInfo, NodeState};
-use api::{Api, ApiSettings, ApiView, Watch, WatchLine};
+use api::{Api, ApiSettings, ApiView, Watch};
 use broker::{Broker, BrokerConfig, BrokerView};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
@@ -41,6 +41,7 @@ use crate::metrics::Metrics;
 use crate::metrics::drops::DropReason;
 use crate::metrics::gauges::GaugeValues;
 use crate::peers::Peers;
+use crate::records::Records;
 use crate::views::{LocalView, StateView};
 use crate::{live_view, mqtt_admin};
 
@@ -140,6 +141,7 @@ pub struct Node {
     pub(crate) info: NodeInfo,
     pub(crate) metrics: Metrics,
     pub(crate) watch: Watch,
+    pub(crate) records: Records,
     pub(crate) peers: Peers,
     pub(crate) liveness: Liveness,
     /// The downlinks that this node is sending on behalf of other nodes. Each value is the ID of
@@ -204,6 +206,7 @@ impl Node {
             info: config.info,
             metrics: Metrics::default(),
             watch: Watch::default(),
+            records: Records::default(),
             peers: Peers::new(config.node),
             liveness,
             peer_downlinks: BTreeMap::new(),
@@ -243,7 +246,7 @@ impl Node {
         let broker = self.broker.poll_timeout();
         let parts =
             [gateways, mac, broker, housekeeping, paths, others, drain, quorum_loss, leader_checks];
-        parts.into_iter().flatten().min()
+        parts.into_iter().chain([self.records.calls.poll_timeout()]).flatten().min()
     }
 
     /// Runs all of the node's timers that have expired.
@@ -418,13 +421,14 @@ impl Node {
         }
     }
 
-    fn with_api(&mut self, now: Now, call: impl FnOnce(&mut Api, &ApiView<'_>)) {
+    pub(crate) fn with_api(&mut self, now: Now, call: impl FnOnce(&mut Api, &ApiView<'_>)) {
         let facts = LocalView {
             now,
             state: self.node_state(),
             gateways: &self.gateways,
             peers: &self.peers,
             metrics: &self.metrics,
+            records: &self.records,
             info: &self.info,
             cluster: self.state.cluster().map(|one| (one.id.to_string(), one.name.clone())),
             applied: self.state.applied_index(),
@@ -566,16 +570,10 @@ impl Node {
             self.effects.push_back(effect.into());
         }
         self.poll_detector(now);
+        self.run_questions(now);
         self.send_path_updates(now);
         while let Some(effect) = self.api.poll_effect() {
             self.effects.push_back(effect.into());
-        }
-    }
-
-    pub(crate) fn show(&mut self, now: Now, mut line: WatchLine) {
-        live_view::name(&self.state, &mut line);
-        for line in self.watch.add(now, line) {
-            self.with_api(now, |api, view| api.handle_watch(view, &line));
         }
     }
 }

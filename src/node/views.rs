@@ -24,6 +24,7 @@ use crate::membership::partition::Connectivity;
 use crate::metrics::Metrics;
 use crate::metrics::gauges::GaugeValues;
 use crate::peers::{Ages, Peers};
+use crate::records::Records;
 
 /// Gives the `mac` crate read access to the node's state and keys.
 #[derive(Clone, Copy)]
@@ -143,6 +144,7 @@ pub(crate) struct LocalView<'a> {
     pub(crate) gateways: &'a Gateways,
     pub(crate) peers: &'a Peers,
     pub(crate) metrics: &'a Metrics,
+    pub(crate) records: &'a Records,
     pub(crate) info: &'a NodeInfo,
     pub(crate) applied: u64,
     pub(crate) cluster: Option<(String, String)>,
@@ -152,11 +154,28 @@ pub(crate) struct LocalView<'a> {
     pub(crate) connectivity: Connectivity<'a>,
 }
 
-impl LocalView<'_> {
-    fn wall(&self, at: clock::Instant) -> WallTime {
-        let ago = i64::try_from(self.now.instant.since(at).as_micros()).unwrap_or(0);
-        WallTime::from_unix_micros(self.now.wall.unix_micros().saturating_sub(ago))
-    }
+/// Returns the wall-clock time of an instant in the past.
+pub(crate) fn wall_time(now: Now, at: clock::Instant) -> WallTime {
+    let ago = i64::try_from(now.instant.since(at).as_micros()).unwrap_or(0);
+    WallTime::from_unix_micros(now.wall.unix_micros().saturating_sub(ago))
+}
+
+/// Returns the unregistered gateways that send to this node, as far as `wants` selects them.
+pub(crate) fn unknown_gateways(
+    now: Now,
+    gateways: &Gateways,
+    wants: impl Fn(GatewayEui) -> bool,
+) -> Vec<UnknownGateway> {
+    let unknown = gateways.unregistered().filter(|(eui, _)| wants(*eui));
+    unknown
+        .map(|(eui, known)| UnknownGateway {
+            gateway_id: eui.to_string(),
+            address: known.last_address.to_string(),
+            first_seen_at: Some(wall_time(now, known.first_seen)),
+            last_seen_at: Some(wall_time(now, known.last_seen)),
+            datagrams: known.datagrams,
+        })
+        .collect()
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -182,16 +201,7 @@ impl NodeView for LocalView<'_> {
     }
 
     fn unknown_gateways(&self) -> Vec<UnknownGateway> {
-        let unknown = self.gateways.unregistered();
-        unknown
-            .map(|(eui, known)| UnknownGateway {
-                gateway_id: eui.to_string(),
-                address: known.last_address.to_string(),
-                first_seen_at: Some(self.wall(known.first_seen)),
-                last_seen_at: Some(self.wall(known.last_seen)),
-                datagrams: known.datagrams,
-            })
-            .collect()
+        unknown_gateways(self.now, self.gateways, |_| true)
     }
 
     fn state(&self) -> NodeState {
@@ -224,6 +234,7 @@ impl NodeView for LocalView<'_> {
 
     fn metrics(&self) -> Vec<Metric> {
         let mut metrics = self.metrics.export();
+        metrics.push(catalog::RECORDS.export(self.records.counts.samples()));
         metrics.push(datagrams(self.gateways));
         metrics.extend(self.gauges());
         metrics.extend(self.metrics.export_times());

@@ -1,10 +1,11 @@
-//! Streams the event log, or the node's activity feed (the live view), until the client
-//! disconnects. The web layer requests the next page of items from the node only after the previous
-//! page has been written to the client. This backpressure keeps the server from buffering many
-//! events for a slow client.
+//! Streams the event log, the node's activity feed (the live view), or the records of frames, until
+//! the client disconnects. The web layer requests the next page of items from the node only after
+//! the previous page has been written to the client. This backpressure keeps the server from
+//! buffering many events for a slow client.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use axum::body::{Body, Bytes};
 use axum::http::{Response, StatusCode};
 use futures_util::stream;
 use serde::Serialize;
+use tokio::time::Instant;
 
 use super::handler::{ApiRequest, App};
 use super::response::{error_response, with_type};
@@ -23,6 +25,9 @@ const QUIET_MAX: Duration = Duration::from_secs(15);
 /// How long to pause after the node returns an empty page of results. The pause prevents a busy
 /// loop while the next event is still being written to disk.
 const EMPTY_PAUSE: Duration = Duration::from_millis(100);
+/// Time between two requests for frames. Each brings up to [`api::gather::ITEMS_MAX`] from each
+/// node, which bounds the work that one stream causes.
+const FRAMES_EVERY: Duration = Duration::from_millis(200);
 
 struct Pages {
     app: Arc<App>,
@@ -32,6 +37,10 @@ struct Pages {
     ready: VecDeque<Bytes>,
     /// Whether the stream ends after it has sent the items in `ready`.
     ended: bool,
+    /// The earliest time for the next request to the node.
+    next_fetch: Instant,
+    /// The nodes that the last page of frames named as unreachable.
+    unreachable: Option<Vec<String>>,
 }
 
 /// Starts a streaming response. A client without read permission receives an ordinary HTTP error
@@ -44,6 +53,8 @@ pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Bod
         is_sse: request.is_sse,
         ready: VecDeque::new(),
         ended: false,
+        next_fetch: Instant::now(),
+        unreachable: None,
     };
     // Fetch the first page of results before sending the response headers, so that an unauthorized
     // client gets an HTTP error status. This first fetch also determines where the stream begins.
@@ -78,6 +89,7 @@ impl Pages {
     }
 
     async fn next(&mut self) -> Option<Bytes> {
+        let quiet_until = Instant::now() + QUIET_MAX;
         loop {
             if let Some(bytes) = self.ready.pop_front() {
                 return Some(bytes);
@@ -85,8 +97,10 @@ impl Pages {
             if self.ended {
                 return None;
             }
-            match tokio::time::timeout(QUIET_MAX, self.fetch()).await {
-                Ok(Ok(())) if self.ready.is_empty() => tokio::time::sleep(EMPTY_PAUSE).await,
+            match tokio::time::timeout_at(quiet_until, self.fetch()).await {
+                Ok(Ok(())) if self.ready.is_empty() => {
+                    self.next_fetch = self.next_fetch.max(Instant::now() + EMPTY_PAUSE);
+                }
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
                     self.ended = true;
@@ -103,6 +117,10 @@ impl Pages {
     }
 
     async fn fetch(&mut self) -> Result<(), ApiError> {
+        if self.next_fetch > Instant::now() {
+            tokio::time::sleep_until(self.next_fetch).await;
+        }
+        let begun = Instant::now();
         let outcome = self.app.node.call(self.credentials.clone(), self.operation.clone()).await?;
         match (outcome, &mut self.operation) {
             (Outcome::Events(page), Operation::ReadEvents(ops::ReadEvents(filter))) => {
@@ -117,13 +135,22 @@ impl Pages {
                     self.ready.push_back(framed(self.is_sse, item.sequence, "line", &item));
                 }
             }
+            (Outcome::Frames(page), Operation::ListFrames(ops::ListFrames(filter))) => {
+                filter.cursor.clone_from(&page.cursor);
+                self.next_fetch = begun + FRAMES_EVERY;
+                let has_changed = self.unreachable.as_ref() != Some(&page.unreachable);
+                if has_changed || page.missed > 0 || !page.frames.is_empty() {
+                    self.ready.push_back(framed(self.is_sse, &page.cursor, "frames", &page));
+                }
+                self.unreachable = Some(page.unreachable);
+            }
             _ => self.ended = true,
         }
         Ok(())
     }
 }
 
-fn framed<T: Serialize>(is_sse: bool, id: u64, event: &str, value: &T) -> Bytes {
+fn framed<T: Serialize>(is_sse: bool, id: impl Display, event: &str, value: &T) -> Bytes {
     let json = serde_json::to_string(value).unwrap_or_default();
     if is_sse {
         Bytes::from(format!("id: {id}\nevent: {event}\ndata: {json}\n\n"))

@@ -7,14 +7,18 @@ use crate::action::{Action, Task};
 use crate::call::{EventFilter, MemberFilter, WatchFilter};
 use crate::context::{RequestContext, parse_eui};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::feed::{EventReader, TenantScope, Watcher};
-use crate::http::{Binding, ResponseFormat, get};
+use crate::error::ApiError;
+use crate::feed::{EventReader, Watcher};
+use crate::gather::TenantScope;
+use crate::http::{Binding, Params, ResponseFormat, get};
+use crate::newest_events::Backwards;
 use crate::wire::{self, Empty, WatchLine};
 
 /// Default number of events per page.
 const EVENTS_DEFAULT: u32 = 100;
 /// Maximum number of events per page, even if the caller requests more.
 const EVENTS_MAX: u32 = 1_000;
+const EVENT_KINDS: [&str; 6] = ["up", "join", "status", "ack", "txack", "log"];
 
 /// Fetch events from the event log.
 #[derive(Clone, Debug)]
@@ -31,16 +35,29 @@ impl Endpoint for ReadEvents {
                 "/api/v1/events",
                 "The event log above `after`; with `wait` the answer waits for the next event. \
                  As a WebSocket: one event a message, as they come.",
-                |p| Ok(Self(p.events()?)),
+                |p| {
+                    let (newest_first, before) = (p.flag("newestFirst")?, p.number("before")?);
+                    Ok(Self(EventFilter { newest_first, before, ..event_filter(p)? }))
+                },
             )
-            .query(&["after", "limit", "applicationId", "devEui", "wait"])
+            .query(&[
+                "after",
+                "limit",
+                "applicationId",
+                "devEui",
+                "wait",
+                "tenantId",
+                "event",
+                "newestFirst",
+                "before",
+            ])
             .form(ResponseFormat::Events),
             get(
                 "/api/v1/events/stream",
                 "Events as they come: text/event-stream if accepted, else one JSON a line.",
-                |p| Ok(Self(p.events()?)),
+                |p| Ok(Self(event_filter(p)?)),
             )
-            .query(&["after", "applicationId", "devEui"])
+            .query(&["after", "applicationId", "devEui", "tenantId", "event"])
             .form(ResponseFormat::EventStream),
         ]
     }
@@ -51,24 +68,43 @@ impl Endpoint for ReadEvents {
             "" => None,
             text => Some(cx.application(text)?.id),
         };
-        // Accept any well-formed DevEUI without looking it up, so that a deleted device's events
-        // remain readable.
-        let device = match filter.dev_eui.as_str() {
-            "" => None,
-            text => match text.parse::<DevEui>() {
-                Ok(dev_eui) => Some(dev_eui),
-                Err(_) => Some(cx.device(text)?.0.dev_eui),
-            },
-        };
+        let device = cx.device_filter(&filter.dev_eui)?;
         let from = filter.after.map_or(state.next_event(), |after| after.saturating_add(1));
         let limit = if filter.limit == 0 { EVENTS_DEFAULT } else { filter.limit.min(EVENTS_MAX) };
-        let reader = EventReader::new(from.max(1), limit, application, device, cx.tenant_scope());
+        let mut reader = EventReader::new(
+            from.max(1),
+            limit,
+            application,
+            device,
+            cx.filter_scope(&filter.tenant_id)?,
+        );
+        reader.kind = EVENT_KINDS.into_iter().find(|kind| *kind == filter.event);
+        if reader.kind.is_none() && !filter.event.is_empty() {
+            let why = format!("one of {} is needed", EVENT_KINDS.join(", "));
+            return Err(ApiError::invalid("event", why));
+        }
+        if filter.newest_first && filter.wait {
+            return Err(ApiError::invalid("newestFirst", "this cannot wait for new events"));
+        } else if filter.newest_first {
+            let before = filter.before.unwrap_or(u64::MAX).min(state.next_event());
+            reader.backwards = Some(Backwards::below(before));
+        } else if filter.before.is_some() {
+            return Err(ApiError::invalid("before", "this needs newestFirst=true"));
+        }
         Ok(Action::Defer(Task::Read { reader, wait: filter.wait }))
     }
 
     fn timeout_response(&self) -> Option<Value> {
         self.0.wait.then(|| json!({"events": [], "next": self.0.after}))
     }
+}
+
+fn event_filter(params: &Params) -> Result<EventFilter, ApiError> {
+    Ok(EventFilter {
+        tenant_id: params.text("tenantId"),
+        event: params.text("event"),
+        ..params.events()?
+    })
 }
 
 /// Fetch the events that record changes in cluster membership.
@@ -128,13 +164,7 @@ impl Endpoint for Watch {
     }
 
     fn handle(cx: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
-        let device = match filter.dev_eui.as_str() {
-            "" => None,
-            text => match text.parse::<DevEui>() {
-                Ok(dev_eui) => Some(dev_eui),
-                Err(_) => Some(cx.device(text)?.0.dev_eui),
-            },
-        };
+        let device = cx.device_filter(&filter.dev_eui)?;
         let gateway = match filter.gateway_id.as_str() {
             "" => None,
             text => Some(parse_eui::<GatewayEui>("gatewayId", text)?),
@@ -182,6 +212,24 @@ impl Endpoint for NoteRefusals {
 }
 
 impl RequestContext<'_> {
+    /// Returns the device that a filter names. Any well-formed DevEUI is accepted without looking
+    /// it up, because its device may be deleted or not registered yet.
+    pub(super) fn device_filter(&self, text: &str) -> Result<Option<DevEui>, ApiError> {
+        match text.parse::<DevEui>() {
+            Ok(dev_eui) => Ok(Some(dev_eui)),
+            Err(_) if text.is_empty() => Ok(None),
+            Err(_) => Ok(Some(self.device(text)?.0.dev_eui)),
+        }
+    }
+
+    /// Returns the scope of the tenant that a filter names, or of the caller if it names none.
+    pub(super) fn filter_scope(&self, tenant: &str) -> Result<TenantScope, ApiError> {
+        if tenant.is_empty() {
+            return Ok(self.tenant_scope());
+        }
+        Ok(TenantScope::Tenants([self.tenant(tenant)?.id.0].into()))
+    }
+
     /// Returns the tenants whose events and live activity the caller is allowed to see.
     fn tenant_scope(&self) -> TenantScope {
         if self.caller.is_admin {
@@ -189,6 +237,6 @@ impl RequestContext<'_> {
         }
         let state = self.view.state;
         let tenants = state.tenants().map(|one| one.id);
-        TenantScope::Tenants(tenants.filter(|id| self.rights(*id).read).collect())
+        TenantScope::Tenants(tenants.filter(|id| self.rights(*id).read).map(|id| id.0).collect())
     }
 }

@@ -25,7 +25,7 @@ pub struct EventItem {
     pub body: serde_json::Value,
 }
 
-/// One page of events, in event log order.
+/// One page of events.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EventPage {
@@ -33,7 +33,8 @@ pub struct EventPage {
     pub events: Vec<EventItem>,
     /// The value to pass as `after` to fetch the next page. This cursor also advances past events
     /// that did not match the filter, so they are not scanned again. This field is null if the
-    /// request had no `after` parameter and timed out before any event arrived.
+    /// request had no `after` parameter and timed out before any event arrived. With `newestFirst`
+    /// it is the value to pass as `before`, or 0 if there is no older event.
     #[schemars(with = "Option<u64>")]
     pub next: u64,
 }
@@ -51,6 +52,16 @@ pub enum WatchLevel {
     Note,
     /// A problem that the operator should fix.
     Bad,
+}
+
+impl From<crate::watch::WatchLevel> for WatchLevel {
+    fn from(level: crate::watch::WatchLevel) -> Self {
+        match level {
+            crate::watch::WatchLevel::Good => Self::Good,
+            crate::watch::WatchLevel::Note => Self::Note,
+            crate::watch::WatchLevel::Bad => Self::Bad,
+        }
+    }
 }
 
 /// One line of the live view, which `tern watch` prints. Each line says what happened and how the
@@ -87,11 +98,7 @@ impl From<&crate::watch::WatchLine> for WatchLine {
         Self {
             time: line.time,
             kind: line.kind.to_owned(),
-            level: match line.level {
-                crate::watch::WatchLevel::Good => WatchLevel::Good,
-                crate::watch::WatchLevel::Note => WatchLevel::Note,
-                crate::watch::WatchLevel::Bad => WatchLevel::Bad,
-            },
+            level: line.level.into(),
             gateway_id: line.gateway_id,
             dev_eui: line.dev_eui,
             dev_addr: line.dev_addr,

@@ -22,6 +22,7 @@ use super::error::UplinkError;
 use super::f_cnt_allocator::PersistedFCnt;
 use super::flow::{Body, Flow, FlowKey, Stage};
 use super::respond::{bare, expected_plan};
+use super::trace::AnswerTrace;
 use super::uplink_buffer::{BUFFER_RETRY, BufferedUplink, FrameId, ReplicaState};
 use super::views::Devices;
 use crate::{AcceptUplink, NodeId, RequestId, UplinkReply};
@@ -131,8 +132,10 @@ impl Mac {
                 .push_back(Effect::Unbuffer { id, outcome: entry.announced.then_some(false) });
             // Do not report an uplink as lost if this node has only evicted a backup copy. If this
             // node drops its backup copy of an uplink, another node still has the original.
-            if entry.primary == self.config.owner {
-                self.report_frame(now, id.dev_eui, None, FrameOutcome::Dropped { f_cnt: id.f_cnt });
+            if entry.primary == self.config.owner
+                && let Some(accept) = decode(&entry.frame)
+            {
+                self.report_buffered(now, &accept, FrameOutcome::Dropped { f_cnt: id.f_cnt });
             }
         }
         if sabotage::planted(Bug::AckBeforeBuffer)
@@ -294,7 +297,9 @@ impl Mac {
         if !body.repeat {
             let AcceptUplink { f_cnt, f_port, data, .. } = body.accept.clone();
             let best = flow.copies.first().map(|copy| copy.reception.gateway);
-            self.report_frame(now, dev_eui, best, FrameOutcome::Buffered { f_cnt, f_port, data });
+            let outcome = FrameOutcome::Buffered { f_cnt, f_port, data };
+            flow.trace.decide(now, &outcome);
+            self.report_frame(now, dev_eui, best, outcome);
             if let Some(entry) = self.buffer.get_mut(&id) {
                 entry.announced = true;
             }
@@ -304,15 +309,13 @@ impl Mac {
             return self.done(now, flow);
         }
         if let Some(why) = self.cannot_send(now, devices, flow, &context) {
-            self.not_sent(now, dev_eui, why);
-            return self.done(now, flow);
+            return self.leave_unanswered(now, flow, why);
         }
         let content = bare(devices, &context, body);
         if has_f_cnt && self.compose(now, devices, flow, &context, &content) {
             self.buffer.mark_acked(&id);
         } else {
-            self.not_sent(now, dev_eui, NotSent::NoFCntRange);
-            self.done(now, flow);
+            self.leave_unanswered(now, flow, NotSent::NoFCntRange);
         }
     }
 
@@ -333,6 +336,7 @@ impl Mac {
             && self.owns_newest_range(&proposal, &context);
         if !can || !self.compose(now, devices, flow, &context, &content) {
             self.report_frame(now, dev_eui, None, FrameOutcome::GivenUp);
+            flow.trace.answer = Some(AnswerTrace::failed(FrameOutcome::GivenUp));
             self.done(now, flow);
         }
     }
@@ -379,10 +383,8 @@ impl Mac {
                 let (epoch, digest) = (session_epoch, id.digest);
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
                 self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
-                let outcome =
-                    FrameOutcome::Late { f_cnt, f_port: accept.f_port, data: accept.data };
-                let best = accept.receptions.first().map(|copy| copy.gateway);
-                self.report_frame(now, dev_eui, best, outcome);
+                let (f_port, data) = (accept.f_port, accept.data.clone());
+                self.report_buffered(now, &accept, FrameOutcome::Late { f_cnt, f_port, data });
                 None
             }
             // The cluster already has this uplink. Either another node proposed the same uplink, or
@@ -397,7 +399,7 @@ impl Mac {
         let accepted = refused.is_none();
         if let Some(error) = refused {
             self.log_refusal(now, &error);
-            self.report_frame(now, dev_eui, None, FrameOutcome::Refused(error));
+            self.report_buffered(now, &accept, FrameOutcome::Refused(error));
         }
         self.handle_committed(&id, accepted);
         self.schedule_scan(now.instant);

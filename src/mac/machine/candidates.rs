@@ -11,6 +11,7 @@ use lorawan::{CounterSample, DevEui, Downlink, DownlinkTiming, GatewayEui, TxSta
 use super::downlink::Window;
 use super::effect::NotSent;
 use super::flow::RxInfo;
+use super::trace::AttemptTrace;
 use super::transmit::{FCntDown, Outgoing};
 use super::tx_schedule::Slot;
 use super::views::Devices;
@@ -51,6 +52,19 @@ impl Candidate {
     /// Returns how long ago this gateway's copy of the uplink arrived.
     pub(super) fn age(&self, now: Instant) -> Duration {
         now.since(self.uplink.at)
+    }
+
+    /// Describes a request to the gateway that is made at `now`.
+    pub(super) fn trace(&self, now: Instant) -> AttemptTrace {
+        AttemptTrace {
+            gateway: self.gateway,
+            window: self.window.number,
+            frequency_hz: self.window.frequency_hz,
+            modulation: self.window.modulation,
+            eirp_dbm: self.window.eirp_dbm,
+            spare: self.window.delay.saturating_sub(self.age(now)),
+            status: None,
+        }
     }
 
     /// Builds the request that asks the gateway to send `frame`.

@@ -30,12 +30,7 @@ impl Mac {
         };
         for accept in self.flows.iter().filter_map(uncommitted).collect::<Vec<_>>() {
             if !self.propose_late(now, &accept) {
-                self.report_frame(
-                    now,
-                    accept.dev_eui,
-                    None,
-                    FrameOutcome::Dropped { f_cnt: accept.f_cnt },
-                );
+                self.report_buffered(now, &accept, FrameOutcome::Dropped { f_cnt: accept.f_cnt });
             }
         }
     }

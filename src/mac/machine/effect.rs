@@ -6,6 +6,7 @@ use clock::{Duration, WallTime};
 use lorawan::{DevAddr, DevEui, Downlink, GatewayEui, TxStatus, Uplink};
 
 use super::error::{LogCode, UplinkError, WrongPlan};
+use super::trace::FrameTrace;
 use super::uplink_buffer::FrameId;
 use crate::{AcceptJoin, AcceptUplink, NodeId, PlanDownlink, RecordTxAck, RequestId, SessionEpoch};
 
@@ -77,6 +78,8 @@ pub enum Effect {
     /// Show the outcome of processing a frame in `tern watch`, and count the outcome in the
     /// metrics.
     Report(FrameReport),
+    /// Keep the record of a frame that is done, for operators who look at it later.
+    Trace(Box<FrameTrace>),
     /// Record in the metrics how long it took to accept or answer a frame.
     Reached {
         /// The processing step that the frame has reached.

@@ -12,6 +12,7 @@ use lorawan::{CounterSample, DevEui, DevNonce, JoinEui, Modulation, Region};
 use sabotage::Bug;
 
 use super::downlink::Window;
+use super::trace::FlowTrace;
 use super::transmit::TransmissionId;
 use crate::{
     AcceptJoin, AcceptUplink, Digest, FCntRange, NodeId, PlanDownlink, Reception, RequestId,
@@ -112,6 +113,7 @@ pub(super) struct Flow {
     /// immediately.
     pub(super) deadline: Instant,
     pub(super) pending: Vec<Pending>,
+    pub(super) trace: FlowTrace,
 }
 
 /// The data that is specific to the type of frame: a data uplink or a join-request.

@@ -158,10 +158,7 @@ impl Mac {
                     body.rebuilt += 1;
                     self.propose_join(now, devices, &mut flow, Some(next));
                 }
-                JoinReply::JoinNonceMoved { .. } => {
-                    self.report_frame(now, dev_eui, None, FrameOutcome::GivenUp);
-                    self.done(now, &mut flow);
-                }
+                JoinReply::JoinNonceMoved { .. } => self.give_up(now, &mut flow),
                 JoinReply::DevNonceUsed => {
                     self.refuse(now, &mut flow, UplinkError::DevNonceUsed { dev_eui, dev_nonce });
                 }
@@ -192,6 +189,7 @@ impl Mac {
                 candidates,
             });
         self.recent.note_flow(flow);
+        flow.trace.decide(now, &joined);
         self.report_frame(now, dev_eui, best, joined);
         self.effects.push_back(flow.accepted_after(now.instant));
         self.send_response(now, flow, outgoing);

@@ -31,6 +31,7 @@ mod mic_budget;
 mod overtaken;
 mod requeue;
 mod respond;
+mod trace;
 mod transmit;
 mod tx_schedule;
 mod unverified;
@@ -57,6 +58,7 @@ pub use effect::{
 pub use error::{LogCode, UplinkError, WrongPlan};
 pub use f_cnt_allocator::PersistedFCnt;
 pub use forward::Owner;
+pub use trace::{AnswerTrace, AttemptTrace, FrameTrace, ReceptionTrace, UplinkContent};
 pub use uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use views::{Devices, GatewayView, JoinView, SessionView};
 
@@ -244,10 +246,7 @@ impl Mac {
                     self.overdue_plans.insert(now.instant, request, &flow);
                     self.send_bare_ack(now, devices, &mut flow);
                 }
-                Stage::Committing { again: false, .. } => {
-                    self.report_frame(now, flow.key.dev_eui(), None, FrameOutcome::GivenUp);
-                    self.done(now, &mut flow);
-                }
+                Stage::Committing { again: false, .. } => self.give_up(now, &mut flow),
                 Stage::Sending => self.done(now, &mut flow),
                 Stage::Done => {
                     self.flows.close(id, &flow);

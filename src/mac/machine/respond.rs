@@ -27,7 +27,8 @@ use super::effect::{Effect, FrameOutcome, LogLevel, NotSent};
 use super::error::LogCode;
 use super::flow::{Body, DataBody, Flow, FlowKey, Pending, RxInfo, Stage};
 use super::requeue::{unsent_report, with_item};
-use super::transmit::{FCntDown, Outgoing, TransmissionId};
+use super::trace::AnswerTrace;
+use super::transmit::{FCntDown, Outgoing, Progress, TransmissionId};
 use super::uplink_buffer::FrameId;
 use super::views::{Devices, SessionView};
 use crate::transition::{ItemState, Plan, QueueItem, plan};
@@ -77,7 +78,6 @@ impl Mac {
         };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
         let proposal = self.plan_of(&context, body, false);
-        let dev_eui = body.accept.dev_eui;
         let mut planned = expected_plan(now, devices, &context, &proposal);
         if sabotage::planted(Bug::AckStarvesQueue) && body.accept.confirmed {
             planned = Plan::default();
@@ -86,8 +86,7 @@ impl Mac {
             return self.done(now, flow);
         }
         if let Some(why) = self.cannot_send(now, devices, flow, &context) {
-            self.not_sent(now, dev_eui, why);
-            return self.done(now, flow);
+            return self.leave_unanswered(now, flow, why);
         }
         if planned.is_empty() {
             let content = DownlinkContent {
@@ -134,7 +133,9 @@ impl Mac {
         }
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let text = format!("uplink {f_cnt} received again");
-        self.report_frame(now, dev_eui, best, FrameOutcome::Repeated { f_cnt, responded });
+        let outcome = FrameOutcome::Repeated { f_cnt, responded };
+        flow.trace.decide(now, &outcome);
+        self.report_frame(now, dev_eui, best, outcome);
         self.log(now, dev_eui, LogLevel::Info, LogCode::UplinkFCntRetransmission, text);
         if !responded {
             return self.done(now, flow);
@@ -146,8 +147,7 @@ impl Mac {
             return self.respond_to_buffered(now, devices, flow, request, false);
         }
         if let Some(why) = self.cannot_send(now, devices, flow, &context) {
-            self.not_sent(now, dev_eui, why);
-            return self.done(now, flow);
+            return self.leave_unanswered(now, flow, why);
         }
         if let Some(RepeatAction::Resend(cached)) = repeat {
             let counter = FCntDown {
@@ -240,11 +240,9 @@ impl Mac {
         let mut mac_commands = context.answers.bytes.clone();
         mac_commands.extend_from_slice(requests);
         let ack = body.accept.confirmed;
-        let dev_eui = body.accept.dev_eui;
         let content = DownlinkContent { mac_commands, item, f_pending, ack };
         if !self.compose(now, devices, flow, &context, &content) {
-            self.not_sent(now, dev_eui, NotSent::FCntExhausted);
-            self.done(now, flow);
+            self.leave_unanswered(now, flow, NotSent::FCntExhausted);
         }
     }
 
@@ -264,8 +262,7 @@ impl Mac {
         let (dev_eui, epoch) = (body.accept.dev_eui, body.accept.session_epoch);
         let session = context.view.session;
         let Some(keys) = devices.keys(dev_eui, session) else {
-            self.not_sent(now, dev_eui, NotSent::NoKey);
-            self.done(now, flow);
+            self.leave_unanswered(now, flow, NotSent::NoKey);
             return true;
         };
         let Some((f_cnt_down, range)) = self.f_cnts.allocate(dev_eui, epoch) else { return false };
@@ -277,8 +274,7 @@ impl Mac {
                     BuildError::WrongFCnt => NotSent::FCntExhausted,
                     BuildError::Encode(_) => NotSent::TooLarge,
                 };
-                self.not_sent(now, dev_eui, why);
-                self.done(now, flow);
+                self.leave_unanswered(now, flow, why);
                 return true;
             }
         };
@@ -324,15 +320,18 @@ impl Mac {
         flow: &mut Flow,
         outgoing: Result<Outgoing, NotSent>,
     ) {
-        let latest = outgoing.as_ref().map_or(now.instant, Outgoing::latest);
-        let underway = match outgoing {
-            Ok(outgoing) => self.send(now, outgoing),
-            Err(why) => {
-                self.not_sent(now, flow.key.dev_eui(), why);
-                None
+        let outgoing = match outgoing {
+            Ok(outgoing) => outgoing,
+            Err(why) => return self.leave_unanswered(now, flow, why),
+        };
+        let latest = outgoing.latest();
+        let id = match self.send(now, outgoing) {
+            Progress::Underway(id) => id,
+            Progress::Ended(answer) => {
+                flow.trace.answer = Some(answer);
+                return self.done(now, flow);
             }
         };
-        let Some(id) = underway else { return self.done(now, flow) };
         flow.pending.push(Pending::Sending(id));
         flow.stage = Stage::Sending;
         flow.deadline = latest.max(now.instant) + SEND_TIMEOUT;
@@ -340,11 +339,21 @@ impl Mac {
 
     /// Marks an uplink as fully processed after the node has either sent its response or given up
     /// on sending it.
-    pub(super) fn response_ended(&mut self, now: Now, id: TransmissionId) {
-        if let Some((id, mut flow)) = self.flows.take(Pending::Sending(id)) {
-            self.done(now, &mut flow);
-            self.flows.put(id, flow);
-        }
+    ///
+    /// * Returns `answer` if no stored frame waits for this transmission.
+    pub(super) fn response_ended(
+        &mut self,
+        now: Now,
+        id: TransmissionId,
+        answer: AnswerTrace,
+    ) -> Option<AnswerTrace> {
+        let Some((id, mut flow)) = self.flows.take(Pending::Sending(id)) else {
+            return Some(answer);
+        };
+        flow.trace.answer = Some(answer);
+        self.done(now, &mut flow);
+        self.flows.put(id, flow);
+        None
     }
 
     /// Marks a frame as fully handled. The node briefly remembers the frame in order to recognise
@@ -354,6 +363,7 @@ impl Mac {
             Body::Data(body) => body.accepted_at,
             Body::Join(_) => None,
         };
+        self.emit_trace(flow);
         flow.stage = Stage::Done;
         flow.deadline = (accepted_at.unwrap_or(now.instant) + COPY_WINDOW).max(now.instant);
     }

@@ -20,6 +20,7 @@ use super::Mac;
 use super::candidates::Candidate;
 use super::effect::{CounterKind, Effect, FCntWrite, FrameOutcome, LogLevel, Milestone, NotSent};
 use super::error::LogCode;
+use super::trace::AnswerTrace;
 use super::tx_schedule::Slot;
 use crate::SessionEpoch;
 
@@ -75,6 +76,15 @@ impl Outgoing {
     }
 }
 
+/// What [`Mac::send`] has done with a frame.
+#[derive(Debug)]
+pub(super) enum Progress {
+    /// The node calls [`Mac::response_ended`] when the transmission ends.
+    Underway(TransmissionId),
+    /// The transmission has ended at once.
+    Ended(AnswerTrace),
+}
+
 /// A frame that the node is sending.
 #[derive(Debug)]
 struct Transmission {
@@ -87,6 +97,8 @@ struct Transmission {
     /// The time at which the current step of sending this downlink times out. The node waits first
     /// for the frame counter to be written to disk, and then for a gateway's TX_ACK.
     deadline: Instant,
+    /// Has one attempt for each of `attempts`.
+    trace: AnswerTrace,
 }
 
 impl Transmission {
@@ -140,11 +152,7 @@ impl Transmissions {
 impl Mac {
     /// Sends a frame to a device. If the downlink uses a new frame counter, the node first records
     /// that counter on disk.
-    ///
-    /// * Returns the identifier of the transmission; `None` if the transmission has already ended.
-    ///   After the downlink has been sent or abandoned, the node calls [`Mac::response_ended`] to
-    ///   finish processing the uplink.
-    pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Option<TransmissionId> {
+    pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Progress {
         self.transmissions.last_id += 1;
         let id = self.transmissions.last_id;
         let deadline = frame.latest().max(now.instant);
@@ -158,15 +166,18 @@ impl Mac {
                 token: id,
             })
         });
-        let sending = Transmission { frame, attempts: Vec::new(), status: None, deadline };
-        match write {
-            Some(write) => {
-                self.effects.push_back(write);
-                self.transmissions.put(id, sending);
-            }
-            None => self.try_next(now, id, sending),
-        }
-        self.transmissions.by_id.contains_key(&id).then_some(id)
+        let trace = AnswerTrace {
+            phy_payload: frame.bytes.clone(),
+            f_cnt_down: frame.counter.map(|counter| counter.f_cnt_down),
+            ..AnswerTrace::default()
+        };
+        let sending = Transmission { frame, attempts: Vec::new(), status: None, deadline, trace };
+        let Some(write) = write else {
+            return self.try_next(now, id, sending).map_or(Progress::Underway(id), Progress::Ended);
+        };
+        self.effects.push_back(write);
+        self.transmissions.put(id, sending);
+        Progress::Underway(id)
     }
 
     /// Call this when a downlink's frame counter has been durably written to disk. The `token`
@@ -190,12 +201,16 @@ impl Mac {
         let Some(mut sending) = self.transmissions.take(id) else { return };
         let is_last = sending.attempts.last().is_some_and(|(id, _)| *id == ack.downlink_id);
         let attempt = sending.attempts.iter().find(|(id, _)| *id == ack.downlink_id).cloned();
+        let mut traced = sending.attempts.iter().zip(&mut sending.trace.attempts);
+        if let Some((_, traced)) = traced.find(|((id, _), _)| *id == ack.downlink_id) {
+            traced.status = Some(ack.status);
+        }
         if ack.status != TxStatus::Ok {
             self.schedule.cancel(ack.gateway, ack.downlink_id);
         }
         match attempt {
             Some(attempt) if ack.status == TxStatus::Ok => {
-                self.end(now, id, &sending, Some(TxStatus::Ok), Some(attempt));
+                self.end(now, id, sending, Some(TxStatus::Ok), Some(attempt));
             }
             Some((_, attempt)) if is_last => {
                 sending.status = Some(ack.status);
@@ -222,7 +237,8 @@ impl Mac {
                 self.report_frame(now, sending.frame.dev_eui, None, FrameOutcome::GivenUp);
                 let has_item = sending.frame.counter.is_some_and(|one| one.item_id.is_some());
                 let best = sending.frame.candidates.pop_front().filter(|_| has_item);
-                self.end(now, id, &sending, Some(TxStatus::TooLate), best.map(|best| (0, best)));
+                sending.trace.failure = Some(FrameOutcome::GivenUp);
+                self.end(now, id, sending, Some(TxStatus::TooLate), best.map(|best| (0, best)));
             }
         }
     }
@@ -235,7 +251,14 @@ impl Mac {
 
     /// Sends the downlink request to the next gateway that can transmit in time and is not busy
     /// with another downlink. If no gateway is left to try, the node gives up on the downlink.
-    fn try_next(&mut self, now: Now, id: TransmissionId, mut sending: Transmission) {
+    ///
+    /// * Returns what [`Mac::response_ended`] returns, if the transmission has ended.
+    fn try_next(
+        &mut self,
+        now: Now,
+        id: TransmissionId,
+        mut sending: Transmission,
+    ) -> Option<AnswerTrace> {
         let (mut missed, mut busy) = (None, None);
         let frame = &mut sending.frame;
         if let Some(FCntDown { epoch, f_cnt_down, .. }) = frame.counter
@@ -266,9 +289,11 @@ impl Mac {
                 let after = next.age(now.instant);
                 self.effects.push_back(Effect::Reached { step: Milestone::Responded, after });
             }
+            sending.trace.attempts.push(next.trace(now.instant));
             sending.attempts.push((downlink_id, next));
             sending.deadline = now.instant + TX_ACK_TIMEOUT;
-            return self.transmissions.put(id, sending);
+            self.transmissions.put(id, sending);
+            return None;
         }
         let (why, status, last) = match (sending.attempts.last().cloned(), busy) {
             (Some(attempt), _) => (NotSent::Refused, sending.status, Some(attempt)),
@@ -283,7 +308,8 @@ impl Mac {
         } else {
             self.not_sent(now, dev_eui, why);
         }
-        self.end(now, id, &sending, status, last);
+        sending.trace.failure = Some(FrameOutcome::NotSent(why));
+        self.end(now, id, sending, status, last)
     }
 
     /// Ends a transmission and reports its outcome.
@@ -296,11 +322,11 @@ impl Mac {
         &mut self,
         now: Now,
         id: TransmissionId,
-        sending: &Transmission,
+        sending: Transmission,
         status: Option<TxStatus>,
         last: Option<(u32, Candidate)>,
-    ) {
-        self.transmissions.close(sending);
+    ) -> Option<AnswerTrace> {
+        self.transmissions.close(&sending);
         let Outgoing { dev_eui, counter, .. } = sending.frame;
         if let Some((downlink_id, candidate)) = last {
             if status == Some(TxStatus::Ok) {
@@ -317,7 +343,7 @@ impl Mac {
                 self.report(now, record);
             }
         }
-        self.response_ended(now, id);
+        self.response_ended(now, id, sending.trace)
     }
 
     /// Reports that the node could not send a downlink in response to a device's uplink.

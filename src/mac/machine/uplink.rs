@@ -15,6 +15,7 @@ use super::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, Milestone};
 use super::error::UplinkError;
 use super::flow::{Body, DataBody, FLOWS_MAX, Flow, FlowKey, JoinBody, Pending, RxInfo, Stage};
+use super::trace::FlowTrace;
 use super::uplink_buffer::FrameId;
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, verify_join};
 use super::views::Devices;
@@ -157,6 +158,7 @@ impl Mac {
             stage: Stage::Collecting,
             deadline: now.instant + self.config.dedup,
             pending: Vec::new(),
+            trace: FlowTrace::default(),
         };
         self.route_frame(now, devices, &mut flow, rx, via);
         self.flows.open(flow);
@@ -360,6 +362,7 @@ impl Mac {
                     // event of type `log`.
                     let outcome =
                         FrameOutcome::Refused(UplinkError::FCntConflict { dev_eui, f_cnt });
+                    flow.trace.decide(now, &outcome);
                     self.report_frame(now, dev_eui, None, outcome);
                     self.done(now, &mut flow);
                     None
@@ -404,6 +407,7 @@ impl Mac {
         self.recent.note_flow(flow);
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let dev_eui = flow.key.dev_eui();
+        flow.trace.decide(now, &outcome);
         self.report_frame(now, dev_eui, best, outcome);
         self.effects.push_back(flow.accepted_after(now.instant));
         let respond_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
@@ -420,7 +424,9 @@ impl Mac {
     pub(super) fn refuse(&mut self, now: Now, flow: &mut Flow, error: UplinkError) {
         self.log_refusal(now, &error);
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
-        self.report_frame(now, flow.key.dev_eui(), best, FrameOutcome::Refused(error));
+        let outcome = FrameOutcome::Refused(error);
+        flow.trace.decide(now, &outcome);
+        self.report_frame(now, flow.key.dev_eui(), best, outcome);
         self.done(now, flow);
     }
 }

@@ -9,7 +9,7 @@ use clock::Now;
 use gateway::{GatewaySettings, Output, Refusal, semtech};
 use integration::event_json;
 use lorawan::{Downlink, TxAck, TxStatus, Uplink};
-use mac::LogEvent;
+use mac::{FrameTrace, LogEvent};
 use store::{Command, Proposal};
 
 use crate::effect::Effect;
@@ -35,7 +35,7 @@ impl Node {
         }
         let gateway = uplink.gateway;
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
-        match self.mac.handle_uplink(now, &devices, uplink) {
+        match self.mac.handle_uplink(now, &devices, uplink.clone()) {
             Ok(()) => self.metrics.uplinks.count("taken_up"),
             Err(error) => {
                 self.metrics.uplinks_refused.count(error.reason());
@@ -43,6 +43,8 @@ impl Node {
                     self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
                 }
                 self.show(now, live_view::refused_uplink(now, gateway, &error));
+                let trace = FrameTrace::refused(now, &uplink, None, error);
+                self.records.add_refused(now, &self.state, trace);
             }
         }
     }
@@ -53,7 +55,10 @@ impl Node {
                 self.effects.push_back(Effect::SendDatagram { listener, to, bytes });
             }
             Output::Uplink(uplink) => self.handle_uplink(now, uplink),
-            Output::Stat { .. } => self.metrics.uplinks.count("gateway_stat"),
+            Output::Stat { gateway, stat } => {
+                self.metrics.uplinks.count("gateway_stat");
+                self.records.add_report(now, gateway, &stat);
+            }
             Output::TxAck(ack) => match self.peer_downlinks.remove(&(ack.gateway, ack.downlink_id))
             {
                 Some(node) => {
@@ -92,6 +97,9 @@ impl Node {
                 self.metrics.gateway_refused.count(refusal.reason());
                 if let Refusal::Semtech(semtech::Refusal::Unregistered { frames }) = refusal {
                     self.unregistered_frames += frames as u64;
+                    for gateway in core::iter::repeat_n(gateway, frames).flatten() {
+                        self.records.add(now, &self.state, FrameTrace::unregistered(now, gateway));
+                    }
                 }
                 self.show(now, live_view::refused_datagram(now, from, gateway, &refusal));
             }
@@ -140,6 +148,7 @@ impl Node {
                 tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
                 return self.show(now, live_view::verdict(now, &verdict));
             }
+            mac::Effect::Trace(trace) => return self.records.add(now, &self.state, *trace),
             mac::Effect::Reached { step, after } => return self.metrics.reached(step, after),
             mac::Effect::Log(event) => return self.notice(now, &event),
         };

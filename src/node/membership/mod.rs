@@ -6,4 +6,5 @@ pub(crate) mod drain;
 pub(crate) mod liveness;
 pub(crate) mod partition;
 pub(crate) mod proposals;
+mod report;
 pub(crate) mod rules;

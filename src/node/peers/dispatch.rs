@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use gateway::KnownGateway;
 use lorawan::{GatewayEui, TxAck, TxStatus};
-use mac::{FrameId, JoinReply, NodeId, UplinkReply};
+use mac::{FrameId, FrameTrace, JoinReply, NodeId, UplinkReply};
 use store::{Command, Reply};
 
 use crate::effect::Effect;
@@ -93,6 +93,12 @@ impl Node {
             }
             PeerMessage::Probe { target } => self.handle_probe(now, from, target),
             PeerMessage::Probed { target } => self.handle_probed(now, from, target),
+            PeerMessage::Question { boot, number, json } => {
+                self.handle_question(now, from, (boot, number), &json);
+            }
+            PeerMessage::Answer { boot, number, json } => {
+                self.handle_answer(now, from, (boot, number), &json);
+            }
             PeerMessage::Status { serving, wants_reply } => {
                 tracing::debug!(from = from.0, serving, "standing of a peer");
                 self.peers.handle_status(from, serving);
@@ -146,11 +152,13 @@ impl Node {
         let uplink = handed_over.build(now.instant, self.peers.transit(from));
         let gateway = uplink.gateway;
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
-        match self.mac.handle_forwarded(now, &devices, uplink, from) {
+        match self.mac.handle_forwarded(now, &devices, uplink.clone(), from) {
             Ok(()) => self.metrics.uplinks.count("taken_over"),
             Err(error) => {
                 self.metrics.uplinks_refused.count(error.reason());
                 self.show(now, live_view::refused_uplink(now, gateway, &error));
+                let trace = FrameTrace::refused(now, &uplink, Some(from), error);
+                self.records.add_refused(now, &self.state, trace);
             }
         }
     }
@@ -183,9 +191,11 @@ impl Node {
         }
         if let (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) =
             (command, reply)
-            && join.owner != self.node
         {
-            self.mac.handle_joined_elsewhere(now, join);
+            self.records.heard.handle_joined(join.dev_eui);
+            if join.owner != self.node {
+                self.mac.handle_joined_elsewhere(now, join);
+            }
         }
     }
 

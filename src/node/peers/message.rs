@@ -131,6 +131,31 @@ pub(crate) enum PeerMessage {
     /// A message for the receiving node's MQTT broker.
     #[n(15)]
     Broker(#[n(0)] broker::Envelope),
+    /// Asks for the receiving node's part of the response to an API call.
+    #[n(16)]
+    Question {
+        /// The boot of the asking node. With `number`, it identifies the call.
+        #[n(0)]
+        boot: u64,
+        #[n(1)]
+        number: u64,
+        /// An [`api::gather::Question`].
+        #[n(2)]
+        #[cbor(with = "minicbor::bytes")]
+        json: Vec<u8>,
+    },
+    /// The response to [`Self::Question`], with the same `boot` and `number`.
+    #[n(17)]
+    Answer {
+        #[n(0)]
+        boot: u64,
+        #[n(1)]
+        number: u64,
+        /// An [`api::gather::Part`].
+        #[n(2)]
+        #[cbor(with = "minicbor::bytes")]
+        json: Vec<u8>,
+    },
 }
 
 /// An uplink and its radio metadata, as forwarded to the device's owner.

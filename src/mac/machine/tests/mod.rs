@@ -12,5 +12,6 @@ mod joins;
 mod missing_metadata;
 mod no_quorum;
 mod restarts;
+mod traces;
 mod uplinks;
 mod world;

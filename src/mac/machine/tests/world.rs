@@ -12,8 +12,8 @@ use lorawan::{
 };
 
 use super::super::{
-    Devices, Effect, FCntWrite, FrameId, FrameOutcome, GatewayView, JoinView, LogEvent, Mac,
-    MacConfig, Milestone, Owner, SessionView, UplinkError,
+    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameTrace, GatewayView, JoinView, LogEvent,
+    Mac, MacConfig, Milestone, Owner, SessionView, UplinkError,
 };
 use crate::fixtures::{DEV_ADDR, DEV_EUI, OWNER, case_keys, lora, profile, sealed, session};
 use crate::transition::{
@@ -173,6 +173,7 @@ pub(super) struct Seen {
     pub(super) f_cnt_writes: Vec<FCntWrite>,
     pub(super) records: Vec<RecordTxAck>,
     pub(super) outcomes: Vec<FrameOutcome>,
+    pub(super) traces: Vec<FrameTrace>,
     pub(super) logs: Vec<LogEvent>,
     pub(super) statuses: Vec<DeviceStatus>,
     pub(super) confirmations: Vec<Confirmation>,
@@ -383,6 +384,7 @@ impl World {
             }
             Effect::ForwardUplink { to, uplink } => self.seen.forwarded.push((to, *uplink)),
             Effect::Report(verdict) => self.seen.outcomes.push(verdict.outcome),
+            Effect::Trace(trace) => self.seen.traces.push(*trace),
             Effect::Reached { step, after } => self.seen.steps.push((step, after)),
             Effect::Log(event) => self.seen.logs.push(event),
         }

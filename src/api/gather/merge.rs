@@ -1,0 +1,194 @@
+//! Makes the response to a call from the parts that the nodes have given.
+
+use core::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use clock::WallTime;
+
+use super::{
+    Cursor, HEARD_MAX, MINUTES_MAX, Part, Question, REPORTS_MAX, Selection, Slice, Subject,
+};
+use crate::error::ApiError;
+use crate::ops::Outcome;
+use crate::wire::{
+    ClusterWatchItem, ClusterWatchPage, Frame, FramePage, GatewayStats, HeardDevice, List, Traffic,
+    TrafficMinute, UnknownDevices, UnknownGateway,
+};
+
+/// The parts of all nodes, sorted by their type. A part of the wrong type stays unused.
+#[derive(Default)]
+struct Parts {
+    frames: Vec<(u64, Slice<Frame>)>,
+    lines: Vec<(u64, Slice<ClusterWatchItem>)>,
+    minutes: Vec<TrafficMinute>,
+    devices: UnknownDevices,
+    gateways: Vec<UnknownGateway>,
+    stats: GatewayStats,
+}
+
+impl Parts {
+    fn of(parts: Vec<(u64, Part)>) -> Self {
+        let mut all = Self::default();
+        for (node, part) in parts {
+            match part {
+                Part::Frames(slice) => all.frames.push((node, slice)),
+                Part::Lines(slice) => all.lines.push((node, slice)),
+                Part::Traffic(minutes) => all.minutes.extend(minutes),
+                Part::UnknownDevices(devices) => {
+                    all.devices.join_requests.extend(devices.join_requests);
+                    all.devices.refused_joins.extend(devices.refused_joins);
+                    all.devices.addresses.extend(devices.addresses);
+                }
+                Part::UnknownGateways(gateways) => all.gateways.extend(gateways),
+                Part::GatewayStats(stats) => {
+                    all.stats.reports.extend(stats.reports);
+                    all.stats.nodes.extend(stats.nodes);
+                }
+            }
+        }
+        all
+    }
+}
+
+impl Question {
+    /// Makes the response.
+    ///
+    /// * `parts`: the answers, by raft id. `silent`: raft id and name of each node that gave none.
+    /// * Errors: the one record that the caller wants is not there.
+    pub fn merge(
+        &self,
+        now: WallTime,
+        parts: Vec<(u64, Part)>,
+        silent: &BTreeMap<u64, String>,
+    ) -> Result<Outcome, ApiError> {
+        let mut parts = Parts::of(parts);
+        let unreachable: Vec<String> = silent.values().cloned().collect();
+        Ok(match &self.subject {
+            Subject::Frames(selection) => {
+                let (mut frames, cursor, missed) =
+                    items(selection, parts.frames, silent, |frame| frame.time);
+                frames.reverse();
+                FramePage { frames, cursor, missed, unreachable }.into()
+            }
+            Subject::Frame(..) => {
+                let found = parts.frames.pop().and_then(|(_, mut slice)| slice.items.pop());
+                found.ok_or_else(|| no_frame(unreachable.first()))?.into()
+            }
+            Subject::Lines(selection) => {
+                let (lines, cursor, missed) =
+                    items(selection, parts.lines, silent, |item| item.line.time);
+                ClusterWatchPage { lines, cursor, missed, unreachable }.into()
+            }
+            Subject::Traffic => Traffic { minutes: hour(now, &parts.minutes), unreachable }.into(),
+            Subject::UnknownDevices => {
+                let UnknownDevices { join_requests, refused_joins, addresses, .. } = parts.devices;
+                let [join_requests, refused_joins, addresses] =
+                    [join_requests, refused_joins, addresses].map(devices);
+                UnknownDevices { join_requests, refused_joins, addresses, unreachable }.into()
+            }
+            Subject::UnknownGateways => {
+                let result = gateways(parts.gateways);
+                List { total_count: u32::try_from(result.len()).unwrap_or(u32::MAX), result }.into()
+            }
+            Subject::GatewayStats(_) => {
+                let GatewayStats { mut reports, mut nodes, .. } = parts.stats;
+                nodes.sort_by_key(|node| Reverse(node.last_seen_at));
+                reports.sort_by_key(|report| report.time);
+                reports.drain(..reports.len().saturating_sub(REPORTS_MAX));
+                GatewayStats { reports, nodes, unreachable }.into()
+            }
+        })
+    }
+}
+
+fn no_frame(silent: Option<&String>) -> ApiError {
+    ApiError::NotFound(match silent {
+        Some(node) => format!("only {node} can have this frame, and it does not answer"),
+        None => "there is no such frame: a node keeps only its last frames, in memory".to_owned(),
+    })
+}
+
+/// Returns the items of all nodes, oldest first, the next cursor, and the number of missed items.
+fn items<T>(
+    selection: &Selection,
+    slices: Vec<(u64, Slice<T>)>,
+    silent: &BTreeMap<u64, String>,
+    time: fn(&T) -> WallTime,
+) -> (Vec<T>, String, u64) {
+    let mut positions = selection.cursor.0.clone();
+    positions.retain(|node, _| silent.contains_key(node));
+    let (mut items, mut missed) = (Vec::new(), 0_u64);
+    for (node, slice) in slices {
+        positions.insert(node, slice.end);
+        missed = missed.saturating_add(slice.missed);
+        items.extend(slice.items);
+    }
+    items.sort_by_key(time);
+    // A reader with a cursor must get everything that the new cursor passes.
+    if selection.cursor.0.is_empty() {
+        items.drain(..items.len().saturating_sub(selection.limit));
+    }
+    (items, Cursor(positions).to_string(), missed)
+}
+
+impl TrafficMinute {
+    /// Returns the start of the minute that lies `minutes` before the one that contains `time`.
+    pub fn start(time: WallTime, minutes: usize) -> WallTime {
+        let minute = time.unix_micros().div_euclid(60_000_000);
+        WallTime::from_unix_secs((minute - i64::try_from(minutes).unwrap_or(0)) * 60)
+    }
+
+    /// Adds the counts of `other`.
+    pub const fn add_counts(&mut self, other: &Self) {
+        self.uplinks += other.uplinks;
+        self.joins += other.joins;
+        self.downlinks += other.downlinks;
+        self.failed_downlinks += other.failed_downlinks;
+        self.buffered += other.buffered;
+        self.repeated += other.repeated;
+        self.refused += other.refused;
+        self.unknown += other.unknown;
+    }
+}
+
+fn hour(now: WallTime, counted: &[TrafficMinute]) -> Vec<TrafficMinute> {
+    let minute = |ago| {
+        let time = TrafficMinute::start(now, ago);
+        let mut sum = TrafficMinute { time, ..TrafficMinute::default() };
+        counted.iter().filter(|one| one.time == time).for_each(|one| sum.add_counts(one));
+        sum
+    };
+    (0..MINUTES_MAX).rev().map(minute).collect()
+}
+
+/// Makes one entry of all entries about a device. The newest gives verdict and gateway.
+fn devices(mut heard: Vec<HeardDevice>) -> Vec<HeardDevice> {
+    heard.sort_by_key(|one| Reverse(one.last_seen_at));
+    let (mut merged, mut places) = (Vec::<HeardDevice>::new(), BTreeMap::new());
+    for one in heard {
+        let place = *places.entry((one.dev_eui, one.dev_addr)).or_insert(merged.len());
+        match merged.get_mut(place) {
+            Some(newest) => {
+                newest.frames += one.frames;
+                newest.first_seen_at = newest.first_seen_at.min(one.first_seen_at);
+            }
+            None => merged.push(one),
+        }
+    }
+    merged.truncate(HEARD_MAX);
+    merged
+}
+
+/// Makes one entry of all entries about a gateway, sorted by EUI. The newest gives the address.
+fn gateways(mut heard: Vec<UnknownGateway>) -> Vec<UnknownGateway> {
+    heard.sort_by_key(|one| one.last_seen_at);
+    let mut merged = BTreeMap::<String, UnknownGateway>::new();
+    for mut one in heard {
+        if let Some(older) = merged.get(&one.gateway_id) {
+            one.datagrams += older.datagrams;
+            one.first_seen_at = one.first_seen_at.min(older.first_seen_at);
+        }
+        merged.insert(one.gateway_id.clone(), one);
+    }
+    merged.into_values().collect()
+}

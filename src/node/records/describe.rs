@@ -1,0 +1,216 @@
+//! Turns the record of a frame into the API's form: names, words and decoded fields.
+
+use core::fmt::Debug;
+
+use api::gather::{Position, TenantScope};
+use api::wire::{Frame, FrameAnswer, FrameAttempt, FrameFields, FrameReception};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clock::Duration;
+use lorawan::{
+    DataFrame, DevEui, Direction, DownlinkMacCommand, MacCommand, Modulation, TxStatus,
+    UplinkMacCommand,
+};
+use mac::{AnswerTrace, AttemptTrace, FrameOutcome, NodeId, ReceptionTrace};
+use store::{Id, State};
+
+use super::record::Record;
+use crate::live_view;
+use crate::machine::Node;
+
+impl Node {
+    /// Describes the record with this sequence number for a caller who may see it.
+    pub(super) fn describe(&self, scope: &TenantScope, sequence: u64, record: &Record) -> Frame {
+        let trace = &record.trace;
+        let parsed = lorawan::Frame::parse(&trace.phy_payload).ok();
+        let on_air = parsed.as_ref().and_then(data_of);
+        let content = trace.content.as_ref();
+        let length = u8::try_from(trace.phy_payload.len()).ok().filter(|length| *length > 0);
+        let airtime = |(best, length): (&ReceptionTrace, u8)| {
+            let micros = lorawan::airtime(best.modulation, length, true).as_micros();
+            f64::from(u32::try_from(micros).unwrap_or(u32::MAX)) / 1_000.0
+        };
+        Frame {
+            id: Position { boot: self.boot, sequence }.id(self.node.0),
+            time: trace.received_at,
+            node: self.identity.name.clone(),
+            kind: record.kind,
+            outcome: record.result,
+            level: record.level.into(),
+            reason: trace.outcome.reason().to_owned(),
+            verdict: trace.outcome.to_string(),
+            remedy: live_view::assess(&trace.outcome).2,
+            decided_after_ms: trace.decided_after.map(millis),
+            dev_eui: trace.dev_eui,
+            device_name: device_name(&self.state, trace.dev_eui, record.tenant),
+            application_id: record.application.map(|id| id.to_string()),
+            dev_addr: record.dev_addr,
+            gateway_id: record.gateway(),
+            f_cnt: content.map(|one| one.f_cnt).or(on_air.map(|one| u32::from(one.fcnt))),
+            f_port: on_air.map_or(content.and_then(|one| one.f_port), |one| one.f_port),
+            data: content.map(|one| STANDARD.encode(&one.data)),
+            phy_payload: STANDARD.encode(&trace.phy_payload),
+            fields: parsed
+                .as_ref()
+                .map(|one| fields(one, content.map(|one| &one.mac_commands[..]))),
+            airtime_ms: trace.receptions.first().zip(length).map(airtime),
+            receptions: trace.receptions.iter().map(|one| self.reception(scope, one)).collect(),
+            answer: trace.answer.as_deref().map(answer),
+        }
+    }
+
+    fn reception(&self, scope: &TenantScope, one: &ReceptionTrace) -> FrameReception {
+        let gateway = self.state.gateway(one.gateway);
+        let gateway = gateway.filter(|gateway| scope.covers(Some(gateway.tenant_id)));
+        FrameReception {
+            gateway_id: one.gateway,
+            gateway_name: gateway.map(|gateway| gateway.name.clone()),
+            node: one.via.map_or_else(|| self.identity.name.clone(), |via| self.peer_name(via)),
+            frequency: one.frequency_hz,
+            data_rate: data_rate(one.modulation),
+            rssi: one.rssi_dbm.map(i32::from),
+            snr: one.snr_ddb.map(|ddb| f64::from(ddb) / 10.0),
+            after_ms: millis(one.after),
+        }
+    }
+
+    fn peer_name(&self, node: NodeId) -> String {
+        let member = self.state.member(node);
+        member.map_or_else(|| node.0.to_string(), |member| member.identity.name.clone())
+    }
+}
+
+/// Returns the name of a device, if the device still belongs to `tenant`.
+pub(super) fn device_name(
+    state: &State,
+    dev_eui: Option<DevEui>,
+    tenant: Option<Id>,
+) -> Option<String> {
+    let device = state.device(dev_eui?)?;
+    (state.tenant_of(device.application_id) == tenant).then(|| device.name.clone())
+}
+
+fn answer(trace: &AnswerTrace) -> FrameAnswer {
+    let accepted = trace.attempts.iter().find(|one| one.status == Some(TxStatus::Ok));
+    let sent = FrameOutcome::Sent {
+        window: accepted.map_or(1, |one| one.window),
+        f_cnt_down: trace.f_cnt_down,
+    };
+    let outcome = trace.failure.as_ref().unwrap_or(&sent);
+    // If the gateways have refused, the last of them says what is wrong.
+    let refusal = trace.attempts.last().filter(|_| accepted.is_none());
+    let of_gateway = refusal.map(|last| live_view::of_status(last.status).to_owned());
+    FrameAnswer {
+        sent: trace.failure.is_none(),
+        verdict: outcome.to_string(),
+        remedy: live_view::assess(outcome).2.or(of_gateway),
+        phy_payload: STANDARD.encode(&trace.phy_payload),
+        fields: lorawan::Frame::parse(&trace.phy_payload).ok().map(|one| fields(&one, None)),
+        f_cnt_down: trace.f_cnt_down,
+        attempts: trace.attempts.iter().map(attempt).collect(),
+    }
+}
+
+fn attempt(one: &AttemptTrace) -> FrameAttempt {
+    FrameAttempt {
+        gateway_id: one.gateway,
+        window: one.window,
+        frequency: one.frequency_hz,
+        data_rate: data_rate(one.modulation),
+        power: one.eirp_dbm,
+        spare_ms: millis(one.spare),
+        tx_ack: one.status.map(|status| tx_ack(status).to_owned()),
+    }
+}
+
+const fn data_of<'a, 'b>(frame: &'a lorawan::Frame<'b>) -> Option<&'a DataFrame<'b>> {
+    if let lorawan::Frame::Data(data) = frame { Some(data) } else { None }
+}
+
+/// * `plaintext`: the MAC commands, if the session's keys have revealed them. Otherwise FOpts is
+///   read, which LoRaWAN 1.0 does not encrypt.
+fn fields(frame: &lorawan::Frame<'_>, plaintext: Option<&[u8]>) -> FrameFields {
+    let mut fields =
+        FrameFields { m_type: format!("{:?}", frame.mtype()), ..FrameFields::default() };
+    if let lorawan::Frame::JoinRequest(request) = frame {
+        fields.join_eui = Some(request.fields.join_eui.to_string());
+        fields.dev_nonce = Some(request.fields.dev_nonce.0);
+    }
+    let Some(data) = data_of(frame) else { return fields };
+    let flags = [
+        ("ADR", data.fctrl.adr),
+        ("ADRACKReq", data.fctrl.adr_ack_req),
+        ("ACK", data.fctrl.ack),
+        ("ClassB", data.fctrl.class_b),
+        ("FPending", data.fctrl.f_pending),
+    ];
+    let set = flags.into_iter().filter(|(_, is_set)| *is_set);
+    fields.flags = set.map(|(name, _)| name.to_owned()).collect();
+    let block = plaintext.unwrap_or(data.f_opts);
+    fields.mac_commands = match data.direction {
+        Direction::Up => mac_commands::<UplinkMacCommand>(block),
+        Direction::Down => mac_commands::<DownlinkMacCommand>(block),
+    };
+    fields
+}
+
+/// Returns one text for each command, like `DevStatusAns battery: 254, margin_db: 7`.
+fn mac_commands<C: MacCommand + Debug>(block: &[u8]) -> Vec<String> {
+    let texts = C::walk(block).map(|command| match command {
+        Ok(command) => {
+            let whole = format!("{command:?}");
+            let values = whole.split_once("{ ").map_or("", |(_, values)| values);
+            let values = values.trim_end_matches([')', '}', ' ']);
+            format!("{} {values}", command.name()).trim_end().to_owned()
+        }
+        Err(error) => error.to_string(),
+    });
+    texts.collect()
+}
+
+fn data_rate(modulation: Modulation) -> String {
+    match modulation {
+        Modulation::Lora { spreading_factor, bandwidth_hz, .. } => {
+            format!("SF{spreading_factor}BW{}", bandwidth_hz / 1_000)
+        }
+        Modulation::Fsk { bitrate_bps, .. } => format!("FSK {bitrate_bps} bit/s"),
+        Modulation::LrFhss { channel_width_hz, .. } => {
+            format!("LR-FHSS {} kHz", channel_width_hz / 1_000)
+        }
+    }
+}
+
+const fn tx_ack(status: TxStatus) -> &'static str {
+    match status {
+        TxStatus::Ok => "OK",
+        TxStatus::TooLate => "TOO_LATE",
+        TxStatus::TooEarly => "TOO_EARLY",
+        TxStatus::CollisionPacket => "COLLISION_PACKET",
+        TxStatus::CollisionBeacon => "COLLISION_BEACON",
+        TxStatus::TxFreq => "TX_FREQ",
+        TxStatus::TxPower => "TX_POWER",
+        TxStatus::GpsUnlocked => "GPS_UNLOCKED",
+        TxStatus::QueueFull => "QUEUE_FULL",
+        TxStatus::InternalError => "INTERNAL_ERROR",
+    }
+}
+
+fn millis(duration: Duration) -> u32 {
+    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_and_mac_commands_are_read_without_a_key() {
+        let bytes = hex::decode("8004030201850a0006fe07027f01020304").unwrap();
+        let fields = fields(&lorawan::Frame::parse(&bytes).unwrap(), None);
+        assert_eq!((fields.m_type.as_str(), fields.flags), ("ConfirmedDataUp", vec!["ADR".into()]));
+        let [status, check, unknown] = &fields.mac_commands[..] else { panic!() };
+        assert_eq!(status, "DevStatusAns battery: 254, margin_db: 7");
+        assert_eq!(check, "LinkCheckReq");
+        assert!(unknown.to_lowercase().contains("7f"), "{unknown}");
+    }
+}

@@ -1,0 +1,64 @@
+//! Keeps the last status reports of the gateways that send to this node.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use api::gather::REPORTS_MAX;
+use api::wire::{GatewayNode, GatewayStat, GatewayStats};
+use clock::Now;
+use gateway::semtech::Stat;
+use lorawan::GatewayEui;
+
+use super::Records;
+use crate::machine::Node;
+use crate::views::wall_time;
+
+/// Maximum number of reports of all gateways, about 15 MB. With more than 1,000 gateways on one
+/// node, each has fewer than [`REPORTS_MAX`].
+const ALL_REPORTS_MAX: usize = 120_000;
+/// Maximum number of gateways. At this limit, a gateway that is new here evicts another.
+const GATEWAYS_MAX: usize = 30_000;
+
+/// The reports of each gateway, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct GatewayReports(BTreeMap<GatewayEui, VecDeque<GatewayStat>>);
+
+impl Node {
+    /// Returns what this node knows of a gateway.
+    pub(super) fn gateway_stats(&self, now: Now, gateway: GatewayEui) -> GatewayStats {
+        let reports = self.records.reports.0.get(&gateway).into_iter().flatten().copied().collect();
+        let own = self.gateways.known(gateway).map(|known| GatewayNode {
+            node: self.identity.name.clone(),
+            address: known.last_address.to_string(),
+            last_seen_at: wall_time(now, known.last_seen),
+            pull_age: known.path_at.map(|at| now.instant.since(at).as_secs_f64()),
+        });
+        GatewayStats { reports, nodes: own.into_iter().collect(), unreachable: Vec::new() }
+    }
+}
+
+impl Records {
+    /// Keeps a status report of a registered gateway.
+    pub(crate) fn add_report(&mut self, now: Now, gateway: GatewayEui, stat: &Stat) {
+        let all = &mut self.reports.0;
+        if all.len() >= GATEWAYS_MAX && !all.contains_key(&gateway) {
+            all.pop_first();
+            self.counts.count("gateway_reports_evicted");
+        }
+        let share = (ALL_REPORTS_MAX / (all.len() + 1)).clamp(1, REPORTS_MAX);
+        let reports = all.entry(gateway).or_default();
+        reports.drain(..reports.len().saturating_sub(share - 1));
+        reports.shrink_to(2 * share);
+        reports.push_back(GatewayStat {
+            time: now.wall,
+            rx_received: stat.rx_received,
+            rx_ok: stat.rx_ok,
+            rx_forwarded: stat.rx_forwarded,
+            ack_percent: stat.acknowledged_permille.map(|permille| f64::from(permille) / 10.0),
+            tx_received: stat.downlinks_received,
+            tx_emitted: stat.tx_sent,
+            latitude: stat.latitude_deg,
+            longitude: stat.longitude_deg,
+            altitude: stat.altitude_m,
+        });
+    }
+}

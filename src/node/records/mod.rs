@@ -1,0 +1,168 @@
+//! Keeps what operators want to know about recent frames: a record of each, counts by minute, the
+//! devices that were refused, and the status reports of gateways.
+//!
+//! All of it lives in this node's memory, and no decision depends on it. Writing stores plain
+//! values; text is made only for a reader (`describe`). `gather` lets a caller read from all nodes.
+
+mod describe;
+mod gateway_stats;
+mod gather;
+mod heard;
+mod record;
+mod traffic;
+
+use std::collections::VecDeque;
+
+use api::metrics::ReasonCounts;
+use clock::{Instant, Now, WallTime};
+use mac::{DEDUP_DEFAULT, FrameTrace, ReceptionTrace};
+use store::State;
+
+use self::gateway_stats::GatewayReports;
+use self::gather::OpenCalls;
+use self::heard::HeardDevices;
+use self::record::Record;
+use self::traffic::TrafficCounts;
+
+/// Number of records that a node keeps.
+const RECORDS_MAX: usize = 10_000;
+/// Maximum number of refused frames that wait for further copies. At this limit the oldest becomes
+/// a record at once.
+const COLLECTING_MAX: usize = 64;
+
+/// What one node keeps about recent frames.
+#[derive(Debug, Default)]
+pub(crate) struct Records {
+    ring: VecDeque<Record>,
+    /// Sequence number of the last record in `ring`.
+    written: u64,
+    /// Refused frames with the time of their first copy. They enter `ring` when the next frame or
+    /// reader comes, so they need no timer.
+    collecting: VecDeque<(Instant, Record)>,
+    traffic: TrafficCounts,
+    pub(crate) heard: HeardDevices,
+    reports: GatewayReports,
+    pub(crate) calls: OpenCalls,
+    /// The samples of `tern_records_total`.
+    pub(crate) counts: ReasonCounts,
+}
+
+impl Records {
+    /// Keeps the trace of a frame that is done.
+    pub(crate) fn add(&mut self, now: Now, state: &State, trace: FrameTrace) {
+        self.flush(now);
+        self.write(now, now.wall, Record::new(state, trace));
+    }
+
+    /// Keeps the trace of a reception that was refused at once. Copies of one frame become one
+    /// record.
+    pub(crate) fn add_refused(&mut self, now: Now, state: &State, trace: FrameTrace) {
+        self.flush(now);
+        let record = Record::new(state, trace);
+        let first = self.collecting.iter_mut().rev().find(|(_, known)| record.is_copy_of(known));
+        if let (Some((at, known)), Some(copy)) = (first, record.trace.receptions.first()) {
+            let after = now.instant.since(*at);
+            return known.trace.add_reception(ReceptionTrace { after, ..*copy });
+        }
+        self.collecting.push_back((now.instant, record));
+    }
+
+    /// Writes the refused frames that wait for no more copies.
+    fn flush(&mut self, now: Now) {
+        while let Some((at, _)) = self.collecting.front()
+            && (now.instant.since(*at) >= DEDUP_DEFAULT || self.collecting.len() >= COLLECTING_MAX)
+        {
+            let Some((_, record)) = self.collecting.pop_front() else { return };
+            self.write(now, record.trace.received_at, record);
+        }
+    }
+
+    /// * `at`: the time that decides in which minute the frame is counted.
+    fn write(&mut self, now: Now, at: WallTime, record: Record) {
+        self.traffic.count(now.wall, at, &record);
+        if self.heard.note(&record) {
+            self.counts.count("heard_device_evicted");
+        }
+        if self.ring.len() >= RECORDS_MAX {
+            self.ring.pop_front();
+        }
+        self.ring.push_back(record);
+        self.written += 1;
+        self.counts.count("written");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::gather::TenantScope;
+    use bytes::Bytes;
+    use clock::Duration;
+    use lorawan::{CrcStatus, DevAddr, EU868, GatewayEui, Uplink};
+    use mac::UplinkError;
+
+    use super::*;
+
+    fn at(millis: u64) -> Now {
+        let wall = WallTime::from_unix_secs(6_000).saturating_add(Duration::from_millis(millis));
+        Now { instant: Instant::from_millis(millis), wall }
+    }
+
+    /// Lets a gateway hear an uplink from an address that no session has.
+    fn hear(records: &mut Records, millis: u64, address: u32, gateway: u8, rssi_dbm: i16) {
+        let bytes = [&[0x40][..], &address.to_le_bytes(), &[0; 7]].concat();
+        let rx = Uplink {
+            phy_payload: bytes.into(),
+            gateway: GatewayEui::from_be_bytes([gateway; 8]),
+            received_at: at(millis).instant,
+            gateway_time: None,
+            gps_time: None,
+            frequency_hz: 868_100_000,
+            modulation: EU868.modulation(5).unwrap(),
+            rssi_dbm: Some(rssi_dbm),
+            snr_ddb: Some(50),
+            channel: 0,
+            rf_chain: 0,
+            antenna: 0,
+            tmst: Some(1),
+            crc: CrcStatus::Ok,
+            context: Bytes::new(),
+        };
+        let error =
+            UplinkError::UnknownDevAddr { dev_addr: DevAddr::from_u32(address), ours: true };
+        let trace = FrameTrace::refused(at(millis), &rx, None, error);
+        records.add_refused(at(millis), &State::new(), trace);
+    }
+
+    #[test]
+    fn copies_of_a_refused_frame_are_one_record_and_a_retransmission_is_another() {
+        let mut records = Records::default();
+        hear(&mut records, 0, 7, 1, -100);
+        hear(&mut records, 30, 7, 2, -60);
+        hear(&mut records, 3_000, 7, 1, -90);
+        records.flush(at(4_000));
+        let signals = |record: &Record| -> Vec<_> {
+            record.trace.receptions.iter().filter_map(|one| one.rssi_dbm).collect()
+        };
+        assert_eq!(
+            records.ring.iter().map(signals).collect::<Vec<_>>(),
+            [vec![-60, -100], vec![-90]]
+        );
+        let heard = records.heard.list(at(4_000).wall, &State::new(), &TenantScope::All);
+        assert_eq!((heard.addresses.len(), heard.addresses[0].frames), (1, 2));
+    }
+
+    #[test]
+    fn a_flood_is_counted_whole_and_kept_within_bounds() {
+        let mut records = Records::default();
+        (0..12_000).for_each(|address| hear(&mut records, 0, address, 1, -80));
+        assert!(records.collecting.len() <= COLLECTING_MAX);
+        records.flush(at(1_000));
+        assert_eq!((records.ring.len(), records.written), (RECORDS_MAX, 12_000));
+        assert_eq!(records.traffic.minutes(&TenantScope::All)[0].unknown, 12_000);
+        let evicted = (["heard_device_evicted".to_owned()], 12_000 - 512);
+        assert!(records.counts.samples().contains(&evicted));
+        hear(&mut records, 3_700_000, 1, 1, -80);
+        records.flush(at(3_701_000));
+        assert_eq!(records.traffic.minutes(&TenantScope::All).len(), 1, "an hour has passed");
+    }
+}
