@@ -365,15 +365,20 @@ impl<W: World> Member<W> {
         rpc.context.set(Arc::clone(&context)).ok();
         address_gossip::spawn(&peers, listed, first_failure.clone());
         spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
-        let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
-        open(
-            Fetcher::new(peers.clone(), Arc::clone(&context), backfill).run(missing_events).boxed(),
-        );
-        if matches!(next, Some(PendingChange::Leave { .. })) {
-            open(keep_leaving(MembershipApi { world: world.clone(), rpc }).boxed());
-        }
+        let fetcher = Fetcher::new(peers.clone(), Arc::clone(&context), backfill);
+        detach::<W::Runtime>(peers.clone().while_open(fetcher.run(missing_events).boxed()));
+        resume_leaving(&world, rpc, next.as_ref());
         let addresses = listeners.open(events_in, &peers);
         Ok(Handle { local, callers, fatal, consensus, context, peers, addresses, load, world })
+    }
+}
+
+/// Goes on with a `cluster leave` that a restart has interrupted.
+fn resume_leaving<W: World>(world: &W, rpc: Arc<PeerRpc<W>>, next: Option<&PendingChange>) {
+    if matches!(next, Some(PendingChange::Leave { .. })) {
+        let peers = rpc.peers.clone();
+        let leaving = keep_leaving(MembershipApi { world: world.clone(), rpc });
+        detach::<W::Runtime>(peers.while_open(leaving.boxed()));
     }
 }
 
