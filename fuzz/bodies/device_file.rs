@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use cli::device_file::{FileError, ParsedFile, ReadOptions};
+use device_file::{FileError, ParsedFile, ReadOptions};
 
 /// The maximum length of an error message in bytes. A message should be short enough to read in a
 /// terminal.

@@ -13,7 +13,7 @@ use crate::action::Action;
 use crate::context::{PAGE_MAX, RequestContext, denied, parse_eui};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
-use crate::http::{Binding, get};
+use crate::http::{Binding, Params, ResponseFormat, get};
 use crate::wire::{
     DeviceKeys, DeviceToImport, DevicesExport, ExportQuery, GivenDevice, ImportedSession,
 };
@@ -22,26 +22,41 @@ use crate::wire::{
 #[derive(Clone, Debug)]
 pub struct ExportDevices(pub ExportQuery);
 
+impl ExportDevices {
+    fn of(params: &Params, from: String) -> Result<Self, ApiError> {
+        Ok(Self(ExportQuery {
+            application_id: params.text("applicationId"),
+            from,
+            keys: params.flag("keys")?,
+            sessions: params.flag("sessions")?,
+        }))
+    }
+}
+
 impl Endpoint for ExportDevices {
     type Response = DevicesExport;
     const KIND: Kind = Kind::List;
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
+        const FILE: &[&str] = &["applicationId", "keys", "sessions"];
         vec![
             get(
                 "/api/v1/devices/export",
                 "Up to 1,000 devices in the form that an import takes.",
-                |p| {
-                    Ok(Self(ExportQuery {
-                        application_id: p.text("applicationId"),
-                        from: p.text("from"),
-                        keys: p.flag("keys")?,
-                        sessions: p.flag("sessions")?,
-                    }))
-                },
+                |p| Self::of(p, p.text("from")),
             )
             .query(&["applicationId", "from", "keys", "sessions"]),
+            get("/api/v1/devices/export.csv", "All devices as a CSV file.", |p| {
+                Self::of(p, String::new())
+            })
+            .query(FILE)
+            .form(ResponseFormat::DevicesCsv),
+            get("/api/v1/devices/export.jsonl", "All devices, one JSON object a line.", |p| {
+                Self::of(p, String::new())
+            })
+            .query(FILE)
+            .form(ResponseFormat::DevicesJsonLines),
         ]
     }
 

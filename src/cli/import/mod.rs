@@ -5,33 +5,22 @@
 //! The devices are sent in batches, one batch per request. Each batch becomes one command in the
 //! Raft log. The batches are small enough that an import does not delay LoRaWAN traffic.
 
-mod columns;
-mod csv;
 pub(super) mod export;
-pub mod file;
-mod json;
-mod names;
 mod placement;
-mod record;
 mod report;
-mod table;
-#[cfg(test)]
-mod tests;
-mod text;
-mod values;
-mod workbook;
-#[cfg(test)]
-mod workbook_tests;
 
 use std::fs::File;
 use std::io::Read;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-use api::wire::{DeviceToImport, DevicesImport, ImportAction, ImportReport};
+use api::wire::{DevicesImport, ImportReport};
 use clap::Args;
 use client::Client;
-use file::{ColumnChoice, FILE_BYTES_MAX, FileError, ParsedFile, ReadOptions, Row};
+use device_file::{
+    ColumnChoice, FILE_BYTES_MAX, FileError, Limits, ParsedFile, ReadOptions, Row, TRIES_MAX,
+    batches, batches_of, is_written,
+};
 use placement::Placement;
 use report::{Progress, Report};
 use serde_json::json;
@@ -39,14 +28,6 @@ use serde_json::json;
 use super::CliError;
 use super::print::Printer;
 
-/// How often a batch is sent while its devices join during the request.
-const TRIES_MAX: usize = 5;
-/// Maximum number of devices in one request. A request of this size keeps the server busy for a few
-/// milliseconds.
-const BATCH_DEVICES: usize = 128;
-/// Maximum size of one import request, in bytes. This value is lower than the server's request size
-/// limit.
-const BATCH_BYTES: usize = 768 << 10;
 /// URL path of the request that imports many devices.
 const PATH: &str = "/api/v1/devices/import-many";
 
@@ -95,7 +76,8 @@ pub(super) fn run(args: &ImportArgs, client: &Client, out: &Printer) -> Result<(
     let error = |why: String| CliError::File { path: args.file.clone(), why };
     let bytes = bytes_of(&args.file).map_err(error)?;
     let (reverse_euis, sheet) = (args.reverse_euis, args.sheet.clone());
-    let options = ReadOptions { reverse_euis, columns: args.columns.clone(), sheet };
+    let (columns, limits) = (args.columns.clone(), Limits::default());
+    let options = ReadOptions { reverse_euis, columns, sheet, limits };
     let mut reading = ParsedFile::of(&bytes, options).map_err(|why| error(why.to_string()))?;
     drop(bytes);
     let placement = Placement::find(client, args, &mut reading)?;
@@ -214,40 +196,6 @@ fn send_batch(
     serde_json::from_value(response).map_err(|error| CliError::Usage(error.to_string()))
 }
 
-/// Splits the valid rows into batches, each of which fits in one request.
-fn batches(rows: &[Row]) -> Vec<Vec<usize>> {
-    batches_of(rows, (0..rows.len()).filter(|at| rows[*at].device.is_ok()))
-}
-
-fn batches_of(rows: &[Row], wanted: impl Iterator<Item = usize>) -> Vec<Vec<usize>> {
-    let mut batches: Vec<Vec<usize>> = Vec::new();
-    let mut bytes = 0;
-    for at in wanted {
-        let size = rows[at].device.as_ref().map_or(0, size_of_device);
-        bytes += size;
-        match batches.last_mut() {
-            Some(batch) if batch.len() < BATCH_DEVICES && bytes <= BATCH_BYTES => batch.push(at),
-            _ => {
-                batches.push(vec![at]);
-                bytes = size;
-            }
-        }
-    }
-    batches
-}
-
-/// Estimates the maximum number of bytes that one device's JSON adds to a request.
-fn size_of_device(device: &DeviceToImport) -> usize {
-    let given = &device.device;
-    let texts = [&given.name, &given.default_name, &given.description, &device.region];
-    let texts = texts.into_iter().flatten();
-    let tags = device.device.tags.iter().chain(&device.device.variables);
-    let texts = texts.map(String::len).sum::<usize>();
-    let tags = tags.map(|(name, value)| name.len() + value.len() + 6).sum::<usize>();
-    // JSON needs up to six bytes for a character that must be escaped.
-    1_500 + 6 * (texts + tags) + 700 * device.queue.len()
-}
-
 /// Reads a file or standard input. The length of a pipe is known only by reading it.
 fn bytes_of(path: &Path) -> Result<Vec<u8>, String> {
     let limit = u64::try_from(FILE_BYTES_MAX).unwrap_or(u64::MAX) + 1;
@@ -260,14 +208,9 @@ fn bytes_of(path: &Path) -> Result<Vec<u8>, String> {
     let length = file.metadata().map_or(0, |about| about.len());
     if length >= limit {
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
-        return Err(FileError::TooLong { bytes }.to_string());
+        return Err(FileError::TooLong { bytes, bytes_max: FILE_BYTES_MAX }.to_string());
     }
     let mut bytes = Vec::new();
     file.take(limit).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     if bytes.len() > FILE_BYTES_MAX { Err(FileError::LongInput.to_string()) } else { Ok(bytes) }
-}
-
-/// Returns whether the import will create or change the device, according to the dry run.
-const fn is_written(action: ImportAction) -> bool {
-    matches!(action, ImportAction::Created | ImportAction::Changed)
 }

@@ -8,10 +8,9 @@ use std::collections::BTreeSet;
 use api::frequency_plan;
 use api::wire::{DeviceToImport, DeviceVerdict, ImportAction};
 use client::Client;
+use device_file::{ParsedFile, Row, shown};
 
 use super::ImportArgs;
-use super::file::{ParsedFile, Row};
-use super::values::shown;
 use crate::CliError;
 use crate::network::id;
 use crate::parents::{DEFAULT_NAME, Parent};

@@ -5,10 +5,9 @@ use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use api::wire::{DeviceVerdict, ImportAction};
+use device_file::{ParsedFile, is_written};
 use serde_json::{Value, json};
 
-use super::file::ParsedFile;
-use super::is_written;
 use crate::CliError;
 use crate::print::{Printer, clean};
 

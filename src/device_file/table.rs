@@ -1,10 +1,13 @@
 //! Turns the rows of a table, from a CSV file or a workbook, into devices.
 
+use lorawan::DevEui;
+
 use super::columns::{Column, ColumnChoice, Match};
 use super::csv::{CsvRecord, CsvRecords, SEPARATORS};
-use super::file::{FileError, ParsedFile, ROWS_MAX};
+use super::file::{FileError, ParsedFile};
 use super::names::Field;
-use super::values::{shown, without_text_mark};
+use super::outline::Outline;
+use super::values::{looks_like_key, shown, without_text_mark};
 
 /// The header must be within this many rows of the top of the file. The header need not be the
 /// first row, because a sheet can begin with a title.
@@ -14,16 +17,47 @@ pub(super) const TITLE_ROWS_MAX: usize = 20;
 pub(super) struct Header {
     pub(super) line: usize,
     columns: Vec<Column>,
+    /// The first rows below the header, for a preview.
+    below: Vec<CsvRecord>,
 }
 
 impl Header {
     /// Returns the row that is most like a header: a title can mention the DevEUI, too.
     pub(super) fn among(rows: &[CsvRecord], choices: &[ColumnChoice]) -> Option<Self> {
-        let headers = rows.iter().map(|row| {
-            let columns = row.values.iter().map(|name| Column::of(&[name.trim()], choices));
-            Self { line: row.line, columns: columns.collect() }
-        });
-        headers.filter(|header| header.dev_eui().is_some()).rev().max_by_key(Self::score)
+        let headers = rows.iter().map(|row| Self::of(row, choices));
+        let best = headers.filter(|one| one.dev_eui().is_some()).rev().max_by_key(Self::score);
+        best.map(|header| header.above(rows))
+    }
+
+    /// Returns the first of the widest rows, for a table in which no name means the DevEUI. A row
+    /// with an EUI or a key is no header: its device would be lost.
+    pub(super) fn widest(rows: &[CsvRecord], choices: &[ColumnChoice]) -> Option<Self> {
+        let is_data = |text: &String| text.trim().parse::<DevEui>().is_ok() || looks_like_key(text);
+        let above_data = rows.iter().take_while(|row| !row.values.iter().any(is_data));
+        let headers: Vec<_> = above_data.map(|row| Self::of(row, choices)).collect();
+        headers.into_iter().rev().max_by_key(Self::width).map(|header| header.above(rows))
+    }
+
+    fn of(row: &CsvRecord, choices: &[ColumnChoice]) -> Self {
+        let columns = row.values.iter().map(|name| Column::of(&[name.trim()], choices));
+        Self { line: row.line, columns: columns.collect(), below: Vec::new() }
+    }
+
+    fn above(self, rows: &[CsvRecord]) -> Self {
+        let below = rows.iter().filter(|row| row.line > self.line).cloned().collect();
+        Self { below, ..self }
+    }
+
+    fn width(&self) -> usize {
+        self.columns.iter().filter(|column| !column.name.is_empty()).count()
+    }
+
+    /// Lists the columns with their first values.
+    pub(super) fn describe(&self, outline: &mut Outline) {
+        for (at, column) in self.columns.iter().enumerate() {
+            let values = self.below.iter().filter_map(|row| row.values.get(at));
+            outline.add(column, values.map(String::as_str));
+        }
     }
 
     fn dev_eui(&self) -> Option<Match> {
@@ -39,7 +73,9 @@ impl Header {
     /// Prepares the reading of the rows below the header.
     pub(super) fn begin(&mut self, reading: &mut ParsedFile) -> Result<(), FileError> {
         let line = self.line;
-        reading.settle(&mut self.columns).map_err(|two| FileError::TwoColumns { line, two })?;
+        let settled = reading.settle(&mut self.columns);
+        self.describe(&mut reading.outline);
+        settled.map_err(|two| FileError::TwoColumns { line, two })?;
         for column in &self.columns {
             if column.field.is_none() && !column.name.is_empty() {
                 reading.left_out(&column.name);
@@ -71,7 +107,9 @@ impl Header {
 
 /// Reads a CSV file, whichever separator it has.
 pub(super) fn read_csv(text: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
-    let (mut header, separator) = find_header(text, &reading.options.columns)?;
+    let (mut header, separator) =
+        find_header(text, &reading.options.columns, &mut reading.outline)?;
+    let rows_max = reading.options.limits.rows;
     let rows = || {
         let mut records = CsvRecords::new(text, separator);
         core::iter::from_fn(move || records.next().transpose())
@@ -79,17 +117,21 @@ pub(super) fn read_csv(text: &str, reading: &mut ParsedFile) -> Result<(), FileE
     let line = header.line;
     let below = || rows().filter(|row| !row.as_ref().is_ok_and(|row| row.line <= line));
     // Counting takes no memory, unlike a million devices that are then refused.
-    if text.bytes().filter(|byte| matches!(byte, b'\n' | b'\r')).nth(ROWS_MAX).is_some()
-        && below().map_while(Result::ok).filter(|row| !row.is_empty()).nth(ROWS_MAX).is_some()
+    if text.bytes().filter(|byte| matches!(byte, b'\n' | b'\r')).nth(rows_max).is_some()
+        && below().map_while(Result::ok).filter(|row| !row.is_empty()).nth(rows_max).is_some()
     {
-        return Err(FileError::ManyRows);
+        return Err(FileError::ManyRows { rows_max });
     }
     header.begin(reading)?;
     below().try_for_each(|row| header.add(&row?, reading))
 }
 
-fn find_header(text: &str, choices: &[ColumnChoice]) -> Result<(Header, char), FileError> {
-    let (mut found, mut failed) = (Vec::new(), None);
+fn find_header(
+    text: &str,
+    choices: &[ColumnChoice],
+    outline: &mut Outline,
+) -> Result<(Header, char), FileError> {
+    let (mut found, mut tops, mut failed) = (Vec::new(), Vec::new(), None);
     for separator in SEPARATORS {
         let mut records = CsvRecords::new(text, separator);
         let mut top = Vec::new();
@@ -104,6 +146,14 @@ fn find_header(text: &str, choices: &[ColumnChoice]) -> Result<(Header, char), F
             }
         }
         found.extend(Header::among(&top, choices).map(|header| (header, separator)));
+        tops.push(top);
+    }
+    if found.is_empty() {
+        let widest = tops.iter().filter_map(|top| Header::widest(top, choices));
+        // A wrong separator makes one column of each line, and hides the EUIs in it.
+        if let Some(header) = widest.rev().max_by_key(Header::width).filter(|one| one.width() > 1) {
+            header.describe(outline);
+        }
     }
     let seen = || shown(text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default());
     let best = found.into_iter().rev().max_by_key(|(header, _)| header.score());

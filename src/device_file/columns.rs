@@ -9,6 +9,9 @@ use std::str::FromStr;
 use super::names::{Field, field_among_words, field_of, fold, is_second_choice};
 use super::values::shown;
 
+/// Begins the part of a message that shows how to leave out a column on the command line.
+pub(super) const COLUMN_ADVICE: &str = ", like this: --column";
+
 /// The user's choice for one column: `--column NAME=FIELD`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnChoice {
@@ -21,6 +24,13 @@ impl FromStr for ColumnChoice {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, field) = text.rsplit_once('=').ok_or("write NAME=FIELD, like Secret=app_key")?;
+        Self::new(name, field)
+    }
+}
+
+impl ColumnChoice {
+    /// Assigns the column `name` to a field, which can have any of its usual names.
+    pub(super) fn new(name: &str, field: &str) -> Result<Self, String> {
         let field = if fold(field) == "none" { Some(Field::Nothing) } else { field_of(&[field]) };
         let field = field.ok_or(
             "FIELD is one of dev_eui, join_eui, app_key, nwk_key, name, description, application, \
@@ -29,9 +39,7 @@ impl FromStr for ColumnChoice {
         )?;
         Ok(Self { name: name.trim().to_owned(), field })
     }
-}
 
-impl ColumnChoice {
     /// Returns whether this choice is about the column `name`.
     pub(super) fn is_for(&self, name: &str) -> bool {
         let folded = fold(name);
@@ -77,7 +85,7 @@ impl Column {
 /// Two columns with an equal claim to one field.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{first}` and `{second}` are both the {field}. Leave one out, like this: --column \
+    "`{first}` and `{second}` are both the {field}. Leave one out{COLUMN_ADVICE} \
      '{second}=none'"
 )]
 pub struct TwoColumns {

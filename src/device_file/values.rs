@@ -38,6 +38,8 @@ const SHOWN_MAX: usize = 40;
 
 /// A spreadsheet takes a cell that begins with one of these for a formula.
 const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
+/// The end of the message for an EUI that is written backwards.
+pub(super) const REVERSE_ADVICE: &str = " --reverse-euis reverses such EUIs";
 
 /// How a workbook or a JSON file stores a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +53,7 @@ pub(super) enum CellType {
 }
 
 /// Prepares a value for an error message: shortens it, and escapes control characters.
-pub(super) fn shown(text: &str) -> String {
+pub fn shown(text: &str) -> String {
     let start: String = text.trim().chars().take(SHOWN_MAX + 1).collect();
     let escaped = terminal::escape(&start);
     let mut shown: String = escaped.chars().take(SHOWN_MAX).collect();
@@ -113,8 +115,8 @@ pub(super) fn eui(name: &str, text: &str, reverse: bool) -> Result<String, Strin
     if !is_of_maker(eui) && is_of_maker(turned) {
         if !reverse {
             return Err(format!(
-                "{name} {eui} seems to be written backwards, as in C sources. Is it {turned}? \
-                 --reverse-euis reverses such EUIs"
+                "{name} {eui} seems to be written backwards, as in C sources. Is it \
+                 {turned}?{REVERSE_ADVICE}"
             ));
         }
         return Ok(turned.to_string());

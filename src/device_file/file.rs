@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::wire::{DeviceToImport, GivenDevice};
 
-use super::columns::{self, Column};
-pub use super::columns::{ColumnChoice, TwoColumns};
+use super::columns::{self, Column, ColumnChoice, TwoColumns};
 use super::names::{Field, fold};
+use super::outline::Outline;
 use super::record::DeviceRecord;
 use super::text::text_of;
 use super::values::{CellType, looks_like_key, number_error, shown};
@@ -22,17 +22,39 @@ pub const FILE_BYTES_MAX: usize = 256 << 20;
 pub const ROWS_MAX: usize = 1_000_000;
 /// Maximum number of unknown column or field names, and of notes, that the import reports.
 const LEFT_OUT_MAX: usize = 100;
+/// The note for a file that has no sheets to choose from.
+pub(super) const NO_WORKBOOK: &str = "--sheet is not used, because this is no workbook";
+
+/// How much of a file is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// Maximum length of the file, and of a workbook after unpacking, in bytes.
+    pub bytes: usize,
+    /// Maximum number of devices.
+    pub rows: usize,
+    /// Maximum memory for the tags, variables and downlinks of all devices, in bytes. The length
+    /// of the file does not limit it, because each row gets a copy of the names of its columns.
+    pub text_bytes: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { bytes: FILE_BYTES_MAX, rows: ROWS_MAX, text_bytes: usize::MAX }
+    }
+}
 
 /// The reason why a whole file cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "each says itself what it is")]
 pub enum FileError {
-    #[error("{bytes} bytes, at most {FILE_BYTES_MAX} are read: split the file")]
-    TooLong { bytes: usize },
+    #[error("{bytes} bytes, at most {bytes_max} are read: split the file")]
+    TooLong { bytes: usize, bytes_max: usize },
     #[error("more than {FILE_BYTES_MAX} bytes: split the file")]
     LongInput,
-    #[error("more than {ROWS_MAX} devices: split the file")]
-    ManyRows,
+    #[error("more than {rows_max} devices: split the file")]
+    ManyRows { rows_max: usize },
+    #[error("the devices have too many tags, variables or downlinks: split the file")]
+    ManyTags,
     #[error(
         "this is an archive, or a spreadsheet that is encrypted or not xlsx: save the sheet as \
          xlsx or CSV, without a password"
@@ -100,6 +122,9 @@ pub struct ParsedFile {
     pub(super) options: ReadOptions,
     /// The choices of `options` whose column has not been seen yet.
     unmatched: Vec<ColumnChoice>,
+    pub(super) outline: Outline,
+    /// What counts against [`Limits::text_bytes`] so far.
+    text_bytes: usize,
 }
 
 /// What the user has said about a file.
@@ -112,6 +137,8 @@ pub struct ReadOptions {
     pub columns: Vec<ColumnChoice>,
     /// The sheet of a workbook.
     pub sheet: Option<String>,
+    /// How much is read.
+    pub limits: Limits,
 }
 
 impl ParsedFile {
@@ -120,31 +147,41 @@ impl ParsedFile {
     /// * Errors: [`FileError`]. An invalid row does not fail the whole file; the row's `device`
     ///   field then holds an `Err`.
     pub fn of(bytes: &[u8], options: ReadOptions) -> Result<Self, FileError> {
-        let mut reading = Self { unmatched: options.columns.clone(), options, ..Self::default() };
-        if bytes.len() > FILE_BYTES_MAX {
-            return Err(FileError::TooLong { bytes: bytes.len() });
+        let mut reading = Self::new(options);
+        reading.read(bytes)?;
+        Ok(reading)
+    }
+
+    pub(super) fn new(options: ReadOptions) -> Self {
+        Self { unmatched: options.columns.clone(), options, ..Self::default() }
+    }
+
+    pub(super) fn read(&mut self, bytes: &[u8]) -> Result<(), FileError> {
+        let bytes_max = self.options.limits.bytes;
+        if bytes.len() > bytes_max {
+            return Err(FileError::TooLong { bytes: bytes.len(), bytes_max });
         }
         match bytes {
-            [b'P', b'K', 3, 4, ..] => workbook::read(bytes, &mut reading)?,
+            [b'P', b'K', 3, 4, ..] => workbook::read(bytes, self)?,
             // A compound file: xls, or a workbook with a password.
             [0xD0, 0xCF, 0x11, 0xE0, ..] => return Err(FileError::Spreadsheet),
-            _ => reading.text(bytes)?,
+            _ => self.text(bytes)?,
         }
-        if reading.rows.is_empty() {
+        if self.rows.is_empty() {
             return Err(FileError::Empty);
         }
-        if let Some(choice) = reading.unmatched.first() {
+        if let Some(choice) = self.unmatched.first() {
             return Err(FileError::NoSuchColumn { name: shown(&choice.name) });
         }
-        reading.find_duplicates();
-        reading.find_rounded_euis();
-        Ok(reading)
+        self.find_duplicates();
+        self.find_rounded_euis();
+        Ok(())
     }
 
     fn text(&mut self, bytes: &[u8]) -> Result<(), FileError> {
         let text = text_of(bytes, self)?;
         if self.options.sheet.is_some() {
-            self.note("--sheet is not used, because this is no workbook".to_owned());
+            self.note(NO_WORKBOOK.to_owned());
         }
         match text.trim_start().chars().next() {
             None => Err(FileError::Empty),
@@ -158,12 +195,17 @@ impl ParsedFile {
         line: usize,
         mut device: Result<DeviceToImport, String>,
     ) -> Result<(), FileError> {
-        if self.rows.len() == ROWS_MAX {
-            return Err(FileError::ManyRows);
+        let limits = self.options.limits;
+        if self.rows.len() == limits.rows {
+            return Err(FileError::ManyRows { rows_max: limits.rows });
         }
         if let Ok(one) = &mut device {
             self.has_keys |= one.device_keys.is_some() || one.session.is_some();
             tidy(&mut one.device);
+            self.text_bytes = self.text_bytes.saturating_add(text_bytes(one));
+        }
+        if self.text_bytes > limits.text_bytes {
+            return Err(FileError::ManyTags);
         }
         self.rows.push(Row { line, device });
         Ok(())
@@ -175,7 +217,8 @@ impl ParsedFile {
         }
     }
 
-    pub(super) fn note(&mut self, note: String) {
+    /// Adds a remark, unless the file has it already or has too many.
+    pub fn note(&mut self, note: String) {
         if self.notes.len() < LEFT_OUT_MAX && !self.notes.contains(&note) {
             self.notes.push(note);
         }
@@ -268,6 +311,16 @@ impl ParsedFile {
             });
         }
     }
+}
+
+/// Estimates the memory of a device's tags, variables and downlinks, in bytes.
+fn text_bytes(one: &DeviceToImport) -> usize {
+    let tags = one.device.tags.iter().chain(&one.device.variables);
+    let tags = tags.map(|(name, value)| 96 + name.len() + value.len());
+    // A parsed JSON value takes up to 80 times the bytes of its text.
+    let objects = one.queue.iter().map(|queued| queued.item.object.as_ref());
+    let queue = objects.map(|object| 256 + 80 * object.map_or(0, |value| value.to_string().len()));
+    tags.chain(queue).sum()
 }
 
 /// Puts names on one line, and drops placeholders, which would erase what a device has here.

@@ -9,7 +9,7 @@ use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 use zip::ZipArchive;
 
 use super::csv::{CsvRecord, ROW_BYTES_MAX, VALUES_MAX};
-use super::file::{FILE_BYTES_MAX, FileError, ParsedFile};
+use super::file::{FileError, ParsedFile};
 use super::table::{Header, TITLE_ROWS_MAX};
 use super::values::{CellType, shown};
 
@@ -28,9 +28,9 @@ type Workbook<'a> = Xlsx<Cursor<&'a [u8]>>;
 
 /// Reads the one sheet that has a column of DevEUIs, or the sheet that the user has named.
 pub(super) fn read(bytes: &[u8], reading: &mut ParsedFile) -> Result<(), FileError> {
-    measure(bytes, FILE_BYTES_MAX)?;
+    let mut budget = reading.options.limits.bytes;
+    measure(bytes, budget)?;
     let mut book = Workbook::new(Cursor::new(bytes)).map_err(damaged)?;
-    let mut budget = FILE_BYTES_MAX;
     let (sheet, mut header) = find_sheet(&mut book, reading, &mut budget)?;
     header.begin(reading)?;
     each_row(&mut book, &sheet, &mut budget, |row| {
@@ -94,6 +94,7 @@ fn find_sheet(
     sheets.retain(|sheet| sheet.typ == SheetType::WorkSheet);
     let all = listed(sheets.iter().map(|sheet| &sheet.name));
     let count = sheets.len();
+    reading.outline.sheets = sheets.iter().take(SHEETS_MAX).map(|one| one.name.clone()).collect();
     match &reading.options.sheet {
         Some(name) => sheets.retain(|sheet| sheet.name.to_lowercase() == name.to_lowercase()),
         None => sheets.retain(|sheet| sheet.visible == SheetVisible::Visible),
@@ -101,7 +102,7 @@ fn find_sheet(
     if sheets.is_empty() || sheets.len() > SHEETS_MAX {
         return Err(FileError::WhichSheet { sheets: all });
     }
-    let (mut found, mut seen) = (Vec::new(), None);
+    let (mut found, mut seen, mut unnamed) = (Vec::new(), None, None);
     for sheet in sheets {
         let mut top = Vec::new();
         each_row(book, &sheet.name, budget, |row| {
@@ -109,17 +110,24 @@ fn find_sheet(
             Ok(top.len() < TITLE_ROWS_MAX)
         })?;
         seen = seen.or_else(|| top.first().map(|row| shown(&row.values.join(","))));
+        let widest = || Some((sheet.name.clone(), Header::widest(&top, &reading.options.columns)?));
+        unnamed = unnamed.or_else(widest);
         found.extend(Header::among(&top, &reading.options.columns).map(|one| (sheet.name, one)));
     }
     if found.len() > 1 {
         return Err(FileError::WhichSheet { sheets: listed(found.iter().map(|(name, _)| name)) });
     }
     let Some((name, header)) = found.pop() else {
+        if let Some((name, header)) = unnamed {
+            reading.outline.sheet = name;
+            header.describe(&mut reading.outline);
+        }
         return Err(seen.map_or(FileError::Empty, |seen| FileError::NoColumns { seen }));
     };
     if count > 1 {
         reading.note(format!("of the sheets {all}, only `{}` is read", shown(&name)));
     }
+    reading.outline.sheet.clone_from(&name);
     Ok((name, header))
 }
 

@@ -5,6 +5,7 @@ use std::io::{Cursor, Write};
 use zip::write::SimpleFileOptions;
 
 use super::file::{FileError, ParsedFile, ReadOptions};
+use super::upload::Upload;
 use super::workbook::measure;
 
 const EUI: &str = "70b3d57ed0001234";
@@ -84,6 +85,18 @@ fn of_two_sheets_with_devices_the_user_chooses() {
     let june = ReadOptions { sheet: Some("june".into()), ..ReadOptions::default() };
     let reading = ParsedFile::of(&book, june).unwrap();
     assert_eq!(reading.rows[0].device.as_ref().unwrap().device.dev_eui, EUI);
+}
+
+#[test]
+fn an_upload_lists_the_sheets_and_the_columns_to_choose_from() {
+    let rows = [texts(&["Unit", "Secret"]), texts(&[EUI, KEY])];
+    let book = workbook(&[("May", &rows), ("June", &rows)], &[]);
+    let june = ReadOptions { sheet: Some("june".into()), ..ReadOptions::default() };
+    let (upload, read) = Upload::read(&book, june, false);
+    let report = upload.into_report();
+    assert!(read.is_err());
+    assert_eq!((report.sheets.join(" "), report.sheet.as_str()), ("May June".into(), "June"));
+    assert_eq!(report.columns[0].first_values, [EUI]);
 }
 
 #[test]

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use api::http::camel_object;
 use api::wire::DeviceToImport;
 use lenient::{strict_json, tolerant_json};
-use rest::camel_object;
 use serde_json::{Map, Value};
 
 use super::columns::Column;
-use super::file::{FileError, ParsedFile, ROWS_MAX};
+use super::csv::VALUES_MAX;
+use super::file::{FileError, ParsedFile};
 use super::names::{Field, fold};
 use super::values::{CellType, digits_of, eui, looks_like_key};
 
@@ -17,6 +18,11 @@ use super::values::{CellType, digits_of, eui, looks_like_key};
 const OBJECT_BYTES_MAX: usize = 1 << 20;
 /// Maximum nesting depth of a JSON object.
 const DEPTH_MAX: usize = 32;
+/// How many times longer than an object the paths of all its values may be. Each path repeats the
+/// names above it, so a small object could otherwise take gigabytes.
+const PATHS_FACTOR_MAX: usize = 16;
+/// Number of objects whose fields a preview lists.
+const OUTLINED_MAX: usize = 100;
 /// The JSON field names that can hold the array of devices in a network server's API response.
 const LISTS: [&str; 5] = ["devices", "result", "end_devices", "endDevices", "data"];
 /// The import ignores these fields, because they are read-only and the server sets them itself.
@@ -40,10 +46,10 @@ const REGISTRATION: [&str; 11] = [
 /// Parses every JSON object in the text, and appends each device to the import's list of rows.
 pub(super) fn read(text: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
     // Counting takes no memory, unlike a million devices that are then refused.
-    let mut count = 0;
+    let (mut count, rows_max) = (0, reading.options.limits.rows);
     each_object(text, |_, _| {
         count += 1;
-        if count > ROWS_MAX { Err(FileError::ManyRows) } else { Ok(()) }
+        if count > rows_max { Err(FileError::ManyRows { rows_max }) } else { Ok(()) }
     })?;
     each_object(text, |line, object| one(line, object, reading))
 }
@@ -94,7 +100,7 @@ fn one(line: usize, object: &str, reading: &mut ParsedFile) -> Result<(), FileEr
     {
         own(fields, reading)
     } else {
-        foreign(&fields, reading)
+        foreign(&fields, object.len(), reading)
     };
     reading.add(line, device)
 }
@@ -138,11 +144,16 @@ fn own(fields: Map<String, Value>, reading: &mut ParsedFile) -> Result<DeviceToI
 /// Parses a device in a format that another network server or a script has exported.
 fn foreign(
     fields: &Map<String, Value>,
+    object_bytes: usize,
     reading: &mut ParsedFile,
 ) -> Result<DeviceToImport, String> {
     let mut leaves = Vec::new();
     for (name, value) in fields {
         collect(&mut vec![name.as_str()], value, &mut leaves);
+    }
+    let paths = leaves.iter().flat_map(|(path, ..)| path).map(|name| name.len());
+    if paths.sum::<usize>() > PATHS_FACTOR_MAX * object_bytes {
+        return Err("the names of its nested fields are too long".into());
     }
     let mut columns: Vec<Column> = Vec::new();
     let mut values: Vec<(String, CellType)> = Vec::new();
@@ -161,7 +172,13 @@ fn foreign(
         columns.push(column);
         values.push((text, kind));
     }
-    reading.settle(&mut columns).map_err(|two| two.to_string())?;
+    let settled = reading.settle(&mut columns);
+    if reading.rows.len() < OUTLINED_MAX {
+        for (column, (text, _)) in columns.iter().zip(&values).take(VALUES_MAX) {
+            reading.outline.add(column, core::iter::once(text.as_str()));
+        }
+    }
+    settled.map_err(|two| two.to_string())?;
     let values = columns.iter().zip(&values);
     reading.device(values.map(|(column, (text, kind))| (column, text.as_str(), *kind)))
 }

@@ -91,6 +91,50 @@ impl Field {
         )
     }
 
+    /// Returns the name by which a user assigns a column to this field.
+    pub(super) fn name(&self) -> String {
+        let name = match self {
+            Self::DevEui => "dev_eui",
+            Self::JoinEui => "join_eui",
+            Self::Name => "name",
+            Self::Id => "serial_number",
+            Self::Description => "description",
+            Self::Application => "application",
+            Self::Profile => "device_profile",
+            Self::IsDisabled => "is_disabled",
+            Self::SkipFcntCheck => "skip_fcnt_check",
+            Self::AppKey => "app_key",
+            Self::NwkKey => "nwk_key",
+            Self::MacVersion => "lorawan_version",
+            Self::DevAddr => "dev_addr",
+            Self::AppSKey => "app_s_key",
+            Self::NwkSKey => "nwk_s_key",
+            Self::SNwkSIntKey => "s_nwk_s_int_key",
+            Self::NwkSEncKey => "nwk_s_enc_key",
+            Self::FCntUp => "f_cnt_up",
+            Self::LastFCntUp => "last_f_cnt_up",
+            Self::FCntDown => "f_cnt_down",
+            Self::LastFCntDown => "last_n_f_cnt_down",
+            Self::AFCntDown => "a_f_cnt_down",
+            Self::LastAFCntDown => "last_a_f_cnt_down",
+            Self::Rx1Delay => "rx1_delay",
+            Self::Rx1DrOffset => "rx1_dr_offset",
+            Self::Rx2Dr => "rx2_dr",
+            Self::Rx2Frequency => "rx2_frequency",
+            Self::SessionVersion => "session_version",
+            Self::SessionChannels => "session_channels",
+            Self::SessionDr => "session_dr",
+            Self::SessionTxPower => "session_tx_power",
+            Self::SessionNbTrans => "session_nb_trans",
+            Self::SessionAbp => "session_abp",
+            Self::Region => "region",
+            Self::Tag(name) => return format!("tag.{name}"),
+            Self::Variable(name) => return format!("variable.{name}"),
+            Self::Nothing => "none",
+        };
+        name.to_owned()
+    }
+
     /// Returns the same field for all the ways to give one value.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only counters come in two forms")]
     pub(super) fn target(&self) -> Self {
