@@ -59,6 +59,12 @@ test('devices are filtered, and more than a batch are moved and deleted', async 
   await page.getByText('No device matches').waitFor();
   await button(page, 'Clear filters').click();
   await page.getByText('1 device', { exact: true }).waitFor();
+
+  await page.getByLabel(`Select ${kept.devEui}`).check();
+  await button(page, 'Delete').click();
+  await dialog.getByText(`tern device delete ${kept.devEui}`).waitFor();
+  await button(page, 'Delete 1 device').click();
+  await page.getByText('No devices yet').waitFor();
 });
 
 test('a downlink is followed from the queue to its acknowledgement', async (world) => {

@@ -198,7 +198,7 @@ function BatchDialog(props: BatchProps) {
 }
 
 function named({ devices }: Selection): readonly string[] {
-  return 'filter' in devices || devices.length > NAMED_MAX ? ['DEVICE...'] : devices;
+  return 'total' in devices || devices.length > NAMED_MAX ? ['DEVICE...'] : devices;
 }
 
 function moveOutlook({ changed, unchanged }: Report): string {

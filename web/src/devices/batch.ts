@@ -30,7 +30,7 @@ export const START: Progress = {
 };
 
 export function sizeOf({ devices }: Selection): number {
-  return 'filter' in devices ? devices.total : devices.length;
+  return 'total' in devices ? devices.total : devices.length;
 }
 
 /** Fixes the selection as a list, so that the change concerns exactly what the preview did. */
@@ -39,7 +39,7 @@ export async function collect(
   signal: AbortSignal,
   onProgress: (done: number) => void,
 ): Promise<string[]> {
-  if (!('filter' in devices)) return [...devices];
+  if (!('total' in devices)) return [...devices];
   const found = new Set<string>();
   for (let offset = 0; ; offset += PAGE_MAX) {
     const query = { ...devices.filter, orderBy: 'DEV_EUI', limit: PAGE_MAX, offset };
