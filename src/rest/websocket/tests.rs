@@ -78,6 +78,7 @@ async fn pinging_server(log: &Arc<Log>, ping_every: Duration) -> HttpServer {
         head_time_max: Duration::from_secs(2),
         body_time_max: Duration::from_secs(1),
         ping_every,
+        ..HttpSettings::default()
     };
     HttpServer::start(node(log), settings).await.unwrap()
 }
