@@ -49,7 +49,7 @@ test('a login that ends while a form is open loses no typing', async (world) => 
     },
     { times: 1 },
   );
-  await form.getByRole('button', { name: /^Add/ }).click();
+  await form.getByRole('button', { name: 'Add application' }).click();
   const again = page.getByRole('dialog', { name: 'Your login has ended' });
   await again.getByLabel('Password').fill(user.password);
   await assertAccessible(page);
