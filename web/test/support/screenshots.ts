@@ -25,13 +25,19 @@ const IN_MANUAL = {
   cluster: 'cluster-full-wide-light',
   device: 'devices-one-full-narrow-light',
 };
+const HEIGHT_MAX = 2_400;
 const ROUNDS = 12;
 const TIME_MAX_MS = 20 * 60_000;
 
 const flaws: string[] = [];
 
 async function photograph(page: Page, name: string): Promise<void> {
-  await page.screenshot({ path: join(FOLDER, `${name}.png`), fullPage: true });
+  // With `fullPage`, the navigation would end at the height of the screen.
+  const screen = page.viewportSize() ?? assert.fail('the page has no size');
+  const height = await page.evaluate(() => document.documentElement.scrollHeight);
+  await page.setViewportSize({ ...screen, height: Math.min(height, HEIGHT_MAX) });
+  await page.screenshot({ path: join(FOLDER, `${name}.png`) });
+  await page.setViewportSize(screen);
   if (await scrollsSideways(page)) flaws.push(`${name}: scrolls sideways`);
   flaws.push(...(await violations(page)).map((text) => `${name}: ${text}`));
 }

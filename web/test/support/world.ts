@@ -1,7 +1,8 @@
 // What one test gets: the shared cluster, pages, tenants, radios and spare nodes. All is undone
 // after the test.
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { test as nodeTest } from 'node:test';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { type Look, launch, newContext } from './browser.ts';
@@ -82,13 +83,16 @@ export class World {
     return node;
   }
 
-  /** Saves a picture of every open page, and returns their paths. */
-  async photograph(name: string): Promise<string[]> {
+  /** Saves the log of every node and a picture of every open page, and returns their paths. */
+  async saveEvidence(name: string): Promise<string[]> {
     const pages = this.contexts.flatMap((context) => context.pages());
     const stem = join(TARGET, 'web-failures', name.replace(/\W+/g, '-'));
     const paths = pages.map((_, number) => `${stem}-${number}.png`);
     await Promise.allSettled(pages.map((page, at) => page.screenshot({ path: paths[at] ?? '' })));
-    return paths;
+    const logs = [...this.cluster.nodes, ...this.spares].map((one) => `${one.name}\n${one.log}`);
+    await mkdir(dirname(stem), { recursive: true });
+    await writeFile(`${stem}.log`, logs.join('\n'));
+    return [...paths, `${stem}.log`];
   }
 
   /** Undoes the test. Returns whether the next test can use the cluster. */
@@ -125,7 +129,7 @@ async function run(name: string, body: (world: World) => Promise<void>): Promise
     await body(world);
     assert.deepEqual([...world.faults], []);
   } catch (error) {
-    console.error([name, ...world.faults, ...(await world.photograph(name))].join('\n  '));
+    console.error([name, ...world.faults, ...(await world.saveEvidence(name))].join('\n  '));
     throw error;
   } finally {
     const isUsable = await world.close().catch((error) => console.error(error));
