@@ -1,0 +1,118 @@
+// A list of frames, one line each, with what the list lacks. A line opens the frame's story.
+import './frames.css';
+import { Link, SearchX, TriangleAlert } from 'lucide-preact';
+import type { ComponentChildren } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import { link } from '../app/router.ts';
+import { tern } from '../text/command.ts';
+import { count, dateAndTime, sentence, timeOfDay } from '../text/format.ts';
+import { Badge, Button, Command, Dialog, Empty, Name, Notice } from '../ui/index.ts';
+import { registerButton } from './Register.tsx';
+import { Story } from './Story.tsx';
+import type { Frame, Frames } from './useFrames.ts';
+import { badgeOf, measure, senderOf, summaryOf, titleOf } from './words.ts';
+
+function answerOf({ answer }: Frame): string {
+  const accepted = answer?.attempts.find((attempt) => attempt.txAck === 'OK');
+  return accepted ? `RX${accepted.window}` : '';
+}
+
+function Row({ frame, onOpen }: { frame: Frame; onOpen: (frame: Frame) => void }) {
+  // A record never changes, so its line is built once, however often the list grows.
+  return useMemo(() => {
+    const [label, tone] = badgeOf(frame);
+    const [best, ...others] = frame.receptions;
+    return (
+      <li>
+        <button type="button" class="frame-line" onClick={() => onOpen(frame)}>
+          <time class="frame-time muted" dateTime={frame.time} title={dateAndTime(frame.time)}>
+            {timeOfDay(frame.time)}
+          </time>
+          <span class="frame-badge">
+            <Badge tone={tone}>{label}</Badge>
+          </span>
+          <span class="frame-sender truncate strong">
+            <Name value={senderOf(frame)} />
+          </span>
+          <span class="frame-summary truncate">{summaryOf(frame)}</span>
+          <span class="frame-gateway truncate muted">
+            {others.length > 0 && `${frame.receptions.length}× `}
+            <Name value={best?.gatewayName ?? frame.gatewayId ?? ''} />
+          </span>
+          <span class="frame-signal muted">{measure(best?.rssi, 'dBm')}</span>
+          <span class="frame-answer muted">{answerOf(frame)}</span>
+        </button>
+        {registerButton(frame)}
+      </li>
+    );
+  }, [frame, onOpen]);
+}
+
+function Gaps({ feed }: { feed: Frames }) {
+  const { unreachable, missed, isOpen, error } = feed;
+  return (
+    <div class="frame-gaps stack tight" role="status">
+      {!isOpen && error && (
+        <Notice tone="warning" title="No new frames are coming">
+          {sentence(error.message)} {error.isTransient && 'The page keeps trying.'}
+        </Notice>
+      )}
+      {isOpen && unreachable.length > 0 && (
+        <Notice tone="warning" title={`No answer from ${unreachable.join(', ')}`}>
+          Frames that were decided there are missing from this list.
+        </Notice>
+      )}
+      {missed > 0 && (
+        <Notice tone="warning" title={`Up to ${count(missed, 'frame')} left out`}>
+          They came faster than this page could read them. A filter helps.
+        </Notice>
+      )}
+    </div>
+  );
+}
+
+function StoryDialog({ frame, onClose }: { frame: Frame; onClose: () => void }) {
+  return (
+    <Dialog title={titleOf(frame)} isWide onClose={onClose}>
+      <Story frame={frame} />
+      <Command text={tern('watch', [], { frame: frame.id })} />
+      <div class="row">
+        <Button icon={Link} href={link(['frames', frame.id])}>
+          Open as a page
+        </Button>
+      </div>
+    </Dialog>
+  );
+}
+
+export function Rows({ feed, empty }: { feed: Frames; empty: ComponentChildren }) {
+  const [opened, open] = useState<Frame>();
+  const { frames, error } = feed;
+  if (!frames && !error) return <div class="skeleton" role="status" aria-label="Loading" />;
+  if (!frames) {
+    const isMissing = error?.status === 404;
+    return (
+      <Empty
+        icon={isMissing ? SearchX : TriangleAlert}
+        title={isMissing ? 'Not found' : 'The frames could not be read'}
+      >
+        {sentence(error?.message ?? '')} {isMissing && 'Give its whole name or EUI.'}
+      </Empty>
+    );
+  }
+  return (
+    <div class="frames">
+      <Gaps feed={feed} />
+      {frames.length === 0 ? (
+        empty
+      ) : (
+        <ul aria-label="Frames">
+          {frames.map((frame) => (
+            <Row key={frame.id} frame={frame} onOpen={open} />
+          ))}
+        </ul>
+      )}
+      {opened && <StoryDialog frame={opened} onClose={() => open(undefined)} />}
+    </div>
+  );
+}
