@@ -253,7 +253,7 @@ export function MoveDialog(props: Props) {
 
 function deleteOutlook({ changed, activated, queued }: Report): string {
   if (changed === 0) return 'No device will be deleted.';
-  const lost = ['keys'];
+  const lost = ['all keys'];
   if (activated > 0) lost.push(count(activated, 'session'));
   if (queued > 0) lost.push(count(queued, 'queued downlink'));
   const all = new Intl.ListFormat('en').format(lost);

@@ -89,7 +89,7 @@ export function Filters() {
   return (
     <div class="toolbar device-filters">
       <SearchBox
-        label="Name, DevEUI or DevAddr"
+        label="Search devices"
         value={queryParam('search')}
         onChange={(search) => setQuery({ search })}
       />

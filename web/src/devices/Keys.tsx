@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { api, call } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { tern } from '../text/command.ts';
-import { count } from '../text/format.ts';
+import { number } from '../text/format.ts';
 import { Button, Card, ConfirmDialog, CopyButton, Facts, Hex, Loaded, toast } from '../ui/index.ts';
 import { ActivateDialog, RootKeysDialog } from './keyForms.tsx';
 import type { Details } from './state.tsx';
@@ -14,7 +14,7 @@ const ONCE = Number.POSITIVE_INFINITY;
 function keyFact(name: string, value: string | undefined) {
   const shown = (
     <span class="secret">
-      <Hex value={value ?? '•'.repeat(32)} />
+      <Hex value={value ?? '•'.repeat(16)} />
       {value && <CopyButton text={value} what={`the ${name}`} />}
     </span>
   );
@@ -68,7 +68,7 @@ function RootKeys({ details }: { details: Details }) {
         ...(appKey
           ? [keyFact('NwkKey', nwkKey), keyFact('AppKey', appKey)]
           : [keyFact('AppKey', nwkKey)]),
-        ['Remembered', count(devNonces, 'used DevNonce')],
+        ['Used DevNonces', devNonces > 0 && number(devNonces)],
       ]}
     />
   );

@@ -3,6 +3,7 @@ import { api } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
 import { SignalChart } from '../frames/SignalChart.tsx';
+import { measure } from '../frames/words.ts';
 import { dateAndTime, duration, number } from '../text/format.ts';
 import { Ago, Button, Card, Facts, Hex, Loaded, Name, Notice, Stat, Tags } from '../ui/index.ts';
 import { EventTable } from './EventList.tsx';
@@ -98,8 +99,8 @@ function Figures({ details, events }: Omit<Props, 'onEdit'>) {
       />
       <Stat
         label="Signal"
-        value={best ? `${best.rssi} dBm` : '–'}
-        note={best ? `SNR ${number(best.snr)} dB` : 'No recent uplink'}
+        value={best ? measure(best.rssi, 'dBm') : '–'}
+        note={best ? `SNR ${measure(best.snr, 'dB')}` : 'No recent uplink'}
       />
       <Stat
         label="Battery"
@@ -171,7 +172,7 @@ export function Overview({ details, events, onEdit }: Props) {
     <>
       <Advice details={details} onEdit={onEdit} />
       <Figures details={details} events={events} />
-      <div class="columns">
+      <div class="columns device-cards">
         <Card title="Signal">
           <SignalChart devEui={devEui} />
         </Card>
