@@ -35,7 +35,8 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
   // The last gateway stays silent. One gateway and one device are not registered.
   const stranger = newDevice();
   const placed = cluster.nodes.map((one, at) => [gateways[at] ?? newGateway(), one] as const);
-  const radio = world.radio([...placed, newGateway()], [...devices, stranger]);
+  const radio = world.radio(placed, [...devices, stranger]);
+  world.radio([newGateway()]);
   const refused = rounds > 2 && radio.join(stranger);
   for (let round = 0; round < rounds; round++) {
     const reading = (at: number) => Buffer.from(`2${(round + at) % 4}.${at} C`).toString('hex');

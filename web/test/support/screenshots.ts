@@ -1,7 +1,7 @@
-// Writes every view into target/screenshots: wide and narrow, light and dark, full and empty. A few
-// are copied into docs/images. Fails for what axe-core finds, and for a view wider than its screen.
+// Writes every view into target/screenshots: wide and narrow, light and dark, full and empty. Fails
+// for what axe-core finds, and for a view wider than its screen. Also writes docs/images.
 import assert from 'node:assert/strict';
-import { copyFile, mkdir, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { type Look, violations } from './browser.ts';
@@ -17,13 +17,6 @@ const LOOKS: Record<string, Look> = {
   'wide-dark': { isDark: true },
   'narrow-light': { isNarrow: true },
   'narrow-dark': { isNarrow: true, isDark: true },
-};
-/** The pictures of the manual, by their names there. */
-const IN_MANUAL = {
-  overview: 'overview-full-wide-light',
-  frames: 'frames-full-wide-dark',
-  cluster: 'cluster-full-wide-light',
-  device: 'devices-one-full-narrow-light',
 };
 const HEIGHT_MAX = 2_400;
 const ROUNDS = 12;
@@ -60,11 +53,23 @@ async function writeScreenshots(world: World): Promise<void> {
   await rm(FOLDER, { recursive: true, force: true });
   await photographAll(world, await fillNetwork(world, ROUNDS));
   await photographAll(world);
-  await mkdir(IMAGES, { recursive: true });
-  for (const [name, source] of Object.entries(IN_MANUAL)) {
-    await copyFile(join(FOLDER, `${source}.png`), join(IMAGES, `${name}.png`));
-  }
   assert.deepEqual(flaws, []);
 }
+
+test('pictures of the manual', async (world) => {
+  const { devices } = await fillNetwork(world, ROUNDS);
+  const pictures: [name: string, path: string, look: Look][] = [
+    ['overview', '/', {}],
+    ['frames', '/frames', { isDark: true }],
+    ['cluster', '/cluster', {}],
+    ['device', `/devices/${devices}`, { isNarrow: true }],
+  ];
+  for (const [name, path, look] of pictures) {
+    const page = await world.open(path, look);
+    await settle(page);
+    await page.screenshot({ path: join(IMAGES, `${name}.png`) });
+    await page.close();
+  }
+});
 
 test('screenshots of every view', writeScreenshots, TIME_MAX_MS);
