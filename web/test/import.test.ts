@@ -41,7 +41,7 @@ test('a pasted label adds a device, and the page shows its joins and its uplink'
 
   const refused = world.radio([far], [{ ...device, appKey: 'ab'.repeat(16) }]).join(device);
   await page.getByText('Its join-request was refused').waitFor();
-  await page.getByText(/AppKey/).waitFor();
+  await page.getByRole('link', { name: 'Check the keys' }).waitFor();
   const radio = world.radio([near], [device]);
   assert.deepEqual(await Promise.all([refused, radio.join(device)]), [false, true]);
   await page.getByText('Joined', { exact: true }).waitFor();

@@ -1,6 +1,6 @@
 // Takes one file, dropped anywhere on the page or chosen in the browser's dialog.
 import { FileUp } from 'lucide-preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Button, Empty } from '../ui/index.ts';
 
 /** Calls `onFiles` for a drop, and returns whether files are being dragged over the page. */
@@ -8,7 +8,8 @@ export function useDrop(onFiles: (files: File[]) => void): boolean {
   const [isOver, setOver] = useState(false);
   const latest = useRef(onFiles);
   latest.current = onFiles;
-  useEffect(() => {
+  // Not `useEffect`, which runs only after the place for the file can be seen.
+  useLayoutEffect(() => {
     const abort = new AbortController();
     const onDrag = (event: DragEvent) => {
       if (!event.dataTransfer?.types.includes('Files')) return;

@@ -83,8 +83,8 @@ export function ImportPage() {
       <Card title="What a file looks like">
         <p>
           Its first line names the columns. Key sheets of makers work as they are, and so do exports
-          of ChirpStack, The Things Stack and Tern. Devices that come with their sessions need not
-          join again.
+          of The Things Stack and of Tern. Devices that come with their sessions need not join
+          again.
         </p>
         <Code text={EXAMPLE} what="the example" />
       </Card>

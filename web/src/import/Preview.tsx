@@ -29,8 +29,13 @@ function Missing({ placement }: { placement: Placement }) {
     </Button>
   );
   return (
-    <Notice tone={error ? 'bad' : 'info'} action={make} isAlert={error !== undefined}>
-      {error ? sentence(error.message) : 'Each device needs an application and a profile.'}
+    <Notice
+      tone={error ? 'bad' : 'info'}
+      title="Devices need an application and a profile"
+      action={make}
+      isAlert={error !== undefined}
+    >
+      {error ? sentence(error.message) : 'The rows are checked as soon as both exist.'}
     </Notice>
   );
 }
@@ -91,7 +96,7 @@ export function Preview({ file, onAnother }: { file: File; onAnother: () => void
   const isMissing = placement.missing.length > 0;
   return (
     <>
-      <Card title="Where new devices go">
+      <Card title="Options">
         {placement.fields}
         {isMissing && <Missing placement={placement} />}
         <Flags report={report} choices={choices} onChange={onChange} />

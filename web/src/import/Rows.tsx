@@ -80,6 +80,15 @@ function Details({ row }: { row: Row }) {
   );
 }
 
+function name(row: Row) {
+  if (!row.name) return null;
+  return (
+    <div class="import-name">
+      <Name value={row.name} />
+    </div>
+  );
+}
+
 export function Rows({ report }: { report: Report }) {
   const [{ title, shown }, setView] = useState({ title: '', shown: SHOWN_FIRST });
   const groups = GROUPS.filter((one) => one.count(report) > 0);
@@ -108,8 +117,8 @@ export function Rows({ report }: { report: Report }) {
         empty={null}
         columns={[
           { title: 'Line', cell: (row) => <span class="nowrap">Line {row.line}</span> },
-          { title: 'DevEUI', cell: (row) => (row.devEui ? <Hex value={row.devEui} /> : '–') },
-          rows.some((row) => row.name) && { title: 'Name', cell: (r) => <Name value={r.name} /> },
+          { title: 'DevEUI', cell: (row) => (row.devEui ? <Hex value={row.devEui} /> : null) },
+          rows.some((row) => row.name) && { title: 'Name', cell: name },
           { title: 'Result', cell: (row) => <Details row={row} /> },
         ]}
       />

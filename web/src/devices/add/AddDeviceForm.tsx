@@ -135,7 +135,7 @@ export function AddDeviceForm(props: Props) {
     <Form
       submit="Add device"
       onSubmit={onSubmit}
-      command={commandOf(values, fields, placement.names)}
+      command={[...placement.commands, commandOf(values, fields, placement.names)].join('\n')}
     >
       <LabelField form={form} hasFocus={hasFocus} />
       <div class="field-row">

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { ApiError, api, call, type Schema } from '../../api/client.ts';
 import { useQuery } from '../../api/useQuery.ts';
 import { may, tenantId } from '../../app/session.ts';
+import { tern } from '../../text/command.ts';
 import { ApplicationField, SelectField, TenantField, TextField } from '../../ui/index.ts';
 
 /** The most that the API lists at once. */
@@ -132,6 +133,10 @@ export function usePlacement({ isOtaa, applicationId = '' }: Options = {}) {
     place: { applicationId: application.id, deviceProfileId: profile.found?.id ?? '' } as Place,
     /** For a command line. */
     names: { application: application.name, profile: profile.name },
+    /** The command line that makes the profile, if it is missing. */
+    commands: profile.isMissing
+      ? [tern('profile add', [profile.name], { abp: isOtaa === false })]
+      : [],
     missing: [application.isMissing && 'application', profile.isMissing && 'profile'].filter(
       (word) => word !== false,
     ),
