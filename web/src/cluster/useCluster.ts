@@ -27,11 +27,19 @@ function remember(cluster: Cluster): void {
   lastReports = new Map(known);
 }
 
+/** Sorts the members by name. A cut-off leader still calls itself so, but leads nobody. */
+function forDisplay(cluster: Cluster): Cluster {
+  const members = cluster.members.map((one) => ({ ...one, leads: one.leads && cluster.quorum }));
+  members.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
+  return { ...cluster, members };
+}
+
 export function useCluster(): QueryState<Cluster> {
   const read = async (signal: AbortSignal) => {
     const result = await api.GET('/api/v1/cluster/members', { signal });
-    if (result.data) remember(result.data);
-    return result;
+    if (!result.data) return result;
+    remember(result.data);
+    return { ...result, data: forDisplay(result.data) };
   };
   return useQuery(read, [], { everyMs: EVERY_MS });
 }

@@ -34,7 +34,11 @@ export function verdict(cluster: Cluster): Verdict {
       running >= needed
         ? `This node reaches ${votes}, but they have no leader yet.`
         : `This node reaches ${votes}, and a change needs ${needed}.`;
-    return { tone: 'bad', title: 'No majority', text: `${text} Frames are kept until then.` };
+    return {
+      tone: 'bad',
+      title: 'No majority',
+      text: `${text} Frames are kept on disk meanwhile.`,
+    };
   }
   if (cluster.members.length <= 1) {
     const text = 'With three nodes, the network goes on when one of them fails.';
@@ -57,7 +61,7 @@ function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster)
   const warning = (title: string, text: string): Verdict => ({ tone: 'warning', title, text });
   switch (alert) {
     case 'disconnected': {
-      const remedy = `Start it, or check the network to ${member.address}.`;
+      const remedy = 'Start it, or check the network between the nodes.';
       const text = `${sentence(member.error || 'it is silent')} ${remedy}`;
       return { tone: 'bad', title: `${name} is not reached`, text };
     }
