@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import type { Schema } from '../src/api/client.ts';
 import { parsePosition, positionText } from '../src/gateways/location.ts';
-import { assertAccessible, HOSTILE_NAME, newGateway, test, type World } from './support/index.ts';
+import {
+  assertAccessible,
+  HOSTILE_NAME,
+  newGateway,
+  test,
+  until,
+  type World,
+} from './support/index.ts';
 
 const BERLIN = { latitude: 52.52, longitude: 13.405, altitude: 0 };
 
@@ -61,17 +68,25 @@ test('a gateway is added, connects, shows its frames and is deleted', async (wor
   const radio = world.radio([[gateway, second]], [device]);
   await page.getByText('Online', { exact: true }).waitFor();
   await radio.send(device);
+  const forwarded = async () => {
+    const path = `/api/v1/gateways/${gateway.gatewayId}/stats`;
+    const { reports } = await second.call<Schema<'GatewayStats'>>('GET', path);
+    return reports.reduce((sum, one) => sum + (one.rxForwarded ?? 0), 0);
+  };
+  await until('a status report counts the frame', async () => (await forwarded()) > 0);
+  radio.stop();
   await page.reload();
   await page.getByText(device.name).first().waitFor();
   await page.getByRole('row', { name: second.name }).getByText('Reachable').waitFor();
-  await page.getByText(/^Frames forwarded\s*1$/).waitFor();
+  await page.getByText(new RegExp(`^Frames forwarded\\s*${await forwarded()}$`)).waitFor();
   await assertAccessible(page);
 
   await page.getByRole('button', { name: 'Delete', exact: true }).click();
   await page.getByRole('dialog').getByText(`tern gateway delete ${gateway.gatewayId}`).waitFor();
   await page.getByRole('button', { name: 'Delete gateway' }).click();
   await page.getByText('No gateways yet').waitFor();
-  // It still sends, and to another node than the page's.
+  // It sends to another node than the page's.
+  world.radio([[gateway, second]]);
   await page.getByRole('button', { name: `Register ${gateway.gatewayId}` }).click();
   await page.getByRole('row', { name: gateway.gatewayId }).getByText('Online').waitFor();
 });

@@ -1,5 +1,4 @@
 // Gateways that send to a node without being registered, each with the button that registers it.
-import { Plus } from 'lucide-preact';
 import { api, call, type Schema, toApiError } from '../api/client.ts';
 import { useAction } from '../api/useAction.ts';
 import { link } from '../app/router.ts';
@@ -33,7 +32,7 @@ function RegisterButton({ gatewayId }: { gatewayId: string }) {
     ? { onClick: run, isBusy }
     : { href: link(['gateways', 'new'], { gatewayId }) };
   return (
-    <Button isSmall icon={Plus} label={`Register ${gatewayId}`} {...how}>
+    <Button isSmall label={`Register ${gatewayId}`} {...how}>
       Register
     </Button>
   );

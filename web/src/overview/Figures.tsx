@@ -3,7 +3,7 @@ import type { Schema } from '../api/client.ts';
 import { link } from '../app/router.ts';
 import { tenantId, tenants } from '../app/session.ts';
 import { count, number } from '../text/format.ts';
-import { Button, Card, Chart, Loaded, Stat } from '../ui/index.ts';
+import { Button, Card, Chart, Loaded, type Series, Stat } from '../ui/index.ts';
 import type { Network, Summary } from './queries.ts';
 
 type Minute = Schema<'TrafficMinute'>;
@@ -85,6 +85,13 @@ function Minutes({ traffic: { minutes, unreachable } }: { traffic: Schema<'Traff
   // A minute that has just begun would look like an outage, so it is shown once it has caught up.
   const [last, present] = minutes.slice(-2).map(received);
   const shown = (present ?? 0) < (last ?? 0) ? minutes.slice(0, -1) : minutes;
+  // A series without frames is left out: its line would cover the others at zero.
+  const series: Series[] = [
+    { label: 'Accepted', tone: 'info', values: shown.map((one) => one.uplinks + one.joins) },
+    { label: 'Downlinks', tone: 'good', values: shown.map((one) => one.downlinks) },
+    { label: 'Unknown', tone: 'neutral', values: shown.map((one) => one.unknown) },
+    { label: 'Refused', tone: 'bad', values: shown.map((one) => one.refused) },
+  ];
   const notes = [
     unreachable.length > 0 && `Without the frames of ${unreachable.join(', ')}: no answer.`,
     tenantId.value && tenants.value.length > 1 && 'Frames are counted over all your tenants.',
@@ -95,12 +102,7 @@ function Minutes({ traffic: { minutes, unreachable } }: { traffic: Schema<'Traff
         label="Frames per minute in the last hour"
         kind="counts"
         times={shown.map((one) => Date.parse(one.time) / 1_000)}
-        series={[
-          { label: 'Accepted', tone: 'info', values: shown.map((one) => one.uplinks + one.joins) },
-          { label: 'Downlinks', tone: 'good', values: shown.map((one) => one.downlinks) },
-          { label: 'Unknown', tone: 'neutral', values: shown.map((one) => one.unknown) },
-          { label: 'Refused', tone: 'bad', values: shown.map((one) => one.refused) },
-        ]}
+        series={series.filter((one, index) => index === 0 || one.values.some(Boolean))}
       />
       {notes.length > 0 && <p class="muted small">{notes.join(' ')}</p>}
     </>
