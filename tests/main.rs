@@ -18,3 +18,4 @@ mod manual;
 mod mqtt;
 mod node;
 mod tidy;
+mod web;

@@ -110,6 +110,17 @@ fn source_files_stay_small() {
 }
 
 #[test]
+fn files_of_the_web_page_open_with_their_purpose_and_stay_small() {
+    for pattern in ["web/*.ts", "web/*.tsx", "web/*.mjs"] {
+        check(pattern, |_, text| match text.lines().count() {
+            _ if !text.starts_with("// ") => Err("does not begin with a comment".into()),
+            count if count > LINES_MAX => Err(format!("{count} lines, at most {LINES_MAX}")),
+            _ => Ok(()),
+        });
+    }
+}
+
+#[test]
 fn work_left_open_has_an_owner() {
     // This test searches for to-do markers. The marker strings are split in two here, because the
     // test would otherwise find them in its own source code.
@@ -129,7 +140,7 @@ fn work_left_open_has_an_owner() {
 #[test]
 fn no_line_names_the_machine_it_was_written_on() {
     let places = [["/wo", "rk/"].concat(), ["/ro", "ot/"].concat()];
-    for pattern in ["*.rs", "*.md", "*.toml", "*.sh", "Makefile", ".ci/run"] {
+    for pattern in ["*.rs", "*.md", "*.toml", "*.sh", "web/*", "Makefile", ".ci/run"] {
         check(pattern, |_, text| match places.iter().find(|place| text.contains(*place)) {
             Some(place) => Err(format!("names {place}")),
             None => Ok(()),

@@ -1,7 +1,7 @@
 // Bundles the page into a map from path to content. All links are relative, so that the page also
 // works below a proxy's sub-path.
 import { readFile } from 'node:fs/promises';
-import { relative } from 'node:path';
+import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
@@ -14,8 +14,18 @@ const DOCUMENTS = [
   { path: 'db/cluster.html', root: '../', start: '/db/cluster' },
 ];
 
+/** The licences of the bundled packages ask that their notices go with every copy. */
+async function licenses(inputs) {
+  const folders = inputs.map((path) => path.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0]);
+  const notices = [...new Set(folders.filter(Boolean))].sort().map(async (folder) => {
+    const text = await readFile(join(here, folder, 'LICENSE'), 'utf8');
+    return `== ${folder.split('node_modules/').at(-1)} ==\n\n${text.trim()}\n`;
+  });
+  return Buffer.from((await Promise.all(notices)).join('\n'));
+}
+
 export async function bundle({ minify }) {
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     absWorkingDir: here,
     entryPoints: { tern: 'src/main.tsx', icon: 'src/icon.svg' },
     outdir: 'assets',
@@ -28,6 +38,7 @@ export async function bundle({ minify }) {
     sourcemap: minify ? false : 'inline',
     minify,
     write: false,
+    metafile: true,
     logLevel: 'warning',
   });
   const files = new Map(outputFiles.map((file) => [relative(here, file.path), file.contents]));
@@ -38,5 +49,6 @@ export async function bundle({ minify }) {
     const values = { ...assets, ...place };
     files.set(path, Buffer.from(template.replace(/%(\w+)%/g, (_, name) => values[name])));
   }
+  files.set('licenses.txt', await licenses(Object.keys(metafile.inputs)));
   return files;
 }

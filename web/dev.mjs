@@ -9,6 +9,7 @@ const port = Number(process.argv[3] ?? 5173);
 const TYPES = {
   '.html': 'text/html; charset=utf-8',
   '.js': 'text/javascript',
+  '.txt': 'text/plain; charset=utf-8',
   '.css': 'text/css',
   '.svg': 'image/svg+xml',
 };

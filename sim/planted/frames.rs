@@ -123,7 +123,8 @@ fn two_join_accepts_carry_one_join_nonce() {
 fn a_counter_reset_reserves_downlink_counters_again() {
     let granted_from = || {
         let mut bench = Bench::new();
-        bench.ok(ops::UpdateDevice(api::wire::Device { skip_fcnt_check: true, ..device() }).into());
+        let lenient = api::wire::Device { skip_fcnt_check: true, ..device() };
+        bench.ok(ops::UpdateDevice(lenient, None).into());
         bench.activate(0);
         [0, 1, 2, 0].into_iter().for_each(|f_cnt| bench.uplink(f_cnt, true));
         let session = bench.node.state().device(DEVICE).unwrap().session.clone().unwrap();

@@ -56,12 +56,16 @@ impl Scan {
     /// stops, the I/O layer passes this struct back to the node, with the events that were found.
     pub fn next(&self) -> Option<(u64, usize)> {
         let reads = self.progress == ScanState::Reading;
-        reads.then_some((self.reader.from, self.reader.limit))
+        let EventReader { from, limit, ref backwards, .. } = self.reader;
+        reads.then(|| backwards.as_ref().map_or((from, limit), |search| search.window(from)))
     }
 
     /// Takes records that the I/O layer has read from the event log, and keeps the events that
     /// match the client's filters. The records must be in sequence number order.
     pub fn take(&mut self, records: &[EventRecord]) {
+        if self.reader.backwards.is_some() {
+            return self.take_window(records);
+        }
         for record in records {
             if record.sequence < self.reader.from {
                 continue;

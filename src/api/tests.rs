@@ -16,6 +16,7 @@ use crate::effect::{CallId, Effect};
 mod access;
 mod devices;
 mod feeds;
+mod fleet;
 mod import;
 mod roles;
 mod rx_windows;

@@ -502,6 +502,7 @@ pub(super) fn anonymous_account(state: &State) -> Arc<MqttAccount> {
             password: PasswordHash::Phc(String::new()),
             created_at: clock::WallTime::UNIX_EPOCH,
             rules: None,
+            updated_at: None,
         })
     })
 }

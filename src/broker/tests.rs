@@ -93,6 +93,7 @@ impl Fixture {
             can_publish: true,
             password,
             rules: None,
+            updated_at: None,
             created_at: WallTime::UNIX_EPOCH,
         };
         let (cluster_id, cluster_name) = (Id([9; 16]), "test".to_owned());
@@ -116,7 +117,9 @@ impl Fixture {
     fn account(&mut self, name: &str, scope: MqttScope, can_publish: bool) {
         let password = PasswordHash::Sha256(Sha256::digest(PASSWORD.as_bytes()).into());
         let (name, created_at) = (name.to_owned(), WallTime::UNIX_EPOCH);
-        let value = MqttAccount { name, scope, can_publish, password, created_at, rules: None };
+        let (rules, updated_at) = (None, None);
+        let value =
+            MqttAccount { name, scope, can_publish, password, created_at, rules, updated_at };
         let command = Command::PutMqttAccount(Put { must_exist: None, value });
         let request = RequestId([self.index.to_le_bytes(); 2].concat().try_into().unwrap());
         self.apply(vec![Proposal { request, command }]);

@@ -62,9 +62,11 @@ pub(super) const DEMO: &str = "\
   tern demo --json                 one JSON object a line";
 
 pub(super) const WATCH: &str = "\
-Each line says what the node received, its verdict, and what to do if something is wrong.
+Each line says what the cluster received, its verdict, and what to do if something is wrong.
   tern watch                       the last lines, then everything as it happens
   tern watch --device room-5       only one device
+  tern watch --frames              each frame with its receptions and its answer
+  tern watch --frame 1-3-4711      all fields of one frame
   tern watch --json                one JSON object a line";
 
 pub(super) const LOGIN: &str = "\

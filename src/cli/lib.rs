@@ -13,12 +13,14 @@ mod discovery;
 mod doctor;
 mod events;
 mod examples;
+mod fleet;
 pub mod frame;
 mod help;
 mod import;
 mod install;
 mod locate;
 mod login;
+mod members;
 mod mqtt;
 mod mqtt_limits;
 mod netsplit;
@@ -37,8 +39,8 @@ use clap::builder::FalseyValueParser;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use client::{CliError, Client};
-pub use import::file as device_file;
 use print::Printer;
+pub use rest::PageFile;
 
 /// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
 /// the `--help` output and wraps long lines.
@@ -119,6 +121,8 @@ enum Command {
     Login(login::LoginArgs),
     /// Log out.
     Logout,
+    /// Count devices and gateways by their state.
+    Summary(fleet::SummaryArgs),
     /// Manage tenants and their users.
     #[command(subcommand)]
     Tenant(network::TenantCommand),
@@ -187,7 +191,9 @@ enum Command {
 }
 
 /// Parses the process's command-line arguments, and runs the requested command.
-pub fn main() -> ExitCode {
+///
+/// * `page`: the files of the web page, which `tern serve` offers.
+pub fn main(page: &'static [PageFile]) -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
@@ -199,7 +205,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
         }
     };
-    match run(cli) {
+    match run(cli, page) {
         Ok(code) => code,
         Err(CliError::Closed) => ExitCode::SUCCESS,
         Err(error) => {
@@ -209,7 +215,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn run(cli: Cli) -> Result<ExitCode, CliError> {
+fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
     let Cli(CommandLine { common, command }) = cli;
     let out = Printer::new(common.json);
     if !matches!(command, Command::Serve(_) | Command::Demo(_)) {
@@ -217,7 +223,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
             .map_err(|error| CliError::Serve(format!("signals: {error}")))?;
     }
     match command {
-        Command::Serve(args) => return serve::run(&args, common.data.as_deref()),
+        Command::Serve(args) => return serve::run(&args, common.data.as_deref(), page),
         Command::Demo(args) => return serve::demo(args, out.json),
         Command::Doctor(args) => return doctor::run(&args, &common, &out),
         Command::Frame(command) => return frame::command::run(command, &out),
@@ -235,6 +241,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
             return cookie::cookie(command.as_ref(), &common, &out).map(|()| ok());
         }
         Command::Watch(_)
+        | Command::Summary(_)
         | Command::Tenant(_)
         | Command::Application(_)
         | Command::Profile(_)
@@ -273,6 +280,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
 fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitCode, CliError> {
     match command {
         Command::Watch(args) => events::watch(&args, &client, &out),
+        Command::Summary(args) => fleet::summary(args, &client, &out),
         Command::Tenant(command) => network::tenant(command, &client, &out),
         Command::Application(command) => network::application(command, &client, &out),
         Command::Profile(command) => network::profile(command, &client, &out),

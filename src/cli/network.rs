@@ -71,17 +71,20 @@ pub(super) fn text(value: Option<&String>) -> Option<Value> {
 }
 
 /// Fetches an object from the server, modifies it with `alter`, and sends the modified object back.
+/// The server refuses it if somebody else has changed the object in between.
 pub(super) fn change(
     client: &Client,
     path: &str,
     wrapper: &str,
     alter: impl FnOnce(&mut Value),
 ) -> Result<Value, CliError> {
-    let mut object = client.get(path)?[wrapper].take();
+    let mut read = client.get(path)?;
+    let version = query(&[("ifUpdatedAt", read["updatedAt"].as_str().map(str::to_owned))]);
+    let mut object = read[wrapper].take();
     alter(&mut object);
     let mut body = Map::new();
     body.insert(wrapper.to_owned(), object);
-    client.put(path, &Value::Object(body))
+    client.put(&format!("{path}{version}"), &Value::Object(body))
 }
 
 #[derive(Debug, Subcommand)]

@@ -58,10 +58,7 @@ pub(super) struct App {
 
 impl App {
     /// Creates the web layer of a node.
-    pub(super) fn new(
-        node: NodeHandle,
-        settings: &HttpSettings,
-    ) -> Arc<Self> {
+    pub(super) fn new(node: NodeHandle, settings: &HttpSettings) -> Arc<Self> {
         let routes = ops::routes().into_iter().map(Arc::new).collect();
         let HttpSettings { body_time_max, ping_every, .. } = *settings;
         Arc::new(Self {

@@ -2,15 +2,12 @@
 //! snake case, and null means that a field is not set.
 
 use api::ApiError;
-use api::http::camel_name;
+use api::http::camel_object;
 use lenient::strict_json;
 use serde_json::{Map, Value};
 
 /// Maximum nesting depth of a JSON body.
 const DEPTH_MAX: usize = 32;
-/// Fields that contain a map. Users choose the keys of these maps, so the keys must not be
-/// converted to camel case.
-const MAPS: [&str; 6] = ["tags", "variables", "metadata", "properties", "object", "measurements"];
 
 /// Reads the JSON body of a request. An empty body means `{}`.
 ///
@@ -28,35 +25,10 @@ pub(super) fn parse_body(bytes: &[u8], bytes_max: usize) -> Result<Map<String, V
     camel_object(object)
 }
 
-/// Converts the field names of an object to camel case.
-pub fn camel_object(object: Map<String, Value>) -> Result<Map<String, Value>, ApiError> {
-    let mut camel = Map::new();
-    for (key, value) in object {
-        if value.is_null() {
-            continue;
-        }
-        let key = camel_name(&key);
-        let value = if MAPS.contains(&key.as_str()) { value } else { camel_value(value)? };
-        if camel.contains_key(&key) {
-            return Err(ApiError::invalid(&key, "this is there twice, in two spellings"));
-        }
-        camel.insert(key, value);
-    }
-    Ok(camel)
-}
-
-fn camel_value(value: Value) -> Result<Value, ApiError> {
-    Ok(match value {
-        Value::Object(object) => Value::Object(camel_object(object)?),
-        Value::Array(items) => {
-            Value::Array(items.into_iter().map(camel_value).collect::<Result<_, _>>()?)
-        }
-        plain @ (Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_)) => plain,
-    })
-}
-
 #[cfg(test)]
 mod tests {
+    use api::http::camel_name;
+
     use super::*;
 
     #[test]

@@ -5,7 +5,9 @@
 use std::sync::OnceLock;
 
 use api::http::{ResponseFormat, Route, SchemaFn, schema};
-use api::wire::{DeviceToImport, FileImportProgress, EventItem, WatchItem, WebSession, WebSettings};
+use api::wire::{
+    DeviceToImport, EventItem, FileImportProgress, WatchItem, WebSession, WebSettings,
+};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator, json_schema};
@@ -118,7 +120,11 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     ("cursor", QueryType::Text, "The `cursor` of an earlier answer: only what has come since."),
     ("devAddr", QueryType::Text, "Only frames with this DevAddr."),
     ("kind", QueryType::Text, "Only frames of this kind: `uplink`, `join` or `other`."),
-    ("outcome", QueryType::Text, "Only `accepted`, `buffered`, `repeated`, `refused` or `unknown`."),
+    (
+        "outcome",
+        QueryType::Text,
+        "Only `accepted`, `buffered`, `repeated`, `refused` or `unknown`.",
+    ),
     ("problems", QueryType::Bool, "`true`: only frames whose `level` is `bad`."),
     ("event", QueryType::Text, "Only events of this kind, like `up`."),
     ("newestFirst", QueryType::Bool, "`true`: begin with the newest event, and go back."),

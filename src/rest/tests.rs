@@ -328,7 +328,7 @@ async fn every_route_is_described() {
     let http = server(handle.clone(), None).await;
     let (status, document) = call(&http, "GET", "/openapi.json", "", "").await;
     assert_eq!(status, 200);
-    let app = App::new(handle, None, &HttpSettings::default());
+    let app = App::new(handle, &HttpSettings::default());
     assert!(app.routes.len() > 70);
     for route in &app.routes {
         let described = &document["paths"][route.path][route.verb.name()];

@@ -37,7 +37,7 @@ pub(crate) fn node_config(
         // `start` uses these.
         data: _, connections_max: _, reserve_bytes: _, cluster: _,
         // The command `serve` uses these.
-        https: _, tls: _, http_connections_max: _, log_level: _,
+        https: _, tls: _, http_connections_max: _, log_level: _, map_tiles: _, map_attribution: _,
     } = settings;
     let raft_id = NodeId(membership.raft_id);
     let mut mac = MacConfig::new(raft_id, net_id);

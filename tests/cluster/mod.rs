@@ -9,11 +9,14 @@ mod cookie;
 mod discovery;
 mod disks;
 mod drops;
+mod fleet;
 mod folders;
+mod frames;
 mod join;
 mod kills;
 mod leave;
 mod listen;
+mod members;
 mod merge;
 mod mistakes;
 mod moved;
@@ -80,7 +83,7 @@ fn singles<const N: usize>() -> [Tern; N] {
 
 /// Starts one cluster of several nodes. One node bootstraps the cluster, and the other nodes join
 /// it when they boot.
-fn cluster_of<const N: usize>() -> [Tern; N] {
+pub(crate) fn cluster_of<const N: usize>() -> [Tern; N] {
     let mut number = 0;
     joined(std::array::from_fn(|_| {
         number += 1;

@@ -131,7 +131,9 @@ fn the_build_gets_the_workspace_and_a_compiler_that_is_new_enough() {
     let taken: Vec<_> = ignore.lines().filter_map(|line| line.strip_prefix('!')).collect();
     let members = workspace.split_once("members = [").unwrap().1.split_once(']').unwrap().0;
     let tops = members.split('"').skip(1).step_by(2).map(|path| path.split('/').next().unwrap());
-    for needed in tops.chain(["Cargo.toml", "Cargo.lock", "deploy/image.sh"]) {
+    for needed in
+        tops.chain(["Cargo.toml", "Cargo.lock", "web", "deploy/nodejs.sh", "deploy/image.sh"])
+    {
         assert!(taken.contains(&needed), ".dockerignore leaves out {needed}");
     }
     let compiler = format!("FROM rust:{}-", env!("CARGO_PKG_RUST_VERSION"));

@@ -114,19 +114,19 @@ impl TestObject {
             (Self::Queue(id), ApiRequest::Queue(input)) => queue_operation(*id, input),
             (Self::Device(id), ApiRequest::Register(input)) => match input {
                 I::Create(value) => ops::CreateDevice(device(*id, value)).into(),
-                I::Update(value) => ops::UpdateDevice(device(*id, value)).into(),
+                I::Update(value) => ops::UpdateDevice(device(*id, value), None).into(),
                 I::Delete => ops::DeleteDevice(id.to_string()).into(),
                 I::Get => ops::GetDevice(id.to_string()).into(),
             },
             (Self::Gateway(id), ApiRequest::Register(input)) => match input {
                 I::Create(value) => ops::CreateGateway(gateway(*id, value)).into(),
-                I::Update(value) => ops::UpdateGateway(gateway(*id, value)).into(),
+                I::Update(value) => ops::UpdateGateway(gateway(*id, value), None).into(),
                 I::Delete => ops::DeleteGateway(id.to_string()).into(),
                 I::Get => ops::GetGateway(id.to_string()).into(),
             },
             (Self::Application(name), ApiRequest::Register(input)) => match input {
                 I::Create(value) => ops::CreateApplication(application(name, value)).into(),
-                I::Update(value) => ops::UpdateApplication(application(name, value)).into(),
+                I::Update(value) => ops::UpdateApplication(application(name, value), None).into(),
                 I::Delete => ops::DeleteApplication(name.clone()).into(),
                 I::Get => ops::GetApplication(name.clone()).into(),
             },

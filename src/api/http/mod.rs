@@ -7,9 +7,11 @@
 //! and the OpenAPI description.
 
 mod binding;
+mod camel;
 mod params;
 mod route;
 
 pub(crate) use binding::{Binding, PAGE, delete, get, metrics, post, put, wrapped};
+pub use camel::camel_object;
 pub use params::{Params, camel_name};
 pub use route::{HttpMethod, ResponseFormat, Route, SchemaFn, schema};

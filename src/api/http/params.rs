@@ -159,6 +159,7 @@ impl Params {
             application_id: self.text("applicationId"),
             dev_eui: self.text("devEui"),
             wait,
+            ..EventFilter::default()
         })
     }
 

@@ -34,6 +34,8 @@ metrics! {
         "Frames of devices that were refused, by reason.";
     DROPPED: Counter<1> = "tern_dropped_total" ["reason"]
         "Uplinks, downlinks and MQTT messages that were dropped, by reason.";
+    RECORDS: Counter<1> = "tern_records_total" ["reason"]
+        "Records of frames written, missed by slow readers or evicted; calls and nodes left out.";
     GATEWAY_DATAGRAMS: Counter<1> = "tern_gateway_datagrams_total" ["reason"]
         "Datagrams of gateways, each counted once, by what became of it.";
     UPTIME_SECONDS: Gauge<0> = "tern_uptime_seconds" []

@@ -227,11 +227,8 @@ impl Endpoint for ListUnknownGateways {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/gateways/unknown",
-            "Gateways that send to this server but are not registered.",
-            |_| Ok(Self),
-        )]
+        // Over HTTP, `ListUnknownGatewaysOfCluster` gives this list for all nodes.
+        Vec::new()
     }
 
     fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {

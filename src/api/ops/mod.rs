@@ -7,26 +7,34 @@ mod api_keys;
 mod applications;
 mod backup;
 mod cluster_status;
+mod device_batch;
 mod device_keys;
 mod device_list;
 mod device_profiles;
+mod device_status;
 mod devices;
+mod eliasdb;
 mod events;
 mod export;
+mod frames;
 mod gateways;
 mod import;
+mod import_file;
 mod login;
 mod macros;
+mod members;
 mod membership;
 mod mqtt_clients;
 mod mqtt_users;
 pub(crate) mod node;
 mod queue;
 mod servers;
+mod summary;
 mod tenant_users;
 mod tenants;
 mod upgrade;
 mod users;
+mod web;
 
 use self::macros::{operations, outcomes};
 use crate::action::Action;
@@ -44,6 +52,7 @@ operations! {
     login: Login, GetProfile;
     api_keys: CreateApiKey, ListApiKeys, DeleteApiKey;
     login: Logout;
+    web: GetWebSettings;
     applications: CreateApplication, ListApplications, GetApplication, UpdateApplication,
         DeleteApplication;
     device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile, UpdateDeviceProfile,
@@ -51,15 +60,21 @@ operations! {
     devices: CreateDevice;
     device_list: ListDevices;
     devices: GetDevice, UpdateDevice, DeleteDevice;
+    device_status: FindDevices, GetDeviceState;
+    device_batch: MoveDevices, DeleteDevices;
+    summary: GetSummary;
     device_keys: CreateDeviceKeys, GetDeviceKeys, UpdateDeviceKeys, DeleteDeviceKeys,
         FlushDevNonces;
     activation: ActivateDevice, GetActivation, DeactivateDevice, GetRandomDevAddr, GetNextFCntDown;
     queue: Enqueue, GetQueue, FlushQueue, CancelItem;
     import: ImportDevice, ImportDevices;
+    import_file: ImportFile;
     export: ExportDevices;
     gateways: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
         ListUnknownGateways;
     events: ReadEvents, WatchMembers, Watch, NoteRefusals;
+    frames: WatchCluster, ListFrames, GetFrame, GetTraffic, ListUnknownDevices,
+        ListUnknownGatewaysOfCluster, GetGatewayStats;
     mqtt_users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
     mqtt_clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
         CheckRoutes;
@@ -67,9 +82,12 @@ operations! {
     backup: BackUp;
     servers: ListServers, AttachServer, RemoveServer;
     cluster_status: GetCluster, GetPartitions, GetClusterSettings, SetClusterSettings;
+    members: ListMembers, GetMemberLog, PreviewMember, DrainMember, PingNode;
     membership: JoinCluster, LeaveCluster, StandAlone, RemoveMember, RecoverCluster, GetDiscovery,
         EnableDiscovery;
     upgrade: GetUpgrade, FinishUpgrade, RotateCookie;
+    eliasdb: GetEliasState, GetEliasMemberInfos, GetEliasLog, ClearEliasLog, EliasPing, EliasJoin,
+        EliasEject;
 }
 
 outcomes! {
@@ -92,6 +110,9 @@ outcomes! {
         Applications(List<wire::ApplicationListItem>),
         DeviceProfiles(List<wire::DeviceProfileListItem>),
         Devices(List<wire::DeviceListItem>),
+        DeviceSummaries(List<wire::DeviceSummary>),
+        Batch(wire::BatchReport),
+        Summary(wire::Summary),
         Imported(wire::ImportReport),
         ImportedOne(wire::DeviceVerdict),
         Exported(wire::DevicesExport),
@@ -107,6 +128,11 @@ outcomes! {
         MqttUsers(List<wire::MqttUser>),
         Events(wire::EventPage),
         Watch(wire::WatchPage),
+        ClusterWatch(wire::ClusterWatchPage),
+        Frames(wire::FramePage),
+        Traffic(wire::Traffic),
+        UnknownDevices(wire::UnknownDevices),
+        GatewayStats(wire::GatewayStats),
         MemberEvents(wire::MemberEventPage),
         Upgrade(wire::UpgradeInfo),
         CookieRotation(wire::CookieRotation),
@@ -115,6 +141,12 @@ outcomes! {
         MqttRoutes(wire::MqttRoutes),
         RouteCheck(wire::RouteCheck),
         Membership(wire::MembershipResponse),
+        MemberLog(wire::MemberLog),
+        Ping(wire::PingResult),
+        EliasState(wire::EliasState),
+        EliasMemberInfos(wire::EliasMemberInfos),
+        EliasLog(wire::EliasLog),
+        EliasPong(wire::EliasPong),
         Health(wire::Health),
         // The HTTP server writes metrics in the text format of Prometheus.
         #[serde(skip_serializing)]
@@ -123,9 +155,13 @@ outcomes! {
     boxed {
         DeviceProfile(wire::DeviceProfileDetails),
         Device(wire::DeviceDetails),
+        DeviceState(wire::DeviceStateDetails),
         Gateway(wire::GatewayDetails),
+        Frame(wire::Frame),
         Node(wire::NodeInfo),
         Cluster(wire::ClusterInfo),
+        Members(wire::ClusterMembers),
+        MemberPreview(wire::MemberPreview),
         Partitions(wire::PartitionInfo),
         Discovery(wire::DiscoveryInfo),
         ClusterSettings(wire::ClusterSettings),

@@ -59,7 +59,8 @@ fn only_public_routes_work_without_credentials() {
     let (public, others): (Vec<_>, _) = ops::routes().into_iter().partition(|one| one.is_public);
     let public: Vec<_> = public.iter().map(|route| route.path).collect();
     let health = ["/health", "/health/ready", "/health/live", "/api/v1/health"];
-    let expected = [&["/api/internal/login"][..], &health, &["/metrics", "/openapi.json"]];
+    let logins = ["/api/internal/login", "/api/v1/session", "/api/v1/web"];
+    let expected = [&logins[..], &health, &["/metrics", "/openapi.json"]];
     assert_eq!(public, expected.concat());
     for route in others {
         let error = world.error(&Credentials::Anonymous, operation(&route, &ids));

@@ -39,7 +39,7 @@ fn a_device_is_found_by_eui_in_any_form_and_by_name() {
     }
     let mut named = world.ok(ops::GetDevice(EUI.into()))["device"].clone();
     named["name"] = json!("2026.12.18_00000001");
-    world.ok(ops::UpdateDevice(serde_json::from_value(named).unwrap()));
+    world.ok(ops::UpdateDevice(serde_json::from_value(named).unwrap(), None));
     let seen = world.ok(ops::GetDevice("2026.12.18_00000001".into()));
     assert_eq!(seen["device"]["devEui"], EUI, "a name with the digits of an EUI");
     let missing = world.error(&Credentials::Local, ops::GetDevice("nothing".into()));
@@ -155,7 +155,7 @@ fn a_join_is_seen_before_the_first_uplink() {
     assert_eq!(seen["device"]["joinEui"], join_eui);
 
     let back = serde_json::from_value(seen["device"].clone()).unwrap();
-    world.ok(ops::UpdateDevice(back));
+    world.ok(ops::UpdateDevice(back, None));
     let bound_to = world.state.device(EUI.parse().unwrap()).unwrap().join_eui;
     assert_eq!(bound_to, None, "it may name any join server as before");
 }
@@ -266,7 +266,7 @@ fn a_profile_refuses_what_the_server_cannot_do_and_names_sub_bands() {
     assert_eq!(seen["deviceProfile"]["channels"], "8-15+65");
     assert_eq!(seen["deviceProfile"]["macVersion"], "LORAWAN_1_0_3");
     let again: wire::DeviceProfile = serde_json::from_value(seen["deviceProfile"].clone()).unwrap();
-    world.ok(ops::UpdateDeviceProfile(Box::new(again)));
+    world.ok(ops::UpdateDeviceProfile(Box::new(again), None));
     assert_eq!(world.ok(ops::GetDeviceProfile("p".into()))["deviceProfile"], seen["deviceProfile"]);
 }
 
@@ -280,7 +280,7 @@ fn a_profile_comes_back_as_it_was_given_and_says_what_was_taken() {
         let operation = if profile.id.is_empty() {
             Operation::from(ops::CreateDeviceProfile(Box::new(profile)))
         } else {
-            Operation::from(ops::UpdateDeviceProfile(Box::new(profile)))
+            Operation::from(ops::UpdateDeviceProfile(Box::new(profile), None))
         };
         world.ok(operation);
         world.ok(ops::GetDeviceProfile("p".into()))["deviceProfile"].clone()

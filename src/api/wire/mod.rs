@@ -10,17 +10,26 @@ mod application;
 mod broker;
 mod cluster;
 mod device;
+mod device_batch;
+mod device_status;
 mod discovery;
+mod eliasdb;
 mod event;
+mod frame;
 mod gateway;
 mod import;
+mod import_file;
 mod member;
+mod member_report;
 mod names;
 mod node;
 mod profile;
 mod schema;
+mod summary;
 mod tenant;
+mod traffic;
 mod upgrade;
+mod web;
 
 pub use account::{
     ApiKey, ApiKeyCreated, LoginToken, MqttUser, MqttUserCreated, NewPassword, NewUser, Profile,
@@ -38,8 +47,19 @@ pub use device::{
     ActivationDetails, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
     DeviceListItem, DeviceStatus, NextFCntDown, QueueItem, QueueItems, RandomDevAddr,
 };
+pub use device_batch::{BatchReport, DevicesDelete, DevicesMove, RefusedDevice};
+pub use device_status::{
+    BatteryState, DeviceState, DeviceStateDetails, DeviceSummary, MacRequestCount, MacState,
+};
 pub use discovery::{DiscoveryAttempt, DiscoveryInfo};
+pub use eliasdb::{
+    EliasLog, EliasMember, EliasMemberInfo, EliasMemberInfos, EliasPeer, EliasPong, EliasState,
+};
 pub use event::{EventItem, EventPage, WatchItem, WatchLevel, WatchLine, WatchPage};
+pub use frame::{
+    ClusterWatchItem, ClusterWatchPage, Frame, FrameAnswer, FrameAttempt, FrameFields, FrameKind,
+    FramePage, FrameReception, FrameResult,
+};
 pub use gateway::{
     Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, UnknownGateway,
 };
@@ -47,13 +67,25 @@ pub use import::{
     DeviceChange, DeviceImport, DeviceToImport, DeviceVerdict, DevicesExport, DevicesImport,
     ExportQuery, GivenDevice, ImportAction, ImportReport, ImportedItem, ImportedSession,
 };
+pub use import_file::{
+    FileColumn, FileImportOptions, FileImportProgress, FileImportReport, FileImportStep, FileRow,
+};
 pub use member::{MemberEvent, MemberEventKind, MemberEventPage};
+pub use member_report::{
+    ActionPreview, ClusterMembers, DiskUsage, MemberAlert, MemberContact, MemberDetails, MemberLog,
+    MemberLogLine, MemberPreview, MemberReport, MemoryUsage, PingResult,
+};
 pub use node::{DropInfo, Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};
 pub use profile::{DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement};
+pub use summary::{BatteryCounts, DeviceCounts, GatewayCounts, SilenceCounts, Summary};
 pub use tenant::{
     Tenant, TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,
 };
+pub use traffic::{
+    GatewayNode, GatewayStat, GatewayStats, HeardDevice, Traffic, TrafficMinute, UnknownDevices,
+};
 pub use upgrade::{CookieRotation, MemberLevel, RotationPhase, UpgradeInfo};
+pub use web::{WebSession, WebSettings};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -41,7 +41,11 @@ fn group(routes: &[&Route], types: &Types, described: &OpenApiDocument) -> Strin
         bodies.add_request(route);
         if matches!(
             route.form,
-            ResponseFormat::Metrics | ResponseFormat::OpenApi | ResponseFormat::Backup
+            ResponseFormat::Metrics
+                | ResponseFormat::OpenApi
+                | ResponseFormat::Backup
+                | ResponseFormat::DevicesCsv
+                | ResponseFormat::DevicesJsonLines
         ) {
             continue;
         }

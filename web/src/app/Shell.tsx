@@ -41,7 +41,7 @@ function sections(): [string, Entry[]][] {
   const setup: Entry[] = [
     ['/applications', 'Applications', Boxes],
     ['/profiles', 'Device profiles', SlidersHorizontal],
-    ['/mqtt', 'MQTT', MessagesSquare, may('tenant')],
+    ['/mqtt', 'MQTT', MessagesSquare, may('devices')],
   ];
   const access: Entry[] = [
     ['/tenants', 'Tenants', Building],

@@ -66,10 +66,11 @@ function Remedy({ device }: { device: Heard }) {
   );
 }
 
-function Attempts({ device }: { device: Heard }) {
+/** A frame counts once for each node that has received it. */
+function TimesHeard({ device }: { device: Heard }) {
   return (
     <>
-      {count(device.frames, 'attempt')}, the last <Ago time={device.lastSeenAt} />
+      heard {count(device.frames, 'time')}, last <Ago time={device.lastSeenAt} />
     </>
   );
 }
@@ -84,7 +85,7 @@ export function RefusedJoins({ devices }: { devices: readonly Heard[] }) {
     title: <Name value={one.deviceName ?? one.devEui ?? ''} isStrong />,
     note: (
       <>
-        {causeOf(one)} <Attempts device={one} />.
+        {causeOf(one)} <TimesHeard device={one} />.
       </>
     ),
     action: <Remedy device={one} />,
@@ -102,7 +103,7 @@ export function UnknownDevices({ devices }: { devices: readonly Heard[] }) {
       note: (
         <>
           {one.reason !== 'unknown_dev_eui' && `${causeOf(one)} `}
-          <Attempts device={one} />
+          <TimesHeard device={one} />
           {one.rssi !== null && ` at ${one.rssi} dBm`}
         </>
       ),

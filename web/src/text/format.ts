@@ -42,7 +42,7 @@ export function dateAndTime(time: string | number): string {
 
 /** The server's messages begin in lower case and have no full stop. */
 export function sentence(text: string): string {
-  const isName = /^[a-z]+[A-Z.:@_]/.test(text);
+  const isName = /^[a-z][a-z\d]*[A-Z.:@_]/.test(text);
   const start = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return /[.!?]$/.test(start) ? start : `${start}.`;
 }

@@ -3,6 +3,7 @@ export { Button, type Icon } from './Button.tsx';
 export { Chart, type Series } from './Chart.tsx';
 export { Code, Command, CopyButton, Secret } from './Copy.tsx';
 export { ConfirmDialog, Dialog } from './Dialog.tsx';
+export { type Edit, EditForm, useEdit } from './EditConflict.tsx';
 export { Form, useValues } from './Form.tsx';
 export { Badge, Empty, Loaded, Meter, Notice, type Tone } from './feedback.tsx';
 export {

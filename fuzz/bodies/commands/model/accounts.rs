@@ -13,7 +13,8 @@ impl Model {
         let mut others = self.tenants.values().filter(|other| other.id != value.id);
         need(others.all(|other| other.name != value.name), already_exists())?;
         let created_at = old.map_or(self.now, |old| old.created_at);
-        let tenant = Tenant { created_at, updated_at: self.now, ..value.clone() };
+        let updated_at = self.version_after(old.map(|old| old.updated_at));
+        let tenant = Tenant { created_at, updated_at, ..value.clone() };
         self.tenants.insert(tenant.id, tenant);
         DONE
     }
@@ -62,6 +63,7 @@ impl Model {
         let mut user = User { created_at: self.now, updated_at: self.now, ..value.clone() };
         if let Some(old) = old {
             user.created_at = old.created_at;
+            user.updated_at = self.version_after(Some(old.updated_at));
             user.password = old.password.clone();
             user.generation = old.generation + u32::from(old.is_active != user.is_active);
         }
@@ -70,10 +72,11 @@ impl Model {
     }
 
     pub(super) fn set_password(&mut self, id: Id, password: &PasswordHash) -> Decision {
+        let updated_at = self.version_after(self.users.get(&id).map(|old| old.updated_at));
         let user = self.users.get_mut(&id).ok_or_else(not_found)?;
         user.password = password.clone();
         user.generation += 1;
-        user.updated_at = self.now;
+        user.updated_at = updated_at;
         DONE
     }
 
@@ -105,10 +108,12 @@ impl Model {
         };
         need(is_there, not_found())?;
         let created_at = old.map_or(self.now, |old| old.created_at);
+        let changed = old.filter(|_| store::Feature::ConditionalUpdates.is_in(self.level));
+        let updated_at = changed.map(|old| self.version_after(Some(old.changed_at())));
         if old.is_some_and(|old| old.scope != value.scope) {
             self.sessions.retain(|_, session| session.account != value.name);
         }
-        let account = MqttAccount { created_at, ..value.clone() };
+        let account = MqttAccount { created_at, updated_at, ..value.clone() };
         self.accounts.insert(account.name.clone(), account);
         DONE
     }

@@ -21,7 +21,8 @@ impl Model {
             |other: &Application| (other.tenant_id, &other.name) == (value.tenant_id, &value.name);
         need(!others.any(named), already_exists())?;
         let created_at = old.map_or(self.now, |old| old.created_at);
-        let application = Application { created_at, updated_at: self.now, ..value.clone() };
+        let updated_at = self.version_after(old.map(|old| old.updated_at));
+        let application = Application { created_at, updated_at, ..value.clone() };
         self.applications.insert(application.id, application);
         DONE
     }
@@ -56,7 +57,8 @@ impl Model {
         };
         need(!others.any(named), already_exists())?;
         let created_at = old.map_or(self.now, |old| old.created_at);
-        let profile = DeviceProfile { created_at, updated_at: self.now, ..value.clone() };
+        let updated_at = self.version_after(old.map(|old| old.updated_at));
+        let profile = DeviceProfile { created_at, updated_at, ..value.clone() };
         self.profiles.insert(profile.id, profile);
         DONE
     }
@@ -80,7 +82,8 @@ impl Model {
         }
         need(old.is_none_or(|old| old.tenant_id == value.tenant_id), invalid())?;
         let created_at = old.map_or(self.now, |old| old.created_at);
-        let gateway = Gateway { created_at, updated_at: self.now, ..value.clone() };
+        let updated_at = self.version_after(old.map(|old| old.updated_at));
+        let gateway = Gateway { created_at, updated_at, ..value.clone() };
         self.gateways.insert(gateway.gateway_id, gateway);
         DONE
     }
@@ -116,7 +119,7 @@ impl Model {
                     last_join_eui: old.last_join_eui,
                     earlier_replies: None,
                     created_at: old.created_at,
-                    updated_at: self.now,
+                    updated_at: self.version_after(Some(old.updated_at)),
                     ..value.clone()
                 }
             }

@@ -182,6 +182,7 @@ impl Script<'_> {
             flags,
             MqttAccount {
                 rules: None,
+                updated_at: None,
                 name: account(number),
                 scope: match scope {
                     0 => MqttScope::All,
