@@ -54,6 +54,7 @@ install -m 644 README.md debian/changelog "$doc"
 sed -n 's/^| \[\(docs[^]]*\)\].*/\1/p' README.md | while read -r page; do
   install -m 644 "$tree/$page" "$doc/docs"
 done
+install -D -m 644 -t "$doc/docs/images" "$tree"/docs/images/*.png
 install -D -m 644 -t "$doc/examples" "$tree"/deploy/{keepalived,nginx,nginx-web}.conf
 gzip -9n "$share"/man/man1/* "$doc/changelog"
 {
