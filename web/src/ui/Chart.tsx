@@ -26,6 +26,13 @@ interface Props {
   height?: number;
 }
 
+const COUNT_SCALES: uPlot.Scales = { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 4)] } };
+// The two axes have their margins on opposite sides, so that no series covers the other.
+const SAMPLE_SCALES: uPlot.Scales = {
+  y: { range: (_, min, max) => [min - 15, max + 5] },
+  right: { range: (_, min, max) => [min - 3, max + 9] },
+};
+
 function timeLabels(plot: uPlot, ticks: number[], _: number, __: number, stepSeconds: number) {
   const spanSeconds = (plot.scales.x?.max ?? 0) - (plot.scales.x?.min ?? 0);
   return ticks.map((tick) => {
@@ -62,7 +69,7 @@ function options({ series, kind, height = 180 }: Props, width: number): uPlot.Op
     width,
     height,
     cursor: { y: false, drag: { x: false } },
-    scales: isCounts ? { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 4)] } } : {},
+    scales: isCounts ? COUNT_SCALES : SAMPLE_SCALES,
     axes: [
       { ...axis, size: 28, space: 90, grid: { show: false }, values: timeLabels },
       { ...axis, size: 48, grid },

@@ -1,6 +1,6 @@
 // The parts that give a view its shape: page, cards, tabs, figures, lists of facts.
 import type { ComponentChildren } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import type { Tone } from './feedback.tsx';
 
 interface PageProps {
@@ -69,8 +69,15 @@ export function Card({ title, actions, isFlush, children }: CardProps) {
 export function Tabs(props: {
   tabs: readonly { label: string; href: string; isCurrent: boolean }[];
 }) {
+  const bar = useRef<HTMLElement>(null);
+  const current = props.tabs.find((tab) => tab.isCurrent)?.href;
+  // On a phone the current tab may lie beyond the edge.
+  useEffect(() => {
+    const tab = current && bar.current?.querySelector('[aria-current]');
+    if (tab) tab.scrollIntoView({ block: 'nearest', inline: 'center' });
+  }, [current]);
   return (
-    <nav class="tabs" aria-label="Parts of this page">
+    <nav ref={bar} class="tabs" aria-label="Parts of this page">
       {props.tabs.map(({ label, href, isCurrent }) => (
         <a key={href} href={href} aria-current={isCurrent ? 'page' : undefined}>
           {label}
