@@ -13,7 +13,7 @@ use super::{BINARY, output_of, root};
 /// Checks that the pages in `folder` link only to files that the package has.
 fn assert_links_resolve(folder: &Path) {
     let pages = fs::read_dir(folder.join("docs")).unwrap().map(|page| page.unwrap().path());
-    for page in pages.chain([folder.join("README.md")]) {
+    for page in pages.filter(|path| path.is_file()).chain([folder.join("README.md")]) {
         for link in fs::read_to_string(&page).unwrap().split("](").skip(1) {
             let file = link.split(['#', ')']).next().unwrap();
             let is_there = file.contains("://") || page.parent().unwrap().join(file).exists();
