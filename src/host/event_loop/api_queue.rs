@@ -36,16 +36,11 @@ impl<R: AsyncRuntime> Caller<R> {
     }
 }
 
-/// Sends API calls to a node's main loop. All clones send to the same node.
+/// Sends API calls to a node's main loop. The loop ends when the sender is dropped, so what the
+/// loop itself holds may refer to the sender only weakly.
 pub(crate) struct ApiSender<R: AsyncRuntime> {
     queued: Mailbox<R, QueuedCall<R>>,
-    next: Arc<AtomicU64>,
-}
-
-impl<R: AsyncRuntime> Clone for ApiSender<R> {
-    fn clone(&self) -> Self {
-        Self { queued: self.queued.clone(), next: Arc::clone(&self.next) }
-    }
+    next: AtomicU64,
 }
 
 /// Holds the receiving end of the API call queue, and a handle to the background task that runs
@@ -57,10 +52,10 @@ pub(crate) struct ApiQueue<R: AsyncRuntime> {
 
 impl<R: AsyncRuntime> ApiSender<R> {
     /// Creates the queue for API calls and returns both ends.
-    pub(crate) fn open() -> (Self, ApiQueue<R>) {
+    pub(crate) fn open() -> (Arc<Self>, ApiQueue<R>) {
         let (queued, inbox) = mailbox();
         let queue = ApiQueue { inbox: ItemInbox::new(inbox), readers: Readers::spawn() };
-        (Self { queued, next: Arc::new(AtomicU64::new(1)) }, queue)
+        (Arc::new(Self { queued, next: AtomicU64::new(1) }), queue)
     }
 
     /// Adds an API call to the end of the queue.

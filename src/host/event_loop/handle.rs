@@ -140,7 +140,7 @@ pub enum StartError {
 /// A handle to a running node. Clones of a handle refer to the same node.
 pub struct Handle<W: World> {
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    pub(crate) callers: ApiSender<W::Runtime>,
+    pub(crate) callers: Arc<ApiSender<W::Runtime>>,
     pub(crate) fatal: WatchRx<W::Runtime, Option<StopReason>>,
     pub(crate) context: Arc<MemberContext<W>>,
     pub(crate) peers: Peers<W>,
@@ -154,7 +154,7 @@ impl<W: World> Clone for Handle<W> {
     fn clone(&self) -> Self {
         Self {
             local: self.local.clone(),
-            callers: self.callers.clone(),
+            callers: Arc::clone(&self.callers),
             fatal: self.fatal.clone(),
             consensus: self.consensus.clone(),
             context: Arc::clone(&self.context),

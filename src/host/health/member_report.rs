@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use api::wire::MemberReport;
-use api::{ApiError, Credentials, Operation, Outcome, ops};
+use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use serde::Serialize;
 
 use crate::env::runtime::once;
@@ -24,7 +24,8 @@ impl<W: World> MemberContext<W> {
         let (response, reply) = once::<W::Runtime, _>();
         let waiting = Arc::new(());
         let to = api_queue::Caller { response, caller: Arc::downgrade(&waiting) };
-        self.callers.send(Credentials::Local, operation, to);
+        let stopping = ApiError::Unavailable(Unavailable::Stopping);
+        self.callers.upgrade().ok_or(stopping)?.send(Credentials::Local, operation, to);
         let outcome = reply.await.unwrap_or(Err(ApiError::UnknownOutcome))?;
         drop(waiting);
         Ok(self.corrected(peers, outcome).await)

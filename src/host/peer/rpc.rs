@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
 use clock::{Duration, Instant};
 use cluster::bootstrap::{Message, reply_as_member};
@@ -89,7 +89,7 @@ pub(crate) struct MemberContext<W: World> {
     /// rebuilt and a node of the old cluster is still running, this field records that node.
     pub(crate) parent: ParentCluster,
     /// The queue of this node's API, for what other members ask on behalf of an operator.
-    pub(crate) callers: ApiSender<W::Runtime>,
+    pub(crate) callers: Weak<ApiSender<W::Runtime>>,
     pub(crate) load: Arc<Load>,
     /// The sequence number of the last log line that EliasDB's API leaves out.
     pub(crate) log_cleared: AtomicU64,

@@ -358,7 +358,7 @@ impl<W: World> Member<W> {
             queued_messages,
             proposals: Arc::default(),
             parent: ParentCluster::default(),
-            callers: callers.clone(),
+            callers: Arc::downgrade(&callers),
             load: Arc::clone(&load),
             log_cleared: AtomicU64::new(0),
         });
