@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { commandOf, option, tagOptions } from '../src/manage/commands.ts';
 import { curl, quote, tern } from '../src/text/command.ts';
 import { count, dateAndTime, duration, number, sentence, size } from '../src/text/format.ts';
-import { base64OfHex, hexOfBase64, parseHex } from '../src/text/hex.ts';
+import { asText, base64OfHex, hexOfBase64, parseHex } from '../src/text/hex.ts';
 import { changedFields, merge } from '../src/text/merge.ts';
 
 /** The arguments that `shell` makes of a line that calls `tern` or `curl`. */
@@ -101,6 +101,11 @@ test('text that is not the wanted bytes is refused', () => {
   }
   for (const text of ['abc', 'hello', '01_02']) assert.equal(parseHex(text), undefined, text);
   assert.equal(parseHex(''), '');
+});
+
+test('a payload is shown as text only if all of it is printable', () => {
+  assert.equal(asText(btoa('21.5 C')), ' “21.5 C”');
+  for (const other of ['', 'ab', '21.5\n', 'caf\xe9']) assert.equal(asText(btoa(other)), '');
 });
 
 test('all bytes go from hexadecimal to base64 and back', () => {

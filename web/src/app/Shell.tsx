@@ -55,8 +55,12 @@ function sections(): [string, Entry[]][] {
   ];
 }
 
+/** The addresses of ejabberd and EliasDB are tabs of the cluster's page. */
+const PARENTS: Record<string, string> = { '/admin': '/cluster', '/db': '/cluster' };
+
 function Links() {
-  const current = `/${address.value.path.split('/')[1]}`;
+  const first = `/${address.value.path.split('/')[1]}`;
+  const current = PARENTS[first] ?? first;
   return sections().map(([title, entries]) => (
     <div key={title} class="nav-section">
       <div class="nav-title">{title}</div>

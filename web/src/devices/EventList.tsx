@@ -3,7 +3,7 @@ import { Braces, Inbox } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { useAction } from '../api/useAction.ts';
 import { count, number, sentence } from '../text/format.ts';
-import { hexOfBase64 } from '../text/hex.ts';
+import { asText, hexOfBase64 } from '../text/hex.ts';
 import {
   Ago,
   Badge,
@@ -51,7 +51,8 @@ export function Content({ item }: { item: DeviceEvent }) {
     case 'up':
       return (
         <>
-          {body.data ? <Hex value={hexOfBase64(body.data)} /> : 'No payload'}{' '}
+          {body.data ? <Hex value={hexOfBase64(body.data)} /> : 'No payload'}
+          {asText(body.data ?? '')}{' '}
           <span class="muted">
             {`port ${body.fPort}, FCnt ${body.fCnt}, ${count(body.rxInfo?.length ?? 0, 'gateway')}`}
           </span>

@@ -36,8 +36,8 @@ function Row({ frame, onOpen }: { frame: Frame; onOpen: (frame: Frame) => void }
           </span>
           <span class="frame-summary truncate">{summaryOf(frame)}</span>
           <span class="frame-gateway truncate muted">
-            {others.length > 0 && `${frame.receptions.length}× `}
             <Name value={best?.gatewayName ?? frame.gatewayId ?? ''} />
+            {others.length > 0 && ` and ${others.length} more`}
           </span>
           <span class="frame-signal muted">{measure(best?.rssi, 'dBm')}</span>
           <span class="frame-answer muted">{answerOf(frame)}</span>
@@ -46,6 +46,21 @@ function Row({ frame, onOpen }: { frame: Frame; onOpen: (frame: Frame) => void }
       </li>
     );
   }, [frame, onOpen]);
+}
+
+/** For the eye only: each line is one button, which a screen reader reads whole. */
+function Headings() {
+  return (
+    <div class="frame-headings" aria-hidden="true">
+      <span class="frame-time">Time</span>
+      <span class="frame-badge">Verdict</span>
+      <span class="frame-sender">Device</span>
+      <span class="frame-summary">Content</span>
+      <span class="frame-gateway">Gateway</span>
+      <span class="frame-signal">Signal</span>
+      <span class="frame-answer">Answer</span>
+    </div>
+  );
 }
 
 function Gaps({ feed }: { feed: Frames }) {
@@ -103,6 +118,7 @@ export function Rows({ feed, empty }: { feed: Frames; empty: ComponentChildren }
   return (
     <div class="frames">
       <Gaps feed={feed} />
+      {frames.length > 0 && <Headings />}
       {frames.length === 0 ? (
         empty
       ) : (

@@ -1,6 +1,6 @@
 // What the list and the story of a frame call its parts.
 import { number } from '../text/format.ts';
-import { hexOfBase64 } from '../text/hex.ts';
+import { asText, hexOfBase64 } from '../text/hex.ts';
 import type { Tone } from '../ui/index.ts';
 import type { Frame } from './useFrames.ts';
 
@@ -38,7 +38,8 @@ export function titleOf(frame: Frame): string {
 export function summaryOf(frame: Frame): string {
   if (frame.answer?.sent === false) return frame.answer.verdict;
   if (frame.reason !== 'accepted') return frame.verdict;
-  const payload = frame.data ? `port ${frame.fPort}: ${hexOfBase64(frame.data)}` : 'no payload';
+  const { data, fPort } = frame;
+  const payload = data ? `port ${fPort}: ${hexOfBase64(data)}${asText(data)}` : 'no payload';
   return `FCnt ${frame.fCnt}, ${payload}`;
 }
 

@@ -54,8 +54,8 @@ export function TenantList() {
   const columns: (Column<Schema<'TenantListItem'>> | false)[] = [
     { title: 'Name', cell: (row) => <NameLink name={row.name} href={link(['tenants', row.id])} /> },
     !isAdmin.value && { title: 'Your role', cell: (row) => ownRole(row.id) },
-    { title: 'Devices', cell: (row) => limitText(row.maxDeviceCount) },
-    { title: 'Gateways', cell: gatewayLimit },
+    { title: 'Devices allowed', cell: (row) => limitText(row.maxDeviceCount) },
+    { title: 'Gateways allowed', cell: gatewayLimit },
     { title: 'Added', cell: (row) => <Ago time={row.createdAt} />, isMinor: true },
   ];
   const empty = (

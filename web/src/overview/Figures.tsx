@@ -81,7 +81,16 @@ export function Figures({ network: { summary, traffic } }: { network: Network })
   );
 }
 
-function Minutes({ traffic: { minutes, unreachable } }: { traffic: Schema<'Traffic'> }) {
+/** Leaves out the minutes before the first member started, which would look like an outage. */
+function sinceStart(minutes: readonly Minute[], cluster: Network['cluster']): readonly Minute[] {
+  const uptimes = cluster.data?.members.flatMap(({ report }) => report?.uptime ?? []) ?? [];
+  if (uptimes.length === 0) return minutes;
+  return minutes.slice(-Math.ceil(Math.max(...uptimes) / 60) - 2);
+}
+
+function Minutes(props: { traffic: Schema<'Traffic'>; cluster: Network['cluster'] }) {
+  const { unreachable } = props.traffic;
+  const minutes = sinceStart(props.traffic.minutes, props.cluster);
   // A minute that has just begun would look like an outage, so it is shown once it has caught up.
   const [last, present] = minutes.slice(-2).map(received);
   const shown = (present ?? 0) < (last ?? 0) ? minutes.slice(0, -1) : minutes;
@@ -109,7 +118,7 @@ function Minutes({ traffic: { minutes, unreachable } }: { traffic: Schema<'Traff
   );
 }
 
-export function TrafficCard({ network: { traffic } }: { network: Network }) {
+export function TrafficCard({ network: { traffic, cluster } }: { network: Network }) {
   const watch = (
     <Button isSmall href={link(['frames'])}>
       Watch live
@@ -117,7 +126,7 @@ export function TrafficCard({ network: { traffic } }: { network: Network }) {
   );
   return (
     <Card title="Frames per minute" actions={watch}>
-      <Loaded query={traffic}>{(data) => <Minutes traffic={data} />}</Loaded>
+      <Loaded query={traffic}>{(data) => <Minutes traffic={data} cluster={cluster} />}</Loaded>
     </Card>
   );
 }

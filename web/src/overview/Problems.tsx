@@ -69,14 +69,22 @@ function Verdict({ network }: { network: Network }) {
 
 export function Problems({ network }: { network: Network }) {
   const problems = findProblems(network);
-  const { length } = problems.filter((one) => one.tone !== 'info');
+  const urgent = problems.filter((one) => one.tone !== 'info');
+  const notes = problems.filter((one) => one.tone === 'info');
+  const { length } = urgent;
   const title = length === 1 ? '1 thing needs attention' : `${length} things need attention`;
   return (
     <>
-      {length === 0 && <Verdict network={network} />}
-      {problems.length > 0 && (
-        <Card title={length > 0 ? title : 'Good to know'} isFlush>
-          <ProblemList problems={problems} />
+      {length === 0 ? (
+        <Verdict network={network} />
+      ) : (
+        <Card title={title} isFlush>
+          <ProblemList problems={urgent} />
+        </Card>
+      )}
+      {notes.length > 0 && (
+        <Card title="Good to know" isFlush>
+          <ProblemList problems={notes} />
         </Card>
       )}
     </>

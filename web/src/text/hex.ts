@@ -17,6 +17,12 @@ export function hexOfBase64(base64: string): string {
   return [...atob(base64)].map((byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join('');
 }
 
+/** The payload in quotes, after a space, if it is four or more printable ASCII characters. */
+export function asText(base64: string): string {
+  const text = atob(base64);
+  return /^[ -~]{4,}$/.test(text) ? ` “${text}”` : '';
+}
+
 export function base64OfHex(hex: string): string {
   return btoa(hex.replace(/../g, (byte) => String.fromCharCode(Number.parseInt(byte, 16))));
 }

@@ -26,6 +26,8 @@ interface Props {
   height?: number;
 }
 
+// Around a single point, uPlot would show years.
+const TIME_SCALE: uPlot.Scale = { range: (_, min, max) => [min === max ? min - 60 : min, max] };
 const COUNT_SCALES: uPlot.Scales = { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 4)] } };
 // The two axes have their margins on opposite sides, so that no series covers the other.
 const SAMPLE_SCALES: uPlot.Scales = {
@@ -69,7 +71,7 @@ function options({ series, kind, height = 180 }: Props, width: number): uPlot.Op
     width,
     height,
     cursor: { y: false, drag: { x: false } },
-    scales: isCounts ? COUNT_SCALES : SAMPLE_SCALES,
+    scales: { x: TIME_SCALE, ...(isCounts ? COUNT_SCALES : SAMPLE_SCALES) },
     axes: [
       { ...axis, size: 28, space: 90, grid: { show: false }, values: timeLabels },
       { ...axis, size: 48, grid },

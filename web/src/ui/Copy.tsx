@@ -33,11 +33,16 @@ export function CopyButton({ text, what }: { text: string; what: string }) {
   );
 }
 
+/** Keeps a line from being broken at the hyphens of `--option`. */
+function word(text: string) {
+  return text.startsWith('-') ? <span class="option">{text}</span> : text;
+}
+
 /** A block of text. `what` names it, like "the settings". */
 export function Code({ text, what }: { text: string; what: string }) {
   return (
     <div class="code">
-      <pre>{text}</pre>
+      <pre>{text.split(/(\S+)/).map(word)}</pre>
       <CopyButton text={text} what={what} />
     </div>
   );
