@@ -20,7 +20,7 @@ SIM := target/madsim/sim/sim
   nodejs web-dev web-test screenshots
 
 # With this, a page that cannot be bundled fails the build (src/server/build.rs).
-demo deb test quick lint unit web-test screenshots: export REQUIRE_WEB_PAGE := 1
+demo deb test quick lint doc unit web-test screenshots: export REQUIRE_WEB_PAGE := 1
 
 help: ## these lines
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
@@ -58,7 +58,7 @@ lint: nodejs doc ## formatting, clippy, documentation; types and linter of the w
 	deploy/lint.sh sim-build
 
 doc: ## links of the code's documentation
-	RUSTDOCFLAGS="-D warnings" RUSTC_WORKSPACE_WRAPPER= cargo doc --no-deps --locked --quiet
+	RUSTDOC=$(CURDIR)/deploy/rustdoc-links cargo test --doc --locked --quiet
 
 unit: ## unit, property, process, client and browser tests; corpus replay; tidiness and purity of the tree
 	cargo nextest run --locked
