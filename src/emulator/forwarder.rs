@@ -139,6 +139,8 @@ pub struct Forwarder {
     faults: FaultInjector,
     rng: Rng,
     counts: ForwarderCounts,
+    /// The value of `counts` at the latest `stat` message.
+    reported: ForwarderCounts,
     queue: JitQueue,
     /// The time at which the forwarder's latest transmission ends.
     sends_until: Instant,
@@ -171,6 +173,7 @@ impl Forwarder {
             sends_until: Instant::ZERO,
             config,
             counts: ForwarderCounts::default(),
+            reported: ForwarderCounts::default(),
             received: Vec::new(),
             delayed: VecDeque::new(),
             again: BTreeMap::new(),
@@ -201,6 +204,7 @@ impl Forwarder {
         self.again.clear();
         self.effects.clear();
         self.counts = ForwarderCounts::default();
+        self.reported = ForwarderCounts::default();
         (self.push_token, self.pull_token, self.pull_acked_at) = (None, None, None);
         (self.next_fetch, self.next_pull, self.next_stat) = (None, None, None);
     }
@@ -449,18 +453,22 @@ impl Forwarder {
         self.send(Socket::Up, push.encode(self.header(token)));
     }
 
-    fn stat(&self) -> Stat {
+    /// Reports what has happened since the previous report. lora_pkt_fwd.c resets its counters
+    /// each time it reads them.
+    fn stat(&mut self) -> Stat {
         let counts = self.counts;
-        let permille = (u64::from(counts.push_acks) * 1_000)
-            .checked_div(u64::from(counts.pushes))
-            .unwrap_or(0);
+        let before = core::mem::replace(&mut self.reported, counts);
+        let received = counts.received.wrapping_sub(before.received);
+        let pushes = u64::from(counts.pushes - before.pushes);
+        let push_acks = u64::from(counts.push_acks - before.push_acks);
+        let permille = (push_acks * 1_000).checked_div(pushes).unwrap_or(0);
         Stat {
-            rx_received: Some(counts.received),
-            rx_ok: Some(counts.received),
-            rx_forwarded: Some(counts.forwarded),
+            rx_received: Some(received),
+            rx_ok: Some(received),
+            rx_forwarded: Some(counts.forwarded.wrapping_sub(before.forwarded)),
             acknowledged_permille: u16::try_from(permille).ok(),
-            downlinks_received: Some(counts.downlinks),
-            tx_sent: Some(counts.transmitted),
+            downlinks_received: Some(counts.downlinks - before.downlinks),
+            tx_sent: Some(counts.transmitted.wrapping_sub(before.transmitted)),
             ..Stat::default()
         }
     }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use clock::{Duration, Instant};
 use gateway::semtech::{
-    AckKind, GatewaySettings, Output, Server, TxTiming, Txpk, Upstream, Version, encode_ack,
+    AckKind, GatewaySettings, Output, Server, Stat, TxTiming, Txpk, Upstream, Version, encode_ack,
     parse_upstream,
 };
 use lorawan::{CodeRate, Downlink, DownlinkTiming, EU868, GatewayEui, Modulation, TxAck, TxStatus};
@@ -154,19 +154,49 @@ fn frames_go_up_eight_at_a_time_with_the_counter_of_their_end() {
     assert_eq!(forwarder.counts().received, 9);
 }
 
-#[test]
-fn statistics_go_up_every_thirty_seconds() {
-    let mut forwarder = started();
-    forwarder.handle_timeout(Instant::from_secs(30));
-    let pushed = drain(&mut forwarder).into_iter().find_map(|effect| match effect {
+/// Returns the report that is due at `seconds`, and acknowledges its datagram.
+fn report(forwarder: &mut Forwarder, seconds: u64) -> Stat {
+    let now = Instant::from_secs(seconds);
+    forwarder.handle_timeout(now);
+    let pushed = drain(forwarder).into_iter().find_map(|effect| match effect {
         ForwarderEffect::Send { socket: Socket::Up, bytes } => parse_upstream(&bytes).ok(),
         ForwarderEffect::Send { .. }
         | ForwarderEffect::Transmit(_)
         | ForwarderEffect::Scheduled { .. }
         | ForwarderEffect::Dropped { .. } => None,
     });
-    let Some(Upstream::PushData(_, push)) = pushed else { panic!("{pushed:?}") };
-    assert_eq!(push.stat.unwrap().rx_received, Some(0));
+    let Some(Upstream::PushData(head, push)) = pushed else { panic!("{pushed:?}") };
+    forwarder.handle_datagram(now, Socket::Up, &encode_ack(AckKind::Push, Version::V2, head.token));
+    push.stat.unwrap()
+}
+
+#[test]
+fn statistics_go_up_every_thirty_seconds_and_count_since_the_last_report() {
+    let figures = |stat: Stat| {
+        let frames = [
+            stat.rx_received,
+            stat.rx_ok,
+            stat.rx_forwarded,
+            stat.downlinks_received,
+            stat.tx_sent,
+        ];
+        (frames, stat.acknowledged_permille)
+    };
+    let mut forwarder = started();
+    assert_eq!(figures(report(&mut forwarder, 30)), ([Some(0); 5], Some(0)));
+
+    // The server does not acknowledge this frame's datagram.
+    forwarder.handle_frame(at(31_000_000), &uplink(31_000_000), SIGNAL);
+    let answer = txpk(TxTiming::Counter(32_000_000));
+    assert_eq!(decide(&mut forwarder, 31_000_000, &answer), TxStatus::Ok);
+    forwarder.handle_timeout(at(32_000_000));
+    drain(&mut forwarder);
+    assert_eq!(figures(report(&mut forwarder, 60)), ([Some(1); 5], Some(500)));
+    assert_eq!(figures(report(&mut forwarder, 90)), ([Some(0); 5], Some(1_000)));
+
+    forwarder.stop();
+    forwarder.start(Instant::from_secs(100));
+    assert_eq!(figures(report(&mut forwarder, 130)), ([Some(0); 5], Some(0)));
 }
 
 #[test]
