@@ -1,6 +1,7 @@
 //! Answers calls that list devices. There can be hundreds of thousands of devices, so sorting all
-//! of them would be slow. Devices that come after the requested page are left unsorted. Filtering
-//! by device profile or tags needs an extra lookup per device, which the other filters avoid.
+//! of them would be slow. Devices that come after the requested page are left unsorted. A search
+//! reads only the index of names. Other filters need the records, which are read in the order of
+//! their DevEUIs, because a lookup for each name would take several times as long.
 
 use std::collections::BTreeSet;
 
@@ -127,10 +128,17 @@ impl DeviceFilter<'_> {
     /// Returns the number of matching devices, and the requested page in the requested order.
     pub(super) fn sorted(&self, state: &State, query: &ListQuery) -> (u32, Vec<DevEui>) {
         match query.order_by.as_str() {
-            "DEV_EUI" => self.page(state, query, state.devices().map(named)),
+            "DEV_EUI" => {
+                let all = state.devices().filter(|one| self.covers(one));
+                self.page(state, query, all.map(|one| one.dev_eui))
+            }
             "LAST_SEEN_AT" => self.ranked(state, query, |one| one.last_seen_at),
             "DEVICE_PROFILE_NAME" => self.ranked(state, query, |one| profile_name(state, one)),
-            _ => self.page(state, query, state.device_names()),
+            _ if self.needs_records() => self.ranked(state, query, |one| one.name.as_str()),
+            _ => {
+                let all = state.device_names().filter(|one| self.covers_name(*one));
+                self.page(state, query, all.map(|(_, dev_eui, _)| dev_eui))
+            }
         }
     }
 
@@ -148,15 +156,17 @@ impl DeviceFilter<'_> {
         u32::try_from(count).ok()
     }
 
-    fn covers(&self, state: &State, (name, dev_eui, application): NamedDevice<'_>) -> bool {
+    fn covers(&self, one: &Device) -> bool {
+        self.profile.is_none_or(|id| id == one.device_profile_id)
+            && self.condition.is_none_or(|fits| fits(one))
+            && has_tags(&one.tags, self.tags)
+            && self.covers_name(named(one))
+    }
+
+    /// Checks the criteria that the index of names can answer.
+    fn covers_name(&self, (name, dev_eui, application): NamedDevice<'_>) -> bool {
         self.applications.as_ref().is_none_or(|ids| ids.contains(&application))
             && (self.search.finds(name, dev_eui.to_be_bytes()) || self.addressed.contains(&dev_eui))
-            && (!self.needs_records()
-                || state.device(dev_eui).is_some_and(|one| {
-                    self.profile.is_none_or(|id| id == one.device_profile_id)
-                        && has_tags(&one.tags, self.tags)
-                        && self.condition.is_none_or(|fits| fits(one))
-                }))
     }
 
     /// Returns true if the query filters by something that only the full `Device` record has.
@@ -164,12 +174,12 @@ impl DeviceFilter<'_> {
         self.profile.is_some() || !self.tags.is_empty() || self.condition.is_some()
     }
 
-    /// Returns the requested page of matching devices. The devices in `all` must already be sorted.
-    fn page<'a>(
+    /// Returns the requested page of `all`, which are the matching devices in rising order.
+    fn page(
         &self,
         state: &State,
         query: &ListQuery,
-        all: impl DoubleEndedIterator<Item = NamedDevice<'a>>,
+        all: impl DoubleEndedIterator<Item = DevEui>,
     ) -> (u32, Vec<DevEui>) {
         if query.order_by_desc {
             return self.pick(state, query, all.rev());
@@ -177,13 +187,12 @@ impl DeviceFilter<'_> {
         self.pick(state, query, all)
     }
 
-    fn pick<'a>(
+    fn pick(
         &self,
         state: &State,
         query: &ListQuery,
-        all: impl Iterator<Item = NamedDevice<'a>>,
+        all: impl Iterator<Item = DevEui>,
     ) -> (u32, Vec<DevEui>) {
-        let all = all.filter(|one| self.covers(state, *one)).map(|(_, dev_eui, _)| dev_eui);
         let Some(count) = self.count(state) else { return page(query.limit, query.offset, all) };
         let (offset, limit) = bounds(query);
         (count, all.skip(offset).take(limit).collect())
@@ -197,7 +206,7 @@ impl DeviceFilter<'_> {
         query: &ListQuery,
         key: impl Fn(&'a Device) -> K,
     ) -> (u32, Vec<DevEui>) {
-        let all = state.devices().filter(|one| self.covers(state, named(one)));
+        let all = state.devices().filter(|one| self.covers(one));
         let mut all: Vec<(K, DevEui)> = all.map(|one| (key(one), one.dev_eui)).collect();
         let order = |a: &(K, DevEui), b: &(K, DevEui)| {
             if query.order_by_desc { b.cmp(a) } else { a.cmp(b) }
