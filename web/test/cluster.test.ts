@@ -1,9 +1,9 @@
 // Running the cluster: its picture through a split, a member's page, drain, and the backup.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { assertAccessible, test, until } from './support/index.ts';
+import { assertAccessible, test, testAlone, until } from './support/index.ts';
 
-test('an operator drains another member, reads its log, and lets it serve again', async (world) => {
+testAlone('another member is drained, shows its log, and serves again', async (world) => {
   const [, second] = world.cluster.nodes;
   const page = await world.open('/cluster');
   await page.getByText('Survives one more failure').waitFor();
@@ -11,13 +11,18 @@ test('an operator drains another member, reads its log, and lets it serve again'
   await assertAccessible(page);
 
   const members = page.getByRole('table', { name: 'Members' });
+  // Version, free memory and free disk, as in lorawan-server's list of servers.
+  const figures = /Ready.*\d+\.\d+\.\d+.*B of .*B.*B of .*B/;
+  await members.getByRole('row', { name: second.name }).filter({ hasText: figures }).waitFor();
   await members.getByRole('link', { name: second.name }).click();
+  await page.getByRole('img', { name: 'Load and memory of the process' }).waitFor();
   await page.getByText(second.data).first().waitFor();
   await page.getByRole('button', { name: 'Ping' }).click();
   await page.getByText(`Pong from ${second.name}`).waitFor();
 
   await page.getByRole('button', { name: 'Drain', exact: true }).click();
   await page.getByRole('dialog').getByText('the drain can be undone').waitFor();
+  await page.getByRole('dialog').getByText(`tern cluster drain ${second.name}`).waitFor();
   await page.getByRole('button', { name: 'Drain the node' }).click();
   await page.getByRole('log').getByText('this node drains').last().waitFor();
   await page.getByRole('button', { name: 'Serve again' }).waitFor();
@@ -27,24 +32,41 @@ test('an operator drains another member, reads its log, and lets it serve again'
   await until('the member is ready', () => second.call('GET', '/health/ready'));
 });
 
-test('a node that is cut off shows the split and the frames that wait on it', async (world) => {
+testAlone('both sides show a split, and the smaller one what waits on it', async (world) => {
+  const [n1, n2, n3] = world.cluster.nodes;
   const site = await world.site();
   const [gateway, device] = [await site.gateway(), await site.activeDevice()];
   const radio = world.radio([gateway], [device]);
-  const page = await world.open('/cluster');
-  await page.getByRole('img', { name: 'All members hear each other.' }).waitFor();
+  const [page, majority] = [
+    await world.open('/cluster'),
+    await world.open('/cluster', { node: n3 }),
+  ];
+  const shown = (name: string) =>
+    Promise.all([page, majority].map((one) => one.getByRole('img', { name }).waitFor()));
+  await shown('All members hear each other.');
 
-  world.cluster.isolate(world.node);
-  await page.getByRole('img', { name: 'No contact between n1 and n2, n1 and n3.' }).waitFor();
+  world.cluster.cut(n1, [n2]);
+  await shown('No contact between n1 and n2.');
+  await majority.getByText(`${n1.name} does not hear ${n2.name}`).waitFor();
+
+  world.cluster.isolate(n1);
+  await shown('No contact between n1 and n2, n1 and n3.');
   await page.getByText('This node reaches 1 of 3 voters, and a change needs 2.').waitFor();
-  await radio.send(device);
-  await page.getByText(`1 frame waits on ${world.node.name}`).waitFor();
+  const sent = radio.send(device, { hex: 'c0ffee' });
+  await page.getByText(`1 frame waits on ${n1.name}`).waitFor();
   assert.ok(await page.getByRole('button', { name: 'Add a node' }).isDisabled());
   await assertAccessible(page);
+  await majority.getByText('Survives no further failure').waitFor();
+  await majority.getByText(`What waits on ${n1.name}`).waitFor();
+  const ownPage = majority.getByRole('link', { name: 'Open its own page' });
+  assert.equal(await ownPage.getAttribute('href'), page.url());
+  await sent;
 
   await world.cluster.heal();
   await page.getByText('Survives one more failure').waitFor();
   await page.getByText('1 frame waits').waitFor({ state: 'detached' });
+  await majority.goto(`${n3.url}#/devices/${device.devEui}`);
+  await majority.getByRole('table', { name: 'Events' }).getByText('c0ffee').waitFor();
 });
 
 test('the page downloads a backup that the command line verifies', async (world) => {

@@ -95,7 +95,11 @@ test('a downlink is followed from the queue to its acknowledgement', async (worl
   await tab(page, 'Overview').click();
   await page.getByText('Active', { exact: true }).waitFor();
   await page.getByRole('table', { name: 'Events' }).getByText('c0ffee').waitFor();
+  await page.getByText(/^Last uplink: RSSI .71 dBm, SNR 9.5 dB$/).waitFor();
+  await page.getByRole('img', { name: 'Signal of the last 2 uplinks' }).waitFor();
   await assertAccessible(page);
+  await tab(page, 'Frames').click();
+  await page.getByRole('list', { name: 'Frames' }).getByText('port 2: c0ffee').waitFor();
 });
 
 test('keys are read only when asked for, and an edit overwrites nothing', async (world) => {
@@ -117,6 +121,7 @@ test('keys are read only when asked for, and an edit overwrites nothing', async 
     asked.filter((url) => /\/(keys|activation)$/.test(url)),
     [],
   );
+  assert.ok(!(await page.content()).includes(device.appKey));
   await button(page, 'Show root key').click();
   await page.getByText(device.appKey).waitFor();
   await button(page, 'Show session keys').click();

@@ -1,6 +1,7 @@
 // Watching frames: live, filtered and paused, the story of one, unknown senders, and the event log.
 import assert from 'node:assert/strict';
 import type { Page } from 'playwright-core';
+import type { Schema } from '../src/api/client.ts';
 import {
   assertAccessible,
   HOSTILE_NAME,
@@ -8,6 +9,7 @@ import {
   newGateway,
   pushFrame,
   test,
+  testAlone,
 } from './support/index.ts';
 
 const reversed = (hex: string) => Buffer.from(hex, 'hex').reverse().toString('hex');
@@ -16,7 +18,7 @@ const lines = (page: Page) => page.getByRole('list', { name: 'Frames' }).getByRo
 const foreign = (fCnt: number) =>
   `40fecaadde00${reversed(fCnt.toString(16).padStart(4, '0'))}00000000`;
 
-test('a frame appears live on another node, and its story is read field by field', async (world) => {
+test('a frame appears live on another node, and tells its story field by field', async (world) => {
   const [n1, n2, n3] = world.cluster.nodes;
   const site = await world.site();
   const [near, far] = [await site.gateway(), await site.gateway()];
@@ -50,6 +52,13 @@ test('a frame appears live on another node, and its story is read field by field
   await story.getByRole('link', { name: 'Open as a page' }).click();
   await page.getByRole('heading', { name: /^Frame \d/ }).waitFor();
   await page.getByText('The application gets c0ffee').waitFor();
+  const outsider = await (await world.site()).user('admin');
+  const refused = await world.open(new URL(page.url()).hash.slice(1), { user: outsider });
+  await refused
+    .getByText(/^(Not found|There is no|No node)/)
+    .first()
+    .waitFor();
+  assert.ok(!(await refused.content()).includes('c0ffee'));
 
   await page
     .getByRole('navigation', { name: 'Main' })
@@ -62,7 +71,7 @@ test('a frame appears live on another node, and its story is read field by field
   await assertAccessible(page);
 });
 
-test('on a phone the list is filtered and paused, and keeps only its newest frames', async (world) => {
+test('on a phone the list is filtered and paused, and keeps the newest frames', async (world) => {
   const site = await world.site();
   const gateway = await site.gateway();
   const page = await world.open('/frames', { user: await site.user('reader'), isNarrow: true });
@@ -89,9 +98,10 @@ test('on a phone the list is filtered and paused, and keeps only its newest fram
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
 });
 
-test('an unknown gateway and an unknown device lead to their forms, filled in', async (world) => {
-  const gateway = await (await world.site()).gateway();
-  const [stranger, { devEui, joinEui }] = [newGateway(), newDevice()];
+testAlone('an unknown gateway and device are registered from their frames', async (world) => {
+  const site = await world.site();
+  const gateway = await site.gateway();
+  const [stranger, { devEui, joinEui, appKey }] = [newGateway(), newDevice()];
   const request = `00${reversed(joinEui)}${reversed(devEui)}010000000000`;
   const page = await world.open('/frames');
   await pushFrame(world.cluster.nodes[1], stranger, request);
@@ -105,15 +115,26 @@ test('an unknown gateway and an unknown device lead to their forms, filled in', 
     .getByRole('link', { name: `Register gateway ${stranger.gatewayId}` })
     .click();
   await hasField(stranger.gatewayId);
-  await page.goBack();
+  await page.getByLabel('Show tenant').selectOption(site.tenantId);
+  await page.getByRole('button', { name: 'Register gateway' }).click();
+  await page.getByRole('heading', { name: stranger.gatewayId }).waitFor();
+  await page.getByRole('link', { name: 'Live frames' }).click();
   await lines(page)
     .getByRole('link', { name: `Register device ${devEui}` })
     .click();
   await hasField(devEui);
   await hasField(joinEui);
+  await page.getByLabel('AppKey', { exact: true }).fill(appKey);
+  await page.getByRole('button', { name: 'Add device' }).click();
+  await page.getByRole('link', { name: 'Add another' }).waitFor();
+  const { device } = await world.node.call<Schema<'DeviceDetails'>>(
+    'GET',
+    `/api/devices/${devEui}`,
+  );
+  assert.deepEqual([device.applicationId, device.joinEui], [site.applicationId, joinEui]);
 });
 
-test('the list names a node that does not answer, until it answers again', async (world) => {
+testAlone('the list names a node that does not answer, until it answers again', async (world) => {
   const node = world.cluster.nodes[2];
   const page = await world.open('/frames');
   await page.getByText('Live', { exact: true }).waitFor();

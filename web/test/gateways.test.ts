@@ -1,11 +1,13 @@
 // Gateways by click: register, place, find, look into, edit beside another person, delete.
 import assert from 'node:assert/strict';
+import { test as unitTest } from 'node:test';
 import type { Schema } from '../src/api/client.ts';
 import { parsePosition, positionText } from '../src/gateways/location.ts';
 import {
   assertAccessible,
   HOSTILE_NAME,
   newGateway,
+  pushFrame,
   test,
   until,
   type World,
@@ -18,7 +20,7 @@ async function stored(world: World, gatewayId: string): Promise<Schema<'Gateway'
   return (await world.node.call<Schema<'GatewayDetails'>>('GET', path)).gateway;
 }
 
-test('a position is read in the usual spellings, and never guessed', async () => {
+unitTest('a position is read in the usual spellings, and never guessed', () => {
   const read = (text: string) => {
     const position = parsePosition(text);
     return position && positionText(position);
@@ -68,17 +70,23 @@ test('a gateway is added, connects, shows its frames and is deleted', async (wor
   const radio = world.radio([[gateway, second]], [device]);
   await page.getByText('Online', { exact: true }).waitFor();
   await radio.send(device);
-  const forwarded = async () => {
+  const line = page.getByRole('list', { name: 'Frames' }).getByRole('listitem');
+  await line
+    .filter({ hasText: device.name })
+    .getByText(/71 dBm/)
+    .waitFor();
+  // Further reports must not count the frame again.
+  await until('a report follows the one with the frame', async () => {
     const path = `/api/v1/gateways/${gateway.gatewayId}/stats`;
     const { reports } = await second.call<Schema<'GatewayStats'>>('GET', path);
-    return reports.reduce((sum, one) => sum + (one.rxForwarded ?? 0), 0);
-  };
-  await until('a status report counts the frame', async () => (await forwarded()) > 0);
+    return reports.slice(0, -1).some((one) => one.rxForwarded);
+  });
   radio.stop();
   await page.reload();
-  await page.getByText(device.name).first().waitFor();
   await page.getByRole('row', { name: second.name }).getByText('Reachable').waitFor();
-  await page.getByText(new RegExp(`^Frames forwarded\\s*${await forwarded()}$`)).waitFor();
+  const sent = radio.events.filter((one) => one.event === 'transmitted').length;
+  const forwarded = await page.getByText(/^Frames forwarded\s*\d+$/).textContent();
+  assert.equal(Number(forwarded?.replace(/\D/g, '')), sent);
   await assertAccessible(page);
 
   await page.getByRole('button', { name: 'Delete', exact: true }).click();
@@ -111,6 +119,7 @@ test('an edit of a gateway keeps what somebody else has saved meanwhile', async 
 test('a reader finds gateways by page, state, search and map, and changes none', async (world) => {
   const [site, other] = [await world.site(), await world.site()];
   const foreign = await other.gateway();
+  await pushFrame(world.node, foreign, '40fecaadde00010000000000');
   await Promise.all(Array.from({ length: 51 }, () => site.gateway()));
   const roof = await site.gateway({ name: 'roof', location: BERLIN });
   world.radio([roof]);
@@ -135,4 +144,8 @@ test('a reader finds gateways by page, state, search and map, and changes none',
 
   await page.goto(page.url().replace(roof.gatewayId, foreign.gatewayId));
   await page.getByText('Not found').waitFor();
+  await page.goto(`${world.node.url}#/gateways/new`);
+  await page.getByText('You may not change gateways').waitFor();
+  await page.goto(`${world.node.url}#/frames?gatewayId=${foreign.gatewayId}`);
+  await page.getByText('No recent frame fits these filters').waitFor();
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import type { Page } from 'playwright-core';
-import { assertAccessible, type TernNode, test, until } from './support/index.ts';
+import { assertAccessible, type TernNode, test, testAlone, until } from './support/index.ts';
 
 function hasSetAside(node: TernNode, why: string): boolean {
   return readdirSync(node.data).some((name) => name.startsWith(`data.${why}-`));
@@ -38,7 +38,7 @@ test('lorawan-server: the web admin adds a node, and removes it', async (world) 
   assert.ok(hasSetAside(other, 'removed'));
 });
 
-test('ejabberd: /admin/nodes/ lists the running and the stopped nodes', async (world) => {
+testAlone('ejabberd: /admin/nodes/ lists the running and the stopped nodes', async (world) => {
   const [, second, third] = world.cluster.nodes;
   const page = await world.open('admin/nodes/');
   const node = (list: string, { name }: TernNode) =>
@@ -56,6 +56,12 @@ async function submit(page: Page, form: string, button: string, name: string, ad
   await group.getByLabel('Name', { exact: true }).fill(name);
   if (address) await group.getByLabel('Network Interface').fill(address);
   await group.getByRole('button', { name: button, exact: true }).click();
+}
+
+/** Waits for a whole round of the terminal's reads. */
+async function twoPolls(page: Page): Promise<void> {
+  await page.waitForResponse('**/db/v1/cluster/');
+  await page.waitForResponse('**/db/v1/cluster/');
 }
 
 // cluster.md in krotik/eliasdb.
@@ -80,10 +86,25 @@ test('EliasDB: two instances join the first in the terminal, and one is ejected'
   const tile = page.getByRole('listitem').filter({ hasText: third.name });
   await tile.getByRole('link', { name: `${third.url}db/cluster.html` }).waitFor();
   await tile.getByText('Voter').waitFor();
+  await page.getByRole('heading', { name: 'Tern Cluster Terminal' }).waitFor();
+  await page.getByText(`Member ${first.name} · Network Interface ${first.peerAddress}`).waitFor();
+
+  const log = page.getByRole('log');
+  const oldest = () => log.getByRole('paragraph').first().textContent();
+  const uncleared = await oldest();
   await page.getByRole('button', { name: 'Clear' }).click();
+  await until('the log is cleared', async () => (await oldest()) !== uncleared);
+
+  await page.getByRole('button', { name: 'Live Log: On' }).click();
+  await twoPolls(page);
+  const frozen = await log.textContent();
   await third.kill();
   await tile.getByText('Failed', { exact: true }).waitFor();
-  await page.getByRole('log').getByText(third.name).first().waitFor();
+  await twoPolls(page);
+  assert.equal(await log.textContent(), frozen);
+  await page.getByRole('button', { name: 'Live Log: Off' }).click();
+  await until('the log goes on', async () => (await log.textContent()) !== frozen);
+  await log.getByText(third.name).first().waitFor();
 
   await page.getByRole('button', { name: 'Show Config Panel' }).click();
   await assertAccessible(page);
@@ -92,4 +113,14 @@ test('EliasDB: two instances join the first in the terminal, and one is ejected'
   await page.getByRole('button', { name: 'Remove the node' }).click();
   await page.getByText(`Member ${third.name} was ejected from the cluster`).waitFor();
   await tile.waitFor({ state: 'detached' });
+});
+
+test('EliasDB: the terminal refuses a second member of one name', async (world) => {
+  const twin = await world.spare({ 'node.name': world.cluster.nodes[1].name });
+  const page = await world.open('db/cluster.html', { node: twin });
+  await page.getByRole('button', { name: 'Show Config Panel' }).click();
+  await submit(page, 'Join a cluster', 'Join', 'n1', world.node.peerAddress);
+  await page.getByRole('alert').getByText('a member with the same name exists already').waitFor();
+  await page.getByRole('button', { name: 'Hide Config Panel' }).click();
+  await page.getByRole('group', { name: 'Join a cluster' }).waitFor({ state: 'detached' });
 });

@@ -98,6 +98,8 @@ test('a dropped file is corrected in its preview, imported, and exported', async
   assert.ok(!(await page.content()).includes(fresh.appKey));
   await assertAccessible(page);
   await page.getByLabel('Register devices without a key').check();
+  await button(page, 'Doubtful 1').click();
+  await page.getByRole('row', { name: /Line 4.*Without a key it can neither join/ }).waitFor();
   await button(page, 'Import 3 devices').waitFor();
   assert.equal(await countOf(world, site.applicationId), 1);
   await button(page, 'Import 3 devices').click();
@@ -129,7 +131,11 @@ test('an import whose answer is lost continues and doubles nothing', async (worl
   const postData = ['dev_eui,app_key', ...rows.slice(0, 100)].join('\n');
   await page.route(
     /import-file/,
-    (route) => route.fetch({ postData }).then(() => route.abort('connectionreset')),
+    async (route) => {
+      await route.fetch({ postData });
+      await page.getByRole('progressbar', { name: 'Sending the file…' }).waitFor();
+      await route.abort('connectionreset');
+    },
     { times: 1 },
   );
   await button(page, 'Import 300 devices').click();
@@ -137,6 +143,34 @@ test('an import whose answer is lost continues and doubles nothing', async (worl
   await button(page, 'Continue').click();
   await page.getByText('200 new, 100 here already').waitFor();
   assert.equal(await countOf(world, site.applicationId), 300);
+});
+
+test('the preview of 100,000 rows shows progress, counts all and lists few', async (world) => {
+  const site = await world.site();
+  const good = Array.from({ length: 2_000 }, () => newDevice()).map(
+    (d) => `${d.devEui},${d.appKey}`,
+  );
+  // A development build needs 20 s of CPU time to check as many good rows.
+  const damaged = Array.from({ length: 98_000 }, () => '7.0B3D5E+15,');
+  const page = await world.open('/devices/import', { user: await site.user('deviceAdmin') });
+  const steps = await page.evaluateHandle(() => {
+    const seen = new Set<string | undefined>();
+    const note = () =>
+      seen.add(document.querySelector('.import-verdict')?.textContent ?? undefined);
+    new MutationObserver(note).observe(document, {
+      childList: true,
+      characterData: true,
+      subtree: true,
+    });
+    return seen;
+  });
+  await drop(page, 'fleet.csv', ['dev_eui,app_key', ...damaged, ...good].join('\n'));
+  await page.getByText('2,000 new, 98,000 refused').waitFor();
+  assert.match(await steps.evaluate((seen) => [...seen].join()), /Checking: [\d,]+ of 2,000 rows/);
+  await page.getByText('10 of 98,000').waitFor();
+  await button(page, 'New 2,000').click();
+  await page.getByRole('row', { name: /^Line 98002 / }).waitFor();
+  assert.equal(await countOf(world, site.applicationId), 0);
 });
 
 test('a reader can export without keys, and neither add nor import', async (world) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Page } from 'playwright-core';
 import type { Schema } from '../src/api/client.ts';
-import { assertAccessible, HOSTILE_NAME, logInByClick, test } from './support/index.ts';
+import { assertAccessible, HOSTILE_NAME, logInByClick, test, testAlone } from './support/index.ts';
 
 const navigation = (page: Page) => page.getByRole('navigation', { name: 'Main' });
 
@@ -62,7 +62,7 @@ test('a login that ends while a form is open loses no typing', async (world) => 
   assert.equal(result.filter(({ name }) => name === HOSTILE_NAME).length, 1);
 });
 
-test('the page says when its node dies, and goes on when it is back', async (world) => {
+testAlone('the page says when its node dies, and goes on when it is back', async (world) => {
   const [first, , node] = world.cluster.nodes;
   const site = await world.site();
   const before = await site.gateway();
@@ -83,7 +83,7 @@ test('the page says when its node dies, and goes on when it is back', async (wor
   await banner.waitFor({ state: 'hidden' });
 });
 
-test('the page says when its node has lost its majority, and goes on', async (world) => {
+testAlone('the page says when its node has lost its majority, and goes on', async (world) => {
   const site = await world.site();
   const gateway = await site.gateway();
   const page = await world.open('/');

@@ -12,6 +12,7 @@ import {
   newDevice,
   newGateway,
   test,
+  testAlone,
   until,
 } from './support/index.ts';
 
@@ -76,7 +77,11 @@ test('the overview names each problem, and its button leads to the remedy', asyn
   const hasty = await world.node.call<Schema<'Created'>>('POST', '/api/device-profiles', {
     deviceProfile,
   });
-  const [gateway, absent] = [await site.gateway(), await site.gateway({ name: HOSTILE_NAME })];
+  const location = { latitude: 52.52, longitude: 13.405 };
+  const [gateway, absent] = [
+    await site.gateway({ location }),
+    await site.gateway({ name: HOSTILE_NAME }),
+  ];
   const silent = await site.activeDevice({ deviceProfileId: hasty.id });
   const wrongKey: Device = { ...(await site.device()), appKey: '00'.repeat(16) };
   const stranger = newDevice();
@@ -90,6 +95,11 @@ test('the overview names each problem, and its button leads to the remedy', asyn
   await page.getByRole('list', { name: 'Silent devices' }).getByText(silent.name).waitFor();
   await page.getByRole('link', { name: /^Gateways online 1 of 2/ }).waitFor();
   await page.getByRole('link', { name: /^Frames per minute \d+ 3 in the last hour/ }).waitFor();
+  await page.getByRole('img', { name: 'Frames per minute in the last hour' }).waitFor();
+  await page.getByRole('region', { name: 'Map of the gateways' }).waitFor();
+  await page.getByText('1 online', { exact: true }).waitFor();
+  const listed = page.getByRole('list', { name: 'Gateways' }).getByRole('link');
+  assert.deepEqual(await listed.allInnerTexts(), [absent.name, gateway.name]);
   assert.equal(await page.getByRole('heading', { name: 'Cluster' }).count(), 0);
   await assertAccessible(page);
 
@@ -115,7 +125,7 @@ test('the overview names each problem, and its button leads to the remedy', asyn
   await assertAccessible(read);
 });
 
-test('the overview tells an administrator of a lost node, before all else', async (world) => {
+testAlone('the overview tells an administrator of a lost node first', async (world) => {
   const site = await world.site();
   const [gateway, device] = [await site.gateway(), await site.activeDevice()];
   const lost = world.cluster.nodes[2];

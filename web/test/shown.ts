@@ -24,9 +24,15 @@ export function heading(page: Page, name: string): Promise<void> {
   return page.getByRole('heading', { name, exact: true, level: 1 }).waitFor();
 }
 
+/** Opens the dialog of an action, which must show its command line. */
 export async function openDialog(page: Page, name: string): Promise<Locator> {
   await button(page, name).click();
-  return page.getByRole('dialog');
+  const dialog = page.getByRole('dialog');
+  await dialog
+    .locator('.command pre')
+    .filter({ hasText: /\b(tern|curl) / })
+    .waitFor();
+  return dialog;
 }
 
 /** Presses a dialog's button, and waits until the dialog has closed. */

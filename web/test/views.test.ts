@@ -18,3 +18,26 @@ test('every view fits a phone, passes axe-core, and keeps names as text', async 
   assert.deepEqual(flaws, []);
   assert.ok(views > 25, `only ${views} views were found`);
 });
+
+test('the keyboard reaches the content, a dialog and the dark theme', async (world) => {
+  const site = await world.site();
+  const page = await world.open('/applications', { user: await site.user('admin') });
+  const focused = (name: string) => page.getByRole('button', { name }).and(page.locator(':focus'));
+  await page.getByRole('link', { name: site.applicationName, exact: true }).waitFor();
+  await page.keyboard.press('Tab');
+  await focused('Skip to the content').waitFor();
+  await page.keyboard.press('Enter');
+  await page.keyboard.press('Tab');
+  await focused('Add application').waitFor();
+  await page.keyboard.press('Enter');
+  await page.getByRole('dialog').locator('input:focus').waitFor();
+  await page.keyboard.press('Escape');
+  await focused('Add application').waitFor();
+
+  const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const light = await background();
+  await page.getByRole('button', { name: 'Dark theme' }).press('Enter');
+  await page.reload();
+  await page.getByRole('button', { name: 'Light theme' }).waitFor();
+  assert.notEqual(await background(), light);
+});

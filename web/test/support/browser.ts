@@ -1,12 +1,15 @@
 // Chromium, and the checks that apply to every page that a test opens.
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
-import axe from 'axe-core';
+import type axe from 'axe-core';
 import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
 import { PATIENCE_MS, SOURCES } from './env.ts';
 
-const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
+/** The first is Chromium without windows and toolbars, and takes half the CPU time. */
+const NAMES = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'];
+const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const WIDE = { width: 1280, height: 800 };
 const NARROW = { width: 390, height: 844 };
 
@@ -96,9 +99,9 @@ async function serveSources(context: BrowserContext, url: string, files: Map<str
 
 /** Returns the serious and critical violations that axe-core finds in what the page shows now. */
 export async function violations(page: Page): Promise<string[]> {
-  await page.evaluate(`if (!window.axe) { ${axe.source} }`);
-  const found = await page.evaluate<axe.AxeResults>(`axe.run({ resultTypes: ['violations'] })`);
-  return found.violations
+  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(`${AXE}\n;null`);
+  const run = `axe.run({ resultTypes: ['violations'] }).then((all) => all.violations)`;
+  return (await page.evaluate<axe.Result[]>(run))
     .filter(({ impact }) => impact === 'serious' || impact === 'critical')
     .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html}: ${node.failureSummary}`));
 }

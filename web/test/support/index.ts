@@ -6,4 +6,4 @@ export type { TernNode } from './node.ts';
 export { pushFrame, type Radio } from './radio.ts';
 export type { Site } from './site.ts';
 export { type Device, type Gateway, HOSTILE_NAME, newDevice, newGateway } from './site.ts';
-export { test, type World } from './world.ts';
+export { test, testAlone, type World } from './world.ts';

@@ -14,13 +14,13 @@ import { BINARY, plainEnvironment, until } from './env.ts';
 const COOKIE = 'aWm4Qz81LpYx7Kc2vTn0Rj5sEd9Hb3Gf6UoX1ZqMtW0';
 /** Above Linux's range for outgoing connections, so a stopped node finds its ports free again. */
 const FIRST_PORT = 61_000;
-const PORTS_EACH = 5;
-const BLOCKS = 900;
+const PORTS_EACH = 6;
+const BLOCKS = 750;
 
 export type Settings = Readonly<Record<string, string>>;
 export type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';
 
-/** Reserves the ports `first + 1` to `first + 4` by listening on `first`. */
+/** Reserves the ports `first + 1` to `first + 5` by listening on `first`. */
 export async function reservePorts(): Promise<{ first: number; lock: Server }> {
   return until('free ports', async () => {
     const first = FIRST_PORT + randomInt(BLOCKS) * PORTS_EACH;
@@ -42,20 +42,27 @@ export class TernNode {
   readonly name: string;
   /** Like `http://127.0.0.1:61001/`. */
   readonly url: string;
-  readonly ports: Readonly<Record<'http' | 'udp' | 'mqtt' | 'peers', number>>;
-  /** The address for other nodes, like `127.0.0.1:61004`. */
+  readonly ports: Readonly<Record<'http' | 'udp' | 'mqtt' | 'peers' | 'relay', number>>;
+  /** The address on which it listens for other nodes, like `127.0.0.1:61004`. */
   readonly peerAddress: string;
   readonly folder = mkdtempSync(join(tmpdir(), 'tern-web-'));
   readonly data = join(this.folder, 'data');
+  /** A change holds from the next start. */
+  readonly settings: Record<string, string>;
   /** What the process has printed. */
   log = '';
   private child: ChildProcess | undefined;
-  private readonly settings: Settings;
   private readonly lock: Server;
 
   private constructor(short: string, first: number, lock: Server, settings: Settings) {
     this.name = `${short}@127.0.0.1`;
-    this.ports = { http: first + 1, udp: first + 2, mqtt: first + 3, peers: first + 4 };
+    this.ports = {
+      http: first + 1,
+      udp: first + 2,
+      mqtt: first + 3,
+      peers: first + 4,
+      relay: first + 5,
+    };
     this.url = `http://127.0.0.1:${this.ports.http}/`;
     this.peerAddress = `127.0.0.1:${this.ports.peers}`;
     this.lock = lock;
@@ -80,6 +87,10 @@ export class TernNode {
   static async prepare(short: string, settings: Settings = {}): Promise<TernNode> {
     const { first, lock } = await reservePorts();
     return new TernNode(short, first, lock, settings);
+  }
+
+  get pid(): number | undefined {
+    return this.child?.pid;
   }
 
   get isRunning(): boolean {
@@ -122,7 +133,7 @@ export class TernNode {
     return this.end('SIGTERM');
   }
 
-  /** Suspends the process. To the other nodes it is cut off: its connections fall silent. */
+  /** Suspends the process, like a machine that hangs. */
   pause(): void {
     this.child?.kill('SIGSTOP');
   }

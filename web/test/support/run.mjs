@@ -12,7 +12,9 @@ import { build } from 'esbuild';
 const web = fileURLToPath(new URL('../..', import.meta.url));
 const options = { sources: { type: 'boolean' }, name: { type: 'string' } };
 const { values, positionals } = parseArgs({ options, allowPositionals: true });
-const all = (await readdir(join(web, 'test'))).filter((file) => file.endsWith('.test.ts')).sort();
+const files = (await readdir(join(web, 'test'))).filter((file) => file.endsWith('.test.ts'));
+// views.test.ts has the longest test, which must not be left to run last and alone.
+const all = files.sort().reverse();
 const chosen = positionals.map((file) => (file.endsWith('.ts') ? file : `${file}.test.ts`));
 
 process.env.WEB_TEST_FOLDER = web;

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { test as nodeTest } from 'node:test';
-import type { Browser, BrowserContext, Page } from 'playwright-core';
+import { describe, it } from 'node:test';
+import type { Browser, BrowserContext, Cookie, Page } from 'playwright-core';
 import { type Look, launch, newContext } from './browser.ts';
 import { Cluster, type Login } from './cluster.ts';
 import { TARGET } from './env.ts';
@@ -13,11 +13,19 @@ import { type Placed, Radio } from './radio.ts';
 import { type Device, type Gateway, Site } from './site.ts';
 
 const TEST_MAX_MS = 180_000;
+/** A test waits for about half of its time, so three keep two cores busy. */
+const CONCURRENT_TESTS = 3;
+
+/** The administrator logs in once on each cluster, because a password hash costs CPU time. */
+const adminCookies = new WeakMap<Login, Cookie[]>();
 
 export interface OpenOptions extends Look {
   /** The node that serves the page; by default the first. */
   node?: TernNode;
-  /** By default the administrator. With `null` the page opens on its login form. */
+  /**
+   * By default the administrator, whose login all tests share: none may log it out. With `null` the
+   * page opens on its login form.
+   */
   user?: Login | null;
   /** The address of the server's root, if a proxy stands before the node. */
   root?: string;
@@ -50,10 +58,15 @@ export class World {
     const { user = this.adminOf(node) } = options;
     const context = await newContext(this.browser, root, options, this.faults);
     this.contexts.push(context);
-    if (user) {
+    const isShared = user === this.cluster.admin && root === node.url;
+    const cookies = isShared && adminCookies.get(user);
+    if (cookies) {
+      await context.addCookies(cookies);
+    } else if (user) {
       const request = { data: user, headers: { 'X-Requested-With': 'tern' } };
       const response = await context.request.post(`${root}api/v1/session`, request);
       assert.ok(response.ok(), `login of ${user.email}: ${await response.text()}`);
+      if (isShared) adminCookies.set(user, await context.cookies());
     }
     const page = await context.newPage();
     await page.goto(path.startsWith('/') ? `${root}#${path}` : `${root}${path}`);
@@ -108,6 +121,7 @@ export class World {
   }
 
   private adminOf(node: TernNode): Login {
+    if (!this.spares.includes(node)) return this.cluster.admin;
     try {
       return { email: 'admin', password: node.firstPassword };
     } catch {
@@ -117,14 +131,23 @@ export class World {
   }
 }
 
-let browser: Browser | undefined;
-let cluster: Cluster | undefined;
+type Body = (world: World) => Promise<void>;
+interface Declared {
+  name: string;
+  body: Body;
+  timeout: number;
+  isConcurrent: boolean;
+}
+
+let browser: Promise<Browser> | undefined;
+let cluster: Promise<Cluster> | undefined;
+const declared: Declared[] = [];
 let testsLeft = 0;
 
-async function run(name: string, body: (world: World) => Promise<void>): Promise<void> {
-  browser ??= await launch();
-  cluster ??= await Cluster.start();
-  const world = new World(cluster, browser);
+async function run({ name, body, isConcurrent }: Declared): Promise<void> {
+  browser ??= launch();
+  cluster ??= Cluster.start({ canBeCut: true });
+  const world = new World(...(await Promise.all([cluster, browser])));
   try {
     await body(world);
     assert.deepEqual([...world.faults], []);
@@ -133,23 +156,49 @@ async function run(name: string, body: (world: World) => Promise<void>): Promise
     throw error;
   } finally {
     const isUsable = await world.close().catch((error) => console.error(error));
+    assert.ok(isUsable || !isConcurrent, 'a concurrent test must leave the cluster as it is');
     if (!isUsable) {
-      cluster.discard();
+      world.cluster.discard();
       cluster = undefined;
     }
   }
 }
 
-/** Declares a test. Tests run one after the other, and the last one ends cluster and browser. */
-export function test(name: string, body: (world: World) => Promise<void>, timeout = TEST_MAX_MS) {
-  if (!name.includes(process.env.WEB_TEST_NAME ?? '')) return;
-  testsLeft += 1;
-  nodeTest(name, { timeout }, async () => {
-    await run(name, body).finally(async () => {
+/** The last test ends cluster and browser. */
+function register(one: Declared): void {
+  it(one.name, { timeout: one.timeout }, () =>
+    run(one).finally(async () => {
       testsLeft -= 1;
       if (testsLeft > 0) return;
-      cluster?.discard();
-      await browser?.close();
-    });
+      const ends = [cluster?.then((up) => up.discard()), browser?.then((up) => up.close())];
+      await Promise.allSettled(ends);
+    }),
+  );
+}
+
+function registerAll(): void {
+  const all = declared.splice(0);
+  describe('side by side', { concurrency: CONCURRENT_TESTS }, () => {
+    for (const one of all) if (one.isConcurrent) register(one);
   });
+  describe('one at a time', { concurrency: 1 }, () => {
+    for (const one of all) if (!one.isConcurrent) register(one);
+  });
+}
+
+function declare(one: Declared): void {
+  if (!one.name.includes(process.env.WEB_TEST_NAME ?? '')) return;
+  testsLeft += 1;
+  // By then all files have declared their tests.
+  if (declared.push(one) === 1) queueMicrotask(registerAll);
+}
+
+/** Declares a test that runs beside others. It must not rely on anything outside its tenants. */
+export function test(name: string, body: Body): void {
+  declare({ name, body, timeout: TEST_MAX_MS, isConcurrent: true });
+}
+
+/** Declares a test that has the cluster to itself, and may break it. */
+export function testAlone(name: string, body: Body, timeout = TEST_MAX_MS): void {
+  declare({ name, body, timeout, isConcurrent: false });
 }
