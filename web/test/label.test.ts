@@ -32,6 +32,8 @@ test('named values are found in any spelling', () => {
     `APP KEY ${appKey.toUpperCase()} DEV EUI ${devEui} JOIN EUI ${joinEui} 868 MHz`,
     `Device EUI\n${bytes(devEui, '-')}\nApplication EUI\n${bytes(joinEui, ':')}\nKey\n${appKey}`,
     `AT+DEUI?\r\n+ID: DevEui, ${bytes(devEui, ' ')}\r\nAT+APPEUI=${joinEui}\r\nAT+APPKEY=${appKey}`,
+    `AT+DEUI=${bytes(devEui, ' ')}\nAppEUI MSB: ${joinEui}\n<b>AppKey</b>: \x1b[32m${appKey}\x1b[0m`,
+    JSON.stringify({ ids: { dev_eui: devEui, join_eui: joinEui }, keys: { app_key: appKey } }),
     JSON.stringify({ dev_eui: devEui, join_eui: joinEui, app_key: appKey }),
     `DevEUI：\u200e${devEui};AppEUI (MSB)=0x${joinEui};AppKey=${appKey.replace(/.{8}/g, '$& ')}`,
     `DevEUI (LSB): 341200D07ED5B370\nAppEUI ${joinEui}\nGenAppKey ${'1'.repeat(32)}\n${appKey}`,
@@ -39,6 +41,22 @@ test('named values are found in any spelling', () => {
     const wanted = { values: { devEui, joinEui, appKey }, doubts: [], hasArray: false };
     assert.deepEqual(parseLabel(text), wanted, text);
   }
+});
+
+test('a row below its headings is read by column, and two EUIs never pass for a key', () => {
+  const [head, row] = [
+    ['DevEUI', 'AppEUI', 'Model', 'AppKey'],
+    [devEui, joinEui, 'LHT65', appKey],
+  ];
+  const markdown = `| ${head.join(' | ')} |\n|---|---|---|---|\n| ${row.join(' | ')} |`;
+  const tables = ['\t', ',', ';', '  '].map((gap) => `${head.join(gap)}\r\n${row.join(gap)}\r\n`);
+  for (const text of [...tables, markdown]) {
+    const wanted = { values: { devEui, joinEui, appKey }, doubts: [], hasArray: false };
+    assert.deepEqual(parseLabel(text), wanted, text);
+  }
+  assert.deepEqual(parseLabel(`${devEui}:${joinEui}`).values, { devEui, joinEui });
+  const ragged = parseLabel(`Dev EUI App EUI App Key\n${devEui} ${joinEui} ${appKey}`);
+  assert.match(ragged.doubts.join(), /like two EUIs/);
 });
 
 test('a serial number of 16 digits is no EUI', () => {

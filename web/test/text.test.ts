@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { commandOf, option, tagOptions } from '../src/manage/commands.ts';
 import { curl, quote, tern } from '../src/text/command.ts';
 import { count, dateAndTime, duration, number, sentence, size } from '../src/text/format.ts';
-import { asText, base64OfHex, hexOfBase64, parseHex } from '../src/text/hex.ts';
+import { asText, base64OfHex, hexOfBase64, parseHex, parsePayload } from '../src/text/hex.ts';
 import { changedFields, merge } from '../src/text/merge.ts';
 
 /** The arguments that `shell` makes of a line that calls `tern` or `curl`. */
@@ -106,6 +106,12 @@ test('text that is not the wanted bytes is refused', () => {
 test('a payload is shown as text only if all of it is printable', () => {
   assert.equal(asText(btoa('21.5 C')), ' “21.5 C”');
   for (const other of ['', 'ab', '21.5\n', 'caf\xe9']) assert.equal(asText(btoa(other)), '');
+});
+
+test('a payload with half bytes is refused, and not joined', () => {
+  for (const text of ['1 2 3 4', '012 3', '0x123'])
+    assert.equal(parsePayload(text), undefined, text);
+  for (const text of ['01 02', '0102', '0x1, 0x2']) assert.equal(parsePayload(text), '0102', text);
 });
 
 test('all bytes go from hexadecimal to base64 and back', () => {

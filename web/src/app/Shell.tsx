@@ -24,6 +24,7 @@ import { Button, type Icon, Name, Select, toast } from '../ui/index.ts';
 import { Banner } from './Banner.tsx';
 import { Logo } from './Logo.tsx';
 import { address } from './router.ts';
+import { restoreScroll } from './scroll.ts';
 import { chooseTenant, isAdmin, logOut, may, profile, tenantId, tenants } from './session.ts';
 import { isDark, toggleTheme } from './theme.ts';
 
@@ -104,7 +105,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
     if (shownPath.current === path) return;
     shownPath.current = path;
     setOpenAt(undefined);
-    scrollTo(0, 0);
+    restoreScroll();
     if (!main.current?.contains(document.activeElement))
       main.current?.focus({ preventScroll: true });
   }, [path]);

@@ -13,6 +13,13 @@ export function parseHex(text: string, bytes?: number): string | undefined {
   return fits && /^([0-9a-f]{2})*$/.test(digits) ? digits : undefined;
 }
 
+/** Like `parseHex`, but without a length to go by, `1 2 3 4` could be two bytes or four. */
+export function parsePayload(text: string): string | undefined {
+  const groups = text.normalize('NFKC').match(/\w+/g) ?? [];
+  const isOdd = (group: string) => group.length % 2 === 1 && !/^0x.$/i.test(group);
+  return groups.some(isOdd) ? undefined : parseHex(text);
+}
+
 export function hexOfBase64(base64: string): string {
   return [...atob(base64)].map((byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join('');
 }

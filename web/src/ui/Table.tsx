@@ -118,7 +118,10 @@ export function Pager({ total }: { total: number }) {
     if (page > last) setQuery({ page: last });
   }, [page, last]);
   if (last === 1) return null;
-  const turn = (to: number) => () => setQuery({ page: to });
+  const turn = (to: number) => () => {
+    setQuery({ page: to });
+    scrollTo(0, 0);
+  };
   const [from, to] = [(page - 1) * PAGE_SIZE + 1, Math.min(page * PAGE_SIZE, total)].map(number);
   return (
     <div class="pager">

@@ -45,12 +45,12 @@ const LENGTH_MAX = 20_000;
 const NAMES: readonly (readonly [HexField | 'name' | 'other', string])[] = [
   ['other', '(?:gen|mc) (?:app|nwk) s? key|gateway (?:eui|id)|imei'],
   ['joinEui', '(?:join|app(?:lication)?) eui'],
-  ['devEui', '(?:dev(?:ice)? )?eui'],
+  ['devEui', '(?:d(?:ev(?:ice)?)? )?eui'],
   ['appSKey', 'app(?:lication)? s(?:ession)? key'],
   ['nwkSKey', '(?:nwk|net(?:work)?) s(?:ession)? key'],
   ['nwkKey', '(?:nwk|network) key'],
   ['appKey', '(?:app(?:lication)? )?key'],
-  ['devAddr', 'dev(?:ice)? addr(?:ess)?'],
+  ['devAddr', 'd(?:ev(?:ice)?)? addr(?:ess)?'],
   ['name', 's/?n|serial(?: (?:number|no))?'],
 ];
 const GROUPS = NAMES.map(([, name]) => `(${name.replaceAll(' ', '[ _.-]?')})`);
@@ -92,7 +92,7 @@ function readQrCode(code: string, label: Label): void {
 /** Returns the digits at the beginning of the text behind a name. */
 function valueIn(text: string, bytes: number): string | undefined {
   const array = /^[^\n]*?\s*\{([^}]*)\}/.exec(text)?.[1];
-  const bare = text.replace(/\([^)]*\)|\[\d*\]/g, ' ').replace(/^[^\p{L}\p{N}]+/u, '');
+  const bare = text.replace(/\([^)]*\)|\[\d*\]|\b[ml]sb\b/gi, ' ').replace(/^[^\p{L}\p{N}]+/u, '');
   const words = (array ?? bare.split(/[\n;|]/)[0] ?? '').match(/[\p{L}\p{N}]+/gu) ?? [];
   let digits = '';
   for (const [at, word] of words.entries()) {
@@ -119,10 +119,15 @@ function readNamed(text: string, label: Label): string {
       field === 'name' ? /^[\s:=.#"]*([\w-]+)/.exec(behind)?.[1] : valueIn(behind, BYTES[field]);
     if (!value) continue;
     const isEui = field === 'devEui' || field === 'joinEui';
-    const isBackwards = field !== 'name' && /^\s*\((lsb|little)/i.test(behind);
+    const isBackwards = field !== 'name' && /^\s*\(?(lsb|little)/i.test(behind);
     const meant = isBackwards && value.length % 2 === 0 ? reversed(value) : value;
-    label.hasArray ||= isEui && !isBackwards && behind.includes('{');
+    label.hasArray ||= isEui && !isBackwards && /\{\s*0x/i.test(behind);
     label.values[field] ??= meant;
+    if (meant.length === 32 && /\b[0-9a-f]{16}\W+[0-9a-f]{16}\b/i.test(behind.slice(0, 50))) {
+      label.doubts.push(
+        `The ${TITLES[field]} is written like two EUIs. Compare it with the label.`,
+      );
+    }
     if (label.values[field] !== meant) {
       label.doubts.push(`The text has more than one ${TITLES[field]}. The first is taken.`);
     }
@@ -134,7 +139,7 @@ function readNamed(text: string, label: Label): string {
 function readUnnamed(text: string, label: Label): void {
   const found = text.split(/[\n;|\t]/).flatMap((line) => {
     // Eight words of two digits are one EUI, but two words of 16 digits are no key.
-    const words = line.split(/[\s,]+/).flatMap((word) => parseHex(word) ?? []);
+    const words = line.split(/[\s,]+|(?<=\w{16})[:-]/).flatMap((word) => parseHex(word) ?? []);
     const long = words.filter((word) => word.length >= 16);
     return long.length > 0 ? long : (parseHex(line) ?? []);
   });
@@ -156,16 +161,31 @@ function readUnnamed(text: string, label: Label): void {
   if (keys.length > 1) label.doubts.push('Several keys have no names, so none of them is taken.');
 }
 
+/** Rewrites rows below a line of names, as a spreadsheet copies them, as a name and a value a line. */
+function withoutTable(text: string): string {
+  const [head = '', ...rows] = text.split('\n').filter((line) => /[\p{L}\p{N}]/u.test(line));
+  if ([...head.matchAll(ANY_NAME)].length < 2 || /[0-9a-f]{8}/i.test(head)) return text;
+  const separator = ['\t', '|', ';', ','].find((one) => head.includes(one));
+  const cells = (line: string) => (separator ? line.split(separator) : line.trim().split(/ +/));
+  const names = cells(head);
+  if (rows.length === 0 || rows.some((row) => cells(row).length !== names.length)) return text;
+  const named = (cell: string, at: number) =>
+    names[at]?.match(ANY_NAME) ? `${names[at]}: ${cell}` : [];
+  return rows.flatMap((row) => cells(row).flatMap(named)).join('\n');
+}
+
 export function parseLabel(pasted: string): Label {
   const label: Label = { values: {}, doubts: [], hasArray: false };
   if (pasted.length > LENGTH_MAX) {
     return { ...label, doubts: ['This is too long for a label. Import a list as a file.'] };
   }
-  const plain = pasted
+  const clean = pasted
     .normalize('NFKC')
-    .replace(/\p{Cf}/gu, '')
+    // Invisible marks, a terminal's colours, and tags of HTML.
+    .replace(/\p{Cf}|\p{Cc}\[[\d;]*m|<\/?[a-z]{1,6}>/giu, '')
     .replace(/\beui-(?=[0-9a-f]{16}\b)/gi, '')
     .replace(/\r\n?/g, '\n');
+  const plain = withoutTable(clean);
   const [code] = /\bLW:\w\w:\S+/i.exec(plain) ?? [];
   if (code) readQrCode(code, label);
   readUnnamed(readNamed(code ? plain.replace(code, '\n') : plain, label), label);
