@@ -17,10 +17,10 @@ FUZZ_TARGETS := phy_payload mac_commands semtech_udp mqtt_packet commands device
 SIM := target/madsim/sim/sim
 
 .PHONY: help demo deb test quick explore soak lint bench fuzz cases setup sim-test sim-bench unit busy doc \
-  nodejs web-dev web-test screenshots
+  nodejs web-dev web-test web-bench screenshots
 
 # With this, a page that cannot be bundled fails the build (src/server/build.rs).
-demo deb test quick lint doc unit web-test screenshots: export REQUIRE_WEB_PAGE := 1
+demo deb test quick lint doc unit web-test web-bench screenshots: export REQUIRE_WEB_PAGE := 1
 
 help: ## these lines
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
@@ -70,6 +70,12 @@ web-dev: nodejs ## the web page from its sources, in front of a running node (NO
 web-test: setup ## the browser tests, all or those of PART=login
 	cargo test --locked -p tern --no-run
 	deploy/web.sh test $(PART)
+
+web-bench: busy setup ## the web page with 100,000 devices: 20 minutes, or PART=views, live or answers
+ifndef WEB_TEST_BINARY
+	cargo build --locked --release -p tern
+endif
+	WEB_TEST_BINARY=$(or $(WEB_TEST_BINARY),$(or $(CARGO_TARGET_DIR),target)/release/tern) deploy/web.sh bench
 
 screenshots: setup ## every view of the web page into target/screenshots, a few into docs/images
 	cargo test --locked -p tern --no-run
