@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use api::http::{HttpMethod, Params, ResponseFormat, Route};
@@ -54,6 +55,8 @@ pub(super) struct App {
     /// How long a WebSocket can be idle before the server sends a ping.
     pub(super) ping_every: Duration,
     pub(super) page: Page,
+    /// Whether the last read was answered without a quorum.
+    pub(super) reads_locally: AtomicBool,
 }
 
 impl App {
@@ -68,6 +71,7 @@ impl App {
             body_time_max,
             ping_every,
             page: settings.page.clone(),
+            reads_locally: AtomicBool::new(false),
         })
     }
 
@@ -296,18 +300,13 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
     }
     let next = request.operation.timeout_response();
     let limit = if next.is_some() { WAIT_TIME_MAX } else { CALL_TIME_MAX };
-    let again = stale::ReadRequest::of(&request);
-    let called = app.node.call(request.credentials, request.operation);
-    let result = match tokio::time::timeout(limit, called).await {
+    let called = stale::call(app, request.credentials, request.operation);
+    let (result, is_stale) = match tokio::time::timeout(limit, called).await {
         Ok(result) => result,
         Err(_) => match next {
             Some(page) => return json_response(StatusCode::OK, page.to_string().into_bytes()),
-            None => Err(ApiError::UnknownOutcome),
+            None => (Err(ApiError::UnknownOutcome), false),
         },
-    };
-    let (result, is_stale) = match (result, again) {
-        (Err(error), Some(again)) => again.respond(&app.node, error).await,
-        (result, _) => (result, false),
     };
     let mut response = response_to(app, route, result, request.is_https);
     // Also after an error: without a quorum, a logout at least holds in this browser.

@@ -3,12 +3,13 @@
 //! stale. A node that is cut off from its cluster is exactly the node that an operator needs to
 //! inspect, so stale data is better than an error.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use clock::WallTime;
 
-use super::handler::ApiRequest;
+use super::handler::App;
 use crate::node_handle::{CallResult, NodeHandle};
 
 /// How long a read request waits for a quorum before falling back to the node's local state, which
@@ -17,46 +18,39 @@ const QUORUM_WAIT: Duration = Duration::from_secs(3);
 /// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A read-only request that the node can serve from its local state.
-pub(super) struct ReadRequest {
+/// Calls the node. A read is retried until the node has a quorum or [`QUORUM_WAIT`] has elapsed.
+///
+/// * Returns the response, and a flag that is `true` if the response might be stale.
+pub(super) async fn call(
+    app: &App,
     credentials: Credentials,
     operation: Operation,
-    since: Instant,
-}
-
-impl ReadRequest {
-    /// Copies a read-only request so that it can be retried. Returns `None` for any other request.
-    pub(super) fn of(request: &ApiRequest) -> Option<Self> {
-        request.operation.kind().allows_stale().then(|| Self {
-            credentials: request.credentials.clone(),
-            operation: request.operation.clone(),
-            since: Instant::now(),
-        })
+) -> (CallResult, bool) {
+    let node = &app.node;
+    if !operation.kind().allows_stale() {
+        return (node.call(credentials, operation).await, false);
     }
-
-    /// Retries the request until the node has a quorum or [`QUORUM_WAIT`] has elapsed.
-    ///
-    /// * `error`: the error that the first attempt returned.
-    /// * Returns the response, and a flag that is `true` if the response might be stale.
-    pub(super) async fn respond(self, node: &NodeHandle, error: ApiError) -> (CallResult, bool) {
-        let Self { credentials, operation, since } = self;
-        let mut error = error;
-        let timeout = if is_long_cut_off(node).await { Duration::ZERO } else { QUORUM_WAIT };
-        while lacks_majority(&error) {
-            if since.elapsed() >= timeout {
-                let local = Operation::Locally(Box::new(operation));
-                return match node.call(credentials, local).await {
-                    Err(ApiError::Unavailable(_)) => (Err(error), false),
-                    response => (response, true),
-                };
-            }
-            tokio::time::sleep(PAUSE).await;
-            match node.call(credentials.clone(), operation.clone()).await {
-                Err(again) => error = again,
-                response => return (response, false),
+    let since = Instant::now();
+    // A read barrier takes up to 2 s to fail. Only the first reads of an outage wait for it.
+    let mut is_cut_off = app.reads_locally.load(Ordering::Relaxed) && is_long_cut_off(node).await;
+    let mut error = ApiError::Unavailable(Unavailable::NoQuorum);
+    while !is_cut_off {
+        match node.call(credentials.clone(), operation.clone()).await {
+            Err(again) if lacks_majority(&again) => error = again,
+            response => {
+                app.reads_locally.store(false, Ordering::Relaxed);
+                return (response, false);
             }
         }
-        (Err(error), false)
+        is_cut_off = since.elapsed() >= QUORUM_WAIT || is_long_cut_off(node).await;
+        if !is_cut_off {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    app.reads_locally.store(true, Ordering::Relaxed);
+    match node.call(credentials, Operation::Locally(Box::new(operation))).await {
+        Err(ApiError::Unavailable(_)) => (Err(error), false),
+        response => (response, true),
     }
 }
 
