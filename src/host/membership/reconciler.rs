@@ -136,7 +136,7 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
             // A failed membership change is retried, but only the first attempt prints a log
             // message.
             if tried != Some(step) {
-                tracing::info!(?step, "membership");
+                tracing::info!("membership: {}", in_words(step, &peers));
             }
             execute(&world, &peers, &context, step).await;
         }
@@ -180,6 +180,28 @@ fn view_of<W: World>(
     }
 }
 
+/// Says for the log what a step does.
+fn in_words<W: World>(step: Step, peers: &Peers<W>) -> String {
+    let contacts = peers.contacts();
+    let name = |id: u64| match contacts.iter().find(|one| one.raft_id == id) {
+        Some(contact) => format!("{} (raft id {id})", contact.name),
+        None => format!("raft id {id}"),
+    };
+    match step {
+        Step::AddLearner(id) => format!("{} begins to copy the log", name(id)),
+        Step::Forget(id) => format!("{} is no member, and no longer gets the log", name(id)),
+        Step::RemoveLearner(id) => format!("{} no longer gets the log", name(id)),
+        Step::Promote { add, remove: None } => format!("{} gets a vote", name(add)),
+        Step::Promote { add, remove: Some(old) } => {
+            format!("{} gets the vote of {}", name(add), name(old))
+        }
+        Step::RemoveVoter(id) => format!("{} loses its vote", name(id)),
+        Step::TransferLeadership { to } => format!("{} is asked to lead", name(to)),
+        Step::MarkUp(id) => format!("{} is up", name(id)),
+        Step::Revoke(id) => format!("{} is removed", name(id)),
+    }
+}
+
 async fn execute<W: World>(world: &W, peers: &Peers<W>, context: &MemberContext<W>, step: Step) {
     let consensus = &context.consensus;
     let done = match step {
@@ -195,8 +217,9 @@ async fn execute<W: World>(world: &W, peers: &Peers<W>, context: &MemberContext<
         Step::Revoke(id) => set(world, context, id, MemberStatus::Revoked).await,
     };
     if let Err(why) = done {
+        let words = in_words(step, peers);
         peers.note(format!("{step:?}"), |count| {
-            tracing::warn!(?step, reason = %why, count, "membership step not done");
+            tracing::warn!(step = words, reason = %why, count, "membership step not done");
         });
     }
 }
