@@ -27,9 +27,8 @@ function remember(cluster: Cluster): void {
   lastReports = new Map(known);
 }
 
-/** Sorts the members by name. A cut-off leader still calls itself so, but leads nobody. */
-function forDisplay(cluster: Cluster): Cluster {
-  const members = cluster.members.map((one) => ({ ...one, leads: one.leads && cluster.quorum }));
+function sortedByName(cluster: Cluster): Cluster {
+  const members = [...cluster.members];
   members.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
   return { ...cluster, members };
 }
@@ -39,7 +38,7 @@ export function useCluster(): QueryState<Cluster> {
     const result = await api.GET('/api/v1/cluster/members', { signal });
     if (!result.data) return result;
     remember(result.data);
-    return { ...result, data: forDisplay(result.data) };
+    return { ...result, data: sortedByName(result.data) };
   };
   return useQuery(read, [], { everyMs: EVERY_MS });
 }

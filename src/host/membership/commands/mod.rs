@@ -169,7 +169,9 @@ impl<W: World> MembershipApi<W> {
         let is_running = move |id: u64| id == own || responsive.contains(&id);
         let reached = composition.voters.iter().filter(|id| is_running(**id)).count();
         let quorum = status.leader.is_some() && reached > composition.voters.len() / 2;
-        let leader = status.leader;
+        // Raft goes on naming the last leader, also one that has lost its majority.
+        let leader = status.leader.filter(|_| quorum);
+        let last_leader = status.leader;
         let disks = DiskStatus::collect::<W>(&context.consensus, self.peers());
         let full_disks = disks.advice();
         let own_witness = context.consensus.node_status().witness.then_some(own);
@@ -188,7 +190,7 @@ impl<W: World> MembershipApi<W> {
                 running: is_running(id.0),
                 votes: composition.voters.contains(&id.0),
                 leads: leader == Some(id.0) && is_running(id.0),
-                lag: if leader == Some(id.0) { Some(0) } else { lags.get(&id.0).copied() },
+                lag: if last_leader == Some(id.0) { Some(0) } else { lags.get(&id.0).copied() },
                 clock_offset: None,
                 witness: witnesses.contains(&id.0),
                 disk_full: disks.is_full(&member.identity.name),
