@@ -49,14 +49,14 @@ export function MemberName({ member, here }: { member: Member; here: number }) {
 
 export const UNKNOWN = <span class="muted">–</span>;
 
-function Usage(props: { label: string; free: number; total: number; isAlert: boolean }) {
+function Free(props: { label: string; free: number; total: number; isAlert: boolean }) {
   const { label, free, total, isAlert } = props;
   return (
     <span class="cluster-usage">
       <span class="nowrap">
         {size(free)} <span class="muted">of {size(total)}</span>
       </span>
-      <Meter label={label} value={total - free} max={total} tone={isAlert ? 'warning' : 'info'} />
+      <Meter label={label} value={free} max={total} tone={isAlert ? 'warning' : 'info'} />
     </span>
   );
 }
@@ -65,8 +65,8 @@ export function FreeMemory({ member }: { member: Member }) {
   const memory = member.report?.memory;
   if (!memory) return UNKNOWN;
   return (
-    <Usage
-      label={`Memory in use on ${member.name}`}
+    <Free
+      label={`Free memory on ${member.name}`}
       free={memory.availableBytes}
       total={memory.totalBytes}
       isAlert={member.alerts.includes('system_memory_high_watermark')}
@@ -78,8 +78,8 @@ export function FreeDisk({ member }: { member: Member }) {
   const disk = member.report?.disk;
   if (!disk) return UNKNOWN;
   return (
-    <Usage
-      label={`Disk space in use on ${member.name}`}
+    <Free
+      label={`Free disk space on ${member.name}`}
       free={disk.totalBytes - disk.usedBytes}
       total={disk.totalBytes}
       isAlert={member.alerts.includes('disk_almost_full')}
