@@ -13,11 +13,17 @@ use super::import;
 use super::network::{TagArgs, change, id, set, text};
 use super::parents::Parent;
 use super::print::Printer;
+use super::traffic;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum DeviceCommand {
     /// List devices.
     List(fleet::DeviceListArgs),
+    /// List devices that are heard but not registered, and devices whose joins are refused.
+    Unknown {
+        #[arg(long)]
+        tenant: Option<String>,
+    },
     /// Show a device.
     Get { device: String },
     /// Show what a device is doing: its state, MAC state and counters, without keys.
@@ -176,6 +182,7 @@ pub(super) fn device(
     use DeviceCommand as C;
     match command {
         C::List(args) => fleet::list(args, client, out),
+        C::Unknown { tenant } => traffic::unknown_devices(tenant, client, out),
         C::State { device } => {
             out.object(&client.get(&format!("/api/v1/devices/{}/state", part(&device)))?)
         }

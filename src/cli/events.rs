@@ -122,6 +122,9 @@ pub(super) struct WatchArgs {
     /// Show the record of each frame, with its receptions and its answer.
     #[arg(long)]
     frames: bool,
+    /// With --frames, show only the frames of this tenant.
+    #[arg(long, requires = "frames")]
+    tenant: Option<String>,
     /// Show all fields of one frame, by the ID that --frames prints, and end.
     #[arg(long, value_name = "ID", conflicts_with_all = ["device", "gateway", "frames"])]
     frame: Option<String>,
@@ -136,6 +139,7 @@ pub(super) fn watch(args: &WatchArgs, client: &Client, out: &Printer) -> Result<
             (name, Some(value)),
             ("devEui", args.device.clone()),
             ("gatewayId", args.gateway.clone()),
+            ("tenantId", args.tenant.clone()),
         ])
     };
     let first = params("limit", LINES_BEFORE.to_string());

@@ -29,6 +29,7 @@ mod parents;
 mod print;
 mod serve;
 mod signals;
+mod traffic;
 mod upgrade;
 mod width;
 
@@ -123,6 +124,8 @@ enum Command {
     Logout,
     /// Count devices and gateways by their state.
     Summary(fleet::SummaryArgs),
+    /// Count the frames of the whole cluster by minute.
+    Traffic(traffic::TrafficArgs),
     /// Manage tenants and their users.
     #[command(subcommand)]
     Tenant(network::TenantCommand),
@@ -192,7 +195,7 @@ enum Command {
 
 /// Parses the process's command-line arguments, and runs the requested command.
 ///
-/// * `page`: the files of the web page, which `tern serve` offers.
+/// * `page`: the files of the web page, which `tern serve` and `tern demo` offer.
 pub fn main(page: &'static [PageFile]) -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
@@ -224,7 +227,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
     }
     match command {
         Command::Serve(args) => return serve::run(&args, common.data.as_deref(), page),
-        Command::Demo(args) => return serve::demo(args, out.json),
+        Command::Demo(args) => return serve::demo(args, out.json, page),
         Command::Doctor(args) => return doctor::run(&args, &common, &out),
         Command::Frame(command) => return frame::command::run(command, &out),
         Command::Version => return login::version(&common, &out),
@@ -242,6 +245,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         }
         Command::Watch(_)
         | Command::Summary(_)
+        | Command::Traffic(_)
         | Command::Tenant(_)
         | Command::Application(_)
         | Command::Profile(_)
@@ -281,6 +285,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
     match command {
         Command::Watch(args) => events::watch(&args, &client, &out),
         Command::Summary(args) => fleet::summary(args, &client, &out),
+        Command::Traffic(args) => traffic::minutes(args, &client, &out),
         Command::Tenant(command) => network::tenant(command, &client, &out),
         Command::Application(command) => network::application(command, &client, &out),
         Command::Profile(command) => network::profile(command, &client, &out),

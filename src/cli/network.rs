@@ -475,6 +475,8 @@ pub(super) enum GatewayCommand {
     Unknown,
     /// Show a gateway.
     Get { gateway: String },
+    /// Show the last status reports of a gateway, and the nodes that it sends to.
+    Stats { gateway: String },
     /// Register a gateway by its EUI.
     #[command(visible_alias = "create")]
     Add {
@@ -520,6 +522,7 @@ pub(super) fn gateway(
                 ("LAST SEEN", "/lastSeenAt"),
             ],
         ),
+        C::Stats { gateway } => super::traffic::gateway_stats(&gateway, client, out),
         C::Unknown => {
             let response = client.get("/api/v1/gateways/unknown")?;
             let columns = [

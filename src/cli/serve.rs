@@ -149,11 +149,15 @@ fn await_network(source: &RawSettings) -> Result<Config, ConfigError> {
 }
 
 /// Runs the command `tern demo`.
-pub(super) fn demo(args: DemoArgs, json: bool) -> Result<ExitCode, CliError> {
+pub(super) fn demo(
+    args: DemoArgs,
+    json: bool,
+    page: &'static [PageFile],
+) -> Result<ExitCode, CliError> {
     // `tern demo --split` runs the nodes in this process. Hide the nodes' warnings to keep the
     // demo's output readable.
     start_logging(if args.split { "error,openraft=off" } else { "warn,openraft=error" })?;
-    let ran = runtime()?.block_on(demo::run(args, json));
+    let ran = runtime()?.block_on(demo::run(args, json, page));
     ran.map(|()| ExitCode::SUCCESS).map_err(|error| CliError::Serve(error.to_string()))
 }
 

@@ -25,6 +25,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::{ApiError, Outcome};
+use rest::PageFile;
 use runtime::ServeError;
 
 /// Arguments of `tern demo`.
@@ -121,13 +122,14 @@ impl DemoError {
 /// Runs the demo until the requested duration has elapsed or the user presses Ctrl-C.
 ///
 /// * `json`: whether to print each line as a JSON object.
+/// * `page`: the files of the web page, for the nodes that run in this process.
 /// * Errors: [`DemoError`]. By the time this function returns, the demo's files have been deleted
 ///   and its child processes have exited.
-pub async fn run(args: DemoArgs, json: bool) -> Result<(), DemoError> {
+pub async fn run(args: DemoArgs, json: bool, page: &'static [PageFile]) -> Result<(), DemoError> {
     match args.command {
         Some(DemoCommand::Cases { file }) => cases::run_file(&file).await,
         Some(DemoCommand::Radio) => tokio::task::block_in_place(radio::run),
-        None if args.split => split::run(&args, output::Output::new(json)).await,
+        None if args.split => split::run(&args, page, output::Output::new(json)).await,
         None => main_loop::run(&args, output::Output::new(json)).await,
     }
 }

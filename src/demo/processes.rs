@@ -249,7 +249,7 @@ pub(super) struct Ports {
     pub(super) udp: SocketAddr,
     /// TCP address to which MQTT clients connect.
     pub(super) mqtt: SocketAddr,
-    http: SocketAddr,
+    pub(super) http: SocketAddr,
     /// TCP address to which the other nodes connect.
     pub(super) peers: SocketAddr,
 }

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::http::{HttpMethod, Params, ResponseFormat, Route};
-use api::ops::routes;
-use api::{Credentials, Outcome};
-use clock::WallTime;
+use api::ops::{self, routes};
+use api::{Credentials, FrameFilter, Outcome};
+use clock::{Duration, WallTime};
 use runtime::{LocalNode, ServeSettings};
 use serde_json::{Map, Value, json};
 
@@ -274,6 +274,28 @@ async fn call_route(
     }
 }
 
+/// Lets the registered gateway hear a join-request of an unknown device. Returns the frame's ID.
+async fn refused_frame(node: &LocalNode) -> String {
+    let heard = json!({"rxpk": [{"tmst": 1, "freq": 868.1, "chan": 0, "rfch": 0, "stat": 1,
+        "modu": "LORA", "datr": "SF7BW125", "codr": "4/5", "rssi": -60, "lsnr": 9.0, "size": 23,
+        "data": "AAEBAQEBAQEBAgICAgICAgIDAAQEBAQ="}]});
+    let gateway = 0x0016_c001_ff10_a235_u64.to_be_bytes();
+    let datagram = [&[2, 0, 1, 0][..], &gateway, heard.to_string().as_bytes()].concat();
+    let socket = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
+    socket.send_to(&datagram, node.addresses().gateways[0]).await.unwrap();
+    for _ in 0..600 {
+        let list = ops::ListFrames(FrameFilter::default()).into();
+        if let Ok(Outcome::Frames(mut page)) = node.call(Credentials::Local, list).await
+            && let Some(frame) = page.frames.pop()
+        {
+            assert!(frame.fields.is_some() && frame.receptions.len() == 1, "{frame:?}");
+            return frame.id;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    panic!("the node has no record of the frame");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_of_a_node_fit_their_schemas() {
     let routes = routes();
@@ -316,8 +338,7 @@ async fn responses_of_a_node_fit_their_schemas() {
         | ResponseFormat::DevicesJsonLines
         | ResponseFormat::Backup => false,
     };
-    // No gateway sends to this node, so there is no frame to ask for.
-    let is_asked = |route: &&Route| is_asked(route) && route.path != "/api/v1/frames/{id}";
+    ids.insert(openapi::tag("/api/v1/frames/{id}"), refused_frame(&node).await);
     for route in routes.iter().filter(is_asked) {
         call_route(&node, &described, &mut ids, route, "{}").await;
     }

@@ -1,10 +1,14 @@
 //! Lists the cluster members in the format used by the lorawan-server project. A member that has
 //! sent no report has only its name and its alerts.
 //!
-//! Source: `src/lorawan_admin_servers.erl` in the gotthardp/lorawan-server repository. Tern adds
-//! alerts of its own: see [`MemberAlert`].
+//! Source: `src/lorawan_admin_servers.erl` in the gotthardp/lorawan-server repository, and for
+//! `router_perf` its `src/lorawan_gw_router.erl` and `src/lorawan_admin.erl`. Tern adds alerts of
+//! its own: see [`MemberAlert`].
 
-use api::wire::{ClusterMembers, DiskUsage, MemberAlert, MemberDetails, MemoryUsage};
+use api::wire::{
+    ClusterMembers, DiskUsage, MemberAlert, MemberDetails, MemoryUsage, PerformanceMinute,
+};
+use clock::Duration;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Value, json};
 
@@ -19,9 +23,11 @@ pub(super) fn schema(_: &mut SchemaGenerator) -> Schema {
     let number = json!({"type": "integer", "format": "int64"});
     let text = json!({"type": "string"});
     let disk = json!({"id": text, "size_kb": number, "percent_used": number});
+    let date = json!({"type": "string", "format": "date-time"});
+    let minute = json!({"date": date, "request_cnt": number, "error_cnt": number});
     let server = json!({
         "sname": text,
-        "router_perf": {"type": "array", "items": {}},
+        "router_perf": {"type": "array", "items": {"type": "object", "properties": minute}},
         "modules": {"type": "object", "additionalProperties": text},
         "memory": {"type": "object", "additionalProperties": number},
         "disk": {"type": "array", "items": {"type": "object", "properties": disk}},
@@ -47,12 +53,19 @@ fn server(member: &MemberDetails) -> Value {
     let mut server =
         json!({"sname": member.info.name, "health_alerts": alerts, "health_decay": decay});
     if let Some(report) = &member.report {
-        server["router_perf"] = json!([]);
+        // Only minutes that are over, the newest first.
+        server["router_perf"] = report.performance.iter().rev().skip(1).map(minute).collect();
         server["modules"] = json!({"tern": report.version});
         server["memory"] = memory(&report.memory.unwrap_or_default());
         server["disk"] = report.disk.iter().map(disk).collect();
     }
     server
+}
+
+/// A sample has the date at which its minute has ended.
+fn minute(minute: &PerformanceMinute) -> Value {
+    let date = minute.time.saturating_add(Duration::from_mins(1));
+    json!({"date": date, "request_cnt": minute.requests, "error_cnt": minute.errors})
 }
 
 fn memory(memory: &MemoryUsage) -> Value {
@@ -76,8 +89,28 @@ fn disk(disk: &DiskUsage) -> Value {
 #[cfg(test)]
 mod tests {
     use api::wire::MemberReport;
+    use clock::WallTime;
 
     use super::*;
+
+    #[test]
+    fn the_performance_has_the_finished_minutes_newest_first() {
+        let minute = |(seconds, requests)| PerformanceMinute {
+            time: WallTime::from_unix_secs(seconds),
+            requests,
+            errors: 1,
+        };
+        let performance = [(0, 5), (60, 7), (120, 2)].map(minute).to_vec();
+        let report = Some(MemberReport { performance, ..MemberReport::default() });
+        let expected = json!([
+            {"date": "1970-01-01T00:02:00Z", "request_cnt": 7, "error_cnt": 1},
+            {"date": "1970-01-01T00:01:00Z", "request_cnt": 5, "error_cnt": 1},
+        ]);
+        assert_eq!(
+            server(&MemberDetails { report, ..MemberDetails::default() })["router_perf"],
+            expected
+        );
+    }
 
     #[test]
     fn a_report_gives_figures_and_who_is_away_has_decayed() {

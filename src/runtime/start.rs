@@ -146,6 +146,7 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);
     let world =
         world.with_listeners(&settings.mqtt_options.listeners).with_gateways(&settings.gateways);
+    let world = world.with_tls(settings.tls.clone());
     let mut disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
     if service::must_be_set_aside(&world, &disk).map_err(StartError::Bootstrap)? {
         service::export_uplinks(&world, &disk).map_err(StartError::Bootstrap)?;

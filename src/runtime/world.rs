@@ -6,11 +6,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use api::wire::{DiskUsage, MemberLog, MemoryUsage};
-use clock::{Instant, Now};
+use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use host::env::world::{StateFile, World};
 use host::peer::CookieKeys;
 use openraft_rt_tokio::TokioRuntime;
+use tls::Tls;
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
 
@@ -41,6 +42,7 @@ pub struct RealWorld {
     gateways: Arc<[SocketAddr]>,
     cookies: Option<Arc<Cookies>>,
     link_filter: Option<Arc<LinkFilter>>,
+    tls: Option<Tls>,
 }
 
 /// A message that explains why a node is not yet participating in its cluster. The message is empty
@@ -114,6 +116,7 @@ impl RealWorld {
             gateways: Arc::default(),
             cookies: None,
             link_filter: None,
+            tls: None,
         }
     }
 
@@ -127,6 +130,12 @@ impl RealWorld {
     #[must_use]
     pub fn with_gateways(self, addresses: &[SocketAddr]) -> Self {
         Self { gateways: addresses.into(), ..self }
+    }
+
+    /// Names the certificates that the node serves, so that it can report when they end.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<Tls>) -> Self {
+        Self { tls, ..self }
     }
 
     /// Enables the node to take part in rotating the cluster cookie.
@@ -235,6 +244,10 @@ impl World for RealWorld {
             (machine_usage::memory(), folder.and_then(|folder| machine_usage::disk(folder.path())))
         });
         measured.await.unwrap_or_default()
+    }
+
+    fn certificate_expires_at(&self) -> Option<WallTime> {
+        self.tls.as_ref()?.expires_at()
     }
 
     fn recent_log(&self, after: u64) -> MemberLog {

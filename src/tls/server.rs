@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use clock::WallTime;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::RootCertStore;
@@ -19,6 +20,7 @@ use x509_cert::der::Decode as _;
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::ext::pkix::name::DirectoryString;
 
+use super::client::validity;
 use super::expiry::Expiry;
 use super::pem::{certificates, private_key};
 
@@ -59,6 +61,8 @@ struct Loaded {
     /// browsers would prompt the user for one.
     web: Arc<ServerConfig>,
     own: CertificateDer<'static>,
+    /// The earliest end of a certificate in the chain.
+    expires_at: Option<WallTime>,
 }
 
 /// Returns the cryptographic algorithms that the `ring` crate provides. The `ring` crate offers no
@@ -107,7 +111,10 @@ impl TlsFiles {
         };
         let mqtt = config(clients).map_err(misfit)?;
         let web = config(WebPkiClientVerifier::no_client_auth()).map_err(misfit)?;
-        Ok(Loaded { mqtt: mqtt.into(), web: web.into(), own: chain[0].clone() })
+        let ends = chain.iter().filter_map(validity).map(|(_, end)| end.as_secs());
+        let end = ends.min().and_then(|seconds| i64::try_from(seconds).ok());
+        let expires_at = end.map(WallTime::from_unix_secs);
+        Ok(Loaded { mqtt: mqtt.into(), web: web.into(), own: chain[0].clone(), expires_at })
     }
 }
 
@@ -141,6 +148,11 @@ impl Tls {
     /// be parsed.
     pub(super) fn expiry(&self) -> Option<Expiry> {
         Expiry::of(&self.current().own)
+    }
+
+    /// Returns when the first certificate of the served chain ends.
+    pub fn expires_at(&self) -> Option<WallTime> {
+        self.current().expires_at
     }
 
     /// Performs the TLS handshake with an MQTT client. Returns the encrypted stream and the common

@@ -192,6 +192,30 @@ fn a_node_that_is_cut_off_goes_on_and_nothing_is_lost() {
 }
 
 #[test]
+fn the_split_can_be_watched_at_the_printed_address() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut demo = Command::new(env!("CARGO_BIN_EXE_tern-under-test"));
+    demo.args(["demo", "--split", "--json"]).env("TMPDIR", folder.path());
+    let mut demo = demo.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    let lines = BufReader::new(demo.stdout.take().unwrap()).lines();
+    let mut lines = lines.filter_map(|line| serde_json::from_str::<Value>(&line.unwrap()).ok());
+    let ready = lines.find(|line| line["note"] == "ready").unwrap();
+    let login = serde_json::json!({"email": "admin", "password": ready["password"]}).to_string();
+    let curl = |page: &str, path: &str, more: &[&str]| {
+        let url = format!("{}{path}", ready[page].as_str().unwrap());
+        let output = Command::new("curl").args(["-s", "--noproxy", "*", &url]).args(more).output();
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    };
+    // The binary under test has no files of the page, so ask for the page's settings.
+    let page = curl("page", "api/v1/web", &[]);
+    let token = curl("pageCutOff", "api/internal/login", &["--data", &login]);
+    interrupt(&demo);
+    lines.for_each(drop);
+    demo.wait().unwrap();
+    assert!(page.contains("mapTiles") && token.contains("jwt"), "{page}\n{token}");
+}
+
+#[test]
 fn the_cut_has_its_own_number_of_nodes() {
     let folder = tempfile::tempdir().unwrap();
     let (success, text) = demo(folder.path(), &["--split", "--nodes", "5"]);

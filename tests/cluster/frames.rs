@@ -260,3 +260,57 @@ fn a_tenant_sees_its_devices_and_the_strangers_that_its_gateways_hear() {
         assert!(!read(&other, "/api/v1/watch/cluster").to_string().contains("device-1"));
     }
 }
+
+#[test]
+fn a_frame_that_two_nodes_refuse_is_listed_and_counted_once() {
+    reproduce("frames::a_frame_that_two_nodes_refuse_is_listed_and_counted_once");
+    let nodes = three_nodes();
+    let gateways = [Forwarder::new(GATEWAY, &nodes[0]), Forwarder::new(SECOND, &nodes[1])];
+    let request = traffic::join_request(777, 1);
+    for gateway in &gateways {
+        gateway.socket.send(&traffic::push(gateway.id, 7, 1_000, request.clone())).unwrap();
+    }
+    let frame = eventually("one frame has both receptions", SOON, || {
+        let frame = one_frame(&nodes[2], "outcome=unknown");
+        (frame["receptions"].as_array()?.len() == 2).then_some(frame)
+    });
+    assert_eq!(nodes[0].json(&["watch", "--frame", frame["id"].as_str().unwrap()]), frame);
+    assert_eq!(total(&nodes[2].json(&["traffic"]), "unknown"), 1);
+    assert_eq!(nodes[2].json(&["device", "unknown"])["joinRequests"][0]["frames"], 1);
+
+    // The performance is each node's own work.
+    let members = get(&nodes[2], "/api/v1/cluster/members");
+    for member in members["members"].as_array().unwrap() {
+        let minutes = json!({"minutes": member["report"]["performance"]});
+        assert_eq!(total(&minutes, "requests"), u64::from(member["name"] != name(3)), "{member}");
+    }
+}
+
+#[test]
+fn commands_print_traffic_unknown_devices_and_reports_for_one_tenant_or_all() {
+    reproduce("frames::commands_print_traffic_unknown_devices_and_reports_for_one_tenant_or_all");
+    let [node] = cluster_of();
+    traffic::provision(&node, &[GATEWAY.to_owned()], DEVICES);
+    node.ok(&["tenant", "add", "other"]);
+    let gateway = Forwarder::new(GATEWAY, &node);
+    gateway.send([0, 2], 0, r#"{"stat": {"rxnb": 12, "rxok": 11}}"#);
+    gateway.hear(traffic::join_request(777, 1));
+    one_frame(&node, "outcome=unknown");
+
+    let stats = node.ok(&["gateway", "stats", GATEWAY]);
+    let report: Vec<_> = stats.lines().nth(1).unwrap().split_whitespace().collect();
+    assert!(report[1..3] == ["12", "11"] && stats.contains(&name(1)), "{stats}");
+    let table = node.ok(&["traffic", "--minutes", "5"]);
+    assert_eq!(table.lines().count(), 6, "{table}");
+    assert_eq!(table.lines().filter(|line| line.ends_with(" 1")).count(), 1, "{table}");
+    let remedy = format!("tern device add {}", traffic::dev_eui(777));
+    for (tenant, is_its_own) in [("tern", true), ("other", false)] {
+        let counted = total(&node.json(&["traffic", "--tenant", tenant]), "unknown");
+        assert_eq!(counted, u64::from(is_its_own));
+        let unknown = node.ok(&["device", "unknown", "--tenant", tenant]);
+        assert_eq!(unknown.contains(&remedy), is_its_own, "{unknown}");
+        let export = node.ok(&["device", "export", "--tenant", tenant]);
+        assert_eq!(export.contains("device-7"), is_its_own, "{export}");
+    }
+    assert_eq!(node.call("GET", "/api/v1/devices/export.csv?tenantId=nobody", "").0, 404);
+}

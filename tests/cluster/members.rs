@@ -68,6 +68,9 @@ fn one_member_shows_drains_and_reads_the_log_of_another() {
     assert!(lines.iter().any(|line| message(line).starts_with("this node drains")), "{log}");
     assert!(n1.ok(&["cluster", "log", "n2"]).contains(" INFO this node serves again"));
     assert!(!n1.ok(&["cluster", "log"]).contains("this node drains"));
+    let log = n1.ok(&["cluster", "log"]);
+    let is_join = |line: &str| line.contains(&name(2)) && line.ends_with(") gets a vote");
+    assert!(log.lines().any(is_join) && !log.contains(" { "), "{log}");
     assert!(refused(&n1, &["cluster", "log", "n9"]).contains("no member has this name"));
 }
 
@@ -114,6 +117,28 @@ fn without_a_quorum_a_node_names_the_members_that_do_not_answer() {
     eventually("n2 is back, and the refused drain has not reached it", SOON, || {
         (member(&n1, 2)["report"]["state"] == "ready").then_some(())
     });
+}
+
+#[test]
+fn a_leader_without_a_majority_leads_nobody_and_answers_each_read() {
+    reproduce("members::a_leader_without_a_majority_leads_nobody_and_answers_each_read");
+    let nodes: [Tern; 3] = cluster_of();
+    let leader = eventually("a node leads", SOON, || {
+        nodes.iter().find(|node| {
+            let cluster = get(node, "/api/v1/cluster");
+            cluster["leader"] == cluster["nodeId"]
+        })
+    });
+    nodes.iter().filter(|node| node.http() != leader.http()).for_each(|node| node.signal("STOP"));
+    let cluster = eventually("the majority is missed", SOON, || {
+        Some(get(leader, "/api/v1/cluster")).filter(|cluster| cluster["quorum"] == false)
+    });
+    let mut members = cluster["members"].as_array().unwrap().iter();
+    assert!(cluster["leader"].is_null() && members.all(|one| one["leads"] == false), "{cluster}");
+    assert_eq!(get(leader, "/api/v1/events?newestFirst=true")["events"], json!([]));
+    assert_eq!(get(leader, "/api/tenants?limit=1")["totalCount"], 1);
+    assert_eq!(leader.call("GET", "/api/v1/devices/export.csv", "").0, 503);
+    nodes.iter().for_each(|node| node.signal("CONT"));
 }
 
 #[test]

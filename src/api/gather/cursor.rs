@@ -1,5 +1,6 @@
 //! Positions in the buffers of nodes, and their text: `NODE-BOOT-SEQUENCE` is the ID of a frame's
-//! record, and several of them, joined by dots, are a cursor.
+//! record. Several of them, joined by dots, are a cursor, or the ID of a frame that several nodes
+//! have refused.
 
 use core::fmt;
 use core::str::FromStr;
@@ -28,7 +29,7 @@ impl Position {
     }
 
     /// Parses an ID into the node and the position.
-    pub(crate) fn of_id(id: &str) -> Option<(u64, Self)> {
+    fn of_id(id: &str) -> Option<(u64, Self)> {
         let mut numbers = id.splitn(3, '-').map(|number| number.parse::<u64>().ok());
         let (node, boot, sequence) = (numbers.next()??, numbers.next()??, numbers.next()??);
         Some((node, Self { boot, sequence }))
@@ -40,6 +41,11 @@ impl Position {
 pub struct Cursor(pub(super) BTreeMap<u64, Position>);
 
 impl Cursor {
+    /// Returns the position on a node.
+    pub fn position(&self, node: u64) -> Option<Position> {
+        self.0.get(&node).copied()
+    }
+
     /// Returns the sequence number behind which the reader goes on, on a node whose last item is at
     /// `newest`. Returns `None` if the reader has not read from that node yet.
     pub(super) fn after(&self, node: u64, newest: Position) -> Option<u64> {

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use clock::WallTime;
 
 use super::{
-    Cursor, HEARD_MAX, MINUTES_MAX, Part, Question, REPORTS_MAX, Selection, Slice, Subject,
+    Cursor, HEARD_MAX, MINUTES_MAX, NodeMinute, Part, Question, REPORTS_MAX, Selection, Slice,
+    Subject, copies,
 };
 use crate::error::ApiError;
 use crate::ops::Outcome;
@@ -20,7 +21,7 @@ use crate::wire::{
 struct Parts {
     frames: Vec<(u64, Slice<Frame>)>,
     lines: Vec<(u64, Slice<ClusterWatchItem>)>,
-    minutes: Vec<TrafficMinute>,
+    minutes: Vec<NodeMinute>,
     devices: UnknownDevices,
     gateways: Vec<UnknownGateway>,
     stats: GatewayStats,
@@ -61,22 +62,25 @@ impl Question {
         parts: Vec<(u64, Part)>,
         silent: &BTreeMap<u64, String>,
     ) -> Result<Outcome, ApiError> {
-        let mut parts = Parts::of(parts);
+        let parts = Parts::of(parts);
         let unreachable: Vec<String> = silent.values().cloned().collect();
         Ok(match &self.subject {
             Subject::Frames(selection) => {
                 let (mut frames, cursor, missed) =
-                    items(selection, parts.frames, silent, |frame| frame.time);
+                    items(selection, parts.frames, silent, copies::combine);
                 frames.reverse();
                 FramePage { frames, cursor, missed, unreachable }.into()
             }
             Subject::Frame(..) => {
-                let found = parts.frames.pop().and_then(|(_, mut slice)| slice.items.pop());
+                let records = parts.frames.into_iter().flat_map(|(_, slice)| slice.items);
+                let found = copies::combine(records.collect()).into_iter().next();
                 found.ok_or_else(|| no_frame(unreachable.first()))?.into()
             }
             Subject::Lines(selection) => {
-                let (lines, cursor, missed) =
-                    items(selection, parts.lines, silent, |item| item.line.time);
+                let (lines, cursor, missed) = items(selection, parts.lines, silent, |mut lines| {
+                    lines.sort_by_key(|item| item.line.time);
+                    lines
+                });
                 ClusterWatchPage { lines, cursor, missed, unreachable }.into()
             }
             Subject::Traffic => Traffic { minutes: hour(now, &parts.minutes), unreachable }.into(),
@@ -109,11 +113,13 @@ fn no_frame(silent: Option<&String>) -> ApiError {
 }
 
 /// Returns the items of all nodes, oldest first, the next cursor, and the number of missed items.
+///
+/// * `order`: makes one list of the nodes' items, oldest first.
 fn items<T>(
     selection: &Selection,
     slices: Vec<(u64, Slice<T>)>,
     silent: &BTreeMap<u64, String>,
-    time: fn(&T) -> WallTime,
+    order: fn(Vec<T>) -> Vec<T>,
 ) -> (Vec<T>, String, u64) {
     let mut positions = selection.cursor.0.clone();
     positions.retain(|node, _| silent.contains_key(node));
@@ -123,7 +129,7 @@ fn items<T>(
         missed = missed.saturating_add(slice.missed);
         items.extend(slice.items);
     }
-    items.sort_by_key(time);
+    let mut items = order(items);
     // A reader with a cursor must get everything that the new cursor passes.
     if selection.cursor.0.is_empty() {
         items.drain(..items.len().saturating_sub(selection.limit));
@@ -151,11 +157,14 @@ impl TrafficMinute {
     }
 }
 
-fn hour(now: WallTime, counted: &[TrafficMinute]) -> Vec<TrafficMinute> {
+fn hour(now: WallTime, counted: &[NodeMinute]) -> Vec<TrafficMinute> {
     let minute = |ago| {
         let time = TrafficMinute::start(now, ago);
         let mut sum = TrafficMinute { time, ..TrafficMinute::default() };
-        counted.iter().filter(|one| one.time == time).for_each(|one| sum.add_counts(one));
+        let nodes = || counted.iter().filter(|one| one.counts.time == time);
+        nodes().for_each(|one| sum.add_counts(&one.counts));
+        sum.refused = sum.refused.saturating_sub(copies::count(nodes().map(|one| &*one.refused)));
+        sum.unknown = sum.unknown.saturating_sub(copies::count(nodes().map(|one| &*one.unknown)));
         sum
     };
     (0..MINUTES_MAX).rev().map(minute).collect()
@@ -169,7 +178,13 @@ fn devices(mut heard: Vec<HeardDevice>) -> Vec<HeardDevice> {
         let place = *places.entry((one.dev_eui, one.dev_addr)).or_insert(merged.len());
         match merged.get_mut(place) {
             Some(newest) => {
-                newest.frames += one.frames;
+                // Nodes that have heard a device in the same period have heard the same frames.
+                let is_earlier = newest.first_seen_at.since(one.last_seen_at) > copies::APART_MAX;
+                newest.frames = if is_earlier {
+                    newest.frames + one.frames
+                } else {
+                    newest.frames.max(one.frames)
+                };
                 newest.first_seen_at = newest.first_seen_at.min(one.first_seen_at);
             }
             None => merged.push(one),

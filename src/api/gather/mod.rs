@@ -8,6 +8,7 @@
 //! Questions and parts travel between nodes as JSON. A node that cannot read a question does not
 //! answer, and the response names it as unreachable.
 
+mod copies;
 mod cursor;
 mod merge;
 
@@ -28,6 +29,9 @@ use crate::wire::{
 pub const ITEMS_MAX: usize = 200;
 /// Number of minutes for which frames are counted.
 pub const MINUTES_MAX: usize = 60;
+/// Maximum number of digests that a node keeps for one minute. Further refused frames count once
+/// for each node that receives them.
+pub const DIGESTS_MAX: usize = 128;
 /// Maximum number of devices in each list of [`UnknownDevices`].
 pub const HEARD_MAX: usize = 100;
 /// Maximum number of status reports of one gateway.
@@ -66,8 +70,8 @@ pub struct Question {
 pub enum Subject {
     /// Records of frames.
     Frames(Selection),
-    /// The record at this position on this node, by raft id. No other node is asked.
-    Frame(u64, Position),
+    /// The records of one frame, at these positions. No other node is asked.
+    Frame(Cursor),
     /// Lines of the live view. Of the filters, only device and gateway apply.
     Lines(Selection),
     /// Frames per minute.
@@ -111,13 +115,24 @@ pub enum Part {
     /// Answers [`Subject::Lines`].
     Lines(Slice<ClusterWatchItem>),
     /// Answers [`Subject::Traffic`], with the minutes that had frames.
-    Traffic(Vec<TrafficMinute>),
+    Traffic(Vec<NodeMinute>),
     /// Answers [`Subject::UnknownDevices`].
     UnknownDevices(UnknownDevices),
     /// Answers [`Subject::UnknownGateways`].
     UnknownGateways(Vec<UnknownGateway>),
     /// Answers [`Subject::GatewayStats`].
     GatewayStats(GatewayStats),
+}
+
+/// What one node has counted in one minute.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeMinute {
+    /// The counts.
+    pub counts: TrafficMinute,
+    /// Digests of the bytes of frames that count as `refused`. Other nodes may have counted them.
+    pub refused: Vec<u32>,
+    /// The same for frames that count as `unknown`.
+    pub unknown: Vec<u32>,
 }
 
 /// Items from one node's buffer.

@@ -25,6 +25,7 @@ pub struct ExportDevices(pub ExportQuery);
 impl ExportDevices {
     fn of(params: &Params, from: String) -> Result<Self, ApiError> {
         Ok(Self(ExportQuery {
+            tenant_id: params.text("tenantId"),
             application_id: params.text("applicationId"),
             from,
             keys: params.flag("keys")?,
@@ -39,14 +40,14 @@ impl Endpoint for ExportDevices {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        const FILE: &[&str] = &["applicationId", "keys", "sessions"];
+        const FILE: &[&str] = &["tenantId", "applicationId", "keys", "sessions"];
         vec![
             get(
                 "/api/v1/devices/export",
                 "Up to 1,000 devices in the form that an import takes.",
                 |p| Self::of(p, p.text("from")),
             )
-            .query(&["applicationId", "from", "keys", "sessions"]),
+            .query(&["tenantId", "applicationId", "from", "keys", "sessions"]),
             get("/api/v1/devices/export.csv", "All devices as a CSV file.", |p| {
                 Self::of(p, String::new())
             })
@@ -62,6 +63,7 @@ impl Endpoint for ExportDevices {
 
     fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
         let state = cx.view.state;
+        let scope = cx.filter_scope(&query.tenant_id)?;
         let application = match query.application_id.as_str() {
             "" => None,
             text => Some(cx.application(text)?.id),
@@ -71,8 +73,9 @@ impl Endpoint for ExportDevices {
             text => parse_eui("from", text)?,
         };
         let mut all = state.devices_from(first).filter(|one| {
+            let is_wanted = |tenant| scope.covers(Some(tenant)) && cx.rights(tenant).read;
             application.is_none_or(|id| id == one.application_id)
-                && state.tenant_of(one.application_id).is_some_and(|id| cx.rights(id).read)
+                && state.tenant_of(one.application_id).is_some_and(is_wanted)
         });
         let page = all.by_ref().take(usize::try_from(PAGE_MAX).unwrap_or(usize::MAX));
         let devices = page.map(|one| cx.exported(one, &query)).collect::<Result<_, _>>()?;

@@ -9,7 +9,7 @@ use crate::call::FrameFilter;
 use crate::context::{RequestContext, denied};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
-use crate::gather::{ITEMS_MAX, Position, Question, Selection, Subject};
+use crate::gather::{ITEMS_MAX, Question, Selection, Subject};
 use crate::http::{Binding, Params, ResponseFormat, get};
 use crate::wire::{self, List};
 
@@ -80,8 +80,8 @@ impl Endpoint for GetFrame {
 
     fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
         let unknown = || ApiError::NotFound("there is no such frame: IDs are like 1-3-4711".into());
-        let (node, position) = Position::of_id(&id).ok_or_else(unknown)?;
-        cx.gather("", Subject::Frame(node, position))
+        let records = id.parse().ok().filter(|_| !id.is_empty());
+        cx.gather("", Subject::Frame(records.ok_or_else(unknown)?))
     }
 }
 

@@ -27,7 +27,7 @@ pub struct MemberInfo {
     pub running: bool,
     /// Whether the member has a vote in the cluster.
     pub votes: bool,
-    /// Whether the member is the leader of the cluster.
+    /// Whether the member is the leader of the cluster. Without a quorum no member is.
     pub leads: bool,
     /// Number of Raft log entries by which the member lags behind, or null if unknown.
     pub lag: Option<u64>,
@@ -61,7 +61,7 @@ pub struct ClusterInfo {
     /// Statistics on the uplinks that the responding node is buffering until the cluster can commit
     /// them.
     pub kept: BufferedUplinks,
-    /// Raft id of the leader, if one is known.
+    /// Raft id of the leader; null if none is known, and without a quorum.
     pub leader: Option<u64>,
     /// All members, sorted by raft id.
     pub members: Vec<MemberInfo>,

@@ -42,7 +42,7 @@ pub enum FrameResult {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Frame {
-    /// Identifies the record on every node.
+    /// Identifies the record on every node. Dots join the IDs of a frame that several have refused.
     pub id: String,
     /// When the frame reached the node that decided.
     #[schemars(with = "Time")]

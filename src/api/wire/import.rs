@@ -290,6 +290,8 @@ pub struct DeviceChange {
 /// Selects the devices of an export, and what is exported of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExportQuery {
+    /// ID or name of a tenant; empty for all that the caller can see.
+    pub tenant_id: String,
     /// ID or name of an application; empty for all that the caller can see.
     pub application_id: String,
     /// The DevEUI at which the page begins; empty for the first page.

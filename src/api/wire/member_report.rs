@@ -84,6 +84,8 @@ pub enum MemberAlert {
     ClockSkew,
     /// The member does not hear another member that runs.
     Partitioned,
+    /// A TLS certificate that the member serves ends within 30 days, or has ended.
+    CertExpiring,
 }
 
 /// The figures that a member reports about itself.
@@ -118,6 +120,24 @@ pub struct MemberReport {
     pub memory: Option<MemoryUsage>,
     /// The disk under the member's data folder, or null if the system does not tell it.
     pub disk: Option<DiskUsage>,
+    /// When the first of the TLS certificates that the member serves ends; null without TLS.
+    #[schemars(with = "Option<Time>")]
+    pub certificate_expires_at: Option<WallTime>,
+    /// The last 50 minutes since the member started, oldest first, and then the present minute.
+    pub performance: Vec<PerformanceMinute>,
+}
+
+/// The work of one member in one minute.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PerformanceMinute {
+    /// The start of the minute.
+    #[schemars(with = "Time")]
+    pub time: WallTime,
+    /// Frames that the member has decided, with any verdict. A buffered one counts at its commit.
+    pub requests: u64,
+    /// Answers to these frames that were due but not sent.
+    pub errors: u64,
 }
 
 /// The memory of a machine, as Linux reports it in `/proc/meminfo`.

@@ -73,7 +73,7 @@ pub use import_file::{
 pub use member::{MemberEvent, MemberEventKind, MemberEventPage};
 pub use member_report::{
     ActionPreview, ClusterMembers, DiskUsage, MemberAlert, MemberContact, MemberDetails, MemberLog,
-    MemberLogLine, MemberPreview, MemberReport, MemoryUsage, PingResult,
+    MemberLogLine, MemberPreview, MemberReport, MemoryUsage, PerformanceMinute, PingResult,
 };
 pub use node::{DropInfo, Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};
 pub use profile::{DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement};

@@ -68,7 +68,7 @@ pub struct HeardDevice {
     pub verdict: String,
     /// What an operator can do about it.
     pub remedy: Option<String>,
-    /// Number of refused frames.
+    /// Number of refused frames. Of nodes that heard it in the same period, the highest counts.
     pub frames: u64,
     /// When the first of them came.
     #[schemars(with = "Time")]

@@ -32,7 +32,9 @@ impl Gaps {
 
 /// Prints all fields of one frame.
 pub(super) fn show(id: &str, client: &Client, out: &Printer) -> Result<(), CliError> {
-    if id.is_empty() || !id.chars().all(|letter| letter.is_ascii_digit() || letter == '-') {
+    if !id.starts_with(|letter: char| letter.is_ascii_digit())
+        || !id.chars().all(|letter| matches!(letter, '0'..='9' | '-' | '.'))
+    {
         return Err(CliError::Usage("--frame: give an ID like 1-3-4711".to_owned()));
     }
     out.object(&client.get(&format!("/api/v1/frames/{id}"))?)

@@ -20,6 +20,9 @@ pub(crate) struct ExportArgs {
     /// The file to write; by default standard output. It is JSON if its name ends in .json or
     /// .jsonl, and otherwise CSV.
     file: Option<PathBuf>,
+    /// Export only the devices of this tenant.
+    #[arg(long)]
+    tenant: Option<String>,
     /// Export only the devices of this application.
     #[arg(long)]
     application: Option<String>,
@@ -78,6 +81,7 @@ fn fetch(args: &ExportArgs, client: &Client) -> Result<Vec<DeviceToImport>, CliE
     let (mut devices, mut from) = (Vec::new(), None);
     loop {
         let query = query(&[
+            ("tenantId", args.tenant.clone()),
             ("applicationId", args.application.clone()),
             ("keys", Some(args.keys.to_string())),
             ("sessions", Some(args.sessions.to_string())),

@@ -13,6 +13,7 @@ use clock::{Duration, Instant};
 use emulator::{AppUplink, DeviceEffect, ForwarderConfig, GlobalConf, Sent, Signal};
 use lorawan::{DevAddr, DevEui, Frame, GatewayEui, Region};
 use mqtt::{ClientConfig, Version};
+use rest::PageFile;
 use runtime::SystemClock;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -85,14 +86,19 @@ struct SplitDemo {
 /// immediately, and the final statistics are reported as usual.
 ///
 /// * Errors: an uplink was lost or delivered twice, or a downlink frame counter was reused.
-pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError> {
+pub(super) async fn run(
+    args: &DemoArgs,
+    page: &'static [PageFile],
+    output: Output,
+) -> Result<(), DemoError> {
     let region = Region::from_name(&args.region)?;
     explain(output)?;
     let mut interrupted = Box::pin(super::main_loop::interrupted());
     let cluster = tokio::select! {
-        cluster = Cluster::start(region.name) => cluster?,
+        cluster = Cluster::start(region.name, page) => cluster?,
         () = &mut interrupted => return Ok(()),
     };
+    invite(&cluster, output)?;
     let mut provisioned =
         provision(&cluster.all[0].admin, cluster.all.len(), region, args.devices)?;
     for (number, device) in provisioned.devices.iter_mut().enumerate() {
@@ -116,6 +122,19 @@ fn explain(output: Output) -> Result<(), DemoError> {
          Then devices, gateways and an MQTT client count what was lost: it must be nothing.\n"
     );
     output.note(&text, &json!({"note": "starting", "nodes": NODES, "seconds": seconds}))
+}
+
+/// Prints where a browser shows the cluster, from each side of the partition.
+fn invite(cluster: &Cluster, output: Output) -> Result<(), DemoError> {
+    let reset = cluster.all[0].admin.post("/api/v1/users/admin/reset-password", &json!({}))?;
+    let password = reset["password"].as_str().unwrap_or_default();
+    let [page, alone] = [0, ALONE].map(|node| format!("http://{}/", cluster.all[node].ports.http));
+    let text = format!(
+        "To watch the split in a browser, log in as admin with the password {password} at\n  \
+         {page}#/cluster (as n1 sees it)  {alone}#/cluster (as n3 sees it)\n"
+    );
+    let json = json!({"note": "ready", "page": page, "pageCutOff": alone, "password": password});
+    output.note(&text, &json)
 }
 
 /// Determines which gateways are in range of the device with the given index. Odd-numbered devices

@@ -9,7 +9,7 @@ use api::{Credentials, Outcome, WatchFilter, ops};
 use client::SOCKET;
 use futures_util::future::{join_all, select_all, try_join_all};
 use rest::NodeHandle;
-use rest::{HttpServer, HttpSettings};
+use rest::{HttpServer, HttpSettings, Page, PageFile};
 use runtime::config::RawSettings;
 use runtime::world::random_bytes;
 use runtime::{LocalNode, Partition, Running, ServeSettings};
@@ -54,7 +54,7 @@ impl Cluster {
     /// Starts the nodes, and waits until they form one cluster.
     ///
     /// * Errors: there are no free ports, or a node does not start in time.
-    pub(super) async fn start(region: &str) -> Result<Self, DemoError> {
+    pub(super) async fn start(region: &str, page: &'static [PageFile]) -> Result<Self, DemoError> {
         let (folder, partition) = (Folder::new(), Partition::default());
         let cookie = cluster::cookie::cookie_from_random(random_bytes());
         let (ports, reserved) = io_at("ports", Ports::free(NODES))?;
@@ -63,7 +63,7 @@ impl Cluster {
             let short = format!("n{number}");
             let own = folder.path().join(&short);
             let text = ports.config(&short, &own, region, &cookie, &seeds);
-            Member::start(short, *ports, text, &partition)
+            Member::start(short, *ports, text, page, &partition)
         });
         let started = tokio::time::timeout(READY_WITHIN, try_join_all(starting)).await;
         let late = |_| DemoError::Node("the nodes have not formed a cluster in time".into());
@@ -99,6 +99,7 @@ impl Member {
         short: String,
         ports: Ports,
         config: String,
+        files: &'static [PageFile],
         partition: &Partition,
     ) -> Result<Self, DemoError> {
         let serve = settings(&config)?;
@@ -109,8 +110,13 @@ impl Member {
             let node = node.clone();
             async move { node.call(credentials, operation).await }
         };
-        let socket = HttpSettings { socket: Some(data.join(SOCKET)), ..HttpSettings::default() };
-        let http = HttpServer::start(NodeHandle::new(call), socket).await;
+        let settings = HttpSettings {
+            listen: vec![ports.http],
+            socket: Some(data.join(SOCKET)),
+            page: Page { files, ..Page::default() },
+            ..HttpSettings::default()
+        };
+        let http = HttpServer::start(NodeHandle::new(call), settings).await;
         let http = http.map_err(|error| DemoError::Node(format!("{short}: {error}")))?;
         Ok(Self { short, ports, handle, admin: Admin(data), _http: http })
     }

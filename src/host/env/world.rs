@@ -10,7 +10,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use api::wire::{DiskUsage, MemberLog, MemoryUsage};
-use clock::{Instant, Now};
+use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use openraft_rt::AsyncRuntime;
 use store::{Reply, RequestId, State};
@@ -174,6 +174,11 @@ pub trait World: Clone + Send + Sync + 'static {
     /// does not tell is `None`.
     fn usage(&self) -> impl Future<Output = (Option<MemoryUsage>, Option<DiskUsage>)> + Send {
         std::future::ready((None, None))
+    }
+
+    /// Returns when the first of the TLS certificates that the node serves ends, if it has any.
+    fn certificate_expires_at(&self) -> Option<WallTime> {
+        None
     }
 
     /// Returns the process's recent log lines whose sequence number is above `after`.

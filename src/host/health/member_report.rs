@@ -76,6 +76,7 @@ impl<W: World> MemberContext<W> {
             url: url(&report.url, self.address.host()),
             memory,
             disk,
+            certificate_expires_at: peers.world().certificate_expires_at(),
             ..report
         })
     }

@@ -44,6 +44,7 @@ impl Node {
             gateways,
             exclusive_gateways,
             mqtt_clients: number(self.broker.client_count()),
+            performance: self.records.performance(now),
             ..MemberReport::default()
         }
     }

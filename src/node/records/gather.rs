@@ -66,9 +66,10 @@ impl Node {
             let result = Err(ApiError::ResourceExhausted(text));
             return self.effects.push_back(Effect::Reply { call, result });
         }
-        let only = if let Subject::Frame(node, _) = question.subject { Some(node) } else { None };
+        let only = if let Subject::Frame(id) = &question.subject { Some(id) } else { None };
+        let is_asked = |node: NodeId| only.is_none_or(|id| id.position(node.0).is_some());
         let members = self.state.live_members();
-        let others = members.filter(|(id, _)| *id != self.node && only.is_none_or(|n| n == id.0));
+        let others = members.filter(|(id, _)| *id != self.node && is_asked(*id));
         let silent: BTreeMap<_, _> =
             others.map(|(id, member)| (id.0, member.identity.name.clone())).collect();
         self.records.calls.last_number += 1;
@@ -81,7 +82,7 @@ impl Node {
                 awaited += 1;
             }
         }
-        let own = only.is_none_or(|node| node == self.node.0).then(|| self.part(now, &question));
+        let own = is_asked(self.node).then(|| self.part(now, &question));
         let parts = own.map(|part| (self.node.0, part)).into_iter().collect();
         let deadline = now.instant + ANSWER_TIMEOUT;
         let open = OpenCall { call, question, deadline, parts, silent, awaited };
@@ -147,8 +148,9 @@ impl Node {
                 self.records.counts.add("missed", slice.missed);
                 Part::Frames(slice)
             }
-            Subject::Frame(_, position) => {
-                let items = self.frame_at(question, *position).into_iter().collect();
+            Subject::Frame(id) => {
+                let frame = id.position(self.node.0).and_then(|at| self.frame_at(question, at));
+                let items = frame.into_iter().collect();
                 Part::Frames(Slice { items, end: newest, missed: 0 })
             }
             Subject::Lines(selection) => {

@@ -14,7 +14,8 @@ mod traffic;
 use std::collections::VecDeque;
 
 use api::metrics::ReasonCounts;
-use clock::{Instant, Now, WallTime};
+use api::wire::{PerformanceMinute, TrafficMinute};
+use clock::{Duration, Instant, Now, WallTime};
 use mac::{DEDUP_DEFAULT, FrameTrace, ReceptionTrace};
 use store::State;
 
@@ -29,6 +30,8 @@ const RECORDS_MAX: usize = 10_000;
 /// Maximum number of refused frames that wait for further copies. At this limit the oldest becomes
 /// a record at once.
 const COLLECTING_MAX: usize = 64;
+/// Number of past minutes in a member's report, as in lorawan-server's `router_perf`.
+const PERFORMANCE_MINUTES_MAX: usize = 50;
 
 /// What one node keeps about recent frames.
 #[derive(Debug, Default)]
@@ -67,6 +70,22 @@ impl Records {
         self.collecting.push_back((now.instant, record));
     }
 
+    /// Returns this node's work by minute since its start, oldest first, up to the present minute.
+    pub(crate) fn performance(&self, now: Now) -> Vec<PerformanceMinute> {
+        let uptime = Duration::from_micros(now.instant.as_micros());
+        let times = (0..=PERFORMANCE_MINUTES_MAX).rev();
+        let times = times.map(|ago| TrafficMinute::start(now.wall, ago));
+        let has_run = |time: &WallTime| now.wall.since(*time) < uptime + Duration::from_mins(1);
+        let minute = |time| {
+            let sum = self.traffic.total(time);
+            let is_within = |one: &Record| TrafficMinute::start(one.trace.received_at, 0) == time;
+            let waiting = self.collecting.iter().filter(|(_, one)| is_within(one)).count() as u64;
+            let decided = sum.uplinks + sum.joins + sum.repeated + sum.refused + sum.unknown;
+            PerformanceMinute { time, requests: decided + waiting, errors: sum.failed_downlinks }
+        };
+        times.filter(has_run).map(minute).collect()
+    }
+
     /// Writes the refused frames that wait for no more copies.
     fn flush(&mut self, now: Now) {
         while let Some((at, _)) = self.collecting.front()
@@ -94,9 +113,8 @@ impl Records {
 
 #[cfg(test)]
 mod tests {
-    use api::gather::TenantScope;
+    use api::gather::{DIGESTS_MAX, TenantScope};
     use bytes::Bytes;
-    use clock::Duration;
     use lorawan::{CrcStatus, DevAddr, EU868, GatewayEui, Uplink};
     use mac::UplinkError;
 
@@ -152,13 +170,27 @@ mod tests {
     }
 
     #[test]
+    fn the_performance_covers_the_minutes_since_the_start_and_at_most_50() {
+        let mut records = Records::default();
+        hear(&mut records, 1_000, 7, 1, -100);
+        hear(&mut records, 1_030, 7, 2, -100);
+        hear(&mut records, 125_000, 8, 1, -100);
+        let requests = |millis| -> Vec<_> {
+            records.performance(at(millis)).iter().map(|minute| minute.requests).collect()
+        };
+        assert_eq!(requests(130_000), [1, 0, 1]);
+        assert_eq!(requests(7_200_000), [0; PERFORMANCE_MINUTES_MAX + 1]);
+    }
+
+    #[test]
     fn a_flood_is_counted_whole_and_kept_within_bounds() {
         let mut records = Records::default();
         (0..12_000).for_each(|address| hear(&mut records, 0, address, 1, -80));
         assert!(records.collecting.len() <= COLLECTING_MAX);
         records.flush(at(1_000));
         assert_eq!((records.ring.len(), records.written), (RECORDS_MAX, 12_000));
-        assert_eq!(records.traffic.minutes(&TenantScope::All)[0].unknown, 12_000);
+        assert_eq!(records.traffic.minutes(&TenantScope::All)[0].counts.unknown, 12_000);
+        assert_eq!(records.traffic.minutes(&TenantScope::All)[0].unknown.len(), DIGESTS_MAX);
         let evicted = (["heard_device_evicted".to_owned()], 12_000 - 512);
         assert!(records.counts.samples().contains(&evicted));
         hear(&mut records, 3_700_000, 1, 1, -80);

@@ -2,16 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use api::gather::{MINUTES_MAX, TenantScope};
+use api::gather::{DIGESTS_MAX, MINUTES_MAX, NodeMinute, TenantScope};
 use api::wire::{FrameKind, FrameResult, TrafficMinute};
 use clock::WallTime;
 use store::Id;
 
 use super::record::Record;
 
-/// The counts by the start of their minute, and by the tenant that may see them.
+/// The counts by the start of their minute.
 #[derive(Debug, Default)]
-pub(super) struct TrafficCounts(BTreeMap<WallTime, BTreeMap<Option<Id>, TrafficMinute>>);
+pub(super) struct TrafficCounts(BTreeMap<WallTime, Minute>);
+
+#[derive(Debug, Default)]
+struct Minute {
+    /// The counts by the tenant that may see them.
+    tenants: BTreeMap<Option<Id>, NodeMinute>,
+    /// Number of digests of all tenants.
+    digests: usize,
+}
+
+/// Returns the 32-bit FNV-1a hash, which is the same on every node.
+fn digest(bytes: &[u8]) -> u32 {
+    bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
+}
 
 impl TrafficCounts {
     /// Counts a frame in the minute that contains `at`.
@@ -22,14 +35,29 @@ impl TrafficCounts {
             let hour = TrafficMinute::start(now, MINUTES_MAX)..=now;
             self.0.retain(|minute, _| hour.contains(minute));
         }
-        let minute = self.0.entry(time).or_default().entry(record.tenant).or_default();
+        let Minute { tenants, digests } = self.0.entry(time).or_default();
+        let NodeMinute { counts: minute, refused, unknown } =
+            tenants.entry(record.tenant).or_default();
+        let bytes = &record.trace.phy_payload;
+        let mut note = |list: &mut Vec<u32>| {
+            if *digests < DIGESTS_MAX && !bytes.is_empty() {
+                list.push(digest(bytes));
+                *digests += 1;
+            }
+        };
         match record.result {
             FrameResult::Accepted if record.kind == FrameKind::Join => minute.joins += 1,
             FrameResult::Accepted => minute.uplinks += 1,
             FrameResult::Buffered => minute.buffered += 1,
             FrameResult::Repeated => minute.repeated += 1,
-            FrameResult::Refused => minute.refused += 1,
-            FrameResult::Unknown => minute.unknown += 1,
+            FrameResult::Refused => {
+                minute.refused += 1;
+                note(refused);
+            }
+            FrameResult::Unknown => {
+                minute.unknown += 1;
+                note(unknown);
+            }
         }
         match record.trace.answer.as_ref().map(|answer| &answer.failure) {
             Some(None) => minute.downlinks += 1,
@@ -38,12 +66,24 @@ impl TrafficCounts {
         }
     }
 
+    /// Returns the sum of all tenants in the minute that starts at `time`.
+    pub(super) fn total(&self, time: WallTime) -> TrafficMinute {
+        let mut sum = TrafficMinute { time, ..TrafficMinute::default() };
+        let tenants = self.0.get(&time).into_iter().flat_map(|minute| minute.tenants.values());
+        tenants.for_each(|one| sum.add_counts(&one.counts));
+        sum
+    }
+
     /// Returns the minutes that had frames, with the sums that the caller may see.
-    pub(super) fn minutes(&self, scope: &TenantScope) -> Vec<TrafficMinute> {
-        let minutes = self.0.iter().map(|(time, tenants)| {
-            let mut sum = TrafficMinute { time: *time, ..TrafficMinute::default() };
-            let visible = tenants.iter().filter(|(tenant, _)| scope.covers(**tenant));
-            visible.for_each(|(_, counts)| sum.add_counts(counts));
+    pub(super) fn minutes(&self, scope: &TenantScope) -> Vec<NodeMinute> {
+        let minutes = self.0.iter().map(|(time, minute)| {
+            let mut sum = NodeMinute::default();
+            sum.counts.time = *time;
+            for (_, one) in minute.tenants.iter().filter(|(tenant, _)| scope.covers(**tenant)) {
+                sum.counts.add_counts(&one.counts);
+                sum.refused.extend(&one.refused);
+                sum.unknown.extend(&one.unknown);
+            }
             sum
         });
         minutes.collect()

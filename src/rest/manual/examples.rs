@@ -237,7 +237,12 @@ pub(super) const FIELDS: &[(&str, &str, &str)] = &[
     ("node", "text", "The other node: `name@host`, `name@host:port` or `host:port`."),
     ("passphrase", "text", "Encrypts the keys in the file, at least 8 characters."),
     ("password", "text", "The new password, 8 to 128 characters."),
-    ("router_perf", "list", "Always empty."),
+    (
+        "router_perf",
+        "list of objects",
+        "The last 50 minutes, newest first: `date` of their end, frames as `request_cnt`, and \
+         answers that were not sent as `error_cnt`.",
+    ),
     ("sname", "text", "Name of the node, `name@host`."),
     ("withoutEvents", "true or false", "Leave out the events."),
 ];

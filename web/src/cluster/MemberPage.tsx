@@ -5,7 +5,7 @@ import { api, call, type Schema, toApiError } from '../api/client.ts';
 import { serverNow } from '../api/connection.ts';
 import { useAction } from '../api/useAction.ts';
 import { go } from '../app/router.ts';
-import { count, duration, number, sentence, size } from '../text/format.ts';
+import { count, dateAndTime, duration, number, sentence, size } from '../text/format.ts';
 import {
   Button,
   Card,
@@ -43,7 +43,24 @@ function Figures({ report }: { report: Report }) {
   );
 }
 
-function Performance({ member }: { member: Member }) {
+function Performance({ report }: { report: Report }) {
+  const minutes = report.performance;
+  return (
+    <Card title="Performance">
+      <Chart
+        label="Frames and unsent answers per minute"
+        kind="counts"
+        times={minutes.map(({ time }) => Date.parse(time) / 1_000)}
+        series={[
+          { label: 'Frames per minute', tone: 'info', values: minutes.map((one) => one.requests) },
+          { label: 'Answers not sent', tone: 'bad', values: minutes.map((one) => one.errors) },
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Load({ member }: { member: Member }) {
   const [samples, setSamples] = useState<{ time: number; report: Report | null }[]>([]);
   useEffect(() => {
     const sample = { time: serverNow() / 1_000, report: member.report };
@@ -56,7 +73,7 @@ function Performance({ member }: { member: Member }) {
     report?.memory ? report.memory.processBytes / 1e6 : null,
   );
   return (
-    <Card title="Performance since this page was opened">
+    <Card title="Load since this page was opened">
       <Chart
         label="Load and memory of the process"
         kind="counts"
@@ -73,6 +90,7 @@ function Performance({ member }: { member: Member }) {
 
 function Details({ member }: { member: Member }) {
   const { report, lag, clockOffset } = member;
+  const expiresAt = report?.certificateExpiresAt;
   return (
     <Card title="Details">
       <Facts
@@ -84,6 +102,7 @@ function Details({ member }: { member: Member }) {
           ['Process', report?.memory && size(report.memory.processBytes)],
           ['Free disk', report?.disk && <FreeDisk member={member} />],
           ['Data folder', report?.disk && <Name value={report.disk.path} />],
+          ['Certificate ends', expiresAt && dateAndTime(expiresAt)],
           ['Database', 'RAM and disc copy of all data'],
           ['Lag', lag !== null && count(lag, 'log entry', 'log entries')],
           ['Clock offset', clockOffset !== null && `${number(Math.round(clockOffset * 1e3))} ms`],
@@ -112,8 +131,9 @@ function Body({ cluster, member }: { cluster: Cluster; member: Member }) {
       {report && <Figures report={report} />}
       <div class="columns">
         <Details member={member} />
-        {report && <Performance member={member} />}
+        {report && <Load member={member} />}
       </div>
+      {report && <Performance report={report} />}
       <MemberLog key={member.nodeId} member={member} />
     </>
   );

@@ -1,6 +1,7 @@
 // Says in words how a cluster does: how many failures it survives, and what is wrong with it.
 import type { Schema } from '../api/client.ts';
-import { count, number, sentence } from '../text/format.ts';
+import { serverNow } from '../api/connection.ts';
+import { count, dateAndTime, number, sentence } from '../text/format.ts';
 import type { Tone } from '../ui/index.ts';
 
 export type Cluster = Schema<'ClusterMembers'>;
@@ -77,6 +78,14 @@ function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster)
       return warning(`${name} lags behind`, `It lacks ${number(member.lag ?? 0)} log entries.`);
     case 'clock_skew':
       return warning(`The clock of ${name} is wrong`, 'Let its machine take the time from NTP.');
+    case 'cert_expiring': {
+      const end = report?.certificateExpiresAt ?? '';
+      const title = `The TLS certificate of ${name}`;
+      const text = `Its end is ${dateAndTime(end)}. Renew it; no restart is needed.`;
+      return Date.parse(end) < serverNow()
+        ? { tone: 'bad', title: `${title} has expired`, text }
+        : warning(`${title} expires soon`, text);
+    }
     case 'partitioned': {
       const unheard = cluster.members.filter((other) => !report?.hears.includes(other.name));
       const names = unheard.map((other) => other.name).join(', ');
