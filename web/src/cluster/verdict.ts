@@ -115,9 +115,23 @@ export function memberProblems(cluster: Cluster, member: Member): Problem[] {
   return found.map(([kind, words]) => ({ ...words, key: `${member.nodeId} ${kind}`, href }));
 }
 
+/** An upgrade that has not reached every member, or is not finished. */
+function upgrade({ members, advice }: Cluster): Problem[] {
+  const place = { key: 'upgrade', tone: 'info', href: '#/cluster' } as const;
+  const older = members.filter((one) => one.contact === 'too_old').map((one) => one.name);
+  if (older.length > 0) {
+    const title = `An older version runs on ${older.join(', ')}`;
+    const text = 'Frames are handled there as usual, but this page cannot list or count them.';
+    return [{ ...place, title, text }];
+  }
+  const text = advice.find((line) => line.includes('upgrade finish'));
+  return text ? [{ ...place, title: 'An upgrade is not finished', text: sentence(text) }] : [];
+}
+
 /** What is wrong with the cluster and its members, the worst first. */
 export function problems(cluster: Cluster): Problem[] {
   const all = cluster.members.flatMap((member) => memberProblems(cluster, member));
+  all.push(...upgrade(cluster));
   if (!cluster.quorum) all.unshift({ ...verdict(cluster), key: 'quorum', href: '#/cluster' });
   const order: Tone[] = ['bad', 'warning', 'info'];
   return all.sort((one, other) => order.indexOf(one.tone) - order.indexOf(other.tone));

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { api, type Query } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link, queryParam, setQuery } from '../app/router.ts';
-import { may, tenantId } from '../app/session.ts';
+import { may, tenantId, tenants } from '../app/session.ts';
 import { tern } from '../text/command.ts';
 import { count, number } from '../text/format.ts';
 import { parseHex } from '../text/hex.ts';
@@ -141,7 +141,8 @@ export function LivePage() {
   const [isPaused, setPaused] = useState(false);
   const filter = filterOfAddress();
   const feed = useFrames(filter, FRAMES_MAX, isPaused);
-  const options = { frames: true, device: filter.devEui, gateway: filter.gatewayId };
+  const tenant = tenants.value.find((one) => one.id === tenantId.value)?.name;
+  const options = { frames: true, tenant, device: filter.devEui, gateway: filter.gatewayId };
   const pause = (
     <Button
       kind={isPaused ? 'primary' : 'plain'}

@@ -1,4 +1,5 @@
 // Gateways on a map, with a legend that counts them.
+import { useMemo } from 'preact/hooks';
 import { link } from '../app/router.ts';
 import { number } from '../text/format.ts';
 import type { Marker } from './drawing.ts';
@@ -18,7 +19,8 @@ export function markersOf(gateways: readonly ListedGateway[]): Marker[] {
 }
 
 export function GatewayMap({ gateways }: { gateways: readonly ListedGateway[] }) {
-  const markers = markersOf(gateways);
+  // The map is drawn anew when its markers are another array.
+  const markers = useMemo(() => markersOf(gateways), [gateways]);
   const unplaced = gateways.length - markers.length;
   return (
     <div class="gateway-map">

@@ -9,7 +9,7 @@ import {
   tileLayer,
 } from 'leaflet';
 import { Minus, Plus, Scan } from 'lucide-preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { api } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { go } from '../app/router.ts';
@@ -100,17 +100,19 @@ function useCanvas(map: LeafletMap | undefined, scene: Scene, onPick: Props['onP
   const canvas = useRef<HTMLCanvasElement>(null);
   const [pointedAt, setPointedAt] = useState<Marker>();
   const theme = isDark.value;
+  const { markers, hasGraticule } = scene;
   useEffect(() => {
     void theme;
     if (!map) return;
-    const redraw = () => canvas.current && draw(canvas.current, map, { ...scene, pointedAt });
+    const shown = { markers, hasGraticule, pointedAt };
+    const redraw = () => canvas.current && draw(canvas.current, map, shown);
     const handlers: LeafletEventHandlerFnMap = {
       move: redraw,
       resize: redraw,
-      mousemove: (event) => setPointedAt(markerAt(map, scene.markers, event.containerPoint)),
+      mousemove: (event) => setPointedAt(markerAt(map, markers, event.containerPoint)),
       mouseout: () => setPointedAt(undefined),
       click: ({ latlng, containerPoint }) => {
-        const href = markerAt(map, scene.markers, containerPoint)?.href;
+        const href = markerAt(map, markers, containerPoint)?.href;
         if (onPick) onPick({ latitude: latlng.lat, longitude: latlng.wrap().lng });
         else if (href) go(href);
       },
@@ -118,7 +120,7 @@ function useCanvas(map: LeafletMap | undefined, scene: Scene, onPick: Props['onP
     map.on(handlers);
     redraw();
     return () => void map.off(handlers);
-  });
+  }, [map, markers, hasGraticule, pointedAt, theme, onPick]);
   return { canvas, isOnLink: pointedAt?.href !== undefined };
 }
 
@@ -127,10 +129,10 @@ export function MapView({ label, markers, focus, onPick }: Props) {
   const { credit, areShown } = useTiles(map);
   const { canvas, isOnLink } = useCanvas(map, { markers, hasGraticule: !areShown }, onPick);
   // Sorted, so that another order of the same positions leaves the view as the user has set it.
-  const focusKey = focus
-    .map((one) => `${one.latitude},${one.longitude}`)
-    .sort()
-    .join(' ');
+  const focusKey = useMemo(() => {
+    const positions = focus.map((one) => `${one.latitude},${one.longitude}`);
+    return positions.sort().join(' ');
+  }, [focus]);
   const latestFocus = useRef(focus);
   latestFocus.current = focus;
   useEffect(() => {

@@ -136,7 +136,12 @@ export function draw(canvas: HTMLCanvasElement, map: LeafletMap, scene: Scene): 
   context.scale(devicePixelRatio, devicePixelRatio);
   context.textBaseline = 'middle';
   const style = getComputedStyle(canvas);
-  const colour = (token: string) => style.getPropertyValue(`--${token}`).trim();
+  // Reading a style for each marker would take longer than drawing it.
+  const known: Record<string, string> = {};
+  const colour = (token: string) => {
+    known[token] ??= style.getPropertyValue(`--${token}`).trim();
+    return known[token];
+  };
   const pen = { context, colour, font: style.fontFamily };
   if (scene.hasGraticule) drawGraticule(pen, map);
 

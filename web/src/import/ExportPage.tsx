@@ -3,7 +3,7 @@ import { Upload } from 'lucide-preact';
 import { ApiError, api, callRaw, saveFile } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link, queryParam } from '../app/router.ts';
-import { may, tenantId } from '../app/session.ts';
+import { may, tenantId, tenants } from '../app/session.ts';
 import { tern } from '../text/command.ts';
 import { size } from '../text/format.ts';
 import {
@@ -33,7 +33,8 @@ interface Choices {
   sessions: boolean;
 }
 
-async function download({ format, ...query }: Choices): Promise<void> {
+async function download({ format, ...choices }: Choices): Promise<void> {
+  const query = { ...choices, tenantId: tenantId.value };
   const response = await callRaw(`/api/v1/devices/export.${format}`, query);
   const content = await response.blob().catch(() => {
     throw new ApiError(0, 'the download broke off, and no file was saved');
@@ -57,17 +58,19 @@ function ExportForm() {
   const applications = list.data?.result ?? [];
   const chosen = applications.find((one) => one.id === values.applicationId);
   const options = [
-    ['', tenantId.value ? 'All, of every tenant' : 'All applications'] as const,
+    ['', 'All applications'] as const,
     ...applications.map((one) => [one.id, one.name] as const),
   ];
   const maySeeKeys = may('devices', chosen?.tenantId);
   const [keys, sessions] = [maySeeKeys && values.keys, maySeeKeys && values.sessions];
   const application = chosen?.name ?? values.applicationId;
+  const tenant = tenants.value.find((one) => one.id === tenantId.value)?.name;
+  const flags = { tenant, application, keys, sessions };
   return (
     <Form
       submit="Download"
       onSubmit={() => download({ ...values, keys, sessions })}
-      command={tern('device export', [`devices.${values.format}`], { application, keys, sessions })}
+      command={tern('device export', [`devices.${values.format}`], flags)}
     >
       <div class="field-row">
         <SelectField {...bind('applicationId')} label="Application" options={options} />

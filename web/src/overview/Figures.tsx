@@ -1,7 +1,6 @@
 // The overview's figures, and its chart of frames per minute.
 import type { Schema } from '../api/client.ts';
 import { link } from '../app/router.ts';
-import { tenantId, tenants } from '../app/session.ts';
 import { count, number } from '../text/format.ts';
 import { Button, Card, Chart, Loaded, type Series, Stat } from '../ui/index.ts';
 import type { Network, Summary } from './queries.ts';
@@ -101,10 +100,6 @@ function Minutes(props: { traffic: Schema<'Traffic'>; cluster: Network['cluster'
     { label: 'Unknown', tone: 'neutral', values: shown.map((one) => one.unknown) },
     { label: 'Refused', tone: 'bad', values: shown.map((one) => one.refused) },
   ];
-  const notes = [
-    unreachable.length > 0 && `Without the frames of ${unreachable.join(', ')}: no answer.`,
-    tenantId.value && tenants.value.length > 1 && 'Frames are counted over all your tenants.',
-  ].filter(Boolean);
   return (
     <>
       <Chart
@@ -113,7 +108,9 @@ function Minutes(props: { traffic: Schema<'Traffic'>; cluster: Network['cluster'
         times={shown.map((one) => Date.parse(one.time) / 1_000)}
         series={series.filter((one, index) => index === 0 || one.values.some(Boolean))}
       />
-      {notes.length > 0 && <p class="muted small">{notes.join(' ')}</p>}
+      {unreachable.length > 0 && (
+        <p class="muted small">Without the frames of {unreachable.join(', ')}: no answer.</p>
+      )}
     </>
   );
 }

@@ -45,7 +45,7 @@ function Verdict({ network }: { network: Network }) {
   if (error || unreachable || checks.some((one) => one.isStale)) {
     return (
       <Notice tone="neutral" title="No problem is known, but not all could be checked">
-        {error ? sentence(error.message) : 'A part of the cluster does not answer.'}
+        {error ? sentence(error.message) : 'Not every node has sent its figures.'}
       </Notice>
     );
   }

@@ -21,7 +21,18 @@ export function useSummary(isGuided: boolean): QueryState<Summary> {
 }
 
 export function useHeardDevices(everyMs = LIVE_MS): QueryState<Schema<'UnknownDevices'>> {
-  return useQuery((signal) => api.GET('/api/v1/devices/unknown', { signal }), [], { everyMs });
+  const query = { tenantId: tenantId.value };
+  return useQuery(
+    (signal) => api.GET('/api/v1/devices/unknown', { params: { query }, signal }),
+    [query],
+    { everyMs },
+  );
+}
+
+function useTraffic(): QueryState<Schema<'Traffic'>> {
+  const query = { tenantId: tenantId.value };
+  const read = (signal: AbortSignal) => api.GET('/api/v1/traffic', { params: { query }, signal });
+  return useQuery(read, [query], { everyMs: LIVE_MS });
 }
 
 export function useCluster(): QueryState<Schema<'ClusterMembers'>> {
@@ -56,7 +67,7 @@ export function useNetwork(summary: QueryState<Summary>) {
     node: useQuery((signal) => api.GET('/api/v1/node', { signal }), [], {
       isEnabled: isAdmin.value,
     }),
-    traffic: useQuery((signal) => api.GET('/api/v1/traffic', { signal }), [], { everyMs: LIVE_MS }),
+    traffic: useTraffic(),
     silent: useDevices({ state: 'SILENT', ...newestFirst }, devices?.silent),
     lowBattery: useDevices({ battery: 'LOW', orderBy: 'BATTERY' }, battery?.low),
   };
