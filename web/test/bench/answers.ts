@@ -79,4 +79,11 @@ export async function measureAnswers(
   const [without, within] = [median(closed.rounds.map(p99)), median(open.rounds.map(p99))];
   console.log(`\nMedian of the rounds' p99: ${ms(without, 1)} without a page,`);
   console.log(`${ms(within, 1)} with five. The difference is ${ms(within - without, 1)}.`);
+  // The cluster's page alone calls once a second.
+  if (open.rounds.some((round) => round.calls < seconds)) {
+    console.log(
+      'These figures do not count: the pages got too little CPU time to make their calls.',
+    );
+    process.exitCode = 1;
+  }
 }
