@@ -165,7 +165,8 @@ test('the preview of 100,000 rows shows progress, counts all and lists few', asy
     return seen;
   });
   await drop(page, 'fleet.csv', ['dev_eui,app_key', ...damaged, ...good].join('\n'));
-  await page.getByText('2,000 new, 98,000 refused').waitFor();
+  // Reading them takes seconds of CPU time, and a busy machine stretches those.
+  await page.getByText('2,000 new, 98,000 refused').waitFor({ timeout: 120_000 });
   assert.match(await steps.evaluate((seen) => [...seen].join()), /Checking: [\d,]+ of 2,000 rows/);
   await page.getByText('10 of 98,000').waitFor();
   await button(page, 'New 2,000').click();
