@@ -117,6 +117,15 @@ marks! {
     MemberCleaned "member-cleaned": "the cluster stopped waiting for a member that was away";
     MemberRebooted "member-rebooted": "a member restarted its services after it was cut off";
     RoundsJudged "rounds-judged": "the messages between MQTT clients of all nodes were compared";
+    VersionConflict "version-conflict": "of two changes of one version, one was refused";
+    BatchChanged "batch-changed": "a batch of devices was moved or deleted";
+    BatchConflict "batch-conflict": "a batch was refused because a device had just been deleted";
+    BatchSwitchedOff "batch-switched-off": "a batch was refused because an upgrade was unfinished";
+    ActiveDevicesDeleted "active-devices-deleted": "devices that send uplinks were deleted";
+    TokenRefused "token-refused": "a node refused a token after its logout";
+    GatheredWhole "gathered-whole": "all members contributed to a gathered answer";
+    MemberMissing "member-missing": "a gathered answer named a member as unreachable";
+    UpgradeFinished "upgrade-finished": "the cluster switched on the newest feature level";
     StoppedByRot "stopped-by-rot": "a node stopped while its disk held rotten data";
     JoinRefused "dev-nonce-refused" => "tern_uplinks_refused_total" "dev_nonce_used":
         "a join-request with a used DevNonce was refused";

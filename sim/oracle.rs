@@ -7,6 +7,7 @@
 //! The checkers in [`crate::invariants`] examine the recorded observations without influencing the
 //! simulation.
 
+mod admin;
 mod frame;
 mod member;
 mod raft;
@@ -20,6 +21,7 @@ use mac::FCntRange;
 use scenario::FaultKind;
 use store::Proposal;
 
+pub use admin::{AdminStep, FrameRecord, Gathered, GatheredContent, Versioned, deleted_by};
 pub use frame::{Acceptance, FrameStep, UplinkId};
 pub use member::{ListedMember, MemberStep};
 pub use raft::RaftStep;
@@ -348,6 +350,8 @@ pub enum Fact {
     },
     /// The cluster's membership or the state of a member has changed.
     Members(MemberStep),
+    /// A simulated administrator has made a call.
+    Admin(AdminStep),
     /// Reports a step in a node's handling of an uplink. For example, the node has buffered the
     /// uplink on disk, lost it, or applied the log entry that accepts it. An uplink is buffered on
     /// disk until the cluster commits it.

@@ -8,6 +8,7 @@
 
 mod air;
 mod buffered;
+mod deleted;
 mod f_cnt_ranges;
 #[cfg(test)]
 pub(crate) mod history;
@@ -26,6 +27,11 @@ mod s19_mqtt;
 mod s1_keystream;
 mod s20_channel_plan;
 mod s21_bounded;
+mod s24_one_change;
+mod s25_batches;
+mod s26_logout;
+mod s27_gathered;
+mod s28_feature_level;
 mod s2_f_cnt_once;
 mod s3_downlink_order;
 mod s4_dev_nonce;
@@ -61,6 +67,11 @@ pub use s18_one_radio::OneRadio;
 pub use s19_mqtt::Mqtt;
 pub use s20_channel_plan::ChannelPlan;
 pub use s21_bounded::Bounded;
+pub use s24_one_change::OneChange;
+pub use s25_batches::Batches;
+pub use s26_logout::Logouts;
+pub use s27_gathered::GatheredAnswers;
+pub use s28_feature_level::FeatureLevel;
 pub use v4_buffered_uplinks::BufferedUplinksCommit;
 pub use v5_windows::Windows;
 pub use v6_members::Members;
@@ -138,6 +149,11 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(BufferedUplinksCommit::default()),
         Box::new(Windows::default()),
         Box::new(Mqtt::default()),
+        Box::new(OneChange::default()),
+        Box::new(Batches::default()),
+        Box::new(Logouts::default()),
+        Box::new(GatheredAnswers::default()),
+        Box::new(FeatureLevel::default()),
     ]
 }
 

@@ -26,7 +26,7 @@ use lorawan::{DevAddr, DevEui, DevNonce, JoinEui};
 use store::{Command, Proposal};
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Observation};
+use crate::oracle::{Fact, Observation, deleted_by};
 
 type Request = (JoinEui, DevEui, DevNonce);
 
@@ -84,9 +84,9 @@ impl DevNonceOnce {
 
     fn proposed(&mut self, proposals: &[Proposal]) {
         for proposal in proposals {
-            if let Command::FlushDevNonces(dev_eui)
-            | Command::DeleteDeviceKeys(dev_eui)
-            | Command::DeleteDevice(dev_eui) = proposal.command
+            self.forgotten.extend(deleted_by(&proposal.command));
+            if let Command::FlushDevNonces(dev_eui) | Command::DeleteDeviceKeys(dev_eui) =
+                proposal.command
             {
                 self.forgotten.insert(dev_eui);
             }
@@ -195,6 +195,8 @@ mod tests {
         assert_eq!(found(history(between)), 1);
         let mut flushed = history([activated(1, 9, 1), activated(2, 7, 2), activated(3, 8, 3)]);
         flushed.insert(5, logged(9, [Command::FlushDevNonces(device(1))]));
+        assert_eq!(found(flushed.clone()), 0);
+        flushed[5] = logged(9, [Command::DeleteDeviceBatch(vec![(device(1), store::Id([0; 16]))])]);
         assert_eq!(found(flushed), 0);
     }
 }

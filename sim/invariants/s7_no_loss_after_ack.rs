@@ -5,7 +5,8 @@
 //! uplink is delivered when an MQTT client receives the uplink event. If an uplink was acknowledged
 //! to the device or delivered to a client, it must be in the event log when the simulation ends.
 //! The guarantee does not apply if a majority of the disks later lose data, or if an operator
-//! deletes the device.
+//! deletes the device. A node that is cut off cannot know of a deletion, so it may acknowledge
+//! uplinks that the cluster then refuses.
 //!
 //! During a network partition, a node can acknowledge an uplink before the cluster has committed
 //! it. Before a node acknowledges an uncommitted uplink, the uplink must be buffered on at least
@@ -36,12 +37,13 @@ use std::time::Duration;
 
 use lorawan::DevEui;
 use scenario::FaultKind;
-use store::{Command, Proposal};
+use store::Proposal;
 
 use self::received::ReceivedUplinks;
 use super::buffered::BufferedUplinks;
+use super::deleted::DeletedDevices;
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, FrameStep, Observation, Reading};
+use crate::oracle::{Fact, FrameStep, Observation, Reading, deleted_by};
 
 /// Records when and how an uplink was acknowledged or delivered. From that moment on, the server
 /// must not lose the uplink.
@@ -74,6 +76,7 @@ pub struct NoLossAfterAck {
     disks: BTreeMap<String, Option<Duration>>,
     /// The time at which each device was last deleted from the server.
     deleted: BTreeMap<DevEui, Duration>,
+    unregistered: DeletedDevices,
     /// The uplinks that each running node has received from gateways and acknowledged. When a node
     /// boots, its list of uplinks is cleared.
     taken: BTreeMap<String, Vec<Reading>>,
@@ -129,7 +132,7 @@ impl NoLossAfterAck {
 
     fn proposed(&mut self, proposals: &[Proposal], at: Duration) {
         for proposal in proposals {
-            if let Command::DeleteDevice(device) = proposal.command {
+            for device in deleted_by(&proposal.command) {
                 self.deleted.insert(device, at);
             }
         }
@@ -142,7 +145,13 @@ impl NoLossAfterAck {
         let lost = self.disks.values().filter(|lost| after(lost)).count();
         let destroyed = lost * 2 > self.disks.len();
         let deleted = self.deleted.get(&reading.device).is_some_and(|at| *at >= promise.at);
-        destroyed || deleted || self.is_waiting(reading) || self.was_alone(reading, promise)
+        let is_refused = self.unregistered.contains(reading.device)
+            && !self.buffered.is_accepted(&reading.into());
+        destroyed
+            || deleted
+            || is_refused
+            || self.is_waiting(reading)
+            || self.was_alone(reading, promise)
     }
 
     /// Returns whether the uplink is buffered on a node that might stay faulty. A faulty node might
@@ -172,6 +181,7 @@ impl Invariant for NoLossAfterAck {
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.buffered.observe(&seen.fact);
         self.received.observe(seen);
+        self.unregistered.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::DownlinkSent { acknowledges: Some(reading), .. } => {
@@ -222,6 +232,8 @@ impl Invariant for NoLossAfterAck {
 
 #[cfg(test)]
 mod tests {
+    use store::Command;
+
     use super::super::history::{
         self, buffered, device, disk_lost, event, judge, logged, reading, taken,
     };
@@ -359,6 +371,12 @@ mod tests {
         assert_eq!([found(most("n2")), found(most("n3"))], [0, 1]);
         let delete = || logged(9, [Command::DeleteDevice(device(1))]);
         assert_eq!(found(vec![in_log.clone(), acked.clone(), delete(), nothing()]), 0);
-        assert_eq!(found(vec![delete(), in_log, acked, nothing()]), 1);
+        assert_eq!(found(vec![delete(), in_log, acked.clone(), nothing()]), 1);
+        let batch = |number| {
+            logged(9, [Command::DeleteDeviceBatch(vec![(device(number), store::Id([0; 16]))])])
+        };
+        let [keeps, _] = buffered("n3", reading(1, "21.5"));
+        let cut_off = |number| vec![batch(number), keeps.clone(), acked.clone(), nothing()];
+        assert_eq!([found(cut_off(1)), found(cut_off(2))], [0, 1]);
     }
 }

@@ -42,8 +42,8 @@
 //!   the Raft log proves that the session exists.
 //! * The server rejects a join-request whose DevNonce has been used before. For devices that use
 //!   LoRaWAN 1.0.4 or later, the server also rejects a DevNonce that is lower than an earlier one.
-//!   The server also rejects frames from a device that has lost its frame counters. The checker
-//!   expects no response to a frame that the server rejects.
+//!   The server also rejects frames from a device that has lost its frame counters, or that was
+//!   deleted. The checker expects no response to a frame that the server rejects.
 //!
 //! Source: LoRaWAN 1.0.3 §3.3.
 
@@ -59,6 +59,7 @@ use scenario::FaultKind;
 use store::Command;
 
 use super::air::RadioTraffic;
+use super::deleted::DeletedDevices;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Observation, PullRespId, Reading, Transmission};
 
@@ -140,6 +141,7 @@ pub struct Windows {
     /// The devices whose sessions might have been lost when the disks were wiped. A device whose
     /// session was lost gets no response until it activates again.
     unknown: BTreeSet<DevEui>,
+    deleted: DeletedDevices,
     /// The join-requests that each device has sent.
     joins: BTreeMap<DevEui, JoinRequests>,
     nonces_rise: bool,
@@ -356,7 +358,8 @@ impl Windows {
         let mut misses = Vec::new();
         while self.frames.front().is_some_and(|frame| frame.until + SETTLES_AFTER <= at) {
             let Some(frame) = self.frames.pop_front() else { break };
-            if frame.disturbed || frame.live.is_empty() {
+            let (Key::Data(Reading { device, .. }) | Key::Join(device, _)) = frame.key;
+            if frame.disturbed || frame.live.is_empty() || self.deleted.contains(device) {
                 continue;
             }
             let wrong = frame.wrong_moment(self.rough);
@@ -450,6 +453,7 @@ impl Invariant for Windows {
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let at = seen.at;
         self.air.observe(seen);
+        self.deleted.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "what answers, and what disturbs")]
         match &seen.fact {
             Fact::Begins(setting) => {

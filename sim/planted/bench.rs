@@ -453,6 +453,7 @@ pub(super) fn config() -> Config {
             cluster_id: None,
             founders: Vec::new(),
             cluster_name: "bench".to_owned(),
+            feature_level: store::limits::FEATURE_LEVEL,
             admin,
             tenant,
         }),

@@ -84,7 +84,7 @@ fn within(key: &str, number: u64, allowed: RangeInclusive<u64>) -> Result<(), St
 fn numbers(scenario: &Scenario) -> Result<(), String> {
     let (gateways, devices) = (&scenario.gateways, &scenario.devices);
     let (clients, callers) = (&scenario.clients, &scenario.callers);
-    let allowed: [(&str, u64, RangeInclusive<u64>); 18] = [
+    let allowed: [(&str, u64, RangeInclusive<u64>); 19] = [
         ("nodes.count", scenario.nodes.count.into(), 1..=9),
         ("nodes.snapshot_every", scenario.nodes.snapshot_every, 10..=1_000_000),
         ("nodes.hold_kib", scenario.nodes.hold_kib.into(), 1..=1_048_576),
@@ -98,6 +98,7 @@ fn numbers(scenario: &Scenario) -> Result<(), String> {
         ("clients.publishers", clients.publishers.into(), 0..=10),
         ("callers.count", callers.count.into(), 0..=20),
         ("callers.keys", callers.keys.into(), 1..=20),
+        ("admins.count", scenario.admins.count.into(), 0..=20),
         ("workload.tries", scenario.workload.tries.into(), 1..=8),
         ("bounds.probe_tries", scenario.bounds.probe_tries.into(), 1..=100),
         ("bounds.memory_mib", scenario.bounds.memory_mib.into(), 16..=16_384),
@@ -106,6 +107,10 @@ fn numbers(scenario: &Scenario) -> Result<(), String> {
     ];
     allowed.into_iter().try_for_each(|(key, number, allowed)| within(key, number, allowed))?;
     within("the number of links", scenario.link.len() as u64, 0..=TABLES_MAX as u64)?;
+    let admins = &scenario.admins;
+    if admins.count == 0 && (admins.delete_at.is_some() || admins.upgrade_at.is_some()) {
+        return Err("admins.delete_at and admins.upgrade_at need admins.count".to_owned());
+    }
     if scenario.violates.is_none() && scenario.plant.is_some() {
         return Err("`plant` without `violates`: say which checker must object".to_owned());
     }
@@ -128,6 +133,7 @@ fn moments(scenario: &Scenario) -> Result<(), String> {
         ("clients.publish_every", Some(&clients.publish_every)),
         ("clients.away_every", clients.away_every.as_ref()),
         ("callers.every", Some(&scenario.callers.every)),
+        ("admins.every", Some(&scenario.admins.every)),
     ];
     for (key, pause) in pauses {
         if pause.is_some_and(|pause| pause.0.start.is_zero()) {

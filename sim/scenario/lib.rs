@@ -51,8 +51,8 @@ pub use error::ScenarioError;
 pub use fault::{Fault, FaultKind, Promise, Reach, Shape};
 pub use fault_key::Key;
 pub use tables::{
-    Bounds, Callers, Clients, DeviceVersion, Devices, Disk, Expect, Gateways, Link, Network, Nodes,
-    Workload,
+    Admins, Bounds, Callers, Clients, DeviceVersion, Devices, Disk, Expect, Gateways, Link,
+    Network, Nodes, Workload,
 };
 pub use value::{NumberRange, Share, Span, SpanRange};
 
@@ -104,6 +104,10 @@ pub struct Scenario {
     /// linearizable.
     #[serde(default, skip_serializing_if = "is_default")]
     pub callers: Callers,
+    /// Simulated administrators, who change objects with `ifUpdatedAt`, move and delete devices in
+    /// batches, log out, and read what is gathered from all nodes (invariants S24 to S28).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub admins: Admins,
     /// Specifies which messages the devices and applications send, and how often.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workload: Workload,

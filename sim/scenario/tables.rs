@@ -349,6 +349,28 @@ impl Default for Callers {
     }
 }
 
+/// The table `[admins]` of a scenario, which describes API clients that do what the web page does.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Admins {
+    /// Number of simulated administrators (0 to 20), named `admin1`, `admin2` and so on.
+    pub count: u32,
+    /// Time between two rounds of an administrator, for each of the four kinds of work.
+    pub every: SpanRange,
+    /// Time at which `admin1` deletes the last two devices of `[devices]` in one batch. By default,
+    /// only devices without a radio are deleted.
+    pub delete_at: Option<SpanRange>,
+    /// Time at which `admin1` finishes an upgrade. The cluster then begins at the feature level of
+    /// release 0.2.0. By default, it begins at the newest level.
+    pub upgrade_at: Option<SpanRange>,
+}
+
+impl Default for Admins {
+    fn default() -> Self {
+        Self { count: 0, every: SpanRange::ms(500, 2_000), delete_at: None, upgrade_at: None }
+    }
+}
+
 /// The `[workload]` table of a scenario, which configures the traffic from devices and
 /// applications.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -16,6 +16,7 @@
 //!    the *core* nodes, which form a majority of the cluster. The simulator then compares the
 //!    nodes' event log with its own observations from the run.
 
+mod admin;
 mod adversary;
 mod caller;
 mod checks;
@@ -154,6 +155,7 @@ struct World {
     hosts: BTreeMap<String, NodeId>,
     clients: Vec<(String, ClientHandle)>,
     objects: Option<TestObjects>,
+    admins: Option<Arc<admin::Shared>>,
     /// The active faults, keyed by the sequence number of the task that runs each fault.
     active: Mutex<BTreeMap<usize, Fault>>,
     /// Maps each active fault to the network links that it has modified. The keys are the same as
@@ -265,6 +267,7 @@ impl World {
             hosts,
             clients: Vec::new(),
             objects: None,
+            admins: None,
             active: Mutex::default(),
             laid: Mutex::default(),
             bounded: Mutex::new(bounds(&scenario)),
@@ -332,6 +335,7 @@ impl World {
             self.bring_in_client(place).await?;
         }
         self.prepare_objects().await?;
+        self.prepare_admins().await?;
         for (place, face) in (0..).zip(self.adversary.spoofed_euis(&self.gateways)) {
             self.let_in_adversary(place, face).await?;
         }
@@ -483,6 +487,7 @@ impl World {
         let end = begin + self.scenario.duration.0;
         self.queue_downlinks(end);
         self.let_call(end);
+        self.start_admins(end);
         for (number, fault) in plan::pin(&self.scenario, self.seed).into_iter().enumerate() {
             let world = Arc::clone(self);
             madsim::task::spawn(async move { world.endure(number, fault, begin).await });

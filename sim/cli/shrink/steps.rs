@@ -55,6 +55,7 @@ pub(super) fn step(scenario: &Scenario, report: &Report, place: usize) -> Option
         20 => return Some(ending(scenario, report)),
         21 => smaller.settle = Span(scenario.settle.0 / 2),
         22 => smaller.fault.iter_mut().for_each(rounded),
+        23 => smaller.admins = scenario::Admins::default(),
         _ => return None,
     }
     smaller.devices.abp = smaller.devices.abp.min(smaller.devices.count);

@@ -16,6 +16,8 @@ use mac::MacConfig;
 use node::{BootstrapConfig, Config, HealMode, MemberSettings};
 use scenario::Scenario;
 use secrets::Vault;
+use store::levels::LEVEL_V0_2;
+use store::limits::FEATURE_LEVEL;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 
@@ -115,7 +117,7 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
         broker: BrokerConfig { shards_routes: scenario.nodes.ring, ..BrokerConfig::new(raft_id) },
         api: ApiSettings { region, channels: None, net_id, mqtt_port: PORT_MQTT },
         identity: membership.identity.clone(),
-        bootstrap: membership.bootstraps.map(|cluster_id| bootstrap(seed, cluster_id, membership)),
+        bootstrap: membership.bootstraps.map(|id| bootstrap(scenario, seed, id, membership)),
         info,
         ticktime: cluster::failure_detector::TICKTIME_DEFAULT,
         rules: MemberSettings {
@@ -133,7 +135,12 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
     }
 }
 
-fn bootstrap(seed: Seed, cluster_id: Id, membership: &Membership) -> BootstrapConfig {
+fn bootstrap(
+    scenario: &Scenario,
+    seed: Seed,
+    cluster_id: Id,
+    membership: &Membership,
+) -> BootstrapConfig {
     let id = |name: &str| {
         let mut bytes = [0; 16];
         bytes.copy_from_slice(&seed.bytes(name)[..16]);
@@ -156,10 +163,12 @@ fn bootstrap(seed: Seed, cluster_id: Id, membership: &Membership) -> BootstrapCo
         can_have_gateways: true,
         ..Tenant::default()
     };
+    let is_old = scenario.admins.upgrade_at.is_some();
     BootstrapConfig {
         cluster_id: Some(cluster_id),
         founders: membership.initial_voters.clone(),
         cluster_name: "sim".to_owned(),
+        feature_level: if is_old { LEVEL_V0_2 } else { FEATURE_LEVEL },
         admin,
         tenant,
     }

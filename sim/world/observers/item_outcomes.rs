@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use lorawan::DevEui;
 use store::{Command, Event, EventRecord, Reply, State};
 
+use crate::oracle::deleted_by;
+
 /// The queue items of a Raft log. Each is named by its ID, as a `log` event writes it.
 #[derive(Debug, Default)]
 pub(crate) struct ItemOutcomes {
@@ -23,11 +25,16 @@ impl ItemOutcomes {
             self.queued.insert(item.id.to_string(), *dev_eui);
         } else if let Command::CancelItem { item_id, .. } = command {
             self.ended.insert(item_id.to_string());
-        } else if let Command::FlushQueue(device) | Command::DeleteDevice(device) = command {
-            let of_device = self.queued.iter().filter(|(_, whose)| *whose == device);
-            let gone = of_device.filter(|(id, _)| !is_queued(state, *device, id));
-            self.ended.extend(gone.map(|(id, _)| id.clone()));
+        } else if let Command::FlushQueue(device) = command {
+            self.note_removed(*device, state);
         }
+        deleted_by(command).into_iter().for_each(|device| self.note_removed(device, state));
+    }
+
+    fn note_removed(&mut self, device: DevEui, state: &State) {
+        let of_device = self.queued.iter().filter(|(_, whose)| **whose == device);
+        let gone = of_device.filter(|(id, _)| !is_queued(state, device, id));
+        self.ended.extend(gone.map(|(id, _)| id.clone()));
     }
 
     pub(crate) fn note_event(&mut self, event: &EventRecord) {

@@ -21,7 +21,7 @@ use super::item_outcomes::ItemOutcomes;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::node_world::WriteObserver;
-use crate::oracle::{Fact, Permits, Reading};
+use crate::oracle::{Fact, Permits, Reading, deleted_by};
 use crate::world::record::Record;
 use host::storage::Op;
 
@@ -151,7 +151,7 @@ pub(crate) struct Replay {
     /// All events that the replay produced.
     pub(crate) events: Vec<EventRecord>,
     /// The devices for which the server has deliberately erased its list of used DevNonces. The
-    /// commands `FlushDevNonces`, `DeleteDeviceKeys` and `DeleteDevice` erase this list.
+    /// commands `FlushDevNonces` and `DeleteDeviceKeys` erase this list, and so does a deletion.
     pub(crate) forgetful: BTreeSet<DevEui>,
     addresses: BTreeMap<(DevEui, SessionEpoch), DevAddr>,
 }
@@ -256,12 +256,11 @@ impl Replay {
             self.learn_addresses(join.dev_eui);
         } else if let Command::Activate { dev_eui, .. } = command {
             self.learn_addresses(*dev_eui);
-        } else if let Command::FlushDevNonces(device)
-        | Command::DeleteDeviceKeys(device)
-        | Command::DeleteDevice(device) = command
+        } else if let Command::FlushDevNonces(device) | Command::DeleteDeviceKeys(device) = command
         {
             self.forgetful.insert(*device);
         }
+        self.forgetful.extend(deleted_by(command));
         self.note_ranges(command, reply);
     }
 

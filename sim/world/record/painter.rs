@@ -55,7 +55,7 @@ fn kind_of(name: &str) -> LaneKind {
         "n" => LaneKind::Node,
         "gw" => LaneKind::Gateway,
         "dev" | "probe" => LaneKind::Device,
-        "app" | "oper" | "caller" | "pub" => LaneKind::Client,
+        "app" | "oper" | "caller" | "admin" | "pub" => LaneKind::Client,
         "adversary" => LaneKind::Adversary,
         _ => LaneKind::World,
     }

@@ -1,0 +1,67 @@
+//! S28, feature level: no command enters the Raft log before its feature level is switched on.
+//!
+//! A member that runs the previous release could not read such an entry. The checker knows the
+//! commands of conditional changes, batches and logouts.
+//!
+//! Source: CONTRIBUTING.md, "Change what the log does".
+
+use store::{Command, Feature};
+
+use super::{Invariant, Violation, violation};
+use crate::oracle::{Fact, Observation};
+
+/// Checks that the log holds only commands that all members can read (invariant S28).
+#[derive(Debug, Default)]
+pub struct FeatureLevel {
+    /// The highest level that a log entry has set.
+    level: u32,
+}
+
+impl FeatureLevel {
+    /// Returns the feature that a command needs, if that feature is switched off.
+    fn lacks(&mut self, command: &Command) -> Option<Feature> {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "six commands concern it")]
+        let feature = match command {
+            Command::Bootstrap { feature_level: Some(level), .. }
+            | Command::RaiseFeatureLevel(level) => {
+                self.level = self.level.max(*level);
+                return None;
+            }
+            Command::UpdateIfUnchanged { .. } => Feature::ConditionalUpdates,
+            Command::MoveDevices { .. } | Command::DeleteDeviceBatch(_) => Feature::DeviceBatches,
+            Command::LogOut { .. } => Feature::Logouts,
+            _ => return None,
+        };
+        (!feature.is_in(self.level)).then_some(feature)
+    }
+}
+
+impl Invariant for FeatureLevel {
+    fn name(&self) -> &'static str {
+        "S28"
+    }
+
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        let Fact::Logged { node, index, proposals } = &seen.fact else { return Vec::new() };
+        let describe = |feature: Feature| {
+            violation("S28", seen, format!("entry {index} of {node} needs {feature:?}"))
+        };
+        proposals.iter().filter_map(|one| self.lacks(&one.command)).map(describe).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::history::{judge, logged};
+    use super::*;
+
+    #[test]
+    fn a_command_passes_from_its_level_on() {
+        let found = |level| {
+            let commands = [Command::RaiseFeatureLevel(level), Command::DeleteDeviceBatch(vec![])];
+            judge(&mut FeatureLevel::default(), [logged(1, commands)]).len()
+        };
+        assert_eq!(found(Feature::DeviceBatches.level_before()), 1);
+        assert_eq!(found(Feature::DeviceBatches.level()), 0);
+    }
+}
