@@ -86,7 +86,7 @@ test('on a phone the list is filtered and paused, and keeps the newest frames', 
   await page.getByRole('button', { name: 'Resume' }).click();
   await lines(page).filter({ hasText: devEui }).waitFor();
   assert.equal(await lines(page).count(), 100);
-  assert.equal(await page.getByRole('link', { name: /^Register/ }).count(), 0, 'a reader may not');
+  assert.equal(await page.getByText(/^Register$/).count(), 0, 'a reader may not');
 
   await page.getByLabel('Kind').selectOption('join');
   await lines(page).nth(1).waitFor({ state: 'detached' });
@@ -111,14 +111,10 @@ testAlone('an unknown gateway and device are registered from their frames', asyn
       (value) => [...document.querySelectorAll('input')].some((input) => input.value === value),
       value,
     );
-  await lines(page)
-    .getByRole('link', { name: `Register gateway ${stranger.gatewayId}` })
-    .click();
-  await hasField(stranger.gatewayId);
   await page.getByLabel('Show tenant').selectOption(site.tenantId);
-  await page.getByRole('button', { name: 'Register gateway' }).click();
-  await page.getByRole('heading', { name: stranger.gatewayId }).waitFor();
-  await page.getByRole('link', { name: 'Live frames' }).click();
+  await page.getByRole('button', { name: `Register ${stranger.gatewayId}` }).click();
+  await page.getByText(`Gateway ${stranger.gatewayId} is registered.`).waitFor();
+  await world.node.call('GET', `/api/gateways/${stranger.gatewayId}`);
   await lines(page)
     .getByRole('link', { name: `Register device ${devEui}` })
     .click();

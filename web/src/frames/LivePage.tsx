@@ -5,6 +5,7 @@ import { api, type Query } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link, queryParam, setQuery } from '../app/router.ts';
 import { may, tenantId, tenants } from '../app/session.ts';
+import { RegisterGateway } from '../gateways/UnknownGateways.tsx';
 import { tern } from '../text/command.ts';
 import { count, number } from '../text/format.ts';
 import { parseHex } from '../text/hex.ts';
@@ -21,7 +22,6 @@ import {
   SearchBox,
   Select,
 } from '../ui/index.ts';
-import { RegisterGateway } from './Register.tsx';
 import { Rows } from './Rows.tsx';
 import { type Frames, useFrames } from './useFrames.ts';
 

@@ -17,7 +17,7 @@ function obviousTenant(): string | undefined {
 }
 
 /** Registers a gateway under its EUI as name. If a tenant must be chosen, it opens the form. */
-function RegisterButton({ gatewayId }: { gatewayId: string }) {
+export function RegisterGateway({ gatewayId }: { gatewayId: string }) {
   const tenant = obviousTenant();
   const { run, isBusy } = useAction(async () => {
     try {
@@ -51,7 +51,7 @@ export function UnknownGateways({ gateways }: { gateways: readonly Unknown[] }) 
           <Ago time={one.lastSeenAt} />
         </>
       ),
-      action: <RegisterButton gatewayId={one.gatewayId} />,
+      action: <RegisterGateway gatewayId={one.gatewayId} />,
     }));
   return <ShortList label="Unknown gateways" rows={rows} />;
 }

@@ -27,8 +27,11 @@ interface Props {
 }
 
 // Around a single point, uPlot would show years.
-const TIME_SCALE: uPlot.Scale = { range: (_, min, max) => [min === max ? min - 60 : min, max] };
-const COUNT_SCALES: uPlot.Scales = { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 4)] } };
+const TIME_SCALE: uPlot.Scale = {
+  range: ({ data: [times] }, min, max) => (times.length === 1 ? [min - 60, min] : [min, max]),
+};
+const FROM_ZERO: uPlot.Scale = { range: (_, __, max) => [0, Math.max(max * 1.1, 4)] };
+const COUNT_SCALES: uPlot.Scales = { y: FROM_ZERO, right: FROM_ZERO };
 // The two axes have their margins on opposite sides, so that no series covers the other.
 const SAMPLE_SCALES: uPlot.Scales = {
   y: { range: (_, min, max) => [min - 15, max + 5] },
@@ -42,6 +45,9 @@ function timeLabels(plot: uPlot, ticks: number[], _: number, __: number, stepSec
     return timeOfDay(tick * 1_000).slice(0, stepSeconds < 60 ? 8 : 5);
   });
 }
+
+/** A single value makes no line. */
+const isSingle = ({ data: [times] }: uPlot) => times.length === 1;
 
 function options({ series, kind, height = 180 }: Props, width: number): uPlot.Options {
   const style = getComputedStyle(document.documentElement);
@@ -63,7 +69,7 @@ function options({ series, kind, height = 180 }: Props, width: number): uPlot.Op
       stroke,
       width: 2,
       fill: isCounts ? `${stroke}22` : undefined,
-      points: isCounts ? { show: false } : { size: 5, fill: stroke },
+      points: { size: 5, fill: stroke, ...(isCounts && { show: isSingle }) },
       value: (_, value) => (value === null ? '' : `${number(value)} ${one.unit ?? ''}`),
     };
   });
