@@ -23,6 +23,7 @@ declare -A needed=(
   [/usr/sbin/nginx]=nginx-light
   [dpkg-shlibdeps]=dpkg-dev
   [chromium]=chromium
+  [chromium-headless-shell]=chromium-headless-shell
 )
 missing=()
 for command in "${!needed[@]}"; do

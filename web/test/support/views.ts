@@ -54,6 +54,26 @@ export async function visitViews(
   }
 }
 
+/** Buttons that open a dialog, and change nothing before it is confirmed. */
+const OPENERS = /^(Activate|Add|Backup|Delete|Disconnect|Drain|Edit|End|Forwarder|Give|Re[mps])/;
+
+/** Opens each dialog of the present view, and calls `visit` with the first word of its button. */
+export async function visitDialogs(page: Page, visit: (name: string) => Promise<void>) {
+  const notInForms = page.locator('main button:enabled:not(form *)');
+  const buttons = page.getByRole('button', { name: OPENERS }).and(notInForms);
+  const seen = new Set<string>();
+  for (const button of await buttons.all()) {
+    const label = (await button.getAttribute('aria-label')) ?? (await button.innerText());
+    const name = label.split(/\W/)[0]?.toLowerCase() ?? '';
+    if (seen.has(name)) continue;
+    seen.add(name);
+    await button.click();
+    await settle(page);
+    if (await page.getByRole('dialog').isVisible()) await visit(name);
+    await page.keyboard.press('Escape');
+  }
+}
+
 export function scrollsSideways(page: Page): Promise<boolean> {
   return page.evaluate(() => document.documentElement.scrollWidth > innerWidth);
 }
