@@ -5,7 +5,7 @@ use api::wire::{DeviceToImport, ImportAction};
 
 use super::file::Row;
 
-/// How often a batch is sent while its devices join during the request.
+/// How often a batch is sent while its devices join or are changed during the request.
 pub const TRIES_MAX: usize = 5;
 /// Maximum number of devices in one request. A request of this size keeps the server busy for a few
 /// milliseconds.

@@ -179,7 +179,8 @@ impl ImportJob {
         let send = || self.call(ops::ImportDevices(batch.clone()).into());
         let mut result = send();
         for _ in 1..TRIES_MAX {
-            let Err(ApiError::Conflict(_)) = result else { break };
+            // Somebody else has changed or made one of its devices since the node looked at it.
+            let Err(ApiError::Conflict(_) | ApiError::AlreadyExists(_)) = result else { break };
             result = send();
         }
         let Outcome::Imported(report) = result? else {

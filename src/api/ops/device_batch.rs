@@ -53,7 +53,10 @@ impl Endpoint for MoveDevices {
             let why = "say where the devices go: an application, a device profile, or both";
             return Err(ApiError::invalid("applicationId", why));
         }
-        let changes = |one: &Device| moves(state, one, application, profile);
+        let source = cx.source_of(&request.from_application_id)?;
+        let changes = |one: &Device| {
+            if moves(state, one, application, profile)? { is_in(one, source) } else { Ok(false) }
+        };
         let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
         let (application_id, device_profile_id) =
             (application.map(|one| one.id), profile.map(|one| one.id));
@@ -84,7 +87,9 @@ impl Endpoint for DeleteDevices {
 
     fn handle(cx: &mut RequestContext<'_>, Self(request): Self) -> Handled<Self> {
         cx.check_batch(&request.dev_euis)?;
-        let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, |_| Ok(true));
+        let source = cx.source_of(&request.from_application_id)?;
+        let changes = |one: &Device| is_in(one, source);
+        let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
         Ok(finish(Command::DeleteDeviceBatch(devices), report))
     }
 }
@@ -101,6 +106,11 @@ impl RequestContext<'_> {
             return Err(ApiError::invalid("devEuis", why));
         }
         if state.supports(Feature::DeviceBatches) { Ok(()) } else { Err(unfinished_upgrade()) }
+    }
+
+    /// Returns the application to which a batch is limited, if it names one.
+    fn source_of(&self, text: &str) -> Result<Option<Id>, ApiError> {
+        if text.is_empty() { Ok(None) } else { Ok(Some(self.application(text)?.id)) }
     }
 
     /// Returns the devices to change, each with its application, and the report about all.
@@ -140,8 +150,36 @@ fn finish(command: Command, report: BatchReport) -> Action<BatchReport> {
     Action::Propose { commands: vec![command], outcome: report }
 }
 
-const fn is_activated(device: &Device) -> bool {
+/// Refuses a device that is not in the application `source`.
+fn is_in(device: &Device, source: Option<Id>) -> Result<bool, String> {
+    if source.is_some_and(|id| id != device.application_id) {
+        return Err("it is in another application by now".to_owned());
+    }
+    Ok(true)
+}
+
+/// A device that has joined counts as activated before its first uplink, too.
+pub(super) const fn is_activated(device: &Device) -> bool {
     device.session.is_some() || device.pending_session.is_some()
+}
+
+/// Checks that `device` can keep its session with the profile `new`. The channels and receive
+/// windows of a session mean nothing in another region.
+pub(super) fn check_region(
+    state: &State,
+    device: &Device,
+    new: &DeviceProfile,
+) -> Result<(), String> {
+    if let Some(old) = state.device_profile(device.device_profile_id)
+        && new.mac.region != old.mac.region
+        && is_activated(device)
+    {
+        let (old, new) = (&old.mac.region, &new.mac.region);
+        return Err(format!(
+            "it is activated in {old}, and the profile is for {new}: deactivate it first"
+        ));
+    }
+    Ok(())
 }
 
 /// Returns whether a move changes `device`.
@@ -160,13 +198,8 @@ fn moves(
     if profile.is_some_and(|new| new.tenant_id.is_some() && new.tenant_id != tenant) {
         return Err("the device profile belongs to another tenant than the device".to_owned());
     }
-    // The channels and receive windows of a session mean nothing in another region.
-    if let (Some(new), Some(old)) = (profile, state.device_profile(device.device_profile_id))
-        && new.mac.region != old.mac.region
-        && is_activated(device)
-    {
-        let (old, new) = (&old.mac.region, &new.mac.region);
-        return Err(format!("it is activated in {old}, and the profile is for {new}"));
+    if let Some(new) = profile {
+        check_region(state, device, new)?;
     }
     Ok(application.is_some_and(|new| new.id != device.application_id)
         || profile.is_some_and(|new| new.id != device.device_profile_id))

@@ -18,6 +18,7 @@ use store::model::{Device, ItemState, QueueItem};
 use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
 
 use super::activation::{activated, parse_dev_addr, session_keys};
+use super::device_batch::{check_region, is_activated};
 use super::device_profiles::parse_channels;
 use crate::action::Action;
 use crate::context::{RequestContext, denied, parse_eui};
@@ -32,6 +33,9 @@ use crate::wire::{
 
 /// Maximum number of downlinks that one import can add to the queue of a device.
 const IMPORTED_ITEMS_MAX: usize = 256;
+/// The note about a new device whose session this server has had before.
+const WAS_DELETED: &str = "it was deleted here with this address: uplinks that are newer than the \
+                           imported counter can be accepted a second time";
 
 /// Import a device from another server (see [`wire::DeviceImport`]).
 #[derive(Clone, Debug)]
@@ -167,8 +171,11 @@ impl RequestContext<'_> {
         };
         let queue = import.queue.into_iter().map(|item| self.imported_item(item));
         let queue = queue.collect::<Result<_, _>>()?;
-        let put = Put { must_exist: Some(self.view.state.device(dev_eui).is_some()), value: new };
-        Ok(ImportedDevice { put, keys, session, queue, guard: None })
+        let state = self.view.state;
+        let read = state.device(dev_eui).map(|old| old.updated_at);
+        let put = Put { must_exist: Some(read.is_some()), value: new };
+        let updated_at = read.filter(|_| state.supports(Feature::ConditionalUpdates));
+        Ok(ImportedDevice { put, keys, session, queue, guard: None, updated_at })
     }
 
     /// Builds the commands that store the imported devices. Usually, one command imports all
@@ -312,9 +319,15 @@ impl RequestContext<'_> {
             } else if !has_session && !profile.supports_otaa {
                 verdict.notes.push("its profile is for ABP, but it has no session".to_owned());
             }
+            if one.session.as_ref().is_some_and(|new| state.has_retired(dev_eui, new.dev_addr)) {
+                verdict.notes.push(WAS_DELETED.to_owned());
+            }
             return Ok(Some(one));
         };
         verdict.kept_fields = self.retain_changes(old, &mut one, options);
+        if one.session.is_none() {
+            verdict.notes.extend(check_region(state, old, self.profile_of(&one.put.value)?).err());
+        }
         verdict.changes = self.changes(old, &one);
         if verdict.changes.is_empty() {
             verdict.action = ImportAction::Unchanged;
@@ -410,23 +423,28 @@ impl RequestContext<'_> {
             kept.push("keys");
         }
         let same = one.session.as_deref().and_then(|given| same_session(old, given));
-        if same.zip(one.session.as_deref()).is_some_and(|(ours, given)| !is_ahead(given, ours)) {
+        let both = same.zip(one.session.as_deref());
+        let has_sent_since = both.is_some_and(|(ours, given)| ours.uplink.last > given.uplink.last);
+        if both.is_some_and(|(ours, given)| !is_ahead(given, ours)) {
             one.session = None;
         }
-        if !options.replace_session {
-            if is_activated(old) && one.session.take().is_some() {
-                kept.push(if same.is_some() { "counters" } else { "session" });
-            }
-            // A repeated import would send the same downlinks again.
-            if !one.queue.is_empty() && (is_activated(old) || !old.queue.is_empty()) {
-                one.queue.clear();
-                kept.push("queue");
-            }
+        if !options.replace_session && is_activated(old) && one.session.take().is_some() {
+            kept.push(if same.is_some() { "counters" } else { "session" });
+        }
+        if options.replace_session && one.session.is_none() && same_queue(&old.queue, &one.queue) {
+            one.queue.clear();
+        }
+        // A repeated import would send the same downlinks again.
+        let may_have_them = is_activated(old) || !old.queue.is_empty();
+        let keeps_queue = if options.replace_session { has_sent_since } else { may_have_them };
+        if keeps_queue && !one.queue.is_empty() {
+            one.queue.clear();
+            kept.push("queue");
         }
         // A join or an uplink can reach the log before the import, and outdate these decisions.
         let relies_on_state = (one.keys.is_some() && old.keys.is_some() && !options.replace_keys)
-            || (one.session.is_some() && (same.is_some() || !options.replace_session))
-            || (!one.queue.is_empty() && !options.replace_session);
+            || ((one.session.is_some() || !one.queue.is_empty())
+                && (same.is_some() || !options.replace_session));
         if relies_on_state && self.view.state.supports(Feature::ImportGuard) {
             one.guard = Some(ImportGuard::of(old));
         }
@@ -489,9 +507,12 @@ impl RequestContext<'_> {
     }
 }
 
-/// A device that has joined counts as activated before its first uplink, too.
-fn is_activated(device: &Device) -> bool {
-    device.session.is_some() || device.pending_session.is_some()
+/// Returns whether two queues would send the same. An import without ids draws new ones each time.
+fn same_queue(ours: &[QueueItem], given: &[QueueItem]) -> bool {
+    let fields =
+        |item: &QueueItem| (item.f_port, item.confirmed, item.encrypted_f_cnt, item.expires_at);
+    ours.len() == given.len()
+        && ours.iter().zip(given).all(|(a, b)| a.data == b.data && fields(a) == fields(b))
 }
 
 /// Returns the device's session that has the address and keys of `given`. Comparing the encrypted

@@ -204,3 +204,82 @@ fn an_export_has_secrets_only_for_who_asks_and_may_see_them() {
     let seen = world.ok(import(json!({"devices": all})));
     assert_eq!((&seen["unchanged"], &seen["devices"][0]["keptFields"]), (&json!(1), &json!([])));
 }
+
+#[test]
+fn an_edit_that_overtakes_an_import_stays() {
+    let mut world = network();
+    let rename = import(json!({"devices": [{"device": {"devEui": EUI, "name": "room 5"}}]}));
+    let mut device = world.ok(ops::GetDevice(EUI.into()))["device"].take();
+    device["isDisabled"] = json!(true);
+    let disable = ops::UpdateDevice(serde_json::from_value(device).unwrap(), None);
+    world.with(|api, view| {
+        api.handle_call(view, CallId(901), &Credentials::Local, disable.into());
+        api.handle_call(view, CallId(902), &Credentials::Local, rename.clone());
+    });
+    assert!(world.response(CallId(901)).unwrap().is_ok());
+    assert!(matches!(world.response(CallId(902)), Some(Err(ApiError::Conflict(_)))));
+    world.ok(rename);
+    let device = world.ok(ops::GetDevice(EUI.into()))["device"].take();
+    assert_eq!([&device["name"], &device["isDisabled"]], [&json!("room 5"), &json!(true)]);
+}
+
+#[test]
+fn a_repeated_import_with_replace_session_queues_nothing_again() {
+    let mut world = network();
+    let replace = || json!({"replaceSession": true});
+    let file = |port: u8| json!({"session": session("01020304", 8), "queue": [{"fPort": port}]});
+    again(&mut world, file(10), replace());
+    assert_eq!(again(&mut world, file(10), replace())["action"], "UNCHANGED");
+    assert_eq!(again(&mut world, file(11), replace())["changes"][0]["field"], "queue");
+    // The device is one uplink ahead of the file, and its queue has changed.
+    let later = json!({"session": session("01020304", 9), "queue": [{"fPort": 12}]});
+    again(&mut world, later, replace());
+    assert_eq!(again(&mut world, file(11), replace())["keptFields"], json!(["queue"]));
+    assert_eq!(world.state.device(EUI.parse().unwrap()).unwrap().queue[0].f_port, 12);
+}
+
+#[test]
+fn an_import_warns_if_a_device_takes_its_session_into_another_region() {
+    let mut world = network();
+    let profile = json!({"name": "us", "region": "US915", "tenantId": "home"});
+    world.ok(ops::CreateDeviceProfile(serde_json::from_value(profile).unwrap()));
+    again(&mut world, json!({"session": session("01020304", 8)}), json!({}));
+    let moved = json!({"device": {"deviceProfileId": "us"}, "session": session("0a0b0c0d", 0)});
+    let seen = again(&mut world, moved.clone(), json!({"dryRun": true}));
+    assert!(seen["notes"][0].as_str().unwrap().contains("activated in EU868"), "{seen}");
+    let seen = again(&mut world, moved, json!({"replaceSession": true}));
+    assert_eq!([&seen["action"], &seen["notes"]], [&json!("CHANGED"), &json!([])]);
+}
+
+#[test]
+fn a_batch_leaves_a_device_that_has_left_its_application() {
+    let mut world = network();
+    for name in ["hall", "yard"] {
+        world.ok(ops::CreateApplication(serde_json::from_value(json!({"name": name})).unwrap()));
+    }
+    let moving = |to: &str| {
+        let body = json!({"devEuis": [EUI], "fromApplicationId": "app", "applicationId": to});
+        ops::MoveDevices(serde_json::from_value(body).unwrap())
+    };
+    let deleting = |from: &str| {
+        let body = json!({"devEuis": [EUI], "fromApplicationId": from});
+        ops::DeleteDevices(serde_json::from_value(body).unwrap())
+    };
+    assert_eq!(world.ok(moving("hall"))["changed"], 1);
+    assert_eq!(world.ok(moving("hall"))["unchanged"], 1);
+    assert_eq!(world.ok(moving("yard"))["refused"][0]["devEui"], EUI);
+    assert_eq!(world.ok(deleting("app"))["refused"][0]["devEui"], EUI);
+    assert_eq!(world.ok(deleting("hall"))["changed"], 1);
+}
+
+#[test]
+fn the_import_of_a_deleted_session_warns_of_its_uplink_counter() {
+    let mut world = network();
+    let live = json!({"session": session("01020304", 8)});
+    let place = json!({"applicationId": "app", "deviceProfileId": "otaa"});
+    let seen = again(&mut world, live.clone(), place.clone());
+    assert!(!seen["notes"].to_string().contains("deleted here"), "{seen}");
+    world.ok(ops::DeleteDevice(EUI.into()));
+    let seen = again(&mut world, live, place);
+    assert!(seen["notes"].to_string().contains("deleted here"), "{seen}");
+}

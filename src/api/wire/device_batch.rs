@@ -12,6 +12,8 @@ use super::schema::needs;
 pub struct DevicesMove {
     /// The devices, 1 to 256 of them.
     pub dev_euis: Vec<String>,
+    /// If it is given, a device that has left this application is refused.
+    pub from_application_id: String,
     /// The new application. If it is empty, each device keeps its application.
     pub application_id: String,
     /// The new device profile. If it is empty, each device keeps its profile.
@@ -27,6 +29,8 @@ pub struct DevicesMove {
 pub struct DevicesDelete {
     /// The devices, 1 to 256 of them.
     pub dev_euis: Vec<String>,
+    /// If it is given, a device that has left this application is refused.
+    pub from_application_id: String,
     /// Whether to report what would happen, and change nothing.
     pub dry_run: bool,
 }

@@ -29,7 +29,7 @@ pub struct DeviceImport {
     /// The device's queued downlinks, in the order in which they must be sent.
     pub queue: Vec<ImportedItem>,
     /// Whether a supplied session and queue replace those that a device already has. Counters of
-    /// the same session only ever move forward.
+    /// the same session only ever move forward, and a device that is ahead of them keeps its queue.
     pub replace_session: bool,
     /// Whether supplied root keys replace those of a device that has been activated.
     pub replace_keys: bool,
@@ -137,7 +137,7 @@ pub struct DevicesImport {
     /// Whether to import only new devices, and to leave existing devices unchanged.
     pub new_only: bool,
     /// Whether a supplied session and queue replace those that a device already has. Counters of
-    /// the same session only ever move forward.
+    /// the same session only ever move forward, and a device that is ahead of them keeps its queue.
     pub replace_session: bool,
     /// Whether supplied root keys replace those of a device that has been activated.
     pub replace_keys: bool,

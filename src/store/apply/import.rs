@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lorawan::DevEui;
+use clock::WallTime;
+use lorawan::{DevAddr, DevEui};
 use mac::{DeviceSession, Sealed, SessionEpoch};
 use minicbor::{Decode, Encode};
 
@@ -35,6 +36,10 @@ pub struct ImportedDevice {
     /// that has changed. Needs [`Feature::ImportGuard`].
     #[n(4)]
     pub guard: Option<ImportGuard>,
+    /// The version of the registration from which `put` has the fields that the import lacks. The
+    /// import is refused if there is another by now. Needs [`Feature::ConditionalUpdates`].
+    #[n(5)]
+    pub updated_at: Option<WallTime>,
 }
 
 /// The parts of a device that change without an operator, and that an import could overwrite.
@@ -99,6 +104,11 @@ impl ImportedDevice {
 }
 
 impl State {
+    /// Returns whether the downlink counters of an ended session of this device are remembered.
+    pub fn has_retired(&self, dev_eui: DevEui, dev_addr: DevAddr) -> bool {
+        self.retired.contains_key(&(dev_eui, dev_addr))
+    }
+
     pub(super) fn import_devices(
         &mut self,
         devices: &[ImportedDevice],
@@ -155,10 +165,18 @@ impl State {
     }
 
     fn check_guard(&self, one: &ImportedDevice) -> Result<(), Refusal> {
-        let Some(guard) = one.guard else { return Ok(()) };
-        self.require(Feature::ImportGuard)?;
         let dev_eui = one.put.value.dev_eui;
-        if self.device(dev_eui).map(ImportGuard::of) == Some(guard) {
+        let stored = self.device(dev_eui);
+        let mut is_unchanged = true;
+        if one.guard.is_some() {
+            self.require(Feature::ImportGuard)?;
+            is_unchanged &= stored.map(ImportGuard::of) == one.guard;
+        }
+        if one.updated_at.is_some() {
+            self.require(Feature::ConditionalUpdates)?;
+            is_unchanged &= stored.map(|device| device.updated_at) == one.updated_at;
+        }
+        if is_unchanged {
             return Ok(());
         }
         Err(Refusal::InUse(format!(

@@ -54,6 +54,7 @@ pub(super) fn samples() -> Vec<Command> {
             session: None,
             queue: vec![item(1, false, 1)],
             guard: None,
+            updated_at: None,
         }]),
         Command::SetTimeBack(wall(0)),
         Command::SkipFCnts(wall(0)),

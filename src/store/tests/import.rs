@@ -12,7 +12,7 @@ fn eui(number: u16) -> DevEui {
 
 fn with_keys(put: Put<Device>) -> ImportedDevice {
     let keys = Some(ImportedKeys { nwk_key: sealed(7), app_key: None });
-    ImportedDevice { put, keys, session: None, queue: Vec::new(), guard: None }
+    ImportedDevice { put, keys, session: None, queue: Vec::new(), guard: None, updated_at: None }
 }
 
 fn born(number: u16) -> ImportedDevice {
@@ -129,4 +129,14 @@ fn an_import_is_refused_if_its_device_has_changed_since_the_check() {
     let mut older = Log::with_session();
     older.state.core.feature_level = Feature::ImportGuard.level_before();
     assert!(matches!(older.refused(guarded(&older)), Refusal::Invalid(_)));
+}
+
+#[test]
+fn an_older_log_does_not_know_the_version_of_an_imported_device() {
+    let mut log = Log::with_session();
+    let updated_at = Some(log.device().updated_at);
+    let import = Command::ImportDevices(vec![ImportedDevice { updated_at, ..moved() }]);
+    log.clone().done(import.clone());
+    log.state.core.feature_level = Feature::ConditionalUpdates.level_before();
+    assert!(matches!(log.refused(import), Refusal::Invalid(_)));
 }
