@@ -6,16 +6,22 @@ import type { components, paths } from './schema.d.ts';
 /** A schema of the API by its name: `Schema<'Device'>`. */
 export type Schema<Name extends keyof components['schemas']> = components['schemas'][Name];
 
+/** The gRPC code of a change that the cluster may or may not have committed. */
+const UNKNOWN_OUTCOME = 2;
+
 /** A call that failed. `status` is 0 if no answer came. */
 export class ApiError extends Error {
   readonly status: number;
   /** Why the server refused a field, by the field's name. */
   readonly fields: Readonly<Record<string, string>>;
+  /** Whether the change may have been made all the same. */
+  isInDoubt: boolean;
 
   constructor(status: number, message: string, fields: Record<string, string> = {}) {
     super(message);
     this.status = status;
     this.fields = fields;
+    this.isInDoubt = status === 0;
   }
 
   /** Whether the same call may succeed later. */
@@ -32,9 +38,12 @@ export function toApiError(error: unknown): ApiError {
 
 /** Builds the error for a response whose body has been read. */
 export function errorOf(response: Response, body: unknown): ApiError {
-  const { message, details = [] } = Object(body) as Partial<Schema<'Error'>>;
+  const { code, message, details = [] } = Object(body) as Partial<Schema<'Error'>>;
   const fields = Object.fromEntries(details.map((one) => [one.field, one.description]));
-  return new ApiError(response.status, message ?? `HTTP status ${response.status}`, fields);
+  const error = new ApiError(response.status, message ?? `HTTP status ${response.status}`, fields);
+  // An answer without a code is a proxy's, which may have passed the request on.
+  error.isInDoubt = response.status >= 502 && (code ?? UNKNOWN_OUTCOME) === UNKNOWN_OUTCOME;
+  return error;
 }
 
 async function sendOnce(request: Request): Promise<Response> {

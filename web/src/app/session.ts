@@ -1,16 +1,20 @@
 // Who is logged in, what they may do, and which tenant they look at.
 import { computed, effect, signal } from '@preact/signals';
 import { api, call, type Schema, toApiError } from '../api/client.ts';
-import { generation, needsLogin } from '../api/connection.ts';
+import { generation, isReachable, needsLogin } from '../api/connection.ts';
 
 const TENANTS_MAX = 1_000;
 const RETRY_MS = 2_000;
 const TENANT_KEY = 'tern.tenant';
+const LOCAL_LOGOUT_KEY = 'tern.localLogout';
 
 export const profile = signal<Schema<'Profile'> | undefined>(undefined);
 export const tenants = signal<readonly Schema<'TenantListItem'>[]>([]);
 /** Why the profile could not be read. */
 export const sessionError = signal('');
+/** Whether the last logout has deleted the cookie, but has not reached the cluster. */
+export const wasLogoutLocal = sessionStorage.getItem(LOCAL_LOGOUT_KEY) !== null;
+sessionStorage.removeItem(LOCAL_LOGOUT_KEY);
 const chosenTenant = signal(localStorage.getItem(TENANT_KEY) ?? '');
 
 /** The tenant that lists are narrowed to, or `undefined` for all that the user can see. */
@@ -70,7 +74,11 @@ export async function logIn(email: string, password: string): Promise<void> {
   needsLogin.value = false;
 }
 
+/** A node deletes the cookie even if it refuses the logout, so any answer clears the page. */
 export async function logOut(): Promise<void> {
-  await call(api.DELETE('/api/v1/session'));
+  await call(api.DELETE('/api/v1/session')).catch((error) => {
+    if (!isReachable.peek()) throw error;
+    if (toApiError(error).status !== 401) sessionStorage.setItem(LOCAL_LOGOUT_KEY, 'yes');
+  });
   location.reload();
 }

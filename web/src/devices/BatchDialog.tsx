@@ -27,6 +27,8 @@ import {
   type Send,
   START,
   sizeOf,
+  sourceOf,
+  withoutMissing,
 } from './batch.ts';
 
 const REFUSED_SHOWN = 5;
@@ -102,8 +104,16 @@ function Refused({ refused }: Pick<Report, 'refused'>) {
   );
 }
 
+type Verb = 'Move' | 'Delete';
+
+/** "744 devices deleted, 256 gone already". */
+function outcome(verb: Verb, { changed, unchanged }: Report): string {
+  const already = `, ${number(unchanged)} ${verb === 'Move' ? 'there' : 'gone'} already`;
+  return `${count(changed, 'device')} ${verb.toLowerCase()}d${unchanged > 0 ? already : ''}`;
+}
+
 /** Sends the batches. After an error it goes on where it stopped; closing the dialog stops it. */
-function useRun(send: Send, past: string, { onChanged, onClose }: Props) {
+function useRun(send: Send, verb: Verb, { onChanged, onClose }: Props) {
   const [progress, setProgress] = useState<Progress>();
   const isOpen = useRef(true);
   useEffect(
@@ -112,17 +122,25 @@ function useRun(send: Send, past: string, { onChanged, onClose }: Props) {
     },
     [],
   );
+  const isInDoubt = useRef(false);
+  const write = async (batch: string[]) => {
+    const report = await send(batch, false);
+    const wasRepeated = isInDoubt.current;
+    isInDoubt.current = false;
+    return wasRepeated && verb === 'Delete' ? withoutMissing(report) : report;
+  };
   const run = async (devEuis: string[]) => {
     let sum = progress ?? START;
     setProgress(sum);
-    const told = () => `${count(sum.changed, 'device')} ${past}`;
+    const told = () => outcome(verb, sum);
     try {
-      for await (sum of batches(devEuis, sum, (batch) => send(batch, false))) {
+      for await (sum of batches(devEuis, sum, write)) {
         setProgress(sum);
         onChanged();
         if (!isOpen.current) break;
       }
     } catch (error) {
+      isInDoubt.current ||= toApiError(error).isInDoubt;
       if (!isOpen.current) toast(`${told()}, then: ${toApiError(error).message}`, 'bad');
       throw error;
     }
@@ -136,7 +154,7 @@ function useRun(send: Send, past: string, { onChanged, onClose }: Props) {
 }
 
 interface BatchProps extends Props {
-  verb: 'Move' | 'Delete';
+  verb: Verb;
   send: Send;
   /** Names what `send` does; empty while the form is incomplete. */
   target: string;
@@ -148,9 +166,8 @@ interface BatchProps extends Props {
 
 function BatchDialog(props: BatchProps) {
   const { selection, verb, send, target, onClose } = props;
-  const past = `${verb.toLowerCase()}d`;
   const { result, error, step = 'Checking', done = 0 } = usePreview(selection, send, target);
-  const { progress, run } = useRun(send, past, props);
+  const { progress, run } = useRun(send, verb, props);
   const [typed, setTyped] = useState('');
   const total = result?.devEuis.length ?? sizeOf(selection);
   const changed = result?.report.changed ?? 0;
@@ -158,7 +175,7 @@ function BatchDialog(props: BatchProps) {
   if (progress?.done === total) {
     return (
       <Dialog title={title} onClose={onClose}>
-        <p>{`${count(progress.changed, 'device')} ${past}.`}</p>
+        <p>{`${outcome(verb, progress)}.`}</p>
         <Refused refused={progress.refused} />
         <div class="row">
           <Button onClick={onClose}>Done</Button>
@@ -209,6 +226,7 @@ function moveOutlook({ changed, unchanged }: Report): string {
 
 export function MoveDialog(props: Props) {
   const { tenant } = props.selection;
+  const fromApplicationId = sourceOf(props.selection);
   const { values, bind } = useValues({
     hasApplication: true,
     hasProfile: false,
@@ -223,7 +241,7 @@ export function MoveDialog(props: Props) {
   const send: Send = (devEuis, dryRun) =>
     call(
       api.POST('/api/v1/devices/move-many', {
-        body: { devEuis, applicationId, deviceProfileId, dryRun },
+        body: { devEuis, fromApplicationId, applicationId, deviceProfileId, dryRun },
       }),
     );
   const options = { application: applicationId, profile: deviceProfileId };
@@ -261,12 +279,15 @@ function deleteOutlook({ changed, activated, queued }: Report): string {
 }
 
 export function DeleteDialog(props: Props) {
+  const fromApplicationId = sourceOf(props.selection);
   return (
     <BatchDialog
       {...props}
       verb="Delete"
       send={(devEuis, dryRun) =>
-        call(api.POST('/api/v1/devices/delete-many', { body: { devEuis, dryRun } }))
+        call(
+          api.POST('/api/v1/devices/delete-many', { body: { devEuis, fromApplicationId, dryRun } }),
+        )
       }
       target="delete"
       command={tern('device delete', named(props.selection))}

@@ -1,12 +1,13 @@
 // Queues a downlink, and follows each one from the queue to its acknowledgement.
 import { Send, X } from 'lucide-preact';
-import { useState } from 'preact/hooks';
-import { api, call, type Schema } from '../api/client.ts';
+import { useRef, useState } from 'preact/hooks';
+import { api, call } from '../api/client.ts';
 import { useAction } from '../api/useAction.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { tern } from '../text/command.ts';
 import { count, sentence } from '../text/format.ts';
-import { base64OfHex, hexOfBase64, parseHex } from '../text/hex.ts';
+import { base64OfHex, hexOfBase64, parsePayload } from '../text/hex.ts';
+import { isSame } from '../text/merge.ts';
 import {
   Ago,
   Badge,
@@ -26,6 +27,7 @@ import {
   useValues,
 } from '../ui/index.ts';
 import { type Delivery, deliveries, type Stage } from './delivery.ts';
+import { type Attempt, type Content, enqueue, newAttempt } from './enqueue.ts';
 import type { Events } from './events.ts';
 import type { Details } from './state.tsx';
 
@@ -41,8 +43,6 @@ const STAGES: Record<Stage, [label: string, tone: Tone, meaning: string]> = {
   dropped: ['Dropped', 'bad', ''],
 };
 
-type Content = Pick<Schema<'QueueItem'>, 'fPort' | 'data' | 'confirmed'>;
-
 /** Events name a downlink only by its id, so the page remembers those that it has seen queued. */
 const contents = new Map<string, Content>();
 
@@ -55,22 +55,34 @@ function remember(id: string, content: Content): void {
 function QueueForm({ devEui }: { devEui: string }) {
   const { values, bind } = useValues({ data: '', fPort: 1, confirmed: false });
   const { fPort, confirmed } = values;
-  const hex = parseHex(values.data);
-  const submit = async () => {
-    if (hex === undefined) {
-      throw new Error('The payload must be whole bytes in hexadecimal, like 01 ff');
+  const hex = parsePayload(values.data);
+  const content = hex === undefined ? undefined : { fPort, confirmed, data: base64OfHex(hex) };
+  const attempt = useRef<Attempt | undefined>(undefined);
+  const [queued, setQueued] = useState<Content>();
+  const isQueued = queued !== undefined && isSame(queued, content);
+  const send = async () => {
+    if (!content) throw new Error('The payload must be whole bytes in hexadecimal, like 01 ff');
+    if (!attempt.current || !isSame(attempt.current.content, content)) {
+      attempt.current = newAttempt(content);
     }
-    const queueItem = { fPort, confirmed, data: base64OfHex(hex) };
-    const params = { path: { devEui } };
-    const { id } = await call(
-      api.POST('/api/devices/{devEui}/queue', { params, body: { queueItem } }),
-    );
-    remember(id, queueItem);
+    remember(attempt.current.id, content);
+    await enqueue(devEui, attempt.current);
+    attempt.current = undefined;
+    setQueued(content);
+    toast('The downlink is queued');
   };
+  // The same downlink again has a button of its own, so that it is never queued by a slip.
+  const repeat = useAction(send);
+  const again = isQueued && (
+    <Button isBusy={repeat.isBusy} onClick={repeat.run}>
+      Queue it once more
+    </Button>
+  );
   return (
     <Form
       submit="Queue downlink"
-      onSubmit={submit}
+      onSubmit={async () => (isQueued ? toast('This downlink has been queued already') : send())}
+      actions={again}
       command={tern('queue push', [devEui], { fport: fPort, hex: hex ?? values.data, confirmed })}
     >
       <TextField
@@ -82,6 +94,11 @@ function QueueForm({ devEui }: { devEui: string }) {
       />
       <NumberField label="Port" min={1} max={223} isRequired {...bind('fPort')} />
       <CheckField label="Confirmed" hint="The device must acknowledge it." {...bind('confirmed')} />
+      {isQueued && repeat.error && (
+        <Notice tone="bad" isAlert>
+          {sentence(repeat.error.message)}
+        </Notice>
+      )}
     </Form>
   );
 }

@@ -50,6 +50,18 @@ export async function collect(
   }
 }
 
+/** The application that the devices must still be in, if they were selected by it. */
+export function sourceOf({ devices }: Selection): string | undefined {
+  return 'total' in devices ? devices.filter.applicationId : undefined;
+}
+
+/** Counts missing devices as unchanged: a deletion whose answer was lost has taken them. */
+export function withoutMissing(report: Report): Report {
+  const refused = report.refused.filter(({ reason }) => !reason.startsWith('there is no device'));
+  const unchanged = report.unchanged + report.refused.length - refused.length;
+  return { ...report, unchanged, refused };
+}
+
 /** Yields the progress after each batch, beginning behind `from`. */
 export async function* batches(
   devEuis: readonly string[],

@@ -1,8 +1,10 @@
 // The dialogs that set the root keys of a device, or activate it with session keys.
+import { useRef } from 'preact/hooks';
 import { ApiError, api, call } from '../api/client.ts';
 import { tern } from '../text/command.ts';
 import { parseHex } from '../text/hex.ts';
 import { Dialog, Form, Notice, NumberField, TextField, toast, useValues } from '../ui/index.ts';
+import { readSession } from './activate.ts';
 import type { Details } from './state.tsx';
 
 const KEY_HINT = '32 hexadecimal digits, in any spelling.';
@@ -57,6 +59,7 @@ export function ActivateDialog({ details, onClose }: Props) {
     fCntUp: 0,
     nFCntDown: 0,
   });
+  const wasSent = useRef(false);
   const submit = async () => {
     const deviceActivation = {
       ...values,
@@ -64,6 +67,12 @@ export function ActivateDialog({ details, onClose }: Props) {
       nwkSEncKey: digits('nwkSEncKey', 'NwkSKey', values.nwkSEncKey, 16),
       appSKey: digits('appSKey', 'AppSKey', values.appSKey, 16),
     };
+    const session = wasSent.current ? await readSession(devEui, deviceActivation) : undefined;
+    if (session?.isSame && session.fCntUp > values.fCntUp) {
+      toast(`The device has this session already. Its uplink counter stays at ${session.fCntUp}.`);
+      return onClose();
+    }
+    wasSent.current = true;
     const params = { path: { devEui } };
     await call(api.POST('/api/devices/{devEui}/activate', { params, body: { deviceActivation } }));
     toast('The device is activated');

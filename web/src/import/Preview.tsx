@@ -91,9 +91,12 @@ export function Preview({ file, onAnother }: { file: File; onAnother: () => void
 
   const report = upload.report ?? upload.previous;
   const keepGoing = Boolean(upload.report?.refused);
-  const start = () => setStarted({ ...query, keepGoing });
+  // If the preview changes no device, one that somebody adds meanwhile must not be changed either.
+  const newOnly = choices.newOnly || upload.report?.changed === 0;
+  const start = () => setStarted({ ...query, keepGoing, newOnly });
   const onChange = (changes: Partial<Choices>) => setChoices({ ...choices, ...changes });
   const isMissing = placement.missing.length > 0;
+  const command = commandOf(file, choices, placement.names, keepGoing);
   return (
     <>
       <Card title="Options">
@@ -117,7 +120,7 @@ export function Preview({ file, onAnother }: { file: File; onAnother: () => void
       )}
       {report && !(isMissing && report.refused) && <Rows report={report} />}
       {report && <Columns report={report} choices={choices} onChange={onChange} />}
-      <Command text={commandOf(file, choices, placement.names, keepGoing)} />
+      <Command text={[...placement.commands, command].join('\n')} />
     </>
   );
 }

@@ -57,6 +57,11 @@ function Quoted({ text }: { text: string }) {
   );
 }
 
+/** The server words a missing application or profile for callers of the API. */
+function inPageWords(reason: string): string {
+  return reason.replace(/^id: say which (.+), by id or name$/, 'it names no $1: choose one above');
+}
+
 function Details({ row }: { row: Row }) {
   if (row.reasons.length + row.changes.length === 0) {
     return <span class="muted">{ACTIONS[row.action]}</span>;
@@ -65,7 +70,7 @@ function Details({ row }: { row: Row }) {
     <div class="import-details">
       {row.reasons.map((reason) => (
         <p key={reason}>
-          <Message text={reason} />
+          <Message text={inPageWords(reason)} />
         </p>
       ))}
       {row.changes.map(({ field, from, to }) => (

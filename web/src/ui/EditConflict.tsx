@@ -34,6 +34,17 @@ interface Conflict<T> {
   /** The fields that the other person has changed. */
   fields: (keyof T & string)[];
   clashes: string[];
+  /** Whether an earlier attempt of this form has been saved, although its answer was lost. */
+  isPartlySaved: boolean;
+}
+
+/** Returns `base` with those changes of the attempts `sent` that the server has. */
+function withOwnChanges<T extends object>(base: T, sent: readonly T[], stored: T): T {
+  const own = { ...base };
+  for (const name of changedFields(base, stored)) {
+    if (sent.some((one) => isSame(one[name], stored[name]))) own[name] = stored[name];
+  }
+  return own;
 }
 
 /** Like `useValues`, for an `EditForm`. `base` is the version that the edit will replace. */
@@ -44,13 +55,20 @@ export function useEdit<T extends object>(options: EditOptions<T>) {
   const form = useValues(base.value);
   const typed = useRef(form.values);
   typed.current = form.values;
+  /** What was sent without an answer, and may have been saved. */
+  const inDoubt = useRef<T[]>([]);
 
   const replace = (changes: Partial<T>) => {
     form.set(changes);
     setRound((last) => last + 1);
   };
-  const write = ({ updatedAt }: Version<T>) =>
-    options.write(typed.current, updatedAt ? { ifUpdatedAt: updatedAt } : {});
+  const write = async ({ updatedAt }: Version<T>) => {
+    const value = typed.current;
+    await options.write(value, updatedAt ? { ifUpdatedAt: updatedAt } : {}).catch((error) => {
+      if (toApiError(error).isInDoubt) inDoubt.current.push(value);
+      throw error;
+    });
+  };
 
   /** Resolves to false if the user must first look at another person's changes. */
   const save = async (): Promise<boolean> => {
@@ -63,15 +81,17 @@ export function useEdit<T extends object>(options: EditOptions<T>) {
       // A name that is taken has the status 409, too.
       if (theirs.updatedAt === base.updatedAt) throw error;
       setBase(theirs);
-      const fields = changedFields(base.value, theirs.value);
-      // An earlier attempt of this form may have been saved although its answer was lost.
+      const own = withOwnChanges(base.value, inDoubt.current.splice(0), theirs.value);
+      const fields = changedFields(own, theirs.value);
       if (fields.length === 0 || isSame(theirs.value, typed.current)) {
         await write(theirs);
         return true;
       }
-      const { value, clashes } = merge(base.value, typed.current, theirs.value);
+      const { value, clashes } = merge(own, typed.current, theirs.value);
+      const isPartlySaved = !isSame(own, base.value);
+      if (isPartlySaved && isSame(value, theirs.value)) return true;
       replace(value);
-      setConflict({ fields, clashes });
+      setConflict({ fields, clashes, isPartlySaved });
       return false;
     }
   };
@@ -127,11 +147,14 @@ function EditConflict<T extends object>({ edit }: { edit: Edit<T> }) {
     const label = edit.options.labels?.[name] ?? words(name);
     return [label, <TheirValue key={name} edit={edit} name={name} />] as const;
   });
+  const mine = edit.conflict.isPartlySaved
+    ? 'Your earlier attempt was saved, but your newest changes are not.'
+    : 'Nothing of yours is saved yet.';
   return (
     <div ref={box} tabIndex={-1}>
       <Notice tone="warning" title="Somebody else has changed this meanwhile" isAlert>
         <div class="stack tight">
-          <p>Nothing of yours is saved yet. The form now also holds what they saved:</p>
+          <p>{`${mine} The form now also holds what they saved:`}</p>
           <Facts facts={facts} />
         </div>
       </Notice>

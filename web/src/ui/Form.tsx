@@ -29,6 +29,13 @@ interface Props {
   children?: ComponentChildren;
 }
 
+/** The answer to the first click can come before the second, which would send the form again. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
 export function Form(props: Props) {
   const { run, isBusy, error } = useAction(props.onSubmit);
   const onSubmit = (event: Event) => {
@@ -44,7 +51,7 @@ export function Form(props: Props) {
           {sentence(error.message)}
         </Notice>
       )}
-      <div class="row">
+      <div class="row" onClickCapture={ignoreSecondClick}>
         <Button
           kind={props.isDangerous ? 'danger' : 'primary'}
           isSubmit

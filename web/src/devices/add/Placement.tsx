@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { ApiError, api, call, type Schema } from '../../api/client.ts';
 import { useQuery } from '../../api/useQuery.ts';
-import { may, tenantId } from '../../app/session.ts';
+import { may, tenantId, tenants } from '../../app/session.ts';
 import { tern } from '../../text/command.ts';
 import { ApplicationField, SelectField, TenantField, TextField } from '../../ui/index.ts';
 
@@ -128,15 +128,23 @@ interface Options {
 export function usePlacement({ isOtaa, applicationId = '' }: Options = {}) {
   const application = useApplication(applicationId);
   const profile = useProfile(application.tenant, isOtaa);
+  // The command line makes an application by itself only if no tenant has one.
+  const tenant = tenants.value.length > 1 ? application.tenant : undefined;
+  const addsApplication = application.isMissing && Boolean(tenant);
+  const commands = [
+    addsApplication && tern('application add', [application.name], { tenant }),
+    profile.isMissing && tern('profile add', [profile.name], { abp: isOtaa === false, tenant }),
+  ];
   return {
     /** What exists and has been chosen. An id is empty otherwise. */
     place: { applicationId: application.id, deviceProfileId: profile.found?.id ?? '' } as Place,
-    /** For a command line. */
-    names: { application: application.name, profile: profile.name },
-    /** The command line that makes the profile, if it is missing. */
-    commands: profile.isMissing
-      ? [tern('profile add', [profile.name], { abp: isOtaa === false })]
-      : [],
+    /** For a command line. Ids where they exist, because two tenants can use the same name. */
+    names: {
+      application: addsApplication ? 'APPLICATION_ID' : application.id || application.name,
+      profile: profile.found?.id ?? profile.name,
+    },
+    /** The command lines that make what is missing. */
+    commands: commands.filter((line) => line !== false),
     missing: [application.isMissing && 'application', profile.isMissing && 'profile'].filter(
       (word) => word !== false,
     ),

@@ -2,6 +2,7 @@
 import { ApiError, api, call } from '../../api/client.ts';
 import { tern } from '../../text/command.ts';
 import { parseHex } from '../../text/hex.ts';
+import { readSession } from '../activate.ts';
 import { BYTES, type HexField, hexProblem, TITLES } from './label.ts';
 import type { Place } from './Placement.tsx';
 
@@ -32,8 +33,8 @@ export function checked(device: NewDevice, fields: readonly HexField[]): NewDevi
 
 /**
  * Writes the device and its root keys in one step. Only a global administrator may import a
- * session, so ABP takes a second step; `begun` has the DevEUIs whose first step this form has sent,
- * so that a repeat completes them.
+ * session, so ABP takes a second step. `begun` has the DevEUIs whose first step this form has sent:
+ * a repeat completes such a device if it is as the form would make it, and overwrites nothing.
  */
 export async function register(device: NewDevice, place: Place, begun: Set<string>): Promise<void> {
   const { devEui, joinEui, name, appKey, nwkKey } = device;
@@ -42,30 +43,34 @@ export async function register(device: NewDevice, place: Place, begun: Set<strin
   // The API has the AppKey of LoRaWAN 1.0 in `nwkKey`.
   const keys = nwkKey ? { nwkKey, appKey } : { nwkKey: appKey };
   const given = { devEui, joinEui, name, skipFcntCheck, ...place };
-  const body = {
-    devices: [{ device: given, deviceKeys: isAbp ? null : keys }],
-    newOnly: !begun.has(devEui),
-  };
-  for (const dryRun of [true, false]) {
-    if (!dryRun) begun.add(devEui);
-    const report = await call(
-      api.POST('/api/v1/devices/import-many', { body: { ...body, dryRun } }),
-    );
+  const devices = [{ device: given, deviceKeys: isAbp ? null : keys }];
+  const send = async (options: { dryRun: boolean; newOnly: boolean }) => {
+    const body = { devices, ...options };
+    const report = await call(api.POST('/api/v1/devices/import-many', { body }));
     if (report.refused > 0) throw new ApiError(400, report.devices[0]?.error ?? 'it is refused');
-    if (report.kept > 0) {
-      begun.delete(devEui);
-      const why = 'it is registered already';
-      throw new ApiError(409, `device ${devEui} is registered already`, { devEui: why });
-    }
+    return report;
+  };
+  const taken = () =>
+    new ApiError(409, `device ${devEui} is registered already`, {
+      devEui: 'it is registered already',
+    });
+
+  const exists = (await send({ dryRun: true, newOnly: true })).kept > 0;
+  if (exists) {
+    const report = begun.has(devEui) ? await send({ dryRun: true, newOnly: false }) : undefined;
+    if (!report?.unchanged || report.devices[0]?.keptFields.length) throw taken();
+  } else {
+    begun.add(devEui);
+    if ((await send({ dryRun: false, newOnly: true })).kept > 0) throw taken();
   }
   if (!isAbp) return;
   const { devAddr, nwkSKey: nwkSEncKey, appSKey } = device;
-  await call(
-    api.POST('/api/devices/{devEui}/activate', {
-      params: { path: { devEui } },
-      body: { deviceActivation: { devAddr, nwkSEncKey, appSKey } },
-    }),
-  );
+  const deviceActivation = { devAddr, nwkSEncKey, appSKey };
+  const session = exists ? await readSession(devEui, deviceActivation) : undefined;
+  if (session?.isSame) return;
+  if (session) throw taken();
+  const params = { path: { devEui } };
+  await call(api.POST('/api/devices/{devEui}/activate', { params, body: { deviceActivation } }));
 }
 
 /** Keys are left as placeholders, so that none ends up in a shell's history by a copy. */
