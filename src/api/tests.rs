@@ -20,6 +20,7 @@ mod fleet;
 mod import;
 mod roles;
 mod rx_windows;
+mod updates;
 
 /// A mock node that has received messages from exactly one gateway.
 struct MockNode {

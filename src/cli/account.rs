@@ -258,7 +258,9 @@ pub(super) fn mqtt_user(
             let rules = (no_rules || !access.rule.is_empty()).then(|| json!(access.rule));
             let (publish, hash) = (publish.map(Value::from), access.password_hash.map(Value::from));
             set(&mut user, &[("canPublish", publish), ("rules", rules), ("passwordHash", hash)]);
-            let response = client.put(&one(&name), &json!({"mqttUser": user}))?;
+            let read = query(&[("ifUpdatedAt", user["updatedAt"].as_str().map(str::to_owned))]);
+            let path = format!("{}{read}", one(&name));
+            let response = client.put(&path, &json!({"mqttUser": user}))?;
             let has_rules = user["rules"].as_array().is_some_and(|rules| !rules.is_empty());
             let rest = if has_rules { "; its rules come before --publish" } else { "" };
             out.done(&format!("MQTT user {name} changed{rest}"), &response)

@@ -92,7 +92,7 @@ pub(super) fn move_devices(args: MoveArgs, client: &Client, out: &Printer) -> Re
         None => args.devices,
     };
     let body = json!({"applicationId": args.application, "deviceProfileId": args.profile,
-        "dryRun": args.dry_run});
+        "fromApplicationId": args.from, "dryRun": args.dry_run});
     send(client, "/api/v1/devices/move-many", &devices, body)?.print("moved", out)
 }
 

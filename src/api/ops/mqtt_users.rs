@@ -165,7 +165,12 @@ impl Endpoint for UpdateMqttUser {
         let ends_sessions = (scope, &rules) != (old.scope, &old.rules);
         let mut commands =
             cx.view.state.session_batches(|one| ends_sessions && one.name == old.name);
-        let password = cx.imported_hash(&user)?.unwrap_or(old.password);
+        let imported = cx.imported_hash(&user)?;
+        // What the caller leaves out is written back, and must not undo another change.
+        let writes_back = user.rules.is_none() || (imported.is_none() && user.password.is_empty());
+        let is_guarded = writes_back && cx.view.state.supports(Feature::ConditionalUpdates);
+        let version = version.or(is_guarded.then_some(old.changed_at()));
+        let password = imported.unwrap_or(old.password);
         let account = MqttAccount { scope, rules, password, can_publish: user.can_publish, ..old };
         let update = |value| Update::MqttAccount(Put { must_exist: Some(true), value });
         let version = cx.check_version(&update(account.clone()), version)?;
