@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { sentence } from '../text/format.ts';
 import { Button, Dialog, Form, Name, Notice, TextField } from '../ui/index.ts';
 import { Logo } from './Logo.tsx';
-import { logIn, sessionError } from './session.ts';
+import { logIn, sessionError, wasLogoutLocal } from './session.ts';
 
 function Centered({ children }: { children: ComponentChildren }) {
   return (
@@ -38,6 +38,12 @@ export function LoginPage() {
     <Centered>
       <div class="card card-body stack">
         <h1>Log in</h1>
+        {wasLogoutLocal && (
+          <Notice tone="warning">
+            You are logged out in this browser only: the node could not tell the cluster. A copy of
+            the login would work for up to 24 hours, or until your password changes.
+          </Notice>
+        )}
         <Form submit="Log in" onSubmit={() => logIn(email.trim(), password)}>
           <TextField
             label="User"

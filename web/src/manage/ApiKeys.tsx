@@ -1,7 +1,7 @@
 // The API keys of one tenant or of the whole server: list, add, delete.
 import { KeyRound, Lock, Plus, Trash2 } from 'lucide-preact';
 import { useState } from 'preact/hooks';
-import { api, call, type Schema } from '../api/client.ts';
+import { api, call, type Schema, toApiError } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { queryParam, setQuery } from '../app/router.ts';
@@ -19,6 +19,7 @@ import {
   Form,
   Hex,
   Name,
+  Notice,
   type Options,
   Page,
   pageQuery,
@@ -45,18 +46,30 @@ const optionsOf = (scope: string) =>
 function AddKey({ scope, onClose }: { scope: string; onClose: () => void }) {
   const { values, bind } = useValues({ name: '', scope, isReadOnly: false });
   const [token, setToken] = useState('');
+  const [isInDoubt, setInDoubt] = useState(false);
   const { name, isReadOnly } = values;
   if (token) {
     const example = curl(root, 'GET', '/api/v1/summary');
     return (
       <ShownOnce title={`Token of ${name}`} what="token" secret={token} onClose={onClose}>
+        {isInDoubt && (
+          <Notice tone="warning">
+            The attempt whose answer was lost may have added a key, too. Nobody has its token.
+          </Notice>
+        )}
         <Example title="Try it, with the token in TERN_TOKEN" text={example} />
       </ShownOnce>
     );
   }
   const add = async () => {
     const apiKey = { name, isReadOnly, ...fieldsOf(values.scope) };
-    setToken((await call(api.POST('/api/internal/api-keys', { body: { apiKey } }))).token);
+    const made = await call(api.POST('/api/internal/api-keys', { body: { apiKey } })).catch(
+      (error) => {
+        if (toApiError(error).isInDoubt) setInDoubt(true);
+        throw error;
+      },
+    );
+    setToken(made.token);
     setQuery({ of: values.scope });
   };
   const options = { ...optionsOf(values.scope), 'read-only': isReadOnly };
