@@ -141,6 +141,7 @@ fn config() -> Config {
             cluster_id: None,
             founders: [1, 2, 3].map(identity).to_vec(),
             cluster_name: "fuzz".into(),
+            feature_level: store::limits::FEATURE_LEVEL,
             admin: User {
                 id: Id::from_random([1; 16]),
                 email: "admin".into(),

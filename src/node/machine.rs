@@ -60,6 +60,8 @@ pub struct BootstrapConfig {
     /// The cluster's human-readable name. The cluster name is also the salt for deriving the key
     /// that secures the links between nodes.
     pub cluster_name: String,
+    /// The feature level with which the cluster begins. Only tests choose an older one.
+    pub feature_level: u32,
     /// The first user, who is a global administrator.
     pub admin: User,
     /// The first tenant.

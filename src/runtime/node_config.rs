@@ -70,6 +70,7 @@ pub(crate) fn node_config(
         cluster_id: Some(cluster_id),
         founders: membership.initial_voters.clone(),
         cluster_name,
+        feature_level: store::limits::FEATURE_LEVEL,
         admin,
         tenant: tenant(),
     });

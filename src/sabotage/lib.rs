@@ -201,6 +201,10 @@ bugs! {
     ResponseBeforeCommit: "response-before-commit", ["S9"], "api_histories";
     /// Repeating an API read returns the previous result instead of current data.
     StaleRead: "stale-read", ["S9"], "api_histories";
+    /// Only the API checks `ifUpdatedAt`, and the state machine does not check it again.
+    VersionUnchecked: "version-unchecked", ["S24"], "admins_netsplit";
+    /// A node that answers in place of an unreachable owner records the uplink as accepted again.
+    RecordedTwice: "recorded-twice", ["S27"], "admins_netsplit";
 
     // Planted bugs that only appear in a cluster of several nodes.
     /// A restarted leader keeps leading in its old term, even if it lost log entries.

@@ -313,6 +313,7 @@ fn config() -> Config {
             cluster_id: None,
             founders: Vec::new(),
             cluster_name: "loopback".into(),
+            feature_level: store::limits::FEATURE_LEVEL,
             admin: User {
                 id: Id::from_random([1; 16]),
                 email: "admin".into(),

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DevEui, GatewayEui, Modulation, TxStatus, Uplink};
+use sabotage::Bug;
 
 use super::Mac;
 use super::dedup::strength;
@@ -194,11 +195,17 @@ impl Mac {
         };
         let (decided_at, outcome) = match (verdict, accept) {
             (Some((at, outcome)), _) => (Some(at), outcome),
-            // This node has answered in place of a lost owner, whose trace is lost with it.
+            // This node has answered in place of an owner that it does not reach. That owner may
+            // be alive and have a trace of its own, and a frame must be accepted in only one.
             (None, Some(accept)) if answer.is_some() => {
                 let AcceptUplink { f_cnt, f_port, f_cnt_reset: reset, .. } = *accept;
                 let (data, gateways) = (accept.data.clone(), gateway_count(&flow.copies));
-                (None, FrameOutcome::Accepted { f_cnt, f_port, data, gateways, reset })
+                if sabotage::planted(Bug::RecordedTwice) {
+                    (None, FrameOutcome::Accepted { f_cnt, f_port, data, gateways, reset })
+                } else {
+                    let responded = answer.as_ref().is_some_and(|one| one.failure.is_none());
+                    (None, FrameOutcome::Repeated { f_cnt, responded })
+                }
             }
             (None, _) => return,
         };

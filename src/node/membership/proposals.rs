@@ -76,7 +76,7 @@ impl Node {
                 admin: bootstrap.admin.clone(),
                 tenant: bootstrap.tenant.clone(),
                 initial_members: bootstrap.founders.clone(),
-                feature_level: Some(FEATURE_LEVEL),
+                feature_level: Some(bootstrap.feature_level),
             },
             Some(Housekeeping::Boot) => {
                 let (node, boot) = (self.node, self.boot);

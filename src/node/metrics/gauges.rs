@@ -146,6 +146,7 @@ mod tests {
                     cluster_id: None,
                     founders: Vec::new(),
                     cluster_name: "test".to_owned(),
+                    feature_level: store::limits::FEATURE_LEVEL,
                     admin,
                     tenant: Tenant { id, name, can_have_gateways: true, ..Tenant::default() },
                 }),

@@ -1,6 +1,7 @@
 //! Applies a change that must not overwrite another one, and gives each change its own version.
 
 use clock::{Duration, WallTime};
+use sabotage::Bug;
 
 use super::{Applied, ApplyResult};
 use crate::{Feature, State, Update};
@@ -16,7 +17,9 @@ impl State {
         update: &Update,
         applied: &mut Applied,
     ) -> ApplyResult {
-        self.check_unchanged(update, read)?;
+        if !sabotage::planted(Bug::VersionUnchecked) {
+            self.check_unchanged(update, read)?;
+        }
         match update {
             Update::Tenant(put) => self.put_tenant(put),
             Update::User(put) => self.put_user(put),

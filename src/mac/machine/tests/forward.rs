@@ -133,6 +133,9 @@ fn the_loser_answers_when_the_winner_is_out_of_reach() {
     as_other(&mut world, 10);
     world.run_to(6_000);
     assert_eq!(world.seen.sent.len(), 1);
+    let outcomes: Vec<_> = world.seen.traces.iter().map(|trace| &trace.outcome).collect();
+    let copy = FrameOutcome::Repeated { f_cnt: 10, responded: true };
+    assert_eq!(outcomes, [&copy], "only the winner records it as accepted");
 }
 
 #[test]
