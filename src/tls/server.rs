@@ -20,7 +20,6 @@ use x509_cert::der::Decode as _;
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::ext::pkix::name::DirectoryString;
 
-use super::client::validity;
 use super::expiry::Expiry;
 use super::pem::{certificates, private_key};
 
@@ -61,8 +60,6 @@ struct Loaded {
     /// browsers would prompt the user for one.
     web: Arc<ServerConfig>,
     own: CertificateDer<'static>,
-    /// The earliest end of a certificate in the chain.
-    expires_at: Option<WallTime>,
 }
 
 /// Returns the cryptographic algorithms that the `ring` crate provides. The `ring` crate offers no
@@ -111,10 +108,7 @@ impl TlsFiles {
         };
         let mqtt = config(clients).map_err(misfit)?;
         let web = config(WebPkiClientVerifier::no_client_auth()).map_err(misfit)?;
-        let ends = chain.iter().filter_map(validity).map(|(_, end)| end.as_secs());
-        let end = ends.min().and_then(|seconds| i64::try_from(seconds).ok());
-        let expires_at = end.map(WallTime::from_unix_secs);
-        Ok(Loaded { mqtt: mqtt.into(), web: web.into(), own: chain[0].clone(), expires_at })
+        Ok(Loaded { mqtt: mqtt.into(), web: web.into(), own: chain[0].clone() })
     }
 }
 
@@ -150,9 +144,14 @@ impl Tls {
         Expiry::of(&self.current().own)
     }
 
-    /// Returns when the first certificate of the served chain ends.
+    /// Returns when the served certificate ends, if it is overdue for renewal.
     pub fn expires_at(&self) -> Option<WallTime> {
-        self.current().expires_at
+        match Expiry::of(&self.current().own)? {
+            Expiry::Near(end) | Expiry::Expired(end) => {
+                i64::try_from(end.as_secs()).ok().map(WallTime::from_unix_secs)
+            }
+            Expiry::Early(_) | Expiry::Valid(_) => None,
+        }
     }
 
     /// Performs the TLS handshake with an MQTT client. Returns the encrypted stream and the common

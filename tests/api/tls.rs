@@ -215,13 +215,13 @@ fn https_carries_requests_streams_and_websockets() {
 }
 
 #[test]
-fn a_certificate_in_its_last_30_days_is_an_alert_until_it_is_renewed() {
+fn a_certificate_that_is_overdue_is_an_alert_until_it_is_renewed() {
     let files = Files::new();
-    files.issue("node", "ca", [-61, 29]);
+    files.issue("node", "ca", [-80, 10]);
     let (tern, _) = files.serve("node", "ca.pem");
     let has_alert = || tern.call("GET", "/api/servers", "").1.to_string().contains("cert_expiring");
     assert!(has_alert());
-    files.issue("node", "ca", [-1, 31]);
+    files.issue("node", "ca", [-1, 5]);
     eventually("the alert ends", PATIENCE, || (!has_alert()).then_some(()));
 }
 

@@ -84,7 +84,7 @@ pub enum MemberAlert {
     ClockSkew,
     /// The member does not hear another member that runs.
     Partitioned,
-    /// A TLS certificate that the member serves ends within 30 days, or has ended.
+    /// The member's TLS certificate is overdue for renewal, or has expired.
     CertExpiring,
 }
 
@@ -120,7 +120,7 @@ pub struct MemberReport {
     pub memory: Option<MemoryUsage>,
     /// The disk under the member's data folder, or null if the system does not tell it.
     pub disk: Option<DiskUsage>,
-    /// When the first of the TLS certificates that the member serves ends; null without TLS.
+    /// When the member's TLS certificate ends; null unless it is overdue for renewal.
     #[schemars(with = "Option<Time>")]
     pub certificate_expires_at: Option<WallTime>,
     /// The last 50 minutes since the member started, oldest first, and then the present minute.

@@ -176,7 +176,7 @@ pub trait World: Clone + Send + Sync + 'static {
         std::future::ready((None, None))
     }
 
-    /// Returns when the first of the TLS certificates that the node serves ends, if it has any.
+    /// Returns when the node's TLS certificate ends, if it is overdue for renewal.
     fn certificate_expires_at(&self) -> Option<WallTime> {
         None
     }

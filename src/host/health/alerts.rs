@@ -4,18 +4,14 @@
 //! `src/lorawan_admin_servers.erl` and `doc/Server.md` in the gotthardp/lorawan-server repository.
 
 use api::wire::{MemberAlert, MemberDetails};
-use clock::{Duration, WallTime};
 
 /// Memory or a disk is almost full above this percentage.
 const ALMOST_FULL_PERCENT: u64 = 80;
 /// A member lags if it lacks more log entries. A busy follower lacks a few at any time.
 const LAG_MAX: u64 = 1_000;
-/// A certificate needs renewal if it has less time left.
-const CERTIFICATE_LEFT_MIN: Duration = Duration::from_hours(30 * 24);
 
 /// Returns the alerts of `member`, which is one of `all`.
 pub(crate) fn of_member(
-    now: WallTime,
     member: &MemberDetails,
     all: &[MemberDetails],
     has_wrong_clock: bool,
@@ -37,8 +33,7 @@ pub(crate) fn of_member(
     };
     let mut heard = all.iter().map(|one| &one.info.name).filter(|name| is_heard(name));
     let misses_one = report.is_some_and(|report| heard.any(|name| !report.hears.contains(name)));
-    let expires_at = report.and_then(|report| report.certificate_expires_at);
-    let expires_soon = expires_at.is_some_and(|at| at < now.saturating_add(CERTIFICATE_LEFT_MIN));
+    let expires_soon = report.is_some_and(|report| report.certificate_expires_at.is_some());
     let alerts = [
         (lacks_memory, MemberAlert::SystemMemoryHighWatermark),
         (lacks_disk || member.info.disk_full, MemberAlert::DiskAlmostFull),
@@ -100,7 +95,7 @@ pub(crate) mod tests {
     }
 
     fn alerts(all: &[MemberDetails]) -> Vec<Vec<MemberAlert>> {
-        all.iter().map(|member| of_member(WallTime::UNIX_EPOCH, member, all, false)).collect()
+        all.iter().map(|member| of_member(member, all, false)).collect()
     }
 
     #[test]
@@ -125,18 +120,6 @@ pub(crate) mod tests {
         };
         assert!(with(80).is_empty());
         assert_eq!(with(81), [MemberAlert::SystemMemoryHighWatermark, MemberAlert::DiskAlmostFull]);
-    }
-
-    #[test]
-    fn a_certificate_raises_an_alert_in_its_last_30_days_and_after_them() {
-        let with = |days_left: i64| {
-            let mut all = voters(&[true]);
-            let end = WallTime::from_unix_secs(days_left * 86_400);
-            all[0].report.as_mut().unwrap().certificate_expires_at = Some(end);
-            alerts(&all).remove(0)
-        };
-        assert!(with(30).is_empty());
-        assert_eq!([with(29), with(-1)], [[MemberAlert::CertExpiring]; 2]);
     }
 
     #[test]

@@ -166,10 +166,9 @@ impl<W: World> MembershipApi<W> {
         let reported = join_all(asked).await;
         let clocks = ClockComparison::new(cluster.node_id, &self.peers().clocks());
         let wrong_clocks: BTreeSet<u64> = clocks.wrong().map(|(id, _)| id).collect();
-        let now = self.world.now().wall;
         let with_alerts = |member: &MemberDetails| {
             let has_wrong_clock = wrong_clocks.contains(&member.info.node_id);
-            let alerts = alerts::of_member(now, member, &reported, has_wrong_clock);
+            let alerts = alerts::of_member(member, &reported, has_wrong_clock);
             MemberDetails { alerts, ..member.clone() }
         };
         let tolerance = alerts::failure_tolerance(&reported).filter(|_| cluster.quorum);
