@@ -53,15 +53,16 @@ pub(super) fn has_tags(tags: &Tags, wanted: &Tags) -> bool {
 }
 
 /// Extracts the hex digits of a search string, if the string looks like part of an EUI. The digits
-/// can be contiguous, or grouped in pairs separated by `:` or `-`. A search string with separators
-/// must contain at least three pairs of hex digits, as in `70:b3:d5`. A string as short as `b3:d5`
-/// might be part of a name rather than an EUI.
+/// can follow `eui-` or `0x`, and be grouped in pairs separated by `:`, `-` or a space. A search
+/// string with separators must contain at least three pairs of hex digits, as in `70:b3:d5`. A
+/// string as short as `b3:d5` might be part of a name rather than an EUI.
 fn digits_of(text: &str) -> Option<String> {
+    let text = text.strip_prefix("eui-").or_else(|| text.strip_prefix("0x")).unwrap_or(text);
     let is_hex = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
     if !text.is_empty() && is_hex(text) {
         return Some(text.to_owned());
     }
-    let parts: Vec<&str> = text.split([':', '-']).collect();
+    let parts: Vec<&str> = text.split([':', '-', ' ']).collect();
     let pairs = parts.len() >= 3 && parts.iter().all(|part| part.len() == 2 && is_hex(part));
     pairs.then(|| parts.concat())
 }
@@ -77,7 +78,10 @@ mod tests {
         for text in ["", "roof", " ROOF ", "f 1", "b3d57e", "B3D5", "70:b3:d5", "d0-00-12-34"] {
             assert!(Search::new(text).finds("Roof 12", EUI), "{text}");
         }
-        for text in ["cellar", "b3:d5", "ROOF12", "70b3d57ed00012345", "zz"] {
+        for text in ["70 B3 D5", "eui-70b3d57ed0001234", "0x70B3D57ED0001234"] {
+            assert!(Search::new(text).finds("Roof 12", EUI), "{text}");
+        }
+        for text in ["cellar", "eui-", "b3:d5", "ROOF12", "70b3d57ed00012345", "zz"] {
             assert!(!Search::new(text).finds("Roof 12", EUI), "{text}");
         }
         assert!(Search::new("KÜCHE").is_in("Sensor Küche"));

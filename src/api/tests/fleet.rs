@@ -177,6 +177,23 @@ fn devices_are_found_by_state_battery_silence_and_address() {
 }
 
 #[test]
+fn a_filtered_list_has_the_order_of_the_whole_list() {
+    let mut world = Fixture::new();
+    world.network();
+    for (number, name) in [(1, "c"), (2, "a"), (3, "b"), (4, "a")] {
+        let device = json!({"device": {"devEui": eui(number), "name": name,
+            "applicationId": "app", "deviceProfileId": "otaa"}});
+        world.ok(post("/api/devices", &device));
+    }
+    for filter in ["search=", "state=NO_KEYS", "deviceProfileId=otaa"] {
+        assert_eq!(world.found(filter), [2, 4, 3, 1], "{filter}");
+        assert_eq!(world.found(&format!("{filter}&orderByDesc=true&offset=1")), [3, 4, 2]);
+        assert_eq!(world.found(&format!("{filter}&orderBy=DEV_EUI")), [1, 2, 3, 4]);
+    }
+    assert_eq!(world.found("state=ACTIVE&orderBy=DEV_EUI").len(), 0);
+}
+
+#[test]
 fn a_device_is_silent_after_three_intervals_of_its_profile() {
     let mut world = fleet();
     let mut profile = world.ok(ops::GetDeviceProfile("abp".into()))["deviceProfile"].take();
