@@ -28,16 +28,29 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
+/// Returns the names and values of a request's cookies.
+fn pairs(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
+    // Other programs on this host may have set cookies that are not ASCII.
+    let lines = headers.get_all(header::COOKIE).iter();
+    let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    pairs.filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='))
+}
+
+/// Returns the names under which a login is stored. Cookies ignore ports: under the first name it
+/// reaches other nodes on this host, and under the second no other server there replaces it.
+fn names(headers: &HeaderMap, name: &str) -> Vec<String> {
+    let host = text(headers, "host").and_then(|host| host.rsplit_once(':'));
+    let port = host.and_then(|(_, port)| port.parse::<u16>().ok());
+    [name.to_owned()].into_iter().chain(port.map(|port| format!("{name}_{port}"))).collect()
+}
+
 /// Returns the token in a request's cookie.
 pub(super) fn token(headers: &HeaderMap) -> Option<&str> {
-    let named = |wanted: &str| {
-        // Other programs on this host may have set cookies that are not ASCII.
-        let lines = headers.get_all(header::COOKIE).iter();
-        let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-        let mut pairs = pairs.filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='));
-        pairs.find(|(name, value)| *name == wanted && !value.is_empty()).map(|(_, value)| value)
-    };
-    named(SECURE_NAME).or_else(|| named(NAME))
+    let all = [NAME, SECURE_NAME].into_iter().flat_map(|name| names(headers, name));
+    all.rev().find_map(|wanted| {
+        let found = pairs(headers).find(|(name, value)| *name == wanted && !value.is_empty());
+        found.map(|(_, value)| value)
+    })
 }
 
 /// Checks that a request which uses or sets the cookie was not started by a page of another origin.
@@ -65,7 +78,7 @@ fn is_same_origin(headers: &HeaderMap) -> bool {
 
 /// Returns whether the browser uses HTTPS, to this server or to a proxy. The headers need no trust:
 /// a client that forges them only makes its own cookie stricter.
-pub(super) fn is_https(request: &Parts) -> bool {
+fn is_https(request: &Parts) -> bool {
     let value = |name| text(&request.headers, name).unwrap_or_default().to_ascii_lowercase();
     request.extensions.get::<OverTls>().is_some()
         || value("origin").starts_with("https://")
@@ -73,24 +86,44 @@ pub(super) fn is_https(request: &Parts) -> bool {
         || value("forwarded").replace('"', "").contains("proto=https")
 }
 
-/// Builds the response to a login. The token is only in the cookie.
-pub(super) fn set(login: &LoginToken, is_https: bool) -> Response<Body> {
-    let body = serde_json::to_vec(&WebSession { expires_at: login.expires_at });
-    let mut response = json_response(StatusCode::OK, body.unwrap_or_default());
-    append(&mut response, is_https, &login.jwt, api::LOGIN_LIFETIME.as_secs());
-    response
-}
+/// The names of the cookies that a login would set, or that a logout would delete.
+#[derive(Debug, Default)]
+pub(super) struct CookieNames(Vec<String>);
 
-/// Tells the browser to delete the cookie.
-pub(super) fn clear(response: &mut Response<Body>, is_https: bool) {
-    append(response, false, "", 0);
-    if is_https {
-        append(response, true, "", 0);
+impl CookieNames {
+    pub(super) fn for_login(request: &Parts) -> Self {
+        Self(names(&request.headers, if is_https(request) { SECURE_NAME } else { NAME }))
+    }
+
+    /// Spares the cookies of another server on this host.
+    pub(super) fn for_logout(headers: &HeaderMap) -> Self {
+        let is_ours = |name: &str| {
+            let stem = name.trim_end_matches(|one: char| one == '_' || one.is_ascii_digit());
+            stem == NAME || stem == SECURE_NAME
+        };
+        let token = token(headers);
+        let holding = pairs(headers).filter(|(name, value)| is_ours(name) && Some(*value) == token);
+        Self(holding.map(|(name, _)| name.to_owned()).collect())
+    }
+
+    /// Builds the response to a login. The token is only in the cookies.
+    pub(super) fn set(&self, login: &LoginToken) -> Response<Body> {
+        let body = serde_json::to_vec(&WebSession { expires_at: login.expires_at });
+        let mut response = json_response(StatusCode::OK, body.unwrap_or_default());
+        for name in &self.0 {
+            append(&mut response, name, &login.jwt, api::LOGIN_LIFETIME.as_secs());
+        }
+        response
+    }
+
+    /// Tells the browser to delete the cookies.
+    pub(super) fn clear(&self, response: &mut Response<Body>) {
+        self.0.iter().for_each(|name| append(response, name, "", 0));
     }
 }
 
-fn append(response: &mut Response<Body>, is_secure: bool, token: &str, seconds: u64) {
-    let (name, secure) = if is_secure { (SECURE_NAME, "; Secure") } else { (NAME, "") };
+fn append(response: &mut Response<Body>, name: &str, token: &str, seconds: u64) {
+    let secure = if name.starts_with(SECURE_NAME) { "; Secure" } else { "" };
     let line =
         format!("{name}={token}; Max-Age={seconds}; Path=/; HttpOnly; SameSite=Strict{secure}");
     let value = HeaderValue::try_from(line).expect("a token is base64");

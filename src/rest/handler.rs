@@ -17,6 +17,7 @@ use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use axum::routing::{MethodRouter, delete, get, post, put};
 use secrets::Secret;
 
+use super::cookie::CookieNames;
 use super::json::parse_body;
 use super::listener::HttpSettings;
 use super::metrics::HttpMetrics;
@@ -152,8 +153,7 @@ pub(super) struct ApiRequest {
     pub(super) credentials: Credentials,
     pub(super) operation: Operation,
     pub(super) is_sse: bool,
-    /// Whether the client uses HTTPS, to this server or to a proxy.
-    is_https: bool,
+    cookies: CookieNames,
     /// The handle for upgrading the connection to a WebSocket, if the client requested an upgrade.
     pub(super) upgrade: Option<WebSocketUpgrade>,
 }
@@ -212,7 +212,14 @@ async fn translate(
         }
         false => None,
     };
-    Ok(ApiRequest { credentials, operation, is_sse, is_https: cookie::is_https(&parts), upgrade })
+    let cookies = if route.form == ResponseFormat::SetCookie {
+        CookieNames::for_login(&parts)
+    } else if route.form == ResponseFormat::ClearCookie {
+        CookieNames::for_logout(&parts.headers)
+    } else {
+        CookieNames::default()
+    };
+    Ok(ApiRequest { credentials, operation, is_sse, cookies, upgrade })
 }
 
 async fn read_body(
@@ -308,10 +315,10 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
             None => (Err(ApiError::UnknownOutcome), false),
         },
     };
-    let mut response = response_to(app, route, result, request.is_https);
+    let mut response = response_to(app, route, result, &request.cookies);
     // Also after an error: without a quorum, a logout at least holds in this browser.
     if route.form == ResponseFormat::ClearCookie {
-        cookie::clear(&mut response, request.is_https);
+        request.cookies.clear(&mut response);
     }
     if is_stale {
         response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
@@ -320,15 +327,18 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
 }
 
 /// Converts the result of an API call into an HTTP response.
-fn response_to(app: &App, route: &Route, result: CallResult, is_https: bool) -> Response<Body> {
+fn response_to(
+    app: &App,
+    route: &Route,
+    result: CallResult,
+    cookies: &CookieNames,
+) -> Response<Body> {
     match result {
         Err(error) => {
             app.refuse(error.reason());
             error_response(&error)
         }
-        Ok(Outcome::Login(login)) if route.form == ResponseFormat::SetCookie => {
-            cookie::set(&login, is_https)
-        }
+        Ok(Outcome::Login(login)) if route.form == ResponseFormat::SetCookie => cookies.set(&login),
         Ok(Outcome::Metrics(metrics)) => {
             let text = app.counts.text(&metrics);
             with_type(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", Body::from(text))

@@ -29,6 +29,13 @@ pub(super) fn with_type(
     response
 }
 
+/// Builds a response whose parts a proxy should pass on as they come. nginx holds them by default.
+pub(super) fn unbuffered(content_type: &'static str, body: Body) -> Response<Body> {
+    let mut response = with_type(StatusCode::OK, content_type, body);
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
+}
+
 /// Builds the HTTP response for a successful API operation.
 pub(super) fn outcome_response(outcome: &Outcome) -> Response<Body> {
     match serde_json::to_vec(outcome) {

@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use api::{ApiError, Credentials, Operation, Outcome, ops};
 use axum::body::{Body, Bytes};
-use axum::http::{Response, StatusCode};
+use axum::http::Response;
 use futures_util::stream;
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::handler::{ApiRequest, App};
-use super::response::{error_response, with_type};
+use super::response::{error_response, unbuffered};
 
 /// If the stream has been idle for this long, the server sends an empty line so that proxies keep
 /// the connection open.
@@ -67,7 +67,7 @@ pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Bod
         let bytes = pages.next().await?;
         Some((Ok::<_, Infallible>(bytes), pages))
     });
-    with_type(StatusCode::OK, content_type, Body::from_stream(body))
+    unbuffered(content_type, Body::from_stream(body))
 }
 
 impl Pages {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use api::http::{ResponseFormat, Route};
 use api::{ApiError, Operation, ops};
 use axum::body::Body;
-use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use axum::http::{Request, Response, StatusCode, header};
 use device_file::{UPLOAD_LIMITS, Upload};
 use futures_util::{StreamExt, stream};
 use tokio::sync::Semaphore;
@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::handler::{ApiRequest, App};
 use super::import_job::{self, ImportJob};
-use super::response::{error_response, plain_error, with_type};
+use super::response::{error_response, plain_error, unbuffered};
 
 /// Maximum number of files that are in memory at a time.
 const UPLOADS_MAX: usize = 2;
@@ -96,12 +96,7 @@ pub(super) async fn respond(
     file: UnreadFile,
 ) -> Response<Body> {
     let (status, reason, text) = match start(app, request, file).await {
-        Ok(body) => {
-            let mut response = with_type(StatusCode::OK, "application/x-ndjson", body);
-            // nginx would hold back the progress until the import has ended.
-            response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-            return response;
-        }
+        Ok(body) => return unbuffered("application/x-ndjson", body),
         Err(UploadError::Api(error)) => {
             app.refuse(error.reason());
             return error_response(&error);

@@ -1,5 +1,6 @@
 //! Tests logins in cookies: their attributes, the requests in which they count, and their end.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
@@ -115,6 +116,28 @@ fn wrong_passwords_count_for_cookies_and_tokens_together() {
         assert_eq!((response.status, response.cookies.len()), (401, 0), "{line}");
     }
     assert_eq!([cookie, token].map(|line| attempt(line).status), [429; 2]);
+}
+
+#[test]
+fn two_servers_on_one_host_keep_their_logins_apart() {
+    let nodes = [0, 1].map(|_| Tern::start(BINARY.as_ref(), "EU868", &[]));
+    let mut jar = BTreeMap::new();
+    let mut browse = |node: &Tern, line: &str, body: &str| {
+        let pairs: Vec<_> = jar.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let cookie = format!("Cookie: {}", pairs.join("; "));
+        let response = request(node, line, &[&cookie, FROM_PAGE], body);
+        for set in &response.cookies {
+            let (name, value) = set.split(';').next().unwrap().split_once('=').unwrap();
+            jar.insert(name.to_owned(), value.to_owned());
+        }
+        response.status
+    };
+    for node in &nodes {
+        assert_eq!(browse(node, "POST /api/v1/session", &new_login(node)), 200);
+    }
+    assert_eq!(nodes.each_ref().map(|node| browse(node, PROFILE, "")), [200, 200]);
+    assert_eq!(browse(&nodes[0], "DELETE /api/v1/session", ""), 200);
+    assert_eq!(nodes.each_ref().map(|node| browse(node, PROFILE, "")), [401, 200]);
 }
 
 #[test]

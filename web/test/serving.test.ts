@@ -74,8 +74,8 @@ test('the page works below a path of nginx', async (world) => {
     page.on('request', (request) => request.url().startsWith(root) || strays.push(request.url()));
     await logInByClick(page, world.cluster.admin);
     assert.deepEqual(
-      (await page.context().cookies()).map(({ path }) => path),
-      ['/tern/'],
+      new Set((await page.context().cookies()).map(({ path }) => path)),
+      new Set(['/tern/']),
     );
 
     const site = await world.site();
