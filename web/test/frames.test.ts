@@ -98,6 +98,17 @@ test('on a phone the list is filtered and paused, and keeps the newest frames', 
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
 });
 
+test('with one tenant, one click on a frame registers its gateway', async (world) => {
+  const [node, stranger] = [await world.spare(), newGateway()];
+  const page = await world.open('/frames', { node });
+  await pushFrame(node, stranger, `00${'11'.repeat(16)}010000000000`);
+  await lines(page)
+    .getByRole('button', { name: `Register ${stranger.gatewayId}` })
+    .click();
+  await page.getByText(`Gateway ${stranger.gatewayId} is registered.`).waitFor();
+  await node.call('GET', `/api/gateways/${stranger.gatewayId}`);
+});
+
 testAlone('an unknown gateway and device are registered from their frames', async (world) => {
   const site = await world.site();
   const gateway = await site.gateway();
@@ -111,10 +122,14 @@ testAlone('an unknown gateway and device are registered from their frames', asyn
       (value) => [...document.querySelectorAll('input')].some((input) => input.value === value),
       value,
     );
+  await lines(page)
+    .getByRole('link', { name: `Register ${stranger.gatewayId}` })
+    .click();
+  await hasField(stranger.gatewayId);
   await page.getByLabel('Show tenant').selectOption(site.tenantId);
-  await page.getByRole('button', { name: `Register ${stranger.gatewayId}` }).click();
-  await page.getByText(`Gateway ${stranger.gatewayId} is registered.`).waitFor();
-  await world.node.call('GET', `/api/gateways/${stranger.gatewayId}`);
+  await page.getByRole('button', { name: 'Register gateway' }).click();
+  await page.getByRole('heading', { name: stranger.gatewayId }).waitFor();
+  await page.getByRole('link', { name: 'Live frames' }).click();
   await lines(page)
     .getByRole('link', { name: `Register device ${devEui}` })
     .click();
