@@ -55,7 +55,7 @@ pub(crate) enum NoiseError {
     #[error(
         "secret mismatch: it hangs up at the first message, so its cookie is another one, or its \
          cluster.name (`tern cluster cookie` shows where the cookie lies; a node that has missed a \
-         rotation needs `tern cluster cookie import`)"
+         rotation needs `tern cluster cookie import`); a proxy whose node is down hangs up, too"
     )]
     HungUp,
     /// The remote side has violated the channel's protocol.
