@@ -463,9 +463,8 @@ fn the_modules_of_the_host_form_no_ring() {
     assert!(imports.is_empty(), "modules in a ring, and modules that import them: {imports:#?}");
 }
 
-/// Returns whether a crate depends, directly or transitively, on any version of `package`. `of` is
-/// the name of the crate to check.
-fn reaches(of: &str, package: &str) -> bool {
+/// Returns the names of the packages on which the crate `of` depends, directly or transitively.
+fn dependencies(of: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--locked", "--offline", "-p", of, "-e", "normal"])
         .args(["--prefix", "none", "--format", "{p}"])
@@ -473,17 +472,19 @@ fn reaches(of: &str, package: &str) -> bool {
         .output()
         .expect("cargo tree runs");
     let tree = String::from_utf8_lossy(&output.stdout);
-    let of_line = |name: &str| tree.lines().any(|line| line.split(' ').next() == Some(name));
-    assert!(of_line(of), "cargo tree -p {of}: {}", String::from_utf8_lossy(&output.stderr));
-    of_line(package)
+    let names = tree.lines().filter_map(|line| line.split(' ').next());
+    let names: BTreeSet<_> = names.map(str::to_owned).collect();
+    assert!(names.contains(of), "cargo tree -p {of}: {}", String::from_utf8_lossy(&output.stderr));
+    names
 }
 
 #[test]
 fn the_floors_below_the_server_reach_no_runtime() {
     for floor in RUNTIME_FREE {
+        let reached = dependencies(floor);
         for package in ["tokio", "mio", "socket2", "madsim"] {
             // The crate `host` uses openraft, but without openraft's tokio runtime.
-            assert!(!reaches(floor, package), "{floor} reaches {package}");
+            assert!(!reached.contains(package), "{floor} reaches {package}");
         }
     }
 }
@@ -503,9 +504,9 @@ fn only_the_runtime_imports_the_host() {
 #[test]
 fn the_floors_below_the_host_reach_no_randomness() {
     for floor in RANDOM_FREE {
-        assert!(!reaches(floor, "getrandom"), "{floor} reaches getrandom");
+        assert!(!dependencies(floor).contains("getrandom"), "{floor} reaches getrandom");
     }
-    assert!(reaches("tern", "tokio"), "the check itself must be able to see a dependency");
+    assert!(dependencies("tern").contains("tokio"), "the check must be able to see a dependency");
 }
 
 /// Returns the enum variant and the name of each planted bug, read from the table in
@@ -538,16 +539,8 @@ fn builds_bugs(arguments: &[&str]) -> bool {
 
 #[test]
 fn no_release_is_built_with_a_planted_bug() {
-    assert!(!builds_bugs(&[]), "all default members together, whose features cargo unites");
-    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("the manifest");
-    let (_, members) = manifest.split_once("default-members = [").expect("default members");
-    let (members, _) = members.split_once(']').expect("the end of a list");
-    for path in members.split('"').filter(|part| part.starts_with(char::is_alphabetic)) {
-        let manifest = fs::read_to_string(root().join(path).join("Cargo.toml")).expect("a crate");
-        let name = manifest.lines().find_map(|line| line.strip_prefix("name = "));
-        let package = name.expect("a name").trim_matches('"');
-        assert!(!builds_bugs(&["-p", package]), "{package}");
-    }
+    // Features only add up, so no single member has one that all of them together lack.
+    assert!(!builds_bugs(&[]), "all default members together");
     let simulated = ["-p", "sim", "--config", "build.rustflags=['--cfg=madsim']"];
     assert!(builds_bugs(&simulated), "the check itself must be able to see them");
 }
