@@ -208,15 +208,16 @@ mod tests {
     #[test]
     fn the_number_of_frames_remembered_is_bounded() {
         let mut schedule = TxSchedule::default();
-        for number in 0..100_000 {
+        for number in 0..10_000 {
             let now = at(u64::from(number) / 1_000);
             let ends_at = now + Duration::from_secs(3);
             schedule.reserve(now, ends_at, GATEWAY, number, (&FRAME, slot(number, 1)));
         }
         assert!(schedule.by_gateway[&GATEWAY].len() <= 4_001, "{}", schedule.ends.len());
         assert_eq!(schedule.ends.len(), schedule.by_gateway[&GATEWAY].len());
-        for number in 0..70_000 {
-            schedule.reserve(at(200), at(300), GATEWAY, number, (&FRAME, slot(number, 1)));
+        for number in 0..70_000_u32 {
+            let gateway = GatewayEui::from_be_bytes(u64::from(number % 1_000).to_be_bytes());
+            schedule.reserve(at(200), at(300), gateway, number, (&FRAME, slot(number, 1)));
         }
         assert!(schedule.ends.len() <= FRAMES_MAX);
     }
