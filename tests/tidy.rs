@@ -539,8 +539,16 @@ fn builds_bugs(arguments: &[&str]) -> bool {
 
 #[test]
 fn no_release_is_built_with_a_planted_bug() {
-    // Features only add up, so no single member has one that all of them together lack.
-    assert!(!builds_bugs(&[]), "all default members together");
+    assert!(!builds_bugs(&[]), "all default members together, whose features cargo unites");
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("the manifest");
+    let (_, members) = manifest.split_once("default-members = [").expect("default members");
+    let (members, _) = members.split_once(']').expect("the end of a list");
+    for path in members.split('"').filter(|part| part.starts_with(char::is_alphabetic)) {
+        let manifest = fs::read_to_string(root().join(path).join("Cargo.toml")).expect("a crate");
+        let name = manifest.lines().find_map(|line| line.strip_prefix("name = "));
+        let package = name.expect("a name").trim_matches('"');
+        assert!(!builds_bugs(&["-p", package]), "{package}");
+    }
     let simulated = ["-p", "sim", "--config", "build.rustflags=['--cfg=madsim']"];
     assert!(builds_bugs(&simulated), "the check itself must be able to see them");
 }
