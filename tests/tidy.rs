@@ -16,7 +16,7 @@ const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 100;
 /// The crates that must not depend on an async runtime or on sockets. The list covers every crate
 /// up to and including `host` in the crate hierarchy (see docs/architecture.md).
-const RUNTIME_FREE: [&str; 16] = [
+const RUNTIME_FREE: [&str; 17] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -26,6 +26,7 @@ const RUNTIME_FREE: [&str; 16] = [
     "store",
     "emulator",
     "cluster",
+    "eventual",
     "lenient",
     "secrets",
     "integration",
@@ -36,7 +37,7 @@ const RUNTIME_FREE: [&str; 16] = [
 ];
 /// The crates that must not depend on a source of randomness. The list contains the `node` crate
 /// and all the lower-level server crates (see docs/architecture.md).
-const RANDOM_FREE: [&str; 15] = [
+const RANDOM_FREE: [&str; 16] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -46,6 +47,7 @@ const RANDOM_FREE: [&str; 15] = [
     "store",
     "emulator",
     "cluster",
+    "eventual",
     "lenient",
     "secrets",
     "integration",
