@@ -5,6 +5,7 @@ mod cluster;
 mod copies;
 mod disk;
 mod oracle;
+mod races;
 mod reads;
 mod replication;
 mod swarm;

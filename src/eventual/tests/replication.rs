@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::cluster::Cluster;
 use super::{COUNTS, FRAMES, NOTES, START, all_of, key, note, text};
-use crate::{Counts, Key, MemberId, Subject, Table, Transfer};
+use crate::{Counts, Key, Member, MemberId, Subject, Table, Transfer};
 
 /// Returns the two holders of a note among three members, and the third member.
 fn roles(cluster: &Cluster, subject: u64) -> (MemberId, MemberId, MemberId) {
@@ -174,9 +174,15 @@ fn a_member_that_was_out_of_the_layout_copies_anew() {
     assert_eq!(members_with(&mut cluster, &NOTES, key(0, 1)), [3].into(), "the tombstone is gone");
     cluster.heal();
     cluster.run(10);
-    cluster.trouble = 60;
-    cluster.admit(3);
-    cluster.trouble = 0;
+    // The others learn first that it is back.
+    cluster.layout.epoch += 1;
+    cluster.layout.members.insert(3, Member { since: cluster.layout.epoch, ..Member::default() });
+    for id in [1, 2] {
+        let layout = cluster.layout.clone();
+        cluster.with(id, |store, now| store.handle_layout(now, layout));
+    }
+    assert_eq!(cluster.values(1, &NOTES), [text("kept")]);
+    cluster.change(|_| {});
     cluster.rest();
     assert_eq!(cluster.values(3, &NOTES), [text("kept")]);
     assert_eq!(cluster.status(3).stats.rows_discarded, 2);

@@ -347,9 +347,13 @@ fn the_last_write_wins_and_copies_converge_under_random_faults() {
     for seed in (first.parse().unwrap()..end.parse().unwrap()).map(Seed) {
         let mut swarm = Swarm::new(seed.0);
         (0..4).for_each(|_| swarm.phase());
-        swarm.cluster.run(80);
-        swarm.cluster.rest();
-        swarm.audit();
-        assert!(swarm.stored(&NOTES).iter().all(|row| row.value.is_some()), "tombstones stay");
+        // If a pull overtakes the order to forget a tombstone, it stays for another minute.
+        let are_gone = (0..3).any(|_| {
+            swarm.cluster.run(80);
+            swarm.cluster.rest();
+            swarm.audit();
+            swarm.stored(&NOTES).iter().all(|row| row.value.is_some())
+        });
+        assert!(are_gone, "tombstones stay");
     }
 }
