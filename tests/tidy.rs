@@ -16,7 +16,7 @@ const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 100;
 /// The crates that must not depend on an async runtime or on sockets. The list covers every crate
 /// up to and including `host` in the crate hierarchy (see docs/architecture.md).
-const RUNTIME_FREE: [&str; 17] = [
+const RUNTIME_FREE: [&str; 18] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -27,6 +27,7 @@ const RUNTIME_FREE: [&str; 17] = [
     "emulator",
     "cluster",
     "eventual",
+    "history",
     "lenient",
     "secrets",
     "integration",
@@ -37,7 +38,7 @@ const RUNTIME_FREE: [&str; 17] = [
 ];
 /// The crates that must not depend on a source of randomness. The list contains the `node` crate
 /// and all the lower-level server crates (see docs/architecture.md).
-const RANDOM_FREE: [&str; 16] = [
+const RANDOM_FREE: [&str; 17] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -48,6 +49,7 @@ const RANDOM_FREE: [&str; 16] = [
     "emulator",
     "cluster",
     "eventual",
+    "history",
     "lenient",
     "secrets",
     "integration",
