@@ -88,3 +88,29 @@ fn a_restart_does_not_go_back_to_an_earlier_layout() {
     cluster.start(holder);
     assert_eq!(*cluster.store(holder).layout(), cluster.layout);
 }
+
+#[test]
+fn what_was_confirmed_under_an_earlier_layout_does_not_count() {
+    let (mut cluster, holder, other) = pair();
+    cluster.put(other, (FRAMES.id, ROW), 1);
+    cluster.reach(30, |cluster| cluster.status(other).transfers.is_empty());
+    assert_eq!(cluster.status(other).tables[0].rows, 1, "confirmed, but not dropped yet");
+    let drain = |cluster: &mut Cluster, is_drained| {
+        cluster.change(|layout| layout.members.get_mut(&holder).unwrap().is_drained = is_drained);
+    };
+    let held_back = cluster.with(holder, |store, now| {
+        store.handle_link(now, other, false);
+        store.handle_link(now, other, true);
+        store.poll_effect()
+    });
+    let Some(Effect::Send { bytes, .. }) = held_back else { panic!("{held_back:?}") };
+    drain(&mut cluster, true);
+    cluster.rest();
+    cluster.isolate(other);
+    drain(&mut cluster, false);
+    cluster.run(1);
+    cluster.with(other, |store, now| store.handle_message(now, holder, &bytes)).unwrap();
+    cluster.run(20);
+    cluster.heal();
+    assert_eq!(cluster.values(holder, &FRAMES).len(), 1);
+}
