@@ -174,7 +174,12 @@ impl EventualStore {
     /// Takes one step of the most urgent job, and one with the tables that move.
     pub(crate) fn keep_house(&mut self, now: Now) {
         self.update_bounds(now);
+        let was_saving = self.local.is_saving();
         let result = self.step(now).and_then(|worked| Ok(self.local.move_tables()? || worked));
+        if was_saving && !self.local.is_saving() {
+            // The flushes so far have held back the bookmark and the marks.
+            self.flush_within(now, Duration::ZERO);
+        }
         let has_more = self.checked(now, result).unwrap_or(true);
         self.housekeeping.step_at = has_more.then_some(now.instant + STEP_PAUSE);
     }

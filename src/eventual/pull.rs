@@ -297,17 +297,22 @@ impl EventualStore {
         let Some(peer) = self.peers.get_mut(&source) else { return };
         let received = peer.received.entry(shard).or_default();
         *received = root.version.max(*received);
+        let root = Root { version: *received, ..root };
         if self.local.is_settled(shard) {
             return self.confirm_pull(shard, source, root);
         }
+        // This pull replaces those that wait only for their table's move, which can take any time.
+        let flushed = (shard, source, 0)..=(shard, source, self.local.durable.flushes);
+        self.pulls.unconfirmed.extract_if(flushed, |_, _| true).for_each(drop);
         self.pulls.unconfirmed.insert((shard, source, self.local.next_flush()), root);
         let is_filled = self.local.is_filled(shard);
         self.flush_within(now, if is_filled { FLUSH_AFTER } else { FILL_FLUSH_AFTER });
     }
 
     pub(crate) fn confirm_pulls(&mut self) {
-        let durable = self.local.durable.flushes;
-        let done = self.pulls.unconfirmed.extract_if(.., |(_, _, flush), _| *flush <= durable);
+        let waiting = &mut self.pulls.unconfirmed;
+        let done = waiting
+            .extract_if(.., |(shard, _, flush), _| self.local.is_durable(shard.table, *flush));
         for ((shard, source, _), root) in done.collect::<Vec<_>>() {
             self.confirm_pull(shard, source, root);
         }

@@ -75,6 +75,7 @@ struct OpenWrite {
     call: CallId,
     receipt: Receipt,
     holders: Vec<MemberId>,
+    table: TableId,
     flush: u64,
     deadline: Instant,
 }
@@ -82,8 +83,9 @@ struct OpenWrite {
 #[derive(Debug, Default)]
 pub(crate) struct Writes {
     open: BTreeMap<u64, OpenWrite>,
-    /// The requests to confirm: after which flush, to whom, and under which number.
-    owed: BTreeSet<(u64, MemberId, u64)>,
+    /// The requests to confirm: after which flush, to whom, and under which number. The value is
+    /// the table of the rows, or `None` if only the clock came.
+    owed: BTreeMap<(u64, MemberId, u64), Option<TableId>>,
 }
 
 impl Writes {
@@ -126,7 +128,8 @@ impl EventualStore {
         let (copies, shortage) = (BTreeSet::from([self.member]), self.shortage(table));
         let receipt = Receipt { stamp, copies, missing, shortage };
         let (flush, deadline) = (self.local.next_flush(), now.instant + CALL_TIMEOUT);
-        self.writes.open.insert(request, OpenWrite { call, receipt, holders, flush, deadline });
+        let write = OpenWrite { call, receipt, holders, table, flush, deadline };
+        self.writes.open.insert(request, write);
         self.settle(now);
         Ok(stamp)
     }
@@ -157,14 +160,15 @@ impl EventualStore {
         self.local.record.clock = self.clock().max(count);
     }
 
-    /// Returns the bookmark. After a restart, no row that was put before it was set is lost.
+    /// Returns the bookmark. After a restart, no row that was put before it was set is lost,
+    /// unless its table has been [`crate::CopyKind::Ram`] since.
     pub const fn bookmark(&self) -> u64 {
-        self.local.record.bookmark
+        self.local.bookmark
     }
 
     /// Notes how far the caller has come in a source of rows that it can read again.
     pub fn set_bookmark(&mut self, now: Now, bookmark: u64) {
-        if core::mem::replace(&mut self.local.record.bookmark, bookmark) != bookmark {
+        if core::mem::replace(&mut self.local.bookmark, bookmark) != bookmark {
             self.flush_within(now, FLUSH_AFTER);
         }
     }
@@ -210,19 +214,21 @@ impl EventualStore {
     ) -> Result<(), MessageError> {
         let floor = self.local.tables.get(&table).ok_or(MessageError::Invalid)?.floor;
         let is_kept = rows.first().is_none_or(|oldest| oldest.key.time >= floor);
+        let written = (!rows.is_empty()).then_some(table);
         let is_kept = self.take_all(now, table, rows) && is_kept;
         if let Some(request) = request.filter(|_| is_kept && self.writes.owed.len() < OWED_MAX) {
-            self.writes.owed.insert((self.local.next_flush(), from, request));
+            self.writes.owed.insert((self.local.next_flush(), from, request), written);
             self.flush_within(now, Duration::ZERO);
         }
         Ok(())
     }
 
     pub(crate) fn confirm_puts(&mut self) {
-        while let Some(&(flush, member, request)) = self.writes.owed.first()
-            && flush <= self.local.durable.flushes
-        {
-            self.writes.owed.pop_first();
+        let done = self.writes.owed.extract_if(.., |&(flush, ..), table| match *table {
+            Some(table) => self.local.is_durable(table, flush),
+            None => flush <= self.local.durable.flushes,
+        });
+        for ((_, member, request), _) in done.collect::<Vec<_>>() {
             self.send(member, Body::Stored(request));
         }
     }
@@ -235,14 +241,14 @@ impl EventualStore {
     }
 
     pub(crate) fn finish_writes(&mut self, now: Now) {
-        let durable = self.local.durable.flushes;
+        let is_durable = |write: &OpenWrite| self.local.is_durable(write.table, write.flush);
         let done = self.writes.open.extract_if(.., |_, write| {
             write.deadline <= now.instant
-                || write.flush <= durable && write.receipt.missing.is_disjoint(&self.links)
+                || is_durable(write) && write.receipt.missing.is_disjoint(&self.links)
         });
-        for (_, OpenWrite { call, receipt, flush, .. }) in done {
-            let result = if flush <= durable { Ok(receipt) } else { Err(WriteError::Unconfirmed) };
-            self.effects.push_back(Effect::Written(call, result));
+        for (_, write) in done {
+            let result = is_durable(&write).then_some(write.receipt).ok_or(WriteError::Unconfirmed);
+            self.effects.push_back(Effect::Written(write.call, result));
         }
     }
 

@@ -43,10 +43,17 @@ impl Local {
     /// Writes the waiting rows and the records. Returns the rows that were news, by shard.
     pub(crate) fn flush(&mut self) -> Result<Vec<(Shard, Vec<Row>)>, StorageError> {
         let (mut edit, mut news) = (Edit::default(), Vec::new());
-        for (&(shard, start), version) in &self.processed {
-            if self.shard(shard).leaves.get(&start).is_some_and(|leaf| leaf.version == *version) {
-                self.leaf_in(&mut edit, shard, start).is_processed = true;
-            }
+        self.processed.retain(|(shard, start), version| {
+            let leaves = &self.tables[&shard.table].shards[usize::from(shard.partition)].leaves;
+            leaves.get(start).is_some_and(|leaf| leaf.version == *version)
+        });
+        // Bookmark and marks must not reach the file before the earlier rows of any table.
+        let is_saving = self.is_saving();
+        if !is_saving || self.bookmark < self.record.bookmark {
+            self.record.bookmark = self.bookmark;
+        }
+        for &(shard, start) in self.processed.keys().filter(|_| !is_saving) {
+            self.leaf_in(&mut edit, shard, start).is_processed = true;
         }
         for (shard, state) in self.shards().filter(|(_, state)| !state.pending.is_empty()) {
             let (mut rest, mut merged) = (Some(Span::ALL), Vec::new());
@@ -64,7 +71,9 @@ impl Local {
         shards.for_each(|state| state.pending.clear());
         self.pending_bytes = 0;
         self.changed_tables.clear();
-        self.processed.clear();
+        if !is_saving {
+            self.processed.clear();
+        }
         self.written.flushes += 1;
         Ok(news)
     }

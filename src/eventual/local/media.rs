@@ -111,6 +111,13 @@ impl Media {
         self.copies.get(&table).filter(|copy| !copy.is_settled()).map(|copy| copy.moved_bytes)
     }
 
+    /// Returns whether a table belongs in the file, and only memory has all of it. A crash then
+    /// loses the table, with all that was committed to it.
+    pub(super) fn is_saving(&self, table: TableId) -> bool {
+        let copy = self.copies.get(&table);
+        copy.is_some_and(|copy| copy.wanted != CopyKind::Ram && copy.in_file != Place::Whole)
+    }
+
     /// Brings a table one step closer to its kind of copy.
     pub(super) fn step(&mut self, table: TableId) -> Result<(), StorageError> {
         let Some(copy) = self.copies.get_mut(&table) else { return Ok(()) };

@@ -38,8 +38,9 @@ pub(crate) struct MemberRecord {
     /// The Lamport clock.
     #[n(1)]
     pub(crate) clock: u64,
+    /// Stays behind [`Local::bookmark`] while [`Local::is_saving`].
     #[n(2)]
-    pub(crate) bookmark: u64,
+    bookmark: u64,
     /// The latest layout that the member has known.
     #[n(3)]
     pub(crate) layout: Layout,
@@ -121,6 +122,8 @@ pub(crate) struct TableState {
     pub(crate) bytes: u64,
     /// Rows before this second are not kept. It is the start of a leaf.
     pub(crate) floor: u32,
+    /// The last commit of its move from memory to the file; 0 if there was none since the start.
+    saved: u64,
     record: TableRecord,
 }
 
@@ -134,6 +137,8 @@ pub(crate) struct Progress {
 pub(crate) struct Local {
     media: Media,
     pub(crate) record: MemberRecord,
+    /// The bookmark as the caller has set it.
+    pub(crate) bookmark: u64,
     pub(crate) tables: BTreeMap<TableId, TableState>,
     /// The tables whose record the next flush must write.
     changed_tables: BTreeSet<TableId>,
@@ -156,6 +161,7 @@ impl Local {
         Ok(Self {
             tables: tables.collect::<Result<_, _>>()?,
             media,
+            bookmark: record.bookmark,
             record,
             changed_tables: BTreeSet::new(),
             processed: BTreeMap::new(),
@@ -188,7 +194,23 @@ impl Local {
     /// Returns whether a crash would leave the shard as its root says.
     pub(crate) fn is_settled(&self, shard: Shard) -> bool {
         let state = self.shard(shard);
-        state.pending.is_empty() && state.touched.max(1) <= self.durable.commits
+        state.pending.is_empty()
+            && state.touched.max(1) <= self.durable.commits
+            && self.is_saved(shard.table)
+    }
+
+    /// Returns whether what a flush has given to a table is as safe as its kind of copy promises.
+    pub(crate) fn is_durable(&self, table: TableId, flush: u64) -> bool {
+        flush <= self.durable.flushes && self.is_saved(table)
+    }
+
+    fn is_saved(&self, table: TableId) -> bool {
+        !self.media.is_saving(table) && self.tables[&table].saved <= self.durable.commits
+    }
+
+    /// Returns whether any table is on its way from memory to the file.
+    pub(crate) fn is_saving(&self) -> bool {
+        self.tables.keys().any(|table| self.media.is_saving(*table))
     }
 
     pub(crate) fn has_pending(&self, shard: Shard) -> bool {
@@ -289,12 +311,16 @@ impl Local {
     /// Takes one step with each table that changes its kind of copy. Returns whether there was one.
     pub(crate) fn move_tables(&mut self) -> Result<bool, StorageError> {
         let mut has_moved = false;
-        for (id, table) in &self.tables {
+        for (id, table) in &mut self.tables {
+            let is_saving = self.media.is_saving(*id);
             // A table is not read into memory before it is cut to its bound there.
             let fits = !table.kind.is_in_memory() || table.bytes / 2 <= table.bytes_max();
-            if fits && self.media.progress(*id).is_some() {
+            if is_saving || fits && self.media.progress(*id).is_some() {
                 self.media.step(*id)?;
                 self.written.commits += 1;
+                if is_saving {
+                    table.saved = self.written.commits;
+                }
                 has_moved = true;
             }
         }
@@ -336,5 +362,5 @@ fn open_table(media: &Media, spec: Table) -> Result<TableState, StorageError> {
         }
         shards.push(state);
     }
-    Ok(TableState { spec, kind: CopyKind::DiscOnly, shards, bytes, floor: 0, record })
+    Ok(TableState { spec, kind: CopyKind::DiscOnly, shards, bytes, floor: 0, saved: 0, record })
 }

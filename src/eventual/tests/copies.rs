@@ -1,8 +1,8 @@
 //! The four kinds of copy, and files that are damaged or lost.
 
 use super::cluster::Cluster;
-use super::{FRAMES, START, all_of, key};
-use crate::{CopyKind, Query, Table};
+use super::{COUNTS, FRAMES, NOTES, START, all_of, key, note, text};
+use crate::{CopyKind, EventualStore, Query, Table, Transfer};
 
 /// Rows for more pages than one step of a move takes.
 const ROWS: u32 = 300;
@@ -86,6 +86,71 @@ fn a_crash_while_a_table_is_saved_leaves_none_of_it_and_not_half() {
     assert_eq!(cluster.status(1).tables[0].rows, 0);
     cluster.rest();
     assert_eq!(traits(&mut cluster), (true, true, true));
+}
+
+/// Returns a cluster in which member 1 has just begun to move the first table to its file.
+fn saving(members: u64, tables: &[Table]) -> Cluster {
+    let mut cluster = Cluster::new(1, members, 2, tables);
+    for (kind, millis) in [(CopyKind::Ram, 2_000), (CopyKind::DiscOnly, 30)] {
+        cluster.change(|layout| {
+            layout.members.get_mut(&1).unwrap().copies.insert(tables[0].id, kind);
+        });
+        cluster.run_millis(millis);
+    }
+    assert!(cluster.status(1).tables.iter().any(|table| table.moved_bytes.is_some()));
+    cluster
+}
+
+#[test]
+fn the_bookmark_and_the_marks_wait_for_a_table_that_is_being_saved() {
+    for (millis, expected) in [(0, (0, 0, 1)), (1_000, (1, 1, 0))] {
+        let (mut cluster, row) = (saving(1, &[COUNTS, FRAMES]), key(START, 1));
+        let changes = |store: &EventualStore| {
+            store.changes(FRAMES.id, FRAMES.partition(row.subject)).collect::<Vec<_>>()
+        };
+        cluster.put(1, (FRAMES.id, row), 1);
+        cluster.put(1, (COUNTS.id, row), 1);
+        cluster.with(1, |store, now| {
+            store.flush_now(now);
+            store.mark_processed(now, changes(store)[0]);
+            store.set_bookmark(now, 1);
+            store.flush_now(now);
+        });
+        cluster.run_millis(millis);
+        cluster.kill(1);
+        cluster.start(1);
+        let (sums, store) = (cluster.values(1, &COUNTS).len(), cluster.store(1));
+        assert_eq!((sums, store.bookmark(), changes(store).len()), expected);
+    }
+}
+
+#[test]
+fn a_write_is_confirmed_only_when_its_table_is_saved() {
+    for writer in [1, 2] {
+        let mut cluster = saving(2, &[NOTES]);
+        assert_eq!(cluster.write(writer, note(1), text("x")).copies, [1, 2].into());
+        cluster.isolate(1);
+        cluster.nodes[&1].disk.lose_unsynced();
+        cluster.kill(1);
+        cluster.start(1);
+        assert_eq!(cluster.values(1, &NOTES), [text("x")], "written on {writer}");
+    }
+}
+
+#[test]
+fn a_pull_is_confirmed_only_when_its_table_is_saved() {
+    let mut cluster = filled(2, Table { default_copy: CopyKind::Ram, ..FRAMES });
+    set_copy(&mut cluster, 1, CopyKind::DiscOnly);
+    cluster.run_millis(50);
+    cluster.with(1, EventualStore::flush_now);
+    cluster.run_millis(50);
+    // A new link brings a summary at once.
+    cluster.isolate(1);
+    cluster.heal();
+    cluster.run_millis(50);
+    assert!(cluster.status(1).tables[0].moved_bytes.is_some());
+    assert_eq!(cluster.status(2).transfers, [Transfer { table: FRAMES.id, to: 1, partitions: 4 }]);
+    cluster.reach(10, |cluster| cluster.status(2).transfers.is_empty());
 }
 
 #[test]

@@ -20,6 +20,8 @@ use crate::{
 
 const TABLES: [Table; 3] = [NOTES, FRAMES, COUNTS];
 const MEMBERS_MAX: usize = 6;
+/// Seeds that have found a bug. In 4093 a member is killed while a table moves to its file.
+const PINNED_SEEDS: [u64; 1] = [4093];
 
 /// What one member has been given, beside notes.
 #[derive(Default)]
@@ -342,9 +344,11 @@ impl Drop for Seed {
 
 #[test]
 fn the_last_write_wins_and_copies_converge_under_random_faults() {
-    let seeds = std::env::var("TERN_SEEDS").unwrap_or_else(|_| "0..12".to_owned());
+    let asked = std::env::var("TERN_SEEDS").ok();
+    let seeds = asked.as_deref().unwrap_or("0..12");
     let (first, end) = seeds.split_once("..").expect("TERN_SEEDS is FIRST..END");
-    for seed in (first.parse().unwrap()..end.parse().unwrap()).map(Seed) {
+    let pinned = PINNED_SEEDS.into_iter().filter(|_| asked.is_none());
+    for seed in (first.parse().unwrap()..end.parse().unwrap()).chain(pinned).map(Seed) {
         let mut swarm = Swarm::new(seed.0);
         (0..4).for_each(|_| swarm.phase());
         // If a pull overtakes the order to forget a tombstone, it stays for another minute.
