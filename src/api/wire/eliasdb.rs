@@ -15,8 +15,12 @@ pub struct EliasState {
     pub members: Vec<String>,
     /// Name and reason for each member that the responding node does not reach.
     pub failed: Vec<String>,
-    /// Number of copies of the data, which is the number of members.
+    /// The replication factor of the history. While the cluster keeps no history, the number of
+    /// members, each of which has all other data.
     pub replication: u32,
+    /// EliasDB's texts for too few members and for too many failed ones. Tern goes on all the
+    /// same. EliasDB does not have this field.
+    pub warnings: Vec<String>,
     /// Name of the leader, and the index of the last log entry that this node has applied.
     pub ts: Vec<String>,
     /// Always `["", "0"]`: Tern keeps no earlier timestamp.

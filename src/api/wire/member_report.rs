@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{BufferedUplinks, MemberInfo};
+use super::db::HistoryReport;
 use super::node::NodeState;
 use super::schema::Time;
 
@@ -123,6 +124,10 @@ pub struct MemberReport {
     /// When the member's TLS certificate ends; null unless it is overdue for renewal.
     #[schemars(with = "Option<Time>")]
     pub certificate_expires_at: Option<WallTime>,
+    /// The member's part of the history, or null if it keeps none.
+    pub history: Option<HistoryReport>,
+    /// The devices whose last three join-requests the member has refused; at most 256.
+    pub refused_joins: Vec<super::RefusedJoins>,
     /// The last 50 minutes since the member started, oldest first, and then the present minute.
     pub performance: Vec<PerformanceMinute>,
 }

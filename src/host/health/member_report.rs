@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use api::wire::MemberReport;
+use api::wire::{HistoryReport, MemberReport};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use serde::Serialize;
 
@@ -11,6 +11,7 @@ use crate::env::runtime::once;
 use crate::env::world::World;
 use crate::event_loop::api_queue;
 use crate::event_loop::message::{CallReply, Local};
+use crate::health::history_report;
 use crate::peer::Peers;
 use crate::peer::acceptor::Caller;
 use crate::peer::message::member::MemberCall;
@@ -77,8 +78,19 @@ impl<W: World> MemberContext<W> {
             memory,
             disk,
             certificate_expires_at: peers.world().certificate_expires_at(),
+            history: self.history_report(peers).await,
             ..report
         })
+    }
+
+    /// Describes this node's part of the history, if it keeps one.
+    pub(crate) async fn history_report(&self, peers: &Peers<W>) -> Option<HistoryReport> {
+        let status = self.history.status()?;
+        let names = self.with_state(|state| {
+            state.live_members().map(|(id, member)| (id.0, member.identity.name.clone())).collect()
+        });
+        let names = names.await?;
+        Some(history_report::of(&status, peers.now(), &names))
     }
 }
 

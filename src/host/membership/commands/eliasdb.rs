@@ -86,12 +86,23 @@ impl<W: World> MembershipApi<W> {
 
     async fn elias_state(&self, context: &MemberContext<W>) -> Result<EliasState, ApiError> {
         let mut cluster = self.cluster(context).await?;
-        let applied = context.with_state(store::State::applied_index).await.ok_or_else(starting)?;
+        let read =
+            context.with_state(|state| (state.applied_index(), state.history_layout().factor));
+        let (applied, factor) = read.await.ok_or_else(starting)?;
+        let history = context.history_report(self.peers()).await;
         let own = cluster.node_id;
         cluster.members.sort_by_key(|member| (member.node_id != own, member.name.clone()));
         let leader = cluster.members.iter().find(|member| member.leads);
         let mut state = EliasState {
-            replication: u32::try_from(cluster.members.len()).unwrap_or(u32::MAX),
+            replication: match factor {
+                0 => u32::try_from(cluster.members.len()).unwrap_or(u32::MAX),
+                factor => factor.into(),
+            },
+            warnings: history
+                .map(|one| one.shortage)
+                .into_iter()
+                .filter(|text| !text.is_empty())
+                .collect(),
             ts: vec![leader.map(|one| one.name.clone()).unwrap_or_default(), applied.to_string()],
             tsold: vec![String::new(), "0".to_owned()],
             ..EliasState::default()

@@ -1,11 +1,13 @@
 //! Carries out the operator's commands `cluster join`, `leave`, `remove` and `status` on a running
 //! node. The submodule `join` handles `cluster join`, `members` and `ping` what is asked of other
-//! nodes, and `eliasdb` the same in the format of EliasDB.
+//! nodes, `eliasdb` the same in the format of EliasDB, and `db` and `set_copy` handle `tern db`.
 
+mod db;
 mod eliasdb;
 mod join;
 mod members;
 mod ping;
+mod set_copy;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -147,6 +149,15 @@ impl<W: World> MembershipApi<W> {
             ClusterRequest::Remove { member } => self.remove(context, &member).await.into(),
             ClusterRequest::Recover { end_sessions } => self.recover(context, end_sessions).await?,
             ClusterRequest::Members(request) => self.serve_members(context, request).await.into(),
+            ClusterRequest::DbInfo => {
+                Ok(Outcome::DbInfo(Box::new(self.db_info(context).await?))).into()
+            }
+            ClusterRequest::SetCopy(request) => {
+                self.set_copy(context, &request).await.map(Outcome::CopyChange).into()
+            }
+            ClusterRequest::Alerts(request) => {
+                crate::alerts::calls::serve(&self.world, context, request).await.into()
+            }
             ClusterRequest::Elias(request) => self.serve_elias(context, request).await?,
         })
     }
@@ -193,6 +204,7 @@ impl<W: World> MembershipApi<W> {
                 lag: if last_leader == Some(id.0) { Some(0) } else { lags.get(&id.0).copied() },
                 clock_offset: None,
                 witness: witnesses.contains(&id.0),
+                schema: member.schema().name().to_owned(),
                 disk_full: disks.is_full(&member.identity.name),
             };
             (cluster, state.live_members().map(member).collect::<Vec<_>>(), Levels::of(state))
