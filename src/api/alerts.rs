@@ -1,0 +1,180 @@
+//! How alerts are shown to people, and who may see and acknowledge which of them.
+
+use std::collections::BTreeMap;
+
+use clock::WallTime;
+use store::Id;
+use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
+
+use crate::wire::{self, AlertSeverity};
+
+/// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
+pub const KINDS: [(AlertKind, &str, wire::AlertKind); 10] = [
+    (AlertKind::NoMajority, "no_majority", wire::AlertKind::NoMajority),
+    (AlertKind::MemberDown, "member_down", wire::AlertKind::MemberDown),
+    (AlertKind::Disk, "disk", wire::AlertKind::Disk),
+    (AlertKind::Clock, "clock", wire::AlertKind::Clock),
+    (AlertKind::Certificate, "certificate", wire::AlertKind::Certificate),
+    (AlertKind::HistoryCopies, "history_copies", wire::AlertKind::HistoryCopies),
+    (AlertKind::GatewaySilent, "gateway_silent", wire::AlertKind::GatewaySilent),
+    (AlertKind::DeviceSilent, "device_silent", wire::AlertKind::DeviceSilent),
+    (AlertKind::BatteryLow, "battery_low", wire::AlertKind::BatteryLow),
+    (AlertKind::JoinsRefused, "joins_refused", wire::AlertKind::JoinsRefused),
+];
+
+/// An authorised call about alerts, which the I/O layer answers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AlertRequest {
+    /// List alerts with their acknowledgements.
+    List {
+        /// Which alerts.
+        scope: AlertScope,
+        /// Whether to list those that have ended, and not the open ones.
+        ended: bool,
+        /// Number of alerts to skip.
+        offset: u32,
+        /// Maximum number of alerts on the page.
+        limit: u32,
+    },
+    /// Acknowledge an open alert, or take that back.
+    Acknowledge {
+        /// The caller's rights.
+        scope: AlertScope,
+        /// The alert's id.
+        id: String,
+        /// Who calls.
+        author: String,
+        /// `None` takes the acknowledgement back.
+        comment: Option<String>,
+    },
+    /// Describe the channels.
+    Channels,
+    /// Send a test through each channel.
+    Test,
+}
+
+/// The alerts that a caller sees.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AlertScope {
+    /// By tenant, whether the caller may acknowledge alerts of devices, and of gateways. The key
+    /// `None` stands for the cluster and its members.
+    pub(crate) rights: BTreeMap<Option<Id>, (bool, bool)>,
+}
+
+impl AlertScope {
+    /// Returns whether the caller sees an alert.
+    pub fn sees(&self, key: &AlertKey) -> bool {
+        self.rights.contains_key(&key.tenant)
+    }
+
+    /// Returns whether the caller may acknowledge an alert.
+    pub fn may_acknowledge(&self, key: &AlertKey) -> bool {
+        let (devices, gateways) = self.rights.get(&key.tenant).copied().unwrap_or_default();
+        if key.kind == AlertKind::GatewaySilent { gateways } else { devices }
+    }
+}
+
+/// Returns the name of a kind, like `gateway_silent`.
+pub const fn kind_name(kind: AlertKind) -> &'static str {
+    KINDS[kind as usize].1
+}
+
+/// Returns the name of a channel in the API and in metrics.
+pub const fn channel_name(channel: AlertChannel) -> &'static str {
+    match channel {
+        AlertChannel::Mail => "mail",
+        AlertChannel::Hook => "hook",
+    }
+}
+
+/// Returns whether an alert of this kind is critical.
+pub const fn is_critical(kind: AlertKind) -> bool {
+    matches!(
+        kind,
+        AlertKind::NoMajority | AlertKind::MemberDown | AlertKind::Disk | AlertKind::GatewaySilent
+    )
+}
+
+/// Returns the id by which callers name an alert.
+pub fn id_of(alert: &Alert) -> String {
+    let seconds = alert.since.unix_micros() / 1_000_000;
+    format!("{}-{}-{seconds}", kind_name(alert.key.kind), subject_of(&alert.key).1)
+}
+
+/// Returns the MQTT topic of an alert and of its all-clear.
+pub fn topic_of(key: &AlertKey) -> String {
+    let tenant = key.tenant.map_or_else(|| "cluster".to_owned(), |id| id.to_string());
+    format!("$SYS/alerts/{tenant}/{}/{}", kind_name(key.kind), subject_of(key).1)
+}
+
+fn subject_of(key: &AlertKey) -> (wire::AlertSubject, String) {
+    match key.subject {
+        AlertSubject::Cluster => (wire::AlertSubject::Cluster, "cluster".to_owned()),
+        AlertSubject::Node(id) => (wire::AlertSubject::Node, id.0.to_string()),
+        AlertSubject::Group => {
+            (wire::AlertSubject::Group, key.tenant.map(|id| id.to_string()).unwrap_or_default())
+        }
+        AlertSubject::Gateway(eui) => (wire::AlertSubject::Gateway, eui.to_string()),
+        AlertSubject::Device(eui) => (wire::AlertSubject::Device, eui.to_string()),
+    }
+}
+
+/// Replaces all that could end a line, so that a name cannot add a header to an e-mail.
+pub fn one_line(text: &str) -> String {
+    let breaks = |letter: char| letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}');
+    text.chars().map(|letter| if breaks(letter) { ' ' } else { letter }).collect()
+}
+
+fn title_of(alert: &Alert) -> String {
+    let (name, count) = (&alert.name, alert.count);
+    match (alert.key.kind, alert.key.subject == AlertSubject::Group) {
+        (AlertKind::NoMajority, _) => format!("Node {name} has no majority"),
+        (AlertKind::MemberDown, _) => format!("Member {name} is down"),
+        (AlertKind::Disk, _) => format!("The disk of {name} is running full"),
+        (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),
+        (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
+        (AlertKind::HistoryCopies, _) => "The history has too few copies".to_owned(),
+        (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
+        (AlertKind::DeviceSilent, false) => format!("Device {name} is silent"),
+        (AlertKind::BatteryLow, false) => format!("The battery of {name} is low"),
+        (AlertKind::JoinsRefused, false) => format!("The joins of {name} are refused"),
+        (AlertKind::GatewaySilent, true) => format!("Silent gateways of {name}: {count}"),
+        (AlertKind::DeviceSilent, true) => format!("Silent devices of {name}: {count}"),
+        (AlertKind::BatteryLow, true) => format!("Low batteries of {name}: {count}"),
+        (AlertKind::JoinsRefused, true) => format!("Devices of {name} that cannot join: {count}"),
+    }
+}
+
+/// Returns an alert as the API, MQTT and the web hook show it.
+pub fn describe(alert: &Alert, ended_at: Option<WallTime>) -> wire::Alert {
+    let (kind, (subject, subject_id)) = (alert.key.kind, subject_of(&alert.key));
+    wire::Alert {
+        id: id_of(alert),
+        kind: KINDS[kind as usize].2,
+        severity: if is_critical(kind) { AlertSeverity::Critical } else { AlertSeverity::Warning },
+        subject,
+        subject_id,
+        name: alert.name.clone(),
+        tenant_id: alert.key.tenant.map(|id| id.to_string()).unwrap_or_default(),
+        title: one_line(&title_of(alert)),
+        detail: one_line(&alert.detail),
+        count: alert.count,
+        since: alert.since,
+        ended_at,
+        acknowledgement: None,
+        can_acknowledge: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kind_has_one_name() {
+        for (kind, name, on_the_wire) in KINDS {
+            assert_eq!(kind_name(kind), name);
+            assert_eq!(serde_json::to_value(on_the_wire).unwrap(), name);
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Operations on alerts. None needs a quorum: a node that is cut off shows its own alerts, and
+//! takes acknowledgements.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use store::Id;
+
+use crate::action::{Action, Task};
+use crate::alerts::{AlertRequest, AlertScope};
+use crate::context::{PAGE_MAX, RequestContext, denied};
+use crate::effect::ClusterRequest;
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, delete, get, post, put, schema};
+use crate::wire::{self, Empty, ListQuery};
+
+/// Maximum length of the comment of an acknowledgement.
+const COMMENT_BYTES_MAX: usize = 1_000;
+
+fn ask_host<T>(request: AlertRequest) -> Action<T> {
+    Action::Defer(Task::Host(ClusterRequest::Alerts(request)))
+}
+
+/// Returns the caller's rights in one tenant or, if the text is empty, in all that it can see.
+fn scope(cx: &RequestContext<'_>, tenant: &str) -> Result<AlertScope, ApiError> {
+    let in_tenant = |id: Id| {
+        let rights = cx.rights(id);
+        rights.read.then_some((Some(id), (rights.devices, rights.gateways)))
+    };
+    if !tenant.is_empty() {
+        return Ok(AlertScope { rights: in_tenant(cx.tenant(tenant)?.id).into_iter().collect() });
+    }
+    let writes = cx.caller.is_writing_admin();
+    let cluster = cx.caller.is_admin.then_some((None, (writes, writes)));
+    let tenants = cx.view.state.tenants().filter_map(|one| in_tenant(one.id));
+    Ok(AlertScope { rights: tenants.chain(cluster).collect() })
+}
+
+/// List the alerts that the caller can see.
+#[derive(Clone, Debug, Default)]
+pub struct ListAlerts {
+    /// Paging, and the tenant.
+    pub query: ListQuery,
+    /// Whether to list the alerts that have ended, and not the open ones.
+    pub ended: bool,
+}
+
+impl Endpoint for ListAlerts {
+    type Response = wire::AlertList;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/v1/alerts", "List the open alerts, or those that have ended.", |p| {
+                Ok(Self { query: p.list()?, ended: p.flag("ended")? })
+            })
+            .query(&["limit", "offset", "tenantId", "ended"]),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self { query, ended }: Self) -> Handled<Self> {
+        let (offset, limit) = (query.offset, query.limit.min(PAGE_MAX));
+        let scope = scope(cx, &query.tenant_id)?;
+        Ok(ask_host(AlertRequest::List { scope, ended, offset, limit }))
+    }
+}
+
+/// Acknowledge an open alert, or take that back.
+#[derive(Clone, Debug)]
+pub struct AcknowledgeAlert {
+    /// The alert's id.
+    pub id: String,
+    /// `None` takes the acknowledgement back.
+    pub comment: Option<String>,
+}
+
+impl Endpoint for AcknowledgeAlert {
+    type Response = wire::AlertReceipt;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        const PATH: &str = "/api/v1/alerts/{id}/acknowledgement";
+        vec![
+            put(PATH, "Acknowledge an open alert.", schema::<AcknowledgeRequest>, |p| {
+                let comment = Some(p.whole::<AcknowledgeRequest>()?.comment);
+                Ok(Self { id: p.path("id"), comment })
+            })
+            .example(r#"{"comment": "The electrician comes on Monday."}"#),
+            delete(PATH, "Take an acknowledgement back.", |p| {
+                Ok(Self { id: p.path("id"), comment: None })
+            }),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self { id, comment }: Self) -> Handled<Self> {
+        if cx.caller.is_read_only {
+            return Err(denied("an administrator"));
+        }
+        if comment.as_ref().is_some_and(|text| text.len() > COMMENT_BYTES_MAX) {
+            return Err(ApiError::invalid("comment", format!("at most {COMMENT_BYTES_MAX} bytes")));
+        }
+        let user = cx.caller.user.and_then(|id| cx.view.state.user(id));
+        let author = user.map(|user| user.email.clone()).unwrap_or_default();
+        Ok(ask_host(AlertRequest::Acknowledge { scope: scope(cx, "")?, id, author, comment }))
+    }
+}
+
+/// A request to acknowledge an alert.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct AcknowledgeRequest {
+    /// A text for the others who see the alert, at most 1,000 bytes.
+    comment: String,
+}
+
+/// Show where notifications go.
+#[derive(Clone, Debug)]
+pub struct ListAlertChannels;
+
+impl Endpoint for ListAlertChannels {
+    type Response = wire::AlertChannels;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::ClusterRead;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/v1/alert-channels", "Where notifications go, and what waits.", |_| Ok(Self))]
+    }
+
+    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
+        Ok(ask_host(AlertRequest::Channels))
+    }
+}
+
+/// Send a test from this node through each channel that is set up.
+#[derive(Clone, Debug)]
+pub struct TestAlertChannels;
+
+impl Endpoint for TestAlertChannels {
+    type Response = wire::AlertChannels;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::Admin;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![post(
+            "/api/v1/alert-channels/test",
+            "Send a test through each channel; 200 also if one fails.",
+            schema::<Empty>,
+            |_| Ok(Self),
+        )]
+    }
+
+    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
+        Ok(ask_host(AlertRequest::Test))
+    }
+}

@@ -1,0 +1,126 @@
+//! Looks for problems at a fixed interval. Every node looks for its own. The leader also asks the
+//! members for their reports, and searches gateways and devices on another thread.
+
+use std::sync::Arc;
+
+use api::alerts::describe;
+use api::{Outcome, ops};
+use clock::{Duration, Instant, Now};
+use node::Node;
+use node::alerts::{Findings, Rules, Settings, View};
+use store::alerts::{ALERT_STEPS_MAX, AlertStep};
+use store::{Command, Reply, RequestId};
+
+use crate::env::runtime::{AsyncRuntime, once};
+use crate::env::world::World;
+use crate::event_loop::message::Local;
+use crate::peer::Peers;
+use crate::peer::rpc::MemberContext;
+use crate::raft::machine::respond;
+
+/// Each device adds this to the time between two searches of the devices: a minute for a million.
+const PAUSE_PER_DEVICE: Duration = Duration::from_micros(60);
+
+/// Runs `call` in the node's loop. Returns `None` if the node has stopped.
+pub(super) async fn with_node<W: World, T: Send + 'static>(
+    context: &MemberContext<W>,
+    call: impl FnOnce(&mut Node, Now) -> T + Send + 'static,
+) -> Option<T> {
+    let (to, result) = once::<W::Runtime, _>();
+    let call = move |node: &mut Node, now| respond::<W::Runtime, _>(to, call(node, now));
+    context.local.push(Local::WithNode(Box::new(call)));
+    result.await.ok()
+}
+
+pub(super) async fn view_of<W: World>(context: &MemberContext<W>) -> Option<View> {
+    with_node(context, |node, now| node.alert_view(now)).await
+}
+
+/// Returns whether the cluster has committed the command in time.
+pub(super) async fn commit<W: World>(
+    world: &W,
+    context: &MemberContext<W>,
+    command: Command,
+) -> bool {
+    let mut request = [0; 16];
+    request.copy_from_slice(&world.seed()[..16]);
+    context.commit(RequestId(request), command).await == Some(Reply::Done)
+}
+
+/// What a node remembers while it leads.
+struct Leader {
+    rules: Rules,
+    fleet_due: Instant,
+}
+
+/// Searches until the node stops.
+pub(crate) async fn run<W: World>(
+    peers: Peers<W>,
+    context: Arc<MemberContext<W>>,
+    settings: Settings,
+) {
+    let mut own_rules = Rules::new(settings.delay);
+    let mut leader: Option<Leader> = None;
+    loop {
+        W::Runtime::sleep(settings.check_interval()).await;
+        let Some(view) = view_of(&context).await else { return };
+        let steps = own_rules.decide(view.now, &view.own, &Findings::of_own(&view));
+        log(&steps);
+        let left_out = leader.as_ref().map_or(0, |leader| leader.rules.left_out());
+        with_node(&context, move |node, now| node.handle_alert_search(now, &steps, left_out)).await;
+        if !view.leads() {
+            leader = None;
+            continue;
+        }
+        let new = || Leader { rules: Rules::new(settings.delay), fleet_due: Instant::ZERO };
+        leader.get_or_insert_with(new).search(&peers, &context, view).await;
+    }
+}
+
+impl Leader {
+    async fn search<W: World>(
+        &mut self,
+        peers: &Peers<W>,
+        context: &MemberContext<W>,
+        view: View,
+    ) -> Option<()> {
+        let Ok(Outcome::Members(cluster)) = context.call_api(peers, ops::ListMembers.into()).await
+        else {
+            return None;
+        };
+        let history = context.history.status();
+        let mut findings = Findings::of_cluster(&view, &cluster.members, history.as_ref());
+        if view.now.instant >= self.fleet_due {
+            let devices = u32::try_from(view.state.device_count()).unwrap_or(u32::MAX);
+            self.fleet_due = view.now.instant + PAUSE_PER_DEVICE * devices;
+            let fleet = with_node(context, Node::alert_fleet).await?;
+            let search = move || {
+                fleet.search(&cluster.members, &mut findings);
+                findings
+            };
+            findings = W::Runtime::spawn_blocking(search).await.ok()?;
+        }
+        let steps = self.rules.decide(view.now, &view.state.alerts(), &findings);
+        for part in steps.chunks(ALERT_STEPS_MAX) {
+            // A leader that was cut off meanwhile would report the others as down.
+            view_of(context).await.filter(View::leads)?;
+            commit(peers.world(), context, Command::RecordAlerts(part.to_vec()))
+                .await
+                .then_some(())?;
+            log(part);
+        }
+        Some(())
+    }
+}
+
+/// Writes one line for the alerts that these steps raise.
+fn log(steps: &[AlertStep]) {
+    let mut raised = steps.iter().filter_map(|step| match step {
+        AlertStep::Raise(alert) => Some(alert),
+        AlertStep::Count(..) | AlertStep::Clear(..) => None,
+    });
+    if let Some(first) = raised.next() {
+        let (title, others) = (describe(first, None).title, raised.count());
+        tracing::info!(others, "alert: {title}");
+    }
+}

@@ -1,0 +1,106 @@
+//! Decides when a problem becomes an alert, and when an alert ends.
+//!
+//! A problem becomes an alert when each search has found it for the delay. An alert ends with the
+//! first search that finds it mended. A search that cannot tell leaves the alert as it is, so that
+//! a new leader, which knows little, gives no false all-clear.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clock::{Duration, Instant, Now, WallTime};
+use store::alerts::{ALERT_STEPS_MAX, ALERTS_MAX, Alert, AlertKey, AlertStep, Alerts};
+
+/// Maximum number of steps from one search. The rest follows from the next searches.
+const STEPS_MAX: usize = 4 * ALERT_STEPS_MAX;
+/// Tenants leave room for the alerts about members.
+const TENANT_ALERTS_MAX: usize = ALERTS_MAX - 500;
+
+/// One problem.
+#[derive(Clone, Debug)]
+pub(super) struct Finding {
+    pub(super) name: String,
+    pub(super) detail: String,
+    pub(super) count: u32,
+}
+
+/// The result of one search for problems.
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    pub(super) found: BTreeMap<AlertKey, Finding>,
+    /// What is not known to be mended. These alerts stay if they are open.
+    pub(super) uncertain: BTreeSet<AlertKey>,
+    /// Whether the devices and gateways were searched, too.
+    pub(super) has_fleet: bool,
+}
+
+impl Findings {
+    pub(super) fn add(&mut self, key: AlertKey, name: &str, detail: String) {
+        self.found.insert(key, Finding { name: name.to_owned(), detail, count: 1 });
+    }
+
+    fn covers(&self, key: &AlertKey) -> bool {
+        self.has_fleet || key.tenant.is_none()
+    }
+}
+
+/// Remembers since when each problem is found.
+#[derive(Debug)]
+pub struct Rules {
+    delay: Duration,
+    first_seen: BTreeMap<AlertKey, Now>,
+    left_out: usize,
+}
+
+impl Rules {
+    /// Creates the rules, which have seen no problem yet.
+    pub const fn new(delay: Duration) -> Self {
+        Self { delay, first_seen: BTreeMap::new(), left_out: 0 }
+    }
+
+    /// Returns how many problems have no alert, because too many alerts are open.
+    pub const fn left_out(&self) -> usize {
+        self.left_out
+    }
+
+    /// Returns the steps that bring `alerts` in line with `findings`, those about members first.
+    pub fn decide(&mut self, now: Now, alerts: &Alerts, findings: &Findings) -> Vec<AlertStep> {
+        self.first_seen.retain(|key, _| !findings.covers(key) || findings.found.contains_key(key));
+        let mut steps = BTreeMap::new();
+        for Alert { key, since, count, .. } in alerts.open() {
+            match findings.found.get(key) {
+                // A group that changes by a few would cost a log entry in each search.
+                Some(found) if found.count.abs_diff(*count) > count / 10 => {
+                    steps.insert(*key, AlertStep::Count(*key, found.count));
+                }
+                None if findings.covers(key) && !findings.uncertain.contains(key) => {
+                    steps.insert(*key, AlertStep::Clear(*key, *since));
+                }
+                Some(_) | None => {}
+            }
+        }
+        let (mut open, mut left_out) = (alerts.open().len(), 0);
+        for (key, found) in findings.found.iter().filter(|(key, _)| alerts.get(key).is_none()) {
+            let first = *self.first_seen.entry(*key).or_insert(now);
+            if !self.is_due(now.instant, first.instant) {
+                continue;
+            }
+            if key.tenant.is_some() && open >= TENANT_ALERTS_MAX {
+                left_out += 1;
+                continue;
+            }
+            open += 1;
+            let Finding { name, detail, count } = found.clone();
+            // Ids and acknowledgements name an alert by its second.
+            let since = WallTime::from_unix_secs(first.wall.unix_micros() / 1_000_000);
+            let alert = Alert { key: *key, name, detail, count, told_count: count, since };
+            steps.insert(*key, AlertStep::Raise(alert));
+        }
+        if findings.has_fleet {
+            self.left_out = left_out;
+        }
+        steps.into_values().take(STEPS_MAX).collect()
+    }
+
+    fn is_due(&self, now: Instant, first_seen: Instant) -> bool {
+        now.since(first_seen) >= self.delay
+    }
+}

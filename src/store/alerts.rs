@@ -1,0 +1,274 @@
+//! The alerts of the cluster: which are open, the latest changes, and how far each channel has sent
+//! them. The leader decides and sends. Because all this is replicated, the next leader neither
+//! repeats an alert nor forgets one that was not sent.
+
+use std::sync::Arc;
+
+use clock::WallTime;
+use imbl::OrdMap;
+use lorawan::{DevEui, GatewayEui};
+use minicbor::{Decode, Encode};
+
+use crate::apply::ApplyResult;
+use crate::{Id, NodeId, Refusal, Reply, State};
+
+/// Maximum number of open alerts.
+pub const ALERTS_MAX: usize = 5_000;
+/// How many of the latest changes are kept.
+pub const ALERT_CHANGES_MAX: usize = 2_000;
+/// Maximum number of steps in one [`crate::Command::RecordAlerts`].
+pub const ALERT_STEPS_MAX: usize = 128;
+
+/// What is wrong. Acknowledgements are stored under these numbers, too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum AlertKind {
+    /// A node is not in contact with a majority.
+    #[n(0)]
+    NoMajority = 0,
+    /// The leader does not reach a member.
+    #[n(1)]
+    MemberDown = 1,
+    /// A member's disk is full, or almost.
+    #[n(2)]
+    Disk = 2,
+    /// A member's clock is wrong.
+    #[n(3)]
+    Clock = 3,
+    /// A member's TLS certificate is near its end.
+    #[n(4)]
+    Certificate = 4,
+    /// The history has too few copies.
+    #[n(5)]
+    HistoryCopies = 5,
+    /// No node hears a gateway.
+    #[n(6)]
+    GatewaySilent = 6,
+    /// A device has missed several uplinks.
+    #[n(7)]
+    DeviceSilent = 7,
+    /// A device reports a low battery.
+    #[n(8)]
+    BatteryLow = 8,
+    /// The join-requests of a device are refused.
+    #[n(9)]
+    JoinsRefused = 9,
+}
+
+/// What an alert is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum AlertSubject {
+    /// The cluster as a whole.
+    #[n(0)]
+    Cluster,
+    /// A member.
+    #[n(1)]
+    Node(#[n(0)] NodeId),
+    /// More devices or gateways of the tenant than get an alert each.
+    #[n(2)]
+    Group,
+    /// A gateway.
+    #[n(3)]
+    Gateway(#[n(0)] GatewayEui),
+    /// A device.
+    #[n(4)]
+    Device(#[n(0)] DevEui),
+}
+
+/// Names an open alert. Those of the cluster and its members sort first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct AlertKey {
+    /// Who sees it, beside the global administrators.
+    #[n(0)]
+    pub tenant: Option<Id>,
+    /// What is wrong.
+    #[n(1)]
+    pub kind: AlertKind,
+    /// What it is about.
+    #[n(2)]
+    pub subject: AlertSubject,
+}
+
+/// One alert.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Alert {
+    /// Its name among the open alerts.
+    #[n(0)]
+    pub key: AlertKey,
+    /// The name of its subject when it was raised.
+    #[n(1)]
+    pub name: String,
+    /// What was seen, and what to do.
+    #[n(2)]
+    pub detail: String,
+    /// How many devices or gateways a group has; otherwise 1.
+    #[n(3)]
+    pub count: u32,
+    /// The `count` of the last change that told of it.
+    #[n(4)]
+    pub told_count: u32,
+    /// When the problem was first seen.
+    #[n(5)]
+    pub since: WallTime,
+}
+
+/// What people are told: an alert was raised, its group has doubled, or it has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AlertChange {
+    /// The alert.
+    #[n(0)]
+    pub alert: Alert,
+    /// When it ended, if this is its all-clear.
+    #[n(1)]
+    pub ended_at: Option<WallTime>,
+}
+
+/// One decision about an alert. Taking it twice changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AlertStep {
+    /// Open an alert, unless its key has one.
+    #[n(0)]
+    Raise(#[n(0)] Alert),
+    /// Give an open group another size.
+    #[n(1)]
+    Count(#[n(0)] AlertKey, #[n(1)] u32),
+    /// End the alert that began at this time.
+    #[n(2)]
+    Clear(#[n(0)] AlertKey, #[n(1)] WallTime),
+}
+
+/// A way by which notifications leave the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum AlertChannel {
+    /// E-mail.
+    #[n(0)]
+    Mail,
+    /// An HTTP request.
+    #[n(1)]
+    Hook,
+}
+
+/// How far a channel has come.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct AlertDelivery {
+    /// The number of the last change that was sent.
+    #[n(0)]
+    pub sent: u64,
+    /// When it was sent.
+    #[n(1)]
+    pub sent_at: Option<WallTime>,
+    /// Why the try after that has failed; empty if none has.
+    #[n(2)]
+    pub error: String,
+}
+
+/// Open alerts and their latest changes. A clone shares its memory.
+#[derive(Clone, Debug, Default)]
+pub struct Alerts {
+    open: OrdMap<AlertKey, Arc<Alert>>,
+    changes: OrdMap<u64, Arc<AlertChange>>,
+}
+
+impl Alerts {
+    /// Returns the open alerts, in the order of their keys.
+    pub fn open(&self) -> impl ExactSizeIterator<Item = &Alert> {
+        self.open.values().map(Arc::as_ref)
+    }
+
+    /// Returns the open alert with this key.
+    pub fn get(&self, key: &AlertKey) -> Option<&Alert> {
+        self.open.get(key).map(Arc::as_ref)
+    }
+
+    /// Returns the number of the latest change. The first has the number 1.
+    pub fn last_change(&self) -> u64 {
+        self.changes.get_max().map_or(0, |(number, _)| *number)
+    }
+
+    /// Returns the changes that are still kept and have a number above `after`, oldest first.
+    pub fn changes_after(&self, after: u64) -> impl Iterator<Item = (u64, &AlertChange)> {
+        let later = self.changes.range(after.saturating_add(1)..);
+        later.map(|(number, change)| (*number, change.as_ref()))
+    }
+
+    /// Takes one step at the time `now`.
+    pub fn take(&mut self, step: &AlertStep, now: WallTime) {
+        match step {
+            AlertStep::Raise(alert) => {
+                if self.open.len() < ALERTS_MAX && !self.open.contains_key(&alert.key) {
+                    self.open.insert(alert.key, Arc::new(alert.clone()));
+                    self.tell(alert.clone(), None);
+                }
+            }
+            AlertStep::Count(key, count) => {
+                let Some(alert) = self.open.get_mut(key).map(Arc::make_mut) else { return };
+                alert.count = *count;
+                if *count / 2 >= alert.told_count.max(1) {
+                    alert.told_count = *count;
+                    let alert = alert.clone();
+                    self.tell(alert, None);
+                }
+            }
+            AlertStep::Clear(key, since) => {
+                if let Some(alert) = self.get(key).filter(|one| one.since == *since).cloned() {
+                    self.open.remove(key);
+                    self.tell(alert, Some(now.max(*since)));
+                }
+            }
+        }
+    }
+
+    fn tell(&mut self, alert: Alert, ended_at: Option<WallTime>) {
+        self.changes.insert(self.last_change() + 1, Arc::new(AlertChange { alert, ended_at }));
+        if self.changes.len() > ALERT_CHANGES_MAX
+            && let Some(oldest) = self.changes.get_min().map(|(number, _)| *number)
+        {
+            self.changes.remove(&oldest);
+        }
+    }
+}
+
+impl State {
+    /// Returns the alerts of the cluster.
+    pub fn alerts(&self) -> Alerts {
+        Alerts { open: self.open_alerts.clone(), changes: self.alert_changes.clone() }
+    }
+
+    /// Returns [`Alerts::last_change`] of the cluster's alerts.
+    pub fn last_alert_change(&self) -> u64 {
+        self.alert_changes.get_max().map_or(0, |(number, _)| *number)
+    }
+
+    /// Returns how far a channel has sent the changes of the cluster's alerts.
+    pub fn alert_delivery(&self, channel: AlertChannel) -> AlertDelivery {
+        self.alert_deliveries.get(&channel).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn record_alerts(&mut self, steps: &[AlertStep]) -> ApplyResult {
+        if steps.len() > ALERT_STEPS_MAX {
+            return Err(Refusal::LimitReached(format!("at most {ALERT_STEPS_MAX} alerts at once")));
+        }
+        let mut alerts = self.alerts();
+        for step in steps {
+            alerts.take(step, self.time());
+        }
+        (self.open_alerts, self.alert_changes) = (alerts.open, alerts.changes);
+        Ok(Reply::Done)
+    }
+
+    /// A former leader can report late, so a channel never goes back.
+    pub(crate) fn record_alert_delivery(
+        &mut self,
+        channel: AlertChannel,
+        delivery: &AlertDelivery,
+    ) -> ApplyResult {
+        if delivery.sent > self.last_alert_change() {
+            return Err(Refusal::NotFound(format!("change {} of alerts", delivery.sent)));
+        }
+        if delivery.sent >= self.alert_delivery(channel).sent {
+            self.alert_deliveries.insert(channel, delivery.clone());
+        }
+        Ok(Reply::Done)
+    }
+}

@@ -1,0 +1,209 @@
+//! Tests alerts on three real nodes, with a mail server and a web hook on loopback.
+
+mod mocks;
+
+use std::net::UdpSocket;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use lorawan::{Aes, DataMessage, Direction, FCtrl};
+use mqtt::{ClientConfig, Version};
+use serde_json::{Value, json};
+use tests::subscriber::Subscriber;
+use tests::traffic::{self, GATEWAY};
+use tests::{Tern, eventually};
+
+use self::mocks::{HOOK_PATH, Inbox, PASSWORD, USER};
+use super::{joined, prepared, refused, reproduce};
+use crate::api::tls::Files;
+
+/// A gateway is silent after 20 s, and a new leader sends after 20 s.
+const PATIENCE: Duration = Duration::from_secs(90);
+const FIRST: [&str; 3] = ["battery_low", "gateway_silent", "joins_refused"];
+
+/// Starts three nodes. The last speaks TLS to the mail server from the start, the others STARTTLS.
+fn start(inbox: &Arc<Inbox>, files: &Files) -> [Tern; 3] {
+    files.issue("mail", "ca", [-1, 30]);
+    let hook = format!("http://{}{HOOK_PATH}", mocks::hook(inbox));
+    joined([1, 2, 3].map(|number| {
+        let mut node = prepared(number);
+        for (name, value) in [
+            ("delay", "2s"),
+            ("burst", "20"),
+            ("hook.url", &hook),
+            ("ca_file", &files.path("ca.pem")),
+            ("mail.server", &mocks::mail_server(inbox, files, number < 3).to_string()),
+            ("mail.security", if number < 3 { "starttls" } else { "tls" }),
+            ("mail.user", USER),
+            ("mail.password", PASSWORD),
+            ("mail.to", "ops@example.org"),
+        ] {
+            node.set(&format!("alerts.{name}"), value);
+        }
+        node
+    }))
+}
+
+/// Registers a gateway, a device with a session, and one whose key is wrong.
+fn register(node: &Tern) {
+    let post = |path: &str, body: Value| {
+        let (status, answer) = node.call("POST", path, &body.to_string());
+        assert_eq!(status, 200, "{answer}");
+    };
+    node.ok(&["gateway", "add", GATEWAY, "--name", "<!channel> roof", "--stats-interval", "10"]);
+    node.ok(&["application", "add", "office"]);
+    let profile = json!({"name": "room", "region": "EU868", "macVersion": "LORAWAN_1_0_3",
+        "supportsOtaa": true, "uplinkInterval": 3});
+    post("/api/device-profiles", json!({"deviceProfile": profile}));
+    let key = hex::encode(traffic::key(0).expose());
+    let device = |number| json!({"devEui": traffic::dev_eui(number).to_string()});
+    let session =
+        json!({"devAddr": traffic::dev_addr(0).to_string(), "nwkSEncKey": key, "appSKey": key});
+    let devices = json!([{"device": device(0), "session": session},
+        {"device": device(1), "deviceKeys": {"nwkKey": key}}]);
+    let all = json!({"devices": devices, "applicationId": "office", "deviceProfileId": "room"});
+    post("/api/v1/devices/import-many", all);
+}
+
+/// Lets the gateway send a PULL_DATA, and perhaps a frame.
+fn transmit(node: &Tern, frame: Option<Vec<u8>>) {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let pull = [&[2, 0, 1, 2], &*hex::decode(GATEWAY).unwrap()].concat();
+    let push = frame.map(|frame| traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame));
+    for datagram in [pull].into_iter().chain(push) {
+        socket.send_to(&datagram, node.udp()).unwrap();
+    }
+}
+
+/// Returns an uplink whose DevStatusAns reports a charge of 10 of 254.
+fn low_battery() -> Vec<u8> {
+    let message = DataMessage {
+        direction: Direction::Up,
+        confirmed: false,
+        dev_addr: traffic::dev_addr(0),
+        fctrl: FCtrl::default(),
+        fcnt: 1,
+        f_opts: &[0x06, 10, 5],
+        f_port: Some(10),
+        payload: b"x",
+    };
+    let key = Aes::new(&traffic::key(0));
+    message.encode_1_0(&key, &key).unwrap()
+}
+
+fn open(node: &Tern, kind: &str) -> Option<Value> {
+    let (_, list) = node.call("GET", "/api/v1/alerts?limit=100", "");
+    list["result"].as_array()?.iter().find(|one| one["kind"] == kind).cloned()
+}
+
+/// Returns how often the hook and the mail server have got an alert of this kind, or its all-clear.
+fn told(inbox: &Inbox, kind: &str, has_ended: bool) -> (usize, usize) {
+    let (posts, mails) = (inbox.posts.lock().unwrap(), inbox.mails.lock().unwrap());
+    let alerts = posts.iter().flat_map(|post| post["alerts"].as_array().unwrap());
+    let posted = alerts.filter(|one| one["kind"] == kind && one["endedAt"].is_null() != has_ended);
+    let lines = mails.iter().flat_map(|mail| mail.lines());
+    let lines = lines.filter(|line| line.starts_with(&format!("Alert {kind}-")));
+    (posted.count(), lines.filter(|line| line.contains(", since ") != has_ended).count())
+}
+
+fn wait_until_told(inbox: &Inbox, kind: &str, has_ended: bool) {
+    eventually(&format!("{kind}, ended: {has_ended}"), PATIENCE, || {
+        let (posted, mailed) = told(inbox, kind, has_ended);
+        (posted > 0 && mailed > 0).then_some(())
+    });
+}
+
+/// Creates a tenant's MQTT account, and subscribes with it to all alerts.
+fn subscriber(node: &Tern, tenant: &str) -> Subscriber {
+    let account = node.json(&["mqtt-user", "add", tenant, "--tenant", tenant]);
+    let password = account["password"].as_str().unwrap();
+    let config = ClientConfig::new(Version::V5, tenant).account(tenant, password);
+    Subscriber::start(node.mqtt(), config, "$SYS/alerts/#")
+}
+
+fn the_test_button_reaches_all_channels_past_a_server_that_hangs(nodes: &[Tern], inbox: &Inbox) {
+    let shown = [&nodes[0], &nodes[2]].map(|node| node.ok(&["alert", "test"])).concat();
+    assert!(shown.contains("ops@example.org") && !shown.contains("s3cret"), "{shown}");
+    inbox.hangs.store(true, Ordering::Relaxed);
+    let said = refused(&nodes[1], &["alert", "test"]);
+    inbox.hangs.store(false, Ordering::Relaxed);
+    assert!(said.contains("mail: the server has not answered within 10 s"), "{said}");
+    let tests = |all: String| all.matches("An administrator has asked").count();
+    assert_eq!(tests(inbox.mails.lock().unwrap().concat()), 2);
+    assert_eq!(tests(json!(*inbox.posts.lock().unwrap()).to_string()), 3);
+}
+
+fn another_tenant_sees_nothing(node: &Tern, id: &str) {
+    let key = node.json(&["api-key", "add", "outsider", "--tenant", "other"]);
+    let call = |method: &str, path: &str| {
+        let mut curl = Command::new("curl");
+        curl.args(["-s", "-X", method, "--oauth2-bearer", key["token"].as_str().unwrap()]);
+        let output = curl.arg(format!("http://{}/api/v1/{path}", node.http())).output().unwrap();
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()
+    };
+    assert_eq!(call("GET", "alerts?limit=10")["totalCount"], 0);
+    let refusal = call("DELETE", &format!("alerts/{id}/acknowledgement"));
+    assert!(refusal["message"].as_str().unwrap().contains("no open alert"), "{refusal}");
+}
+
+#[test]
+fn each_alert_is_told_once_across_a_change_of_the_leader() {
+    reproduce("alerts::each_alert_is_told_once_across_a_change_of_the_leader");
+    let (inbox, files) = (Arc::new(Inbox::default()), Files::new());
+    let mut nodes = start(&inbox, &files);
+    register(&nodes[0]);
+    nodes[0].ok(&["tenant", "add", "other"]);
+    let [own, other] = ["tern", "other"].map(|tenant| subscriber(&nodes[1], tenant));
+    let mut dev_nonce = 0;
+    eventually("the refused joins are an alert", PATIENCE, || {
+        dev_nonce += 1;
+        transmit(&nodes[1], Some(traffic::join_request(1, dev_nonce)));
+        std::thread::sleep(Duration::from_millis(500));
+        open(&nodes[2], "joins_refused")
+    });
+    transmit(&nodes[1], Some(low_battery()));
+    the_test_button_reaches_all_channels_past_a_server_that_hangs(&nodes, &inbox);
+    FIRST.iter().for_each(|kind| wait_until_told(&inbox, kind, false));
+    assert_eq!(open(&nodes[2], "device_silent"), None, "its gateway's alert stands for it");
+    let posts = json!(*inbox.posts.lock().unwrap()).to_string();
+    assert!(posts.contains("Gateway &lt;!channel&gt; roof is silent"), "{posts}");
+    eventually("MQTT has them", PATIENCE, || (own.deliveries().len() == 3).then_some(()));
+    assert_eq!(*other.deliveries(), []);
+    let battery = open(&nodes[0], "battery_low").unwrap()["id"].as_str().unwrap().to_owned();
+    another_tenant_sees_nothing(&nodes[2], &battery);
+    let metrics = nodes[2].get("/metrics").unwrap().1;
+    assert!(metrics.contains("tern_alerts{kind=\"battery_low\"} 1"), "{metrics}");
+
+    eventually("the log knows what was sent", PATIENCE, || {
+        let channels = nodes[0].json(&["alert", "channels"])["channels"].take();
+        channels.as_array()?.iter().all(|one| one["waiting"] == 0).then_some(())
+    });
+    let leads = |node: &Tern| node.get("/metrics").unwrap().1.contains("\ntern_leader 1");
+    let leader = eventually("a leader", PATIENCE, || nodes.iter().position(leads));
+    nodes.swap(0, leader);
+    nodes[0].kill();
+    eventually("the new leader misses the old", PATIENCE, || open(&nodes[1], "member_down"));
+    eventually("the all-clear", PATIENCE, || {
+        transmit(&nodes[1], None);
+        std::thread::sleep(Duration::from_millis(500));
+        (told(&inbox, "gateway_silent", true) == (1, 1)).then_some(())
+    });
+    wait_until_told(&inbox, "member_down", false);
+    for kind in FIRST.into_iter().chain(["member_down"]) {
+        assert_eq!(told(&inbox, kind, false), (1, 1), "{kind}");
+    }
+    assert!(nodes[2].ok(&["alert", "list", "--ended"]).contains("roof is silent"));
+
+    nodes[2].signal("STOP");
+    wait_until_told(&inbox, "no_majority", false);
+    assert!(nodes[1].ok(&["alert", "list"]).contains("has no majority"));
+    nodes[1].ok(&["alert", "ack", &battery, "--comment", "ordered"]);
+    nodes[2].signal("CONT");
+    eventually("the other side has the acknowledgement", PATIENCE, || {
+        open(&nodes[2], "battery_low").filter(|one| one["acknowledgement"]["comment"] == "ordered")
+    });
+    wait_until_told(&inbox, "no_majority", true);
+    assert!(nodes.iter().all(|node| !node.log().contains("s3cret")));
+}
