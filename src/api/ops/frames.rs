@@ -11,6 +11,7 @@ use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::gather::{ITEMS_MAX, Question, Selection, Subject};
 use crate::http::{Binding, Params, ResponseFormat, get};
+use crate::past;
 use crate::wire::{self, List};
 
 /// Number of recent records or lines for a caller who names no limit.
@@ -73,12 +74,14 @@ impl Endpoint for GetFrame {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/v1/frames/{id}", "One frame, while its node still has it.", |p| {
-            Ok(Self(p.path("id")))
-        })]
+        let summary = "One frame: a live one while its node still has it, or one of the past.";
+        vec![get("/api/v1/frames/{id}", summary, |p| Ok(Self(p.path("id"))))]
     }
 
     fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        if id.starts_with(past::frames::ID_PREFIX) {
+            return cx.history(cx.past_frame(&id)?);
+        }
         let unknown = || ApiError::NotFound("there is no such frame: IDs are like 1-3-4711".into());
         let records = id.parse().ok().filter(|_| !id.is_empty());
         cx.gather("", Subject::Frame(records.ok_or_else(unknown)?))
@@ -207,7 +210,7 @@ impl Endpoint for GetGatewayStats {
     }
 }
 
-fn filter(params: &Params) -> Result<FrameFilter, ApiError> {
+pub(super) fn filter(params: &Params) -> Result<FrameFilter, ApiError> {
     // `Last-Event-ID` arrives as `after`, and is newer than the query of a stream that reconnects.
     let cursor = params.query.get("after").cloned().unwrap_or_else(|| params.text("cursor"));
     let outcomes = "`accepted`, `buffered`, `repeated`, `refused` or `unknown`";
@@ -226,7 +229,7 @@ fn filter(params: &Params) -> Result<FrameFilter, ApiError> {
 }
 
 /// Parses a query parameter that names a variant of `T`.
-fn one_of<T: DeserializeOwned>(
+pub(super) fn one_of<T: DeserializeOwned>(
     params: &Params,
     name: &str,
     values: &str,
@@ -242,7 +245,7 @@ impl RequestContext<'_> {
         Ok(Action::Defer(Task::Gather(Box::new(question))))
     }
 
-    fn selection(&self, filter: &FrameFilter) -> Result<Selection, ApiError> {
+    pub(crate) fn selection(&self, filter: &FrameFilter) -> Result<Selection, ApiError> {
         let application = match filter.application_id.as_str() {
             "" => None,
             text => Some(self.application(text)?.id.0),

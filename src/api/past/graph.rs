@@ -1,0 +1,140 @@
+//! Reads the graph of one device, gateway, node or tenant.
+
+use clock::{Duration, WallTime};
+use history::{Owner, tables};
+use store::State;
+
+use super::series::{self, Line};
+use super::{Gaps, HistoryStep};
+use crate::context::RequestContext;
+use crate::error::ApiError;
+use crate::ops::Outcome;
+use crate::wire::{self, Resolution};
+
+/// The range of a graph for a caller who names none.
+const RANGE_DEFAULT: Duration = Duration::from_hours(24);
+/// How far back minutes are chosen unasked. Frames are kept at least so long.
+const MINUTES_BACK: Duration = Duration::from_hours(2);
+
+/// A range of time, as a caller gives it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TimeRange {
+    /// Where it begins.
+    pub start: Option<WallTime>,
+    /// Where it ends; `None` is now.
+    pub end: Option<WallTime>,
+    /// How long it is, in place of `start`.
+    pub last: Option<Duration>,
+}
+
+impl TimeRange {
+    /// Returns the start, if the caller has named one, and the end.
+    pub(super) fn resolve(self, now: WallTime) -> Result<(Option<WallTime>, WallTime), ApiError> {
+        let end = self.end.unwrap_or(now);
+        if self.start.is_some() && self.last.is_some() {
+            return Err(ApiError::invalid("last", "give `start` or `last`, not both"));
+        }
+        if self.start.is_some_and(|start| start > end) {
+            return Err(ApiError::invalid("start", "the range ends before it begins"));
+        }
+        Ok((self.start.or(self.last.map(|last| before(end, last))), end))
+    }
+}
+
+/// Which periods a graph shows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GraphQuery {
+    /// The range; the last 24 hours by default.
+    pub range: TimeRange,
+    /// The length of the periods. By default it is the shortest that is kept for the whole range.
+    pub resolution: Option<Resolution>,
+}
+
+/// A graph that is being read.
+struct Reading {
+    graph: history::Graph,
+    lines: &'static [Line],
+    resolution: Resolution,
+    /// How long its periods are kept, if the range begins earlier.
+    kept_for: Option<Duration>,
+    state: State,
+    respond: fn(wire::Graph) -> Outcome,
+}
+
+impl RequestContext<'_> {
+    /// Plans the reads of a graph. `respond` gives the graph the form of the response.
+    ///
+    /// * Errors: the range is backwards, or has too many periods.
+    pub(crate) fn graph(
+        &self,
+        owner: Owner,
+        query: GraphQuery,
+        respond: fn(wire::Graph) -> Outcome,
+    ) -> Result<HistoryStep, ApiError> {
+        let now = self.view.now.wall;
+        let (start, end) = query.range.resolve(now)?;
+        let start = start.unwrap_or_else(|| before(end, RANGE_DEFAULT));
+        let age = now.since(start);
+        let resolution = query.resolution.unwrap_or_else(|| finest_kept(owner, age));
+        let graph = history::Graph::new(now, owner, resolution.into(), (start, end));
+        let graph = graph.map_err(|error| ApiError::invalid("start", error.to_string()))?;
+        let kept_for = kept_for(owner, resolution).filter(|kept| age > *kept);
+        let (lines, state) = (series::lines(owner), self.view.state.clone());
+        Ok(Reading { graph, lines, resolution, kept_for, state, respond }.step())
+    }
+}
+
+impl Reading {
+    fn step(mut self) -> HistoryStep {
+        if let Some(query) = self.graph.query() {
+            return HistoryStep::read(query, move |answer| {
+                self.graph.take(answer);
+                self.step()
+            });
+        }
+        let history::Series { points, missing, is_incomplete, shortage } = self.graph.finish();
+        let mut coverage = Gaps { missing, is_incomplete, shortage }.coverage(&self.state);
+        if let Some(kept) = self.kept_for {
+            let (period, days) = (history::Resolution::from(self.resolution), kept.as_secs());
+            coverage.incomplete = true;
+            coverage.warn(&format!("{}s are kept for {} days", period.name(), days / 86_400));
+        }
+        let times = points.iter().map(|(time, _)| *time).collect();
+        let series = self.lines.iter().flat_map(|line| line.series(&points)).collect();
+        let graph = wire::Graph { resolution: self.resolution, times, series, coverage };
+        HistoryStep::Done(Ok((self.respond)(graph)))
+    }
+}
+
+impl From<Resolution> for history::Resolution {
+    fn from(resolution: Resolution) -> Self {
+        match resolution {
+            Resolution::Minute => Self::Minute,
+            Resolution::Hour => Self::Hour,
+            Resolution::Day => Self::Day,
+            Resolution::Month => Self::Month,
+        }
+    }
+}
+
+fn before(time: WallTime, duration: Duration) -> WallTime {
+    let micros = i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
+    WallTime::from_unix_micros(
+        time.unix_micros().saturating_sub(micros).max(0).min(time.unix_micros()),
+    )
+}
+
+/// Returns how long periods are kept. For the minutes of a device that is each member's setting.
+fn kept_for(owner: Owner, resolution: Resolution) -> Option<Duration> {
+    let id = owner.family().table(resolution.into());
+    let all = tables::all(&tables::Settings::default());
+    all.iter().find(|table| table.id == id && id != tables::FRAMES)?.age_max
+}
+
+fn finest_kept(owner: Owner, age: Duration) -> Resolution {
+    if age <= MINUTES_BACK {
+        return Resolution::Minute;
+    }
+    let is_kept = |one: &Resolution| kept_for(owner, *one).is_some_and(|kept| age <= kept);
+    [Resolution::Hour, Resolution::Day].into_iter().find(is_kept).unwrap_or(Resolution::Month)
+}
