@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::{Args, Subcommand};
 use client::{CliError, Client};
 use clock::WallTime;
-use runtime::backup::restore::{self, RestoreOptions, Restored, Verified};
+use runtime::backup::restore::{self, HistoryStats, RestoreOptions, Restored, Verified};
 use runtime::backup::{BackupError, file::Metadata};
 use runtime::world::random_bytes;
 use secrets::Secret;
@@ -36,9 +36,12 @@ pub(super) struct BackupArgs {
     /// Replace FILE if it exists
     #[arg(long)]
     replace: bool,
-    /// Leave out the event history of the last seven days, which can make up most of the file
+    /// Leave out the event log of the last seven days, which can make up most of the file
     #[arg(long)]
     without_events: bool,
+    /// Leave out the frames of the past, the graphs and the notes
+    #[arg(long)]
+    without_history: bool,
     #[command(flatten)]
     passphrase: Passphrase,
 }
@@ -192,7 +195,19 @@ pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Printer) -> Resul
              `tern cluster status`"
         );
     }
+    history_note(&verified.history).iter().for_each(|text| eprintln!("note: {text}"));
     out.done(&text, &described(&verified))
+}
+
+/// Says what the history in a backup may lack.
+fn history_note(history: &HistoryStats) -> Option<String> {
+    let missing: Vec<_> = history.gaps.missing.iter().map(|name| clean(name)).collect();
+    let what = if history.gaps.incomplete { "incomplete" } else { "outdated" };
+    let text = format!("the history in this backup may be {what}");
+    match missing.is_empty() {
+        true => history.gaps.incomplete.then_some(text),
+        false => Some(format!("{text}: no answer from {}", missing.join(", "))),
+    }
 }
 
 fn random_number() -> u32 {
@@ -229,7 +244,11 @@ fn write(
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(fresh);
     let mut file = file.map_err(error)?;
     let (mut bytes, mut progress) = (0, Progress::new("written"));
-    let body = json!({"passphrase": passphrase.expose(), "withoutEvents": args.without_events});
+    let body = json!({
+        "passphrase": passphrase.expose(),
+        "withoutEvents": args.without_events,
+        "withoutHistory": args.without_history,
+    });
     client.download("/api/v1/backup", &body, |part| {
         file.write_all(part).map_err(error)?;
         bytes += u64::try_from(part.len()).unwrap_or(0);
@@ -257,6 +276,7 @@ pub(super) fn verify(command: &BackupCommand, out: &Printer) -> Result<(), CliEr
     }
     out.line(&format!("whole and undamaged: {}", summary(&verified)))?;
     out.object(&fields)?;
+    history_note(&verified.history).iter().for_each(|text| eprintln!("note: {text}"));
     if passphrase.is_none() {
         eprintln!("note: the passphrase was not checked; add --passphrase-file to do so");
     }
@@ -264,12 +284,14 @@ pub(super) fn verify(command: &BackupCommand, out: &Printer) -> Result<(), CliEr
 }
 
 fn summary(verified: &Verified) -> String {
-    let Verified { metadata: about, bytes, events } = verified;
-    format!("{} devices, {events} events, {}", about.devices, size(*bytes))
+    let Verified { metadata: about, bytes, events, history } = verified;
+    let rows = about.history.then(|| format!("{} rows of history, ", history.rows));
+    let rows = rows.unwrap_or_default();
+    format!("{} devices, {events} events, {rows}{}", about.devices, size(*bytes))
 }
 
 fn described(verified: &Verified) -> Value {
-    let Verified { metadata: about, bytes, events } = verified;
+    let Verified { metadata: about, bytes, events, history } = verified;
     let Metadata { cluster_id, cluster_name, node, version, region, quorum, .. } = about;
     let members: Vec<_> = about.members.iter().map(|member| clean(&member.name)).collect();
     json!({
@@ -284,6 +306,9 @@ fn described(verified: &Verified) -> Value {
         "gateways": about.gateways,
         "users": about.users,
         "events": events,
+        "historyRows": history.rows,
+        "historyMissing": history.gaps.missing,
+        "historyIncomplete": history.gaps.incomplete,
         "quorum": quorum,
         "bytes": bytes,
     })
@@ -315,6 +340,7 @@ pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Printer) -> Res
         "getNoDownlinks": renewed.muted,
         "mayRefuseDownlinks": renewed.far.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "queuedDownlinks": renewed.queued,
+        "historyRows": restored.history.rows,
     });
     let text = format!(
         "restored {} devices to {} as the new cluster {cluster} (from cluster {})",
@@ -337,8 +363,8 @@ pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Printer) -> Res
 /// Returns the notes shown to the operator after a restore, which explain how the restore affects
 /// the devices.
 fn advice(restored: &Restored) -> Vec<String> {
-    let Restored { renewed, is_rate_unknown, .. } = restored;
-    let mut advice = Vec::new();
+    let Restored { renewed, is_rate_unknown, history, .. } = restored;
+    let mut advice = Vec::from_iter(history_note(history));
     if *is_rate_unknown {
         advice.push(format!(
             "this backup does not say how often devices get downlinks. A device that got more than \

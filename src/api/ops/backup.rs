@@ -22,8 +22,17 @@ const PASSPHRASE_MIN: usize = 8;
 pub struct BackUp {
     /// The passphrase that encrypts the keys in the backup.
     pub passphrase: Secret,
-    /// Whether the backup omits the records of the event log.
-    pub without_events: bool,
+    /// What the backup leaves out.
+    pub without: Omissions,
+}
+
+/// What a backup leaves out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Omissions {
+    /// The records of the event log.
+    pub events: bool,
+    /// The frames of the past, the graphs and the notes.
+    pub history: bool,
 }
 
 impl Endpoint for BackUp {
@@ -38,8 +47,9 @@ impl Endpoint for BackUp {
                 "Everything that the cluster has committed, as a file for `tern restore`.",
                 schema::<BackupOrder>,
                 |p| {
-                    let BackupOrder { passphrase, without_events } = p.whole()?;
-                    Ok(Self { passphrase: Secret::new(passphrase), without_events })
+                    let BackupOrder { passphrase, without_events, without_history } = p.whole()?;
+                    let without = Omissions { events: without_events, history: without_history };
+                    Ok(Self { passphrase: Secret::new(passphrase), without })
                 },
             )
             .form(ResponseFormat::Backup)
@@ -65,4 +75,6 @@ struct BackupOrder {
     passphrase: String,
     /// Whether the backup omits the events.
     without_events: bool,
+    /// Whether the backup omits the frames of the past, the graphs and the notes.
+    without_history: bool,
 }

@@ -9,12 +9,16 @@
 //!
 //! The first chunk of a backup file holds the metadata ([`Metadata`]) as JSON. The metadata can be
 //! read without the passphrase. The chunks after the metadata hold the replicated state
-//! ([`store::SnapshotReader`]) and the records of the event log. The last chunk holds the SHA-256
-//! hash of all preceding bytes. Each chunk's checksum also covers the chunk's position in the file.
-//! The reader can therefore detect a missing, duplicated or reordered chunk.
+//! ([`store::SnapshotReader`]), the records of the event log, and from format 2 on the rows of the
+//! history and what they may lack. The last chunk holds the SHA-256 hash of all preceding bytes.
+//! Each chunk's checksum also covers the chunk's position in the file. The reader can therefore
+//! detect a missing, duplicated or reordered chunk.
 
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read};
 
+use bytes::Bytes;
+use eventual::{Key, Row, Stamp, Subject, TableId, varint};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -25,7 +29,9 @@ use super::secrets::SealedSecrets;
 /// detect file transfers that convert line endings or clear the high bit.
 const MAGIC: [u8; 8] = *b"\x8Btern\r\n\x1A";
 /// The newest backup format that this version of Tern can read and write.
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
+/// The format of a backup without the history, which older versions read, too.
+const FORMAT_WITHOUT_HISTORY: u8 = 1;
 /// Maximum size of the content of one chunk in a backup file, in bytes. A chunk must be able to
 /// hold the largest value in the replicated state, and one value can be as large as a Raft log
 /// entry.
@@ -40,6 +46,8 @@ mod kind {
     pub(super) const METADATA: u8 = 1;
     pub(super) const STATE: u8 = 2;
     pub(super) const EVENTS: u8 = 3;
+    pub(super) const HISTORY: u8 = 4;
+    pub(super) const HISTORY_GAPS: u8 = 5;
     pub(super) const END: u8 = 255;
 }
 
@@ -74,6 +82,8 @@ pub struct Metadata {
     /// Whether the cluster had a quorum when the backup was taken. A backup taken without a quorum
     /// might be missing log entries that only other nodes had.
     pub quorum: bool,
+    /// Whether the backup has the history.
+    pub history: bool,
     /// The keys for the data in the backup, in encrypted form.
     pub secrets: SealedSecrets,
 }
@@ -88,6 +98,16 @@ pub struct Member {
     pub address: String,
 }
 
+/// What the history in a backup may lack.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HistoryGaps {
+    /// Names of the members that did not answer. They may have had newer rows.
+    pub missing: BTreeSet<String>,
+    /// Whether old rows may be lacking, too.
+    pub incomplete: bool,
+}
+
 /// Encodes a backup file.
 #[derive(Clone, Debug)]
 pub struct Writer {
@@ -100,7 +120,8 @@ impl Writer {
     /// Starts a new backup file. Returns the writer and the first bytes of the file.
     pub fn begin(about: &Metadata) -> (Self, Vec<u8>) {
         let mut writer = Self { hasher: Sha256::new(), number: 0 };
-        let mut bytes = [&MAGIC[..], &[FORMAT]].concat();
+        let format = if about.history { FORMAT } else { FORMAT_WITHOUT_HISTORY };
+        let mut bytes = [&MAGIC[..], &[format]].concat();
         writer.hasher.update(&bytes);
         let about = serde_json::to_vec(about).expect("plain values");
         bytes.extend(writer.chunk(kind::METADATA, &about));
@@ -123,6 +144,29 @@ impl Writer {
             content.extend(record);
         }
         self.chunk(kind::EVENTS, &content)
+    }
+
+    /// Encodes rows of the history as one chunk: the table, and for each row its key, its stamp and
+    /// its length as varints, and its value. Tombstones are left out.
+    pub fn history(&mut self, table: TableId, rows: &[Row]) -> Vec<u8> {
+        let mut content = vec![table];
+        for Row { key, stamp, value } in rows {
+            let (Key { time, subject: Subject(high, low), detail }, Some(value)) = (*key, value)
+            else {
+                continue;
+            };
+            let length = value.len() as u64;
+            for number in [time.into(), high, low, detail, stamp.count, stamp.writer, length] {
+                varint::put(&mut content, number);
+            }
+            content.extend_from_slice(value);
+        }
+        self.chunk(kind::HISTORY, &content)
+    }
+
+    /// Encodes what the history in this file may lack.
+    pub fn history_gaps(&mut self, gaps: &HistoryGaps) -> Vec<u8> {
+        self.chunk(kind::HISTORY_GAPS, &serde_json::to_vec(gaps).expect("plain values"))
     }
 
     /// Returns the last bytes of the file.
@@ -156,6 +200,10 @@ pub enum Chunk {
     State(Vec<u8>),
     /// Records of the event log, each with its sequence number.
     Events(Vec<(u64, Vec<u8>)>),
+    /// Rows of one table of the history.
+    History(TableId, Vec<Row>),
+    /// What the history in the file may lack.
+    HistoryGaps(HistoryGaps),
 }
 
 /// Reads a backup file one chunk at a time, and verifies each chunk before returning it.
@@ -187,7 +235,7 @@ impl<R: Read> Reader<R> {
             }
             Some(_) | None => return Err(BackupError::Other(name_of(&head))),
         };
-        if format != FORMAT {
+        if !(FORMAT_WITHOUT_HISTORY..=FORMAT).contains(&format) {
             return Err(BackupError::TooNew { found: format, known: FORMAT });
         }
         reader.hasher.update(&head);
@@ -220,6 +268,14 @@ impl<R: Read> Reader<R> {
             kind::EVENTS => match events_of(&content) {
                 Some(events) => Ok(Some(Chunk::Events(events))),
                 None => Err(damaged(start, "its event records cannot be read")),
+            },
+            kind::HISTORY => match rows_of(&content) {
+                Some((table, rows)) => Ok(Some(Chunk::History(table, rows))),
+                None => Err(damaged(start, "its history cannot be read")),
+            },
+            kind::HISTORY_GAPS => match serde_json::from_slice(&content) {
+                Ok(gaps) => Ok(Some(Chunk::HistoryGaps(gaps))),
+                Err(_) => Err(damaged(start, "the description of its history cannot be read")),
             },
             kind::END if content != hash[..] => {
                 Err(damaged(start, "the parts do not fit together"))
@@ -286,6 +342,21 @@ fn events_of(content: &[u8]) -> Option<Vec<(u64, Vec<u8>)>> {
         rest = behind;
     }
     Some(events)
+}
+
+fn rows_of(content: &[u8]) -> Option<(TableId, Vec<Row>)> {
+    let ((table, mut rest), mut rows) = (content.split_first()?, Vec::new());
+    while !rest.is_empty() {
+        let mut next = || varint::take(&mut rest);
+        let time = u32::try_from(next()?).ok()?;
+        let key = Key { time, subject: Subject(next()?, next()?), detail: next()? };
+        let stamp = Stamp { count: next()?, writer: next()? };
+        let length = usize::try_from(next()?).ok()?;
+        let (value, behind) = rest.split_at_checked(length)?;
+        rows.push(Row { key, stamp, value: Some(Bytes::copy_from_slice(value)) });
+        rest = behind;
+    }
+    Some((*table, rows))
 }
 
 /// Guesses the file's real format from its first bytes, and returns a message that explains why the

@@ -41,6 +41,19 @@ fn a_file_is_read_as_it_was_written() {
 }
 
 #[test]
+fn only_a_file_with_history_needs_the_second_format() {
+    assert_eq!(file().0[8], 1);
+    let key = Key { time: u32::MAX, subject: Subject(u64::MAX, 4), detail: 1 << 40 };
+    let row = Row { key, stamp: Stamp { count: 7, writer: 2 }, value: Some("note".into()) };
+    let rows = vec![row.clone(), Row { value: Some(Bytes::new()), ..row }];
+    let gaps = HistoryGaps { missing: ["n2@h".into()].into(), incomplete: true };
+    let (mut writer, head) = Writer::begin(&Metadata { history: true, ..about() });
+    let file = [head, writer.history(4, &rows), writer.history_gaps(&gaps), writer.end()].concat();
+    assert_eq!(file[8], 2);
+    assert_eq!(read(&file).unwrap(), [Chunk::History(4, rows), Chunk::HistoryGaps(gaps)]);
+}
+
+#[test]
 fn no_cut_and_no_flipped_bit_passes() {
     let (file, _) = file();
     for length in 1..file.len() {
@@ -95,7 +108,7 @@ fn what_is_no_backup_is_named() {
         assert!(error.starts_with("this is no backup of Tern") && error.contains(word), "{error}");
     }
     let mut newer = file;
-    newer[8] = 2;
+    newer[8] = FORMAT + 1;
     assert!(read(&newer).unwrap_err().to_string().contains("upgrade"));
 }
 

@@ -2,12 +2,14 @@
 //! backup on a fresh machine creates a new cluster with the old cluster's data.
 //!
 //! * [`mod@file`]: defines the backup file format, and detects damaged files when reading.
+//! * `history`: takes the history along, and gives it to the restored cluster.
 //! * [`secrets`]: encrypts the cluster's keys with a passphrase, so that they can be stored in a
 //!   backup.
 //! * [`take`]: streams a backup from a running node, one chunk at a time.
 //! * [`restore`]: restores a backup into an empty data folder.
 
 pub mod file;
+pub(crate) mod history;
 pub mod restore;
 pub mod secrets;
 pub mod take;

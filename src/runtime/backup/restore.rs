@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use eventual::{Row, TableId};
 use futures_util::future::LocalBoxFuture;
 use host::env::world::StateFile;
 use host::recovery::new_cluster::NewClusterBatches;
@@ -20,7 +21,8 @@ use secrets::Secret;
 use store::{Id, Renewal, Renewed, SAVED_AGE_MAX, SnapshotBuilder, State, Usage};
 
 use super::BackupError;
-use super::file::{Chunk, Metadata, Reader};
+use super::file::{Chunk, HistoryGaps, Metadata, Reader};
+use super::history::Waiting;
 use super::secrets::Secrets;
 use crate::data_folder::DataFolder;
 use crate::start::cookie_key;
@@ -44,6 +46,15 @@ struct EventStats {
     whole: Option<(u64, u64)>,
 }
 
+/// What a backup has of the history.
+#[derive(Debug, Default)]
+pub struct HistoryStats {
+    /// Number of rows: frames, sums and notes.
+    pub rows: u64,
+    /// What they may lack.
+    pub gaps: HistoryGaps,
+}
+
 /// A summary of a backup that has been fully read and verified.
 #[derive(Debug)]
 pub struct Verified {
@@ -53,6 +64,8 @@ pub struct Verified {
     pub bytes: u64,
     /// Number of events in the backup.
     pub events: u64,
+    /// What it has of the history.
+    pub history: HistoryStats,
 }
 
 /// Options for the restore of a backup.
@@ -74,6 +87,8 @@ pub struct Restored {
     /// True if the devices' uplink rates cannot be estimated, because the backup contains no uplink
     /// events.
     pub is_rate_unknown: bool,
+    /// What the backup had of the history.
+    pub history: HistoryStats,
 }
 
 /// Opens a backup file.
@@ -88,22 +103,25 @@ pub fn open(path: &Path) -> Result<Backup, BackupError> {
 /// * `progress`: receives the number of bytes that were read so far.
 /// * Errors: [`BackupError`].
 pub fn verify(mut backup: Backup, progress: impl FnMut(u64)) -> Result<Verified, BackupError> {
-    let (state, events) = read(&mut backup, |_| Ok(()), progress)?;
+    let (state, events, history) = read(&mut backup, |_| Ok(()), |_, _| Ok(()), progress)?;
     if state.cluster().is_none() {
         return Err(BackupError::Refused("this backup belongs to no cluster".to_owned()));
     }
     let (about, bytes) = (backup.metadata().clone(), backup.position());
-    Ok(Verified { metadata: about, bytes, events: events.count })
+    Ok(Verified { metadata: about, bytes, events: events.count, history })
 }
 
 /// Reads all chunks of a backup file.
 ///
 /// * `keep`: a callback that stores each batch of records from the backup's event log.
+/// * `keep_history`: the same for the rows of the history.
 fn read(
     backup: &mut Backup,
     mut keep: impl FnMut(Vec<(u64, Vec<u8>)>) -> Result<(), BackupError>,
+    mut keep_history: impl FnMut(TableId, &[Row]) -> std::io::Result<()>,
     mut progress: impl FnMut(u64),
-) -> Result<(State, EventStats), BackupError> {
+) -> Result<(State, EventStats, HistoryStats), BackupError> {
+    let mut history = HistoryStats::default();
     let (mut builder, mut events) = (SnapshotBuilder::new(), EventStats::default());
     while let Some(chunk) = backup.next_chunk()? {
         match chunk {
@@ -114,10 +132,15 @@ fn read(
                 }
                 keep(some)?;
             }
+            Chunk::History(table, rows) => {
+                history.rows += rows.len() as u64;
+                keep_history(table, &rows)?;
+            }
+            Chunk::HistoryGaps(gaps) => history.gaps = gaps,
         }
         progress(backup.position());
     }
-    Ok((builder.finish()?, events))
+    Ok((builder.finish()?, events, history))
 }
 
 impl EventStats {
@@ -191,11 +214,17 @@ async fn restore_into(
         fs::remove_dir_all(&building)?;
     }
     let database = Database::open_folder(&building)?;
-    let (mut state, events) =
-        read(&mut backup, |events| store_events(&database, events), progress)?;
+    let cluster = new_id();
+    let mut waiting = Waiting::create(&building, cluster)?;
+    let (mut state, events, history) = read(
+        &mut backup,
+        |events| store_events(&database, events),
+        |table, rows| waiting.add(table, rows),
+        progress,
+    )?;
     let is_rate_unknown = events.usage.is_empty();
     let renewal = Renewal {
-        cluster: new_id(),
+        cluster,
         elapsed,
         first_event: events.complete_from(&state),
         usage: events.usage,
@@ -215,8 +244,11 @@ async fn restore_into(
     folder.write_state_file(StateFile::Intent, None)?;
     folder.store_cookie(&secrets.cookie)?;
     folder.forget_password();
+    if history.rows > 0 {
+        waiting.finish(&building, folder.path())?;
+    }
     folder.adopt_storage(&building)?;
-    Ok(Restored { cluster: renewal.cluster, renewed, is_rate_unknown })
+    Ok(Restored { cluster, renewed, is_rate_unknown, history })
 }
 
 /// Returns the age of a backup.

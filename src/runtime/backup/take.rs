@@ -6,13 +6,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use host::env::disk::Disk as _;
+use host::history::HistoryHandle;
 use host::recovery::backup::BackupSource;
 use host::storage::StorageError;
 use secrets::Secret;
+use store::Feature;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use zeroize::Zeroizing;
 
 use super::file::{Member, Metadata, Writer};
+use super::history;
 use super::secrets::Secrets;
 use crate::world::{RealWorld, random_bytes};
 
@@ -37,6 +40,8 @@ pub struct BackupOptions {
     pub passphrase: Secret,
     /// Whether the backup omits the records of the event log.
     pub without_events: bool,
+    /// The history, unless the backup omits it.
+    pub history: Option<HistoryHandle>,
     /// The cluster cookie, which is the secret that all nodes share.
     pub cookie: Zeroizing<String>,
     /// The setting `cluster.name`.
@@ -71,7 +76,9 @@ fn write(
     chunks: &Sender<io::Result<Bytes>>,
 ) -> Result<(), Option<io::Error>> {
     let send = |bytes: Vec<u8>| chunks.blocking_send(Ok(bytes.into())).map_err(|_| None);
-    let (mut writer, head) = Writer::begin(&metadata(frozen, options));
+    let store = options.history.as_ref().filter(|_| frozen.state.supports(Feature::History));
+    let about = Metadata { history: store.is_some(), ..metadata(frozen, options) };
+    let (mut writer, head) = Writer::begin(&about);
     send(head)?;
     for chunk in frozen.state.snapshot() {
         send(writer.state(&chunk))?;
@@ -85,6 +92,12 @@ fn write(
                     .events(read_events.iter().map(|(sequence, record)| (*sequence, &record[..]))),
             )?;
         }
+    }
+    if let Some(store) = store {
+        let gaps = history::read_all(store, &frozen.state, |table, rows| {
+            send(writer.history(table, rows))
+        })?;
+        send(writer.history_gaps(&gaps))?;
     }
     send(writer.end())
 }
@@ -148,6 +161,7 @@ fn metadata(frozen: &BackupSource<RealWorld>, options: &BackupOptions) -> Metada
         gateways: count(state.gateways().count()),
         users: count(state.users().count()),
         quorum: *has_quorum,
+        history: false,
         secrets: secrets.seal(&options.passphrase, salt, nonce),
     }
 }
