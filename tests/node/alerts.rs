@@ -1,6 +1,6 @@
 //! Tests the rules and the outbox of alerts on an in-memory node, where hours take no time.
 
-use api::wire::{MemberAlert, MemberDetails, MemberInfo, MemberReport};
+use api::wire::{HistoryReport, MemberAlert, MemberDetails, MemberInfo, MemberReport};
 use clock::Duration;
 use node::alerts::{Findings, Notification, Outbox, Rules, Settings, View};
 use store::alerts::{ALERT_STEPS_MAX, AlertChannel};
@@ -162,6 +162,10 @@ fn a_short_problem_is_no_alert_and_an_unknown_state_no_all_clear() {
     site.member(&[]);
     site.pass(10);
     assert_eq!(site.subjects(), ["0 raised, 4 cleared. All clear: Member n2 is down"]);
+    let history = HistoryReport { file_error: "no file".to_owned(), ..HistoryReport::default() };
+    site.members[0].report = Some(MemberReport { history: Some(history), ..Default::default() });
+    site.pass(60);
+    assert_eq!(site.subjects(), ["The history has too few copies"]);
 }
 
 #[test]

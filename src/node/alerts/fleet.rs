@@ -188,7 +188,9 @@ impl Search<'_> {
         // The node that has refused the joins may have restarted.
         for alert in alerts.open().filter(|alert| alert.key.kind == AlertKind::JoinsRefused) {
             if let AlertSubject::Device(dev_eui) = alert.key.subject
-                && state.device(dev_eui).is_some_and(|one| one.last_seen_at < Some(alert.since))
+                && let Some(device) = state.device(dev_eui).filter(|one| !one.is_disabled)
+                && state.tenant_of(device.application_id) == alert.key.tenant
+                && device.last_seen_at < Some(alert.since)
                 && now.since(alert.since) < JOINS_KEPT
             {
                 self.findings.uncertain.insert(alert.key);

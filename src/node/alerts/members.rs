@@ -62,6 +62,18 @@ impl Findings {
         if info.clock_offset.is_none() || !info.running {
             self.uncertain.insert(key(AlertKind::Clock));
         }
+        match report.and_then(|report| report.history.as_ref()) {
+            Some(history) if !history.file_error.is_empty() => {
+                let detail = format!("{} has no file for it: {}", info.name, history.file_error);
+                self.add(key(AlertKind::HistoryCopies), &info.name, detail);
+            }
+            Some(history) if history.disk_full => {
+                let detail = format!("{} has no room for it. Free some space there.", info.name);
+                self.add(key(AlertKind::HistoryCopies), &info.name, detail);
+            }
+            Some(_) => {}
+            None => self.uncertain.extend([key(AlertKind::HistoryCopies)]),
+        }
         for alert in &member.alerts {
             let (kind, detail) = match alert {
                 MemberAlert::Disconnected => {
