@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
+use sabotage::Bug;
 
 use crate::machine::EventualStore;
 use crate::row::{Key, Row, Subject};
@@ -115,7 +116,9 @@ impl Cells {
     pub(crate) fn close_idle(&mut self, now: Instant) {
         let before = self.open.len();
         self.open.retain(|_, cell| now.since(cell.used_at) < IDLE_MAX);
-        self.generation += u64::from(self.open.len() < before);
+        if !sabotage::planted(Bug::CellNameReused) {
+            self.generation += u64::from(self.open.len() < before);
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use clock::{Duration, Instant, Now};
+use sabotage::Bug;
 
 use crate::local::Edit;
 use crate::machine::{EventualStore, FLUSH_AFTER, ROUND};
@@ -167,7 +168,7 @@ impl EventualStore {
                     }
                     None => !holders.contains(id),
                 };
-                is_recent && agrees
+                is_recent && agrees || sabotage::planted(Bug::TombstonesForgotten)
             })
     }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
+use sabotage::Bug;
 
 use crate::counter::Cells;
 use crate::hints::Hints;
@@ -165,6 +166,9 @@ impl EventualStore {
             round_at: now.instant,
             last_request: config.incarnation,
         };
+        if sabotage::planted(Bug::ClockFromZero) {
+            store.local.record.clock = 0;
+        }
         let stored = store.layout();
         let is_known = stored.epoch > config.layout.epoch;
         let layout = if is_known { stored.clone() } else { config.layout };
@@ -338,6 +342,17 @@ impl EventualStore {
             self.flush(now);
             self.settle(now);
         }
+    }
+
+    /// Returns whether every row that was taken is committed. It is durable after the next sync.
+    pub fn is_flushed(&self) -> bool {
+        !self.is_stopped && !self.local.shards().any(|(shard, _)| self.local.has_pending(shard))
+    }
+
+    /// Makes the next flush and the next round due now, because somebody waits for transfers.
+    pub fn hasten(&mut self, now: Now) {
+        self.flush_at = self.flush_at.map(|_| now.instant);
+        self.round_at = now.instant;
     }
 
     fn flush(&mut self, now: Now) {

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant, Now};
+use sabotage::Bug;
 
 use crate::MemberId;
 use crate::machine::{EventualStore, FLUSH_AFTER};
@@ -298,7 +299,7 @@ impl EventualStore {
         let received = peer.received.entry(shard).or_default();
         *received = root.version.max(*received);
         let root = Root { version: *received, ..root };
-        if self.local.is_settled(shard) {
+        if self.local.is_settled(shard) || sabotage::planted(Bug::PullConfirmedEarly) {
             return self.confirm_pull(shard, source, root);
         }
         // This pull replaces those that wait only for their table's move, which can take any time.

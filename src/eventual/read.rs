@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Instant, Now};
 use minicbor::{Decode, Encode};
+use sabotage::Bug;
 
 use crate::layout::Shortage;
 use crate::local::Change;
@@ -280,7 +281,10 @@ impl EventualStore {
             rows.iter().filter(|row| self.passes(query, row)).for_each(|row| found.add(row));
         }
         found.leave(longest(&rests));
-        let filled = shards.iter().filter(|shard| self.local.is_filled(**shard));
+        let filled = shards.iter().filter(|shard| {
+            self.local.is_filled(**shard)
+                || sabotage::planted(Bug::EveryCopyWhole) && self.is_holder(**shard)
+        });
         Ok(Part {
             rows: Rows(found.rows.into_values().collect()),
             rest: found.rest,

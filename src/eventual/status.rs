@@ -55,6 +55,9 @@ pub struct Transfer {
     pub to: MemberId,
     /// In how many partitions there are such rows.
     pub partitions: usize,
+    /// Of how many of those the holder has confirmed nothing under this layout. Unlike
+    /// `partitions`, this falls to 0 also while rows keep coming.
+    pub unconfirmed: usize,
 }
 
 /// This member's part of a table.
@@ -83,6 +86,12 @@ pub struct TableStatus {
 /// The state of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
+    /// The epoch of its layout.
+    pub epoch: u64,
+    /// The replication factor of its layout.
+    pub factor: u8,
+    /// Its Lamport clock.
+    pub clock: u64,
     /// Its tables.
     pub tables: Vec<TableStatus>,
     /// What waits for other members. A member can leave without loss when this is empty.
@@ -132,6 +141,9 @@ impl EventualStore {
             })
         };
         Status {
+            epoch: self.layout().epoch,
+            factor: self.layout().factor,
+            clock: self.clock(),
             tables: self.local.tables.values().map(|table| self.table_status(table)).collect(),
             transfers: self.transfers(),
             failed: self.peers.keys().filter(|id| !self.links.contains(id)).copied().collect(),
@@ -160,16 +172,24 @@ impl EventualStore {
     }
 
     fn transfers(&self) -> Vec<Transfer> {
-        let mut waiting = BTreeMap::<_, usize>::new();
+        let mut waiting = BTreeMap::<_, (usize, usize)>::new();
         for (shard, state) in self.local.shards() {
             for &holder in self.holders[&shard].iter().filter(|holder| **holder != self.member) {
-                let is_behind = self.confirmed_by(holder, shard) < Some(state.version);
+                let confirmed = self.confirmed_by(holder, shard);
+                let is_behind = confirmed < Some(state.version);
                 if self.local.has_pending(shard) || state.root.rows > 0 && is_behind {
-                    *waiting.entry((shard.table, holder)).or_default() += 1;
+                    let (all, unconfirmed) = waiting.entry((shard.table, holder)).or_default();
+                    *all += 1;
+                    *unconfirmed += usize::from(confirmed.is_none());
                 }
             }
         }
-        let transfer = |((table, to), partitions)| Transfer { table, to, partitions };
+        let transfer = |((table, to), (partitions, unconfirmed))| Transfer {
+            table,
+            to,
+            partitions,
+            unconfirmed,
+        };
         waiting.into_iter().map(transfer).collect()
     }
 }

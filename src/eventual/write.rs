@@ -148,6 +148,16 @@ impl EventualStore {
         self.take(now, table, row)
     }
 
+    /// Takes a row under the stamp that it has, like one of a backup or of a former file. Later
+    /// writes win against it. It reaches the disk and the holders like a row of [`Self::put`].
+    pub fn put_row(&mut self, now: Now, table: TableId, row: Row) -> Result<(), WriteError> {
+        // Only the stamps of `write` name a writer. The others are versions.
+        if row.stamp.writer != 0 {
+            self.raise_clock(row.stamp.count);
+        }
+        self.take(now, table, row)
+    }
+
     /// Returns the Lamport clock. After a restart it is at least the stamp of every [`Receipt`].
     pub const fn clock(&self) -> u64 {
         self.local.record.clock

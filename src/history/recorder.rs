@@ -87,6 +87,12 @@ impl Recorder {
         self.write_cells(store, now).or(Ok(()))
     }
 
+    /// Sets the bookmark back, because the event log goes on from `next_event` with other events
+    /// than before. That is so after a restore.
+    pub fn rewind(store: &mut EventualStore, now: Now, next_event: u64) {
+        store.set_bookmark(now, store.bookmark().min(next_event - next_event % STRETCH));
+    }
+
     fn write_cells(&mut self, store: &mut EventualStore, now: Now) -> Result<(), WriteError> {
         while let Some(at) = self.unwritten.first() {
             let (version, totals) = &self.cells[at];

@@ -149,7 +149,8 @@ fn a_pull_is_confirmed_only_when_its_table_is_saved() {
     cluster.heal();
     cluster.run_millis(50);
     assert!(cluster.status(1).tables[0].moved_bytes.is_some());
-    assert_eq!(cluster.status(2).transfers, [Transfer { table: FRAMES.id, to: 1, partitions: 4 }]);
+    let waiting = Transfer { table: FRAMES.id, to: 1, partitions: 4, unconfirmed: 4 };
+    assert_eq!(cluster.status(2).transfers, [waiting]);
     cluster.reach(10, |cluster| cluster.status(2).transfers.is_empty());
 }
 

@@ -94,7 +94,7 @@ fn hint_partial_delivery() {
     let receipt = cluster.write(other, note(1), text("new"));
     assert_eq!((receipt.copies, receipt.missing), ([first, other].into(), [second].into()));
     cluster.run(30);
-    let waiting = [Transfer { table: NOTES.id, to: second, partitions: 1 }];
+    let waiting = [Transfer { table: NOTES.id, to: second, partitions: 1, unconfirmed: 0 }];
     assert_eq!(cluster.status(other).transfers, waiting);
     let before = cluster.status(second).stats;
     cluster.heal();
