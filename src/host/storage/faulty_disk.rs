@@ -261,6 +261,21 @@ impl Medium for TornDisk {
     }
 }
 
+impl super::HistoryMedium for TornDisk {
+    fn remove(&self) -> io::Result<()> {
+        self.with(|state| {
+            state.step(false, false)?;
+            state.names.remove(FINAL);
+            Ok(())
+        })
+    }
+
+    /// Any file is called large, so that no test needs to fill one.
+    fn disk_bytes(&self) -> Option<u64> {
+        self.with(|state| state.names.contains_key(FINAL).then_some(1 << 30))
+    }
+}
+
 #[derive(Debug)]
 struct Backend {
     disk: TornDisk,

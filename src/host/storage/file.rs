@@ -1,4 +1,4 @@
-//! A [`Medium`] in a folder of the real file system.
+//! The storage file and the history's file, each a [`Medium`] in a folder of the real file system.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 
-use super::{FileStamp, Medium, StorageError};
+use super::{FileStamp, HistoryMedium, Medium, StorageError};
 
 /// Name of the storage file.
 const FILE: &str = "tern.redb";
@@ -16,6 +16,10 @@ const FILE: &str = "tern.redb";
 const TEMPORARY: &str = "tern.redb.new";
 /// Name of a marker file, which exists if an fsync of the storage file has failed.
 const SUSPECT: &str = "tern.redb.suspect";
+/// Name of the history's file.
+pub const HISTORY_FILE: &str = "history.redb";
+/// Name of the history's file while it is being created.
+const HISTORY_TEMPORARY: &str = "history.redb.new";
 /// Name of the file whose lock protects the data folder.
 const LOCK: &str = "lock";
 
@@ -112,21 +116,11 @@ impl Medium for Folder {
     }
 
     fn create_temporary(&self) -> io::Result<Box<dyn StorageBackend>> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(true);
-        #[cfg(unix)]
-        {
-            use std::os::unix::fs::OpenOptionsExt;
-            options.mode(0o600);
-        }
-        backend(options.open(self.path.join(TEMPORARY))?)
+        create_file(&self.path.join(TEMPORARY))
     }
 
     fn publish(&self) -> io::Result<()> {
-        let temporary = self.path.join(TEMPORARY);
-        File::open(&temporary)?.sync_all()?;
-        fs::rename(&temporary, self.path.join(FILE))?;
-        File::open(&self.path)?.sync_all()
+        rename_durably(&self.path, TEMPORARY, FILE)
     }
 
     fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
@@ -153,6 +147,71 @@ impl Medium for Folder {
         let path = self.path.join(SUSPECT);
         if suspect { File::create(path).map(drop) } else { fs::remove_file(path) }
     }
+}
+
+/// The history's file in a data folder. The folder's lock, which [`Folder`] holds, covers it.
+#[derive(Debug)]
+pub struct HistoryFolder(pub PathBuf);
+
+impl Medium for HistoryFolder {
+    fn exists(&self) -> io::Result<bool> {
+        self.0.join(HISTORY_FILE).try_exists()
+    }
+
+    fn create_temporary(&self) -> io::Result<Box<dyn StorageBackend>> {
+        create_file(&self.0.join(HISTORY_TEMPORARY))
+    }
+
+    fn publish(&self) -> io::Result<()> {
+        rename_durably(&self.0, HISTORY_TEMPORARY, HISTORY_FILE)
+    }
+
+    fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
+        backend(OpenOptions::new().read(true).write(true).open(self.0.join(HISTORY_FILE))?)
+    }
+}
+
+impl HistoryMedium for HistoryFolder {
+    fn remove(&self) -> io::Result<()> {
+        match fs::remove_file(self.0.join(HISTORY_FILE)) {
+            Err(missing) if missing.kind() == io::ErrorKind::NotFound => Ok(()),
+            other => other,
+        }
+    }
+
+    fn set_aside(&self) -> io::Result<()> {
+        let mut names = (1..).map(|number: u32| format!("{HISTORY_FILE}.other-{number}"));
+        let free = names.find(|name| !self.0.join(name).exists()).unwrap_or_default();
+        rename_durably(&self.0, HISTORY_FILE, &free)
+    }
+
+    fn disk_bytes(&self) -> Option<u64> {
+        let file = fs::metadata(self.0.join(HISTORY_FILE)).ok()?;
+        // redb lengthens its file long before it writes there.
+        #[cfg(unix)]
+        let bytes = std::os::unix::fs::MetadataExt::blocks(&file).saturating_mul(512);
+        #[cfg(not(unix))]
+        let bytes = file.len();
+        Some(bytes)
+    }
+}
+
+/// Creates an empty file that only its owner can read.
+fn create_file(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create(true).truncate(true);
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::OpenOptionsExt;
+        options.mode(0o600);
+    }
+    backend(options.open(path)?)
+}
+
+fn rename_durably(folder: &Path, from: &str, to: &str) -> io::Result<()> {
+    File::open(folder.join(from))?.sync_all()?;
+    fs::rename(folder.join(from), folder.join(to))?;
+    File::open(folder)?.sync_all()
 }
 
 fn backend(file: File) -> io::Result<Box<dyn StorageBackend>> {

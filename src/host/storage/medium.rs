@@ -35,6 +35,11 @@ pub trait Medium: Send + Sync + 'static {
     /// The node always closes the file before reopening it.
     fn open(&self) -> io::Result<Box<dyn StorageBackend>>;
 
+    /// Returns whether there is no file, so that nothing outlives the process.
+    fn is_in_memory(&self) -> bool {
+        false
+    }
+
     /// Returns the file's inode number and creation time, or `None` if this implementation cannot
     /// provide them.
     fn stamp(&self) -> io::Result<Option<FileStamp>> {
@@ -59,6 +64,22 @@ pub trait Medium: Send + Sync + 'static {
     /// disagree with the disk.
     fn set_suspect(&self, _suspect: bool) -> io::Result<()> {
         Ok(())
+    }
+}
+
+/// Gives access to the history's file. Unlike the storage file, that one can be made anew.
+pub trait HistoryMedium: Medium {
+    /// Deletes the file, if there is one. The file is closed.
+    fn remove(&self) -> io::Result<()>;
+
+    /// Takes the file out of use, and keeps it if that is possible. The file is closed.
+    fn set_aside(&self) -> io::Result<()> {
+        self.remove()
+    }
+
+    /// Returns the room that the file takes on the disk, if that is known.
+    fn disk_bytes(&self) -> Option<u64> {
+        None
     }
 }
 

@@ -18,6 +18,7 @@
 //!
 //! Three modules build on the database: `backfill`, an async task, fetches the events that a
 //! snapshot has skipped, `log_state` reads where the log ends, and [`inspect`] decodes records.
+//! The history has a second file, with other rules: see `history_file`.
 
 pub(crate) mod backfill;
 mod batch;
@@ -25,9 +26,11 @@ mod error;
 #[cfg(test)]
 pub(crate) mod faulty_disk;
 mod file;
+pub(crate) mod history_file;
 pub mod inspect;
 pub(crate) mod log_state;
 mod medium;
+mod memory;
 mod panic_guard;
 mod read;
 mod record;
@@ -40,10 +43,12 @@ use std::sync::{Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 
 pub use batch::{Batch, Meta, Op};
 pub use error::StorageError;
-pub use file::{Folder, FolderLock};
-pub use medium::Medium;
+pub use file::{Folder, FolderLock, HISTORY_FILE, HistoryFolder};
 use medium::{Failure, Watched};
+pub use medium::{HistoryMedium, Medium};
+pub use memory::Memory;
 use panic_guard::guarded;
+pub(crate) use read::read_records;
 use sabotage::Bug;
 pub use stamp::FileStamp;
 
@@ -204,6 +209,11 @@ impl Database {
     /// Errors: any I/O error from the `Medium`.
     pub fn stamp(&self) -> Result<Option<FileStamp>, StorageError> {
         self.medium.stamp().map_err(|error| StorageError::io("looking at the storage file", error))
+    }
+
+    /// Returns whether everything in this storage ends with the process.
+    pub fn is_in_memory(&self) -> bool {
+        self.medium.is_in_memory()
     }
 
     /// Returns the failure that stopped this storage permanently, if there was one.

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
+use store::EventRecord;
 
 use super::panic_guard::guarded;
 use super::record::open;
@@ -211,6 +212,20 @@ impl Engine {
     fn noting<T>(&self, result: Result<T, impl Into<redb::Error>>) -> Result<T, StorageError> {
         result.map_err(|error| first(&self.failure, "reading", &error.into()))
     }
+}
+
+/// Decodes what [`Database::events`] has returned.
+pub(crate) fn read_records(
+    records: Result<Vec<(u64, Bytes)>, StorageError>,
+) -> Result<Vec<EventRecord>, StorageError> {
+    let unreadable = |(sequence, bytes): &(u64, Bytes)| {
+        store::decode_event_record(bytes).map_err(|error| StorageError::Unreadable {
+            table: "events",
+            key: sequence.to_string(),
+            text: error.to_string(),
+        })
+    };
+    records?.iter().map(unreadable).collect()
 }
 
 fn unreadable(key: &str, text: &str) -> StorageError {

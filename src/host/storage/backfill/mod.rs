@@ -17,11 +17,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
+use futures_util::FutureExt as _;
 use store::State;
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::{Inbox, Mailbox, mailbox};
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime, detach};
 use crate::env::world::World;
 use crate::event_loop::message::Local;
 use crate::peer::Peers;
@@ -306,7 +307,12 @@ impl<W: World> Fetcher<W> {
         Self { peers, context, backfill, source: None }
     }
 
-    pub(crate) async fn run(mut self, mut woken: Inbox<W::Runtime, ()>) {
+    /// Starts the task. It ends when the node stops.
+    pub(crate) fn spawn(self, woken: Inbox<W::Runtime, ()>) {
+        detach::<W::Runtime>(self.peers.clone().while_open(self.run(woken).boxed()));
+    }
+
+    async fn run(mut self, mut woken: Inbox<W::Runtime, ()>) {
         let mut logged: Option<(Instant, Duration)> = None;
         let mut barren: Option<(u64, Instant)> = None;
         loop {
