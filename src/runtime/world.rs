@@ -8,13 +8,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use api::wire::{DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
+use futures_util::future::BoxFuture;
 use host::env::world::{StateFile, World};
 use host::peer::CookieKeys;
+use host::storage::{HistoryFolder, HistoryMedium};
 use openraft_rt_tokio::TokioRuntime;
 use tls::Tls;
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
 
+use crate::alerts::AlertOptions;
 use crate::cookies::Cookies;
 use crate::data_folder::DataFolder;
 use crate::disk::FileDisk;
@@ -29,6 +32,10 @@ use crate::{machine_usage, recent_log};
 pub(crate) const UDP_BUFFER_BYTES: usize = 4 * 1024 * 1024;
 /// The TCP listen backlog: the maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 1024;
+/// The nice value of the history's thread. On a busy core it gets a third of the time of another
+/// thread: frames go first, and it still answers the other members in time.
+#[cfg(target_os = "linux")]
+const HISTORY_NICE: i32 = 5;
 
 /// The production environment of a node: real sockets, files and clocks. All clones of this value
 /// share the same monotonic clock.
@@ -43,6 +50,8 @@ pub struct RealWorld {
     cookies: Option<Arc<Cookies>>,
     link_filter: Option<Arc<LinkFilter>>,
     tls: Option<Tls>,
+    alerts: Option<Arc<AlertOptions>>,
+    has_history_file: bool,
 }
 
 /// A message that explains why a node is not yet participating in its cluster. The message is empty
@@ -117,6 +126,8 @@ impl RealWorld {
             cookies: None,
             link_filter: None,
             tls: None,
+            alerts: None,
+            has_history_file: true,
         }
     }
 
@@ -136,6 +147,18 @@ impl RealWorld {
     #[must_use]
     pub fn with_tls(self, tls: Option<Tls>) -> Self {
         Self { tls, ..self }
+    }
+
+    /// Keeps the history in memory, and not in a file of the data folder.
+    #[must_use]
+    pub fn with_history_in_memory(self) -> Self {
+        Self { has_history_file: false, ..self }
+    }
+
+    /// Lets the node raise and send alerts.
+    #[must_use]
+    pub fn with_alerts(self, alerts: Option<AlertOptions>) -> Self {
+        Self { alerts: alerts.map(Arc::new), ..self }
     }
 
     /// Enables the node to take part in rotating the cluster cookie.
@@ -228,6 +251,28 @@ impl World for RealWorld {
         self.folder.as_ref().ok_or_else(missing)?.write_state_file(what, bytes)
     }
 
+    fn history_file(&self) -> Option<Arc<dyn HistoryMedium>> {
+        let folder = self.folder.as_ref().filter(|_| self.has_history_file)?;
+        Some(Arc::new(HistoryFolder(folder.path().to_owned())))
+    }
+
+    fn run_history(&self, task: BoxFuture<'static, ()>) {
+        let run = move || {
+            // Only Linux has a nice value for each thread.
+            #[cfg(target_os = "linux")]
+            if let Err(error) = rustix::process::nice(HISTORY_NICE) {
+                tracing::debug!(%error, "the history's thread keeps its priority");
+            }
+            match tokio::runtime::Builder::new_current_thread().enable_time().build() {
+                Ok(runtime) => runtime.block_on(task),
+                Err(error) => tracing::error!(%error, "this node runs without its history"),
+            }
+        };
+        if let Err(error) = std::thread::Builder::new().name("history".to_owned()).spawn(run) {
+            tracing::error!(%error, "this node runs without its history");
+        }
+    }
+
     fn cookie_keys(&self) -> Option<CookieKeys> {
         self.cookies.as_ref()?.keys()
     }
@@ -248,6 +293,18 @@ impl World for RealWorld {
 
     fn certificate_expires_at(&self) -> Option<WallTime> {
         self.tls.as_ref()?.expires_at()
+    }
+
+    fn alert_settings(&self) -> Option<host::alerts::Settings> {
+        self.alerts.as_ref().map(|alerts| alerts.settings.clone())
+    }
+
+    async fn notify(
+        &self,
+        channel: store::alerts::AlertChannel,
+        notification: &host::alerts::Notification,
+    ) -> Result<(), String> {
+        self.alerts.as_ref().ok_or("alerts are switched off")?.send(channel, notification).await
     }
 
     fn recent_log(&self, after: u64) -> MemberLog {

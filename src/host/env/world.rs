@@ -8,10 +8,14 @@
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use api::wire::{DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
+use eventual::{Counts, EventualStore, Receipt, Row, TableId};
+use futures_util::future::BoxFuture;
+use history::Owner;
 use openraft_rt::AsyncRuntime;
 use store::{Reply, RequestId, State};
 
@@ -19,8 +23,10 @@ use zeroize::Zeroizing;
 
 use crate::env::disk::Disk;
 use crate::env::net::{Datagrams, Listener, Stream};
+use crate::env::runtime::detach;
 use crate::event_loop::message::Entry;
 use crate::peer::cookie_key::CookieKeys;
+use crate::storage::HistoryMedium;
 
 /// The type that a [`World`] implementation uses for TCP connections.
 pub type StreamOf<W> = <<W as World>::Listener as Listener>::Stream;
@@ -44,6 +50,26 @@ pub enum StateFile {
     /// Buffered uplinks that the cluster has not committed yet. Before the node archives its old
     /// storage, it saves the buffered uplinks in this file so that they are not lost.
     Frames,
+}
+
+/// What the history's task has just done; see [`World::history_stepped`].
+#[derive(Debug)]
+pub enum HistoryStep<'a> {
+    /// It has opened a store.
+    Opened {
+        /// The raft id of the node.
+        member: u64,
+        /// Whether the store has a file.
+        is_on_disk: bool,
+    },
+    /// The store has taken a write.
+    Wrote(TableId, &'a Row),
+    /// The store has confirmed a write. The caller is told next.
+    Confirmed(&'a Receipt),
+    /// The store has added these counts to the minute of this time.
+    Counted(Owner, WallTime, &'a Counts),
+    /// A second has passed, and all commits of the store are durable.
+    Status(&'a EventualStore),
 }
 
 /// Provides one node with its async runtime, network, disk, clocks and random numbers.
@@ -140,6 +166,29 @@ pub trait World: Clone + Send + Sync + 'static {
         let _ = state;
     }
 
+    /// Returns the history's file. With `None`, the history lies in memory. The node calls this
+    /// method once in each boot.
+    fn history_file(&self) -> Option<Arc<dyn HistoryMedium>> {
+        None
+    }
+
+    /// Resolves when all fsyncs of the history's file so far are complete. A real fsync blocks
+    /// until then, so only a simulated one needs this.
+    fn history_synced(&self) -> impl Future<Output = io::Result<()>> + Send {
+        std::future::ready(Ok(()))
+    }
+
+    /// Runs the history's task to its end. The task blocks while it uses its file.
+    fn run_history(&self, task: BoxFuture<'static, ()>) {
+        detach::<Self::Runtime>(task);
+    }
+
+    /// A callback with which the simulator checks the history. Implementations must not call back
+    /// into the node.
+    fn history_stepped(&self, step: HistoryStep<'_>) {
+        let _ = step;
+    }
+
     /// The node calls this method to report why it is not yet participating in its cluster. The
     /// message includes advice for the operator. When the node is no longer waiting, it calls this
     /// method with an empty string. Implementations must not call back into the node.
@@ -179,6 +228,23 @@ pub trait World: Clone + Send + Sync + 'static {
     /// Returns when the node's TLS certificate ends, if it is overdue for renewal.
     fn certificate_expires_at(&self) -> Option<WallTime> {
         None
+    }
+
+    /// Returns how the node raises and sends alerts. With `None` it starts no task for them.
+    fn alert_settings(&self) -> Option<node::alerts::Settings> {
+        None
+    }
+
+    /// Makes one try to send a notification. The caller limits its time.
+    ///
+    /// Errors: a message for operators, without secrets.
+    fn notify(
+        &self,
+        channel: store::alerts::AlertChannel,
+        notification: &node::alerts::Notification,
+    ) -> impl Future<Output = Result<(), String>> + Send {
+        let _ = (channel, notification);
+        std::future::ready(Err("this node cannot send notifications".to_owned()))
     }
 
     /// Returns the process's recent log lines whose sequence number is above `after`.

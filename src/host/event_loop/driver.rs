@@ -3,6 +3,7 @@
 //! module [`crate::event_loop::scheduler`] decides which input the main loop handles next.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
@@ -10,7 +11,7 @@ use api::{CallId, ClusterRequest, Scan};
 use broker::StreamId;
 use bytes::Bytes;
 use node::{Effect, Input, Node, Token};
-use store::{Command, EventRecord, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
+use store::{Command, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::{ItemInbox, Mailbox};
@@ -23,6 +24,7 @@ use crate::event_loop::message::{
     CallReply, Event, Fatal, Local, Outgoing, ProposerMessage, StopReason, StreamControl,
 };
 use crate::event_loop::mqtt_inputs::StreamInputs;
+use crate::history::feed::Feed;
 use crate::membership::commands::MembershipApi;
 use crate::membership::identity::PendingChange;
 use crate::peer::Peers;
@@ -31,7 +33,7 @@ use crate::peer::rpc::{PeerRpc, contacts};
 use crate::raft::machine::{Call, StoredChunks, respond};
 use crate::raft::{self, Chunks, Content, MachineError, Outcome};
 use crate::storage::backfill::Backfill;
-use crate::storage::{Batch, Op, StorageError};
+use crate::storage::{Batch, Op, StorageError, read_records};
 
 /// Delay before retrying an event log read that failed because of a full disk.
 const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
@@ -74,6 +76,7 @@ pub(crate) struct EventLoop<W: World> {
     /// What this node most recently announced to other nodes as its cluster's content.
     pub(crate) holdings: Option<store::Inventory>,
     pub(crate) load: Arc<Load>,
+    pub(crate) history: Feed,
 }
 
 impl<W: World> EventLoop<W> {
@@ -188,13 +191,7 @@ impl<W: World> EventLoop<W> {
     pub(crate) fn do_effects(&mut self) {
         while let Some(effect) = self.node.poll_effect() {
             match effect {
-                Effect::SendDatagram { listener, to, bytes } => {
-                    if let Some(socket) = self.sockets.get(usize::from(listener))
-                        && socket.try_send(to, &bytes).is_err()
-                    {
-                        self.node.count_datagram_not_sent(self.world.now());
-                    }
-                }
+                Effect::SendDatagram { listener, to, bytes } => self.send(listener, to, &bytes),
                 Effect::Write { stream, bytes } => {
                     if let Some(control) = self.controls.get(&stream) {
                         control.outbox.push(Outgoing::Bytes(bytes));
@@ -216,6 +213,7 @@ impl<W: World> EventLoop<W> {
                         self.api.readers.queue_call(request, to);
                     }
                 }
+                Effect::HistoryCall { call, step } => self.handle_history_call(call, *step),
                 Effect::Cluster { call, request } => self.handle_cluster_call(call, request),
                 Effect::TransferLeadership => self.transfer_leadership(),
                 Effect::Drained => {
@@ -230,6 +228,7 @@ impl<W: World> EventLoop<W> {
                         link.notify(&Notification::Node(bytes.into()));
                     }
                 }
+                Effect::History(input) => self.pass_to_history(input),
                 Effect::MembersChanged => self.follow_members(),
                 Effect::Fatal(text) => self.fatal.raise(StopReason::Failed(text)),
                 Effect::Restart => self.fatal.raise(StopReason::Again),
@@ -261,6 +260,22 @@ impl<W: World> EventLoop<W> {
         }
     }
 
+    fn send(&mut self, listener: u8, to: SocketAddr, datagram: &[u8]) {
+        if let Some(socket) = self.sockets.get(usize::from(listener))
+            && socket.try_send(to, datagram).is_err()
+        {
+            self.node.count_datagram_not_sent(self.world.now());
+        }
+    }
+
+    fn pass_to_history(&mut self, input: node::HistoryInput) {
+        let now = self.world.now();
+        let dropped = self.history.pass(now.instant, input, self.node.state());
+        if dropped > 0 {
+            self.node.count_history_dropped(now, dropped);
+        }
+    }
+
     fn propose(&self, proposal: store::Proposal) {
         let steps = self.node.state().steps_of(&proposal.command);
         self.proposer.push(ProposerMessage::Propose(Box::new(proposal), steps));
@@ -278,6 +293,13 @@ impl<W: World> EventLoop<W> {
         let registrar = MembershipApi { world: self.world.clone(), rpc: Arc::clone(&self.rpc) };
         let serving = registrar.serve(call, request, self.local.clone());
         detach::<W::Runtime>(self.peers.clone().while_open(serving));
+    }
+
+    fn handle_history_call(&mut self, call: CallId, step: api::HistoryStep) {
+        let Some(Caller { response, caller }) = self.calls.remove(&call) else { return };
+        let has_left = move || caller.strong_count() == 0;
+        let answer = crate::history::calls::answer(self.history.handle().clone(), step, has_left);
+        detach::<W::Runtime>(async move { respond::<W::Runtime, _>(response, answer.await) });
     }
 
     fn transfer_leadership(&self) {
@@ -443,19 +465,6 @@ impl<W: World> EventLoop<W> {
             }
         });
     }
-}
-
-pub(crate) fn read_records(
-    records: Result<Vec<(u64, Bytes)>, StorageError>,
-) -> Result<Vec<EventRecord>, StorageError> {
-    let unreadable = |(sequence, bytes): &(u64, Bytes)| {
-        store::decode_event_record(bytes).map_err(|error| StorageError::Unreadable {
-            table: "events",
-            key: sequence.to_string(),
-            text: error.to_string(),
-        })
-    };
-    records?.iter().map(unreadable).collect()
 }
 
 /// A point-in-time snapshot of the replicated state. The snapshot is encoded one chunk at a time.

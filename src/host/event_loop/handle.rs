@@ -23,15 +23,19 @@ use crate::event_loop::load::Load;
 use crate::event_loop::message::{CallReply, Local, StopReason};
 use crate::event_loop::metrics::Stats;
 use crate::health::disk_space::DiskStatus;
+use crate::history::handle::HistoryHandle;
 use crate::membership::bootstrap::{BootstrapError, BootstrapMode};
 use crate::membership::discovery::DiscoveryHandle;
 use crate::peer::rpc::MemberContext;
 use crate::peer::{CookieKey, Peers};
 use crate::raft::{ConsensusError, ConsensusOf};
+use crate::recovery::saved_uplinks::export_uplinks;
 use crate::storage::StorageError;
 
 /// How long a leader that is shutting down waits for another node to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a node that stops waits for the history's last rows to reach the disk.
+const HISTORY_STOP_MAX: Duration = Duration::from_secs(5);
 /// Timeout for draining a node before it shuts down. Draining a healthy node takes at most 23 s.
 const DRAIN_MAX: Duration = Duration::from_secs(25);
 
@@ -51,6 +55,9 @@ pub struct Settings {
     pub node: Box<dyn FnOnce(&Membership) -> node::Config + Send>,
     /// Settings of the replicated log.
     pub raft: crate::raft::Settings,
+    /// Settings of the history's task. With `None` it does not run, and [`node::Config::history`]
+    /// should be `None`, too.
+    pub history: Option<crate::history::Settings>,
 }
 
 /// How a node finds and reaches other nodes.
@@ -198,7 +205,10 @@ impl<W: World> Drop for CancelGuard<W> {
 impl<W: World> Handle<W> {
     /// Returns this node's current measurements, from which the metrics are built.
     pub(crate) fn stats(&self) -> Stats {
+        let history = &self.context.history;
         Stats {
+            history: history.status(),
+            history_health: history.is_on().then(|| history.health()),
             load: self.load.percent(self.world.now().instant),
             free_bytes: self.context.disk.free_bytes(),
             full: DiskStatus::collect::<W>(&self.consensus, &self.peers).full,
@@ -248,6 +258,11 @@ impl<W: World> Handle<W> {
     /// Returns whether a user with this id exists in the cluster.
     pub async fn knows_user(&self, id: Id) -> bool {
         self.context.with_state(move |state| state.user(id).is_some()).await.unwrap_or(false)
+    }
+
+    /// Returns the node's history.
+    pub fn history(&self) -> &HistoryHandle {
+        &self.context.history
     }
 
     /// Returns the addresses on which the node listens.
@@ -317,7 +332,17 @@ impl<W: World> Handle<W> {
         self.transfer_leadership().await;
         self.consensus.shutdown().await;
         self.peers.close();
+        if self.context.disk.database().is_in_memory()
+            && let Err(error) = export_uplinks(&self.world, &self.context.disk)
+        {
+            tracing::error!(%error, "the frames that wait in this node's memory are lost");
+        }
         self.local.push(Local::Stop);
+        if self.history().is_on()
+            && W::Runtime::timeout(HISTORY_STOP_MAX, self.history().ended()).await.is_err()
+        {
+            tracing::warn!("the history's file was not closed in time");
+        }
     }
 
     /// If this node is the leader, transfers the leadership to the voter with the longest log.

@@ -15,7 +15,7 @@ use node::{Input, Token};
 use store::{Id, Proposal, ProposalError, Reply, RequestId, State};
 
 use crate::env::mailbox::Mailbox;
-use crate::env::runtime::{AsyncRuntime, OnceTx, WatchSender, WatchTx};
+use crate::env::runtime::{AsyncRuntime, OnceTx, WatchRx, WatchSender, WatchTx, watched};
 use crate::peer::message::Response;
 
 /// A committed log entry.
@@ -47,6 +47,9 @@ pub enum Content {
     },
 }
 
+/// See [`Local::WithNode`].
+pub(crate) type NodeCall = Box<dyn FnOnce(&mut node::Node, clock::Now) + Send>;
+
 /// An input that one of this node's tasks sends to the node's main loop. Sending an input to the
 /// main loop never blocks the sending task.
 pub(crate) enum Local<R: AsyncRuntime> {
@@ -74,6 +77,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
     Restored(Result<Box<State>, String>),
     /// Call this function with the current replicated state.
     WithState(Box<dyn FnOnce(&State) + Send>),
+    /// Call this function with the node, and then perform the node's effects.
+    WithNode(NodeCall),
     /// Archive this node's current data, and then join another cluster.
     Join {
         /// Address of the node to ask for admission.
@@ -98,6 +103,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
     Drain(OnceTx<R, ()>),
     /// Write the uncommitted frames to disk. The channel is notified when they are durable.
     BufferFrames(OnceTx<R, ()>),
+    /// The log is open, and what was committed before the start has been applied again.
+    Replayed,
     /// Stop the node's main loop.
     Stop,
 }
@@ -216,6 +223,12 @@ impl<R: AsyncRuntime> Clone for Fatal<R> {
 impl<R: AsyncRuntime> Fatal<R> {
     pub(crate) fn new(first: Mutex<WatchTx<R, Option<StopReason>>>) -> Self {
         Self(Arc::new(first))
+    }
+
+    /// Returns a new handle, and the channel on which the reason arrives.
+    pub(crate) fn open() -> (Self, WatchRx<R, Option<StopReason>>) {
+        let (first, reason) = watched::<R, _>(None);
+        (Self::new(Mutex::new(first)), reason)
     }
 
     /// Stops the node, and records the given reason. Only the first call has any effect.

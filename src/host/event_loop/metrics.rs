@@ -10,6 +10,8 @@ use api::wire::Metric;
 use clock::Duration;
 use cluster::clock_skew::seconds;
 
+use crate::health::history_metrics;
+
 /// Upper bounds of the histogram buckets for the commit latency of proposals, in milliseconds.
 ///
 /// Before a proposal is committed, a majority of the members must write it to disk with an fsync.
@@ -69,6 +71,10 @@ pub struct Stats {
     pub(crate) clocks: BTreeMap<u64, Option<i64>>,
     /// Statistics on the count and duration of this node's Raft proposals since the node booted.
     pub(crate) proposals: Arc<ProposalStats>,
+    /// The state of this node's part of the history; `None` while its store is not open.
+    pub(crate) history: Option<eventual::Status>,
+    /// The state of the history's task; `None` while the history is switched off.
+    pub(crate) history_health: Option<crate::history::Health>,
 }
 
 impl Stats {
@@ -79,7 +85,7 @@ impl Stats {
         let known = self.clocks.iter().filter_map(|(member, ahead)| Some((member, (*ahead)?)));
         let clocks = known.map(|(member, ahead)| ([member.to_string()], seconds(ahead)));
         let full = self.full.iter().map(|(name, full)| ([name.clone()], f64::from(*full)));
-        vec![
+        let mut metrics = vec![
             catalog::LOAD_RATIO.single(f64::from(self.load) / 100.0),
             catalog::DISK_FREE_BYTES.export(self.free_bytes.map(|bytes| ([], number(bytes)))),
             catalog::DISK_FULL.export(full),
@@ -89,7 +95,9 @@ impl Stats {
                 .single(number(self.proposals.waiting.load(Ordering::Relaxed))),
             catalog::MESSAGES_WAITING.single(number(self.messages)),
             catalog::PROPOSAL_SECONDS.single(&self.proposals.times),
-        ]
+        ];
+        metrics.extend(history_metrics::of(self.history.as_ref(), self.history_health.as_ref()));
+        metrics
     }
 }
 

@@ -154,6 +154,7 @@ impl<W: World> EventLoop<W> {
                     self.handle(Input::Peer { from, bytes });
                 }
                 Local::Restored(read) => self.install(read),
+                Local::WithNode(call) => call(&mut self.node, self.world.now()),
                 Local::WithState(read) => read(self.node.state()),
                 Local::Join { target, cluster, discard_local } => {
                     self.leave_for(target, cluster, discard_local);
@@ -178,7 +179,12 @@ impl<W: World> EventLoop<W> {
                     self.handle(Input::Stop);
                 }
                 Local::BufferFrames(done) => self.buffer_frames(done),
-                Local::Stop => return false,
+                Local::Replayed => self.history.start(self.node.state()),
+                Local::Stop => {
+                    self.node.flush_history(self.world.now());
+                    self.do_effects();
+                    return false;
+                }
             }
             self.do_effects();
             // Check the time budget after every input, because a single input can be slow, for

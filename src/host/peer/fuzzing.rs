@@ -6,7 +6,10 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Bytes, BytesMut};
+use clock::{Instant, Now, WallTime};
+use eventual::{Effect, EventualStore, KeepAll, Key, Layout, MemoryStorage, Query, Span, Subject};
 use futures_util::FutureExt as _;
+use history::tables;
 use openraft_rt::AsyncRuntime;
 use zeroize::Zeroizing;
 
@@ -54,7 +57,75 @@ pub fn read<R: AsyncRuntime>(part: Part, bytes: &[u8]) -> Option<Bytes> {
             Some(written)
         }
         Part::Response => decode::<Response>(bytes).map(|response| encode(&response)),
-        Part::Notification => decode::<Notification>(bytes).map(|message| encode(&message)),
+        Part::Notification => {
+            let message = decode::<Notification>(bytes)?;
+            if let Notification::History(bytes) = &message {
+                let mut store = history_member(1);
+                store.handle_message(HISTORY_NOW, 2, bytes).ok();
+                sent_by(&mut store);
+            }
+            Some(encode(&message))
+        }
+    }
+}
+
+const HISTORY_NOW: Now = Now { instant: Instant::ZERO, wall: WallTime::UNIX_EPOCH };
+
+/// Returns one of two members of a history. Each has a note of its own.
+fn history_member(member: u64) -> EventualStore {
+    let members = [1, 2].map(|id| (id, eventual::Member::default())).into();
+    let layout = Layout { epoch: 1, factor: 2, members };
+    let tables = tables::all(&tables::Settings { partitions: 1, ..tables::Settings::default() });
+    let config = eventual::Config { member, incarnation: member << 8, tables, layout };
+    let file = Box::new(MemoryStorage::default());
+    let mut store = EventualStore::open(HISTORY_NOW, config, file, Box::new(KeepAll))
+        .expect("an empty storage in memory opens");
+    let key = Key { time: 0, subject: Subject(member, 0), detail: 0 };
+    store.write(HISTORY_NOW, 0, (tables::NOTES, key), Some("note".into())).expect("it has room");
+    sent_by(&mut store);
+    store.handle_link(HISTORY_NOW, 3 - member, true);
+    store
+}
+
+/// Lets a store do what is due, and returns its messages.
+fn sent_by(store: &mut EventualStore) -> Vec<Bytes> {
+    let mut sent = Vec::new();
+    store.handle_timeout(HISTORY_NOW);
+    while let Some(effect) = store.poll_effect() {
+        match effect {
+            Effect::Send { bytes, .. } => sent.push(bytes),
+            Effect::Sync => store.handle_synced(HISTORY_NOW),
+            Effect::Damaged(error) => panic!("a message has stopped the store: {error}"),
+            Effect::Written(..) | Effect::Read(..) => {}
+        }
+    }
+    sent
+}
+
+/// Returns the one-way messages that a member of a history gets while two members compare their
+/// rows, and each reads and writes.
+pub fn history_messages() -> Vec<Bytes> {
+    let (mut members, mut all) = ([history_member(1), history_member(2)], Vec::new());
+    for store in &mut members {
+        let (table, span) = (tables::NOTES, Span::ALL);
+        let query =
+            Query { table, subject: None, span, newest_first: true, limit: 9, filter: vec![] };
+        store.read(HISTORY_NOW, 1, query).expect("the query is valid");
+        store.write(HISTORY_NOW, 2, (table, span.from), None).expect("it has room");
+    }
+    let [one, two] = &mut members;
+    loop {
+        let (to_two, to_one) = (sent_by(one), sent_by(two));
+        if to_one.is_empty() && to_two.is_empty() {
+            return all;
+        }
+        for bytes in to_two {
+            two.handle_message(HISTORY_NOW, 1, &bytes).expect("its own kind of message");
+        }
+        for bytes in to_one {
+            one.handle_message(HISTORY_NOW, 2, &bytes).expect("its own kind of message");
+            all.push(encode(&Notification::History(bytes.into())));
+        }
     }
 }
 
@@ -71,11 +142,13 @@ fn build<R: AsyncRuntime>(request: Request) {
         | Request::Forward(_)
         | Request::ReadIndex
         | Request::Admit { .. }
+        | Request::AdmitInMemory { .. }
         | Request::Events { .. }
         | Request::Invite { .. }
         | Request::MayJoin
         | Request::Merge { .. }
         | Request::Lags
+        | Request::HistoryLeft { .. }
         | Request::Member(_)
         | Request::Cookie(_)
         | Request::LogSummary => {}

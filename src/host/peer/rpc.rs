@@ -12,9 +12,7 @@ use clock::{Duration, Instant};
 use cluster::bootstrap::{Message, reply_as_member};
 use cluster::identity::{NodeKey, PeerAddress};
 use store::limits::MEMBERS_MAX;
-use store::{
-    Command, Member, MemberStatus, NodeId, NodeIdentity, Proposal, Reply, RequestId, State,
-};
+use store::{Command, Member, NodeId, NodeIdentity, Proposal, Reply, RequestId, State};
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::Mailbox;
@@ -24,10 +22,13 @@ use crate::event_loop::api_queue::ApiSender;
 use crate::event_loop::load::Load;
 use crate::event_loop::message::{Local, ProposerMessage};
 use crate::event_loop::metrics::ProposalStats;
+use crate::history::hand_over;
+use crate::history::handle::HistoryHandle;
 use crate::membership::bootstrap::BootstrapMessage;
 use crate::membership::discovery::DiscoveryHandle;
 use crate::membership::identity::{Identity, PendingChange};
 use crate::peer::acceptor::{Caller, RpcHandler};
+use crate::peer::admission::{Joiner, is_taken};
 use crate::peer::link::{ANOTHER_MEMBER, Expected, Link};
 use crate::peer::message::log_state::LogSummary;
 use crate::peer::message::{
@@ -93,6 +94,7 @@ pub(crate) struct MemberContext<W: World> {
     pub(crate) load: Arc<Load>,
     /// The sequence number of the last log line that EliasDB's API leaves out.
     pub(crate) log_cleared: AtomicU64,
+    pub(crate) history: HistoryHandle,
 }
 
 /// Handles requests and one-way messages from other nodes.
@@ -122,6 +124,14 @@ impl<W: World> PeerRpc<W> {
             context: OnceLock::new(),
             log_summary: OnceLock::new(),
         })
+    }
+
+    /// Returns the caller's raft id, if both nodes are members of one cluster.
+    fn as_member(&self, caller: &Caller) -> Option<(&MemberContext<W>, u64)> {
+        let (context, from) = (self.context.get()?, self.peers.member(caller.key)?);
+        let same = caller.hello.cluster == Some(context.identity.cluster);
+        (same && caller.hello.raft_id == Some(from) && !context.is_misaddressed(caller))
+            .then_some((&**context, from))
     }
 
     fn handle_bootstrap(&self, caller: &Caller, bytes: &[u8]) {
@@ -172,10 +182,10 @@ impl<W: World> RpcHandler for PeerRpc<W> {
             return response.unwrap_or(Response::No(Rejection::NotReady));
         };
         if let Request::Admit { request, cluster } = message {
-            if cluster.is_some_and(|meant| meant != context.identity.cluster) {
-                return Response::No(Rejection::Because(ELSEWHERE.to_owned()));
-            }
-            return context.admit(&self.peers, caller, request).await;
+            return context.admit(&self.peers, caller, request, cluster, false).await;
+        }
+        if let Request::AdmitInMemory { request, cluster } = message {
+            return context.admit(&self.peers, caller, request, cluster, true).await;
         }
         if let Request::Invite { address, discard } = message {
             return context.invited(&self.peers, caller, address, discard == Some(true)).await;
@@ -219,6 +229,7 @@ impl<W: World> RpcHandler for PeerRpc<W> {
             | Request::ReadIndex
             | Request::MayJoin
             | Request::Admit { .. }
+            | Request::AdmitInMemory { .. }
             | Request::Merge { .. }
             | Request::Invite { .. } => context
                 .consensus
@@ -226,6 +237,7 @@ impl<W: World> RpcHandler for PeerRpc<W> {
                 .await
                 .unwrap_or(Response::No(Rejection::NotReady)),
             Request::Cookie(step) => self.peers.take_cookie_step(caller, step).await,
+            Request::HistoryLeft { epoch } => hand_over::answer(&context.history, epoch).await,
             Request::Lags => context.own_lags(),
             Request::Member(call) => context.answer_member(&self.peers, caller, call).await,
             Request::LogSummary => context.log_summary(&self.peers, caller).await,
@@ -236,11 +248,13 @@ impl<W: World> RpcHandler for PeerRpc<W> {
         match notification {
             Notification::Bootstrap(bytes) => self.handle_bootstrap(caller, &bytes),
             Notification::Node(bytes) => {
-                let Some(context) = self.context.get() else { return };
-                let Some(from) = self.peers.member(caller.key) else { return };
-                let same = caller.hello.cluster == Some(context.identity.cluster);
-                if same && caller.hello.raft_id == Some(from) && !context.is_misaddressed(caller) {
+                if let Some((context, from)) = self.as_member(caller) {
                     context.handle_notification(from, bytes);
+                }
+            }
+            Notification::History(bytes) => {
+                if let Some((context, from)) = self.as_member(caller) {
+                    context.history.handle_message(from, bytes);
                 }
             }
             Notification::Addresses(entries) => self.peers.handle_addresses(&caller.hello, entries),
@@ -335,8 +349,19 @@ impl<W: World> MemberContext<W> {
         response.await.ok()
     }
 
-    async fn admit(&self, peers: &Peers<W>, caller: &Caller, request: [u8; 16]) -> Response {
+    async fn admit(
+        &self,
+        peers: &Peers<W>,
+        caller: &Caller,
+        request: [u8; 16],
+        meant: Option<store::Id>,
+        is_in_memory: bool,
+    ) -> Response {
         let because = |why: &str| Response::No(Rejection::Because(why.to_owned()));
+        let origin = peers.hello().origin.filter(|_| is_in_memory);
+        if ![None, Some(self.identity.cluster), origin].contains(&meant) {
+            return because(ELSEWHERE);
+        }
         if caller.hello.cluster.is_some() {
             // A member of this cluster might have lost part of its Raft log. A member with an
             // incomplete log asks to rejoin the cluster as a new member. The node then gets a new
@@ -359,14 +384,13 @@ impl<W: World> MemberContext<W> {
             name: caller.hello.name.clone(),
             address: caller.hello.address.clone(),
         };
-        let wanted = identity.clone();
+        let joiner = Joiner { identity, feature_level: caller.hello.feature_level, is_in_memory };
         let alive = [peers.responsive(), vec![self.identity.raft_id]].concat();
-        let Some(replaces) = self.with_state(move |state| replaced(state, &wanted, &alive)).await
-        else {
-            return Response::No(Rejection::NotReady);
+        let command = match self.with_state(move |state| joiner.command(state, &alive)).await {
+            Some(Ok(command)) => command,
+            Some(Err(why)) => return because(&why),
+            None => return Response::No(Rejection::NotReady),
         };
-        let feature_level = caller.hello.feature_level;
-        let command = Command::AdmitMember { identity, feature_level, replaces };
         let id = match self.commit(RequestId(request), command).await {
             Some(Reply::Admitted(id)) => id,
             Some(Reply::Refused(refusal)) => {
@@ -475,7 +499,7 @@ impl<W: World> MemberContext<W> {
             }
             // A silent member of the same name is replaced, so it leaves room.
             let others = state.live_members().filter(|(_, member)| member.identity.name != name);
-            if others.count() >= MEMBERS_MAX {
+            if others.filter(|(_, member)| member.has_voter_place()).count() >= MEMBERS_MAX {
                 return Some(format!("a cluster has {MEMBERS_MAX} members at most"));
             }
             let needed = state.feature_level();
@@ -533,26 +557,4 @@ pub(crate) fn contacts(state: &State) -> Vec<Contact> {
         boot: member.boot,
     };
     state.live_members().map(contact).collect()
-}
-
-/// Returns the existing member that a newly admitted node replaces, if any. A member asks to join
-/// again only if it has lost its Raft log. A joining node therefore replaces the existing member
-/// that has the same identity key. A new node with a different key replaces an existing member if
-/// that member has the same name and is unreachable.
-fn replaced(state: &State, identity: &NodeIdentity, alive: &[u64]) -> Option<NodeId> {
-    let mut candidates = state.live_members().filter(|(id, member)| {
-        let same_key = member.identity.key == identity.key;
-        let same_name = member.identity.name == identity.name && !alive.contains(&id.0);
-        let on_its_way = matches!(member.status, MemberStatus::Joining | MemberStatus::Leaving);
-        (same_key || same_name) && !on_its_way
-    });
-    candidates.next().map(|(id, _)| id)
-}
-
-/// Returns whether a raft id has already been used, and is therefore unavailable to a joining node.
-/// A raft id cannot be assigned again after a node has booted with it, or after its member has been
-/// removed.
-fn is_taken(state: &State, id: NodeId) -> bool {
-    let begun = |member: &Member| member.status != MemberStatus::Joining || member.boot > 0;
-    state.member(id).is_some_and(begun)
 }

@@ -242,6 +242,18 @@ pub(crate) enum Request {
         #[n(1)]
         cluster: Option<Id>,
     },
+    /// Like `Admit`, from a node whose storage is in memory. An older version would skip a further
+    /// field of `Admit`, and give the node a vote.
+    #[n(90)]
+    AdmitInMemory {
+        /// As in `Admit`.
+        #[n(0)]
+        #[cbor(with = "minicbor::bytes")]
+        request: [u8; 16],
+        /// As in `Admit`. A cluster that was restored or recovered from this one admits, too.
+        #[n(1)]
+        cluster: Option<Id>,
+    },
     /// Asks for as many event records as fit into one response.
     #[n(11)]
     Events {
@@ -288,6 +300,14 @@ pub(crate) enum Request {
     /// Asks another member about itself, or tells it to drain. Only an operator's call sends this.
     #[n(17)]
     Member(#[n(0)] MemberCall),
+    /// Asks a member that leaves how many transfers of its history are outstanding. The response
+    /// is a [`Response::Index`] with their number.
+    #[n(18)]
+    HistoryLeft {
+        /// The epoch of the layout that the member must have.
+        #[n(0)]
+        epoch: u64,
+    },
     /// Asks another member to perform one step of rotating the cluster cookie.
     #[n(60)]
     Cookie(#[n(0)] cluster::cookie_rotation::Step),
@@ -465,6 +485,13 @@ pub(crate) enum Notification {
     /// if the sender belongs to another cluster.
     #[n(2)]
     Addresses(#[n(0)] Vec<AddressEntry>),
+    /// A message of the history's store, for [`eventual::EventualStore::handle_message`].
+    #[n(3)]
+    History(
+        #[n(0)]
+        #[cbor(with = "minicbor::bytes")]
+        Vec<u8>,
+    ),
 }
 
 /// A message on the encrypted channel between two nodes.
