@@ -115,7 +115,9 @@ impl MqttAccount {
         }
         let of_scope = match self.scope {
             MqttScope::All => covered("#").max(covered("$SYS/#")),
-            MqttScope::Tenant(_) => covered("application/+/#"),
+            MqttScope::Tenant(id) => {
+                covered("application/+/#").max(covered(&format!("$SYS/alerts/{id}/#")))
+            }
             MqttScope::Application(id) => covered(&format!("application/{id}/#")),
             MqttScope::Nothing => Coverage::Nothing,
         };
@@ -187,7 +189,9 @@ impl State {
             MqttScope::All => true,
             MqttScope::Nothing => false,
             MqttScope::Tenant(tenant) => {
+                let is_own_alert = |rest: &str| rest.starts_with(&format!("{tenant}/"));
                 application().and_then(|id| self.tenant_of(id)) == Some(tenant)
+                    || topic.strip_prefix("$SYS/alerts/").is_some_and(is_own_alert)
             }
             MqttScope::Application(id) => application() == Some(id),
         }

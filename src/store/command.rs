@@ -3,11 +3,9 @@
 //! submitting a command, the proposing node generates any random values and encrypts any keys.
 
 use clock::WallTime;
+use eventual::{CopyKind, TableId};
 use lorawan::{DevEui, GatewayEui};
-use mac::{
-    AcceptJoin, AcceptUplink, DeviceSession, NodeId, PlanDownlink, Reception, RecordTxAck,
-    RequestId, Sealed,
-};
+use mac::{AcceptJoin, AcceptUplink, DeviceSession, NodeId, PlanDownlink, RecordTxAck, Sealed};
 use minicbor::{Decode, Encode};
 
 use crate::model::{
@@ -15,41 +13,13 @@ use crate::model::{
     Tenant, TenantUser, User,
 };
 use crate::{
-    ClusterSettings, Feature, Id, ImportedDevice, MemberStatus, MqttMessage, MqttSubscription,
-    MqttWill, NodeIdentity, Qos2Ack, Qos2Publish, Stamp, Update,
+    ClusterSettings, Id, ImportedDevice, LayoutUpdate, MemberStatus, MqttMessage, MqttSubscription,
+    MqttWill, NodeIdentity, Put, Qos2Ack, Qos2Publish, Stamp, Update,
 };
-
-/// One Raft log entry, which holds a batch of proposals that the leader appended together.
-#[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub struct Entry {
-    /// The leader's wall-clock time when it appended the entry. Applying the entry moves the
-    /// cluster's replicated wall clock forward to this timestamp. An earlier timestamp leaves the
-    /// clock unchanged.
-    #[n(0)]
-    pub wall: WallTime,
-    /// The time since the previous Raft log entry, in microseconds. The leader measures this time
-    /// with its monotonic clock. The state machine caps this value at a fixed maximum.
-    #[n(1)]
-    pub elapsed_micros: u64,
-    /// The proposals, in the order in which they are applied.
-    #[n(2)]
-    pub proposals: Vec<Proposal>,
-}
-
-/// One command, with the request identifier that all its retries share.
-#[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub struct Proposal {
-    /// The request identifier, which all retries of the command share.
-    #[n(0)]
-    pub request: RequestId,
-    /// The command to apply.
-    #[n(1)]
-    pub command: Command,
-}
 
 /// A change to the replicated state, proposed by a node and committed through the Raft log. The
 /// CBOR variant numbers of removed commands are never reused. `Command::properties` names the
-/// [`Feature`] that each command needs.
+/// [`crate::Feature`] that each command needs.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Command {
     /// Create the cluster. This command is in the first entry of the log.
@@ -374,6 +344,29 @@ pub enum Command {
         #[n(2)]
         replaces: Option<NodeId>,
     },
+    /// Like `AdmitMember`, for a node whose storage is in memory. It never gets a vote.
+    #[n(90)]
+    AdmitRamMember {
+        /// Key, name and address of the joining node.
+        #[n(0)]
+        identity: NodeIdentity,
+        /// The highest feature level that the node's version of Tern supports.
+        #[n(1)]
+        feature_level: u32,
+        /// The latest member with the node's key, or a silent one with its name.
+        #[n(2)]
+        replaces: Option<NodeId>,
+    },
+    /// Tell a member to return with its storage on disk, or in memory.
+    #[n(91)]
+    SetSchemaCopy {
+        /// The member.
+        #[n(0)]
+        node: NodeId,
+        /// Whether it shall keep the log on its disk, and vote.
+        #[n(1)]
+        on_disk: bool,
+    },
     /// Change the status of a member.
     #[n(39)]
     SetMemberStatus {
@@ -502,48 +495,29 @@ pub enum Command {
     /// command is rejected as a whole if one of them is no longer there.
     #[n(66)]
     DeleteDeviceBatch(#[n(0)] Vec<(DevEui, Id)>),
-}
-
-impl Command {
-    /// Clears the fields that members running an older version of Tern do not understand. A member
-    /// that runs an older version would shut down if it found an unknown field in a log entry.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no later fields")]
-    pub fn keep_to_level(&mut self, level: u32) {
-        let lacks = |feature: Feature| !feature.is_in(level);
-        let strip = |receptions: &mut [Reception]| {
-            if lacks(Feature::ExtendedMetadata) {
-                receptions.iter_mut().for_each(|reception| reception.missing = None);
-            }
-        };
-        match self {
-            Self::AcceptUplink(uplink) => {
-                uplink.late &= !lacks(Feature::LateUplinks);
-                uplink.f_cnt_reset &= !lacks(Feature::FCntResetDetection);
-                strip(&mut uplink.receptions);
-            }
-            Self::AcceptJoin(join) => strip(&mut join.receptions),
-            Self::RecordTxAck(record) if lacks(Feature::ItemOutcomes) => record.requeue_for = None,
-            Self::SetWill { will, .. } if lacks(Feature::WillKeepAlive) => will.keep_alive_s = None,
-            Self::CloseClientSession { expiry_s, .. } if lacks(Feature::SessionLimits) => {
-                *expiry_s = None;
-            }
-            Self::PutDeviceProfile(put) if lacks(Feature::ExtendedMetadata) => {
-                put.value.unused = None;
-            }
-            _ => {}
-        }
-    }
-}
-
-/// A request to create or update an object, such as a device or a tenant.
-#[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub struct Put<T> {
-    /// `Some(true)` only updates an existing object, and `Some(false)` only creates a new object.
-    /// `None` means upsert: the object is updated if it exists, and created otherwise.
-    #[n(0)]
-    pub must_exist: Option<bool>,
-    /// The complete new value of the object. The state machine ignores the `created_at` and
-    /// `updated_at` fields of this value, and sets both timestamps itself.
-    #[n(1)]
-    pub value: T,
+    /// Raise and end alerts.
+    #[n(80)]
+    RecordAlerts(#[n(0)] Vec<crate::alerts::AlertStep>),
+    /// Record how far a channel has sent the changes of alerts.
+    #[n(81)]
+    RecordAlertDelivery(#[n(0)] crate::alerts::AlertChannel, #[n(1)] crate::alerts::AlertDelivery),
+    /// Set on how many members each row of the history lies.
+    #[n(72)]
+    SetReplicationFactor(#[n(0)] u8),
+    /// Set a member's kind of copy of some tables of the history: of all of them, or of none.
+    #[n(73)]
+    SetCopy {
+        /// The member.
+        #[n(0)]
+        node: NodeId,
+        /// The tables.
+        #[n(1)]
+        tables: Vec<TableId>,
+        /// The new kind of copy.
+        #[n(2)]
+        kind: CopyKind,
+    },
+    /// Change the layout of the history on a node's own initiative.
+    #[n(74)]
+    UpdateLayout(#[n(0)] LayoutUpdate),
 }

@@ -75,6 +75,23 @@ pub struct EventRecord {
     /// The kind of the event, with its data.
     #[n(4)]
     pub event: Event,
+    /// `None` in `ack` and `txack` events, and in those from before [`crate::Feature::History`].
+    #[n(5)]
+    pub history: Option<EventHistory>,
+}
+
+/// What the history needs beside an event, so that reading it again gives the same rows.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EventHistory {
+    /// The serial number of the device's registration.
+    #[n(0)]
+    pub serial: u32,
+    /// How many frame counters were skipped before this uplink; -1 if it is one that was skipped.
+    #[n(1)]
+    pub lost: i32,
+    /// The serial number of each reception's gateway; `None` if it is not registered.
+    #[n(2)]
+    pub gateways: Vec<Option<u32>>,
 }
 
 impl EventRecord {

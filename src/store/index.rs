@@ -30,6 +30,8 @@ pub(crate) struct Index {
     pub(crate) devices_of: OrdSet<(Id, DevEui)>,
     /// The application of each device. The map key consists of the device's name and DevEUI.
     pub(crate) device_names: OrdMap<(Arc<str>, DevEui), Id>,
+    /// The application of each device. Unlike the devices themselves, frames do not change it.
+    pub(crate) application_of: OrdMap<DevEui, Id>,
     /// Number of devices in each application.
     pub(crate) device_counts: OrdMap<Id, u32>,
     /// Number of devices with each profile.
@@ -122,10 +124,12 @@ impl Index {
         }
         if let Some(before) = before {
             self.device_names.remove(&(before.name.as_str().into(), before.dev_eui));
+            self.application_of.remove(&before.dev_eui);
         }
         if let Some(after) = after {
             let key = (after.name.as_str().into(), after.dev_eui);
             self.device_names.insert(key, after.application_id);
+            self.application_of.insert(after.dev_eui, after.application_id);
         }
     }
 
@@ -190,6 +194,7 @@ impl Index {
             addresses: OrdSet::new(),
             devices_of: OrdSet::new(),
             device_names: OrdMap::new(),
+            application_of: OrdMap::new(),
             device_counts: OrdMap::new(),
             profile_uses: OrdMap::new(),
             gateways_of: OrdSet::new(),

@@ -97,6 +97,9 @@ impl Core {
             copied_at: _,
             dissolved_into: _,
             event_merges: _,
+            // A layout of no rows is no loss, and a device that has rows has also left events.
+            history: _,
+            last_serial: _,
         } = self;
         let is_restored = cluster.as_ref().is_some_and(|cluster| cluster.parent.is_some());
         [(settings.is_some(), "cluster settings"), (is_restored, "restored or recovered data")]

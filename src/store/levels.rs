@@ -112,6 +112,12 @@ features! {
         ConditionalUpdates: "refusing the second of two changes that are made at the same moment",
         /// The commands `MoveDevices` and `DeleteDeviceBatch`.
         DeviceBatches: "moving and deleting a selection of devices",
+        /// The commands `AdmitRamMember` and `SetSchemaCopy`.
+        RamMembers: "members that keep their schema in RAM and have no vote",
+        /// The commands `RecordAlerts` and `RecordAlertDelivery`.
+        Alerts: "alerts about gateways, devices and members",
+        /// The layout of the history, serial numbers, and [`crate::EventHistory`].
+        History: "the history of frames, graphs, notes and `tern db`",
     }
 }
 

@@ -25,17 +25,22 @@
 //! derived from the state and are never sent to other nodes.
 
 mod acl;
+pub mod alerts;
 mod apply;
 mod cbor_arc;
 mod client;
 mod client_session;
 mod codec;
 mod command;
+mod entry;
 mod event;
 mod event_log;
+mod history_layout;
+mod history_registry;
 mod id;
 mod index;
 mod inventory;
+mod keep_to_level;
 pub mod levels;
 pub mod limits;
 mod member;
@@ -51,6 +56,7 @@ mod read;
 mod replies;
 mod reply;
 mod retained;
+mod schema;
 mod shares;
 mod snapshot;
 mod state;
@@ -71,8 +77,13 @@ pub use client_session::{
 pub use codec::{
     CodecError, decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
 };
-pub use command::{Command, Entry, Proposal, Put};
-pub use event::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent};
+pub use command::Command;
+pub use entry::{Entry, Proposal, Put};
+pub use event::{
+    DeviceInfo, Event, EventHistory, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent,
+};
+pub use history_layout::LayoutUpdate;
+pub use history_registry::HistoryRegistry;
 pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
 pub use inventory::Inventory;
@@ -87,6 +98,7 @@ pub use qos2::{Qos2Ack, Qos2Publish, Qos2State};
 pub use read::{OwnerFilter, Page};
 pub use reply::{Refusal, Reply};
 pub use retained::{RetainedDiff, RetainedScan, ScanStep};
+pub use schema::{RAM_MEMBERS_MAX, SchemaCopy};
 pub use shares::{ShareGroup, ShareStrategy};
 pub use snapshot::{CHUNK_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
 pub use state::{Cluster, Parent, State};

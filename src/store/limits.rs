@@ -29,7 +29,7 @@ pub const ELAPSED_MICROS_MAX_LEVEL_2: u64 = 60_000_000;
 /// does not cover commands that handle a device's uplink, join-request or downlink. Each device has
 /// its own bounded cache for the replies to commands that concern its radio frames.
 pub const REPLIES_MAX: usize = 16_384;
-/// Maximum number of members in a cluster, not counting removed members.
+/// Maximum number of members that can vote, not counting removed members.
 pub const MEMBERS_MAX: usize = 9;
 /// Maximum number of tombstones kept for removed members. If there are too many tombstones, the
 /// oldest ones are deleted.

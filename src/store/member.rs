@@ -105,6 +105,9 @@ pub struct Member {
     /// status is `Cleaned` (unreachable for too long) or `Revoked` (removed).
     #[n(7)]
     pub cleaned_at: Option<u64>,
+    /// Where the member keeps the log; `None` for its disk. Needs [`crate::Feature::RamMembers`].
+    #[n(8)]
+    pub schema: Option<crate::SchemaCopy>,
 }
 
 impl Member {

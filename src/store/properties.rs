@@ -28,6 +28,7 @@ pub(crate) struct Properties<'a> {
 }
 
 impl Command {
+    #[expect(clippy::too_many_lines, reason = "a table with one entry for each command")]
     pub(crate) fn properties(&self) -> Properties<'_> {
         use Class::{Boot, Frame, Maintenance, Write};
         use Feature as F;
@@ -41,12 +42,22 @@ impl Command {
             Self::Bootstrap { .. } | Self::RaiseFeatureLevel(_) => (Write, None, Single),
             Self::Boot { .. } => (Boot, None, Single),
             Self::AdmitMember { .. } => (Maintenance, None, Single),
+            Self::AdmitRamMember { .. } | Self::SetSchemaCopy { .. } => {
+                (Maintenance, Some(F::RamMembers), Single)
+            }
             Self::SetMemberStatus { status, .. } => (status.class(), None, Single),
             Self::SetTimeBack(_) => (Write, Some(F::ClockJumps), Single),
             Self::SkipFCnts(_) => (Maintenance, Some(F::SkipFCnts), Single),
             Self::Settled { .. } => (Write, Some(F::LateUplinks), Single),
             Self::SetClusterSettings(_) => (Write, Some(F::ClusterSettings), Single),
+            Self::RecordAlerts(_) | Self::RecordAlertDelivery(..) => {
+                (Write, Some(F::Alerts), Single)
+            }
             Self::Dissolve { .. } => (Write, Some(F::Dissolve), Single),
+            Self::SetReplicationFactor(_) | Self::SetCopy { .. } => {
+                (Maintenance, Some(F::History), Single)
+            }
+            Self::UpdateLayout(_) => (Write, Some(F::History), Single),
             Self::MergeDevices(_) | Self::MergeEvents { .. } => (Write, Some(F::Merge), Single),
 
             Self::PutTenant(_)

@@ -10,8 +10,11 @@ use lorawan::{DevAddr, DevEui, GatewayEui, JoinNonce};
 use mac::{NodeId, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
+use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
 use crate::client_session::{ClientSession, Retained, StoredMessage};
 use crate::event_log::EventLog;
+use crate::history_layout::HistoryLayout;
+use crate::history_registry::Registered;
 use crate::index::Index;
 use crate::member::{ClusterSettings, Member, NodeIdentity};
 use crate::model::{
@@ -113,6 +116,12 @@ pub(crate) struct Core {
     /// See [`State::event_merges`].
     #[n(13)]
     pub(crate) event_merges: Option<u64>,
+    /// See [`State::history_layout`].
+    #[n(14)]
+    pub(crate) history: Option<HistoryLayout>,
+    /// The highest serial number that was given out; `None` before the first.
+    #[n(15)]
+    pub(crate) last_serial: Option<u32>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later
@@ -153,11 +162,16 @@ pub struct State {
     pub(crate) device_profiles: OrdMap<Id, Arc<DeviceProfile>>,
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
+    /// The serial numbers of devices and gateways, as far as they are not 0.
+    pub(crate) serials: OrdMap<Registered, u32>,
     pub(crate) retired: OrdMap<(DevEui, DevAddr), RetiredFCnts>,
     pub(crate) client_sessions: OrdMap<String, Arc<ClientSession>>,
     pub(crate) messages: OrdMap<u64, Arc<StoredMessage>>,
     pub(crate) retained: OrdMap<String, Arc<Retained>>,
     pub(crate) wills: OrdMap<String, Arc<MqttWill>>,
+    pub(crate) open_alerts: OrdMap<AlertKey, Arc<Alert>>,
+    pub(crate) alert_changes: OrdMap<u64, Arc<AlertChange>>,
+    pub(crate) alert_deliveries: OrdMap<AlertChannel, AlertDelivery>,
     /// Replies that are cached for retried requests, oldest first.
     pub(crate) replies: OrdMap<u64, (RequestId, Arc<Reply>)>,
     pub(crate) events: EventLog,
@@ -179,6 +193,7 @@ tables! {
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;
     tenant_users: 3, Pairs, Counted("tenant user"), Keep;
     logouts: 17, Pairs, Nothing, Keep;
+    serials: 18, Pairs, Nothing, Keep;
     api_keys: 5, Values(|one: &ApiKey| one.id), Counted("API key"), Keep;
     mqtt_accounts: 6, Values(|one: &MqttAccount| one.name.clone()), Counted("MQTT account"), Keep;
     client_sessions: 11, Sessions, Counted("MQTT session"), Adjust;
@@ -187,6 +202,10 @@ tables! {
         Counted("retained message"), Keep;
     wills: 16, Values(|one: &MqttWill| one.message.publisher.clone()), Counted("will"), Clear;
     retired: 15, Pairs, Uncounted("frame counters of ended sessions"), Adjust;
+    // A restored cluster has other members, and finds its own problems.
+    open_alerts: 30, Values(|one: &Alert| one.key), Nothing, Clear;
+    alert_changes: 31, SharedPairs, Nothing, Clear;
+    alert_deliveries: 32, Pairs, Nothing, Clear;
     // A restored cluster never receives retries of the old cluster's requests.
     replies: 14, Replies, Nothing, Clear;
 }

@@ -30,8 +30,16 @@ pub(crate) enum Restore {
 
 /// One map of the state.
 pub(crate) struct Table {
+    pub(crate) name: &'static str,
     pub(crate) len: usize,
     pub(crate) holds: Contents,
+}
+
+impl State {
+    /// Returns the name of each map and the number of its records, for operators.
+    pub fn table_sizes(&self) -> impl Iterator<Item = (&'static str, usize)> {
+        self.tables().map(|table| (table.name, table.len))
+    }
 }
 
 /// Takes one line for each map of [`State`]: `field: section, format, holds, restore;`. The code
@@ -42,7 +50,12 @@ macro_rules! tables {
         impl $crate::State {
             pub(crate) fn tables(&self) -> impl Iterator<Item = $crate::table::Table> {
                 let Self { core: _, events: _, index: _, $($field),* } = self;
-                [$($crate::table::Table { len: $field.len(), holds: $holds }),*].into_iter()
+                [$($crate::table::Table {
+                    name: stringify!($field),
+                    len: $field.len(),
+                    holds: $holds,
+                }),*]
+                .into_iter()
             }
 
             /// Empties the tables that a restore does not keep. The indexes must be rebuilt.

@@ -41,7 +41,7 @@ impl State {
             self.remove_device_profile(profile);
         }
         for gateway in self.gateways_of(id).map(|one| one.gateway_id).collect::<Vec<_>>() {
-            self.remove_gateway(gateway);
+            self.remove_gateway(gateway, applied);
         }
         for user in self.users_of(id).map(|(user, _)| user).collect::<Vec<_>>() {
             self.tenant_users.remove(&(id, user));

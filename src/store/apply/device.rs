@@ -8,6 +8,7 @@ use mac::{DeviceSession, Sealed, SessionEpoch, transition};
 
 use super::event_writer::EventWriter;
 use super::{Applied, ApplyResult, Change, check_put};
+use crate::history_registry::Registered;
 use crate::index::IndexedFields;
 use crate::limits::RETIRED_MAX;
 use crate::model::{Device, DeviceKeys, ItemState, QueueItem};
@@ -64,6 +65,7 @@ impl State {
             }
             None => {
                 self.check_device_limit(tenant, 0)?;
+                self.draw_serial(Registered::Device(dev_eui));
                 let floor = self.core.join_nonce_floor.max(FIRST_JOIN_NONCE);
                 let mut born = blank(value, self.core.epoch_floor);
                 born.created_at = now;
@@ -327,6 +329,7 @@ impl State {
         let Some(device) = self.devices.remove(&dev_eui) else { return };
         self.index.device_changed(dev_eui, Some(IndexedFields::of(&device)), None);
         self.index.device_named(Some(&device), None);
+        self.retire_serial(Registered::Device(dev_eui), applied);
         self.core.epoch_floor = self.core.epoch_floor.max(device.last_epoch);
         if let Some(keys) = &device.keys {
             let next = keys.next_join_nonce;

@@ -31,6 +31,17 @@ impl<'a> EventWriter<'a> {
     /// * `source`: identifies the cause of the event. The event's unique ID is derived from
     ///   `source`, the DevEUI and the kind of event.
     pub(super) fn write(&mut self, source: &EventSource, time: WallTime, event: Event) {
+        self.write_with_loss(source, time, event, 0);
+    }
+
+    /// Like [`Self::write`], for an uplink. See [`crate::EventHistory::lost`].
+    pub(super) fn write_with_loss(
+        &mut self,
+        source: &EventSource,
+        time: WallTime,
+        event: Event,
+        lost: i32,
+    ) {
         let kind = match &event {
             Event::Up(_) => EventKind::Up,
             Event::Join { .. } => EventKind::Join,
@@ -42,7 +53,9 @@ impl<'a> EventWriter<'a> {
         let cluster = self.state.core.cluster.as_ref().map_or([0; 16], |cluster| cluster.id.0);
         let id = Id(event_id(cluster, self.device.dev_eui, kind, source));
         let device = Arc::clone(&self.device);
-        let record = EventRecord { sequence: self.state.events.next, id, time, device, event };
+        let history = self.state.event_history(device.dev_eui, &event, lost);
+        let sequence = self.state.events.next;
+        let record = EventRecord { sequence, id, time, device, event, history };
         let now = self.state.clocks();
         self.state.events.append(&codec::encode_event_record(&record), now);
         self.state.queue_event(&record, self.applied);

@@ -35,6 +35,8 @@ impl State {
     /// function keeps using the absent member's last report for a week.
     fn settled(&self) -> u64 {
         let counts = |member: &Member| match member.cleaned_at {
+            // Its successor has taken over its report.
+            Some(_) if member.is_in_memory() && !member.is_live() => false,
             Some(at) => self.core.ticks.saturating_sub(at) <= CLEANED_GRACE_MICROS,
             None => member.is_live(),
         };
@@ -117,5 +119,6 @@ pub(super) fn accept_behind(
         return Some((UplinkReply::FCntTooLow { last }, None));
     }
     let reply = UplinkReply::Accepted { session_epoch, range: None };
-    Some((reply, Some(Accepted::event_only(session_epoch, dev_addr))))
+    let lost = -i32::from(f_cnt < last);
+    Some((reply, Some(Accepted::event_only(session_epoch, dev_addr, lost))))
 }

@@ -12,8 +12,10 @@
 use mac::NodeId;
 
 use super::{Applied, ApplyResult, Change};
-use crate::limits::{MEMBERS_MAX, REVOKED_MAX};
-use crate::{ClusterSettings, Feature, Member, MemberStatus, NodeIdentity, Refusal, Reply, State};
+use crate::limits::REVOKED_MAX;
+use crate::{
+    ClusterSettings, Feature, Member, MemberStatus, NodeIdentity, Refusal, Reply, SchemaCopy, State,
+};
 
 /// The offset for the Raft IDs of new members. A member that is admitted by log entry `n` is
 /// assigned the ID `ADMITTED_ABOVE + n`.
@@ -25,6 +27,7 @@ impl State {
         identity: &NodeIdentity,
         feature_level: u32,
         replaces: Option<NodeId>,
+        schema: Option<SchemaCopy>,
         applied: &mut Applied,
     ) -> ApplyResult {
         self.need_cluster()?;
@@ -35,9 +38,8 @@ impl State {
             )));
         }
         let gone = replaces.filter(|id| self.members.get(id).is_some_and(Member::is_live));
-        if self.live_members().count() >= MEMBERS_MAX + usize::from(gone.is_some()) {
-            let text = format!("a cluster has {MEMBERS_MAX} members at most");
-            return Err(Refusal::LimitReached(text));
+        if schema.is_none() {
+            self.check_voter_room(gone)?;
         }
         let taken = self.live_members().find(|(id, member)| {
             member.identity.name == identity.name
@@ -57,13 +59,15 @@ impl State {
         if self.members.contains_key(&id) {
             return Err(Refusal::InUse("another node is being admitted: try again".into()));
         }
-        // Cancel any earlier, unfinished admission of the same node.
+        // Cancel any earlier, unfinished admission of the same node. A replaced member goes at
+        // once, too, if it has no vote to hand over.
         let unfinished: Vec<NodeId> = self
             .live_members()
-            .filter(|(id, member)| {
-                member.identity.key == identity.key
-                    && member.status == MemberStatus::Joining
-                    && Some(*id) != gone
+            .filter(|(id, member)| match Some(*id) == gone {
+                true => schema.or(member.schema).is_some(),
+                false => {
+                    member.identity.key == identity.key && member.status == MemberStatus::Joining
+                }
             })
             .map(|(id, _)| id)
             .collect();
@@ -85,6 +89,7 @@ impl State {
             replaces: gone,
             settled,
             cleaned_at: None,
+            schema,
         };
         self.members.insert(id, member);
         applied.changes.push(Change::Member(id));
@@ -110,6 +115,9 @@ impl State {
         let out = matches!(status, MemberStatus::Leaving | MemberStatus::Revoked);
         if out && self.live_members().count() == 1 {
             return Err(Refusal::InUse("the last node cannot leave".into()));
+        }
+        if status == MemberStatus::Leaving {
+            self.check_voter_stays(node)?;
         }
         let was_given_up = member.status == MemberStatus::Cleaned;
         if status == MemberStatus::Revoked {
@@ -147,7 +155,9 @@ impl State {
 
     fn trim_tombstones(&mut self) {
         let revoked = self.members().filter(|(_, member)| !member.is_live());
-        let revoked: Vec<NodeId> = revoked.map(|(id, _)| id).collect();
+        let mut revoked: Vec<NodeId> = revoked.map(|(id, _)| id).collect();
+        // A member in memory leaves a tombstone at each start, and cannot return with old data.
+        revoked.sort_by_key(|id| !self.is_in_memory(*id));
         let excess = revoked.len().saturating_sub(REVOKED_MAX);
         for id in revoked.into_iter().take(excess) {
             self.members.remove(&id);

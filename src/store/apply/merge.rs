@@ -160,6 +160,8 @@ impl State {
             if let Some(device) = self.device(dev_eui) {
                 record.device = Arc::new(self.device_info(device));
             }
+            // The other cluster's serial numbers mean nothing here.
+            record.history = self.event_history(dev_eui, &record.event, 0);
             if let Event::Up(up) = &mut record.event {
                 up.late = true;
                 self.change_device(dev_eui, |device| device.mark_accepted(up, horizon));

@@ -25,6 +25,7 @@ mod dissolve;
 mod downlink;
 mod dropped_items;
 mod event_writer;
+mod history;
 mod import;
 mod join;
 mod late_uplink;
@@ -35,6 +36,7 @@ mod network;
 mod qos2;
 mod queue;
 mod renew;
+mod schema;
 mod shares;
 mod time;
 mod update;
@@ -76,6 +78,8 @@ pub struct Applied {
     pub retained: Vec<(RequestId, Arc<MqttMessage>)>,
     /// The MQTT data that this log entry dropped.
     pub dropped: Vec<Dropped>,
+    /// The devices and gateways that this log entry deleted. Their history must be deleted, too.
+    pub deleted: Vec<::history::Owner>,
 }
 
 /// MQTT data that the replicated state has dropped without being asked to.
@@ -216,6 +220,7 @@ impl State {
             let reply = self.apply_proposal(proposal, &mut applied);
             applied.replies.push((proposal.request, reply));
         }
+        self.follow_members_in_history(&applied);
         applied.drop_below = self.events.trim(self.clocks());
         if sabotage::planted(Bug::HashOrder) {
             sabotage::as_hashed(&mut applied.changes);
@@ -271,8 +276,12 @@ impl State {
                 self.boot(*node, *boot, *feature_level, identity.as_ref(), applied)
             }
             C::AdmitMember { identity, feature_level, replaces } => {
-                self.admit_member(identity, *feature_level, *replaces, applied)
+                self.admit_member(identity, *feature_level, *replaces, None, applied)
             }
+            C::AdmitRamMember { identity, feature_level, replaces } => {
+                self.admit_ram_member(identity, *feature_level, *replaces, applied)
+            }
+            C::SetSchemaCopy { node, on_disk } => self.set_schema_copy(*node, *on_disk, applied),
             C::SetMemberStatus { node, status } => self.set_member_status(*node, *status, applied),
             C::RaiseFeatureLevel(level) => self.raise_feature_level(*level),
             C::AcceptUplink(uplink) => Ok(self.accept_uplink(request, uplink, applied)),
@@ -297,7 +306,7 @@ impl State {
             C::PutDeviceProfile(put) => self.put_device_profile(put),
             C::DeleteDeviceProfile(id) => self.delete_device_profile(*id),
             C::PutGateway(put) => self.put_gateway(put),
-            C::DeleteGateway(id) => self.delete_gateway(*id),
+            C::DeleteGateway(id) => self.delete_gateway(*id, applied),
             C::PutDevice(put) => self.put_device(put, applied),
             C::DeleteDevice(dev_eui) => self.delete_device(*dev_eui, applied),
             C::DeleteDevices { application_id, dev_euis } => {
@@ -343,11 +352,16 @@ impl State {
                 self.end_will(request, (client_id, *stamp), *publish, applied)
             }
             C::ImportDevices(devices) => self.import_devices(devices, applied),
+            C::RecordAlerts(steps) => self.record_alerts(steps),
+            C::RecordAlertDelivery(channel, to) => self.record_alert_delivery(*channel, to),
             C::SetTimeBack(to) => self.set_time_back(*to),
             C::SkipFCnts(copied_at) => self.skip_f_cnts(*copied_at),
             C::Settled { node, index } => self.settle(*node, *index),
             C::SetClusterSettings(settings) => self.set_cluster_settings(settings),
             C::Dissolve { into, members } => self.dissolve(into, *members),
+            C::SetReplicationFactor(factor) => self.set_replication_factor(*factor),
+            C::SetCopy { node, tables, kind } => self.set_copy(*node, tables, *kind),
+            C::UpdateLayout(update) => self.update_layout(*update),
             C::MergeDevices(devices) => self.merge_devices(devices, applied),
             C::MergeEvents { merges, events } => self.merge_events(*merges, events, applied),
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lorawan::GatewayEui;
 
 use super::{Applied, ApplyResult, check_put};
+use crate::history_registry::Registered;
 use crate::model::{Application, DeviceProfile, Gateway, MqttScope};
 use crate::{Id, Put, Refusal, Reply, State};
 
@@ -123,22 +124,26 @@ impl State {
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
         let updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
         let gateway = Gateway { created_at, updated_at, ..value.clone() };
+        if old.is_none() {
+            self.draw_serial(Registered::Gateway(id));
+        }
         self.index.gateway_added(&gateway);
         self.gateways.insert(id, Arc::new(gateway));
         Ok(Reply::Done)
     }
 
-    pub(super) fn delete_gateway(&mut self, id: GatewayEui) -> ApplyResult {
+    pub(super) fn delete_gateway(&mut self, id: GatewayEui, applied: &mut Applied) -> ApplyResult {
         if !self.gateways.contains_key(&id) {
             return Err(Refusal::NotFound(format!("gateway {id}")));
         }
-        self.remove_gateway(id);
+        self.remove_gateway(id, applied);
         Ok(Reply::Done)
     }
 
-    pub(super) fn remove_gateway(&mut self, id: GatewayEui) {
+    pub(super) fn remove_gateway(&mut self, id: GatewayEui, applied: &mut Applied) {
         if let Some(gateway) = self.gateways.remove(&id) {
             self.index.gateway_removed(&gateway);
+            self.retire_serial(Registered::Gateway(id), applied);
         }
     }
 

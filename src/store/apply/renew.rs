@@ -156,6 +156,7 @@ impl State {
         // `log_end + 1` is in fact the one that starts the new leader's term. The leader's first
         // entry admits no member, so no other member can be assigned the same ID.
         self.members = OrdMap::unit(NodeId(ADMITTED_ABOVE + log_end + 1), member);
+        self.renew_history(renewal.elapsed);
         self.events.forget_below(renewal.first_event);
         let mut applied = Applied::default();
         let connected: BTreeSet<NodeId> =

@@ -36,12 +36,18 @@ pub(super) struct Accepted {
     /// True if this uplink made the server stop reserving downlink frame counters in batches. The
     /// server now reserves them one at a time.
     became_single_f_cnt: bool,
+    /// See [`crate::EventHistory::lost`].
+    lost: i32,
 }
 
 impl Accepted {
     /// Creates the result for an uplink that was accepted out of order. An out-of-order uplink
     /// produces an event but changes no MAC state.
-    pub(super) const fn event_only(session_epoch: SessionEpoch, dev_addr: DevAddr) -> Self {
+    pub(super) const fn event_only(
+        session_epoch: SessionEpoch,
+        dev_addr: DevAddr,
+        lost: i32,
+    ) -> Self {
         Self {
             session_epoch,
             dev_addr,
@@ -50,6 +56,7 @@ impl Accepted {
             queue_changed: false,
             session_changed: false,
             became_single_f_cnt: false,
+            lost,
         }
     }
 }
@@ -160,7 +167,7 @@ impl State {
             late: uplink.late,
             locations,
         };
-        events.write(&source, time, Event::Up(Box::new(up)));
+        events.write_with_loss(&source, time, Event::Up(Box::new(up)), accepted.lost);
     }
 
     /// Returns the locations of the gateways that received an uplink. Returns `None` if none of
@@ -234,8 +241,8 @@ fn accept(
     let slot = if activates { &mut device.pending_session } else { &mut device.session };
     let Some(session) = slot else { return (UplinkReply::Gone, None) };
     let epoch_before = session.epoch;
-    let last = session.uplink.last;
-    let skip = device.skip_f_cnt_check;
+    let (last, skip) = (session.uplink.last, device.skip_f_cnt_check);
+    let skipped = skipped_before(session, uplink.f_cnt);
     let before = horizon.filter(|_| skip).map(|horizon| EndedSession::of(session, horizon));
     let was_single = has_single_f_cnt_ranges(session);
     let is_overtaken = transition::is_overtaken(session, uplink.f_cnt);
@@ -262,12 +269,11 @@ fn accept(
     if time.follows_restarts {
         transition::follow_restart(session, &profile.mac, was_reset && !is_overtaken);
     }
-    let session_epoch = session.epoch;
+    let (session_epoch, dev_addr) = (session.epoch, session.dev_addr);
     let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
     let commands: Vec<_> =
         UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
     let outcome = transition::apply_mac_answers(session, &profile.mac, &commands, now);
-    let dev_addr = session.dev_addr;
     let items_before = device.queue.len();
     let mut settled = if activates {
         let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
@@ -297,8 +303,17 @@ fn accept(
         queue_changed,
         session_changed: activates || was_reset,
         became_single_f_cnt,
+        lost: if was_reset { 0 } else { skipped },
     };
     (UplinkReply::Accepted { session_epoch, range }, Some(accepted))
+}
+
+/// Returns how many frame counters lie between the session's last uplink and `f_cnt`. What a device
+/// has sent before this cluster first heard it, such as before an import, is not lost.
+fn skipped_before(session: &mac::DeviceSession, f_cnt: u32) -> i32 {
+    let last = session.uplink.at.and(session.uplink.last);
+    let skipped = last.map_or(0, |last| f_cnt.saturating_sub(last).saturating_sub(1));
+    i32::try_from(skipped).unwrap_or(i32::MAX)
 }
 
 /// Removes the items listed in `settled` from the device's downlink queue. Each of these downlinks

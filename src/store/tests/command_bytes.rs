@@ -7,8 +7,8 @@ use super::*;
 use crate::Qos2Ack::{Pubcomp, Pubrec, Pubrel};
 use crate::model::TenantUser;
 use crate::{
-    ClusterSettings, ImportedDevice, ImportedKeys, MemberStatus, MqttMessage, NodeIdentity, Update,
-    encode_entry,
+    ClusterSettings, EventRecord, ImportedDevice, ImportedKeys, LayoutUpdate, MemberStatus,
+    MqttMessage, NodeIdentity, Update, encode_entry,
 };
 
 /// At least one command of each kind.
@@ -17,7 +17,8 @@ pub(super) fn samples() -> Vec<Command> {
     let keys = ImportedKeys { nwk_key: sealed(1), app_key: None };
     let identity = NodeIdentity { key: [2; 32], name: "n2".into(), address: "b:1".into() };
     let mut log = Log::with_session();
-    let events = log.propose(accept(uplink(8))).1.events;
+    let recorded = log.propose(accept(uplink(8))).1.events;
+    let events = recorded.iter().map(|one| EventRecord { history: None, ..one.clone() }).collect();
     let down = MqttMessage {
         topic: "a/b".into(),
         payload: Bytes::from_static(b"x"),
@@ -103,12 +104,20 @@ pub(super) fn samples() -> Vec<Command> {
         clients::subscribe("c", 9, "a/#", 1),
         Command::RaiseFeatureLevel(9),
         Command::AdmitMember { identity, feature_level: 9, replaces: Some(NODE) },
+        Command::AdmitRamMember { identity: Default::default(), feature_level: 10, replaces: None },
+        Command::SetSchemaCopy { node: NODE, on_disk: true },
         Command::SetMemberStatus { node: NODE, status: MemberStatus::Down },
         Command::DeleteDevices { application_id: APPLICATION, dev_euis: vec![DEVICE] },
         Command::Settled { node: NODE, index: 7 },
         Command::SetClusterSettings(ClusterSettings { min_members: Some(2), ..Default::default() }),
         Command::MergeDevices(log.state.devices_to_merge().collect()),
         Command::MergeEvents { merges: 1, events },
+        Command::MergeEvents { merges: 1, events: recorded },
+        Command::SetReplicationFactor(3),
+        Command::SetCopy { node: NODE, tables: vec![4, 5], kind: eventual::CopyKind::Ram },
+        Command::UpdateLayout(LayoutUpdate::Witness { node: NODE, is_witness: true }),
+        Command::UpdateLayout(LayoutUpdate::LeaveOut { node: NODE, cleaned_at: 7 }),
+        Command::UpdateLayout(LayoutUpdate::InitialFactor(3)),
         Command::EndClientSessions(vec!["c".into()]),
         Update::Tenant(change(tenant(TENANT, "t"))).into_command(Some(wall(0))),
         Command::MoveDevices {
@@ -117,6 +126,8 @@ pub(super) fn samples() -> Vec<Command> {
             device_profile_id: Some(PROFILE),
         },
         Command::DeleteDeviceBatch(vec![(DEVICE, APPLICATION)]),
+        super::alerts::sample_steps(),
+        super::alerts::sample_delivery(),
     ]
 }
 
@@ -248,6 +259,10 @@ const BYTES: &[&str] = &[
     // AdmitMember
     "821826838358200202020202020202020202020202020202020202020202020202020202020202626e3263623a31\
      0901",
+    // AdmitRamMember
+    "82185a82835820000000000000000000000000000000000000000000000000000000000000000060600a",
+    // SetSchemaCopy
+    "82185b8201f5",
     // SetMemberStatus
     "821827820104",
     // DeleteDevices
@@ -267,6 +282,19 @@ const BYTES: &[&str] = &[
      010101010101636f6e65500202020202020202020202020202020263617070500303030303030303030303030303\
      03036770726f66696c657773656e736f722030323032303330343035303630373038480202030405060708a06565\
      753836388200818b4401020304f4050801f443010203801a33be27a0820083071a0001e84800f4",
+    // MergeEvents, with the fields for the history
+    "8218328201818601500cb2e0c6ada0834783b9841b76c66f721b00065bfeda25e0008a5001010101010101010101\
+     010101010101636f6e65500202020202020202020202020202020263617070500303030303030303030303030303\
+     03036770726f66696c657773656e736f722030323032303330343035303630373038480202030405060708a06565\
+     753836388200818b4401020304f4050801f443010203801a33be27a0820083071a0001e84800f483010080",
+    // SetReplicationFactor
+    "8218488103",
+    // SetCopy
+    "821849830182040500",
+    // UpdateLayout
+    "82184a8182008201f5",
+    "82184a818201820107",
+    "82184a8182028103",
     // EndClientSessions
     "82183781816163",
     // UpdateIfUnchanged
@@ -277,6 +305,11 @@ const BYTES: &[&str] = &[
      03030303",
     // DeleteDeviceBatch
     "8218428181824802020304050607085002020202020202020202020202020202",
+    // RecordAlerts
+    "82185081838200818683f60282018101616e6001011b00065bfeda25e00082018283f602820181010282028283f6\
+     02820181011b00065bfeda25e000",
+    // RecordAlertDelivery
+    "82185182018301f660",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

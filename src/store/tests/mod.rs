@@ -2,6 +2,7 @@
 //! output: replies, records for the event log, and change notifications.
 
 mod abp_restart;
+mod alerts;
 mod client_bounds;
 mod clients;
 mod codec;
@@ -10,6 +11,8 @@ mod dissolve;
 mod f_cnt_ranges;
 mod frames;
 mod groups;
+mod history_layout;
+mod history_rows;
 mod import;
 mod item_outcomes;
 mod late_uplinks;
@@ -23,6 +26,7 @@ mod qos2;
 mod registry;
 mod renew;
 mod retained;
+mod schema;
 mod snapshots;
 mod time;
 mod updates;

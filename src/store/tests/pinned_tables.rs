@@ -127,6 +127,7 @@ fn the_limits_stay_as_they_are() {
         ELAPSED_MICROS_MAX_LEVEL_2 => 60_000_000,
         REPLIES_MAX => 16_384,
         MEMBERS_MAX => 9,
+        crate::RAM_MEMBERS_MAX => 16,
         REVOKED_MAX => 1_000,
         DEVICE_QUEUE_MAX => 256,
         IMPORT_DEVICES_MAX => 256,

@@ -1,0 +1,36 @@
+//! Removes from a command the fields that the cluster's feature level does not know.
+
+use mac::Reception;
+
+use crate::{Command, Feature};
+
+impl Command {
+    /// Clears the fields that members running an older version of Tern do not understand. A member
+    /// that runs an older version would shut down if it found an unknown field in a log entry.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no later fields")]
+    pub fn keep_to_level(&mut self, level: u32) {
+        let lacks = |feature: Feature| !feature.is_in(level);
+        let strip = |receptions: &mut [Reception]| {
+            if lacks(Feature::ExtendedMetadata) {
+                receptions.iter_mut().for_each(|reception| reception.missing = None);
+            }
+        };
+        match self {
+            Self::AcceptUplink(uplink) => {
+                uplink.late &= !lacks(Feature::LateUplinks);
+                uplink.f_cnt_reset &= !lacks(Feature::FCntResetDetection);
+                strip(&mut uplink.receptions);
+            }
+            Self::AcceptJoin(join) => strip(&mut join.receptions),
+            Self::RecordTxAck(record) if lacks(Feature::ItemOutcomes) => record.requeue_for = None,
+            Self::SetWill { will, .. } if lacks(Feature::WillKeepAlive) => will.keep_alive_s = None,
+            Self::CloseClientSession { expiry_s, .. } if lacks(Feature::SessionLimits) => {
+                *expiry_s = None;
+            }
+            Self::PutDeviceProfile(put) if lacks(Feature::ExtendedMetadata) => {
+                put.value.unused = None;
+            }
+            _ => {}
+        }
+    }
+}
