@@ -10,26 +10,28 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use api::wire::{NodeInfo, NodeState};
-use api::{Api, ApiSettings, ApiView, Watch};
-use broker::{Broker, BrokerConfig, BrokerView};
+use api::wire::NodeInfo;
+use api::{Api, ApiView, Watch};
+use broker::{Broker, BrokerView};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use gateway::{Acknowledging, Gateways};
 use integration::event_json;
 use lorawan::GatewayEui;
-use mac::{Mac, MacConfig};
+use mac::Mac;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use secrets::Vault;
-use store::model::{Tenant, User};
 use store::{
-    Applied, ApplyError, Change, Command, Entry, Id, MissingEvents, NodeId, NodeIdentity,
+    Applied, ApplyError, Change, Command, Entry, MissingEvents, NodeId, NodeIdentity,
     ProposalError, Reply, RequestId, State,
 };
 
+use crate::alerts::LocalAlerts;
+use crate::config::{BootstrapConfig, Config};
 use crate::effect::{AppliedEvents, Effect};
 use crate::frames::no_quorum::QuorumLoss;
+use crate::history::History;
 use crate::input::{Input, Token};
 use crate::membership::autoclean::LeaderChecks;
 use crate::membership::drain::Drain;
@@ -48,53 +50,6 @@ use crate::{live_view, mqtt_admin};
 /// Delay before the node retries one of its own housekeeping proposals, such as the announcement
 /// that it has booted.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-
-/// The initial data of a new cluster.
-#[derive(Clone, Debug)]
-pub struct BootstrapConfig {
-    /// The cluster ID that the bootstrap nodes have agreed on; `None` if this node must generate
-    /// the ID.
-    pub cluster_id: Option<Id>,
-    /// All bootstrap nodes of the cluster, each with its Raft ID.
-    pub founders: Vec<(NodeId, NodeIdentity)>,
-    /// The cluster's human-readable name. The cluster name is also the salt for deriving the key
-    /// that secures the links between nodes.
-    pub cluster_name: String,
-    /// The feature level with which the cluster begins. Only tests choose an older one.
-    pub feature_level: u32,
-    /// The first user, who is a global administrator.
-    pub admin: User,
-    /// The first tenant.
-    pub tenant: Tenant,
-}
-
-/// The settings of a node.
-#[derive(Debug)]
-pub struct Config {
-    /// Raft id of the node.
-    pub node: NodeId,
-    /// The vault that encrypts and decrypts stored keys.
-    pub vault: Vault,
-    /// Number of sockets that receive datagrams from gateways.
-    pub listeners: u8,
-    /// Settings for LoRaWAN frame processing.
-    pub mac: MacConfig,
-    /// Settings of the MQTT broker.
-    pub broker: BrokerConfig,
-    /// Settings of the API.
-    pub api: ApiSettings,
-    /// The node's name, its public key, and the address at which other nodes can reach it.
-    pub identity: NodeIdentity,
-    /// The data needed to create a new cluster. Only a bootstrap node uses this data, and only
-    /// while its Raft log is empty.
-    pub bootstrap: Option<BootstrapConfig>,
-    /// Information about this node, for display in the API.
-    pub info: NodeInfo,
-    /// A node is considered down if no member has received a message from it for this long.
-    pub ticktime: Duration,
-    /// Settings that control how the node behaves as a cluster member.
-    pub rules: MemberSettings,
-}
 
 /// The node's lifecycle phase, which determines whether it serves devices and clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,6 +99,8 @@ pub struct Node {
     pub(crate) metrics: Metrics,
     pub(crate) watch: Watch,
     pub(crate) records: Records,
+    pub(crate) alerts: LocalAlerts,
+    pub(crate) history: History,
     pub(crate) peers: Peers,
     pub(crate) liveness: Liveness,
     /// The downlinks that this node is sending on behalf of other nodes. Each value is the ID of
@@ -209,6 +166,8 @@ impl Node {
             metrics: Metrics::default(),
             watch: Watch::default(),
             records: Records::default(),
+            alerts: LocalAlerts::default(),
+            history: History::new(config.history),
             peers: Peers::new(config.node),
             liveness,
             peer_downlinks: BTreeMap::new(),
@@ -229,6 +188,9 @@ impl Node {
         if let Some(Effect::Propose(proposal)) = &mut effect {
             proposal.command.keep_to_level(self.state.feature_level());
         }
+        if let Some(Effect::Reply { result: Err(_), .. }) = effect {
+            self.history.count_own(history::field::FAILED_REQUESTS);
+        }
         effect
     }
 
@@ -248,7 +210,8 @@ impl Node {
         let broker = self.broker.poll_timeout();
         let parts =
             [gateways, mac, broker, housekeeping, paths, others, drain, quorum_loss, leader_checks];
-        parts.into_iter().chain([self.records.calls.poll_timeout()]).flatten().min()
+        let timers = [self.records.calls.poll_timeout(), self.history.poll_timeout()];
+        parts.into_iter().chain(timers).flatten().min()
     }
 
     /// Runs all of the node's timers that have expired.
@@ -264,6 +227,7 @@ impl Node {
         self.handle_drain_due(now);
         self.handle_quorum_timeout(now);
         self.run_leader_checks(now);
+        self.handle_history_timeout(now);
         self.settle(now);
     }
 
@@ -286,6 +250,7 @@ impl Node {
                 self.broker.handle_closed(BrokerView { now, state: &self.state }, stream);
             }
             Input::Call { call, credentials, operation } => {
+                self.history.count_own(history::field::REQUESTS);
                 self.with_api(now, |api, view| {
                     api.handle_call(view, call, &credentials, operation);
                 });
@@ -348,10 +313,12 @@ impl Node {
         index: u64,
         entry: &Entry,
     ) -> Result<AppliedEvents, ApplyError> {
-        let Applied { replies, events, drop_below, changes, retained, dropped } =
+        let Applied { replies, events, drop_below, changes, retained, dropped, deleted } =
             self.state.apply(index, entry)?;
+        self.report_applied(now, entry, &events, deleted);
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.count_applied_drops(now, &dropped, &events);
+        self.alerts_applied(now, &events, &changes);
         let view = BrokerView { now, state: &self.state };
         self.broker.handle_events(view, &events);
         for (request, message) in &retained {
@@ -387,7 +354,9 @@ impl Node {
     pub fn restore(&mut self, now: Now, state: State) {
         let before = self.state.next_event();
         let old = core::mem::replace(&mut self.state, state);
+        self.report_restored(now);
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
+        self.alerts_restored(now);
         self.members_restored(now);
         self.members_changed(now);
         self.broker.handle_restored(BrokerView { now, state: &self.state }, before);
@@ -411,18 +380,6 @@ impl Node {
         self.metrics.network.count("datagram_not_sent");
     }
 
-    fn node_state(&self) -> NodeState {
-        match self.phase {
-            Phase::Starting => NodeState::Starting,
-            Phase::Draining(_) => NodeState::Draining,
-            Phase::Serving if self.halted => NodeState::Draining,
-            Phase::Serving if self.disk_full => NodeState::DiskFull,
-            Phase::Serving if !self.quorum => NodeState::NoQuorum,
-            Phase::Serving if self.rules.witness => NodeState::Witness,
-            Phase::Serving => NodeState::Ready,
-        }
-    }
-
     pub(crate) fn with_api(&mut self, now: Now, call: impl FnOnce(&mut Api, &ApiView<'_>)) {
         let facts = LocalView {
             now,
@@ -431,6 +388,7 @@ impl Node {
             peers: &self.peers,
             metrics: &self.metrics,
             records: &self.records,
+            alerts: &self.alerts,
             info: &self.info,
             cluster: self.state.cluster().map(|one| (one.id.to_string(), one.name.clone())),
             applied: self.state.applied_index(),
@@ -515,43 +473,11 @@ impl Node {
         }
     }
 
-    pub(crate) fn serve(&mut self) {
-        self.phase = Phase::Serving;
-        self.broker.set_serving(!self.rules.witness);
-        if !self.rules.witness {
-            self.gateways.set_acknowledging(Acknowledging::All);
-        }
-        self.announce();
-        self.advise_finish();
-    }
-
-    /// Sets whether this node has left its cluster. A node that has left no longer has the
-    /// cluster's MQTT accounts.
-    pub const fn set_left(&mut self, left: bool) {
-        self.broker.set_left(left);
-    }
-
-    /// Suspends or resumes this node's service to gateways.
-    fn halt(&mut self, halted: bool) {
-        self.halted = halted;
-        self.announce();
-    }
-
-    /// Tells the other nodes whether this node is currently available to process uplinks.
-    pub(crate) fn announce(&mut self) {
-        // A node with a full disk and no known leader cannot append to its Raft log. In that case
-        // the node reports itself as unavailable, and forwards uplinks from its gateways to other
-        // nodes for processing.
-        let log_is_stopped = self.disk_full && self.leader.is_none();
-        let serves = self.phase == Phase::Serving && !self.halted && !log_is_stopped;
-        let serves = serves && !self.rules.witness;
-        self.peers.set_serving(serves);
-    }
-
     /// Passes each component's output to the component that consumes it, until no output is left.
-    fn settle(&mut self, now: Now) {
+    pub(crate) fn settle(&mut self, now: Now) {
         loop {
             while let Some(output) = self.gateways.poll_output() {
+                self.history.count_output(now.instant, &self.state, &output);
                 self.handle_output(now, output);
             }
             let Some(effect) = self.mac.poll_effect() else { break };
@@ -573,6 +499,8 @@ impl Node {
         }
         self.poll_detector(now);
         self.run_questions(now);
+        self.report_records(now);
+        self.report_links();
         self.send_path_updates(now);
         while let Some(effect) = self.api.poll_effect() {
             self.effects.push_back(effect.into());

@@ -1,16 +1,12 @@
 //! Turns the record of a frame into the API's form: names, words and decoded fields.
 
-use core::fmt::Debug;
-
+use api::frame_text::{airtime_ms, data_of, data_rate, fields, of_status, tx_ack};
 use api::gather::{Position, TenantScope};
-use api::wire::{Frame, FrameAnswer, FrameAttempt, FrameFields, FrameReception};
+use api::wire::{Frame, FrameAnswer, FrameAttempt, FrameReception};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::Duration;
-use lorawan::{
-    DataFrame, DevEui, Direction, DownlinkMacCommand, MacCommand, Modulation, TxStatus,
-    UplinkMacCommand,
-};
+use lorawan::{DevEui, TxStatus};
 use mac::{AnswerTrace, AttemptTrace, FrameOutcome, NodeId, ReceptionTrace};
 use store::{Id, State};
 
@@ -25,11 +21,7 @@ impl Node {
         let parsed = lorawan::Frame::parse(&trace.phy_payload).ok();
         let on_air = parsed.as_ref().and_then(data_of);
         let content = trace.content.as_ref();
-        let length = u8::try_from(trace.phy_payload.len()).ok().filter(|length| *length > 0);
-        let airtime = |(best, length): (&ReceptionTrace, u8)| {
-            let micros = lorawan::airtime(best.modulation, length, true).as_micros();
-            f64::from(u32::try_from(micros).unwrap_or(u32::MAX)) / 1_000.0
-        };
+        let airtime = |best: &ReceptionTrace| airtime_ms(best.modulation, &trace.phy_payload);
         Frame {
             id: Position { boot: self.boot, sequence }.id(self.node.0),
             time: trace.received_at,
@@ -53,7 +45,7 @@ impl Node {
             fields: parsed
                 .as_ref()
                 .map(|one| fields(one, content.map(|one| &one.mac_commands[..]))),
-            airtime_ms: trace.receptions.first().zip(length).map(airtime),
+            airtime_ms: trace.receptions.first().and_then(airtime),
             receptions: trace.receptions.iter().map(|one| self.reception(scope, one)).collect(),
             answer: trace.answer.as_deref().map(answer),
         }
@@ -99,7 +91,7 @@ fn answer(trace: &AnswerTrace) -> FrameAnswer {
     let outcome = trace.failure.as_ref().unwrap_or(&sent);
     // If the gateways have refused, the last of them says what is wrong.
     let refusal = trace.attempts.last().filter(|_| accepted.is_none());
-    let of_gateway = refusal.map(|last| live_view::of_status(last.status).to_owned());
+    let of_gateway = refusal.map(|last| of_status(last.status).to_owned());
     FrameAnswer {
         sent: trace.failure.is_none(),
         verdict: outcome.to_string(),
@@ -123,94 +115,6 @@ fn attempt(one: &AttemptTrace) -> FrameAttempt {
     }
 }
 
-const fn data_of<'a, 'b>(frame: &'a lorawan::Frame<'b>) -> Option<&'a DataFrame<'b>> {
-    if let lorawan::Frame::Data(data) = frame { Some(data) } else { None }
-}
-
-/// * `plaintext`: the MAC commands, if the session's keys have revealed them. Otherwise FOpts is
-///   read, which LoRaWAN 1.0 does not encrypt.
-fn fields(frame: &lorawan::Frame<'_>, plaintext: Option<&[u8]>) -> FrameFields {
-    let mut fields =
-        FrameFields { m_type: format!("{:?}", frame.mtype()), ..FrameFields::default() };
-    if let lorawan::Frame::JoinRequest(request) = frame {
-        fields.join_eui = Some(request.fields.join_eui.to_string());
-        fields.dev_nonce = Some(request.fields.dev_nonce.0);
-    }
-    let Some(data) = data_of(frame) else { return fields };
-    let flags = [
-        ("ADR", data.fctrl.adr),
-        ("ADRACKReq", data.fctrl.adr_ack_req),
-        ("ACK", data.fctrl.ack),
-        ("ClassB", data.fctrl.class_b),
-        ("FPending", data.fctrl.f_pending),
-    ];
-    let set = flags.into_iter().filter(|(_, is_set)| *is_set);
-    fields.flags = set.map(|(name, _)| name.to_owned()).collect();
-    let block = plaintext.unwrap_or(data.f_opts);
-    fields.mac_commands = match data.direction {
-        Direction::Up => mac_commands::<UplinkMacCommand>(block),
-        Direction::Down => mac_commands::<DownlinkMacCommand>(block),
-    };
-    fields
-}
-
-/// Returns one text for each command, like `DevStatusAns battery: 254, margin_db: 7`.
-fn mac_commands<C: MacCommand + Debug>(block: &[u8]) -> Vec<String> {
-    let texts = C::walk(block).map(|command| match command {
-        Ok(command) => {
-            let whole = format!("{command:?}");
-            let values = whole.split_once("{ ").map_or("", |(_, values)| values);
-            let values = values.trim_end_matches([')', '}', ' ']);
-            format!("{} {values}", command.name()).trim_end().to_owned()
-        }
-        Err(error) => error.to_string(),
-    });
-    texts.collect()
-}
-
-fn data_rate(modulation: Modulation) -> String {
-    match modulation {
-        Modulation::Lora { spreading_factor, bandwidth_hz, .. } => {
-            format!("SF{spreading_factor}BW{}", bandwidth_hz / 1_000)
-        }
-        Modulation::Fsk { bitrate_bps, .. } => format!("FSK {bitrate_bps} bit/s"),
-        Modulation::LrFhss { channel_width_hz, .. } => {
-            format!("LR-FHSS {} kHz", channel_width_hz / 1_000)
-        }
-    }
-}
-
-const fn tx_ack(status: TxStatus) -> &'static str {
-    match status {
-        TxStatus::Ok => "OK",
-        TxStatus::TooLate => "TOO_LATE",
-        TxStatus::TooEarly => "TOO_EARLY",
-        TxStatus::CollisionPacket => "COLLISION_PACKET",
-        TxStatus::CollisionBeacon => "COLLISION_BEACON",
-        TxStatus::TxFreq => "TX_FREQ",
-        TxStatus::TxPower => "TX_POWER",
-        TxStatus::GpsUnlocked => "GPS_UNLOCKED",
-        TxStatus::QueueFull => "QUEUE_FULL",
-        TxStatus::InternalError => "INTERNAL_ERROR",
-    }
-}
-
 fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn flags_and_mac_commands_are_read_without_a_key() {
-        let bytes = hex::decode("8004030201850a0006fe07027f01020304").unwrap();
-        let fields = fields(&lorawan::Frame::parse(&bytes).unwrap(), None);
-        assert_eq!((fields.m_type.as_str(), fields.flags), ("ConfirmedDataUp", vec!["ADR".into()]));
-        let [status, check, unknown] = &fields.mac_commands[..] else { panic!() };
-        assert_eq!(status, "DevStatusAns battery: 254, margin_db: 7");
-        assert_eq!(check, "LinkCheckReq");
-        assert!(unknown.to_lowercase().contains("7f"), "{unknown}");
-    }
 }

@@ -22,7 +22,7 @@ use store::State;
 use self::gateway_stats::GatewayReports;
 use self::gather::OpenCalls;
 use self::heard::HeardDevices;
-use self::record::Record;
+pub(crate) use self::record::Record;
 use self::traffic::TrafficCounts;
 
 /// Number of records that a node keeps.
@@ -39,8 +39,10 @@ pub(crate) struct Records {
     ring: VecDeque<Record>,
     /// Sequence number of the last record in `ring`.
     written: u64,
+    /// The value of `written` at the last [`Self::take_new`].
+    taken: u64,
     /// Refused frames with the time of their first copy. They enter `ring` when the next frame or
-    /// reader comes, so they need no timer.
+    /// reader comes, or the history's timer, so they need none of their own.
     collecting: VecDeque<(Instant, Record)>,
     traffic: TrafficCounts,
     pub(crate) heard: HeardDevices,
@@ -86,8 +88,15 @@ impl Records {
         times.filter(has_run).map(minute).collect()
     }
 
+    /// Returns the records that were written since the last call, oldest first.
+    pub(crate) fn take_new(&mut self) -> impl Iterator<Item = &Record> {
+        let new = self.written - core::mem::replace(&mut self.taken, self.written);
+        let old = self.ring.len().saturating_sub(usize::try_from(new).unwrap_or(usize::MAX));
+        self.ring.range(old..)
+    }
+
     /// Writes the refused frames that wait for no more copies.
-    fn flush(&mut self, now: Now) {
+    pub(crate) fn flush(&mut self, now: Now) {
         while let Some((at, _)) = self.collecting.front()
             && (now.instant.since(*at) >= DEDUP_DEFAULT || self.collecting.len() >= COLLECTING_MAX)
         {

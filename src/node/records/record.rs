@@ -3,23 +3,25 @@
 use api::WatchLevel;
 use api::gather::Selection;
 use api::wire::{FrameKind, FrameResult};
-use lorawan::{DevAddr, Direction, Frame, GatewayEui};
+use lorawan::{DevAddr, DevEui, Direction, Frame, GatewayEui};
 use mac::{FrameOutcome, FrameTrace, UplinkError};
 use store::{Id, State};
 
 use crate::live_view;
 
 #[derive(Debug)]
-pub(super) struct Record {
-    pub(super) trace: FrameTrace,
+pub(crate) struct Record {
+    pub(crate) trace: FrameTrace,
     /// The tenant that may see the record. It is fixed when the frame comes, so that a tenant that
     /// registers the DevEUI later does not see the payloads of another.
-    pub(super) tenant: Option<Id>,
-    pub(super) application: Option<Id>,
-    pub(super) kind: FrameKind,
-    pub(super) result: FrameResult,
-    pub(super) level: WatchLevel,
-    pub(super) dev_addr: Option<DevAddr>,
+    pub(crate) tenant: Option<Id>,
+    pub(crate) application: Option<Id>,
+    /// The registered device that the frame is of, or whose DevEUI it has reversed.
+    pub(crate) device: Option<DevEui>,
+    pub(crate) kind: FrameKind,
+    pub(crate) result: FrameResult,
+    pub(crate) level: WatchLevel,
+    pub(crate) dev_addr: Option<DevAddr>,
 }
 
 impl Record {
@@ -51,11 +53,12 @@ impl Record {
             None => gateway_of(&trace).and_then(|id| state.gateway(id)).map(|one| one.tenant_id),
         };
         let (result, level) = (result_of(&trace.outcome), level_of(&trace));
-        Self { trace, tenant, application, kind, result, level, dev_addr }
+        let device = application.and(dev_eui);
+        Self { trace, tenant, application, device, kind, result, level, dev_addr }
     }
 
     /// Returns the gateway with the best reception.
-    pub(super) fn gateway(&self) -> Option<GatewayEui> {
+    pub(crate) fn gateway(&self) -> Option<GatewayEui> {
         gateway_of(&self.trace)
     }
 

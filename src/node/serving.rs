@@ -1,0 +1,53 @@
+//! Decides whether a node serves gateways and clients, and tells the other nodes.
+
+use api::wire::NodeState;
+use gateway::Acknowledging;
+
+use crate::machine::{Node, Phase};
+
+impl Node {
+    pub(crate) fn node_state(&self) -> NodeState {
+        match self.phase {
+            Phase::Starting => NodeState::Starting,
+            Phase::Draining(_) => NodeState::Draining,
+            Phase::Serving if self.halted => NodeState::Draining,
+            Phase::Serving if self.disk_full => NodeState::DiskFull,
+            Phase::Serving if !self.quorum => NodeState::NoQuorum,
+            Phase::Serving if self.rules.witness => NodeState::Witness,
+            Phase::Serving => NodeState::Ready,
+        }
+    }
+
+    pub(crate) fn serve(&mut self) {
+        self.phase = Phase::Serving;
+        self.broker.set_serving(!self.rules.witness);
+        if !self.rules.witness {
+            self.gateways.set_acknowledging(Acknowledging::All);
+        }
+        self.announce();
+        self.advise_finish();
+    }
+
+    /// Sets whether this node has left its cluster. A node that has left no longer has the
+    /// cluster's MQTT accounts.
+    pub const fn set_left(&mut self, left: bool) {
+        self.broker.set_left(left);
+    }
+
+    /// Suspends or resumes this node's service to gateways.
+    pub(crate) fn halt(&mut self, halted: bool) {
+        self.halted = halted;
+        self.announce();
+    }
+
+    /// Tells the other nodes whether this node is currently available to process uplinks.
+    pub(crate) fn announce(&mut self) {
+        // A node with a full disk and no known leader cannot append to its Raft log. In that case
+        // the node reports itself as unavailable, and forwards uplinks from its gateways to other
+        // nodes for processing.
+        let log_is_stopped = self.disk_full && self.leader.is_none();
+        let serves = self.phase == Phase::Serving && !self.halted && !log_is_stopped;
+        let serves = serves && !self.rules.witness;
+        self.peers.set_serving(serves);
+    }
+}
