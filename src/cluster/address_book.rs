@@ -19,7 +19,7 @@ use crate::RaftId;
 use crate::identity::NodeKey;
 
 /// Maximum number of cluster members whose network addresses a node stores. This limit is generous:
-/// a cluster has at most nine members, and the addresses of removed members are deleted.
+/// a cluster has at most 25 members, and the addresses of removed members are deleted.
 pub const ENTRIES_MAX: usize = 32;
 /// Maximum length of a member's stored network address, in bytes. The longest DNS name has 253
 /// bytes.

@@ -9,6 +9,8 @@ use crate::RaftId;
 /// receives messages. A node is always considered to be connected to itself.
 pub type Views = BTreeMap<RaftId, BTreeSet<RaftId>>;
 
+type Set = BTreeSet<RaftId>;
+
 /// Describes how network partitions have divided a cluster into groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partitions {
@@ -30,7 +32,7 @@ impl Partitions {
 /// Splits the members into fully connected groups. Within a group, every member can communicate
 /// with every other member.
 ///
-/// * `members`: all members of the cluster, at most nine.
+/// * `members`: all members of the cluster, with and without a vote.
 pub fn partitions(members: &BTreeSet<RaftId>, views: &Views) -> Partitions {
     let hears = |one: RaftId, other: RaftId| {
         let says = |by: RaftId, of: RaftId| views.get(&by).map(|reached| reached.contains(&of));
@@ -41,21 +43,30 @@ pub fn partitions(members: &BTreeSet<RaftId>, views: &Views) -> Partitions {
         }
     };
     let is_reached = |id: &RaftId| views.contains_key(id) || views.values().any(|v| v.contains(id));
-    let (reached, unreachable): (Vec<_>, Vec<_>) = members.iter().copied().partition(is_reached);
-    let mut cliques: Vec<BTreeSet<RaftId>> = Vec::new();
-    // A cluster has at most nine members, so checking every subset by brute force is cheap enough.
-    for set in (1_u32..1 << reached.len().min(16)).rev() {
-        let chosen = reached.iter().enumerate().filter(|(at, _)| set >> at & 1 == 1);
-        let group: BTreeSet<RaftId> = chosen.map(|(_, id)| *id).collect();
-        let is_clique = group.iter().all(|a| group.iter().all(|b| a == b || hears(*a, *b)));
-        if is_clique {
-            cliques.push(group);
-        }
-    }
-    let all = cliques.clone();
-    cliques.retain(|one| !all.iter().any(|other| other != one && one.is_subset(other)));
+    let (reached, unreachable): (Set, Set) = members.iter().copied().partition(is_reached);
+    let heard_by =
+        |one| reached.iter().copied().filter(|id| *id != one && hears(one, *id)).collect();
+    let links: Views = reached.iter().map(|one| (*one, heard_by(*one))).collect();
+    let mut cliques = Vec::new();
+    extend_clique(&links, Set::new(), (reached, Set::new()), &mut cliques);
     cliques.sort_by(|one, other| other.len().cmp(&one.len()).then_with(|| one.cmp(other)));
-    Partitions { cliques, unreachable: unreachable.into_iter().collect() }
+    Partitions { cliques, unreachable }
+}
+
+/// Finds the maximal cliques that contain `clique`, some of `open`, and none of `done`. This is the
+/// algorithm of Bron and Kerbosch with a pivot, which takes one step for each member of a whole
+/// cluster.
+fn extend_clique(links: &Views, clique: Set, (mut open, mut done): (Set, Set), all: &mut Vec<Set>) {
+    let pivot = open.union(&done).max_by_key(|id| links[*id].intersection(&open).count());
+    let Some(pivot) = pivot else {
+        return all.extend((!clique.is_empty()).then_some(clique));
+    };
+    for id in &open - &links[pivot] {
+        let rest = (&open & &links[&id], &done & &links[&id]);
+        extend_clique(links, &clique | &Set::from([id]), rest, all);
+        open.remove(&id);
+        done.insert(id);
+    }
 }
 
 #[cfg(test)]
@@ -96,5 +107,14 @@ mod tests {
     fn one_way_is_no_way() {
         let one_way = of(3, &[&[1, 2, 3], &[1, 2, 3], &[2, 3]]);
         assert_eq!(one_way, (vec![vec![1, 2], vec![2, 3]], vec![]));
+    }
+
+    #[test]
+    fn nine_voters_and_sixteen_members_in_ram_are_one_side_or_two() {
+        let all: Vec<RaftId> = (1..=25).collect();
+        assert_eq!(of(25, &[&all[..]; 25]), (vec![all.clone()], vec![]));
+        let (many, few) = all.split_at(18);
+        let views = [vec![many; 18], vec![few; 7]].concat();
+        assert_eq!(of(25, &views), (vec![many.to_vec(), few.to_vec()], vec![]));
     }
 }
