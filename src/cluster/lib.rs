@@ -18,6 +18,7 @@
 //! * [`partition`]: determines which members can communicate with each other.
 //! * [`reconciler`]: decides which Raft configuration change the leader makes next, such as adding
 //!   a learner or promoting it to voter.
+//! * [`schema`]: decides whether a voter may give up its vote.
 //! * [`leader_ranking`]: ranks the voters by their suitability as leader.
 
 pub mod address_book;
@@ -33,6 +34,7 @@ pub mod join;
 pub mod leader_ranking;
 pub mod partition;
 pub mod reconciler;
+pub mod schema;
 pub mod upgrade;
 
 /// The Raft id of a node. The initial members are numbered consecutively from 1, and the replicated

@@ -3,13 +3,15 @@
 //!
 //! ```text
 //! tern.redb        log, snapshot, event records, local records
+//! history.redb     this node's copies of frames, sums and notes; made anew if it is lost
 //! lock             held by the process that uses the storage
 //! reserve          disk space held back for the case that the disk runs full
 //! data.key         encrypts the keys in the storage; a copy of the storage alone reveals none
 //! node.key         the node's identity: its X25519 secret key
 //! cluster.cookie   the secret that all nodes of a cluster share
 //! cookie.rotation  how far a rotation of the cookie is, and hashes of the replaced cookies
-//! intent           a join, leave or recovery that the node has begun and finishes after a restart
+//! intent           a join, leave or recovery that the node has begun and finishes after a restart;
+//!                  where a node with its schema in RAM finds its cluster
 //! data.pre-join-.. storage that the node had before it joined a cluster as a new member
 //! data.removed-..  storage of a cluster that the node has left
 //! admin.password   first admin password, until an operator deletes the file
@@ -24,6 +26,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::cookie::{CookieError, check_given_cookie, cookie_from_random};
 use host::env::world::StateFile;
+use host::storage::HISTORY_FILE;
 use rustix::fs::Access;
 use rustix::io::Errno;
 use zeroize::Zeroizing;
@@ -199,11 +202,13 @@ impl DataFolder {
     /// storage file. A missing storage file is not an error during a join, leave or recovery,
     /// because the node might have just archived that file.
     ///
+    /// * `in_memory`: whether the settings ask for no storage file. Such a node has a `node.key`.
     /// * Errors: [`DataError::NoStorage`].
-    pub fn check_storage(&self) -> Result<(), DataError> {
+    pub fn check_storage(&self, in_memory: bool) -> Result<(), DataError> {
         let has = |what| self.path.join(file_of(what)).exists();
         let key = [StateFile::DataKey, StateFile::NodeKey].into_iter().find(|key| has(*key));
         match key {
+            Some(StateFile::NodeKey) if in_memory => Ok(()),
             Some(key) if !self.has_data() && !has(StateFile::Intent) => {
                 Err(DataError::NoStorage { path: self.path.clone(), key: file_of(key) })
             }
@@ -295,7 +300,7 @@ impl DataFolder {
         let aside = named(seconds);
         let error = |source| DataError::Folder { path: aside.clone(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&aside).map_err(error)?;
-        for file in [PASSWORD_FILE, file_of(StateFile::DataKey), STORAGE_FILE] {
+        for file in [PASSWORD_FILE, file_of(StateFile::DataKey), HISTORY_FILE, STORAGE_FILE] {
             match fs::rename(self.path.join(file), aside.join(file)) {
                 Err(source) if source.kind() != io::ErrorKind::NotFound => {
                     return Err(error(source));
@@ -488,15 +493,18 @@ mod tests {
         let path = folder("bereft");
         let data = DataFolder::open(&path).unwrap();
         data.cookie(|| RANDOM).unwrap();
-        assert!(data.check_storage().is_ok(), "a new folder with a cookie");
+        assert!(data.check_storage(false).is_ok(), "a new folder with a cookie");
         data.write_state_file(StateFile::NodeKey, Some(&[8; 32])).unwrap();
-        let error = data.check_storage().unwrap_err().to_string();
+        let error = data.check_storage(false).unwrap_err().to_string();
         assert!(error.contains("node.key") && error.contains("tern.redb"), "{error}");
+        assert!(data.check_storage(true).is_ok(), "its schema is in RAM");
+        data.write_state_file(StateFile::DataKey, Some(&[7; 32])).unwrap();
+        assert!(data.check_storage(true).is_err(), "it had a disk, whatever its settings say");
         data.write_state_file(StateFile::Intent, Some(&[1])).unwrap();
-        assert!(data.check_storage().is_ok(), "it has set its storage aside");
+        assert!(data.check_storage(false).is_ok(), "it has set its storage aside");
         data.write_state_file(StateFile::Intent, None).unwrap();
         fs::write(path.join(STORAGE_FILE), b"x").unwrap();
-        assert!(data.check_storage().is_ok());
+        assert!(data.check_storage(false).is_ok());
         fs::remove_dir_all(path).unwrap();
     }
 

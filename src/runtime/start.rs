@@ -9,7 +9,9 @@ use api::wire::{Health, NodeState};
 use api::{Credentials, Outcome, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
+use host::env::disk::Disk as _;
 use host::peer::CookieKey;
+use host::raft::LOW_SPACE_BYTES;
 use host::service::{self, Handle, PeerSettings, Settings, StartError};
 use host::storage::StorageError;
 use sha2::{Digest as _, Sha256};
@@ -132,8 +134,11 @@ pub fn start(
 pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let folder = DataFolder::open(&settings.data)?;
     folder.check_access()?;
-    folder.check_storage()?;
-    if !folder.has_data() {
+    folder.check_storage(settings.schema_in_ram)?;
+    let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);
+    let in_memory = service::starts_in_memory(&world, settings.schema_in_ram);
+    let in_memory = in_memory.map_err(StartError::Bootstrap)?;
+    if !folder.has_data() && !in_memory {
         has_space_to_begin(folder.path(), settings.reserve_bytes)?;
     }
     let setting = settings.cluster.cookie.as_ref().map(|cookie| cookie.as_str());
@@ -143,18 +148,32 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
         crate::cookies::adopt_erlang_cookie(&folder, &settings.cluster)?;
         folder.cookie(random_bytes)?;
     }
-    let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);
     let world =
         world.with_listeners(&settings.mqtt_options.listeners).with_gateways(&settings.gateways);
-    let world = world.with_tls(settings.tls.clone());
-    let mut disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
-    if service::must_be_set_aside(&world, &disk).map_err(StartError::Bootstrap)? {
+    let world = world.with_tls(settings.tls.clone()).with_alerts(settings.alerts.clone());
+    // A member's storage file counts, whatever the settings say.
+    let open = || match in_memory && !folder.has_data() {
+        true => FileDisk::in_memory(folder.path()),
+        false => FileDisk::open(folder.path(), settings.reserve_bytes),
+    };
+    let mut disk = open()?;
+    let is_unused = in_memory && folder.has_data() && !service::has_cluster(&disk)?;
+    if is_unused || service::must_be_set_aside(&world, &disk).map_err(StartError::Bootstrap)? {
         service::export_uplinks(&world, &disk).map_err(StartError::Bootstrap)?;
         drop(disk);
         let aside = folder.set_aside("pre-join")?;
         tracing::info!(to = %aside.display(), "the data of the former cluster is set aside");
-        disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
+        disk = open()?;
     }
+    let world = if disk.database().is_in_memory() {
+        tracing::info!("this node keeps its schema in RAM: it writes no log and has no vote");
+        world.with_history_in_memory()
+    } else {
+        if settings.schema_in_ram {
+            tracing::info!("node.schema is not used: this node keeps its schema on disc");
+        }
+        world
+    };
     let cookies =
         Cookies::open(DataFolder::open(&settings.data)?, setting, &settings.cluster_name)?;
     Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
@@ -172,8 +191,11 @@ pub(crate) async fn begin(
     // part of a cluster. The operator has never seen that password, so treat it as new and display
     // it.
     let is_first = !service::has_cluster(&disk)?;
-    let password =
-        folder.admin_password(random_bytes)?.map(|(text, is_new)| (text, is_new || is_first));
+    let password = match disk.database().is_in_memory() {
+        true => None,
+        false => folder.admin_password(random_bytes)?,
+    };
+    let password = password.map(|(text, is_new)| (text, is_new || is_first));
     let admin = admin(password.as_ref().map(|(password, _)| password));
     let (own, data, founder) = (settings.clone(), folder.path().to_owned(), admin.id);
     let name = settings.cluster_name.clone();
@@ -196,6 +218,10 @@ pub(crate) async fn begin(
         },
         node: Box::new(move |membership| node_config(own, &data, membership, admin)),
         raft: host::raft::Settings { witness, ..host::raft::Settings::default() },
+        history: Some(host::history::Settings {
+            tables: settings.history.tables,
+            free_bytes_min: settings.reserve_bytes.max(LOW_SPACE_BYTES).saturating_mul(2),
+        }),
     };
     let handle = service::start(world, disk, settings).await?;
     Ok(Started { handle, folder, password, founder })

@@ -57,6 +57,8 @@ pub struct Member {
     /// The Raft id of the old member that this member replaces, if any. A member that replaces
     /// another has the same name as its predecessor, but a different identity key.
     pub replaces: Option<RaftId>,
+    /// False if the member keeps the log in memory, or is about to. It stays a learner.
+    pub may_vote: bool,
 }
 
 /// The Raft leader's current view of the cluster.
@@ -146,7 +148,8 @@ impl View {
 
     /// Returns whether the member should be demoted from voter to learner.
     fn loses_vote(&self, id: RaftId) -> bool {
-        self.is_spared(id) || self.is_departing(id)
+        let is_learner = self.members.get(&id).is_some_and(|m| !m.may_vote);
+        is_learner || self.is_spared(id) || self.is_departing(id)
     }
 
     fn is_cleaned(&self, id: RaftId) -> bool {
@@ -222,10 +225,11 @@ fn remove_learner(view: &View) -> Option<Step> {
 }
 
 /// Finds a member whose status must change to `Up`. A member's status changes from `Joining` to
-/// `Up` after the member has been promoted to voter.
+/// `Up` after the member has been promoted to voter. One that may not vote only has to catch up.
 fn mark_up(view: &View) -> Option<Step> {
     let arrived = |id: &RaftId, member: &Member| match member.status {
-        Status::Joining => view.voters.contains(id),
+        Status::Joining if member.may_vote => view.voters.contains(id),
+        Status::Joining => view.can_reach(*id) && view.is_caught_up(*id),
         Status::Cleaned => *id == view.me,
         Status::Up | Status::Healing | Status::Leaving | Status::Down => false,
     };
@@ -249,7 +253,7 @@ fn remove_voter(view: &View) -> Option<Step> {
 
 fn promote(view: &View) -> Option<Step> {
     for id in view.learners.keys().copied() {
-        let Some(member) = view.members.get(&id) else { continue };
+        let Some(member) = view.members.get(&id).filter(|m| m.may_vote) else { continue };
         // The status `Cleaned` means that a member has been unreachable for a long time. A member
         // with the status `Cleaned` must not be promoted to voter.
         let is_away = view.is_cleaned(id) || !view.can_reach(id);

@@ -9,7 +9,11 @@ use super::*;
 const LEADER: RaftId = 1;
 
 fn member(status: Status) -> Member {
-    Member { status, replaces: None }
+    Member { status, replaces: None, may_vote: true }
+}
+
+fn in_ram(status: Status) -> Member {
+    Member { may_vote: false, ..member(status) }
 }
 
 /// A cluster of three voters, all of which are reachable and have the status `Up`. The first of the
@@ -103,7 +107,7 @@ fn a_joiner_becomes_a_voter_when_it_has_caught_up() {
 fn a_wiped_node_takes_its_own_place_in_one_change() {
     let mut view = three();
     view.members.insert(3, member(Status::Down));
-    view.members.insert(1_007, Member { status: Status::Joining, replaces: Some(3) });
+    view.members.insert(1_007, Member { replaces: Some(3), ..member(Status::Joining) });
     view.reachable = [2, 1_007].into();
     let steps = story(&mut view);
     assert_eq!(
@@ -207,6 +211,51 @@ fn a_cleaned_member_gets_its_vote_back_when_it_has_returned_and_caught_up() {
     assert_eq!(story(&mut view), [Step::Promote { add: 4, remove: None }]);
 }
 
+#[test]
+fn a_member_in_ram_is_up_when_it_has_caught_up_and_never_gets_a_vote() {
+    let mut view = three();
+    view.members.insert(1_007, in_ram(Status::Joining));
+    view.reachable.insert(1_007);
+    view.learners.insert(1_007, Some(PROMOTE_LAG_MAX));
+    assert_eq!(next_step(&view), None, "it lags");
+    view.learners.clear();
+    assert_eq!(story(&mut view), [Step::AddLearner(1_007), Step::MarkUp(1_007)]);
+    view.members.insert(1_007, in_ram(Status::Healing));
+    view.reachable.remove(&3);
+    assert_eq!(next_step(&view), None, "not when it returns, nor while a voter is away");
+}
+
+#[test]
+fn a_member_in_ram_that_returns_with_a_disk_is_a_new_voter() {
+    let mut view = three();
+    view.members.insert(1_007, in_ram(Status::Leaving));
+    view.learners.insert(1_007, Some(0));
+    view.members.insert(1_020, Member { replaces: Some(1_007), ..member(Status::Joining) });
+    view.reachable.insert(1_020);
+    let promote = Step::Promote { add: 1_020, remove: None };
+    let steps = story(&mut view);
+    assert_eq!(steps[..2], [Step::RemoveLearner(1_007), Step::Revoke(1_007)]);
+    assert_eq!(steps[2..], [Step::AddLearner(1_020), promote, Step::MarkUp(1_020)]);
+}
+
+#[test]
+fn a_voter_that_changes_to_ram_keeps_its_vote_while_the_majority_needs_it() {
+    let mut view = three();
+    view.members.insert(2, in_ram(Status::Up));
+    view.reachable.remove(&3);
+    assert_eq!(next_step(&view), None);
+    view.reachable.insert(3);
+    assert_eq!(story(&mut view), [Step::RemoveVoter(2)]);
+    assert!(view.learners.contains_key(&2), "it still gets the log");
+}
+
+#[test]
+fn a_leader_that_changes_to_ram_first_lets_another_voter_lead() {
+    let mut view = three();
+    view.members.insert(LEADER, in_ram(Status::Up));
+    assert_eq!(story(&mut view), [Step::TransferLeadership { to: 2 }, Step::RemoveVoter(LEADER)]);
+}
+
 fn any_status() -> impl Strategy<Value = Status> {
     use Status::{Cleaned, Down, Healing, Joining, Leaving, Up};
     prop::sample::select(vec![Joining, Up, Healing, Leaving, Down, Cleaned])
@@ -220,7 +269,7 @@ fn any_view() -> impl Strategy<Value = View> {
         view.members.clear();
         for (id, (status, place, seen, replaces, lag)) in (1..).zip(ones) {
             let replaces = replaces.filter(|old| status == Status::Joining && *old < id);
-            view.members.insert(id, Member { status, replaces });
+            view.members.insert(id, Member { replaces, ..member(status) });
             if seen {
                 view.reachable.insert(id);
             }

@@ -110,7 +110,7 @@ fn announce<W: World>(
         None => DiscoveryState::Seeking,
     };
     peers.update_hello(|hello| hello.discovery_state = Some(discovery_state));
-    let Hello { name, address, .. } = peers.hello();
+    let Hello { name, address, joining, .. } = peers.hello();
     let has_others = summary.is_some_and(|summary| summary.members > 1);
     let is_lasting = discovery_state == DiscoveryState::InUse
         || discovery_state == DiscoveryState::Empty && has_others;
@@ -121,6 +121,7 @@ fn announce<W: World>(
         address,
         discovery_state,
         is_lasting,
+        is_joining: joining,
         beacon_key,
     });
 }

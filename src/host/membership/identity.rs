@@ -128,9 +128,45 @@ pub(crate) enum PendingChange {
         #[n(2)]
         to: Id,
     },
+    /// The node returns to its cluster as a new member, with another storage. A node whose storage
+    /// is in memory does so at every start.
+    #[n(6)]
+    Schema {
+        /// The id of the cluster.
+        #[n(0)]
+        cluster: Id,
+        /// The addresses of the other members.
+        #[n(1)]
+        addresses: Vec<String>,
+        /// Whether the new storage is in memory.
+        #[n(2)]
+        in_memory: bool,
+    },
 }
 
 impl PendingChange {
+    /// Returns a [`Self::Schema`] that leads to `members`.
+    pub(crate) fn schema(cluster: Id, members: &[Contact], in_memory: bool) -> Self {
+        let addresses: BTreeSet<String> = members.iter().map(|one| one.address.clone()).collect();
+        Self::Schema { cluster, addresses: addresses.into_iter().collect(), in_memory }
+    }
+
+    /// Returns whether a node without a storage file goes on with this change in memory.
+    ///
+    /// * `configured`: whether its settings say so.
+    pub(crate) const fn is_in_memory(&self, configured: bool) -> bool {
+        match self {
+            Self::Schema { in_memory, .. } => *in_memory,
+            // A stored admission is that of a voter.
+            Self::Join { admission, .. } => configured && admission.is_none(),
+            Self::Leave { .. }
+            | Self::Alone
+            | Self::Standalone
+            | Self::Recover { .. }
+            | Self::Merge { .. } => false,
+        }
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         encode(self)
     }
@@ -150,6 +186,9 @@ impl PendingChange {
                 let is_new = admission.as_ref().is_some_and(|new| new.raft_id == identity.raft_id);
                 *from == Some(identity.cluster) && !is_new
             }),
+            Self::Schema { cluster, in_memory, .. } => {
+                *in_memory && identity.is_some_and(|identity| identity.cluster == *cluster)
+            }
             Self::Leave { .. }
             | Self::Alone
             | Self::Standalone
@@ -162,7 +201,9 @@ impl PendingChange {
     /// and raft id that the node now has. Returns `None` if the membership change is complete.
     pub(crate) fn then(self, identity: &Identity) -> Option<Self> {
         match self {
-            Self::Join { .. } | Self::Recover { .. } | Self::Merge { .. } => None,
+            Self::Join { .. } | Self::Recover { .. } | Self::Merge { .. } | Self::Schema { .. } => {
+                None
+            }
             Self::Leave { from } if from == identity.cluster => Some(self),
             Self::Leave { .. } | Self::Alone => Some(Self::Alone),
             Self::Standalone => Some(self),

@@ -9,6 +9,7 @@
 //! * `rejoin`: lets a node that has lost its data folder return to its cluster.
 //! * `commands`: `cluster join`, `leave`, `remove` and `status`.
 //! * `reconciler`: moves Raft's configuration towards the replicated member list.
+//! * `schema`: a member whose storage is in memory, and the change between disk and memory.
 //! * `cookie_rotation`: replaces the cluster cookie while the members run.
 //! * `upgrade`: raises the cluster's feature level.
 
@@ -20,5 +21,6 @@ pub(crate) mod discovery_probe;
 pub(crate) mod identity;
 pub(crate) mod reconciler;
 pub(crate) mod rejoin;
+pub(crate) mod schema;
 pub(crate) mod start;
 pub(crate) mod upgrade;

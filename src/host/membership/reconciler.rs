@@ -22,6 +22,7 @@ use store::{Command, MemberStatus, NodeId, Reply, RequestId, State};
 
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
+use crate::history::hand_over::HandOver;
 use crate::peer::Peers;
 use crate::peer::link::SILENT_AFTER;
 use crate::peer::rpc::MemberContext;
@@ -89,7 +90,7 @@ impl LeaderTerm {
 /// Periodically checks whether Raft's membership configuration needs a change, and makes the
 /// change. Runs until the node stops.
 pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<MemberContext<W>>) {
-    let (mut term, mut tried) = (None, None);
+    let (mut term, mut tried, mut hand_over) = (None, None, HandOver::default());
     loop {
         W::Runtime::sleep(CHECK_INTERVAL).await;
         let status = context.consensus.status();
@@ -132,6 +133,9 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
         let ranking = context.consensus.ranking();
         let view = View { ranking, ..view_of(status.id, members, &composition, &peers) };
         let step = reconciler::next_step(&view);
+        if is_held_back(&mut hand_over, step, &peers, &context).await {
+            continue;
+        }
         if let Some(step) = step {
             // A failed membership change is retried, but only the first attempt prints a log
             // message.
@@ -142,6 +146,27 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
         }
         tried = step;
     }
+}
+
+/// Returns whether the step would cut off a member that leaves, before it has passed on its rows of
+/// the history.
+async fn is_held_back<W: World>(
+    hand_over: &mut HandOver,
+    step: Option<Step>,
+    peers: &Peers<W>,
+    context: &MemberContext<W>,
+) -> bool {
+    let Some(Step::RemoveVoter(id) | Step::RemoveLearner(id) | Step::Revoke(id)) =
+        step.filter(|_| context.history.is_on())
+    else {
+        return false;
+    };
+    let epoch = context.with_state(move |state| {
+        let leaves = state.member(NodeId(id))?.status == MemberStatus::Leaving;
+        leaves.then(|| state.history_epoch())
+    });
+    let Some(epoch) = epoch.await.flatten() else { return false };
+    hand_over.holds_back(peers, (id, epoch)).await
 }
 
 fn members_of(state: &State) -> BTreeMap<u64, reconciler::Member> {
@@ -156,7 +181,8 @@ fn members_of(state: &State) -> BTreeMap<u64, reconciler::Member> {
             MemberStatus::Revoked => return None,
         };
         let replaces = member.replaces.map(|id| id.0);
-        Some((id.0, reconciler::Member { status, replaces }))
+        let may_vote = member.schema() == store::SchemaCopy::Disc;
+        Some((id.0, reconciler::Member { status, replaces, may_vote }))
     };
     state.live_members().filter_map(member).collect()
 }

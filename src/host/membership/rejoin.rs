@@ -5,18 +5,22 @@
 //! member that they look for. If that is this node's name, the node stops being ready. If its
 //! cluster also holds nothing, the cluster dissolves and the node joins the caller's. A node that
 //! holds data, or was told to stay alone, is never moved.
+//!
+//! The same loop lets a member follow its copy of `schema`, which ends in such a return, too.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use clock::Duration;
-use store::{Command, RequestId, State};
+use store::{Command, NodeId, RequestId, SchemaCopy, State};
 
+use crate::env::disk::Disk as _;
 use crate::env::runtime::{AsyncRuntime, once};
 use crate::env::world::World;
 use crate::event_loop::message::Local;
 use crate::membership::discovery::Problem;
 use crate::membership::discovery_probe::{is_apart, move_to};
+use crate::membership::schema;
 use crate::peer::Peers;
 use crate::peer::message::{Contact, Rejection, Request, Response};
 use crate::peer::rpc::{MemberContext, PeerRpc};
@@ -43,10 +47,12 @@ struct StateSummary {
     is_empty: bool,
     members: u32,
     dissolved_into: Option<String>,
+    schema: SchemaCopy,
 }
 
-fn summary_of(state: &State) -> StateSummary {
+fn summary_of(state: &State, own: NodeId) -> StateSummary {
     StateSummary {
+        schema: schema::due(state, own),
         is_empty: state.inventory().is_empty(),
         members: u32::try_from(state.live_members().count()).unwrap_or(u32::MAX),
         dissolved_into: state.dissolved_into().map(str::to_owned),
@@ -56,12 +62,15 @@ fn summary_of(state: &State) -> StateSummary {
 /// Watches for a cluster that calls for this node, and moves the node when its cluster has
 /// dissolved, for whatever reason.
 pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>, context: Arc<MemberContext<W>>) {
-    let peers = &rpc.peers;
-    while let Some(summary) = context.with_state(summary_of).await {
-        let StateSummary { is_empty, members, dissolved_into } = summary;
+    let (peers, own) = (&rpc.peers, NodeId(context.identity.raft_id));
+    while let Some(summary) = context.with_state(move |state| summary_of(state, own)).await {
+        let StateSummary { is_empty, members, dissolved_into, schema } = summary;
         if let Some(target) = dissolved_into {
             report_refused(&rpc, &context).await;
             return move_to(peers, &context, target).await;
+        }
+        if schema::follow(&context, peers, schema).await {
+            return;
         }
         let has_cluster = members > 0;
         if let Some(seeker) = peers.seeker().filter(|_| has_cluster && !peers.hello().joining) {
@@ -73,7 +82,9 @@ pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>, context: Arc<MemberCon
                 }
             }
         }
-        W::Runtime::sleep(if is_empty || !has_cluster { CHECK_INTERVAL } else { WARN_EVERY }).await;
+        let changes = schema != SchemaCopy::Disc || context.disk.database().is_in_memory();
+        let may_move = is_empty || !has_cluster || changes;
+        W::Runtime::sleep(if may_move { CHECK_INTERVAL } else { WARN_EVERY }).await;
     }
 }
 

@@ -104,6 +104,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             Request::Ping
             | Request::Forward(_)
             | Request::Admit { .. }
+            | Request::AdmitInMemory { .. }
             | Request::Events { .. }
             | Request::Invite { .. }
             | Request::MayJoin
@@ -111,6 +112,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             | Request::Lags
             | Request::Member(_)
             | Request::Cookie(_)
+            | Request::HistoryLeft { .. }
             | Request::LogSummary => return None,
         })
     }

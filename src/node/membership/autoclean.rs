@@ -150,7 +150,8 @@ impl Node {
         // absent members, leaving fewer than `min_members` that are `Up`, `Healing` or `Down`.
         let full = [MemberStatus::Up, MemberStatus::Healing, MemberStatus::Down];
         let members = self.state.live_members().filter(|(_, one)| full.contains(&one.status));
-        let sight = Observation {
+        let members = members.filter(|(_, one)| !one.is_in_memory());
+        let mut sight = Observation {
             away: away.map(|(id, _)| id.0).collect(),
             down: down.map(|(id, _)| id.0).collect(),
             members: members.count(),
@@ -161,6 +162,11 @@ impl Node {
         };
         let mut rules = clean_rules(&self.state, &self.rules);
         if sabotage::planted(Bug::CleanedBelowLeast) {
+            rules.min_members = 0;
+        }
+        // The minimum neither counts nor protects members whose storage is in memory.
+        if sight.members <= rules.min_members {
+            sight.down.retain(|id| self.state.is_in_memory(NodeId(*id)));
             rules.min_members = 0;
         }
         if sabotage::planted(Bug::NeverCleaned) {

@@ -5,8 +5,9 @@ use clock::{Now, WallTime};
 use rand_chacha::rand_core::Rng as _;
 use store::{Command, MemberStatus, NodeId, Proposal, Reply, RequestId};
 
+use crate::config::BootstrapConfig;
 use crate::effect::Effect;
-use crate::machine::{BootstrapConfig, Node, Phase};
+use crate::machine::{Node, Phase};
 
 /// The highest cluster feature level that this version of Tern supports.
 const FEATURE_LEVEL: u32 = store::limits::FEATURE_LEVEL;

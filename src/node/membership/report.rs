@@ -44,6 +44,7 @@ impl Node {
             gateways,
             exclusive_gateways,
             mqtt_clients: number(self.broker.client_count()),
+            refused_joins: self.alerts.refused_joins(now, &self.state),
             performance: self.records.performance(now),
             ..MemberReport::default()
         }

@@ -17,7 +17,7 @@ use cluster::bootstrap::{BootstrapRecord, Electorate, Message, SeedList};
 use cluster::identity::{NodeKey, PeerAddress};
 use sabotage::Bug;
 use sha2::{Digest as _, Sha256};
-use store::Id;
+use store::{Feature, Id};
 use zeroize::Zeroizing;
 
 use crate::env::disk::Disk;
@@ -27,6 +27,7 @@ use crate::env::world::{StateFile, World};
 use crate::membership::discovery::candidates::{CandidateLinks, attempts, is_open_cluster};
 use crate::membership::discovery::{DiscoveryHandle, Problem};
 use crate::membership::identity::{Identity, PendingChange};
+use crate::peer::admission::too_old_for_ram;
 use crate::peer::link::{Expected, LinkState};
 use crate::peer::message::{Admission, Rejection, Request, Response};
 use crate::peer::{Contact, Peers, SAME_NODE};
@@ -64,6 +65,14 @@ pub enum BootstrapMode {
 }
 
 impl BootstrapMode {
+    /// Returns the addresses that the settings list.
+    pub(crate) fn listed(&self) -> &[PeerAddress] {
+        match self {
+            Self::Seeds(all) | Self::Join(all) => all,
+            Self::Alone | Self::Discover { .. } => &[],
+        }
+    }
+
     /// Returns the nodes that vote on creating a new cluster, or `None` if this node takes part in
     /// no such vote.
     fn electorate(&self) -> Option<Electorate> {
@@ -148,6 +157,15 @@ pub enum BootstrapError {
     /// The node's stored Paxos promises cannot be read.
     #[error("the bootstrap that was under way cannot be resumed: {0}")]
     PaxosState(String),
+    /// The node's storage is in memory, and it has no cluster to join.
+    #[error(
+        "a node with its schema in RAM (node.schema) can only join a cluster: set cluster.join or \
+         cluster.discovery"
+    )]
+    NothingToJoin,
+    /// The node's storage is in memory, and it is a witness.
+    #[error("a node with its schema in RAM (node.schema) has no vote, so it cannot be a witness")]
+    WitnessInMemory,
 }
 
 pub(crate) struct Bootstrapper<W: World> {
@@ -164,6 +182,8 @@ pub(crate) struct Bootstrapper<W: World> {
     /// Id of the cluster that the node must join. `None` if the node is allowed to join any
     /// cluster.
     pub(crate) wanted: Option<Id>,
+    /// Whether the node was a member of `wanted` before, and may look for it by discovery.
+    pub(crate) returns: bool,
     /// The cluster's response to this node's join request, if the node has already been admitted.
     pub(crate) admission: Option<Box<Admission>>,
     pub(crate) inbox: Inbox<W::Runtime, BootstrapMessage>,
@@ -183,10 +203,15 @@ impl<W: World> Bootstrapper<W> {
             }
             return Ok(Bootstrapped { identity, data_key });
         }
-        if let Some(admission) = self.admission.take() {
+        if let Some(admission) = self.admission.take().filter(|_| !self.is_in_memory()) {
             return self.begin_as(*admission).await;
         }
         let bootstrapped = match bootstrap_mode {
+            // Such a node would forget its promises, so it takes no part in a bootstrap.
+            _ if self.is_in_memory() => {
+                let others = bootstrap_mode.listed().iter().filter(|one| **one != self.address);
+                self.admitted(others.map(ToString::to_string).collect()).await
+            }
             BootstrapMode::Alone | BootstrapMode::Seeds(_) | BootstrapMode::Discover { .. } => {
                 match bootstrap_mode.electorate() {
                     Some(electorate) => self.with_others(electorate).await,
@@ -211,6 +236,10 @@ impl<W: World> Bootstrapper<W> {
         bootstrapped
     }
 
+    fn is_in_memory(&self) -> bool {
+        self.disk.database().is_in_memory()
+    }
+
     fn stored_key(&self) -> Result<Option<Zeroizing<[u8; 32]>>, BootstrapError> {
         let Some(bytes) = self.world.read_state_file(StateFile::DataKey)? else { return Ok(None) };
         let key = bytes.as_slice().try_into().map_err(|_| BootstrapError::DataKey)?;
@@ -226,7 +255,9 @@ impl<W: World> Bootstrapper<W> {
         identity: Identity,
         data_key: Zeroizing<[u8; 32]>,
     ) -> Result<Bootstrapped, BootstrapError> {
-        self.world.write_state_file(StateFile::DataKey, Some(&data_key[..]))?;
+        if !self.is_in_memory() {
+            self.world.write_state_file(StateFile::DataKey, Some(&data_key[..]))?;
+        }
         identity.write(&self.disk).await?;
         Ok(Bootstrapped { identity, data_key })
     }
@@ -279,10 +310,10 @@ impl<W: World> Bootstrapper<W> {
 
     /// Sends an admission request to each address in `targets` in turn, until a cluster admits this
     /// node. With discovery enabled, the node also sends its join request to any cluster member
-    /// that it discovers. If `wanted` names a specific cluster, the node asks only the addresses in
-    /// `targets`.
+    /// that it discovers. If `wanted` names a cluster that is new to the node, it asks only the
+    /// addresses in `targets`.
     async fn admitted(&self, targets: Vec<String>) -> Result<Bootstrapped, BootstrapError> {
-        let discovers = self.discovers() && self.wanted.is_none();
+        let discovers = self.discovers() && (self.wanted.is_none() || self.returns);
         let expected = if discovers { Expected::Guessed } else { Expected::Any };
         let mut calls = CandidateLinks::open(&self.peers, &targets, expected);
         let stored = self.disk.database().meta(Meta::Admission)?;
@@ -299,13 +330,12 @@ impl<W: World> Bootstrapper<W> {
             for link in calls.links() {
                 let is_open =
                     matches!(link.state(), LinkState::Up { hello, .. } if is_open_cluster(&hello));
-                if discovers && (found.is_some() || !is_open) {
+                let is_done = found.is_some() && (discovers || self.is_in_memory());
+                if is_done || discovers && !is_open {
                     continue;
                 }
-                match link
-                    .request(&Request::Admit { request, cluster: self.wanted }, ADMISSION_MAX)
-                    .await
-                {
+                let Some(message) = self.request_for(&link.state(), request) else { continue };
+                match link.request(&message, ADMISSION_MAX).await {
                     Ok(Response::Admitted(admission)) => found = Some(*admission),
                     // Keep the same request id when asking to join again. An earlier join request
                     // that timed out might still be committed later. A retry under a new id would
@@ -318,7 +348,8 @@ impl<W: World> Bootstrapper<W> {
                         });
                     }
                     Ok(Response::No(Rejection::Refused(why))) => {
-                        self.discovery.advise(Problem::Waiting, discovers.then(|| why.clone()));
+                        let is_shown = discovers || self.is_in_memory();
+                        self.discovery.advise(Problem::Waiting, is_shown.then(|| why.clone()));
                         self.peers.note(format!("refused: {why}"), |count| {
                             tracing::warn!(reason = %why, count, "not admitted");
                         });
@@ -346,6 +377,21 @@ impl<W: World> Bootstrapper<W> {
         };
         drop(calls);
         self.begin_as(admission).await
+    }
+
+    /// Returns the request for admission, or `None` if the node at the link could not read it.
+    fn request_for(&self, link: &LinkState, request: [u8; 16]) -> Option<Request> {
+        let cluster = self.wanted;
+        if !self.is_in_memory() {
+            return Some(Request::Admit { request, cluster });
+        }
+        if let LinkState::Up { hello, .. } = link
+            && !Feature::RamMembers.is_in(hello.feature_level)
+        {
+            self.explain(&too_old_for_ram());
+            return None;
+        }
+        Some(Request::AdmitInMemory { request, cluster })
     }
 
     /// Saves the raft id, the member list and the key that the cluster sent when it admitted this

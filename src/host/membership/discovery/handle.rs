@@ -27,6 +27,8 @@ pub struct Announcement {
     /// create a second cluster just because they cannot reach the members of a cluster that is in
     /// use.
     pub is_lasting: bool,
+    /// True while the node only asks for admission, and cannot bootstrap a cluster.
+    pub is_joining: bool,
     /// The key that authenticates multicast datagrams.
     pub beacon_key: BeaconKey,
 }

@@ -3,7 +3,7 @@
 
 mod tasks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
@@ -20,7 +20,7 @@ use tasks::spawn_tasks;
 use crate::env::disk::Disk;
 use crate::env::mailbox::{Inbox, ItemInbox, mailbox};
 use crate::env::net::{Datagrams, Listener};
-use crate::env::runtime::{Tx, detach, queue, watched};
+use crate::env::runtime::{Tx, detach, queue};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::api_queue::ApiSender;
 use crate::event_loop::driver::EventLoop;
@@ -28,9 +28,11 @@ use crate::event_loop::handle::{
     Addresses, Handle, Membership, PeerSettings, Settings, StartError,
 };
 use crate::event_loop::load::Load;
-use crate::event_loop::message::{Event, Fatal, StopReason};
+use crate::event_loop::message::{Event, Fatal};
 use crate::event_loop::mqtt_streams::Connections;
 use crate::event_loop::sockets::{advertised, bind_gateways, bind_mqtt, bind_peers, receive};
+use crate::history::feed::Feed;
+use crate::history::task;
 use crate::membership::bootstrap::{
     BootstrapError, BootstrapMessage, BootstrapMode, Bootstrapped, Bootstrapper, intent_of,
 };
@@ -105,6 +107,11 @@ fn bootstrap_mode_of<W: World>(
                 Err(_) => configured,
             }
         }
+        Some(PendingChange::Schema { addresses, .. }) => {
+            let known = addresses.iter().filter_map(|address| address.parse().ok());
+            let all: BTreeSet<PeerAddress> = known.chain(configured.listed().to_vec()).collect();
+            BootstrapMode::Join(all.into_iter().collect())
+        }
         Some(
             PendingChange::Leave { .. }
             | PendingChange::Alone
@@ -113,6 +120,17 @@ fn bootstrap_mode_of<W: World>(
         ) => BootstrapMode::Alone,
         None => configured,
     })
+}
+
+/// Refuses settings with which a node whose storage is in memory could do nothing.
+fn check_in_memory<W: World>(world: &W, settings: &Settings) -> Result<(), BootstrapError> {
+    if settings.raft.witness {
+        return Err(BootstrapError::WitnessInMemory);
+    }
+    if bootstrap_mode_of(world, settings.peers.bootstrap_mode.clone())? == BootstrapMode::Alone {
+        return Err(BootstrapError::NothingToJoin);
+    }
+    Ok(())
 }
 
 /// Starts a node on an opened disk. The function does not return successfully until the node has
@@ -126,12 +144,21 @@ pub async fn start<W: World>(
     disk: W::Disk,
     settings: Settings,
 ) -> Result<Handle<W>, StartError> {
-    let Settings { gateways, mqtt, connections_max, peers: config, node: make, raft } = settings;
+    let is_in_memory = disk.database().is_in_memory();
+    if is_in_memory {
+        check_in_memory(&world, &settings)?;
+    }
+    let Settings { gateways, mqtt, connections_max, peers: config, node: make, raft, history } =
+        settings;
     let bound = BoundSockets::bind(&world, &gateways, &mqtt, &config.listen).await?;
     lost_quorum::run_pending(&world, &disk).await?;
     let found = examine(&disk).await?;
     let address = advertised(&config.address, bound.addresses.peers)?;
     let peers = create_peers(&world, &config, &address, &found)?;
+    if is_in_memory {
+        // Nodes that bootstrap a cluster do not count a node that only joins.
+        peers.update_hello(|hello| (hello.joining, hello.seeds) = (true, None));
+    }
     let (bootstrap_tx, inbox) = mailbox();
     let rpc = PeerRpc::new(peers.clone(), config.discovery.clone(), bootstrap_tx);
     match &config.bootstrap_mode {
@@ -153,7 +180,7 @@ pub async fn start<W: World>(
     let listeners = Listeners { sockets, mqtt, addresses, connections_max };
     let booting = BootingNode { world, disk, peers: peers.clone(), config, address, inbox };
     let started = match booting.enter(make, &rpc, &found).await {
-        Ok((member, next)) => member.run(raft, listeners, rpc, next).await,
+        Ok((member, next)) => member.run((raft, history), listeners, rpc, next).await,
         Err(error) => Err(error),
     };
     // Other nodes can connect while this node is still booting. If the boot fails, close the
@@ -187,9 +214,10 @@ impl<W: World> BootingNode<W> {
         let is_listed = matches!(bootstrap_mode, BootstrapMode::Seeds(_) | BootstrapMode::Join(_));
         let listed = is_listed.then(|| discovery.clone());
         let bootstrap_mode = bootstrap_mode_of(&world, bootstrap_mode)?;
-        let (wanted, admission) = match intent_of(&world)? {
-            Some(PendingChange::Join { to, admission, .. }) => (to, admission),
-            Some(_) | None => (None, None),
+        let (wanted, returns, admission) = match intent_of(&world)? {
+            Some(PendingChange::Join { to, admission, .. }) => (to, false, admission),
+            Some(PendingChange::Schema { cluster, .. }) => (Some(cluster), true, None),
+            Some(_) | None => (None, false, None),
         };
         let mut bootstrapper = Bootstrapper {
             world: world.clone(),
@@ -199,6 +227,7 @@ impl<W: World> BootingNode<W> {
             address: address.clone(),
             discovery,
             wanted,
+            returns,
             admission,
             inbox,
         };
@@ -213,11 +242,7 @@ impl<W: World> BootingNode<W> {
             found.boot
         };
         let log_state = log_state_of(disk.database())?;
-        let next = intent_of(&world)?.and_then(|intent| intent.then(&bootstrapped.identity));
-        let stored = next.as_ref().map(PendingChange::encode);
-        world
-            .write_state_file(StateFile::Intent, stored.as_deref())
-            .map_err(BootstrapError::StateFile)?;
+        let next = store_next_intent(&world, &disk, &bootstrapped.identity)?;
         peers.update_hello(|hello| {
             hello.cluster = Some(bootstrapped.identity.cluster);
             (hello.joining, hello.seeds) = (false, None);
@@ -242,8 +267,24 @@ impl<W: World> BootingNode<W> {
             );
         }
         node.set_left(next == Some(PendingChange::Alone));
-        Ok((Member { world, disk, peers, address, listed, bootstrapped, node }, next))
+        let Bootstrapped { identity, data_key } = bootstrapped;
+        Ok((Member { world, disk, peers, address, listed, identity, data_key, node }, next))
     }
+}
+
+/// Stores and returns what is left of the pending change, now that the node is a member.
+fn store_next_intent<W: World>(
+    world: &W,
+    disk: &W::Disk,
+    identity: &Identity,
+) -> Result<Option<PendingChange>, BootstrapError> {
+    let next = match disk.database().is_in_memory() {
+        true => Some(PendingChange::schema(identity.cluster, &identity.contacts, true)),
+        false => intent_of(world)?.and_then(|intent| intent.then(identity)),
+    };
+    let stored = next.as_ref().map(PendingChange::encode);
+    world.write_state_file(StateFile::Intent, stored.as_deref())?;
+    Ok(next)
 }
 
 /// All sockets on which a node listens.
@@ -289,7 +330,8 @@ struct Member<W: World> {
     address: PeerAddress,
     /// The addresses of other nodes, if this node's settings list some.
     listed: Option<DiscoveryHandle>,
-    bootstrapped: Bootstrapped,
+    identity: Identity,
+    data_key: Zeroizing<[u8; 32]>,
     node: Node,
 }
 
@@ -298,22 +340,21 @@ impl<W: World> Member<W> {
     /// gateways and MQTT clients.
     async fn run(
         self,
-        raft: crate::raft::Settings,
+        (raft, history): (crate::raft::Settings, Option<crate::history::Settings>),
         listeners: Listeners<W>,
         rpc: Arc<PeerRpc<W>>,
         next: Option<PendingChange>,
     ) -> Result<Handle<W>, StartError> {
-        let Self { world, disk, peers, address, listed, bootstrapped, node } = self;
-        let Bootstrapped { identity, data_key } = bootstrapped;
+        let Self { world, disk, peers, address, listed, identity, data_key, node } = self;
         let ((machine, raft_calls), (callers, api)) = (link::<W::Runtime>(), ApiSender::open());
         let (events_in, events) = queue::<W::Runtime, _>(EVENTS_MAX);
         let ((local, locals), (proposer_tx, proposer_rx)) = (mailbox(), mailbox());
-        let (first_failure, fatal) = watched::<W::Runtime, Option<StopReason>>(None);
-        let first_failure = Fatal::new(Mutex::new(first_failure));
+        let (first_failure, fatal) = Fatal::<W::Runtime>::open();
         peers.set_members(&identity.contacts, []);
         let (load, queued_messages) = (Arc::new(Load::default()), Arc::new(AtomicUsize::new(0)));
         let (backfill, missing_events) = Backfill::load(disk.clone())?;
         let (members, backfill) = (Arc::new(peers.clone()), Arc::new(backfill));
+        let history = task::spawn((identity.raft_id, history), &peers, &disk, &backfill, &load);
         let event_loop = EventLoop {
             world: world.clone(),
             disk: disk.clone(),
@@ -339,6 +380,7 @@ impl<W: World> Member<W> {
             calls: BTreeMap::new(),
             rpc: Arc::clone(&rpc),
             holdings: None,
+            history: Feed::new(history.clone(), identity.raft_id, peers.hello().boot),
             load: Arc::clone(&load),
         };
         detach::<W::Runtime>(event_loop.run());
@@ -361,12 +403,12 @@ impl<W: World> Member<W> {
             callers: Arc::downgrade(&callers),
             load: Arc::clone(&load),
             log_cleared: AtomicU64::new(0),
+            history,
         });
         rpc.context.set(Arc::clone(&context)).ok();
         address_gossip::spawn(&peers, listed, first_failure.clone());
         spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
-        let fetcher = Fetcher::new(peers.clone(), Arc::clone(&context), backfill);
-        detach::<W::Runtime>(peers.clone().while_open(fetcher.run(missing_events).boxed()));
+        Fetcher::new(peers.clone(), Arc::clone(&context), backfill).spawn(missing_events);
         resume_leaving(&world, rpc, next.as_ref());
         let addresses = listeners.open(events_in, &peers);
         Ok(Handle { local, callers, fatal, consensus, context, peers, addresses, load, world })

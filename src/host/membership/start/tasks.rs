@@ -7,6 +7,8 @@ use clock::Duration;
 use futures_util::FutureExt as _;
 use node::Input;
 
+use crate::alerts::{search, send};
+use crate::env::disk::Disk as _;
 use crate::env::mailbox::{Inbox, Mailbox};
 use crate::env::runtime::{AsyncRuntime, detach};
 use crate::env::world::World;
@@ -15,6 +17,7 @@ use crate::health::clock_skew;
 use crate::health::regions;
 use crate::membership::reconciler;
 use crate::membership::rejoin;
+use crate::membership::schema;
 use crate::peer::Peers;
 use crate::peer::outages;
 use crate::peer::rpc::{MemberContext, PeerRpc};
@@ -53,6 +56,9 @@ pub(super) fn spawn_tasks<W: World>(
         measured: Arc::clone(&context.proposals),
     };
     proposer.spawn();
+    if context.history.has_task() {
+        local.push(Local::Replayed);
+    }
     let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
     open(early_election::watch::<W>(consensus.clone(), peers.clone()).boxed());
     quorum::spawn::<W>(consensus, peers.clone(), local.clone(), failure.clone());
@@ -64,6 +70,15 @@ pub(super) fn spawn_tasks<W: World>(
     open(rejoin::watch(Arc::clone(rpc), Arc::clone(context)).boxed());
     open(reconciler::run(world.clone(), peers.clone(), Arc::clone(context)).boxed());
     open(clock_skew::watch(world.clone(), peers.clone(), Arc::clone(context)).boxed());
+    if context.disk.database().is_in_memory() {
+        open(schema::release_saved_uplinks(Arc::clone(context), peers.clone()).boxed());
+    }
+    if let Some(settings) = world.alert_settings() {
+        for channel in settings.targets.keys() {
+            open(send::run(world.clone(), Arc::clone(context), *channel, settings.clone()).boxed());
+        }
+        open(search::run(peers.clone(), Arc::clone(context), settings).boxed());
+    }
     open(outages::watch(peers.clone()).boxed());
     open(watch_links(peers.clone(), local, failure).boxed());
 }

@@ -175,6 +175,7 @@ async fn fail(key_bytes: usize) -> (Lonely, StartError) {
         peers: peer_settings(BootstrapMode::Alone),
         node: Box::new(|_| unreachable!("the start fails earlier")),
         raft: crate::raft::Settings::default(),
+        history: None,
     };
     match start(world.clone(), disk, settings).await {
         Ok(_) => panic!("the node has started"),

@@ -1,0 +1,59 @@
+//! Finds the command that admits a node, and the member that the node replaces.
+
+use store::levels::FINISH_FIRST;
+use store::{Command, Feature, Member, MemberStatus, NodeId, NodeIdentity, State};
+
+/// A node that asks to be admitted.
+pub(crate) struct Joiner {
+    pub(crate) identity: NodeIdentity,
+    pub(crate) feature_level: u32,
+    pub(crate) is_in_memory: bool,
+}
+
+/// Tells a node with its schema in RAM why a cluster of an older version does not admit it.
+pub(crate) fn too_old_for_ram() -> String {
+    format!("this cluster admits no node with its schema in RAM yet: {FINISH_FIRST}")
+}
+
+impl Joiner {
+    /// Returns the command that admits the node.
+    ///
+    /// * `alive`: the raft ids of the members that answer.
+    /// * Errors: a message for the operator, if older members could not read the command.
+    pub(crate) fn command(self, state: &State, alive: &[u64]) -> Result<Command, String> {
+        let Self { identity, feature_level, is_in_memory } = self;
+        let former = former_selves(state, &identity, alive);
+        if is_in_memory {
+            let replaces = former.last().map(|(id, _)| *id);
+            let command = Command::AdmitRamMember { identity, feature_level, replaces };
+            let is_known = state.supports(Feature::RamMembers);
+            return is_known.then_some(command).ok_or_else(too_old_for_ram);
+        }
+        let stays = |status| !matches!(status, MemberStatus::Joining | MemberStatus::Leaving);
+        let replaces = former.into_iter().find(|(_, status)| stays(*status)).map(|(id, _)| id);
+        Ok(Command::AdmitMember { identity, feature_level, replaces })
+    }
+}
+
+/// Returns the members that a joining node may have been, oldest first. A member asks to join again
+/// only if it has lost its Raft log, so these are the members with the node's key, and unreachable
+/// ones with its name.
+fn former_selves(
+    state: &State,
+    identity: &NodeIdentity,
+    alive: &[u64],
+) -> Vec<(NodeId, MemberStatus)> {
+    let former = state.live_members().filter(|(id, member)| {
+        let same_name = member.identity.name == identity.name && !alive.contains(&id.0);
+        member.identity.key == identity.key || same_name
+    });
+    former.map(|(id, member)| (id, member.status)).collect()
+}
+
+/// Returns whether a raft id has already been used, and is therefore unavailable to a joining node.
+/// A raft id cannot be assigned again after a node has booted with it, or after its member has been
+/// removed.
+pub(crate) fn is_taken(state: &State, id: NodeId) -> bool {
+    let begun = |member: &Member| member.status != MemberStatus::Joining || member.boot > 0;
+    state.member(id).is_some_and(begun)
+}
