@@ -126,6 +126,20 @@ marks! {
     GatheredWhole "gathered-whole": "all members contributed to a gathered answer";
     MemberMissing "member-missing": "a gathered answer named a member as unreachable";
     UpgradeFinished "upgrade-finished": "the cluster switched on the newest feature level";
+    NoteWrittenApart "note-written-apart": "a note was confirmed while a member was missing";
+    NoteOutdated "note-outdated": "an answer from the history named a missing member";
+    NoteIncomplete "note-incomplete": "an answer from the history was marked as incomplete";
+    FactorChanged "factor-changed": "an operator changed the replication factor";
+    CopyChanged "copy-changed": "an operator changed a node's kind of copy";
+    RowsMoved "rows-moved": "a member dropped rows that their holders had confirmed";
+    TombstoneForgotten "tombstone-forgotten": "no member needed a tombstone any more";
+    HistoryMemberFailed "history-member-failed": "a history counted a member as out of reach";
+    HistoryFileReplaced "history-file-replaced": "a running node made its history's file anew";
+    HistoryDiskFull "history-disk-full": "a history found no room on its disk";
+    HistoryCompared "history-compared": "a history at rest was compared with the event log";
+    HistoryRepaired "history-repaired": "the history had all its copies again after a lost node";
+    AlertRaised "alert-raised": "a mail reported a silent gateway";
+    AlertCleared "alert-cleared": "a mail reported that a silent gateway is back";
     StoppedByRot "stopped-by-rot": "a node stopped while its disk held rotten data";
     JoinRefused "dev-nonce-refused" => "tern_uplinks_refused_total" "dev_nonce_used":
         "a join-request with a used DevNonce was refused";

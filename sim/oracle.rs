@@ -9,7 +9,9 @@
 
 mod admin;
 mod frame;
+mod history;
 mod member;
+mod message;
 mod raft;
 mod setting;
 
@@ -21,9 +23,11 @@ use mac::FCntRange;
 use scenario::FaultKind;
 use store::Proposal;
 
+pub use self::history::{Cell, DeviceLedger, HistoryFact, Look, NoteRead, NoteWrite, Trust};
 pub use admin::{AdminStep, FrameRecord, Gathered, GatheredContent, Versioned, deleted_by};
 pub use frame::{Acceptance, FrameStep, UplinkId};
 pub use member::{ListedMember, MemberStep};
+pub use message::Message;
 pub use raft::RaftStep;
 pub use setting::{Permits, Setting};
 
@@ -136,22 +140,6 @@ pub enum Judgement {
     /// The device rejected the downlink because the frame is malformed, has an invalid MIC, or is
     /// addressed to another device.
     Other,
-}
-
-/// An MQTT message that a client publishes or receives. Events that the server itself publishes are
-/// represented by the [`Event`] type.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Message {
-    /// The MQTT topic of the message.
-    pub topic: String,
-    /// The payload of the message, which is unique in the simulation.
-    pub payload: Bytes,
-    /// The QoS (0, 1 or 2) with which the message is published or delivered.
-    pub qos: u8,
-    /// The RETAIN flag with which the message is published or delivered.
-    pub retain: bool,
-    /// The MQTT message's DUP flag, which marks a redelivery.
-    pub dup: bool,
 }
 
 /// One observation that the simulator makes during a simulation.
@@ -352,6 +340,10 @@ pub enum Fact {
     Members(MemberStep),
     /// A simulated administrator has made a call.
     Admin(AdminStep),
+    /// Something has happened to the history, or has been read from it.
+    History(HistoryFact),
+    /// A node has sent a mail with these alerts and all-clears.
+    Notified(Vec<api::wire::Alert>),
     /// Reports a step in a node's handling of an uplink. For example, the node has buffered the
     /// uplink on disk, lost it, or applied the log entry that accepts it. An uplink is buffered on
     /// disk until the cluster commits it.

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use api::{Credentials, Operation};
+use host::history::HistoryHandle;
 use host::service::{self, CallReply, Handle, Settings, StartError, StopReason};
 
 use crate::node_world::{NodeWorld, Store};
@@ -52,6 +53,11 @@ impl NodeHandle {
         self.0.leads()
     }
 
+    /// Returns the node's history, as [`Handle::history`] does.
+    pub fn history(&self) -> &HistoryHandle {
+        self.0.history()
+    }
+
     /// Shuts the node down gracefully, like [`Handle::stop`].
     pub fn stop(&self) -> BoxFuture<'_, ()> {
         self.0.stop()
@@ -63,6 +69,7 @@ trait Node: Send + Sync {
     fn ended(&self) -> BoxFuture<'_, StopReason>;
     fn failed(&self) -> BoxFuture<'_, String>;
     fn leads(&self) -> bool;
+    fn history(&self) -> &HistoryHandle;
     fn stop(&self) -> BoxFuture<'_, ()>;
 }
 
@@ -81,6 +88,10 @@ impl Node for Handle<NodeWorld> {
 
     fn leads(&self) -> bool {
         self.leads()
+    }
+
+    fn history(&self) -> &HistoryHandle {
+        self.history()
     }
 
     fn stop(&self) -> BoxFuture<'_, ()> {

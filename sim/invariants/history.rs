@@ -39,6 +39,7 @@ pub(super) const SETTING: Setting = Setting {
     autoclean: Duration::from_secs(300),
     min_members: 2,
     small_buffer: false,
+    on_disk: 9,
 };
 
 pub(super) const ADDRESS: DevAddr = DevAddr::from_u32(0x0100_0001);

@@ -8,6 +8,7 @@
 
 mod air;
 mod buffered;
+mod copies;
 mod deleted;
 mod f_cnt_ranges;
 #[cfg(test)]
@@ -22,7 +23,7 @@ mod s14_secrets;
 mod s15_stranger;
 mod s16_autoclean;
 mod s17_autoheal;
-mod s18_one_radio;
+mod s18_last_one_wins;
 mod s19_mqtt;
 mod s1_keystream;
 mod s20_channel_plan;
@@ -32,13 +33,17 @@ mod s25_batches;
 mod s26_logout;
 mod s27_gathered;
 mod s28_feature_level;
+mod s29_one_radio;
 mod s2_f_cnt_once;
+mod s30_ledger;
+mod s31_alerts_once;
 mod s3_downlink_order;
 mod s4_dev_nonce;
 mod s5_join_nonce;
 mod s6_accept_once;
 mod s7_no_loss_after_ack;
 mod s8_downlink_queue;
+pub(crate) mod v3_replicas;
 mod v4_buffered_uplinks;
 mod v5_windows;
 mod v6_members;
@@ -63,7 +68,7 @@ pub use s14_secrets::Secrets;
 pub use s15_stranger::UnauthenticatedPeer;
 pub use s16_autoclean::Autoclean;
 pub use s17_autoheal::Autoheal;
-pub use s18_one_radio::OneRadio;
+pub use s18_last_one_wins::LastOneWins;
 pub use s19_mqtt::Mqtt;
 pub use s20_channel_plan::ChannelPlan;
 pub use s21_bounded::Bounded;
@@ -72,6 +77,10 @@ pub use s25_batches::Batches;
 pub use s26_logout::Logouts;
 pub use s27_gathered::GatheredAnswers;
 pub use s28_feature_level::FeatureLevel;
+pub use s29_one_radio::OneRadio;
+pub use s30_ledger::Ledger;
+pub use s31_alerts_once::AlertsOnce;
+pub use v3_replicas::Replicas;
 pub use v4_buffered_uplinks::BufferedUplinksCommit;
 pub use v5_windows::Windows;
 pub use v6_members::Members;
@@ -154,6 +163,10 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(Logouts::default()),
         Box::new(GatheredAnswers::default()),
         Box::new(FeatureLevel::default()),
+        Box::new(LastOneWins::default()),
+        Box::new(Ledger::default()),
+        Box::new(Replicas::default()),
+        Box::new(AlertsOnce::default()),
     ]
 }
 

@@ -51,7 +51,11 @@ impl Invariant for UnauthenticatedPeer {
             }
             Fact::Logged { node, index, proposals } => {
                 let admitted = proposals.iter().filter_map(|one| {
-                    let Command::AdmitMember { identity, .. } = &one.command else { return None };
+                    let (Command::AdmitMember { identity, .. }
+                    | Command::AdmitRamMember { identity, .. }) = &one.command
+                    else {
+                        return None;
+                    };
                     Some(identity.name.as_str())
                 });
                 let known = |name: &str| {

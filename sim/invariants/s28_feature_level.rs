@@ -30,6 +30,9 @@ impl FeatureLevel {
             Command::UpdateIfUnchanged { .. } => Feature::ConditionalUpdates,
             Command::MoveDevices { .. } | Command::DeleteDeviceBatch(_) => Feature::DeviceBatches,
             Command::LogOut { .. } => Feature::Logouts,
+            Command::SetReplicationFactor(_)
+            | Command::SetCopy { .. }
+            | Command::UpdateLayout(_) => Feature::History,
             _ => return None,
         };
         (!feature.is_in(self.level)).then_some(feature)

@@ -486,6 +486,7 @@ impl Invariant for Windows {
             }
             Fact::TxAcked { pull_resp: order, status } => self.decided(order, *status),
             Fact::Fault { kind: FaultKind::SlowDisk, begins, .. } => self.slow_disk(at, *begins),
+            Fact::Fault { kind, .. } if kind.harms_only_history() => {}
             Fact::Fault { kind, target, begins } => {
                 self.fault(at, format!("{kind} {target}"), *begins);
                 if let FaultKind::WriteError

@@ -14,6 +14,7 @@
 //!   become voters. A minority of the nodes might stay faulty, and those nodes are exempt from the
 //!   60 s deadline. Even a node that was marked as lost must be a voter again within the 60 s. The
 //!   60 s deadline also applies to a node that rejoins the cluster after being removed.
+//! * A member with `schema` in RAM only has to be `up`, and is never a voter.
 //!
 //! Source: docs/cluster.md.
 
@@ -55,13 +56,15 @@ pub struct Members {
     /// Records the time at which each node became a Raft voter with the status `up`.
     voting: BTreeMap<String, Duration>,
     calm: Duration,
+    /// The nodes that have `schema` in RAM.
+    in_ram: BTreeSet<String>,
 }
 
 impl Members {
     fn follow_voters(&mut self, at: Duration) {
         let MembershipView { members, voters, .. } = &self.membership;
         let up = members.iter().filter(|(_, one)| one.status == MemberStatus::Up);
-        let voting = up.filter(|(id, _)| voters.contains(id));
+        let voting = up.filter(|(id, one)| voters.contains(id) || self.in_ram.contains(&one.node));
         let voting: BTreeSet<&String> = voting.map(|(_, one)| &one.node).collect();
         let since = |node: &String| (node.clone(), self.voting.get(node).copied().unwrap_or(at));
         self.voting = voting.into_iter().map(since).collect();
@@ -108,10 +111,16 @@ impl Invariant for Members {
         match &seen.fact {
             Fact::Begins(setting) => {
                 (self.after, self.min_members) = (setting.autoclean, setting.min_members);
+                self.in_ram = (setting.on_disk + 1..=9).map(|place| format!("n{place}")).collect();
             }
             Fact::Fault { .. } => self.steady = at,
             Fact::Started { node } => drop(self.down.remove(node)),
-            Fact::Members(_) => self.follow_voters(at),
+            Fact::Members(_) => {
+                self.follow_voters(at);
+                let voters = self.membership.voting().into_iter();
+                let in_ram = voters.filter(|node| self.in_ram.contains(node));
+                wrong.extend(in_ram.map(|node| format!("{node} has no disk, and is a voter")));
+            }
             Fact::Calm => self.calm = at,
             Fact::Raft { .. } if self.membership.index > index => {
                 if self.membership.term != term || at > self.decided + PAUSE_MAX {

@@ -40,6 +40,8 @@ pub struct Setting {
     pub min_members: usize,
     /// True if the buffer for uncommitted uplinks is so small that it might overflow.
     pub small_buffer: bool,
+    /// The number of nodes that have a disk. Those behind them have `schema` in RAM.
+    pub on_disk: u32,
 }
 
 /// A summary of the Raft log at the end of a simulation. The summary lists the downlink frame

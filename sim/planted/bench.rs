@@ -325,7 +325,9 @@ impl Bench {
             Effect::Fatal(text) => panic!("{text}"),
             Effect::SendPeer { .. }
             | Effect::MembersChanged
+            | Effect::History(_)
             | Effect::Cluster { .. }
+            | Effect::HistoryCall { .. }
             | Effect::TransferLeadership
             | Effect::Restart
             | Effect::DeleteRecord { .. } => {}
@@ -448,6 +450,7 @@ pub(super) fn config() -> Config {
         api: ApiSettings { region, channels: None, net_id, mqtt_port: 1_883 },
         ticktime: Duration::from_secs(10),
         rules: node::MemberSettings::default(),
+        history: None,
         identity: store::NodeIdentity::default(),
         bootstrap: Some(BootstrapConfig {
             cluster_id: None,

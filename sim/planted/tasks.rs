@@ -49,6 +49,7 @@ async fn before_and_after() -> (usize, usize) {
             },
             node: Box::new(|_| bench::config()),
             raft: host::raft::Settings::default(),
+            history: None,
         };
         let outside = NodeWorld::new(Seed(1), server, "n1");
         let running =

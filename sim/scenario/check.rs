@@ -84,8 +84,13 @@ fn within(key: &str, number: u64, allowed: RangeInclusive<u64>) -> Result<(), St
 fn numbers(scenario: &Scenario) -> Result<(), String> {
     let (gateways, devices) = (&scenario.gateways, &scenario.devices);
     let (clients, callers) = (&scenario.clients, &scenario.callers);
-    let allowed: [(&str, u64, RangeInclusive<u64>); 19] = [
+    let allowed: [(&str, u64, RangeInclusive<u64>); 22] = [
         ("nodes.count", scenario.nodes.count.into(), 1..=9),
+        (
+            "nodes.in_ram",
+            scenario.nodes.in_ram.into(),
+            0..=scenario.nodes.count.saturating_sub(1).into(),
+        ),
         ("nodes.snapshot_every", scenario.nodes.snapshot_every, 10..=1_000_000),
         ("nodes.hold_kib", scenario.nodes.hold_kib.into(), 1..=1_048_576),
         ("network.queue", scenario.network.queue.into(), 1..=1_000_000),
@@ -99,6 +104,8 @@ fn numbers(scenario: &Scenario) -> Result<(), String> {
         ("callers.count", callers.count.into(), 0..=20),
         ("callers.keys", callers.keys.into(), 1..=20),
         ("admins.count", scenario.admins.count.into(), 0..=20),
+        ("history.factor", scenario.history.factor.into(), 1..=9),
+        ("history.operators", scenario.history.operators.into(), 0..=20),
         ("workload.tries", scenario.workload.tries.into(), 1..=8),
         ("bounds.probe_tries", scenario.bounds.probe_tries.into(), 1..=100),
         ("bounds.memory_mib", scenario.bounds.memory_mib.into(), 16..=16_384),
@@ -134,6 +141,8 @@ fn moments(scenario: &Scenario) -> Result<(), String> {
         ("clients.away_every", clients.away_every.as_ref()),
         ("callers.every", Some(&scenario.callers.every)),
         ("admins.every", Some(&scenario.admins.every)),
+        ("history.every", Some(&scenario.history.every)),
+        ("history.change_every", scenario.history.change_every.as_ref()),
     ];
     for (key, pause) in pauses {
         if pause.is_some_and(|pause| pause.0.start.is_zero()) {
@@ -181,8 +190,11 @@ fn check_fault(scenario: &Scenario, names: &Names, fault: &Fault) -> Result<(), 
             | FaultKind::MajorityLost
             | FaultKind::MistakenRecovery
     );
-    if leaves && scenario.nodes.count < LEAVES_MIN {
+    if leaves && scenario.nodes.on_disk() < LEAVES_MIN {
         return Err(format!("it takes {LEAVES_MIN} nodes or more, there are fewer"));
+    }
+    if fault.kind.needs_history() && !scenario.history.enabled {
+        return Err("it takes `history.enabled`".to_owned());
     }
     let late = fault.delay.as_ref().is_some_and(|delay| delay.0.end > LATE_MAX);
     if fault.kind == FaultKind::LateCopies && late {

@@ -76,6 +76,17 @@ pub enum FaultKind {
     MisdirectedWrite,
     /// Each fsync of the node takes `factor` times as long as usual while the fault lasts.
     SlowDisk,
+    /// The node's disk has room for its log while the fault lasts, but not for more history.
+    DiskLow,
+    /// Like `bit_rot`, but in the history's file, and nothing repairs it.
+    HistoryRot,
+    /// The node's process is killed, and the history's file is deleted. The process is restarted
+    /// when the fault ends.
+    HistoryDeleted,
+    /// The next fsync of the history's file fails.
+    HistoryFsyncError,
+    /// Like `slow_disk`, but for the history's file alone.
+    HistorySlow,
     /// The node's wall clock jumps forward, or back if `backwards` is true. Set the size of the
     /// jump with `by`.
     ClockJump,
@@ -415,7 +426,7 @@ impl Fault {
 
 impl FaultKind {
     /// All kinds of faults, in the order in which scenarios/KEYS.md lists them.
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 46] = [
         Self::PowerCut,
         Self::Kill,
         Self::Stop,
@@ -434,6 +445,11 @@ impl FaultKind {
         Self::BitRot,
         Self::MisdirectedWrite,
         Self::SlowDisk,
+        Self::DiskLow,
+        Self::HistoryRot,
+        Self::HistoryDeleted,
+        Self::HistoryFsyncError,
+        Self::HistorySlow,
         Self::ClockJump,
         Self::ClockDrift,
         Self::Cut,
@@ -459,6 +475,19 @@ impl FaultKind {
         Self::Malformed,
     ];
 
+    /// Returns whether the fault affects a running node's history and nothing else.
+    pub const fn harms_only_history(self) -> bool {
+        matches!(
+            self,
+            Self::DiskLow | Self::HistoryRot | Self::HistoryFsyncError | Self::HistorySlow
+        )
+    }
+
+    /// Returns whether the fault means nothing to a node without history.
+    pub const fn needs_history(self) -> bool {
+        self.harms_only_history() || matches!(self, Self::HistoryDeleted)
+    }
+
     /// Returns the required and the optional keys of faults of this kind.
     pub const fn keys(self) -> (&'static [Key], &'static [Key]) {
         use Key as K;
@@ -475,11 +504,15 @@ impl FaultKind {
             | Self::MajorityLost => (&[K::Node], &[K::Lasts]),
             Self::MistakenRecovery => (&[K::Node], &[K::Write, K::Lasts]),
             Self::Pause => (&[K::Node], &[K::Lasts, K::Frozen]),
-            Self::FsyncError | Self::MisdirectedWrite | Self::ResetStreams => (&[K::Node], &[]),
-            Self::DiskFull => (&[K::Node], &[K::Lasts]),
+            Self::FsyncError
+            | Self::HistoryFsyncError
+            | Self::MisdirectedWrite
+            | Self::ResetStreams => (&[K::Node], &[]),
+            Self::HistoryRot => (&[K::Node], &[K::Count, K::Older]),
+            Self::DiskFull | Self::DiskLow | Self::HistoryDeleted => (&[K::Node], &[K::Lasts]),
             Self::WriteError => (&[K::Node, K::Write], &[K::Count]),
             Self::BitRot => (&[K::Node], &[K::Count, K::Older, K::Lasts]),
-            Self::SlowDisk => (&[K::Node, K::Factor], &[K::Lasts]),
+            Self::SlowDisk | Self::HistorySlow => (&[K::Node, K::Factor], &[K::Lasts]),
             Self::ClockJump => (&[K::Node, K::By], &[K::Backwards]),
             Self::ClockDrift => (&[K::Node, K::Ppm], &[K::Lasts]),
             Self::Cut | Self::StallStreams => (&[K::From, K::To], &[K::Both, K::Lasts]),

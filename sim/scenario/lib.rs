@@ -36,6 +36,7 @@ mod check;
 mod error;
 mod fault;
 mod fault_key;
+mod history;
 pub mod page;
 mod partition;
 mod tables;
@@ -50,6 +51,7 @@ use serde::{Deserialize, Serialize};
 pub use error::ScenarioError;
 pub use fault::{Fault, FaultKind, Promise, Reach, Shape};
 pub use fault_key::Key;
+pub use history::History;
 pub use tables::{
     Admins, Bounds, Callers, Clients, DeviceVersion, Devices, Disk, Expect, Gateways, Link,
     Network, Nodes, Workload,
@@ -108,6 +110,9 @@ pub struct Scenario {
     /// batches, log out, and read what is gathered from all nodes (invariants S24 to S28).
     #[serde(default, skip_serializing_if = "is_default")]
     pub admins: Admins,
+    /// The nodes' history, and the operators who use it (invariants S18, S30 and V3).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub history: History,
     /// Specifies which messages the devices and applications send, and how often.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workload: Workload,

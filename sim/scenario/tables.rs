@@ -14,6 +14,9 @@ use crate::value::{Share, Span, SpanRange};
 pub struct Nodes {
     /// Number of nodes (1 to 9), named `n1`, `n2` and so on.
     pub count: u32,
+    /// How many of them, counted from the last, have `schema` in RAM. Such a node has no vote and
+    /// no file, and joins as a new member at each start.
+    pub in_ram: u32,
     /// The LoRaWAN region of all nodes, as in `tern serve --region`.
     pub region: String,
     /// Deduplication window: how long a node waits for more copies of an uplink from other
@@ -41,6 +44,8 @@ pub struct Nodes {
     /// Whether the nodes find each other through an unreliable discovery service, which often
     /// returns wrong results.
     pub discovery: bool,
+    /// Whether the nodes raise alerts for problems that last 9 s, and send them by mail.
+    pub alerts: bool,
 }
 
 impl Default for Nodes {
@@ -48,6 +53,7 @@ impl Default for Nodes {
         let deduplication = Span(Duration::from_millis(200));
         Self {
             count: 1,
+            in_ram: 0,
             region: "EU868".to_owned(),
             deduplication,
             snapshot_every: 150,
@@ -58,7 +64,15 @@ impl Default for Nodes {
             join_first: false,
             ring: false,
             discovery: false,
+            alerts: false,
         }
+    }
+}
+
+impl Nodes {
+    /// Returns the number of nodes that have a disk and a vote.
+    pub const fn on_disk(&self) -> u32 {
+        self.count.saturating_sub(self.in_ram)
     }
 }
 

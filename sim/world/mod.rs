@@ -1,4 +1,4 @@
-//! Runs one simulation, that is, one scenario with one seed. A simulation has four phases:
+//! Runs one simulation, that is, one scenario with one seed. A simulation has these phases:
 //!
 //! 1. *Setup*: The nodes form a cluster, the simulated operator registers devices and gateways, and
 //!    the MQTT clients subscribe. No faults are injected during the setup.
@@ -15,6 +15,7 @@
 //! 4. *Final check*: The simulator cuts the power of all nodes. The simulator then restarts only
 //!    the *core* nodes, which form a majority of the cluster. The simulator then compares the
 //!    nodes' event log with its own observations from the run.
+//! 5. *History*, if the nodes keep one: All faults are healed, and the copies are compared.
 
 mod admin;
 mod adversary;
@@ -25,6 +26,7 @@ mod fleet;
 mod machine;
 mod mqtt_client;
 mod mqtt_rounds;
+mod notes;
 mod observers;
 mod operator;
 mod record;
@@ -95,7 +97,7 @@ fn bounds(scenario: &Scenario) -> Bounded {
 /// * `bug`: the planted bug to activate during the run, if any.
 pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) -> Report {
     let _planted = bug.map(sabotage::plant);
-    let (story, shared_record) = (scenario.clone(), record.clone());
+    let (story, shared_record) = (scenario.for_seed(seed), record.clone());
     let panics = Panics::listen();
     let ended = catch_unwind(AssertUnwindSafe(|| {
         tracing::subscriber::with_default(LogScanner::new(record), || {
@@ -161,6 +163,8 @@ struct World {
     /// Maps each active fault to the network links that it has modified. The keys are the same as
     /// in the `active` map.
     laid: Mutex<BTreeMap<usize, LinkChanges>>,
+    /// The faults that the liveness phase has left in force.
+    unhealed: Mutex<Vec<(Fault, LinkChanges)>>,
     bounded: Mutex<Bounded>,
 }
 
@@ -212,6 +216,7 @@ fn setting(scenario: &Scenario) -> Setting {
         autoclean: scenario.nodes.autoclean.0,
         min_members: scenario.nodes.min_members as usize,
         small_buffer: scenario.nodes.hold_kib < 1_024,
+        on_disk: scenario.nodes.on_disk(),
     }
 }
 
@@ -270,6 +275,7 @@ impl World {
             admins: None,
             active: Mutex::default(),
             laid: Mutex::default(),
+            unhealed: Mutex::default(),
             bounded: Mutex::new(bounds(&scenario)),
             scenario,
         }
@@ -488,6 +494,7 @@ impl World {
         self.queue_downlinks(end);
         self.let_call(end);
         self.start_admins(end);
+        self.start_history_operators(end);
         for (number, fault) in plan::pin(&self.scenario, self.seed).into_iter().enumerate() {
             let world = Arc::clone(self);
             madsim::task::spawn(async move { world.endure(number, fault, begin).await });

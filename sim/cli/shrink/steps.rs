@@ -56,6 +56,9 @@ pub(super) fn step(scenario: &Scenario, report: &Report, place: usize) -> Option
         21 => smaller.settle = Span(scenario.settle.0 / 2),
         22 => smaller.fault.iter_mut().for_each(rounded),
         23 => smaller.admins = scenario::Admins::default(),
+        24 => smaller.history.change_every = None,
+        25 => smaller.history.operators = scenario.history.operators.saturating_sub(1),
+        26 => smaller.history.permanent_loss = false,
         _ => return None,
     }
     smaller.devices.abp = smaller.devices.abp.min(smaller.devices.count);
@@ -72,7 +75,7 @@ fn plain_devices(scenario: &Scenario) -> Devices {
 /// nodes must not be reduced, because the scenario's faults might target any of the nodes.
 fn plain_nodes(scenario: &Scenario) -> Nodes {
     let (count, region) = (scenario.nodes.count, scenario.nodes.region.clone());
-    Nodes { count, region, ..Nodes::default() }
+    Nodes { count, in_ram: scenario.nodes.in_ram, region, ..Nodes::default() }
 }
 
 fn plain_workload(scenario: &Scenario) -> Workload {

@@ -19,7 +19,7 @@ pub struct DiskFile {
 
 impl DiskFile {
     fn with<T>(&self, f: impl FnOnce(&mut super::State) -> io::Result<T>) -> io::Result<T> {
-        let mut state = locked(&self.disk.0);
+        let mut state = locked(&self.disk.state);
         if state.boot != self.boot {
             return Err(io::Error::other("simulated disk: the machine has died"));
         }
@@ -29,11 +29,11 @@ impl DiskFile {
     /// Writes `bytes` at `offset`. Errors: `StorageFull` if the disk has no space.
     pub(super) fn put(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.with(|state| {
-            state.check_space(self.file, offset + bytes.len() as u64)?;
+            state.check_space((self.disk.volume, self.file), offset + bytes.len() as u64)?;
             if let Some(tap) = &mut state.tap.0 {
                 tap(bytes);
             }
-            state.storage.write(self.file, offset, bytes);
+            state.volumes[self.disk.volume].storage.write(self.file, offset, bytes);
             state.written();
             Ok(())
         })
@@ -47,18 +47,19 @@ impl DiskFile {
     /// Requests an fsync of the file. Errors: an input/output error if a simulated fault makes the
     /// fsync fail.
     pub(super) fn sync(&self) -> io::Result<()> {
-        self.with(|state| state.sync(self.file))
+        self.with(|state| state.volumes[self.disk.volume].sync(self.file))
     }
 }
 
 impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
-        self.with(|state| Ok(state.storage.len(self.file)))
+        self.with(|state| Ok(state.volumes[self.disk.volume].storage.len(self.file)))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.with(|state| {
-            let bytes = state.storage.read(self.file, offset, Some(out.len()));
+            let bytes =
+                state.volumes[self.disk.volume].storage.read(self.file, offset, Some(out.len()));
             out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
             Ok(())
         })
@@ -66,10 +67,10 @@ impl StorageBackend for DiskFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.with(|state| {
-            if len > state.storage.len(self.file) {
-                state.check_space(self.file, len)?;
+            if len > state.volumes[self.disk.volume].storage.len(self.file) {
+                state.check_space((self.disk.volume, self.file), len)?;
             }
-            state.storage.set_len(self.file, len);
+            state.volumes[self.disk.volume].storage.set_len(self.file, len);
             state.written();
             Ok(())
         })

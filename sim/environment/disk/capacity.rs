@@ -1,14 +1,10 @@
-//! Decides whether a simulated disk has free space for a write. A write is rejected if it would
-//! exceed the disk's capacity, or if a "disk full" fault has been injected.
+//! Counts the writes to a volume, and says which of them an injected "disk full" fault rejects.
 
-use std::io;
 use std::ops::Range;
 
-/// Holds a disk's capacity and any scheduled "disk full" fault.
+/// Holds the scheduled "disk full" fault, if any.
 #[derive(Debug, Default)]
-pub(super) struct Capacity {
-    /// Maximum total size of all files in bytes.
-    pub(super) capacity: Option<u64>,
+pub(super) struct FullWrites {
     /// The number of writes attempted so far, including attempts to extend a file. Rejected writes
     /// are included in the count.
     pub(super) seen: u64,
@@ -17,7 +13,7 @@ pub(super) struct Capacity {
     full: Range<u64>,
 }
 
-impl Capacity {
+impl FullWrites {
     /// Schedules a "disk full" fault that begins at the `n`-th write from now. The `writes`
     /// argument specifies how many consecutive writes fail. Extending a file also counts as a
     /// write.
@@ -31,17 +27,9 @@ impl Capacity {
         self.full = 0..0;
     }
 
-    /// Checks whether the disk has free space for a write. `grown` is the number of bytes by which
-    /// the write extends its file. The closure `used` returns the current total size of all files
-    /// in bytes.
-    ///
-    /// Errors: `StorageFull` if the disk has no free space.
-    pub(super) fn check(&mut self, grown: u64, used: impl FnOnce() -> u64) -> io::Result<()> {
+    /// Counts a write. Returns whether the fault rejects it.
+    pub(super) fn count_write(&mut self) -> bool {
         self.seen += 1;
-        let over = |capacity| grown > 0 && used() + grown > capacity;
-        if self.full.contains(&self.seen) || self.capacity.is_some_and(over) {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        Ok(())
+        self.full.contains(&self.seen)
     }
 }

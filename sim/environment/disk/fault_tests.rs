@@ -291,3 +291,43 @@ fn an_fsync_that_has_had_its_time_is_done_though_nobody_heard() {
         });
     }
 }
+
+#[test]
+fn the_file_of_the_history_has_its_own_fsyncs_and_faults() {
+    let fsync_of_log = |has_history: bool| {
+        run(async move {
+            let (disk, file) = with_file(3, 4_096).await;
+            let history = disk.history();
+            if has_history {
+                history.slow_by(1_000);
+                history.write_file("h", &[1; 512]).unwrap();
+                let slow = history.enqueue();
+                assert!(slow.done_at > virtual_now() + Duration::from_secs(1));
+                history.fail_next_sync();
+                assert_eq!((disk.used(), disk.exists("h")), (4_096 + 512, false));
+            }
+            sleep_virtual(Duration::from_millis(1)).await;
+            history.rot(100, Duration::ZERO);
+            assert!(changed(&disk).is_empty());
+            file.sync().unwrap();
+            disk.enqueue().done_at - virtual_now()
+        })
+    };
+    assert_eq!(fsync_of_log(true), fsync_of_log(false));
+}
+
+#[test]
+fn an_fsync_of_the_log_does_not_save_the_history_from_a_power_cut() {
+    let is_lost = |seed| {
+        run(async move {
+            let (disk, file) = with_file(seed, 512).await;
+            disk.history().write_file("h", &[1; 512]).unwrap();
+            file.sync().unwrap();
+            disk.flush().await.unwrap();
+            disk.power_cut();
+            assert!(changed(&disk).is_empty());
+            !disk.history().exists("h")
+        })
+    };
+    assert!((0..10).any(is_lost));
+}

@@ -77,9 +77,9 @@ struct Entry {
     op: Op,
 }
 
-/// The durable content of a simulated disk at some moment.
+/// The durable content of a volume at some moment.
 #[derive(Clone, Debug)]
-pub struct Image(Files);
+pub(super) struct Image(Files);
 
 /// Counts the writes, the fsyncs and the faults of a simulated disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

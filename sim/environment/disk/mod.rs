@@ -14,14 +14,17 @@
 //! bits in old durable data. [`Disk::misdirect_next_write`] makes the disk store a write at the
 //! wrong offset. [`Disk::fill_at_write`] makes the disk run out of space at a chosen write. Each
 //! kind of random fault has its own random generator.
+//!
+//! The history's file is apart from the log's files: [`Disk::history`] is the handle to it. Both
+//! share the power, the capacity and the speed, but not their fsyncs, faults and random numbers.
 
 mod age;
 mod backend;
 mod capacity;
 mod files;
 mod image;
+mod volume;
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::ops::Range;
@@ -29,16 +32,23 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub use backend::DiskFile;
-pub use image::{Image, SECTOR_LEN, Tally};
+pub use image::{SECTOR_LEN, Tally};
 
 use openraft_rt::{Oneshot as _, OneshotSender as _};
 
 use crate::clocks::virtual_now;
 use crate::rng::{Rng, Seed};
 use crate::runtime::{Once, OnceReceiver, OnceSender, locked, sleep_virtual_until};
-use capacity::Capacity;
 use files::Inode;
-use image::Storage;
+use volume::Volume;
+
+/// The indexes of a disk's volumes.
+const LOG: usize = 0;
+const HISTORY: usize = 1;
+
+/// The durable content of a simulated disk at some moment.
+#[derive(Clone, Debug)]
+pub struct Image([image::Image; 2]);
 
 /// A callback that receives the data of every write to a disk. The callback must not call any
 /// method of the `Disk`.
@@ -104,60 +114,33 @@ struct PlannedCut {
 
 #[derive(Debug)]
 struct State {
-    storage: Storage,
+    volumes: [Volume; 2],
     /// A counter that is used to detect stale file handles. The counter is incremented whenever the
     /// process dies, the machine crashes or the disk is replaced. Each increment invalidates all
     /// open file handles.
     boot: u64,
     speed: Speed,
-    /// Multiplier for the fsync durations that are configured in [`Speed`].
-    slow: u32,
-    /// Number of requested fsyncs that [`Disk::enqueue`] has not put into the disk's queue yet.
-    unpaid: u32,
-    busy_until: Duration,
-    /// The fsyncs in progress. Each entry holds the simulated time at which an fsync completes, and
-    /// a sequence number. The fsync makes all changes up to that sequence number durable.
-    in_progress: VecDeque<(Duration, u64)>,
-    capacity: Capacity,
-    fail_sync: bool,
+    /// Maximum total size of all files in bytes.
+    capacity: Option<u64>,
     trap: Option<PlannedCut>,
     tap: Tapped,
-    /// Separate random number generators for fsync durations, power cuts, bit rot and misdirected
-    /// writes.
-    times: Rng,
-    cuts: Rng,
-    rot: Rng,
-    strays: Rng,
 }
 
 impl State {
+    fn used(&self) -> u64 {
+        self.volumes.iter().map(|volume| volume.storage.used()).sum()
+    }
+
     /// Checks whether the disk has space for a write that makes a file `len` bytes long.
-    fn check_space(&mut self, file: Inode, len: u64) -> io::Result<()> {
-        let grown = len.saturating_sub(self.storage.len(file));
-        let answer = self.capacity.check(grown, || self.storage.used());
-        self.storage.tally.refused += u64::from(answer.is_err());
-        answer
-    }
-
-    fn sync(&mut self, file: Inode) -> io::Result<()> {
-        if std::mem::take(&mut self.fail_sync) {
-            self.storage.orphan(file, virtual_now(), &mut self.cuts);
-            return Err(io::Error::other("simulated disk: input/output error"));
+    fn check_space(&mut self, (volume, file): (usize, Inode), len: u64) -> io::Result<()> {
+        let grown = len.saturating_sub(self.volumes[volume].storage.len(file));
+        let is_over = grown > 0 && self.capacity.is_some_and(|most| self.used() + grown > most);
+        let volume = &mut self.volumes[volume];
+        if volume.full.count_write() || is_over {
+            volume.storage.tally.refused += 1;
+            return Err(io::ErrorKind::StorageFull.into());
         }
-        self.unpaid += 1;
-        self.storage.sync(file);
         Ok(())
-    }
-
-    /// Marks each queued fsync as complete if its completion time has been reached, even if no task
-    /// is waiting for the result.
-    fn settle(&mut self, now: Duration) {
-        while let Some(&(done_at, mark)) = self.in_progress.front()
-            && done_at <= now
-        {
-            self.in_progress.pop_front();
-            self.storage.settle(mark, done_at);
-        }
     }
 
     /// Counts a write, and cuts the power if a power cut is scheduled for this write.
@@ -174,29 +157,30 @@ impl State {
     }
 
     fn lose_power(&mut self) {
-        let now = virtual_now();
-        self.settle(now);
-        self.forget_users();
-        self.storage.power_cut(now, &mut self.cuts);
-    }
-
-    fn forget_faults(&mut self) {
-        self.fail_sync = false;
-        self.capacity.empty();
-    }
-
-    /// Invalidates all open files, because the machine has crashed or its disk was replaced.
-    fn forget_users(&mut self) {
         self.boot += 1;
-        self.unpaid = 0;
-        self.busy_until = Duration::ZERO;
-        self.in_progress.clear();
+        self.volumes.iter_mut().for_each(Volume::lose_power);
+    }
+
+    /// Invalidates all open files and cancels the scheduled faults, because the disk is replaced.
+    fn replace(&mut self, mut fill: impl FnMut(usize, &mut image::Storage)) {
+        self.boot += 1;
+        for (index, volume) in self.volumes.iter_mut().enumerate() {
+            volume.forget_fsyncs();
+            volume.forget_faults();
+            fill(index, &mut volume.storage);
+        }
     }
 }
 
 /// A handle to the disk of one simulated machine. All clones refer to the same disk.
+///
+/// What concerns files, fsyncs and their faults acts on the log's files, or on the history's file
+/// if the handle is from [`Self::history`]. The rest acts on the whole disk.
 #[derive(Clone, Debug)]
-pub struct Disk(Arc<Mutex<State>>);
+pub struct Disk {
+    state: Arc<Mutex<State>>,
+    volume: usize,
+}
 
 /// An fsync that waits in the disk's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -210,64 +194,78 @@ impl Disk {
     /// Creates an empty disk. The disk's random number generators are seeded from `seed` and the
     /// machine's name, so each machine's disk behaves differently.
     pub fn new(seed: Seed, machine: &str, speed: Speed) -> Self {
-        Self(Arc::new(Mutex::new(State {
-            storage: Storage::default(),
+        let state = State {
+            volumes: [Volume::new(seed, machine), Volume::new(seed, &format!("{machine} history"))],
             boot: 0,
             speed,
-            slow: 1,
-            unpaid: 0,
-            busy_until: Duration::ZERO,
-            in_progress: VecDeque::new(),
-            capacity: Capacity::default(),
-            fail_sync: false,
+            capacity: None,
             trap: None,
             tap: Tapped::default(),
-            times: seed.stream(&format!("disk times {machine}")),
-            cuts: seed.stream(&format!("disk cuts {machine}")),
-            rot: seed.stream(&format!("disk rot {machine}")),
-            strays: seed.stream(&format!("disk strays {machine}")),
-        })))
+        };
+        Self { state: Arc::new(Mutex::new(state)), volume: LOG }
+    }
+
+    /// Returns the handle to the history's file on this disk.
+    #[must_use]
+    pub fn history(&self) -> Self {
+        Self { state: Arc::clone(&self.state), volume: HISTORY }
+    }
+
+    /// Returns the name of the database among this handle's files.
+    pub const fn database_name(&self) -> &'static str {
+        if self.volume == HISTORY { "history.redb" } else { "tern.redb" }
+    }
+
+    fn with<T>(&self, f: impl FnOnce(&mut Volume) -> T) -> T {
+        f(&mut locked(&self.state).volumes[self.volume])
     }
 
     /// Returns whether the disk has a file with this name.
     pub fn exists(&self, name: &str) -> bool {
-        locked(&self.0).storage.find(name).is_some()
+        self.with(|volume| volume.storage.find(name).is_some())
     }
 
     /// Opens a file. Errors: `NotFound` if no file has this name.
     pub fn open(&self, name: &str) -> io::Result<DiskFile> {
-        let state = locked(&self.0);
-        let file = state.storage.find(name).ok_or(io::ErrorKind::NotFound)?;
+        let state = locked(&self.state);
+        let file = state.volumes[self.volume].storage.find(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(DiskFile { disk: self.clone(), boot: state.boot, file })
     }
 
     /// Creates and opens an empty file. If a file with this name exists, the new file replaces it.
     pub fn create(&self, name: &str) -> DiskFile {
-        let mut state = locked(&self.0);
-        let file = state.storage.create(name);
+        let mut state = locked(&self.state);
+        let file = state.volumes[self.volume].storage.create(name);
         DiskFile { disk: self.clone(), boot: state.boot, file }
     }
 
     /// Renames a file and requests an fsync of the folder. The new name is durable after the next
     /// call of [`Self::flush`].
     pub fn rename(&self, from: &str, to: &str) {
-        let mut state = locked(&self.0);
-        state.storage.rename(from, to);
-        state.storage.sync_folder();
-        state.unpaid += 1;
+        self.with(|volume| volume.storage.rename(from, to));
+        self.sync_folder();
+    }
+
+    /// Requests an fsync of the folder.
+    pub fn sync_folder(&self) {
+        self.with(|volume| {
+            volume.storage.sync_folder();
+            volume.unpaid += 1;
+        });
     }
 
     /// Unlinks a file. The file can reappear if the power is cut before the next fsync of the
     /// folder.
     pub fn remove(&self, name: &str) {
-        locked(&self.0).storage.remove(name);
+        self.with(|volume| volume.storage.remove(name));
     }
 
     /// Returns the whole content of a file; `None` if no file has this name.
     pub fn read_file(&self, name: &str) -> Option<Vec<u8>> {
-        let mut state = locked(&self.0);
-        let file = state.storage.find(name)?;
-        state.storage.read(file, 0, None).map(<[u8]>::to_vec)
+        self.with(|volume| {
+            let file = volume.storage.find(name)?;
+            volume.storage.read(file, 0, None).map(<[u8]>::to_vec)
+        })
     }
 
     /// Writes a whole file under a temporary name, requests an fsync of the file, and then renames
@@ -287,20 +285,8 @@ impl Disk {
     /// Schedules the fsyncs that have been requested so far, giving each a random duration. Returns
     /// a handle that the caller can use to wait for all scheduled fsyncs to complete.
     pub fn enqueue(&self) -> Flush {
-        let now = virtual_now();
-        let mut state = locked(&self.0);
-        let state = &mut *state;
-        state.settle(now);
-        state.busy_until = state.busy_until.max(now);
-        for _ in 0..std::mem::take(&mut state.unpaid) {
-            let takes = state.speed.draw(&mut state.times).saturating_mul(state.slow);
-            state.busy_until = state.busy_until.saturating_add(takes);
-        }
-        let fsync = (state.busy_until, state.storage.mark());
-        if state.in_progress.back() != Some(&fsync) {
-            state.in_progress.push_back(fsync);
-        }
-        Flush { boot: state.boot, done_at: state.busy_until }
+        let state = &mut *locked(&self.state);
+        Flush { boot: state.boot, done_at: state.volumes[self.volume].enqueue(&state.speed) }
     }
 
     /// Waits until an fsync is complete. All changes that the fsync covers are then durable.
@@ -310,11 +296,11 @@ impl Disk {
         if virtual_now() < flush.done_at {
             sleep_virtual_until(flush.done_at).await;
         }
-        let mut state = locked(&self.0);
+        let mut state = locked(&self.state);
         if state.boot != flush.boot {
             return Err(io::ErrorKind::NotConnected.into());
         }
-        state.settle(virtual_now());
+        state.volumes[self.volume].settle(virtual_now());
         Ok(())
     }
 
@@ -334,7 +320,7 @@ impl Disk {
     /// then safe from a power cut. The data is safe even if the task that awaits the fsync has not
     /// woken up yet.
     pub fn power_cut(&self) {
-        locked(&self.0).lose_power();
+        locked(&self.state).lose_power();
     }
 
     /// Schedules a power cut for the `n`-th write, where 1 is the next write. A change of a file's
@@ -343,25 +329,25 @@ impl Disk {
     /// tasks. Calling this function again replaces the scheduled power cut.
     pub fn cut_at_write(&self, n: u64) -> OnceReceiver<()> {
         let (sprung, receiver) = Once::channel();
-        locked(&self.0).trap = Some(PlannedCut { writes: n.max(1), sprung });
+        locked(&self.state).trap = Some(PlannedCut { writes: n.max(1), sprung });
         receiver
     }
 
     /// Cancels the power cut that was scheduled with [`Self::cut_at_write`].
     pub fn disarm(&self) {
-        locked(&self.0).trap = None;
+        locked(&self.state).trap = None;
     }
 
     /// Returns how many times in total the process has died, the machine has crashed or the disk
     /// has been replaced.
     pub fn deaths(&self) -> u64 {
-        locked(&self.0).boot
+        locked(&self.state).boot
     }
 
     /// Closes all open files, because the process was killed. No written data is lost, because the
     /// simulated kernel still runs.
     pub fn process_died(&self) {
-        locked(&self.0).boot += 1;
+        locked(&self.state).boot += 1;
     }
 
     /// Returns a copy of the durable data. The copy does not include changes that have not been
@@ -369,19 +355,17 @@ impl Disk {
     /// image does not record which bits were corrupted. `scrub` needs that information, so it
     /// cannot repair bit rot on a disk that was restored from an image.
     pub fn image(&self) -> Image {
-        let mut state = locked(&self.0);
-        state.settle(virtual_now());
-        state.storage.image()
+        Image(locked(&self.state).volumes.each_mut().map(|volume| {
+            volume.settle(virtual_now());
+            volume.storage.image()
+        }))
     }
 
     /// Replaces the entire contents of the disk with an image taken from this disk or from another
     /// disk. Call this function only while the machine is off. This function cancels all scheduled
     /// faults, except a power cut scheduled by [`Self::cut_at_write`].
     pub fn restore(&self, image: &Image) {
-        let mut state = locked(&self.0);
-        state.forget_users();
-        state.forget_faults();
-        state.storage.restore(image, virtual_now());
+        locked(&self.state).replace(|at, storage| storage.restore(&image.0[at], virtual_now()));
     }
 
     /// Replaces the entire contents of the disk with copies of the files in an image. Each copy
@@ -389,26 +373,21 @@ impl Disk {
     /// uses the disk. This function cancels all scheduled faults, except a power cut scheduled by
     /// [`Self::cut_at_write`].
     pub fn restore_copies(&self, image: &Image) {
-        let mut state = locked(&self.0);
-        state.forget_users();
-        state.forget_faults();
-        state.storage.restore_copies(image, virtual_now());
+        let now = virtual_now();
+        locked(&self.state).replace(|at, storage| storage.restore_copies(&image.0[at], now));
     }
 
     /// Replaces this disk with an empty disk that has the same speed, capacity and write callback
     /// ([`Self::set_tap`]). Call this function only while the machine is off. This function cancels
     /// all scheduled faults, except a power cut scheduled by [`Self::cut_at_write`].
     pub fn wipe(&self) {
-        let mut state = locked(&self.0);
-        state.forget_users();
-        state.forget_faults();
-        state.storage.wipe();
+        locked(&self.state).replace(|_, storage| storage.wipe());
     }
 
     /// Makes the next fsync of a file fail. The writes that this fsync failed to make durable can
     /// be lost in a later power cut.
     pub fn fail_next_sync(&self) {
-        locked(&self.0).fail_sync = true;
+        self.with(|volume| volume.fail_sync = true);
     }
 
     /// Simulates bit rot: flips up to `bits` random bits in files that have not been unlinked, and
@@ -422,16 +401,16 @@ impl Disk {
     /// flipped bits that have not been overwritten.
     pub fn rot(&self, bits: u32, older_than: Duration) -> u32 {
         let now = virtual_now();
-        let mut state = locked(&self.0);
-        let state = &mut *state;
-        state.settle(now);
-        state.storage.rot(bits, older_than, now, &mut state.rot)
+        self.with(|volume| {
+            volume.settle(now);
+            volume.storage.rot(bits, older_than, now, &mut volume.rot)
+        })
     }
 
     /// Repairs all flipped bits that have not been overwritten, like a scrub of a mirrored disk.
     /// Returns the number of repaired bits.
     pub fn scrub(&self) -> u64 {
-        locked(&self.0).storage.scrub()
+        self.with(|volume| volume.storage.scrub())
     }
 
     /// Injects a misdirected write: the disk will store one write in a wrong, randomly chosen
@@ -444,14 +423,12 @@ impl Disk {
     /// stored. The [`Tally::misdirected`] counter increases only when the misplaced data moves from
     /// the page cache to the disk.
     pub fn misdirect_next_write(&self) {
-        let mut state = locked(&self.0);
-        let state = &mut *state;
-        state.storage.misdirect(&mut state.strays);
+        self.with(|volume| volume.storage.misdirect(&mut volume.strays));
     }
 
     /// Sets the maximum total size of all files in bytes; `None` means unlimited.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        locked(&self.0).capacity.capacity = bytes;
+        locked(&self.state).capacity = bytes;
     }
 
     /// Makes the disk run out of space at the `n`-th write from now on, where 1 is the next write.
@@ -462,46 +439,46 @@ impl Disk {
     /// While the disk is out of space, even overwriting existing data fails. This behaviour models
     /// a copy-on-write file system, where every write needs free space.
     pub fn fill_at_write(&self, n: u64, writes: u32) {
-        locked(&self.0).capacity.fill_at(n, writes);
+        self.with(|volume| volume.full.fill_at(n, writes));
     }
 
     /// Returns the number of writes attempted since the disk was created. Extending a file also
     /// counts as a write. Rejected writes are included in the count.
     pub fn writes_seen(&self) -> u64 {
-        locked(&self.0).capacity.seen
+        self.with(|volume| volume.full.seen)
     }
 
     /// Returns the total size of all files in bytes.
     pub fn used(&self) -> u64 {
-        locked(&self.0).storage.used()
+        locked(&self.state).used()
     }
 
     /// Returns the free space in bytes; `None` if the disk is unlimited.
     pub fn free(&self) -> Option<u64> {
-        let state = locked(&self.0);
-        state.capacity.capacity.map(|capacity| capacity.saturating_sub(state.storage.used()))
+        let state = locked(&self.state);
+        state.capacity.map(|capacity| capacity.saturating_sub(state.used()))
     }
 
     /// Sets how long fsyncs take from now on.
     pub fn set_speed(&self, speed: Speed) {
-        locked(&self.0).speed = speed;
+        locked(&self.state).speed = speed;
     }
 
     /// Multiplies the fsync durations that are configured in [`Speed`] by `factor`. Fsyncs that are
     /// already queued keep their original completion times.
     pub fn slow_by(&self, factor: u32) {
-        locked(&self.0).slow = factor.max(1);
+        self.with(|volume| volume.slow = factor.max(1));
     }
 
     /// Registers the callback `tap`, which receives the data of every write at the moment the write
     /// is issued.
     pub fn set_tap(&self, tap: Tap) {
-        locked(&self.0).tap = Tapped(Some(tap));
+        locked(&self.state).tap = Tapped(Some(tap));
     }
 
     /// Returns the counts of the writes, fsyncs and faults of this disk.
     pub fn tally(&self) -> Tally {
-        locked(&self.0).storage.tally
+        self.with(|volume| volume.storage.tally)
     }
 }
 

@@ -16,16 +16,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clock::{Instant, Now};
-use host::env::world::{StateFile, World};
+use host::alerts::{self, Notification};
+use host::env::world::{HistoryStep, StateFile, World};
 use madsim::task::NodeId;
 use zeroize::Zeroizing;
 
+use ::store::alerts::AlertChannel;
 use ::store::{Reply, RequestId, State};
 use host::raft::Entry;
+use host::storage::HistoryMedium;
 
 pub use store::{Store, WriteObserver};
 
 use crate::clocks::Clocks;
+use crate::disk::Disk;
 use crate::net::{TcpListener, TcpStream, UdpSocket};
 use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, Sleep, locked};
@@ -42,6 +46,21 @@ pub trait ApplyObserver: Send + Sync + std::fmt::Debug {
     fn restored(&self, state: &State);
 }
 
+/// Observes a node's history and its notifications. An observer must not call back into the node.
+pub trait Onlooker: Send + Sync + std::fmt::Debug {
+    /// Called with the argument of [`World::history_stepped`].
+    fn history_stepped(&self, step: HistoryStep<'_>);
+
+    /// Called when the node has deleted the file of its history.
+    fn history_deleted(&self);
+
+    /// Called when the node sends a notification, which always arrives.
+    fn notified(&self, notification: &Notification);
+}
+
+/// How long a problem must last before a simulated node raises an alert.
+const ALERT_DELAY: Duration = Duration::from_secs(9);
+
 /// Implements the trait `World` for one simulated node. The same instance is reused when the node
 /// restarts.
 #[derive(Clone, Debug)]
@@ -53,6 +72,10 @@ pub struct NodeWorld {
     /// and the key that encrypts secrets in the database. This data survives a restart of the node.
     state_files: Arc<Mutex<BTreeMap<StateFile, Vec<u8>>>>,
     apply_observer: Option<Arc<dyn ApplyObserver>>,
+    onlooker: Option<Arc<dyn Onlooker>>,
+    /// The handle to the history's file; `None` if the history lies in memory.
+    history_disk: Option<Disk>,
+    has_alerts: bool,
 }
 
 impl NodeWorld {
@@ -66,7 +89,28 @@ impl NodeWorld {
             seeds: Arc::new(Mutex::new(seeds)),
             state_files: Arc::default(),
             apply_observer: None,
+            onlooker: None,
+            history_disk: None,
+            has_alerts: false,
         }
+    }
+
+    /// Adds an [`Onlooker`].
+    #[must_use]
+    pub fn watched_by(self, onlooker: Arc<dyn Onlooker>) -> Self {
+        Self { onlooker: Some(onlooker), ..self }
+    }
+
+    /// Gives the history a file on this disk.
+    #[must_use]
+    pub fn with_history_on(self, disk: Option<&Disk>) -> Self {
+        Self { history_disk: disk.map(Disk::history), ..self }
+    }
+
+    /// Switches alerts on or off. Their notifications go to the [`Onlooker`], as mail.
+    #[must_use]
+    pub fn with_alerts(self, has_alerts: bool) -> Self {
+        Self { has_alerts, ..self }
     }
 
     /// Adds an [`ApplyObserver`], which observes the log entries that the node applies.
@@ -88,11 +132,10 @@ impl NodeWorld {
         locked(&self.state_files).retain(|what, _| stays(what));
     }
 
-    /// Returns a clone that does not report applied log entries to any observer
-    /// ([`ApplyObserver`]).
+    /// Returns a clone that reports to no [`ApplyObserver`] and no [`Onlooker`].
     #[must_use]
     pub fn unseen(&self) -> Self {
-        Self { apply_observer: None, ..self.clone() }
+        Self { apply_observer: None, onlooker: None, ..self.clone() }
     }
 
     /// Deletes all data that the node has stored outside its database, such as its cryptographic
@@ -153,6 +196,37 @@ impl World for NodeWorld {
         if let Some(apply_observer) = &self.apply_observer {
             apply_observer.restored(state);
         }
+    }
+
+    fn history_file(&self) -> Option<Arc<dyn HistoryMedium>> {
+        let disk = store::ProcessDisk::new(self.history_disk.as_ref()?);
+        Some(Arc::new(disk.watched_by(self.onlooker.clone())))
+    }
+
+    async fn history_synced(&self) -> io::Result<()> {
+        let Some(disk) = &self.history_disk else { return Ok(()) };
+        disk.flush().await
+    }
+
+    fn history_stepped(&self, step: HistoryStep<'_>) {
+        if let Some(onlooker) = &self.onlooker {
+            onlooker.history_stepped(step);
+        }
+    }
+
+    fn alert_settings(&self) -> Option<alerts::Settings> {
+        self.has_alerts.then(|| alerts::Settings {
+            delay: ALERT_DELAY,
+            targets: [(AlertChannel::Mail, "the operator".to_owned())].into(),
+            ..alerts::Settings::default()
+        })
+    }
+
+    async fn notify(&self, _: AlertChannel, notification: &Notification) -> Result<(), String> {
+        if let Some(onlooker) = &self.onlooker {
+            onlooker.notified(notification);
+        }
+        Ok(())
     }
 
     fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {

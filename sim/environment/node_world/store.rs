@@ -14,58 +14,64 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::env::disk::Disk as HostDisk;
-use host::storage::{Batch, Database, FileStamp, Medium, Meta, Op, StorageError};
+use host::storage::{
+    Batch, Database, FileStamp, HistoryMedium, Medium, Memory, Meta, Op, StorageError,
+};
 use openraft_rt::{Oneshot as _, OneshotSender as _};
 use redb::StorageBackend;
 use sabotage::Bug;
 
+use super::Onlooker;
 use crate::clocks::virtual_now;
 use crate::disk::Disk;
 use crate::runtime::{Once, OnceReceiver, OnceSender, locked};
 
-/// The name of the node's database file. While the file is being created, it is named `TEMPORARY`
-/// instead.
-const FILE: &str = "tern.redb";
-const TEMPORARY: &str = "tern.redb.new";
-/// The name of an empty file that serves as a flag. The node creates this file to remember that an
-/// fsync of the database has failed.
-const SUSPECT: &str = "tern.redb.suspect";
+/// Returns the name of a database file while it is being created.
+fn temporary(disk: &Disk) -> String {
+    format!("{}.new", disk.database_name())
+}
+
+/// Returns the name of an empty file that serves as a flag. The node creates this file to remember
+/// that an fsync of the database has failed.
+fn suspect_flag(disk: &Disk) -> String {
+    format!("{}.suspect", disk.database_name())
+}
 
 impl Medium for Disk {
     fn exists(&self) -> io::Result<bool> {
-        Ok(Self::exists(self, FILE))
+        Ok(Self::exists(self, self.database_name()))
     }
 
     fn create_temporary(&self) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(self.create(TEMPORARY)))
+        Ok(Box::new(self.create(&temporary(self))))
     }
 
     fn publish(&self) -> io::Result<()> {
-        Self::open(self, TEMPORARY)?.sync_data()?;
-        self.rename(TEMPORARY, FILE);
+        Self::open(self, &temporary(self))?.sync_data()?;
+        self.rename(&temporary(self), self.database_name());
         Ok(())
     }
 
     fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(Self::open(self, FILE)?))
+        Ok(Box::new(Self::open(self, self.database_name())?))
     }
 
     /// Returns the inode number of the database file. Simulated disks do not store when a file was
     /// created.
     fn stamp(&self) -> io::Result<Option<FileStamp>> {
-        let inode = Self::open(self, FILE)?.inode();
+        let inode = Self::open(self, self.database_name())?.inode();
         Ok(Some(FileStamp { inode, born_us: None }))
     }
 
     fn is_suspect(&self) -> io::Result<bool> {
-        Ok(Self::exists(self, SUSPECT))
+        Ok(Self::exists(self, &suspect_flag(self)))
     }
 
     fn set_suspect(&self, suspect: bool) -> io::Result<()> {
         if suspect {
-            drop(self.create(SUSPECT));
+            drop(self.create(&suspect_flag(self)));
         } else {
-            self.remove(SUSPECT);
+            self.remove(&suspect_flag(self));
         }
         Ok(())
     }
@@ -75,12 +81,21 @@ impl Medium for Disk {
 /// machine, every access to the disk fails. This check is needed because killing a simulated
 /// process does not interrupt its current task, which runs on until its next `await`.
 #[derive(Debug)]
-struct ProcessDisk {
+pub(super) struct ProcessDisk {
     disk: Disk,
     deaths: u64,
+    onlooker: Option<Arc<dyn Onlooker>>,
 }
 
 impl ProcessDisk {
+    pub(super) fn new(disk: &Disk) -> Self {
+        Self { disk: disk.clone(), deaths: disk.deaths(), onlooker: None }
+    }
+
+    pub(super) fn watched_by(self, onlooker: Option<Arc<dyn Onlooker>>) -> Self {
+        Self { onlooker, ..self }
+    }
+
     fn disk(&self) -> io::Result<&Disk> {
         let lives = self.disk.deaths() == self.deaths;
         lives.then_some(&self.disk).ok_or_else(|| io::Error::other("the machine has died"))
@@ -114,6 +129,20 @@ impl Medium for ProcessDisk {
 
     fn set_suspect(&self, suspect: bool) -> io::Result<()> {
         self.disk()?.set_suspect(suspect)
+    }
+}
+
+impl HistoryMedium for ProcessDisk {
+    fn remove(&self) -> io::Result<()> {
+        let disk = self.disk()?;
+        if let Some(onlooker) = self.onlooker.as_ref().filter(|_| disk.exists(disk.database_name()))
+        {
+            onlooker.history_deleted();
+        }
+        disk.remove(disk.database_name());
+        disk.remove(&suspect_flag(disk));
+        disk.sync_folder();
+        Ok(())
     }
 }
 
@@ -165,8 +194,23 @@ impl Store {
         disk: Disk,
         observer: Option<Arc<dyn WriteObserver>>,
     ) -> Result<Self, StorageError> {
-        let process = ProcessDisk { disk: disk.clone(), deaths: disk.deaths() };
-        let database = Arc::new(Database::open(process)?);
+        Self::start(Database::open(ProcessDisk::new(&disk))?, disk, observer).await
+    }
+
+    /// Like [`Self::open`], but makes an empty database in memory, and writes nothing to the disk.
+    pub async fn in_memory(
+        disk: Disk,
+        observer: Option<Arc<dyn WriteObserver>>,
+    ) -> Result<Self, StorageError> {
+        Self::start(Database::open(Memory::default())?, disk, observer).await
+    }
+
+    async fn start(
+        database: Database,
+        disk: Disk,
+        observer: Option<Arc<dyn WriteObserver>>,
+    ) -> Result<Self, StorageError> {
+        let database = Arc::new(database);
         disk.flush().await.map_err(|error| StorageError::Io {
             doing: "opening the simulated disk",
             text: error.to_string(),

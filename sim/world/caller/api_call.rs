@@ -68,6 +68,7 @@ impl Refusal {
                 Unavailable::NoQuorum
                 | Unavailable::DiskFull
                 | Unavailable::Starting
+                | Unavailable::History
                 | Unavailable::Copied
                 | Unavailable::Bootstrapping
                 | Unavailable::CatchingUp,

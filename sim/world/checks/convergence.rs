@@ -117,7 +117,7 @@ impl World {
             Ok(reference_log) => reference_log,
             Err(why) => return self.record.violate("audit", why),
         };
-        for machine in &self.machines {
+        for machine in self.machines.iter().filter(|one| !one.is_in_ram()) {
             let name = machine.name();
             let shown = if core.iter().any(|one| one == name) { shown } else { &[] };
             let (image, common) = (machine.disk().image(), reference_log.common);
@@ -153,7 +153,7 @@ impl World {
             return Ok(ReferenceLog { source, log, common: false });
         }
         let mut best: Option<(u64, String)> = None;
-        for machine in self.machines_of(core) {
+        for machine in self.machines_of(core).iter().filter(|one| !one.is_in_ram()) {
             let last = match last_entry(&machine.disk().image(), self.seed) {
                 Ok(last) => last,
                 Err(_) if machine.may_be_corrupt() => continue,

@@ -16,12 +16,12 @@ use crate::net::Quality;
 use crate::oracle::{Event, Fact};
 use crate::runtime::{locked, sleep_virtual};
 use crate::sometimes;
-use crate::world::World;
 use crate::world::fleet::device::{DeviceAction, Outcomes};
 use crate::world::machine::{Machine, PORT_MQTT};
 use crate::world::mqtt_client::ClientRole;
 use crate::world::observers::event_log::{self, EventReader};
 use crate::world::observers::resources;
+use crate::world::{Counts, World};
 
 /// The probability that a gateway or client is picked to have its faults healed at the end of a
 /// run. The simulator always picks at least one gateway and one client.
@@ -43,7 +43,7 @@ impl World {
         self.fleet.rest(&nodes.iter().map(Machine::id).collect());
         let addresses: Vec<_> = nodes.iter().map(|machine| machine.socket(PORT_MQTT)).collect();
         self.clients.iter().for_each(|(_, client)| client.rest(&addresses));
-        let end = virtual_now() + self.scenario.settle.0;
+        let (healed_at, end) = (virtual_now(), virtual_now() + self.scenario.settle.0);
         let ready_within = self.scenario.bounds.ready_within.0;
         nodes.iter().for_each(Machine::start);
         self.operator.stay_with(nodes);
@@ -70,6 +70,9 @@ impl World {
         if let Err(why) = waits {
             self.unmet(&core, format!("after {:?} of rest {why}", self.scenario.settle.0));
         }
+        if let Err(why) = self.equal_histories(&core, healed_at).await {
+            self.unmet(&core, format!("V3: {why}"));
+        }
         self.record.fact("world", "at rest", Fact::Rested { core: core.clone() });
         core
     }
@@ -77,7 +80,7 @@ impl World {
     /// Reports that a check at the end of the run has failed. The check is allowed to fail if a
     /// corrupted disk has stopped one of the given nodes. The simulator then only writes a note to
     /// the trace.
-    fn unmet(&self, core: &[String], text: String) {
+    pub(super) fn unmet(&self, core: &[String], text: String) {
         if self.machines_of(core).iter().any(Machine::is_damaged) {
             self.record.note("world", &format!("excused by a doubtful disk: {text}"));
         } else {
@@ -146,8 +149,11 @@ impl World {
             let laid = locked(&self.laid).remove(&number).unwrap_or_default();
             self.end(&fault, laid).await;
         }
-        // All remaining faults stay active until the end of the run.
-        locked(&self.active).clear();
+        // All remaining faults stay active until the audit is over.
+        for (number, fault) in std::mem::take(&mut *locked(&self.active)) {
+            let laid = locked(&self.laid).remove(&number).unwrap_or_default();
+            locked(&self.unhealed).push((fault, laid));
+        }
         for machine in self.machines_of(core) {
             machine.disk().set_capacity(None);
         }
@@ -160,11 +166,12 @@ impl World {
             core.iter().filter_map(|name| self.hosts.get(name)).copied().collect();
         let mut active = locked(&self.active);
         for (number, fault) in active.extract_if(.., |_, one| one.kind == FaultKind::Partition) {
-            let laid = locked(&self.laid).remove(&number).unwrap_or_default();
+            let mut laid = locked(&self.laid).remove(&number).unwrap_or_default();
             if laid.lift_among(&self.net, &hosts) {
                 self.report_fault(&fault, false);
             } else {
                 self.record.note("world", "the core is whole again, the rest stays apart");
+                locked(&self.unhealed).push((fault, laid));
             }
         }
     }
@@ -294,8 +301,10 @@ impl World {
         self.record.count(|counts| counts.accepted = accepted);
         let text = format!("{} records in the event log, {accepted} of them uplinks", events.len());
         self.record.fact("world", &text, Fact::Ended { log });
-        self.compare();
+        let counts = self.record.counts();
         self.audit(core, &events);
+        self.judge_history(core).await;
+        self.compare(counts);
         for (name, words) in self.record.summaries() {
             self.record.note("world", &format!("{name}: {words}"));
         }
@@ -315,8 +324,8 @@ impl World {
     }
 
     /// Checks that the run has reached the minimum counts that the scenario expects.
-    fn compare(&self) {
-        let (seen, wanted) = (self.record.counts(), &self.scenario.expect);
+    fn compare(&self, seen: Counts) {
+        let wanted = &self.scenario.expect;
         for (what, seen, wanted) in [
             ("devices joined", seen.joined, wanted.joined),
             ("uplinks in the event log", seen.accepted, wanted.accepted),

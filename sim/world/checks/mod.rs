@@ -3,4 +3,6 @@
 pub(super) mod audit;
 mod convergence;
 pub(super) mod histories;
+mod ledger;
 mod liveness;
+mod replicas;

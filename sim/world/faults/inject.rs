@@ -119,6 +119,11 @@ impl World {
     async fn begin(&self, fault: &Fault) -> LinkChanges {
         self.report_fault(fault, true);
         let machine = self.machine(fault);
+        let (bits, older) =
+            (fault.count.unwrap_or(ROT_BITS), fault.older.map_or(ROT_OLDER, |o| o.0));
+        if may_cost_history(fault.kind) {
+            machine.harm_history();
+        }
         match fault.kind {
             FaultKind::PowerCut => self.cut_power(machine, fault).await,
             FaultKind::Kill => machine.kill(),
@@ -138,12 +143,14 @@ impl World {
                 let write = fault.write.as_ref().map_or(1, |write| *write.0.start());
                 machine.disk().fill_at_write(write, fault.count.unwrap_or(1));
             }
-            FaultKind::BitRot => {
-                let older = fault.older.map_or(ROT_OLDER, |older| older.0);
-                machine.rot(fault.count.unwrap_or(ROT_BITS), older);
-            }
+            FaultKind::BitRot => machine.rot(bits, older),
             FaultKind::MisdirectedWrite => machine.misdirect_write(),
-            FaultKind::SlowDisk => machine.disk().slow_by(fault.factor.unwrap_or(1)),
+            FaultKind::SlowDisk => machine.slow_disk(fault.factor.unwrap_or(1)),
+            FaultKind::DiskLow => machine.fill_disk_for_history(),
+            FaultKind::HistoryRot => machine.rot_history(bits, older),
+            FaultKind::HistoryDeleted => machine.delete_history(),
+            FaultKind::HistoryFsyncError => machine.disk().history().fail_next_sync(),
+            FaultKind::HistorySlow => machine.disk().history().slow_by(fault.factor.unwrap_or(1)),
             FaultKind::ClockJump => {
                 let micros = fault.by.map_or(0, |by| by.0.as_micros());
                 let micros = i64::try_from(micros).unwrap_or(i64::MAX);
@@ -191,18 +198,21 @@ impl World {
                 machine.disk().disarm();
                 machine.start();
             }
-            FaultKind::Kill | FaultKind::Stop | FaultKind::NewAddress | FaultKind::CloneDisk => {
-                machine.start();
-            }
+            FaultKind::Kill
+            | FaultKind::Stop
+            | FaultKind::NewAddress
+            | FaultKind::CloneDisk
+            | FaultKind::HistoryDeleted => machine.start(),
             FaultKind::RestoreFolder => {
                 machine.restore_backup(|| self.may_copy(machine, fault)).await;
             }
             FaultKind::WipeDisk => self.bootstrap_again(machine).await,
             FaultKind::MajorityLost => self.others(machine).for_each(Machine::start),
             FaultKind::Pause => machine.resume(),
-            FaultKind::DiskFull => machine.disk().set_capacity(None),
+            FaultKind::DiskFull | FaultKind::DiskLow => machine.disk().set_capacity(None),
             FaultKind::BitRot => machine.scrub(),
-            FaultKind::SlowDisk => machine.disk().slow_by(1),
+            FaultKind::SlowDisk => machine.slow_disk(1),
+            FaultKind::HistorySlow => machine.disk().history().slow_by(1),
             FaultKind::ClockDrift => machine.drift(0),
             FaultKind::Noise | FaultKind::Partition => laid.lift(&self.net),
             FaultKind::Cut => self.each_way(fault, |a, b| self.net.mend(a, b)),
@@ -224,6 +234,8 @@ impl World {
             | FaultKind::Remove
             | FaultKind::MistakenRecovery
             | FaultKind::FsyncError
+            | FaultKind::HistoryRot
+            | FaultKind::HistoryFsyncError
             | FaultKind::WriteError
             | FaultKind::MisdirectedWrite
             | FaultKind::ClockJump
@@ -310,6 +322,18 @@ impl World {
             self.clients[place].1.set_mode(mode);
         }
     }
+}
+
+/// Returns whether a fault gives its node a reason to delete the history's file.
+const fn may_cost_history(kind: FaultKind) -> bool {
+    matches!(
+        kind,
+        FaultKind::HistoryRot
+            | FaultKind::HistoryFsyncError
+            | FaultKind::DiskFull
+            | FaultKind::CloneDisk
+            | FaultKind::MistakenRecovery
+    )
 }
 
 /// Returns the indexes of the hosts or devices that a fault affects. For example, the target `gw3`

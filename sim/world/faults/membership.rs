@@ -92,7 +92,8 @@ impl World {
         let sound = |one: &&Machine| {
             one.is_settled() && fit(one) && !one.may_be_corrupt() && !one.is_damaged()
         };
-        self.others(machine).filter(sound).count() > self.machines.len() / 2
+        let voters = self.others(machine).filter(|one| !one.is_in_ram());
+        voters.filter(sound).count() > self.scenario.nodes.on_disk() as usize / 2
     }
 
     /// Returns whether a fault is still active.

@@ -48,14 +48,13 @@ impl LinkChanges {
     }
 
     /// Partially heals a network partition, by restoring each link that has both ends in `hosts`.
-    /// All other links of the partition stay blocked for the rest of the run. Returns true if the
+    /// All other links of the partition stay blocked. Returns true if the
     /// partition is now completely healed.
-    pub(crate) fn lift_among(mut self, net: &Net, hosts: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn lift_among(&mut self, net: &Net, hosts: &BTreeSet<NodeId>) -> bool {
         self.set_open(net, false);
-        let inside = |link: &&(NodeId, NodeId)| hosts.contains(&link.0) && hosts.contains(&link.1);
-        let mended = self.links.iter().filter(inside);
-        let mended = mended.map(|(from, to)| net.mend(*from, *to)).count();
-        mended == self.links.len()
+        let inside = |link: &(NodeId, NodeId)| hosts.contains(&link.0) && hosts.contains(&link.1);
+        self.links.extract_if(.., inside).for_each(|(from, to)| net.mend(from, to));
+        self.links.is_empty()
     }
 }
 

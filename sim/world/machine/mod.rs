@@ -8,7 +8,9 @@
 pub(super) mod addresses;
 mod copies;
 mod discovery;
+mod history;
 mod membership;
+mod memory;
 pub(super) mod settings;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -25,6 +27,7 @@ use scenario::Scenario;
 
 use self::membership::{Membership, Standalone};
 use super::observers::applied::ApplyRecorder;
+use super::observers::onlooker::NodeOnlooker;
 use super::observers::raft_log::WriteRecorder;
 use super::record::Record;
 use crate::clocks::Clocks;
@@ -49,6 +52,8 @@ const SUPERVISOR_PAUSE: Duration = Duration::from_secs(2);
 const SUPERVISOR_LOOKS: Duration = Duration::from_millis(500);
 /// Part of the error text that a simulated disk returns after a power cut.
 const NO_POWER: &str = "the machine has died";
+/// What [`NodeHandle::ended`] says when the node's loop has ended without an error.
+const LOOP_ENDED: &str = "the node's loop has ended";
 /// Time that a node is given to shut down gracefully. The stop timeout in `deploy/tern.service` is
 /// longer than this.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
@@ -117,6 +122,7 @@ pub(crate) struct Inner {
     pub(crate) seed: Seed,
     disk: Disk,
     outside: NodeWorld,
+    onlooker: Arc<NodeOnlooker>,
     pub(crate) record: Record,
     boot: Mutex<Boot>,
 }
@@ -142,10 +148,16 @@ impl Machine {
         Net::current().attach(id, address);
         Net::current().lend(id, places.of(place));
         record.guard("the cookie", &seed.bytes("cookie"));
+        let disk = Disk::new(seed, &name, speed(scenario));
+        let onlooker = Arc::new(NodeOnlooker::new(&name, record));
         Self(Arc::new(Inner {
-            disk: Disk::new(seed, &name, speed(scenario)),
             outside: NodeWorld::new(seed, id, &name)
-                .overseen_by(Arc::new(ApplyRecorder::new(&name, record))),
+                .overseen_by(Arc::new(ApplyRecorder::new(&name, record)))
+                .watched_by(onlooker.clone())
+                .with_history_on((u32::from(place) < scenario.nodes.on_disk()).then_some(&disk))
+                .with_alerts(scenario.nodes.alerts),
+            disk,
+            onlooker,
             name,
             id,
             address,
@@ -301,8 +313,7 @@ impl Machine {
         }
         let started = async {
             let clerk = Arc::new(WriteRecorder::new(&inner.name, &inner.record));
-            let disk = Store::open(inner.disk.clone(), Some(clerk)).await;
-            let disk = disk.map_err(|error| error.to_string())?;
+            let disk = self.open_store(clerk).await.map_err(|error| error.to_string())?;
             self.report_frames_found(&disk);
             let settings = settings::of(inner);
             match NodeHandle::start(inner.outside.clone(), disk, settings).await {
@@ -319,6 +330,10 @@ impl Machine {
                 locked(&inner.boot).handle = Some(handle.clone());
                 locked(&inner.boot).on_copy = false;
                 let ended = handle.ended().await;
+                // A node that stops in order ends its loop before it closes its history.
+                if self.is_stopping() && ended == StopReason::Failed(LOOP_ENDED.to_owned()) {
+                    return;
+                }
                 if ended == StopReason::Removed && self.is_going() {
                     return self.end_as_removed(handle).await;
                 }
@@ -427,6 +442,8 @@ impl Machine {
     fn end(&self, how: &str) {
         crate::runtime::kill(self.0.id);
         self.down(how);
+        self.0.onlooker.end_process();
+        self.lose_memory();
         let handle = {
             let mut boot = locked(&self.0.boot);
             sometimes!(self.0.record, Mark::CutWhileRecovering, boot.handle.is_none());
@@ -512,8 +529,9 @@ impl Machine {
     fn disk_lost(&self, how: &str, wiped: bool) {
         let inner = &self.0;
         self.report_frames_lost();
+        inner.onlooker.lose_file();
         let lost = inner.record.lose_disk(&inner.name, wiped);
-        if lost.len() * 2 <= inner.scenario.nodes.count as usize {
+        if lost.len() * 2 <= inner.scenario.nodes.on_disk() as usize {
             return inner.record.note(&inner.name, how);
         }
         for (node, wiped) in lost {

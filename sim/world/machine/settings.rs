@@ -13,7 +13,7 @@ use host::peer::CookieKey;
 use host::service::{Membership, PeerSettings, Settings};
 use lorawan::NetId;
 use mac::MacConfig;
-use node::{BootstrapConfig, Config, HealMode, MemberSettings};
+use node::{BootstrapConfig, Config, HealMode, HistoryConfig, MemberSettings};
 use scenario::Scenario;
 use secrets::Vault;
 use store::levels::LEVEL_V0_2;
@@ -36,6 +36,11 @@ const KEEP_ENTRIES: u64 = 20;
 /// Size of a snapshot chunk in bytes. The chunks are small, so that a fault can interrupt the
 /// transfer of even a small snapshot.
 const CHUNK_BYTES: usize = 2 << 10;
+
+/// Returns the settings of the history's tables. Few partitions keep a run short.
+pub(crate) fn history_tables() -> history::tables::Settings {
+    history::tables::Settings { partitions: 2, ..history::tables::Settings::default() }
+}
 
 /// Returns the settings for the node on this machine.
 pub(crate) fn of(machine: &Inner) -> Settings {
@@ -68,6 +73,10 @@ pub(crate) fn of(machine: &Inner) -> Settings {
             chunk_bytes: CHUNK_BYTES,
             ..host::raft::Settings::default()
         },
+        history: scenario.history.enabled.then(|| host::history::Settings {
+            tables: history_tables(),
+            ..host::history::Settings::default()
+        }),
     }
 }
 
@@ -78,7 +87,11 @@ fn beginning(machine: &Inner, board: &DiscoveryHandle) -> BootstrapMode {
     let address = |address: &IpAddr| {
         format!("{address}:{PORT_PEERS}").parse().expect("an address and a port")
     };
-    let nodes = machine.places.all();
+    let mut nodes = machine.places.all();
+    nodes.truncate(machine.scenario.nodes.on_disk() as usize);
+    if usize::from(machine.place) >= nodes.len() {
+        return BootstrapMode::Join(nodes.iter().map(address).collect());
+    }
     if machine.scenario.nodes.discovery {
         let rng = machine.seed.stream(&format!("directory {} {:?}", machine.name, virtual_now()));
         madsim::task::spawn(discovery::answer(board.clone(), machine.places.clone(), rng, address));
@@ -120,6 +133,11 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
         bootstrap: membership.bootstraps.map(|id| bootstrap(scenario, seed, id, membership)),
         info,
         ticktime: cluster::failure_detector::TICKTIME_DEFAULT,
+        history: scenario.history.enabled.then(|| HistoryConfig {
+            tables: history_tables(),
+            initial_factor: Some(scenario.history.factor),
+            ..HistoryConfig::default()
+        }),
         rules: MemberSettings {
             autoclean: autoclean::Rules {
                 after: scenario.nodes.autoclean.0,

@@ -7,6 +7,7 @@ mod decoder_tests;
 pub(super) mod event_log;
 mod item_outcomes;
 pub(super) mod log_lines;
+pub(super) mod onlooker;
 pub(super) mod raft_log;
 pub(super) mod recovered;
 pub(super) mod resources;

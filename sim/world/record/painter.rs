@@ -68,6 +68,7 @@ fn span_of(kind: FaultKind) -> SpanKind {
         | FaultKind::CloneDisk
         | FaultKind::MajorityLost => SpanKind::PowerCut,
         FaultKind::Kill
+        | FaultKind::HistoryDeleted
         | FaultKind::MistakenRecovery
         | FaultKind::Stop
         | FaultKind::NewAddress
@@ -80,6 +81,10 @@ fn span_of(kind: FaultKind) -> SpanKind {
         | FaultKind::WriteError
         | FaultKind::BitRot
         | FaultKind::MisdirectedWrite
+        | FaultKind::DiskLow
+        | FaultKind::HistoryRot
+        | FaultKind::HistoryFsyncError
+        | FaultKind::HistorySlow
         | FaultKind::SlowDisk => SpanKind::Disk,
         FaultKind::ClockJump | FaultKind::ClockDrift => SpanKind::Clock,
         FaultKind::Cut

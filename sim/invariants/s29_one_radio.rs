@@ -1,4 +1,4 @@
-//! S18, one radio: a gateway has a single transmitter, so it must never accept two different
+//! S29, one radio: a gateway has a single transmitter, so it must never accept two different
 //! downlinks that overlap in time. If two downlinks overlap, the gateway can transmit only one,
 //! even if its TX_ACKs report success for both.
 //!
@@ -40,7 +40,7 @@ struct Sending {
     boot: u64,
 }
 
-/// Checks that a gateway never accepts two overlapping downlinks from one node (invariant S18).
+/// Checks that a gateway never accepts two overlapping downlinks from one node (invariant S29).
 #[derive(Debug, Default)]
 pub struct OneRadio {
     handed: BTreeMap<PullRespId, Sending>,
@@ -97,7 +97,7 @@ fn overlap(one: &Transmission, two: &Transmission) -> bool {
 
 impl Invariant for OneRadio {
     fn name(&self) -> &'static str {
-        "S18"
+        "S29"
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
@@ -121,7 +121,7 @@ impl Invariant for OneRadio {
                 }
                 let taken = sending.filter(|_| *status == TxStatus::Ok);
                 let wrong = taken.and_then(|sending| self.taken(sending));
-                return wrong.map(|text| violation("S18", seen, text)).into_iter().collect();
+                return wrong.map(|text| violation("S29", seen, text)).into_iter().collect();
             }
             _ => {}
         }

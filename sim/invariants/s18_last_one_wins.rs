@@ -1,0 +1,249 @@
+//! S18, last one wins: a note has the value of the confirmed write with the highest Lamport stamp,
+//! or that of a write with a still higher one. So a deleted note never comes back.
+//!
+//! Operators write, delete and read notes on random nodes, also while the cluster is split. The
+//! checker sees the stamp of each write, and verifies the following rules:
+//!
+//! * A member's stamp is above that of each confirmed write which the member has answered. This
+//!   holds across restarts and whatever the wall clocks say, unless the member has lost its file.
+//! * The API confirms only what a member has stored, and shows only what an operator has written.
+//! * An answer that names no missing member reflects every write that was confirmed before it.
+//! * An answer that names a missing member, but is not marked as incomplete, reflects every write
+//!   that had reached all its holders.
+//!
+//! A write may be lost if all members that confirmed it have lost their copy since, or if as many
+//! members have as the table had holders. A copy in RAM counts as lost.
+//!
+//! Source: Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System" (1978).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use eventual::{MemberId, Receipt};
+use history::tables::NOTES;
+
+use super::copies::{Copies, SEEN_WITHIN};
+use super::v3_replicas::is_placed;
+use super::{Invariant, Violation, violation};
+use crate::oracle::{Fact, HistoryFact, Look, NoteRead, NoteWrite, Observation, Trust};
+
+#[derive(Debug)]
+struct Write {
+    note: NoteWrite,
+    written_at: Duration,
+    /// The members of the writer's layout.
+    asked: BTreeSet<MemberId>,
+    /// When it was confirmed, and which members had it then.
+    confirmed: Option<(Duration, BTreeSet<MemberId>)>,
+    /// When all holders were seen to have it.
+    placed_at: Option<Duration>,
+}
+
+/// Checks that the last write of a note wins (invariant S18).
+#[derive(Debug, Default)]
+pub struct LastOneWins {
+    copies: Copies,
+    looks: BTreeMap<MemberId, Arc<Look>>,
+    writes: Vec<Write>,
+    /// For each member: the highest count that it must know, and since when.
+    clocks: BTreeMap<MemberId, (u64, Duration)>,
+    /// The answers to judge once all losses before them have been seen, with the time of each.
+    reads: Vec<(Duration, NoteRead)>,
+    /// How many answers were held against a write.
+    compared: usize,
+}
+
+impl LastOneWins {
+    fn wrote(&mut self, at: Duration, note: &NoteWrite) -> Option<String> {
+        let writer = note.stamp.writer;
+        let layout = self.looks.get(&writer).map(|look| &look.layout);
+        let asked = layout.iter().flat_map(|one| one.members.keys().copied()).collect();
+        let (confirmed, placed_at) = (None, None);
+        self.writes.push(Write { note: note.clone(), written_at: at, asked, confirmed, placed_at });
+        let known = self.clock(writer);
+        (note.stamp.count <= known)
+            .then(|| format!("the Lamport clock has gone back: {note:?} after the count {known}"))
+    }
+
+    fn clock(&self, member: MemberId) -> u64 {
+        let known = self.clocks.get(&member);
+        known.filter(|(_, since)| !self.copies.has_lost_file(member, *since)).map_or(0, |one| one.0)
+    }
+
+    fn confirmed(&mut self, at: Duration, receipt: &Receipt) {
+        let Some(write) = self.writes.iter_mut().rfind(|one| one.note.stamp == receipt.stamp)
+        else {
+            return;
+        };
+        write.confirmed = Some((at, receipt.copies.clone()));
+        let (knowing, since) =
+            (&(&write.asked - &receipt.missing) | &receipt.copies, write.written_at);
+        for member in knowing {
+            if receipt.stamp.count > self.clock(member) {
+                self.clocks.insert(member, (receipt.stamp.count, since));
+            }
+        }
+    }
+
+    /// Marks the writes that all their holders have.
+    fn looked(&mut self, look: &Arc<Look>) {
+        self.looks.insert(look.member, Arc::clone(look));
+        let layout = &self.copies.layout;
+        let is_done = |look: &&Arc<Look>| {
+            look.layout == *layout
+                && look.status.transfers.iter().all(|one| one.table != NOTES)
+                && look.status.tables.iter().all(|one| one.table.id != NOTES || one.unfilled == 0)
+        };
+        let looks = layout.members.keys().map(|id| self.looks.get(id).filter(is_done).cloned());
+        let notes = look.status.tables.iter().find(|one| one.table.id == NOTES);
+        let Some((looks, notes)) = looks.collect::<Option<Vec<_>>>().zip(notes) else { return };
+        let oldest = looks.iter().map(|one| one.at).min();
+        for write in self.writes.iter_mut().filter(|write| write.placed_at.is_none()) {
+            if write.confirmed.as_ref().is_some_and(|(at, _)| Some(*at) < oldest)
+                && is_placed(&looks, &notes.table, write.note.partition).is_ok()
+            {
+                write.placed_at = Some(look.at);
+            }
+        }
+    }
+
+    fn judge(&mut self, read: &NoteRead) -> Option<String> {
+        let NoteRead { node, object, since, text, trust } = read;
+        let writes = || self.writes.iter().filter(|write| write.note.object == *object);
+        let shown = writes().filter(|one| one.note.text == *text).map(|one| one.note.stamp).max();
+        if shown.is_none() && text.is_some() {
+            return Some(format!("{node} shows {text:?} on {object}, which nobody has written"));
+        }
+        let is_due = |write: &&Write| {
+            let Some((confirmed_at, copies)) = &write.confirmed else { return false };
+            let is_promised = match trust {
+                Trust::Whole => confirmed_at < since,
+                Trust::MayBeOutdated => write.placed_at.is_some_and(|at| at < *since),
+                Trust::Incomplete => false,
+            };
+            is_promised && self.copies.must_survive(NOTES, write.written_at, Some(copies))
+        };
+        let last = &writes().filter(is_due).max_by_key(|write| write.note.stamp)?.note;
+        self.compared += 1;
+        (shown < Some(last.stamp)).then(|| {
+            format!("at {since:?} {node} shows {text:?} ({trust:?}, {shown:?}) after {last:?}")
+        })
+    }
+
+    fn judge_older(&mut self, at: Duration) -> Vec<String> {
+        let due: Vec<_> = self.reads.extract_if(.., |(end, _)| *end + SEEN_WITHIN <= at).collect();
+        due.iter().filter_map(|(_, read)| self.judge(read)).collect()
+    }
+}
+
+impl Invariant for LastOneWins {
+    fn name(&self) -> &'static str {
+        "S18"
+    }
+
+    fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        let (Fact::History(fact), at) = (&seen.fact, seen.at) else { return Vec::new() };
+        self.copies.observe(at, fact);
+        let mut wrong = Vec::new();
+        match fact {
+            HistoryFact::Wrote(note) => wrong.extend(self.wrote(at, note)),
+            HistoryFact::Confirmed(receipt) => self.confirmed(at, receipt),
+            HistoryFact::Acknowledged(text) => {
+                let mut stored = self.writes.iter().filter(|write| write.confirmed.is_some());
+                if !stored.any(|write| write.note.text.as_ref() == Some(text)) {
+                    wrong.push(format!("the API confirms {text:?}, which no member has stored"));
+                }
+            }
+            HistoryFact::NoteRead(read) => self.reads.push((at, read.clone())),
+            HistoryFact::Looked(look) => {
+                self.looked(look);
+                wrong = self.judge_older(at);
+            }
+            // The history is at rest, so every loss has been seen.
+            HistoryFact::Summed(_) => wrong = self.judge_older(Duration::MAX),
+            HistoryFact::Opened(..)
+            | HistoryFact::FileLost(_)
+            | HistoryFact::Counted(..)
+            | HistoryFact::Listed(_) => {}
+        }
+        wrong.into_iter().map(|text| violation("S18", seen, text)).collect()
+    }
+
+    fn closing(&self) -> Option<String> {
+        let (writes, compared) = (self.writes.len(), self.compared);
+        (writes > 0).then(|| format!("{writes} writes of notes, {compared} answers compared"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eventual::Stamp;
+
+    use super::*;
+    use crate::invariants::v3_replicas::tests::looks;
+
+    /// Feeds the checker one fact every ten seconds, with a look at all members after each.
+    fn violations(facts: impl IntoIterator<Item = HistoryFact>) -> usize {
+        let mut checker = LastOneWins::default();
+        let opened = (1..=3).map(|id| HistoryFact::Opened(format!("n{id}"), id));
+        let mut found = 0;
+        for (step, mut fact) in (0..).zip(opened.chain(facts)) {
+            let at = Duration::from_secs(10 * step);
+            if let HistoryFact::NoteRead(read) = &mut fact {
+                read.since = at;
+            }
+            found += checker.observe(&Observation { at, fact: Fact::History(fact) }).len();
+            let at = at + Duration::from_secs(5);
+            for fact in looks(at, [1, 1, 0]).into_iter().map(HistoryFact::Looked) {
+                found += checker.observe(&Observation { at, fact: Fact::History(fact) }).len();
+            }
+        }
+        found
+    }
+
+    /// A write that the members 1 and 2 confirm, and that member 3 misses.
+    fn write(count: u64, writer: MemberId, text: Option<&str>) -> Vec<HistoryFact> {
+        let (stamp, text) = (Stamp { count, writer }, text.map(str::to_owned));
+        let (copies, missing) = ([1, 2].into(), [3].into());
+        vec![
+            HistoryFact::Wrote(NoteWrite { object: "a".to_owned(), partition: 0, stamp, text }),
+            HistoryFact::Confirmed(Receipt { stamp, copies, missing, shortage: None }),
+        ]
+    }
+
+    fn read(text: Option<&str>, trust: Trust) -> Vec<HistoryFact> {
+        let (node, object, text) = ("n1".to_owned(), "a".to_owned(), text.map(str::to_owned));
+        vec![HistoryFact::NoteRead(NoteRead { node, object, since: Duration::ZERO, text, trust })]
+    }
+
+    fn lose(nodes: &[&str]) -> Vec<HistoryFact> {
+        nodes.iter().map(|node| HistoryFact::FileLost((*node).to_owned())).collect()
+    }
+
+    #[test]
+    fn a_deleted_note_that_comes_back_is_caught_unless_the_answer_is_incomplete() {
+        let after = |read| violations([write(1, 1, Some("x")), write(2, 2, None), read].concat());
+        assert_eq!(after(read(None, Trust::Whole)), 0);
+        assert_eq!(after(read(Some("x"), Trust::Whole)), 1);
+        assert_eq!(after(read(Some("x"), Trust::MayBeOutdated)), 1);
+        assert_eq!(after(read(Some("x"), Trust::Incomplete)), 0);
+        assert_eq!(after(read(Some("y"), Trust::Incomplete)), 1, "nobody has written it");
+    }
+
+    #[test]
+    fn a_note_may_be_lost_only_with_as_many_copies_as_it_had() {
+        let after = |nodes| {
+            violations([write(1, 1, Some("x")), lose(nodes), read(None, Trust::Whole)].concat())
+        };
+        assert_eq!([after(&[]), after(&["n1"]), after(&["n1", "n2"])], [1, 1, 0]);
+    }
+
+    #[test]
+    fn a_clock_may_be_behind_only_on_a_member_that_missed_the_write_or_lost_its_file() {
+        let after = |nodes, writer| {
+            violations([write(5, 1, Some("x")), lose(nodes), write(4, writer, None)].concat())
+        };
+        assert_eq!([after(&[], 2), after(&[], 3), after(&["n2"], 2)], [1, 0, 0]);
+    }
+}
