@@ -60,7 +60,7 @@ fn alerts_and_their_changes_are_bounded() {
 
 /// Each kind of step, for the test of the log's bytes.
 pub(super) fn sample_steps() -> Command {
-    let subject = AlertSubject::Node(crate::NodeId(1));
+    let subject = AlertSubject::Node(NodeId(1));
     let key = AlertKey { tenant: None, kind: AlertKind::Disk, subject };
     let raise = AlertStep::Raise(Alert { key, name: "n".into(), since: wall(0), ..alert(1) });
     Command::RecordAlerts(vec![raise, AlertStep::Count(key, 2), AlertStep::Clear(key, wall(0))])
