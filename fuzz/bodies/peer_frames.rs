@@ -5,7 +5,8 @@
 //!
 //! The first input byte selects the message type, and the remaining bytes are decoded as that type.
 //! Every decoded message must survive an encode/decode round trip unchanged. A peer that does not
-//! know the cluster's shared secret must receive no response.
+//! know the cluster's shared secret must receive no response. A message of the history is also
+//! given to a store, which must not stop.
 
 use cluster::bootstrap::{Hello, Message};
 use host::peer::fuzzing::{self, Part};
@@ -116,7 +117,13 @@ pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
     ];
     files.extend(ask_files());
     files.extend(bootstrap_files());
-    files.into_iter().map(|(name, bytes)| (name.to_owned(), bytes))
+    files.into_iter().map(|(name, bytes)| (name.to_owned(), bytes)).chain(history_files())
+}
+
+/// Returns corpus files with what the history's stores of two members tell each other.
+fn history_files() -> impl Iterator<Item = (String, Vec<u8>)> {
+    let numbered = fuzzing::history_messages().into_iter().enumerate();
+    numbered.map(|(number, bytes)| (format!("tell_history_{number:02}"), file(5, &bytes)))
 }
 
 /// Returns corpus files containing requests that a node sends over the encrypted channel.
