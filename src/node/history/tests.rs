@@ -312,7 +312,7 @@ fn the_trace_of_an_uplink_replaces_the_row_of_its_event_and_adds_only_itself() {
     let fields = [field::RECEIVED, field::MESSAGES, field::DOWNLINKS, field::UPLINKS];
     assert_eq!(fields.map(|field| best.get(field)), [1, 3, 1, 0]);
     assert_eq!(fields.map(|field| bench.sum(bench.gateway(2)).get(field)), [1, 2, 0, 0]);
-    assert_eq!(fields.map(|field| bench.sum(Owner::Node(1)).get(field)), [1, 0, 1, 1]);
+    assert_eq!(fields.map(|field| bench.sum(Owner::Node(1)).get(field)), [2, 0, 1, 1]);
     assert_eq!(fields.map(|field| bench.sum(Owner::Tenant(TENANT.0)).get(field)), [0, 0, 1, 0]);
     assert_eq!(field::ROUND_TRIP_US.of(&best), Some(30_000.0));
     assert_eq!(best.get(field::RECEIVED_AIRTIME_US), 51_456, "17 bytes at SF7");
@@ -334,6 +334,12 @@ fn the_trace_of_a_join_brings_its_receptions() {
     assert_eq!((frame.kind, frame.receptions[0].rssi_dbm), (FrameKind::Join, Some(-70)));
     assert_eq!(bench.sum(bench.gateway(1)).get(field::JOINS), 1);
     assert_eq!(bench.sum(Owner::Network).get(field::JOINS), 0, "the log counts it");
+
+    let (dev_nonce, wrong_key) = (DevNonce(2), Aes::new(&Key::from_bytes([6; 16])));
+    bench.hear(1, &JoinRequest { join_eui, dev_eui: DEVICE, dev_nonce }.encode(&wrong_key));
+    bench.wait(15);
+    let refused = frame_of(bench.records()[1]);
+    assert_eq!((refused.result, refused.is_problem), (FrameResult::Refused, true));
 }
 
 #[test]
@@ -354,7 +360,7 @@ fn a_flood_is_counted_whole_and_does_not_keep_a_devices_refusal_out() {
     assert_eq!(bench.sum(Owner::Network).get(field::UNKNOWN), 200);
     let frame = frame_of(of(device).next().unwrap());
     assert_eq!((frame.result, frame.receptions.len()), (FrameResult::Refused, 2));
-    assert!(frame.is_problem && frame.trace.as_ref().unwrap().verdict.contains("MIC"));
+    assert!(!frame.is_problem && frame.trace.as_ref().unwrap().verdict.contains("MIC"));
     assert!(
         format!("{:?}", bench.node.metrics.drops).contains("FrameLimit: DropCount { count: 150")
     );

@@ -126,8 +126,8 @@ pub(super) fn samples() -> Vec<Command> {
             device_profile_id: Some(PROFILE),
         },
         Command::DeleteDeviceBatch(vec![(DEVICE, APPLICATION)]),
-        super::alerts::sample_steps(),
-        super::alerts::sample_delivery(),
+        alerts::sample_steps(),
+        alerts::sample_delivery(),
     ]
 }
 
