@@ -96,13 +96,21 @@ export function queryText(query: Query): string {
   return text && `?${text}`;
 }
 
-/** Calls a route whose body or answer is not one JSON value: an upload, a download, a stream. */
+/**
+ * Calls a route whose body or answer is not one JSON value: an upload, a download, a stream.
+ * `query` also has the parameters of the path.
+ */
 export async function callRaw(
   path: keyof paths,
   query: Query = {},
   init: RequestInit = {},
 ): Promise<Response> {
-  const response = await send(new Request(new URL(`.${path}${queryText(query)}`, root), init));
+  const rest = { ...query };
+  const filled = path.replace(/\{(\w+)\}/g, (_, name: string) => {
+    rest[name] = undefined;
+    return encodeURIComponent(query[name] ?? '');
+  });
+  const response = await send(new Request(new URL(`.${filled}${queryText(rest)}`, root), init));
   if (!response.ok) throw errorOf(response, await response.json().catch(() => undefined));
   return response;
 }

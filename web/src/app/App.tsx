@@ -1,6 +1,7 @@
 // The root: the login form, or the view that the address names inside the shell.
 import { Bug, Compass, Lock } from 'lucide-preact';
 import { useErrorBoundary } from 'preact/hooks';
+import { routes as alerts } from '../alerts/routes.tsx';
 import { needsLogin } from '../api/connection.ts';
 import { routes as cluster } from '../cluster/routes.tsx';
 import { routes as addDevice } from '../devices/add/routes.tsx';
@@ -20,6 +21,7 @@ import { isAdmin, profile } from './session.ts';
 // `/devices/new` and `/devices/import` stand before `/devices/:devEui`.
 const ROUTES = [
   overview,
+  alerts,
   frames,
   addDevice,
   files,

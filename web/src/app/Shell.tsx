@@ -1,6 +1,7 @@
 // The frame around every view: navigation, the choice of a tenant, the user.
 import {
   Activity,
+  Bell,
   Boxes,
   Building,
   Cpu,
@@ -19,6 +20,7 @@ import {
 } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { AlertCount, type AlertCounts, useAlertCounts } from '../alerts/AlertCount.tsx';
 import { toApiError } from '../api/client.ts';
 import { Button, type Icon, Name, Select, toast } from '../ui/index.ts';
 import { Banner } from './Banner.tsx';
@@ -33,7 +35,8 @@ type Entry = [path: string, label: string, icon: Icon, isShown?: boolean];
 function sections(): [string, Entry[]][] {
   const network: Entry[] = [
     ['/', 'Overview', Gauge],
-    ['/frames', 'Live frames', Activity],
+    ['/alerts', 'Alerts', Bell],
+    ['/frames', 'Frames', Activity],
     ['/devices', 'Devices', Cpu],
     ['/gateways', 'Gateways', RadioTower],
     ['/events', 'Events', ScrollText],
@@ -59,7 +62,7 @@ function sections(): [string, Entry[]][] {
 /** The addresses of ejabberd and EliasDB are tabs of the cluster's page. */
 const PARENTS: Record<string, string> = { '/admin': '/cluster', '/db': '/cluster' };
 
-function Links() {
+function Links({ alerts }: { alerts: AlertCounts | undefined }) {
   const first = `/${address.value.path.split('/')[1]}`;
   const current = PARENTS[first] ?? first;
   return sections().map(([title, entries]) => (
@@ -71,10 +74,22 @@ function Links() {
           <a key={path} href={`#${path}`} aria-current={path === current ? 'page' : undefined}>
             <Icon size={17} aria-hidden="true" />
             {label}
+            {path === '/alerts' && alerts && <AlertCount counts={alerts} />}
           </a>
         ))}
     </div>
   ));
+}
+
+/** On a phone the navigation is folded away, and its count with it. */
+function AlertBell({ alerts }: { alerts: AlertCounts }) {
+  return (
+    <a href="#/alerts" class="button quiet side-alerts">
+      <Bell size={18} aria-hidden="true" />
+      <span class="visually-hidden">Alerts</span>
+      <AlertCount counts={alerts} />
+    </a>
+  );
 }
 
 function Account() {
@@ -109,6 +124,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
     if (!main.current?.contains(document.activeElement))
       main.current?.focus({ preventScroll: true });
   }, [path]);
+  const alerts = useAlertCounts();
   const choices = tenants.value.map((tenant) => [tenant.id, tenant.name] as const);
   return (
     <div class="shell">
@@ -120,6 +136,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
           <a href="#/">
             <Logo />
           </a>
+          {alerts && <AlertBell alerts={alerts} />}
           <button
             type="button"
             class="button quiet icon-only menu-button"
@@ -139,7 +156,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
               onChange={chooseTenant}
             />
           )}
-          <Links />
+          <Links alerts={alerts} />
           <Account />
         </nav>
       </header>

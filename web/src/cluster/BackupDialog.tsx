@@ -7,13 +7,19 @@ import { CheckField, Dialog, Form, Notice, TextField, toast, useValues } from '.
 import type { Cluster } from './verdict.ts';
 
 export function BackupDialog({ cluster, onClose }: { cluster: Cluster; onClose: () => void }) {
-  const { values, bind } = useValues({ passphrase: '', again: '', withoutEvents: false });
-  const { passphrase, again, withoutEvents } = values;
+  const { values, bind } = useValues({
+    passphrase: '',
+    again: '',
+    withoutEvents: false,
+    withoutHistory: false,
+  });
+  const { passphrase, again, withoutEvents, withoutHistory } = values;
   const file = `tern-${dateAndTime(serverNow()).slice(0, 10)}.bak`;
+  const options = { 'without-events': withoutEvents, 'without-history': withoutHistory };
 
   const download = async () => {
     if (passphrase !== again) throw new Error('the two passphrases differ');
-    const body = JSON.stringify({ passphrase, withoutEvents });
+    const body = JSON.stringify({ passphrase, withoutEvents, withoutHistory });
     const headers = { 'Content-Type': 'application/json' };
     const response = await callRaw('/api/v1/backup', {}, { method: 'POST', headers, body });
     const content = await response.blob().catch(() => {
@@ -28,7 +34,7 @@ export function BackupDialog({ cluster, onClose }: { cluster: Cluster; onClose: 
     <Dialog title="Download a backup" onClose={onClose}>
       <Form
         submit="Download"
-        command={tern('backup', [file], { 'without-events': withoutEvents })}
+        command={tern('backup', [file], options)}
         onSubmit={download}
         onCancel={onClose}
       >
@@ -56,6 +62,11 @@ export function BackupDialog({ cluster, onClose }: { cluster: Cluster; onClose: 
           {...bind('again')}
         />
         <CheckField label="Leave out the events" {...bind('withoutEvents')} />
+        <CheckField
+          label="Leave out the history"
+          hint="Past frames, graphs and notes. They can take gigabytes."
+          {...bind('withoutHistory')}
+        />
       </Form>
     </Dialog>
   );

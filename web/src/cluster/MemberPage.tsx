@@ -1,10 +1,13 @@
-// One member: its alerts, figures and log, and the buttons that ping, drain and remove it.
+// One member: its alerts, figures, log, graphs and tables, and the buttons that act on it.
 import { Play, Power, Radio, SearchX, Trash2 } from 'lucide-preact';
 import { useEffect, useState } from 'preact/hooks';
 import { api, call, type Schema, toApiError } from '../api/client.ts';
 import { serverNow } from '../api/connection.ts';
 import { useAction } from '../api/useAction.ts';
-import { go } from '../app/router.ts';
+import { go, link } from '../app/router.ts';
+import { Graphs } from '../history/Graphs.tsx';
+import { nodePanels } from '../history/panels.ts';
+import { nodeSource } from '../history/sources.ts';
 import { count, dateAndTime, duration, number, sentence, size } from '../text/format.ts';
 import {
   Button,
@@ -17,17 +20,25 @@ import {
   Notice,
   Page,
   Stat,
+  Tabs,
+  tabsOf,
   toast,
 } from '../ui/index.ts';
 import { ActionDialog, type MemberAction, pathOf, perform } from './ActionDialog.tsx';
 import { MemberLog } from './Log.tsx';
 import { FreeDisk, FreeMemory, role, StateBadge } from './status.tsx';
+import { Tables } from './Tables.tsx';
 import { useCluster } from './useCluster.ts';
 import { type Cluster, type Member, memberProblems } from './verdict.ts';
 import { Waiting } from './Waiting.tsx';
 
 /** Ten minutes of reports. */
 const SAMPLES_MAX = 600;
+const TABS = [
+  ['', 'Overview'],
+  ['graphs', 'Graphs'],
+  ['database', 'Database'],
+] as const;
 
 type Report = Schema<'MemberReport'>;
 
@@ -103,7 +114,7 @@ function Details({ member }: { member: Member }) {
           ['Free disk', report?.disk && <FreeDisk member={member} />],
           ['Data folder', report?.disk && <Name value={report.disk.path} />],
           ['Certificate ends', expiresAt && dateAndTime(expiresAt)],
-          ['Database', 'RAM and disc copy of all data'],
+          ['History', report?.history && size(report.history.bytes)],
           ['Lag', lag !== null && count(lag, 'log entry', 'log entries')],
           ['Clock offset', clockOffset !== null && `${number(Math.round(clockOffset * 1e3))} ms`],
           ['Starts', number(member.boot)],
@@ -113,7 +124,7 @@ function Details({ member }: { member: Member }) {
   );
 }
 
-function Body({ cluster, member }: { cluster: Cluster; member: Member }) {
+function Overview({ cluster, member }: { cluster: Cluster; member: Member }) {
   const { report } = member;
   return (
     <>
@@ -135,6 +146,18 @@ function Body({ cluster, member }: { cluster: Cluster; member: Member }) {
       </div>
       {report && <Performance report={report} />}
       <MemberLog key={member.nodeId} member={member} />
+    </>
+  );
+}
+
+function Body({ cluster, member }: { cluster: Cluster; member: Member }) {
+  const { tab, tabs } = tabsOf(TABS, (name) => link(['cluster', member.name], { tab: name }));
+  return (
+    <>
+      <Tabs tabs={tabs} />
+      {tab === '' && <Overview cluster={cluster} member={member} />}
+      {tab === 'graphs' && <Graphs source={nodeSource(member)} panels={nodePanels} />}
+      {tab === 'database' && <Tables member={member} />}
     </>
   );
 }

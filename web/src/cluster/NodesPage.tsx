@@ -5,7 +5,7 @@ import { Card, Loaded, Page } from '../ui/index.ts';
 import { ClusterTabs } from './ClusterTabs.tsx';
 import { MemberName, role, StateBadge } from './status.tsx';
 import { useCluster } from './useCluster.ts';
-import type { Cluster, Member } from './verdict.ts';
+import { type Cluster, type Member, memberLink } from './verdict.ts';
 
 function note(member: Member): string {
   const { report } = member;
@@ -27,7 +27,9 @@ function Nodes({ cluster, isRunning }: { cluster: Cluster; isRunning: boolean })
               <MemberName member={member} here={cluster.nodeId} />
               <StateBadge member={member} />
             </div>
-            <p class="muted small name">{note(member)}</p>
+            <p class="muted small name">
+              {note(member)} · <a href={`${memberLink(member)}?tab=database`}>Database</a>
+            </p>
           </li>
         ))}
       </ul>
@@ -47,8 +49,7 @@ export function NodesPage() {
               <Nodes cluster={cluster} isRunning={false} />
             </div>
             <p class="muted">
-              Every node has a RAM and disc copy of all tables; there is no copy type to choose. A
-              node that is only cut off from this one is listed as stopped, too.
+              A node that is only cut off from this one is listed as stopped, too.
             </p>
           </>
         )}

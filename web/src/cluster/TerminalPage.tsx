@@ -11,6 +11,7 @@ import { Badge, Button, Card, Facts, Loaded, Name, Notice, Page } from '../ui/in
 import { ClusterTabs } from './ClusterTabs.tsx';
 import { ConfigPanel, isCalled } from './ConfigPanel.tsx';
 import { type Line, Lines } from './Log.tsx';
+import { Replication } from './Replication.tsx';
 import { role } from './status.tsx';
 import { EVERY_MS, useCluster } from './useCluster.ts';
 import { type Member, memberLink } from './verdict.ts';
@@ -118,7 +119,14 @@ export function TerminalPage() {
       <ClusterTabs />
       {hasJoined && <Notice tone="good">This instance joined the cluster of {joined}</Notice>}
       {isPanelShown && <ConfigPanel own={own} members={members} />}
-      <Loaded query={query}>{(state) => <Tiles state={state} members={members} />}</Loaded>
+      <Loaded query={query}>
+        {(state) => (
+          <>
+            <Tiles state={state} members={members} />
+            <Replication state={state} members={members} />
+          </>
+        )}
+      </Loaded>
       <MemberLog />
     </Page>
   );

@@ -3,11 +3,25 @@ import { Pencil, Trash2 } from 'lucide-preact';
 import { useEffect, useState } from 'preact/hooks';
 import { api, call } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
-import { go, link, queryParam } from '../app/router.ts';
-import { FrameList } from '../frames/FrameList.tsx';
+import { go, link } from '../app/router.ts';
+import { FramesTab } from '../frames/FrameList.tsx';
+import { Graphs } from '../history/Graphs.tsx';
+import { devicePanels } from '../history/panels.ts';
+import { deviceSource } from '../history/sources.ts';
 import { tern } from '../text/command.ts';
 import { count } from '../text/format.ts';
-import { Button, Card, ConfirmDialog, Hex, Loaded, Name, Page, Tabs, toast } from '../ui/index.ts';
+import {
+  Button,
+  Card,
+  ConfirmDialog,
+  Hex,
+  Loaded,
+  Name,
+  Page,
+  Tabs,
+  tabsOf,
+  toast,
+} from '../ui/index.ts';
 import { Downlinks } from './Downlinks.tsx';
 import { EditDialog } from './EditDialog.tsx';
 import { EventList } from './EventList.tsx';
@@ -20,6 +34,7 @@ import { type Details, type Device, StateBadge } from './state.tsx';
 const PARENT: [string, string] = ['Devices', link(['devices'])];
 const TABS = [
   ['', 'Overview'],
+  ['graphs', 'Graphs'],
   ['frames', 'Frames'],
   ['events', 'Events'],
   ['downlinks', 'Downlinks'],
@@ -69,12 +84,7 @@ function Found({ details, isStale, onEvent }: Props) {
   const [dialog, setDialog] = useState<'edit' | 'delete'>();
   const close = () => setDialog(undefined);
   const offered = TABS.filter(([name]) => name !== 'keys' || canChange);
-  const tab = offered.find(([name]) => name === queryParam('tab'))?.[0] ?? '';
-  const tabs = offered.map(([name, label]) => ({
-    label,
-    href: link(['devices', device.devEui], { tab: name }),
-    isCurrent: name === tab,
-  }));
+  const { tab, tabs } = tabsOf(offered, (name) => link(['devices', device.devEui], { tab: name }));
   const actions = (
     <>
       <Button icon={Pencil} onClick={() => setDialog('edit')}>
@@ -104,10 +114,9 @@ function Found({ details, isStale, onEvent }: Props) {
             {tab === '' && (
               <Overview details={details} events={events} onEdit={() => setDialog('edit')} />
             )}
-            {tab === 'frames' && (
-              <Card isFlush>
-                <FrameList devEui={device.devEui} />
-              </Card>
+            {tab === 'frames' && <FramesTab devEui={device.devEui} />}
+            {tab === 'graphs' && (
+              <Graphs source={deviceSource(device.devEui)} panels={devicePanels} />
             )}
             {tab === 'events' && <EventList events={events} />}
             {tab === 'downlinks' && <Downlinks details={details} events={events} />}

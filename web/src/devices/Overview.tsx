@@ -4,6 +4,7 @@ import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
 import { SignalChart } from '../frames/SignalChart.tsx';
 import { measure } from '../frames/words.ts';
+import { Note } from '../history/Note.tsx';
 import { dateAndTime, duration, number } from '../text/format.ts';
 import { Ago, Button, Card, Facts, Hex, Loaded, Name, Notice, Stat, Tags } from '../ui/index.ts';
 import { EventTable } from './EventList.tsx';
@@ -172,6 +173,7 @@ export function Overview({ details, events, onEdit }: Props) {
     <>
       <Advice details={details} onEdit={onEdit} />
       <Figures details={details} events={events} />
+      <Note kind="device" id={devEui} canChange={details.canChange} />
       <div class="columns device-cards">
         <Card title="Signal">
           <SignalChart devEui={devEui} />

@@ -15,7 +15,7 @@ export function FramePage({ id }: { id: string }) {
   );
   const title = query.data ? titleOf(query.data) : 'Frame';
   return (
-    <Page title={title} parent={['Live frames', link(['frames'])]}>
+    <Page title={title} parent={['Frames', link(['frames'])]}>
       <Card title={`Frame ${id}`}>
         <Loaded query={query}>
           {(frame) => (

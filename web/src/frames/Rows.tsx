@@ -1,7 +1,7 @@
 // A list of frames, one line each, with what the list lacks. A line opens the frame's story.
 import './frames.css';
 import { Link, SearchX, TriangleAlert } from 'lucide-preact';
-import type { ComponentChildren } from 'preact';
+import { type ComponentChildren, Fragment } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { link } from '../app/router.ts';
 import { tern } from '../text/command.ts';
@@ -98,6 +98,30 @@ function StoryDialog({ frame, onClose }: { frame: Frame; onClose: () => void }) 
         </Button>
       </div>
     </Dialog>
+  );
+}
+
+/** Frames that may be of several days, each day under its date. */
+export function FramesByDay({ frames }: { frames: readonly Frame[] }) {
+  const [opened, open] = useState<Frame>();
+  const dayOf = (frame: Frame) => dateAndTime(frame.time).slice(0, 10);
+  return (
+    <div class="frames">
+      <Headings />
+      {[...new Set(frames.map(dayOf))].map((day) => (
+        <Fragment key={day}>
+          <h2 class="frame-day">{day}</h2>
+          <ul aria-label={`Frames of ${day}`}>
+            {frames
+              .filter((frame) => dayOf(frame) === day)
+              .map((frame) => (
+                <Row key={frame.id} frame={frame} onOpen={open} />
+              ))}
+          </ul>
+        </Fragment>
+      ))}
+      {opened && <StoryDialog frame={opened} onClose={() => open(undefined)} />}
+    </div>
   );
 }
 

@@ -1,11 +1,15 @@
-// One gateway: its state and what to do about it, its place, its statistics and its frames.
+// One gateway: its state and what to do about it, its place, its statistics, graphs and frames.
 import { MapPin, Pencil, Settings2, Trash2 } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { api, call, type Schema } from '../api/client.ts';
 import type { QueryState } from '../api/useQuery.ts';
 import { go, link } from '../app/router.ts';
 import { may, tenants } from '../app/session.ts';
-import { FrameList } from '../frames/FrameList.tsx';
+import { FrameList, FramesTab } from '../frames/FrameList.tsx';
+import { Graphs } from '../history/Graphs.tsx';
+import { Note } from '../history/Note.tsx';
+import { gatewayPanels } from '../history/panels.ts';
+import { gatewaySource } from '../history/sources.ts';
 import { tern } from '../text/command.ts';
 import { dateAndTime, number } from '../text/format.ts';
 import {
@@ -24,7 +28,9 @@ import {
   Notice,
   Page,
   Table,
+  Tabs,
   Tags,
+  tabsOf,
   toast,
 } from '../ui/index.ts';
 import { ForwarderSettings } from './ForwarderSettings.tsx';
@@ -38,6 +44,12 @@ import { GatewayBadge, STATES } from './state.tsx';
 const EVERY_MS = 2_000;
 /** A downlink needs a PULL_DATA that is at most this old. */
 const PULL_AGE_MAX_S = 60;
+
+const TABS = [
+  ['', 'Overview'],
+  ['graphs', 'Graphs'],
+  ['frames', 'Frames'],
+] as const;
 
 type Details = Schema<'GatewayDetails'>;
 type Gateway = Schema<'Gateway'>;
@@ -209,12 +221,13 @@ function Actions({ gateway: { gatewayId, name, tenantId } }: { gateway: Gateway 
   );
 }
 
-function Body({ details }: { details: Details }) {
-  const { gatewayId } = details.gateway;
+function Overview({ details }: { details: Details }) {
+  const { gatewayId, tenantId } = details.gateway;
   const reports = useReports(gatewayId, details.state);
   return (
     <>
       <Trouble details={details} />
+      <Note kind="gateway" id={gatewayId} canChange={may('gateways', tenantId)} />
       <div class="columns gateway-columns">
         <About details={details} />
         <Place details={details} reported={reportedLocation(reports.data?.reports)} />
@@ -232,6 +245,19 @@ function Body({ details }: { details: Details }) {
       >
         <FrameList gatewayId={gatewayId} limit={15} />
       </Card>
+    </>
+  );
+}
+
+function Body({ details }: { details: Details }) {
+  const { gatewayId } = details.gateway;
+  const { tab, tabs } = tabsOf(TABS, (name) => link(['gateways', gatewayId], { tab: name }));
+  return (
+    <>
+      <Tabs tabs={tabs} />
+      {tab === '' && <Overview details={details} />}
+      {tab === 'graphs' && <Graphs source={gatewaySource(gatewayId)} panels={gatewayPanels} />}
+      {tab === 'frames' && <FramesTab gatewayId={gatewayId} />}
     </>
   );
 }

@@ -1,8 +1,11 @@
-// The overview's figures, and its chart of frames per minute.
+// The overview's figures, and its chart of the frames: live, or from the history.
 import type { Schema } from '../api/client.ts';
 import { link } from '../app/router.ts';
+import { chooseRange, RANGE_OPTIONS } from '../history/Graphs.tsx';
+import { rangeNameOfAddress } from '../history/range.ts';
+import { TrafficHistory } from '../history/TrafficHistory.tsx';
 import { count, number } from '../text/format.ts';
-import { Button, Card, Chart, Loaded, type Series, Stat } from '../ui/index.ts';
+import { Card, Chart, Choice, Loaded, type Series, Stat } from '../ui/index.ts';
 import type { Network, Summary } from './queries.ts';
 
 type Minute = Schema<'TrafficMinute'>;
@@ -115,15 +118,20 @@ function Minutes(props: { traffic: Schema<'Traffic'>; cluster: Network['cluster'
   );
 }
 
+/** It opens on the live minutes, which the figures need anyway: the history is read on demand. */
 export function TrafficCard({ network: { traffic, cluster } }: { network: Network }) {
-  const watch = (
-    <Button isSmall href={link(['frames'])}>
-      Watch live
-    </Button>
+  const range = rangeNameOfAddress();
+  const options = [['', 'Live'] as const, ...RANGE_OPTIONS];
+  const choice = (
+    <Choice label="Range" options={options} value={range ?? ''} onChange={chooseRange} />
   );
   return (
-    <Card title="Frames per minute" actions={watch}>
-      <Loaded query={traffic}>{(data) => <Minutes traffic={data} cluster={cluster} />}</Loaded>
+    <Card title={range ? 'Frames' : 'Frames per minute'} actions={choice}>
+      {range ? (
+        <TrafficHistory name={range} />
+      ) : (
+        <Loaded query={traffic}>{(data) => <Minutes traffic={data} cluster={cluster} />}</Loaded>
+      )}
     </Card>
   );
 }

@@ -1,9 +1,16 @@
 // Numbers, sizes, times and bytes as people read them.
 
 const numbers = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+const fractions = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 });
 
 export function number(value: number): string {
   return numbers.format(value);
+}
+
+/** "−97.5 dBm". A value below 1 keeps two digits that count: "0.042 %". */
+export function amount(value: number, unit?: string): string {
+  const digits = Math.abs(value) < 1 ? fractions.format(value) : number(value);
+  return `${digits.replace('-', '−')}${unit ? ` ${unit}` : ''}`;
 }
 
 /** "1 device", "1,200 devices". */

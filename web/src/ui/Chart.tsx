@@ -1,114 +1,102 @@
-// Values over time, drawn by uPlot in the colours of the theme.
+// Values over time, drawn by uPlot. Pointer, finger and arrow keys show the values of one time.
 import 'uplot/dist/uPlot.min.css';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import { isDark } from '../app/theme.ts';
-import { dateAndTime, number, timeOfDay } from '../text/format.ts';
-import type { Tone } from './feedback.tsx';
+import { amount } from '../text/format.ts';
+import { periodText } from '../text/periods.ts';
+import { colourName, dataOf, optionsOf, type Plot, type Series } from './plot.ts';
 
-export interface Series {
-  label: string;
-  tone: Tone;
-  /** One for each time; `null` leaves a gap. */
-  values: readonly (number | null)[];
-  /** A series with another unit than the first gets the axis on the right. */
-  unit?: string;
-}
-
-interface Props {
+interface Props extends Plot {
   /** What the chart shows, for screen readers. */
   label: string;
-  /** Unix time in seconds, rising. */
-  times: readonly number[];
-  series: readonly Series[];
-  /** `counts` begin at zero and are filled; `samples` are points on a line. */
-  kind: 'counts' | 'samples';
-  height?: number;
 }
 
-// Around a single point, uPlot would show years.
-const TIME_SCALE: uPlot.Scale = {
-  range: ({ data: [times] }, min, max) => (times.length === 1 ? [min - 60, min] : [min, max]),
-};
-const FROM_ZERO: uPlot.Scale = { range: (_, __, max) => [0, Math.max(max * 1.1, 4)] };
-const COUNT_SCALES: uPlot.Scales = { y: FROM_ZERO, right: FROM_ZERO };
-// The two axes have their margins on opposite sides, so that no series covers the other.
-const SAMPLE_SCALES: uPlot.Scales = {
-  y: { range: (_, min, max) => [min - 15, max + 5] },
-  right: { range: (_, min, max) => [min - 3, max + 9] },
-};
-
-function timeLabels(plot: uPlot, ticks: number[], _: number, __: number, stepSeconds: number) {
-  const spanSeconds = (plot.scales.x?.max ?? 0) - (plot.scales.x?.min ?? 0);
-  return ticks.map((tick) => {
-    if (spanSeconds > 86_400) return dateAndTime(tick * 1_000).slice(5, 16);
-    return timeOfDay(tick * 1_000).slice(0, stepSeconds < 60 ? 8 : 5);
-  });
+/** The time that is pointed at, and its distance from the chart's left edge. */
+interface Cursor {
+  index: number;
+  left: number;
 }
 
-/** A single value makes no line. */
-const isSingle = ({ data: [times] }: uPlot) => times.length === 1;
-
-function options({ series, kind, height = 180 }: Props, width: number): uPlot.Options {
-  const style = getComputedStyle(document.documentElement);
-  const colour = (name: string) => style.getPropertyValue(`--${name}`).trim();
-  const isCounts = kind === 'counts';
-  const scale = (one: Series) => (one.unit === series[0]?.unit ? 'y' : 'right');
-  const axis = {
-    stroke: colour('muted'),
-    font: `12px ${style.fontFamily}`,
-    ticks: { show: false },
-  };
-  const grid = { stroke: colour('line'), width: 1 };
-  const right = { ...axis, scale: 'right', side: 1, size: 40, grid: { show: false } };
-  const lines = series.map((one): uPlot.Series => {
-    const stroke = colour(one.tone === 'neutral' ? 'muted' : one.tone);
-    return {
-      label: one.label,
-      scale: scale(one),
-      stroke,
-      width: 2,
-      fill: isCounts ? `${stroke}22` : undefined,
-      points: { size: 5, fill: stroke, ...(isCounts && { show: isSingle }) },
-      value: (_, value) => (value === null ? '' : `${number(value)} ${one.unit ?? ''}`),
-    };
-  });
-  return {
-    width,
-    height,
-    cursor: { y: false, drag: { x: false } },
-    scales: { x: TIME_SCALE, ...(isCounts ? COUNT_SCALES : SAMPLE_SCALES) },
-    axes: [
-      { ...axis, size: 28, space: 90, grid: { show: false }, values: timeLabels },
-      { ...axis, size: 48, grid },
-      ...(series.some((one) => scale(one) === 'right') ? [right] : []),
-    ],
-    series: [
-      { label: 'Time', value: (_, time) => (time === null ? '' : timeOfDay(time * 1_000)) },
-      ...lines,
-    ],
-  };
+function valueText({ values, unit }: Series, index: number): string {
+  const value = values[index];
+  return typeof value === 'number' ? amount(value, unit) : 'no data';
 }
 
-function dataOf({ times, series }: Props): uPlot.AlignedData {
-  return [[...times], ...series.map((one) => [...one.values])];
+function Key({ series, value }: { series: Series; value: string | undefined }) {
+  return (
+    <li>
+      <span class="chart-colour" style={{ background: `var(${colourName(series.tone)})` }} />
+      {series.label} {value && <strong>{value}</strong>}
+    </li>
+  );
+}
+
+function Tooltip({ plot, cursor, width }: { plot: Plot; cursor: Cursor; width: number }) {
+  const time = plot.times[cursor.index];
+  if (time === undefined) return null;
+  const side = cursor.left < width / 2 ? 'left' : 'right';
+  const distance = side === 'left' ? cursor.left : width - cursor.left;
+  return (
+    <div class="chart-tooltip" aria-hidden="true" style={{ [side]: `${distance + 10}px` }}>
+      <span class="muted">{periodText(time, plot.period)}</span>
+      <ul>
+        {plot.series.map((one) => (
+          <Key key={one.label} series={one} value={valueText(one, cursor.index)} />
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+/** A slider that is not seen. The browser gives it its keys, and a screen reader reads its text. */
+function Keys({ plot, point }: { plot: Props; point: (index: number | undefined) => void }) {
+  const { label, times, series, period } = plot;
+  const [chosen, choose] = useState<number>();
+  const index = Math.min(chosen ?? times.length, times.length - 1);
+  const values = series.map((one) => `${one.label} ${valueText(one, index)}`);
+  return (
+    <input
+      type="range"
+      class="visually-hidden"
+      min={0}
+      max={times.length - 1}
+      value={index}
+      aria-label={`${label}: time`}
+      aria-valuetext={`${periodText(times[index] ?? 0, period)}: ${values.join(', ')}`}
+      onFocus={() => point(index)}
+      onBlur={() => point(undefined)}
+      onKeyDown={({ key }) => key === 'Escape' && point(undefined)}
+      onInput={({ currentTarget }) => {
+        choose(currentTarget.valueAsNumber);
+        point(currentTarget.valueAsNumber);
+      }}
+    />
+  );
+}
+
+function cursorOf({ cursor: { idx: index, left = -1 }, over }: uPlot): Cursor | undefined {
+  return typeof index === 'number' && left >= 0
+    ? { index, left: left + over.offsetLeft }
+    : undefined;
 }
 
 export function Chart(props: Props) {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
+  const [cursor, setCursor] = useState<Cursor>();
   const latest = useRef(props);
   latest.current = props;
-  const shape = JSON.stringify([isDark.value, props.series.map((one) => one.label)]);
+  const { label, times, series, period, height = 180 } = props;
+  const looks = series.map((one) => [one.label, one.unit]);
+  const shape = JSON.stringify([isDark.value, period, looks]);
 
   useEffect(() => {
     const element = box.current;
     if (!element || !shape) return;
-    const drawn = new uPlot(
-      options(latest.current, element.clientWidth),
-      dataOf(latest.current),
-      element,
-    );
+    const hooks = { setCursor: [(moved: uPlot) => setCursor(cursorOf(moved))] };
+    const options = { ...optionsOf(latest.current, element.clientWidth), hooks };
+    const drawn = new uPlot(options, dataOf(latest.current), element);
     const observer = new ResizeObserver(() => {
       drawn.setSize({ width: element.clientWidth, height: drawn.height });
     });
@@ -119,7 +107,36 @@ export function Chart(props: Props) {
       drawn.destroy();
     };
   }, [shape]);
-  useEffect(() => plot.current?.setData(dataOf(props)));
+  // A move of the cursor renders this component with the same props, and draws nothing anew.
+  useEffect(() => plot.current?.setData(dataOf(props)), [props]);
 
-  return <div ref={box} class="chart" role="img" aria-label={props.label} />;
+  const point = (index: number | undefined) => {
+    const time = index === undefined ? undefined : plot.current?.data[0][index];
+    const left = time === undefined ? -10 : Math.max(plot.current?.valToPos(time, 'x') ?? 0, 0);
+    plot.current?.setCursor({ left, top: time === undefined ? -10 : 1 });
+  };
+  const touch = ({ pointerType, clientX }: PointerEvent) => {
+    const area = plot.current?.over.getBoundingClientRect();
+    if (area && pointerType === 'touch') point(plot.current?.posToIdx(clientX - area.left));
+  };
+  return (
+    <div class="chart">
+      {times.length > 0 && <Keys plot={props} point={point} />}
+      <div
+        ref={box}
+        class="chart-plot"
+        style={{ height: `${height}px` }}
+        role="img"
+        aria-label={label}
+        onPointerMove={touch}
+        onPointerCancel={() => point(undefined)}
+      />
+      {cursor && <Tooltip plot={props} cursor={cursor} width={box.current?.clientWidth ?? 0} />}
+      <ul class="chart-legend">
+        {series.map((one) => (
+          <Key key={one.label} series={one} value={one.summary} />
+        ))}
+      </ul>
+    </div>
+  );
 }

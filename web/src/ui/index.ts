@@ -1,6 +1,7 @@
 // The components that all views are made of.
 export { Button, type Icon } from './Button.tsx';
-export { Chart, type Series } from './Chart.tsx';
+export { Chart } from './Chart.tsx';
+export { Choice } from './Choice.tsx';
 export { Code, Command, CopyButton, Secret } from './Copy.tsx';
 export { ConfirmDialog, Dialog } from './Dialog.tsx';
 export { type Edit, EditForm, useEdit } from './EditConflict.tsx';
@@ -16,8 +17,9 @@ export {
   TagsField,
   TextField,
 } from './fields.tsx';
-export { Card, Facts, Page, Stat, Tabs } from './layout.tsx';
+export { Card, Facts, Page, Stat, Tabs, tabsOf } from './layout.tsx';
 export { ApplicationField, ProfileField, TenantField } from './pickers.tsx';
+export type { Colour, Series } from './plot.ts';
 export { type Column, Pager, pageQuery, Table } from './Table.tsx';
 export { Toasts, toast } from './Toasts.tsx';
 export { Ago, Hex, Name, Tags } from './values.tsx';

@@ -1,6 +1,7 @@
 // The parts that give a view its shape: page, cards, tabs, figures, lists of facts.
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import { queryParam } from '../app/router.ts';
 import type { Tone } from './feedback.tsx';
 
 interface PageProps {
@@ -63,6 +64,20 @@ export function Card({ title, actions, isFlush, children }: CardProps) {
       <div class={isFlush ? 'card-flush' : 'card-body stack'}>{children}</div>
     </section>
   );
+}
+
+/** The tab that the address names, or else the one called '', and what `Tabs` shows of all. */
+export function tabsOf<Name extends string>(
+  offered: readonly (readonly [name: Name, label: string])[],
+  hrefOf: (name: Name) => string,
+) {
+  const tab = offered.find(([name]) => name === queryParam('tab'))?.[0] ?? '';
+  const tabs = offered.map(([name, label]) => ({
+    label,
+    href: hrefOf(name),
+    isCurrent: name === tab,
+  }));
+  return { tab, tabs };
 }
 
 /** Links between the parts of one view. */

@@ -1,4 +1,4 @@
-// The frames of the whole cluster as they arrive, with filters and a pause.
+// The frames of the whole cluster, with filters: as they arrive, or those of the past.
 import { Activity, Pause, Play, SearchX, X } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { api, type Query } from '../api/client.ts';
@@ -21,13 +21,20 @@ import {
   Page,
   SearchBox,
   Select,
+  Tabs,
+  tabsOf,
 } from '../ui/index.ts';
+import { PastFrames } from './PastFrames.tsx';
 import { Rows } from './Rows.tsx';
 import { type Frames, useFrames } from './useFrames.ts';
 
 /** The page keeps no more frames than it shows. */
 const FRAMES_MAX = 100;
 const FILTERS = ['devEui', 'gatewayId', 'applicationId', 'kind', 'outcome', 'problems'] as const;
+const TABS = [
+  ['', 'Live'],
+  ['past', 'Past'],
+] as const;
 const KINDS: Options = [
   ['', 'All kinds'],
   ['uplink', 'Uplinks'],
@@ -137,7 +144,13 @@ function Nothing() {
   );
 }
 
-export function LivePage() {
+/** Both tabs have the same filters. */
+function FrameTabs() {
+  const filters = Object.fromEntries(FILTERS.map((name) => [name, queryParam(name)]));
+  return <Tabs tabs={tabsOf(TABS, (tab) => link(['frames'], { tab, ...filters })).tabs} />;
+}
+
+function Live() {
   const [isPaused, setPaused] = useState(false);
   const filter = filterOfAddress();
   const feed = useFrames(filter, FRAMES_MAX, isPaused);
@@ -154,12 +167,26 @@ export function LivePage() {
   );
   return (
     <Page title="Live frames" status={<Status feed={feed} isPaused={isPaused} />} actions={pause}>
+      <FrameTabs />
       <UnknownGateways />
       <Filters />
       <Card isFlush>
         <Rows feed={feed} empty={<Nothing />} />
       </Card>
       <Command text={tern('watch', [], options)} />
+    </Page>
+  );
+}
+
+export function FramesPage() {
+  if (queryParam('tab') !== 'past') return <Live />;
+  return (
+    <Page title="Past frames">
+      <FrameTabs />
+      <Filters />
+      <Card isFlush>
+        <PastFrames filter={filterOfAddress()} name="frames" />
+      </Card>
     </Page>
   );
 }
