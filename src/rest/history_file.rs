@@ -29,7 +29,8 @@ struct Pages {
 impl Pages {
     async fn next(&mut self) -> Result<Option<PastFrames>, ApiError> {
         let Some(mut list) = self.next.take() else { return Ok(None) };
-        let wanted = *list.0.limit.get_or_insert(u64::MAX);
+        let wanted = list.0.limit.filter(|limit| *limit > 0).unwrap_or(u64::MAX);
+        list.0.limit = Some(wanted);
         let outcome = call(self.app.node.clone(), self.credentials.clone(), list.clone().into());
         let Outcome::PastFrames(page) = outcome.await? else {
             return Err(ApiError::Unimplemented("the node has sent no frames".to_owned()));

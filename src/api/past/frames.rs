@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::gather::TenantScope;
 use crate::wire::{Frame, FrameKind, FrameResult, PastFrames};
 
-/// Number of frames for a caller who names no limit.
+/// Number of frames for a caller who names no limit, or 0.
 const FRAMES_DEFAULT: u64 = 100;
 /// Maximum number of reads for one page. Each can wait two seconds for a member that hangs.
 const READS_MAX: usize = 12;
@@ -49,7 +49,8 @@ impl RequestContext<'_> {
             text => Some(self.device_owner(self.device(text)?.0)?),
         };
         let chosen = self.selection(&FrameFilter { cursor: String::new(), ..filter.clone() })?;
-        let limit = filter.limit.unwrap_or(FRAMES_DEFAULT).clamp(1, PAGE_MAX.into());
+        let limit = filter.limit.filter(|limit| *limit > 0).unwrap_or(FRAMES_DEFAULT);
+        let limit = limit.min(PAGE_MAX.into());
         let mut query = FrameQuery {
             tenants: tenants(&scope),
             owner,

@@ -32,8 +32,6 @@ type Then<T> = Box<dyn FnOnce(T) -> HistoryStep + Send>;
 pub enum HistoryStep {
     /// Read these rows.
     Read(Query, Then<Answer>),
-    /// Read these rows, and go on without them if the history cannot answer.
-    TryRead(Query, Then<Option<Answer>>),
     /// Write this value, or delete the row.
     Write((TableId, Key), Option<Bytes>, Then<Receipt>),
     /// Respond.
@@ -43,9 +41,7 @@ pub enum HistoryStep {
 impl core::fmt::Debug for HistoryStep {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
-            Self::Read(query, _) | Self::TryRead(query, _) => {
-                f.debug_tuple("Read").field(query).finish()
-            }
+            Self::Read(query, _) => f.debug_tuple("Read").field(query).finish(),
             Self::Write(at, ..) => f.debug_tuple("Write").field(at).finish(),
             Self::Done(result) => f.debug_tuple("Done").field(result).finish(),
         }
@@ -55,13 +51,6 @@ impl core::fmt::Debug for HistoryStep {
 impl HistoryStep {
     pub(crate) fn read(query: Query, then: impl FnOnce(Answer) -> Self + Send + 'static) -> Self {
         Self::Read(query, Box::new(then))
-    }
-
-    pub(crate) fn try_read(
-        query: Query,
-        then: impl FnOnce(Option<Answer>) -> Self + Send + 'static,
-    ) -> Self {
-        Self::TryRead(query, Box::new(then))
     }
 
     pub(crate) fn write(

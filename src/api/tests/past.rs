@@ -8,7 +8,9 @@ use super::*;
 fn a_search_ends_at_its_bound_and_its_cursor_names_no_device() {
     let mut world = Fixture::new();
     let list = ops::ListPastFrames::default().into();
-    world.with(|api, view| api.handle_call(view, CallId(99), &Credentials::Local, list));
+    let now = world.now();
+    let view = ApiView { now, state: &world.state, vault: &world.vault, node: &world.node };
+    world.api.handle_call(&view, CallId(99), &Credentials::Local, list);
     let Some(Effect::HistoryCall { step, .. }) = world.api.poll_effect() else { panic!() };
     let (mut step, mut reads) = (*step, 0);
     while let HistoryStep::Read(query, then) = step {

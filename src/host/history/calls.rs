@@ -17,7 +17,6 @@ pub(crate) async fn answer(
     while !has_left() {
         step = match step {
             HistoryStep::Read(query, then) => then(history.read(query).await.map_err(refusal)?),
-            HistoryStep::TryRead(query, then) => then(history.read(query).await.ok()),
             HistoryStep::Write((table, key), value, then) => {
                 then(history.write(table, key, value).await.map_err(refusal)?)
             }
