@@ -129,7 +129,7 @@ testAlone('an unknown gateway and device are registered from their frames', asyn
   await page.getByLabel('Show tenant').selectOption(site.tenantId);
   await page.getByRole('button', { name: 'Register gateway' }).click();
   await page.getByRole('heading', { name: stranger.gatewayId }).waitFor();
-  await page.getByRole('link', { name: 'Live frames' }).click();
+  await page.getByRole('banner').getByRole('link', { name: 'Frames' }).click();
   await lines(page)
     .getByRole('link', { name: `Register device ${devEui}` })
     .click();

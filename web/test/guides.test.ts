@@ -48,7 +48,10 @@ testAlone('ejabberd: /admin/nodes/ lists the running and the stopped nodes', asy
   await node('Stopped Nodes', third).waitFor();
   await assertAccessible(page);
   await node('Running Nodes', second).click();
-  await page.getByText('RAM and disc copy of all data').waitFor();
+  await page.getByRole('heading', { name: second.name }).waitFor();
+  await page.getByRole('link', { name: 'Database' }).click();
+  const schema = page.getByLabel('Storage type of schema');
+  assert.equal(await schema.locator(':checked').innerText(), 'RAM and disc copy');
 });
 
 async function submit(page: Page, form: string, button: string, name: string, address?: string) {

@@ -80,7 +80,7 @@ test('the page works below a path of nginx', async (world) => {
 
     const site = await world.site();
     const [gateway, device] = [await site.gateway(), await site.activeDevice()];
-    await page.getByRole('link', { name: 'Live frames' }).click();
+    await page.getByRole('link', { name: 'Frames', exact: true }).click();
     const radio = world.radio([gateway], [device]);
     await until('a frame passes the proxy', async () => {
       await radio.send(device);

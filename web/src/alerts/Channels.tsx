@@ -52,7 +52,7 @@ const COLUMNS: Column<Channel>[] = [
       ),
   },
   { title: 'State', cell: (one) => <State channel={one} /> },
-  { title: 'Last sent', cell: (one) => one.target && <Ago time={one.sentAt} never="not yet" /> },
+  { title: 'Last sent', cell: (one) => one.sentAt && <Ago time={one.sentAt} /> },
 ];
 
 function Results({ channels }: { channels: readonly Channel[] }) {

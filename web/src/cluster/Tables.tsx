@@ -97,6 +97,21 @@ function columnsOf(draft: Draft, choose: (table: string, kind: Kind) => void): C
   ];
 }
 
+function Followers({ rows }: { rows: readonly Row[] }) {
+  return (
+    <div class="card-body stack tight cluster-followers">
+      <p class="muted">Every member has all rows of these tables, where it has its schema:</p>
+      <div class="row tight">
+        {rows.map((row) => (
+          <span key={row.table} class="tag">
+            <span class="mono">{row.table}</span> <span class="muted">{number(row.rows ?? 0)}</span>
+          </span>
+        ))}
+      </div>
+    </div>
+  );
+}
+
 interface DialogProps {
   member: Member;
   changes: readonly Change[];
@@ -163,25 +178,39 @@ export function Tables({ member }: { member: Member }) {
     setRisks([]);
     ask(changes);
   };
-  const group = (title: string, note: string, isReplicated: boolean) => (
-    <Card title={title} actions={<span class="muted small">{note}</span>} isFlush>
-      <Table
-        label={title}
-        columns={columns}
-        rows={rows.filter((row) => row.isReplicated === isReplicated)}
-        rowKey={(row) => row.table}
-        empty={<p class="card-body muted">None</p>}
-      />
-    </Card>
+  const table = (label: string, shown: Row[]) => (
+    <Table label={label} columns={columns} rows={shown} rowKey={(row) => row.table} empty={null} />
   );
+  const [replicated, history] = [
+    rows.filter((row) => row.isReplicated),
+    rows.filter((row) => !row.isReplicated),
+  ];
   return (
     <Loaded query={query}>
       {({ warnings, replicationFactor }) => (
         <div class="stack cluster-tables">
           <Warnings warnings={warnings} />
           <Warnings warnings={risks} />
-          {group('Replicated tables', 'Whole on every member, where its schema lies', true)}
-          {group('History', `Each row lies on ${count(replicationFactor, 'member')}`, false)}
+          <Card title="Replicated tables" isFlush>
+            {table(
+              'Schema',
+              replicated.filter((row) => row.table === 'schema'),
+            )}
+            <Followers rows={replicated.filter((row) => row.table !== 'schema')} />
+          </Card>
+          {history.length > 0 && (
+            <Card
+              title="History"
+              actions={
+                <span class="muted small">
+                  Each row lies on {count(replicationFactor, 'member')}
+                </span>
+              }
+              isFlush
+            >
+              {table('History', history)}
+            </Card>
+          )}
           {changes.length > 0 && (
             <div class="card row cluster-submit">
               <strong>{count(changes.length, 'change')}</strong>

@@ -52,9 +52,9 @@ function Tiles({ state, members }: { state: State; members: readonly Member[] })
                 ['Role', member && role(member)],
                 ['Lag', typeof lag === 'number' && count(lag, 'log entry', 'log entries')],
                 ['Term URL', url && <a href={url}>{url}</a>],
-                ['Error', error],
               ]}
             />
+            {error && <p class="small name">{sentence(error)}</p>}
           </li>
         );
       })}

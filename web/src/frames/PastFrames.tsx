@@ -1,5 +1,5 @@
 // Frames of the past, a page at a time, from now or from a time that the address keeps as `until`.
-import { ChevronLeft, ChevronRight, History } from 'lucide-preact';
+import { ChevronLeft, ChevronRight, History, RefreshCw } from 'lucide-preact';
 import { useId, useLayoutEffect, useState } from 'preact/hooks';
 import { api, callRaw, type Query, type Schema } from '../api/client.ts';
 import { refresh } from '../api/connection.ts';
@@ -29,7 +29,7 @@ async function readPage(filter: Query, start: string | undefined, signal: AbortS
 }
 
 /** A half-typed date is a valid one, so the list follows only when the form is sent. */
-function Jump({ until, onNewest }: { until: string | undefined; onNewest: () => void }) {
+function Jump({ until }: { until: string | undefined }) {
   const id = useId();
   const [text, setText] = useState('');
   useLayoutEffect(
@@ -57,9 +57,6 @@ function Jump({ until, onNewest }: { until: string | undefined; onNewest: () => 
         onChange={(event) => setText(event.currentTarget.value)}
       />
       <Button isSubmit>Go</Button>
-      <Button kind="quiet" onClick={onNewest}>
-        Newest
-      </Button>
     </form>
   );
 }
@@ -105,8 +102,11 @@ export function PastFrames({ filter: given, name }: { filter: Query; name: strin
   const csv = () => callRaw('/api/v1/history/frames/csv', { ...filter, limit: CSV_ROWS_MAX });
   return (
     <>
-      <div class="toolbar spread">
-        <Jump until={until} onNewest={showNewest} />
+      <div class="toolbar">
+        <Jump until={until} />
+        <Button icon={RefreshCw} onClick={showNewest}>
+          Newest
+        </Button>
         <Download name={name} read={csv} rowsMax={CSV_ROWS_MAX} />
       </div>
       <div class="frame-gaps">

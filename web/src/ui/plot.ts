@@ -38,6 +38,7 @@ const WHOLE_STEPS = Array.from({ length: 13 }, (_, power) =>
 ).flat();
 
 const FROM_ZERO: uPlot.Scale = { range: (_, __, max) => [0, Math.max(max * 1.1, 4)] };
+const AMOUNTS: uPlot.Scale = { range: (_, __, max) => [0, max * 1.1 || 1] };
 const FITTED: uPlot.Scale = {
   range: (_, min, max) => {
     const margin = Math.max((max - min) * 0.2, Math.abs(max) * 0.03, 1);
@@ -134,7 +135,7 @@ function timeScale(plot: Plot): uPlot.Scale {
 function valueAxis(series: Series | undefined): uPlot.Axis {
   const unit = series?.unit ? ` ${series.unit}` : '';
   return {
-    size: unit ? 38 + unit.length * 7 : 46,
+    size: unit ? 42 + unit.length * 7 : 46,
     space: 24,
     values: (_, ticks) => ticks.map((tick) => compact.format(tick).replace('-', '−') + unit),
   };
@@ -158,11 +159,13 @@ export function optionsOf(plot: Plot, width: number): uPlot.Options {
     space: 70,
     values: (_, ticks, __, ___, step) => ticks.map((tick) => tickText(tick, step, isUtc)),
   };
-  const steps = kind === 'bars' && !series[0]?.unit && { incrs: WHOLE_STEPS };
+  // Bars with a unit can be far below 1. The others count whole things.
+  const isAmounts = kind === 'bars' && Boolean(series[0]?.unit);
+  const steps = kind === 'bars' && !isAmounts && { incrs: WHOLE_STEPS };
   const grid = { stroke: colour('--line'), width: 1 };
   const left = { ...axis, ...valueAxis(series[0]), ...steps, grid };
   const other = series.find((one) => scale(one) === 'right');
-  const right = other ? [{ ...axis, ...valueAxis(other), scale: 'right', side: 1 }] : [];
+  const right = other ? [{ ...axis, ...valueAxis(other), scale: 'right', side: 1, space: 40 }] : [];
   const lines = series.map((one) => ({
     scale: scale(one),
     ...lookOf(plot, colour(colourName(one.tone))),
@@ -172,7 +175,7 @@ export function optionsOf(plot: Plot, width: number): uPlot.Options {
     height,
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, ...(kind === 'bars' && { points: { show: false } }) },
-    scales: { x: timeScale(plot), ...SCALES[kind] },
+    scales: { x: timeScale(plot), ...SCALES[kind], ...(isAmounts && { y: AMOUNTS }) },
     axes: [time, left, ...right],
     series: [{}, ...(kind === 'bars' ? lines.reverse() : lines)],
     ...(isUtc && { tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1_000), 'Etc/UTC') }),

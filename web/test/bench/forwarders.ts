@@ -4,8 +4,16 @@
 // Source: PROTOCOL.TXT of Lora-net/packet_forwarder.
 import { createSocket } from 'node:dgram';
 import { parentPort, workerData } from 'node:worker_threads';
-import { connects, devAddr, devicesIn, gatewayId, hasLowBattery, type Plan } from './plan.ts';
-import { uplink } from './uplink.ts';
+import { uplink } from '../support/uplink.ts';
+import {
+  connects,
+  devAddr,
+  devicesIn,
+  gatewayId,
+  hasLowBattery,
+  keyOf,
+  type Plan,
+} from './plan.ts';
 
 export type Order =
   /** Each of these devices reports its battery through one gateway. */
@@ -77,7 +85,7 @@ const gateways = numbers.filter(connects).map(openGateway);
 function nextFrame(device: number, isConfirmed: boolean, battery?: number): Buffer {
   const fCnt = fCnts[device] ?? 0;
   fCnts[device] = fCnt + 1;
-  return uplink(device, fCnt, isConfirmed, battery);
+  return uplink({ devAddr: devAddr(device), nwkSKey: keyOf(device) }, fCnt, isConfirmed, battery);
 }
 
 /** Neighbouring gateways send to different nodes. */

@@ -29,6 +29,8 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
   const apiKey = { name: rename('importer'), tenantId };
   await node.call('POST', '/api/internal/api-keys', { apiKey });
   const devEui = devices[0]?.devEui ?? '';
+  const text = rename('Behind the door of room 12. Battery changed in May.');
+  await node.call('PUT', `/api/v1/history/devices/${devEui}/note`, { text });
   const queueItem = { fPort: 10, data: 'AQI=', confirmed: true };
   await node.call('POST', `/api/devices/${devEui}/queue`, { queueItem });
 

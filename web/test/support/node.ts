@@ -77,6 +77,7 @@ export class TernNode {
       'cluster.address': this.peerAddress,
       'cluster.cookie': COOKIE,
       'cluster.ticktime': '2s',
+      'alerts.delay': '1s',
       'storage.reserve': '1MiB',
       ...settings,
     };

@@ -1,6 +1,6 @@
-// Writes every view into target/screenshots: wide and narrow, light and dark, full and empty, and
-// dialogs and failures in two of these looks. Fails for what axe-core finds, and for a view wider
-// than its screen. Also writes docs/images.
+// Writes every view into target/screenshots: wide and narrow, light and dark, full and empty, the
+// graphs with a made-up year, and dialogs and failures in two of these looks. Fails for what
+// axe-core finds, and for a view wider than its screen. Also writes docs/images.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
@@ -10,6 +10,7 @@ import type { Schema } from '../../src/api/client.ts';
 import { type Look, violations } from './browser.ts';
 import { TARGET, WEB } from './env.ts';
 import { fillNetwork } from './network.ts';
+import { inventPast } from './past.ts';
 import { type Subjects, scrollsSideways, settle, visitDialogs, visitViews } from './views.ts';
 import { testAlone, type World } from './world.ts';
 
@@ -69,6 +70,30 @@ async function photographAll(world: World, subjects?: Subjects): Promise<void> {
   }
 }
 
+/** The graphs with a made-up past, each range in another look, and the values of one period. */
+async function photographPast(world: World, { devices, gateways, cluster }: Subjects) {
+  const views = {
+    overview: '/?',
+    device: `/devices/${devices}?tab=graphs&`,
+    gateway: `/gateways/${gateways}?tab=graphs&`,
+    node: `/cluster/${cluster}?tab=graphs&`,
+  };
+  const ranges = ['day', 'week', 'hour', 'month'];
+  for (const [at, [lookName, look]] of Object.entries(LOOKS).entries()) {
+    const page = await world.open('/account', look);
+    await inventPast(page);
+    for (const [view, path] of Object.entries(views)) {
+      for (const range of ['year', ranges[at]]) {
+        await page.goto(new URL(`#${path}range=${range}`, page.url()).href);
+        await settle(page);
+        await page.getByRole('slider').first().press('PageDown');
+        await photograph(page, `${view}-${range}-past-${lookName}`);
+      }
+    }
+    await page.close();
+  }
+}
+
 /** Photographs a view in two looks, each when `reach` has brought it into its state. */
 async function photographState(
   world: World,
@@ -85,15 +110,24 @@ async function photographState(
   }
 }
 
-async function photographFailures(world: World): Promise<void> {
+async function photographFailures(world: World, { devices, cluster }: Subjects): Promise<void> {
   const file = { name: 'floors.csv', mimeType: 'text/csv', buffer: Buffer.from(FLEET) };
   await photographState(world, 'import-preview', '/devices/import', async (page) => {
     await page.locator('input[type=file]').setInputFiles(file);
     await page.getByRole('button', { name: /^Import \d/ }).waitFor();
   });
   const shows = (text: RegExp) => (page: Page) => page.getByText(text).first().waitFor();
+  await photographState(world, 'copies', `/cluster/${cluster}?tab=database`, async (page) => {
+    await page.getByLabel('Storage type of frames').selectOption('RAM copy');
+    await page.getByRole('button', { name: 'Submit' }).click();
+  });
   const [, second, third] = world.cluster.nodes;
   await third.kill();
+  const outdated = shows(/May be outdated/);
+  await photographState(world, 'one-down-graphs', `/devices/${devices}?tab=graphs`, outdated);
+  await photographState(world, 'one-down-past', '/frames?tab=past', outdated);
+  await photographState(world, 'one-down-alerts', '/alerts', shows(/n3@/));
+  await photographState(world, 'one-down-terminal', '/db/cluster', shows(/^Failed$/));
   await photographState(world, 'one-down-cluster', '/cluster', shows(/2 of 3 voters/));
   await photographState(world, 'one-down-overview', '/', shows(/n3@/));
   const page = await world.open('/');
@@ -126,8 +160,9 @@ async function writeScreenshots(world: World): Promise<void> {
   const subjects = await fillNetwork(world, ROUNDS);
   const disconnect = await subscribe(world, subjects.applications);
   await photographAll(world, subjects).finally(disconnect);
+  await photographPast(world, subjects);
   await photographAll(world);
-  await photographFailures(world);
+  await photographFailures(world, subjects);
   assert.deepEqual(flaws, []);
 }
 
@@ -136,11 +171,14 @@ async function writeManualPictures(world: World): Promise<void> {
   const pictures: [name: string, path: string, look: Look][] = [
     ['overview', '/', {}],
     ['frames', '/frames', { isDark: true }],
+    ['graphs', `/devices/${devices}?tab=graphs&range=year`, {}],
     ['cluster', '/cluster', {}],
     ['device', `/devices/${devices}`, { isNarrow: true }],
   ];
   for (const [name, path, look] of pictures) {
     const page = await world.open(path, look);
+    await inventPast(page);
+    await page.reload();
     await settle(page);
     await page.screenshot({ path: join(IMAGES, `${name}.png`) });
     await page.close();

@@ -1,6 +1,5 @@
-// Builds the data uplinks of the simulated devices. Source: LoRaWAN 1.0.4 §4; AES-CMAC: RFC 4493.
+// Builds data uplinks without the emulator. Source: LoRaWAN 1.0.4 §4; AES-CMAC: RFC 4493.
 import { createCipheriv } from 'node:crypto';
-import { devAddr, keyOf } from './plan.ts';
 
 const BLOCK = 16;
 const PAYLOAD_BYTES = 12;
@@ -28,9 +27,14 @@ function cmac(key: Buffer, message: Buffer): Buffer {
   return encrypt(padded).subarray(-BLOCK);
 }
 
+interface Session {
+  devAddr: string;
+  nwkSKey: string;
+}
+
 /** `battery` adds a DevStatusAns. The payload is whatever zeros decrypt to. */
-export function uplink(device: number, fCnt: number, isConfirmed: boolean, battery?: number) {
-  const address = Buffer.from(devAddr(device), 'hex').reverse();
+export function uplink(session: Session, fCnt: number, isConfirmed: boolean, battery?: number) {
+  const address = Buffer.from(session.devAddr, 'hex').reverse();
   const options = battery === undefined ? [] : [DEV_STATUS_ANS, battery, 10];
   const message = Buffer.concat([
     Buffer.of(isConfirmed ? 0x80 : 0x40, ...address, options.length, fCnt, fCnt >> 8, ...options),
@@ -42,6 +46,6 @@ export function uplink(device: number, fCnt: number, isConfirmed: boolean, batte
   address.copy(b0, 6);
   b0.writeUInt32LE(fCnt, 10);
   b0.writeUInt8(message.length, 15);
-  const mic = cmac(Buffer.from(keyOf(device), 'hex'), Buffer.concat([b0, message]));
+  const mic = cmac(Buffer.from(session.nwkSKey, 'hex'), Buffer.concat([b0, message]));
   return Buffer.concat([message, mic.subarray(0, 4)]);
 }
