@@ -139,7 +139,7 @@ fn wait(
         let text = match info(client) {
             Ok(info) => progress(&info),
             // A change of `schema` restarts the member.
-            Err(CliError::Refused { status: 503, message }) => Some(message),
+            Err(CliError::Refused { status: 503, .. }) => Some("the node restarts".to_owned()),
             Err(error) => return Err(error),
         };
         let Some(text) = text.as_deref().map(clean) else { return Ok(None) };

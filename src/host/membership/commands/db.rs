@@ -146,9 +146,9 @@ fn progress(kind: CopyType, part: &HistoryTable) -> String {
     if let Some(moved) = part.moved_bytes {
         format!("{moved} of {} bytes are moved", part.bytes)
     } else if part.unfilled > 0 {
-        format!("{} of {} partitions are still to be fetched", part.unfilled, part.held)
+        format!("partitions to fetch: {} of {}", part.unfilled, part.held)
     } else if kind == CopyType::None && part.unconfirmed > 0 {
-        format!("{} partitions are still to be handed over", part.unconfirmed)
+        format!("partitions to hand over: {}", part.unconfirmed)
     } else {
         String::new()
     }
@@ -161,7 +161,9 @@ fn warnings(info: &DbInfo) -> Vec<String> {
     let mut warnings = Vec::new();
     for member in &info.members {
         let Some(history) = &member.history else { continue };
-        if member.node_id == info.node_id && !history.shortage.is_empty() {
+        // A report can be a second old, and a change may have ended the shortage.
+        let is_current = member.node_id == info.node_id && history.epoch >= info.epoch;
+        if is_current && !history.shortage.is_empty() {
             warnings.insert(0, history.shortage.clone());
         }
         if history.disk_full {
