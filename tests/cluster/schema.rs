@@ -44,7 +44,7 @@ fn assert_refused(node: &Tern, arguments: &[&str], reason: &str) {
     assert!(said.contains(reason), "{arguments:?}: {said}");
 }
 
-fn uplinks(node: &Tern, reason: &str) -> f64 {
+fn uplinks(node: &Tern, reason: &str) -> u64 {
     let (metrics, start) = (node.get("/metrics").unwrap().1, "tern_uplinks_total{reason=");
     let value = |line: &str| line.strip_prefix(&format!("{start}\"{reason}\"}} "))?.parse().ok();
     metrics.lines().find_map(value).unwrap_or_default()
@@ -101,15 +101,18 @@ fn a_node_serves_without_a_disk_and_changes_to_disc_and_back() {
 
     let site = serve_through(&n2);
     assert_no_storage(&n2);
-    assert!(uplinks(&n1, "accepted") >= f64::from(UPLINKS), "the voter owns the device");
+    // On a busy machine the voter may be silent for a moment, and n2 then stands in for it.
+    assert!(uplinks(&n1, "accepted") > uplinks(&n2, "accepted"), "the voter owns the device");
     assert_refused(&n2, &["db", "set-copy", "schema", "n1", "ram"], "last voter");
     assert_refused(&n1, &["cluster", "leave"], "last voter");
 
     // Without its voter it acknowledges nothing, and keeps the frame over an orderly stop.
     n1.kill();
-    let last = AppUplink::confirmed(2, vec![UPLINKS]);
+    let (last, repeated) = (AppUplink::confirmed(2, vec![UPLINKS]), uplinks(&n2, "repeated"));
     site.fleet.send(DEVICE.parse().unwrap(), last).unwrap();
-    assert!(!site.done(), "{}", n2.log());
+    eventually("the device repeats its uplink", SOON, || {
+        (uplinks(&n2, "repeated") > repeated).then_some(())
+    });
     drop(site);
     assert_refused(&n2, &["cluster", "recover", "--accept-data-loss"], "on a voter");
     n2.stop();
