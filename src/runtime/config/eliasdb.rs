@@ -30,7 +30,7 @@ const UNUSED: &str = "LocationDatastore";
 const TERMINAL_WARNING: &str = "EnableClusterTerminal = false has no effect: /db/cluster.html is \
     part of the web page, and needs the login of a global administrator";
 const UNUSED_WARNING: &str = "EliasDB's keys for its datastore, HTTPS, access control, scripts, \
-    state file and log have no effect: see `tern serve --help` for `data` and `listen.http`";
+    state file and log have no effect: Tern has the settings `data` and `listen.http` instead";
 const NO_MEMBER_WARNING: &str = "EnableCluster is true, but there is no cluster.config.json \
     beside the configuration file: name, address and secret are Tern's own settings";
 
