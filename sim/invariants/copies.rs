@@ -17,7 +17,8 @@ pub(super) const SEEN_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(super) struct Copies {
-    members: BTreeMap<String, MemberId>,
+    /// The member that each node was last.
+    pub(super) members: BTreeMap<String, MemberId>,
     /// The layout with the highest epoch.
     pub(super) layout: Layout,
     /// When each member last lost its file, or its place in the layout.

@@ -9,7 +9,7 @@
 //! * The API confirms only what a member has stored, and shows only what an operator has written.
 //! * An answer that names no missing member reflects every write that was confirmed before it.
 //! * An answer that names a missing member, but is not marked as incomplete, reflects every write
-//!   that had reached all its holders.
+//!   that had reached all its holders, unless it comes from a node that has been removed.
 //!
 //! A write may be lost if all members that confirmed it have lost their copy since, or if as many
 //! members have as the table had holders. A copy in RAM counts as lost.
@@ -48,8 +48,9 @@ pub struct LastOneWins {
     writes: Vec<Write>,
     /// For each member: the highest count that it must know, and since when.
     clocks: BTreeMap<MemberId, (u64, Duration)>,
-    /// The answers to judge once all losses before them have been seen, with the time of each.
-    reads: Vec<(Duration, NoteRead)>,
+    /// The answers to judge once all losses before them have been seen, with the time and the
+    /// member of each.
+    reads: Vec<(Duration, Option<MemberId>, NoteRead)>,
     /// How many answers were held against a write.
     compared: usize,
 }
@@ -108,18 +109,19 @@ impl LastOneWins {
         }
     }
 
-    fn judge(&mut self, read: &NoteRead) -> Option<String> {
+    fn judge(&mut self, member: Option<MemberId>, read: &NoteRead) -> Option<String> {
         let NoteRead { node, object, since, text, trust } = read;
         let writes = || self.writes.iter().filter(|write| write.note.object == *object);
         let shown = writes().filter(|one| one.note.text == *text).map(|one| one.note.stamp).max();
         if shown.is_none() && text.is_some() {
             return Some(format!("{node} shows {text:?} on {object}, which nobody has written"));
         }
+        let is_member = member.is_some_and(|id| self.copies.layout.members.contains_key(&id));
         let is_due = |write: &&Write| {
             let Some((confirmed_at, copies)) = &write.confirmed else { return false };
             let is_promised = match trust {
                 Trust::Whole => confirmed_at < since,
-                Trust::MayBeOutdated => write.placed_at.is_some_and(|at| at < *since),
+                Trust::MayBeOutdated => is_member && write.placed_at.is_some_and(|at| at < *since),
                 Trust::Incomplete => false,
             };
             is_promised && self.copies.must_survive(NOTES, write.written_at, Some(copies))
@@ -132,8 +134,8 @@ impl LastOneWins {
     }
 
     fn judge_older(&mut self, at: Duration) -> Vec<String> {
-        let due: Vec<_> = self.reads.extract_if(.., |(end, _)| *end + SEEN_WITHIN <= at).collect();
-        due.iter().filter_map(|(_, read)| self.judge(read)).collect()
+        let due: Vec<_> = self.reads.extract_if(.., |(end, ..)| *end + SEEN_WITHIN <= at).collect();
+        due.iter().filter_map(|(_, member, read)| self.judge(*member, read)).collect()
     }
 }
 
@@ -155,7 +157,9 @@ impl Invariant for LastOneWins {
                     wrong.push(format!("the API confirms {text:?}, which no member has stored"));
                 }
             }
-            HistoryFact::NoteRead(read) => self.reads.push((at, read.clone())),
+            HistoryFact::NoteRead(read) => {
+                self.reads.push((at, self.copies.members.get(&read.node).copied(), read.clone()))
+            }
             HistoryFact::Looked(look) => {
                 self.looked(look);
                 wrong = self.judge_older(at);

@@ -1,8 +1,8 @@
 //! The files of a simulated disk that one writer uses: those of the log, or that of the history.
 //!
-//! Each volume has its own queue of fsyncs, so an fsync of one neither waits for the other nor makes
-//! its writes durable. It also has its own random generators, so what is done to the history's file
-//! changes no draw for the log's files.
+//! Each volume has its own queue of fsyncs, so an fsync of one neither waits for the other nor
+//! makes its writes durable. It also has its own random generators, so what is done to the
+//! history's file changes no draw for the log's files.
 
 use std::collections::VecDeque;
 use std::io;

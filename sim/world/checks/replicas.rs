@@ -90,6 +90,11 @@ impl World {
         }
         for machine in nodes.iter().filter(|one| !one.is_settled()) {
             self.bring_back(machine).await;
+            // A node that was wiped while it joined is refused until its former self is removed.
+            if !machine.is_settled() && machine.is_wiped() {
+                self.remove_member(machine, &nodes).await?;
+                self.bring_back(machine).await;
+            }
         }
         self.serve_within(MEMBERS_WITHIN, |one| nodes.iter().any(|of| of.id() == one.id())).await?;
         Ok(nodes)
@@ -103,7 +108,14 @@ impl World {
         self.report_fault(&fault, true);
         machine.dismiss(true);
         machine.power_cut();
-        let (operator, end) = (Operator::new(others, &self.record), virtual_now() + MEMBERS_WITHIN);
+        self.remove_member(machine, others).await
+    }
+
+    async fn remove_member(&self, machine: &Machine, others: &[Machine]) -> Result<(), String> {
+        let others: Vec<_> =
+            others.iter().filter(|one| one.id() != machine.id()).cloned().collect();
+        let (operator, end) =
+            (Operator::new(&others, &self.record), virtual_now() + MEMBERS_WITHIN);
         loop {
             let remove = ops::RemoveMember { member: machine.member_name() };
             match operator.try_call(remove.into()).await {

@@ -30,10 +30,13 @@ impl Machine {
     ///
     /// * `may_restore`: asked when the node has stopped. If it says no, the folder stays as it is.
     pub(crate) async fn restore_backup(&self, may_restore: impl Fn() -> bool) {
-        let Some(backup) = locked(&self.0.boot).backup.take() else { return };
+        if locked(&self.0.boot).backup.is_none() {
+            return;
+        }
         self.stop().await;
         self.kill();
-        if may_restore() {
+        let backup = locked(&self.0.boot).backup.take();
+        if let Some(backup) = backup.filter(|_| may_restore()) {
             self.0.disk.restore_copies(&backup);
             self.disk_lost("the data folder is the copy", false);
             locked(&self.0.boot).on_copy = true;

@@ -515,6 +515,8 @@ impl Machine {
         self.power_cut();
         self.0.disk.wipe();
         self.0.outside.forget();
+        // The copy of the folder lacks the node's key, which is gone now.
+        locked(&self.0.boot).backup = None;
         let (node, step) = (self.0.name.clone(), RaftStep::Wiped);
         self.0.record.observe(Fact::Raft { node, step });
         self.disk_lost("the disk is empty", true);
