@@ -16,6 +16,7 @@ pub(crate) fn of(status: &Status, now: Instant, names: &BTreeMap<u64, String>) -
         clock: status.clock,
         level: status.is_level,
         disk_full: status.is_disk_full,
+        file_error: String::new(),
         shortage: shortage(status),
         rows: status.tables.iter().map(|table| table.rows).sum(),
         bytes: status.tables.iter().map(|table| table.bytes).sum(),

@@ -90,7 +90,8 @@ impl<W: World> MemberContext<W> {
             state.live_members().map(|(id, member)| (id.0, member.identity.name.clone())).collect()
         });
         let names = names.await?;
-        Some(history_report::of(&status, peers.now(), &names))
+        let file_error = self.history.health().file_error.unwrap_or_default();
+        Some(HistoryReport { file_error, ..history_report::of(&status, peers.now(), &names) })
     }
 }
 

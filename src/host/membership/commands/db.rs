@@ -166,6 +166,10 @@ fn warnings(info: &DbInfo) -> Vec<String> {
         if is_current && !history.shortage.is_empty() {
             warnings.insert(0, history.shortage.clone());
         }
+        if !history.file_error.is_empty() {
+            let (name, why) = (&member.name, &history.file_error);
+            warnings.push(format!("{name} keeps its history only in memory: {why}"));
+        }
         if history.disk_full {
             warnings.push(format!("the disk of {} has no room for more history", member.name));
         }
