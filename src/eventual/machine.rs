@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
-use sabotage::Bug;
 
 use crate::counter::Cells;
 use crate::hints::Hints;
@@ -166,9 +165,8 @@ impl EventualStore {
             round_at: now.instant,
             last_request: config.incarnation,
         };
-        if sabotage::planted(Bug::ClockFromZero) {
-            store.local.record.clock = 0;
-        }
+        let past = core::mem::take(&mut store.local.record.clock);
+        store.resume_clock(past);
         let stored = store.layout();
         let is_known = stored.epoch > config.layout.epoch;
         let layout = if is_known { stored.clone() } else { config.layout };
@@ -180,6 +178,11 @@ impl EventualStore {
     /// Returns the layout in use.
     pub const fn layout(&self) -> &Layout {
         &self.local.record.layout
+    }
+
+    /// Returns whether this member is in its layout. Until it is, what it writes may be discarded.
+    pub fn is_in_layout(&self) -> bool {
+        self.layout().members.contains_key(&self.member)
     }
 
     /// Takes a new layout. One that is not later than the current one is ignored.

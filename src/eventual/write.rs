@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
+use sabotage::Bug;
 
 use crate::layout::Shortage;
 use crate::machine::{CALL_TIMEOUT, CALLS_MAX, Effect, EventualStore, FLUSH_AFTER};
@@ -163,9 +164,16 @@ impl EventualStore {
         self.local.record.clock
     }
 
-    /// Raises the Lamport clock to `count`. Until it hears another, a member that is new or has
-    /// lost its file has a low clock. A caller that has a rising number of its own closes that gap
-    /// here.
+    /// Lets the Lamport clock go on above what earlier starts may have reached. Until it hears
+    /// another, a member that is new or has lost its file has a low clock. A caller that has a
+    /// rising number of its own closes that gap here.
+    pub fn resume_clock(&mut self, past: u64) {
+        if !sabotage::planted(Bug::ClockFromZero) {
+            self.raise_clock(past);
+        }
+    }
+
+    /// Raises the Lamport clock to a count that was seen.
     pub fn raise_clock(&mut self, count: u64) {
         self.local.record.clock = self.clock().max(count);
     }

@@ -15,7 +15,7 @@ use super::{SOON, cluster_of, members_are, name, place, reproduce};
 const DEVICES: u32 = 8;
 const FRAMES: &str = "/api/v1/history/frames?outcome=accepted&limit=1000";
 
-/// Returns the answer of a route, or `None` while the node's history is not open.
+/// Returns the answer of a route, or `None` while the node cannot give one.
 fn get(node: &Tern, path: &str) -> Option<Value> {
     let (status, answer) = node.call("GET", path, "");
     assert!(status == 200 || status == 503, "{path}: {status} {answer}");
@@ -157,6 +157,7 @@ fn frames_and_notes_outlast_a_kill_a_hang_lost_files_and_a_removal() {
 
     // `eject_failed_member_then_return`. Only the two new files are left.
     n3.kill();
+    eventually("the others have a leader", SOON, || get(&n1, "/api/devices?limit=1"));
     n1.ok(&["cluster", "remove", &name(3)]);
     members_are(&n2, &[1, 2]);
     has_all(&n2, 3, &[]);

@@ -36,8 +36,9 @@ pub(crate) struct CatchUp {
 
 impl CatchUp {
     pub(crate) fn new(bookmark: u64) -> Self {
-        let recorder = Recorder::default();
-        Self { recorder, begun_at: bookmark, next: bookmark, step_at: None, skipped: 0 }
+        // Events are counted from 1.
+        let (recorder, next) = (Recorder::default(), bookmark.max(1));
+        Self { recorder, begun_at: next, next, step_at: None, skipped: 0 }
     }
 
     /// Records the events of `waiting` whose turn it is, or takes one step in the event log.
@@ -112,7 +113,7 @@ impl CatchUp {
     }
 
     fn skip_to(&mut self, sequence: u64) {
-        if self.next > self.begun_at.max(1) {
+        if self.next > self.begun_at {
             self.skipped += sequence.saturating_sub(self.next);
         }
         self.next = self.next.max(sequence);

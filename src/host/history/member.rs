@@ -115,6 +115,8 @@ impl Member {
                 Ok(()) => drop(self.reads.insert(self.last_call, to)),
                 Err(error) => to.send(Err(error)),
             },
+            // A member drops its notes when it enters the layout, so it must confirm none before.
+            Call::Write(..) | Call::Put(..) if !self.store.is_in_layout() => {}
             Call::Write(at, value, to) => match self.write(now, at, value, environment) {
                 Ok(()) => drop(self.writes.insert(self.last_call, to)),
                 Err(error) => to.send(Err(error)),

@@ -13,7 +13,7 @@ pub enum HistoryError {
     /// This node keeps no history, or the cluster does not have the feature yet.
     #[error("this node keeps no history")]
     Off,
-    /// The node stops, or its file is being made anew.
+    /// The node joins or stops, or its file is being made anew.
     #[error("the history is not open on this node: try again later, or ask another node")]
     Closed,
     /// Too many calls wait for the task.

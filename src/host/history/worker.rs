@@ -12,7 +12,6 @@ use clock::{Duration, Instant, Now};
 use eventual::{Counts, Row, TableId};
 use futures_util::future::select;
 use history::{Owner, field};
-use sabotage::Bug;
 
 use crate::env::world::HistoryStep;
 use crate::history::environment::Environment;
@@ -156,8 +155,8 @@ impl Worker {
         let now = self.now();
         let Some((member, basis)) = self.member.as_mut().zip(self.basis.as_ref()) else { return };
         // The clock stays above its past although the file was lost.
-        if raises_clock && !sabotage::planted(Bug::ClockFromZero) {
-            member.store.raise_clock(self.position.applied << STAMPS_PER_ENTRY_BITS);
+        if raises_clock {
+            member.store.resume_clock(self.position.applied << STAMPS_PER_ENTRY_BITS);
         }
         member.sweep(now, core::mem::take(&mut self.gone));
         let (store, log) = ((&mut member.store, now), &*self.environment);

@@ -144,6 +144,8 @@ impl Bench {
     fn call<T>(&mut self, call: impl Future<Output = T>) -> T {
         let mut call = pin!(call);
         (&mut call).now_or_never().unwrap_or_else(|| {
+            // A flush waits for the sync before it, and is then due at once.
+            assert_eq!(self.worker.turn().now_or_never(), Some(true));
             self.run(1);
             call.now_or_never().expect("the only member waits for nobody")
         })
@@ -166,6 +168,22 @@ impl Bench {
         let handle = self.handle.clone();
         self.call(handle.write(NOTES, NOTE, Some("note".into()))).map(drop)
     }
+}
+
+#[test]
+fn a_member_takes_notes_only_once_it_is_in_the_layout() {
+    let mut bench = Bench::start(&TornDisk::default(), 0..0, 1);
+    let mut write_among = |epoch, ids: &[u64]| {
+        let member = |id: &u64| (*id, eventual::Member { since: epoch, ..Default::default() });
+        let layout = Layout { epoch, factor: 2, members: ids.iter().map(member).collect() };
+        let (cluster, registry) = ((Id([9; 16]), None), HistoryRegistry::default());
+        bench.mailbox.set_basis(Basis { cluster, layout, registry, next_event: 1 }, false);
+        bench.run(1);
+        bench.write_note()
+    };
+    assert_eq!(write_among(2, &[2]), Err(HistoryError::Closed));
+    assert_eq!(write_among(3, &[1, 2]), Ok(()));
+    assert_eq!(bench.read(NOTES).rows.len(), 1);
 }
 
 #[test]
