@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use host::env::disk::Disk;
 use host::raft::LOW_SPACE_BYTES;
-use host::storage::{Batch, Database, Folder, FolderLock, StorageError};
+use host::storage::{Batch, Database, Folder, FolderLock, Memory, StorageError};
 use tokio::sync::oneshot;
 
 /// Maximum number of batches in one transaction.
@@ -98,8 +98,21 @@ impl FileDisk {
         let opened = Folder::open(folder)?;
         let lock = opened.lock();
         let database = Database::open(opened)?;
-        let space = Mutex::new(Space::new(folder, reserve_bytes));
-        let queue = Mutex::default();
+        Self::start(database, Space::new(folder, reserve_bytes), lock)
+    }
+
+    /// Locks a folder, and opens an empty storage in memory.
+    ///
+    /// * Errors: as for [`Self::open`].
+    pub fn in_memory(folder: &Path) -> Result<Self, StorageError> {
+        let lock = Folder::open(folder)?.lock();
+        // A reserve is left if the node had a storage file before.
+        fs::remove_file(folder.join(RESERVE_FILE)).ok();
+        Self::start(Database::open(Memory::default())?, Space::new(folder, 0), lock)
+    }
+
+    fn start(database: Database, space: Space, lock: FolderLock) -> Result<Self, StorageError> {
+        let (space, queue) = (Mutex::new(space), Mutex::default());
         let shared = Arc::new(Shared { database, queue, filled: Condvar::new(), space });
         let inside = Arc::clone(&shared);
         let thread = std::thread::Builder::new()
@@ -146,6 +159,9 @@ impl Disk for FileDisk {
     }
 
     fn free_bytes(&self) -> Option<u64> {
+        if self.database().is_in_memory() {
+            return None;
+        }
         lock(&self.writer.shared.space).free()
     }
 }

@@ -15,6 +15,7 @@
 pub(crate) mod acceptor;
 pub(crate) mod address_gossip;
 mod addresses;
+pub(crate) mod admission;
 pub(crate) mod cookie_key;
 pub mod fuzzing;
 mod hello_check;
