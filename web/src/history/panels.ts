@@ -122,10 +122,15 @@ export function devicePanels(graph: Graph): Panel[] {
 }
 
 function airTime(graph: Graph): Panel {
-  const series = [
-    ...counted('Receiving', 0, valuesOf(graph, 'receivedAirtime'), 's'),
-    ...counted('Sending', 1, valuesOf(graph, 'sentAirtime'), 's'),
-  ];
+  const [unit, seconds] = graph.resolution === 'day' ? ['min', 60] : ['s', 1];
+  const line = (name: string, label: string, tone: Colour) =>
+    counted(
+      label,
+      tone,
+      valuesOf(graph, name).map((one) => one && one / seconds),
+      unit,
+    );
+  const series = [...line('receivedAirtime', 'Receiving', 0), ...line('sentAirtime', 'Sending', 1)];
   return { title: 'Air time', kind: 'bars', series };
 }
 

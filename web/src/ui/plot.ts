@@ -159,13 +159,15 @@ export function optionsOf(plot: Plot, width: number): uPlot.Options {
     space: 70,
     values: (_, ticks, __, ___, step) => ticks.map((tick) => tickText(tick, step, isUtc)),
   };
-  // Bars with a unit can be far below 1. The others count whole things.
+  // Bars with a unit can be far below 1. All other axes have whole steps.
   const isAmounts = kind === 'bars' && Boolean(series[0]?.unit);
-  const steps = kind === 'bars' && !isAmounts && { incrs: WHOLE_STEPS };
+  const steps = !isAmounts && { incrs: WHOLE_STEPS };
   const grid = { stroke: colour('--line'), width: 1 };
   const left = { ...axis, ...valueAxis(series[0]), ...steps, grid };
   const other = series.find((one) => scale(one) === 'right');
-  const right = other ? [{ ...axis, ...valueAxis(other), scale: 'right', side: 1, space: 40 }] : [];
+  const right = other
+    ? [{ ...axis, ...valueAxis(other), ...steps, scale: 'right', side: 1, space: 40 }]
+    : [];
   const lines = series.map((one) => ({
     scale: scale(one),
     ...lookOf(plot, colour(colourName(one.tone))),
