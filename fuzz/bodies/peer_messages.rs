@@ -136,6 +136,7 @@ fn config() -> Config {
         api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
         ticktime: Duration::from_secs(10),
         rules: node::MemberSettings::default(),
+        history: None,
         identity: identity(1).1,
         bootstrap: Some(BootstrapConfig {
             cluster_id: None,

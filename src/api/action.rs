@@ -11,6 +11,7 @@ use super::feed::{EventReader, Watcher};
 use super::gather::Question;
 use super::list_query::ListRequest;
 use super::ops;
+use super::past::HistoryStep;
 use super::wire::{Empty, WatchLine};
 
 /// A callback that takes a password hash and builds the commands to propose to the cluster.
@@ -45,6 +46,8 @@ pub(super) enum Task {
     Gather(Box<Question>),
     /// Send the cluster's membership events to the caller.
     WatchMembers { after: Option<u64>, wait: bool },
+    /// Let the I/O layer read or write the history, and respond to the caller.
+    History(Box<HistoryStep>),
     /// Stop serving gateways, at an operator's request.
     Drain,
     /// Put a drained node back into service.

@@ -24,6 +24,8 @@ pub(super) struct Principal {
     pub(super) is_read_only: bool,
     /// The calling user, or `None` if the caller is not a user.
     pub(super) user: Option<Id>,
+    /// The API key with which the caller authenticated.
+    pub(super) key: Option<Id>,
     /// If the caller authenticated with a tenant's API key, this is the ID of that tenant.
     pub(super) key_tenant: Option<Id>,
     /// The hash and expiry time of the caller's login token, or `None` if the caller is not using a
@@ -114,6 +116,7 @@ pub(super) fn identify(
         return Ok(Some(Principal {
             is_admin: key.is_admin,
             is_read_only: key.is_read_only,
+            key: Some(key.id),
             key_tenant: key.tenant_id,
             ..Principal::default()
         }));

@@ -4,7 +4,7 @@ use secrets::Secret;
 use store::Proposal;
 
 use crate::wire::EliasPeer;
-use crate::{ApiError, ListRequest, Outcome, Scan};
+use crate::{ApiError, HistoryStep, ListRequest, Outcome, Scan};
 
 /// Identifies an API call. The I/O layer assigns these IDs, which are unique until the node
 /// restarts.
@@ -31,6 +31,13 @@ pub enum Effect {
         call: CallId,
         /// Carries all that is needed to compute the response.
         request: Box<ListRequest>,
+    },
+    /// Take the steps of a call that reads or writes the history, outside the node's main loop.
+    HistoryCall {
+        /// The call.
+        call: CallId,
+        /// The first step. The last one has the response.
+        step: Box<HistoryStep>,
     },
     /// Propose a command for the Raft log.
     Propose(Proposal),
@@ -115,8 +122,14 @@ pub enum ClusterRequest {
     },
     /// Ask members about themselves, or tell one to drain.
     Members(MemberRequest),
+    /// List all tables with their copies.
+    DbInfo,
+    /// Change where a member keeps a table.
+    SetCopy(crate::ops::SetCopy),
     /// Answer in the format of EliasDB.
     Elias(EliasRequest),
+    /// List or acknowledge alerts, or show or test their channels.
+    Alerts(crate::alerts::AlertRequest),
 }
 
 /// A request that this node passes on to other nodes. Each `member` is a name, with or without

@@ -76,6 +76,9 @@ pub enum Unavailable {
     /// This node's copy of the event log is incomplete. Other nodes have the missing records.
     #[error("this node is catching up and does not have these events yet: try again, or wait")]
     CatchingUp,
+    /// The history takes no call at the moment.
+    #[error("the history of this node is being opened, or is too busy: try again in a moment")]
+    History,
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,

@@ -14,6 +14,7 @@
 //! lacks are identified as such in their comments.
 
 mod action;
+pub mod alerts;
 mod auth;
 mod call;
 mod context;
@@ -22,6 +23,7 @@ mod effect;
 mod endpoint;
 mod error;
 mod feed;
+pub mod frame_text;
 pub mod frequency_plan;
 pub mod gather;
 pub mod http;
@@ -34,6 +36,7 @@ pub mod metrics;
 mod newest_events;
 pub mod ops;
 mod password_check;
+mod past;
 mod rx_windows;
 mod scan;
 mod search;
@@ -51,6 +54,8 @@ pub use list_query::ListRequest;
 pub use login::LOGIN_LIFETIME;
 pub use machine::{Api, ApiSettings, ApiView};
 pub use ops::{Operation, Outcome};
+pub use past::HistoryStep;
+pub use past::graph::{GraphQuery, TimeRange};
 pub use scan::Scan;
 pub use view::{GatewayPath, NodeView};
 pub use watch::{Watch, WatchLevel, WatchLine};

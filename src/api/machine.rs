@@ -204,6 +204,7 @@ impl Api {
     fn start(&mut self, view: &ApiView<'_>, call: CallId, credentials: &Credentials, task: Task) {
         match task {
             Task::List(request) => self.effects.push_back(Effect::RunList { call, request }),
+            Task::History(step) => self.effects.push_back(Effect::HistoryCall { call, step }),
             Task::Login(login) => self.log_in(view, call, credentials, login),
             Task::Logout(hash, ends) => {
                 self.logins.end(hash, ends, view.now.wall);

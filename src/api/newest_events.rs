@@ -104,7 +104,7 @@ mod tests {
         };
         let event = Event::Join { dev_addr: DevAddr::default() };
         let (id, time) = (Id([4; 16]), WallTime::UNIX_EPOCH);
-        EventRecord { sequence, id, time, device: Arc::new(device), event }
+        EventRecord { sequence, id, time, device: Arc::new(device), event, history: None }
     }
 
     /// Searches a log whose oldest event is 11, as the API and the I/O layer do.

@@ -18,6 +18,7 @@ mod devices;
 mod feeds;
 mod fleet;
 mod import;
+mod past;
 mod roles;
 mod rx_windows;
 mod updates;
@@ -180,7 +181,9 @@ impl Fixture {
                     self.responses.push_back((call, request.run()));
                 }
                 Effect::TransferLeadership => {}
-                other @ Effect::Cluster { .. } => panic!("these tests have no host: {other:?}"),
+                other @ (Effect::Cluster { .. } | Effect::HistoryCall { .. }) => {
+                    panic!("these tests have no host: {other:?}")
+                }
             }
         }
     }

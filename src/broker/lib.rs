@@ -178,6 +178,7 @@ pub struct Broker {
     recent: BTreeMap<u64, Arc<EventRecord>>,
     loads: BTreeMap<Token, (StreamId, u64)>,
     retained_queues: retained::RetainedQueues,
+    abandoned: retained::AbandonedMessages,
     slices: retained_delivery::Slices,
     /// The clients that are not read until the log has caught up with the broker's proposals.
     throttled: BTreeSet<StreamId>,
@@ -276,6 +277,7 @@ impl Broker {
             recent: BTreeMap::new(),
             loads: BTreeMap::new(),
             retained_queues: retained::RetainedQueues::new(),
+            abandoned: retained::AbandonedMessages::new(),
             slices: retained_delivery::Slices::default(),
             throttled: BTreeSet::new(),
             missing_events: MissingEvents::default(),

@@ -7,7 +7,7 @@
 //! same topic. This buffering keeps all messages on a topic in order. Source: MQTT 5.0 §3.3.1.3,
 //! §4.6.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use mqtt::Qos;
@@ -25,6 +25,21 @@ const BEHIND_MAX: usize = 100;
 /// exceeds this size, the broker gives up on preserving the order and delivers the buffered
 /// messages immediately.
 const BEHIND_BYTES_MAX: usize = 256 << 10;
+
+/// Maximum number of [`Abandoned`] messages that the broker remembers. It forgets the oldest.
+const ABANDONED_MAX: usize = 256;
+
+/// A retained QoS 0 message whose proposal has failed, and which the cluster may still commit.
+#[derive(Debug)]
+pub(super) struct Abandoned {
+    request: RequestId,
+    topic: String,
+    /// Whether a later message on its topic was delivered. It is then not delivered any more.
+    is_overtaken: bool,
+}
+
+/// The abandoned messages, oldest first.
+pub(super) type AbandonedMessages = VecDeque<Abandoned>;
 
 /// The buffered messages of one topic, in order. While a retained message is being committed, later
 /// messages on its topic wait in this buffer. The broker delivers the waiting messages as soon as
@@ -67,7 +82,10 @@ impl Broker {
         } else {
             self.will_at = self.retained_at;
         }
-        self.deliver_stored(view, stored);
+        if !self.abandoned.iter().any(|one| one.request == request && one.is_overtaken) {
+            self.deliver_stored(view, stored);
+        }
+        self.abandoned.retain(|one| one.request != request);
         self.forward_copy(view, request, stored);
         self.release_queued(view, request, &stored.topic);
         self.follow_retained(view, request);
@@ -91,6 +109,9 @@ impl Broker {
         let is_lost = message.qos == Qos::AtMostOnce && !self.quorum;
         if message.retain && !is_lost {
             return;
+        }
+        for one in self.abandoned.iter_mut().filter(|one| one.topic == message.topic.as_str()) {
+            one.is_overtaken = true;
         }
         self.forward_to_peers(view, &message);
         let queue = self.retained_queues.get_mut(message.topic.as_str());
@@ -124,9 +145,15 @@ impl Broker {
         request: RequestId,
         command: &Command,
     ) {
-        if let Some(message) = delivered_at_commit(command) {
-            self.release_queued(view, request, &message.topic);
+        let Some(message) = delivered_at_commit(command) else { return };
+        let queue = self.retained_queues.get(&message.topic);
+        if let Some(queue) = queue.filter(|one| message.qos == 0 && one.ahead.contains(&request)) {
+            let topic = message.topic.clone();
+            let is_overtaken = queue.behind.iter().any(|(after, _)| *after == request);
+            self.abandoned.push_back(Abandoned { request, topic, is_overtaken });
+            self.abandoned.drain(..self.abandoned.len().saturating_sub(ABANDONED_MAX));
         }
+        self.release_queued(view, request, &message.topic);
     }
 
     fn release_queued(&mut self, view: BrokerView<'_>, request: RequestId, topic: &str) {

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::delete::{Confirmation, with_user};
 use super::examples;
+use super::history::{self, Of};
 use super::network::{ListArgs, change, id, set, text};
 use super::print::Printer;
 
@@ -314,6 +315,14 @@ pub(super) enum NodeCommand {
     /// Show the version, the state and the addresses of the node.
     #[command(visible_alias = "get")]
     Status,
+    /// Show the history of a node: load, memory, disk and requests.
+    #[command(after_help = history::HELP)]
+    History {
+        /// Name or raft id of a member; this node by default.
+        node: Option<String>,
+        #[command(flatten)]
+        args: history::GraphArgs,
+    },
     /// Move gateways, devices and MQTT clients to other nodes before shutting this node down.
     Drain(DrainArgs),
 }
@@ -328,6 +337,9 @@ pub(super) struct DrainArgs {
 pub(super) fn node(command: NodeCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     match command {
         NodeCommand::Status => out.object(&client.get("/api/v1/node")?),
+        NodeCommand::History { node, args } => {
+            history::graph(Of::Node(node.as_deref()), &args, client, out)
+        }
         NodeCommand::Drain(DrainArgs { undo: false }) => {
             let response = client.post("/api/v1/node/drain", &json!({}))?;
             out.done("the node drains: gateways and clients turn to other nodes", &response)

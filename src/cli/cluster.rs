@@ -45,7 +45,11 @@ pub(super) enum ClusterCommand {
     },
     /// Take this node out of its cluster; the node keeps running, but has no data and handles no
     /// traffic.
-    Leave,
+    Leave {
+        /// How long to wait without progress while the node hands its history over.
+        #[arg(long, default_value = "3m", value_parser = lenient::duration)]
+        timeout: Duration,
+    },
     /// Turn a node that has left its cluster, or was removed from it, into a new single-node
     /// cluster.
     Standalone,
@@ -148,7 +152,7 @@ pub(super) fn cluster(
 ) -> Result<(), CliError> {
     match command {
         ClusterCommand::Join { node, discard_local } => join(&node, discard_local, client, out),
-        ClusterCommand::Leave => leave(client, out),
+        ClusterCommand::Leave { timeout } => leave(timeout, client, out),
         ClusterCommand::Standalone => {
             let response = client.post("/api/v1/cluster/standalone", &json!({}))?;
             out.done(response["message"].as_str().unwrap_or_default(), &response)
@@ -327,7 +331,7 @@ fn is_another(before: &Value, info: &Value) -> bool {
     info["clusterId"] != before["clusterId"] && info["quorum"] == json!(true) && has_members
 }
 
-fn leave(client: &Client, out: &Printer) -> Result<(), CliError> {
+fn leave(timeout: Duration, client: &Client, out: &Printer) -> Result<(), CliError> {
     let before = client.get("/api/v1/cluster")?;
     let own = before["name"].as_str().unwrap_or_default().to_owned();
     // The other members can remove this node before it has answered. The node then restarts, and
@@ -345,7 +349,10 @@ fn leave(client: &Client, out: &Printer) -> Result<(), CliError> {
             }
             Ok(info) => match unknown {
                 Some(error) if info["clusterId"] == before["clusterId"] => return Err(error),
-                Some(_) | None => progress.show(&format!("{own} leaves")),
+                Some(_) | None => {
+                    let transfers = super::db::leave_progress(client);
+                    progress.show(&transfers.unwrap_or_else(|| format!("{own} leaves")));
+                }
             },
             Err(CliError::Refused { status: 503, .. }) => {
                 progress.show(&format!("{own} sets its data aside and starts alone"));
@@ -358,7 +365,7 @@ fn leave(client: &Client, out: &Printer) -> Result<(), CliError> {
             }
             Err(error) => return Err(error),
         }
-        if progress.since.elapsed() > JOIN_MAX {
+        if progress.since.elapsed() > timeout {
             let text = format!("not done yet: {}. It goes on by itself", progress.shown);
             return Err(CliError::Serve(text));
         }

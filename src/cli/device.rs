@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::delete::Confirmation;
 use super::examples;
 use super::fleet;
+use super::history::{self, Of};
 use super::import;
 use super::network::{TagArgs, change, id, set, text};
 use super::parents::Parent;
@@ -28,6 +29,19 @@ pub(super) enum DeviceCommand {
     Get { device: String },
     /// Show what a device is doing: its state, MAC state and counters, without keys.
     State { device: String },
+    /// Show the history of a device: frames, loss, signal and battery.
+    #[command(after_help = history::HELP)]
+    History {
+        device: String,
+        #[command(flatten)]
+        args: history::HistoryArgs,
+    },
+    /// Show, write or delete the note on a device.
+    Note {
+        device: String,
+        #[command(flatten)]
+        args: history::NoteArgs,
+    },
     /// Register a device.
     #[command(visible_alias = "create", after_help = examples::DEVICE_ADD)]
     Add(AddArgs),
@@ -187,6 +201,8 @@ pub(super) fn device(
             out.object(&client.get(&format!("/api/v1/devices/{}/state", part(&device)))?)
         }
         C::Get { device } => out.object(&client.get(&one(&device))?),
+        C::History { device, args } => history::show(Of::Device(&device), &args, client, out),
+        C::Note { device, args } => history::note(Of::Device(&device), &args, client, out),
         C::Add(args) => add(&args, client, out),
         C::Update {
             device,

@@ -4,9 +4,12 @@
 extern crate terminal;
 
 mod account;
+mod alert;
 mod backup;
 mod cluster;
 mod cookie;
+mod db;
+mod db_info;
 mod delete;
 mod device;
 mod discovery;
@@ -16,6 +19,7 @@ mod examples;
 mod fleet;
 pub mod frame;
 mod help;
+mod history;
 mod import;
 mod install;
 mod locate;
@@ -126,6 +130,18 @@ enum Command {
     Summary(fleet::SummaryArgs),
     /// Count the frames of the whole cluster by minute.
     Traffic(traffic::TrafficArgs),
+    /// Show the traffic of the past, as sums or frame by frame.
+    #[command(after_help = history::HELP)]
+    History {
+        /// Only this tenant.
+        #[arg(long)]
+        tenant: Option<String>,
+        #[command(flatten)]
+        args: history::HistoryArgs,
+    },
+    /// List and acknowledge alerts, and test e-mail and web hook.
+    #[command(subcommand)]
+    Alert(alert::AlertCommand),
     /// Manage tenants and their users.
     #[command(subcommand)]
     Tenant(network::TenantCommand),
@@ -173,6 +189,9 @@ enum Command {
     /// Show the members of the cluster, and add or remove nodes.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Show the tables, and change which member keeps which copy.
+    #[command(subcommand, after_help = db::HELP)]
+    Db(db::DbCommand),
     /// Show the status of automatic node discovery, or re-enable discovery.
     #[command(subcommand, after_help = discovery::HELP)]
     Discovery(discovery::DiscoveryCommand),
@@ -246,6 +265,8 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         Command::Watch(_)
         | Command::Summary(_)
         | Command::Traffic(_)
+        | Command::History { .. }
+        | Command::Alert(_)
         | Command::Tenant(_)
         | Command::Application(_)
         | Command::Profile(_)
@@ -260,6 +281,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Events(_)
         | Command::Node(_)
         | Command::Cluster(_)
+        | Command::Db(_)
         | Command::Discovery(_)
         | Command::Backup(_)
         | Command::Drain(_) => {}
@@ -271,7 +293,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
             | Command::Discovery(_)
             | Command::Cluster(
                 cluster::ClusterCommand::Join { .. }
-                    | cluster::ClusterCommand::Leave
+                    | cluster::ClusterCommand::Leave { .. }
                     | cluster::ClusterCommand::Standalone
                     | cluster::ClusterCommand::Recover { .. }
             )
@@ -286,6 +308,10 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Watch(args) => events::watch(&args, &client, &out),
         Command::Summary(args) => fleet::summary(args, &client, &out),
         Command::Traffic(args) => traffic::minutes(args, &client, &out),
+        Command::History { tenant, args } => {
+            history::show(history::Of::Traffic(tenant.as_deref()), &args, &client, &out)
+        }
+        Command::Alert(command) => alert::run(command, &client, &out),
         Command::Tenant(command) => network::tenant(command, &client, &out),
         Command::Application(command) => network::application(command, &client, &out),
         Command::Profile(command) => network::profile(command, &client, &out),
@@ -300,6 +326,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Events(args) => events::events(&args, &client, &out),
         Command::Node(command) => account::node(command, &client, &out),
         Command::Cluster(command) => cluster::cluster(command, &client, &out),
+        Command::Db(command) => db::run(command, &client, &out),
         Command::Discovery(command) => discovery::run(&command, &client, &out),
         Command::Backup(args) => backup::backup(&args, &client, &out),
         Command::Drain(args) => account::node(account::NodeCommand::Drain(args), &client, &out),

@@ -5,6 +5,7 @@ use client::{CliError, Client, part, query};
 use serde_json::{Map, Value, json};
 
 use super::delete::{Confirmation, in_use, with_application, with_profile, with_tenant};
+use super::history::{self, Of};
 use super::print::Printer;
 
 /// Options for filtering and paging a list.
@@ -477,6 +478,19 @@ pub(super) enum GatewayCommand {
     Get { gateway: String },
     /// Show the last status reports of a gateway, and the nodes that it sends to.
     Stats { gateway: String },
+    /// Show the history of a gateway: frames, air time and round trip.
+    #[command(after_help = history::HELP)]
+    History {
+        gateway: String,
+        #[command(flatten)]
+        args: history::HistoryArgs,
+    },
+    /// Show, write or delete the note on a gateway.
+    Note {
+        gateway: String,
+        #[command(flatten)]
+        args: history::NoteArgs,
+    },
     /// Register a gateway by its EUI.
     #[command(visible_alias = "create")]
     Add {
@@ -523,6 +537,8 @@ pub(super) fn gateway(
             ],
         ),
         C::Stats { gateway } => super::traffic::gateway_stats(&gateway, client, out),
+        C::History { gateway, args } => history::show(Of::Gateway(&gateway), &args, client, out),
+        C::Note { gateway, args } => history::note(Of::Gateway(&gateway), &args, client, out),
         C::Unknown => {
             let response = client.get("/api/v1/gateways/unknown")?;
             let columns = [

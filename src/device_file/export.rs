@@ -130,12 +130,12 @@ fn root_keys(one: &DeviceToImport) -> [String; 3] {
     }
 }
 
-fn text(value: Option<impl ToString>) -> String {
+pub(super) fn text(value: Option<impl ToString>) -> String {
     value.map_or_else(String::new, |value| value.to_string())
 }
 
 /// Puts dashes between the bytes of hexadecimal digits that a spreadsheet would take for a number.
-fn digits(hex: &str) -> String {
+pub(super) fn digits(hex: &str) -> String {
     if hex.parse::<f64>().is_err() {
         return hex.to_owned();
     }
@@ -143,14 +143,16 @@ fn digits(hex: &str) -> String {
     bytes.join("-")
 }
 
+/// Returns a text as a cell that a spreadsheet does not take for a formula.
+pub(super) fn escaped(text: &str) -> String {
+    let mark = if needs_text_mark(text) { "'" } else { "" };
+    // A spreadsheet can split at any separator, and would find a formula behind it.
+    if text.contains(SEPARATORS) || text.contains(['"', '\n', '\r']) {
+        return format!("\"{mark}{}\"", text.replace('"', "\"\""));
+    }
+    format!("{mark}{text}")
+}
+
 fn line(cells: &[String]) -> String {
-    let cell = |text: &String| {
-        let mark = if needs_text_mark(text) { "'" } else { "" };
-        // A spreadsheet can split at any separator, and would find a formula behind it.
-        if text.contains(SEPARATORS) || text.contains(['"', '\n', '\r']) {
-            return format!("\"{mark}{}\"", text.replace('"', "\"\""));
-        }
-        format!("{mark}{text}")
-    };
-    cells.iter().map(cell).collect::<Vec<_>>().join(",") + "\n"
+    cells.iter().map(|cell| escaped(cell)).collect::<Vec<_>>().join(",") + "\n"
 }

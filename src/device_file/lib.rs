@@ -2,13 +2,15 @@
 //! the HTTP server share this crate, so both read a file in the same way.
 //!
 //! [`ParsedFile::of`] turns bytes into rows, and [`batches`] divides the rows into requests.
-//! [`Upload`] collects the results for a file that came over HTTP. The crate performs no I/O.
+//! [`Upload`] collects the results for a file that came over HTTP. [`history`] writes graphs and
+//! frames as CSV. The crate performs no I/O.
 
 mod batch;
 mod columns;
 mod csv;
 pub mod export;
 mod file;
+pub mod history;
 mod json;
 mod names;
 mod outline;

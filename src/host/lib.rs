@@ -11,13 +11,17 @@
 //! * [`membership`]: starting a node, bootstrap, discovery, joining and leaving.
 //! * [`recovery`]: backups, rolled-back data folders, a lost quorum, merging two clusters.
 //! * [`health`]: readiness, and the warnings of `tern cluster status`.
+//! * [`history`](mod@crate::history): the task that runs the eventual store on a file of its own.
+//! * [`alerts`]: looks for problems, and sends the notifications.
 //! * [`storage`]: the node's database, a single redb file.
 //!
 //! The folders use each other, but their modules form no import cycle: `tests/tidy.rs` checks that.
 
+pub mod alerts;
 pub mod env;
 pub mod event_loop;
 pub mod health;
+pub mod history;
 pub mod membership;
 pub mod password;
 pub mod peer;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use secrets::Secret;
 use store::{EventRecord, Proposal, Reply, RequestId};
 
+use crate::history::HistoryInput;
 use crate::input::Token;
 use crate::mqtt_admin;
 use crate::peers::PeerMessage;
@@ -64,6 +65,13 @@ pub enum Effect {
         /// compute its response.
         request: Box<ListRequest>,
     },
+    /// Take the steps of a call that reads or writes the history, outside the node's main loop.
+    HistoryCall {
+        /// The call.
+        call: CallId,
+        /// The first step. The last one has the response.
+        step: Box<api::HistoryStep>,
+    },
     /// Propose a command for the Raft log. If the command is committed, the node receives it in a
     /// log entry through [`crate::Node::apply`]. If the proposal fails, the node receives
     /// [`crate::Input::ProposalFailed`].
@@ -116,6 +124,8 @@ pub enum Effect {
     },
     /// The cluster's membership has changed, so reload the member list from the replicated state.
     MembersChanged,
+    /// Pass this on to the history's task, without waiting for it.
+    History(HistoryInput),
     /// Perform a cluster management operation, and respond to the API call that requested it. The
     /// node has already checked that the caller is authorised to perform the operation.
     Cluster {
@@ -184,6 +194,7 @@ impl From<api::Effect> for Effect {
         match effect {
             api::Effect::Reply { call, result } => Self::Reply { call, result },
             api::Effect::RunList { call, request } => Self::RunList { call, request },
+            api::Effect::HistoryCall { call, step } => Self::HistoryCall { call, step },
             api::Effect::Propose(proposal) => Self::Propose(proposal),
             api::Effect::ScanEvents { token, scan } => {
                 Self::ScanEvents { token: Token::Api(token), scan }

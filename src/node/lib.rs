@@ -1,8 +1,11 @@
 //! The complete server as one state machine, which does no I/O itself. It composes the crates
 //! `gateway`, `mac`, `broker` and `api` around the replicated state.
 
+pub mod alerts;
+mod config;
 mod effect;
 mod frames;
+mod history;
 mod input;
 mod live_view;
 mod machine;
@@ -11,10 +14,13 @@ mod metrics;
 mod mqtt_admin;
 mod peers;
 mod records;
+mod serving;
 mod views;
 
+pub use config::{BootstrapConfig, Config};
 pub use effect::{AppliedEvents, Effect};
 pub use frames::no_quorum::{BUFFERED, buffered_name, buffered_uplink};
+pub use self::history::{HistoryConfig, HistoryInput};
 pub use input::{Input, Token};
-pub use machine::{BootstrapConfig, Config, Node};
+pub use machine::Node;
 pub use membership::rules::{HealMode, MemberSettings};

@@ -5,12 +5,13 @@
 
 use std::net::SocketAddr;
 
+use api::frame_text::{of_not_sent, of_status};
 use api::{WatchLevel, WatchLine};
 use broker::Incident;
 use clock::Now;
 use gateway::Refusal;
-use lorawan::{GatewayEui, TxStatus};
-use mac::{FrameOutcome, FrameReport, NotSent, UplinkError};
+use lorawan::GatewayEui;
+use mac::{FrameOutcome, FrameReport, UplinkError};
 use mqtt::{CloseCause, ReasonCode};
 use store::State;
 
@@ -19,6 +20,7 @@ use crate::machine::Node;
 impl Node {
     /// Adds a line to the live view, unless the rate limit drops it.
     pub(crate) fn show(&mut self, now: Now, mut line: WatchLine) {
+        self.alerts.handle_line(now, &self.state, &line);
         name(&self.state, &mut line);
         for line in self.watch.add(now, line) {
             self.with_api(now, |api, view| api.handle_watch(view, &line));
@@ -118,46 +120,6 @@ pub(crate) fn verdict(now: Now, verdict: &FrameReport) -> WatchLine {
     line.dev_eui = Some(verdict.dev_eui);
     line.remedy = remedy;
     line
-}
-
-/// Returns what an operator can do about a gateway that has not accepted a downlink.
-pub(crate) const fn of_status(status: Option<TxStatus>) -> &'static str {
-    match status {
-        Some(TxStatus::TxPower) => {
-            "this power is not in the gateway's table: set maxEirp or antennaGain of the gateway"
-        }
-        Some(TxStatus::TxFreq) => {
-            "the gateway's radio does not reach this frequency: check its region"
-        }
-        Some(TxStatus::TooLate | TxStatus::TooEarly) => {
-            "the way to the gateway is too slow: look at its network"
-        }
-        Some(TxStatus::CollisionPacket | TxStatus::CollisionBeacon) => {
-            "the gateway sends something else at that moment"
-        }
-        Some(
-            TxStatus::Ok | TxStatus::GpsUnlocked | TxStatus::QueueFull | TxStatus::InternalError,
-        ) => "look at the gateway's own log",
-        None => "no TX_ACK: look at the gateway's network and its own log",
-    }
-}
-
-const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
-    match reason {
-        NotSent::NoGatewayPath { .. } => {
-            Some("the gateway must send PULL_DATA to this server's port")
-        }
-        NotSent::NoCounter => {
-            Some("update the gateway's packet forwarder: without tmst it cannot answer a device")
-        }
-        NotSent::TooLate => Some("the way to the gateway is too slow: look at its network"),
-        NotSent::Busy => Some("add gateways, or use faster data rates, to free air-time"),
-        NotSent::FCntExhausted => Some("let the device join again"),
-        NotSent::NoFCntRange => Some("bring the missing nodes back: see `tern cluster status`"),
-        NotSent::NoKey => Some("this node lacks the key file of the data folder"),
-        NotSent::OutOfBand => Some("check the gateway's frequency plan and the profile's region"),
-        NotSent::Refused | NotSent::NoWindow | NotSent::TooLarge => None,
-    }
 }
 
 /// Describes a datagram that the node rejected in whole or in part, for the operator's activity

@@ -19,6 +19,7 @@ use secrets::{Vault, aad_root, aad_session};
 use store::State;
 use store::model::Device;
 
+use crate::alerts::LocalAlerts;
 use crate::membership::autoclean::clean_rules;
 use crate::membership::partition::Connectivity;
 use crate::metrics::Metrics;
@@ -116,7 +117,7 @@ impl Devices for StateView<'_> {
 
     fn owner(&self, dev_eui: DevEui) -> Owner {
         let own = self.peers.own();
-        let holder = self.state.owner_of(dev_eui);
+        let holder = self.state.owner_of(dev_eui).filter(|node| !self.state.is_in_memory(*node));
         let can_decide = |node: &NodeId| match *node == own {
             true => self.peers.is_serving(),
             false => self.peers.serves(*node),
@@ -132,6 +133,10 @@ impl Devices for StateView<'_> {
         self.peers.finishes(node)
     }
 
+    fn has_disk(&self) -> bool {
+        !self.state.is_in_memory(self.peers.own())
+    }
+
     fn replica(&self, dev_eui: DevEui) -> Option<NodeId> {
         self.peers.second(dev_eui)
     }
@@ -145,6 +150,7 @@ pub(crate) struct LocalView<'a> {
     pub(crate) peers: &'a Peers,
     pub(crate) metrics: &'a Metrics,
     pub(crate) records: &'a Records,
+    pub(crate) alerts: &'a LocalAlerts,
     pub(crate) info: &'a NodeInfo,
     pub(crate) applied: u64,
     pub(crate) cluster: Option<(String, String)>,
@@ -237,6 +243,7 @@ impl NodeView for LocalView<'_> {
         metrics.push(catalog::RECORDS.export(self.records.counts.samples()));
         metrics.push(datagrams(self.gateways));
         metrics.extend(self.gauges());
+        metrics.extend(self.alerts.metrics(self.replicated));
         metrics.extend(self.metrics.export_times());
         metrics
     }

@@ -14,13 +14,12 @@ use super::response::{error_response, with_type};
 /// Starts a backup if the caller has the necessary permissions.
 pub(super) async fn respond(app: &Arc<App>, request: ApiRequest) -> Response<Body> {
     let begun = async {
-        let Operation::BackUp(ops::BackUp { passphrase, without_events }) =
-            request.operation.clone()
+        let Operation::BackUp(ops::BackUp { passphrase, without }) = request.operation.clone()
         else {
             return Err(ApiError::Unimplemented("only backups have this form".to_owned()));
         };
         app.node.call(request.credentials, request.operation).await?;
-        let begun = app.node.back_up(passphrase, without_events).await;
+        let begun = app.node.back_up(passphrase, without).await;
         begun.ok_or(ApiError::Unavailable(Unavailable::Starting))
     };
     match begun.await {

@@ -24,7 +24,7 @@ use super::metrics::HttpMetrics;
 use super::page::{self, Page};
 use super::response::{error_response, json_response, outcome_response, plain_error, with_type};
 use super::upload::{self, UnreadFile};
-use super::{backup, cookie, export_file, openapi, servers, stale, stream, websocket};
+use super::{backup, cookie, export_file, history_file, openapi, servers, stale, stream, websocket};
 use crate::node_handle::{CallResult, NodeHandle};
 
 /// Maximum size of a request body, in bytes.
@@ -292,6 +292,9 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
         ResponseFormat::Backup => return backup::respond(app, request).await,
         ResponseFormat::DevicesCsv | ResponseFormat::DevicesJsonLines => {
             return export_file::respond(app, route.form, request).await;
+        }
+        ResponseFormat::GraphCsv | ResponseFormat::FramesCsv => {
+            return history_file::respond(app, request).await;
         }
         ResponseFormat::Events if request.upgrade.is_some() => {
             return websocket::respond(app, request).await;

@@ -9,6 +9,7 @@ mod connection_limit;
 mod cookie;
 mod export_file;
 mod handler;
+mod history_file;
 mod import_job;
 mod json;
 mod listener;

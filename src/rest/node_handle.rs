@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use api::ops::Omissions;
 use api::{ApiError, Credentials, Operation, Outcome};
 use secrets::Secret;
 
@@ -19,7 +20,7 @@ type Call = dyn Fn(Credentials, Operation) -> Pin<Box<dyn Future<Output = CallRe
     + Sync;
 
 type BackUp =
-    dyn Fn(Secret, bool) -> Pin<Box<dyn Future<Output = Option<Chunks>> + Send>> + Send + Sync;
+    dyn Fn(Secret, Omissions) -> Pin<Box<dyn Future<Output = Option<Chunks>> + Send>> + Send + Sync;
 
 /// A handle for calling a node's API. Cloning the handle gives another handle to the same node. If
 /// the caller drops the future of a call, the node might still execute the operation.
@@ -51,12 +52,12 @@ impl NodeHandle {
     /// Returns a handle that can also create backups.
     ///
     /// * `back_up`: a callback that starts a backup. The callback's first argument is the backup's
-    ///   passphrase. The callback's second argument is `true` if the backup should omit events. The
-    ///   callback returns `None` if no node is running.
+    ///   passphrase. The callback's second argument says what the backup omits. The callback
+    ///   returns `None` if no node is running.
     #[must_use]
     pub fn with_backups<F, Fut>(self, back_up: F) -> Self
     where
-        F: Fn(Secret, bool) -> Fut + Send + Sync + 'static,
+        F: Fn(Secret, Omissions) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Option<Chunks>> + Send + 'static,
     {
         let back_up: Arc<BackUp> =
@@ -66,8 +67,8 @@ impl NodeHandle {
 
     /// Starts a backup: see [`Self::with_backups`]. The caller must first check that the user has
     /// permission to create a backup.
-    pub async fn back_up(&self, passphrase: Secret, without_events: bool) -> Option<Chunks> {
-        self.back_up.as_ref()?(passphrase, without_events).await
+    pub async fn back_up(&self, passphrase: Secret, without: Omissions) -> Option<Chunks> {
+        self.back_up.as_ref()?(passphrase, without).await
     }
 
     /// Calls an API operation and waits for the response.

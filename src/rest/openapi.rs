@@ -56,6 +56,7 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
          `DISABLED`.",
     ),
     ("battery", QueryType::Text, "Only devices with `OK`, `LOW`, `EXTERNAL` or `UNKNOWN`."),
+    ("ended", QueryType::Bool, "`true`: the alerts that have ended, not the open ones."),
     ("silentFor", QueryType::Int64, "Only devices whose last frame is this many seconds old."),
     (
         "ifUpdatedAt",
@@ -117,7 +118,26 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
         QueryType::Bool,
         "`true`: if there is nothing, the answer waits for the next event, up to 25 s.",
     ),
-    ("cursor", QueryType::Text, "The `cursor` of an earlier answer: only what has come since."),
+    (
+        "cursor",
+        QueryType::Text,
+        "The `cursor` of an earlier answer: only what has come since, or in the history the older \
+         frames.",
+    ),
+    (
+        "start",
+        QueryType::Text,
+        "Where the range begins, like `2026-11-20T12:00:00Z`. Without it, a graph shows 24 hours.",
+    ),
+    ("end", QueryType::Text, "Where the range ends. Without it, the range ends now."),
+    ("last", QueryType::Text, "The length of the range in place of `start`, like `1h` or `30d`."),
+    (
+        "resolution",
+        QueryType::Text,
+        "`minute`, `hour`, `day` or `month`, for at most 1,500 periods. Without it, the shortest \
+         that is kept for the whole range; minutes only for the last two hours.",
+    ),
+    ("aggregation", QueryType::Text, "`HOUR`, which is the default, `DAY`, `MONTH` or `MINUTE`."),
     ("devAddr", QueryType::Text, "Only frames with this DevAddr."),
     ("kind", QueryType::Text, "Only frames of this kind: `uplink`, `join` or `other`."),
     (
@@ -239,7 +259,9 @@ fn response_body(route: &Route) -> (&'static str, SchemaFn) {
         ResponseFormat::WatchStream => ("application/x-ndjson", schema::<WatchItem>),
         ResponseFormat::ImportProgress => ("application/x-ndjson", schema::<FileImportProgress>),
         ResponseFormat::DevicesJsonLines => ("application/x-ndjson", schema::<DeviceToImport>),
-        ResponseFormat::DevicesCsv => ("text/csv", schema::<String>),
+        ResponseFormat::DevicesCsv | ResponseFormat::GraphCsv | ResponseFormat::FramesCsv => {
+            ("text/csv", schema::<String>)
+        }
         ResponseFormat::Backup => {
             ("application/octet-stream", |_| json_schema!({"type": "string", "format": "binary"}))
         }

@@ -335,6 +335,8 @@ async fn responses_of_a_node_fit_their_schemas() {
         | ResponseFormat::OpenApi
         | ResponseFormat::ImportProgress
         | ResponseFormat::DevicesCsv
+        | ResponseFormat::GraphCsv
+        | ResponseFormat::FramesCsv
         | ResponseFormat::DevicesJsonLines
         | ResponseFormat::Backup => false,
     };

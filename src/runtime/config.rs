@@ -6,12 +6,14 @@
 //! is `TERN_LISTEN__HTTP`. An unknown setting name causes an error that suggests the most similar
 //! known name.
 
+mod alerts;
 mod containers;
 mod declare;
 mod discovery;
 mod eliasdb;
 mod erl;
 pub mod file;
+mod history;
 mod mqtt;
 mod parse;
 mod peers;
@@ -115,14 +117,7 @@ impl RawSettings {
     /// * Errors: the file cannot be read, has none of the forms of [`mod@file`], or contains an
     ///   unknown setting name.
     pub fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let error = |why: String| ConfigError::File { path: path.to_owned(), why };
-        let mut bytes = Vec::new();
-        let limit = file::FILE_BYTES_MAX as u64 + 1;
-        let read = std::fs::File::open(path).and_then(|it| it.take(limit).read_to_end(&mut bytes));
-        if read.map_err(|source| error(unreadable(&source)))? > file::FILE_BYTES_MAX {
-            return Err(error(file::SyntaxError::TooLong.to_string()));
-        }
-        let text = lenient::text(&bytes).map_err(|why| error(why.to_string()))?;
+        let text = read_file(path)?;
         self.file = Some(path.to_owned());
         self.add_toml(&path.display().to_string(), &text)
     }
@@ -132,13 +127,8 @@ impl RawSettings {
     ///
     /// * Errors: the text has none of these forms, or contains an unknown setting name.
     pub fn add_toml(&mut self, place: &str, text: &str) -> Result<(), ConfigError> {
-        let settings = file::parse(text)
-            .map_err(|why| ConfigError::File { path: place.into(), why: why.to_string() })?;
-        for (name, value) in settings {
-            match &*name {
-                eliasdb::FACTOR => self.warn(eliasdb::NO_FACTOR),
-                name => self.add(place, name, value)?,
-            }
+        for (name, value) in settings_of(place, text)? {
+            self.add_of_file(place, &name, value)?;
         }
         Ok(())
     }
@@ -221,8 +211,23 @@ impl RawSettings {
     }
 }
 
+fn read_file(path: &Path) -> Result<String, ConfigError> {
+    let error = |why: String| ConfigError::File { path: path.to_owned(), why };
+    let mut bytes = Vec::new();
+    let limit = file::FILE_BYTES_MAX as u64 + 1;
+    let read = std::fs::File::open(path).and_then(|it| it.take(limit).read_to_end(&mut bytes));
+    if read.map_err(|source| error(unreadable(&source)))? > file::FILE_BYTES_MAX {
+        return Err(error(file::SyntaxError::TooLong.to_string()));
+    }
+    lenient::text(&bytes).map(Into::into).map_err(|why| error(why.to_string()))
+}
+
+fn settings_of(place: &str, text: &str) -> Result<Vec<(String, String)>, ConfigError> {
+    file::parse(text).map_err(|why| ConfigError::File { path: place.into(), why: why.to_string() })
+}
+
 fn is_secret(name: &str) -> bool {
-    name.ends_with(".cookie") || name.ends_with(".password")
+    name.ends_with(".cookie") || name.ends_with(".password") || name == "alerts.hook.url"
 }
 
 /// Returns the known setting name that is most similar to `name`.

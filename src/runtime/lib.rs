@@ -5,6 +5,7 @@
 //! `async` function is compiled in the crate that uses it. A public function that reaches `host` is
 //! therefore neither: it returns a boxed future.
 
+mod alerts;
 pub mod backup;
 mod bootstrap_status;
 pub mod config;

@@ -34,8 +34,13 @@ pub(crate) fn node_config(
     let ServeSettings {
         region, channels, net_id, gateways, mqtt, http, dedup, downlink_wait, gateway_delay,
         needs_second, session_expiry_s, buffer_bytes, cluster_name, ticktime, mqtt_options, rules,
+        history,
+        // It is part of `history`.
+        replication_factor: _,
         // `start` uses these.
+        schema_in_ram: _,
         data: _, connections_max: _, reserve_bytes: _, cluster: _,
+        alerts: _,
         // The command `serve` uses these.
         https: _, tls: _, http_connections_max: _, log_level: _, map_tiles: _, map_attribution: _,
     } = settings;
@@ -86,6 +91,7 @@ pub(crate) fn node_config(
         info,
         ticktime,
         rules,
+        history: Some(history),
     }
 }
 

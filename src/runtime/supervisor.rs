@@ -12,11 +12,12 @@ use api::metrics::catalog::READY;
 use api::wire::{Health, MembershipResponse, NodeState};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, LocalBoxFuture};
+use futures_util::future::{BoxFuture, LocalBoxFuture, join};
 use host::health::readiness;
 use host::service::{self, Handle, StartError, StopReason};
 use secrets::Secret;
 
+use crate::backup::history::take_waiting;
 use crate::backup::take::{BackupOptions, Chunks, take};
 use crate::bootstrap_status::{log_waiting, why_waiting};
 use crate::config::ServeSettings;
@@ -124,20 +125,22 @@ impl Supervisor {
     pub fn back_up(
         &self,
         passphrase: Secret,
-        without_events: bool,
+        without: ops::Omissions,
     ) -> BoxFuture<'static, Option<Chunks>> {
         let supervisor = self.clone();
-        async move { supervisor.start_backup(passphrase, without_events).await }.boxed()
+        async move { supervisor.start_backup(passphrase, without).await }.boxed()
     }
 
-    async fn start_backup(&self, passphrase: Secret, without_events: bool) -> Option<Chunks> {
+    async fn start_backup(&self, passphrase: Secret, without: ops::Omissions) -> Option<Chunks> {
         let ServeSettings { cluster, cluster_name, region, .. } = &*self.settings;
         let setting = cluster.cookie.as_ref().map(|cookie| cookie.as_str());
         let cookie = crate::cookies::current(&self.folder().ok()?, setting).ok()?;
-        let frozen = self.current()?.backup_source().await?;
+        let handle = self.current()?;
+        let frozen = handle.backup_source().await?;
         let options = BackupOptions {
             passphrase,
-            without_events,
+            without_events: without.events,
+            history: (!without.history).then(|| handle.history().clone()),
             cookie,
             cluster_name: cluster_name.clone(),
             node: cluster.name.clone(),
@@ -212,10 +215,11 @@ impl Supervisor {
             ready(begun.ready().await).await;
             self.seen.save_periodically(&handle).await;
         };
+        let serving = join(take_waiting(&handle, &self.settings.data), serving);
         let ended = tokio::select! {
             biased;
             ended = handle.ended() => ended,
-            () = serving => StopReason::Failed("the node serves no more".to_owned()),
+            ((), ()) = serving => StopReason::Failed("the node serves no more".to_owned()),
         };
         handle.stop().await;
         self.become_current(None);

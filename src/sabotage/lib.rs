@@ -236,6 +236,18 @@ bugs! {
     /// A node wrongly replies to a peer that does not know the cluster cookie.
     CookieUnchecked: "cookie-unchecked", ["S15"], "dedup_across_nodes";
 
+    // Planted bugs in the history's store.
+    /// A holder confirms the rows that it has fetched before they are on its disk.
+    PullConfirmedEarly: "pull-confirmed-early", ["S18"], "history_slow_holder";
+    /// A holder drops tombstones although other members have not agreed.
+    TombstonesForgotten: "tombstones-forgotten", ["S18"], "history_long_split";
+    /// After a restart, a member's Lamport clock begins at 0.
+    ClockFromZero: "lamport-from-zero", ["S18"], "history_clocks_apart";
+    /// A holder calls its copy whole although it has not filled it yet.
+    EveryCopyWhole: "every-copy-whole", ["S18"], "history_damaged_file";
+    /// A counter's new cell gets the name of a closed one, and competes with it.
+    CellNameReused: "cell-name-reused", ["S30"], "history_clocks_apart";
+
     // The following deliberate bugs involve secrets, limits, hostile input and determinism.
     /// An encrypted secret leaks, because its plaintext is copied into the nonce.
     KeyInClear: "key-in-clear", ["S14"], "first_light";

@@ -117,7 +117,7 @@ features! {
         /// The commands `RecordAlerts` and `RecordAlertDelivery`.
         Alerts: "alerts about gateways, devices and members",
         /// The layout of the history, serial numbers, and [`crate::EventHistory`].
-        History: "the history of frames, graphs, notes and `tern db`",
+        History: "the history of frames, graphs, notes and `tern db set-copy`",
     }
 }
 

@@ -4,6 +4,7 @@
 //! killing nodes under load. Other files cover loss of quorum, clients on different nodes, the
 //! traffic between nodes, hostile connections and network faults.
 
+mod alerts;
 mod clocks;
 mod cookie;
 mod discovery;
@@ -12,6 +13,7 @@ mod drops;
 mod fleet;
 mod folders;
 mod frames;
+mod history;
 mod join;
 mod kills;
 mod leave;
@@ -21,13 +23,16 @@ mod merge;
 mod mistakes;
 mod moved;
 mod network;
+mod past;
 mod quiet;
 mod restart;
 mod routes;
+mod schema;
 mod sessions;
 mod split;
 mod stop;
 mod strangers;
+mod tables;
 mod upgrade;
 mod vacancy;
 mod wire;

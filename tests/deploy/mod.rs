@@ -12,6 +12,7 @@ mod k8s_dns;
 mod k8s_endpoints;
 mod kubernetes;
 mod manifests;
+mod monitoring;
 mod package;
 mod pod;
 mod rollout;

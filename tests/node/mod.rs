@@ -1,5 +1,6 @@
 //! Tests the life cycle of a node: start, signals, crashes, recovery and released data folders.
 
+mod alerts;
 mod guides;
 mod kill;
 mod operations;

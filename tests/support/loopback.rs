@@ -177,6 +177,28 @@ impl Loopback {
         self.now = until.since(Instant::ZERO);
     }
 
+    /// Calls the node directly, with its present time.
+    pub fn with_node<T>(&mut self, call: impl FnOnce(&mut Node, Now) -> T) -> T {
+        let now = self.clock();
+        call(&mut self.node, now)
+    }
+
+    /// Commits a command that the node has not proposed.
+    pub fn commit(&mut self, command: store::Command) {
+        let request = store::RequestId(u128::from(self.index).to_be_bytes());
+        self.apply(store::Proposal { request, command });
+        self.drain();
+    }
+
+    fn apply(&mut self, proposal: store::Proposal) {
+        self.index += 1;
+        let now = self.clock();
+        let entry = Entry { wall: now.wall, elapsed_micros: 1, proposals: vec![proposal] };
+        let applied = self.node.apply(now, self.index, &entry);
+        self.events.extend(applied.expect("the log understands itself").events);
+        self.log.push((self.index, entry));
+    }
+
     fn clock(&self) -> Now {
         let wall = WallTime::from_unix_secs(START).saturating_add(self.now);
         Now { instant: Instant::ZERO + self.now, wall }
@@ -191,15 +213,7 @@ impl Loopback {
         while let Some(effect) = self.node.poll_effect() {
             match effect {
                 Effect::SendDatagram { to, bytes, .. } => self.datagrams.push((to, bytes)),
-                Effect::Propose(proposal) => {
-                    self.index += 1;
-                    let now = self.clock();
-                    let entry =
-                        Entry { wall: now.wall, elapsed_micros: 1, proposals: vec![proposal] };
-                    let applied = self.node.apply(now, self.index, &entry);
-                    self.events.extend(applied.expect("the log understands itself").events);
-                    self.log.push((self.index, entry));
-                }
+                Effect::Propose(proposal) => self.apply(proposal),
                 Effect::PersistRecord { token, .. } => {
                     self.node.handle(self.clock(), Input::RecordPersisted { token });
                 }
@@ -209,7 +223,9 @@ impl Loopback {
                 Effect::Write { .. }
                 | Effect::SendPeer { .. }
                 | Effect::MembersChanged
+                | Effect::History(_)
                 | Effect::Cluster { .. }
+                | Effect::HistoryCall { .. }
                 | Effect::TransferLeadership
                 | Effect::DeleteRecord { .. }
                 | Effect::Restart
@@ -308,6 +324,7 @@ fn config() -> Config {
         api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
         ticktime: Duration::from_secs(10),
         rules: node::MemberSettings::default(),
+        history: None,
         identity: NodeIdentity::default(),
         bootstrap: Some(BootstrapConfig {
             cluster_id: None,

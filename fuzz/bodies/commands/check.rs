@@ -226,7 +226,8 @@ fn messages(model: &Model, state: &State) {
 
 /// Returns a copy of an event record without the parts that the reference model cannot predict.
 /// The event's ID is unpredictable, so it is replaced with `Id::default()`. If the event holds an
-/// `Event::Log`, the event's `description` and `context` fields are cleared.
+/// `Event::Log`, the event's `description` and `context` fields are cleared. The model has no
+/// serial numbers.
 pub(super) fn plain(record: &EventRecord) -> EventRecord {
     let event = match &record.event {
         Event::Log { level, code, description, .. } => {
@@ -236,7 +237,7 @@ pub(super) fn plain(record: &EventRecord) -> EventRecord {
         }
         other => other.clone(),
     };
-    EventRecord { id: Id::default(), event, ..record.clone() }
+    EventRecord { id: Id::default(), event, history: None, ..record.clone() }
 }
 
 /// Checks that nothing in the state has changed, except that client sessions may have expired.

@@ -74,6 +74,10 @@ pub enum ResponseFormat {
     DevicesCsv,
     /// All pages of an export, as one JSON object a line.
     DevicesJsonLines,
+    /// A graph as a CSV file.
+    GraphCsv,
+    /// All pages of a search for frames, as one CSV file.
+    FramesCsv,
 }
 
 /// A function that generates the schema of a request or response body. The `SchemaGenerator`

@@ -64,6 +64,14 @@ metrics! {
         "Members of the cluster, by status.";
     GATEWAYS: Gauge<1> = "tern_gateways" ["state"]
         "Registered gateways: online, offline, or never seen.";
+    ALERTS: Gauge<1> = "tern_alerts" ["kind"]
+        "Open alerts of the cluster and of this node, by kind.";
+    ALERTS_LEFT_OUT: Gauge<0> = "tern_alerts_left_out" []
+        "Problems without an alert, because too many alerts are open. Only the leader knows them.";
+    ALERT_CHANGES_WAITING: Gauge<1> = "tern_alert_changes_waiting" ["channel"]
+        "Alerts and all-clears of the cluster that a channel has not sent yet.";
+    ALERT_NOTIFICATIONS: Counter<2> = "tern_alert_notifications_total" ["channel", "result"]
+        "Tries of this node to send a notification: sent or failed.";
     UPLINK_ACCEPT_SECONDS: Durations<0> = "tern_uplink_accept_seconds" []
         "Time from the first copy of a frame until the frame is committed.";
     UPLINK_ANSWER_SECONDS: Durations<0> = "tern_uplink_answer_seconds" []
@@ -88,6 +96,34 @@ metrics! {
         "Seconds by which a member's clock is ahead of this node's, by raft id.";
     PROPOSAL_SECONDS: Durations<0> = "tern_proposal_seconds" []
         "Time from a proposal of this node until this node has applied the decision.";
+}
+
+// Measured by the history's task in `host`.
+metrics! {
+    HISTORY_ROWS: Gauge<1> = "tern_history_rows" ["table"]
+        "Rows of the history on this node, with tombstones.";
+    HISTORY_BYTES: Gauge<1> = "tern_history_bytes" ["table"]
+        "Size of the rows of the history on this node.";
+    HISTORY_FILE_BYTES: Gauge<0> = "tern_history_file_bytes" []
+        "Disk space that this node's history file takes.";
+    HISTORY_REPLICATION_FACTOR: Gauge<0> = "tern_history_replication_factor" []
+        "On how many members each row of the history should lie.";
+    HISTORY_LEVEL: Gauge<0> = "tern_history_level" []
+        "1 if this node has all the history that the members in its reach last offered it, else 0.";
+    HISTORY_DISK_FULL: Gauge<0> = "tern_history_disk_full" []
+        "1 if the last write of the history found the disk full, else 0.";
+    HISTORY_UNFILLED_PARTITIONS: Gauge<0> = "tern_history_unfilled_partitions" []
+        "Partitions that this node holds, and of which it has no whole copy yet.";
+    HISTORY_EVENTS_BEHIND: Gauge<0> = "tern_history_events_behind" []
+        "Events of the event log that this node has yet to write into its history.";
+    HISTORY_TRANSFERS: Gauge<1> = "tern_history_transfers" ["member"]
+        "Partitions that a holder has not confirmed since the copies last changed, by raft id.";
+    HISTORY_SHORTAGE: Gauge<1> = "tern_history_shortage" ["reason"]
+        "1 if a table has too few copies, for `not_enough_members` or `too_many_failed`, else 0.";
+    HISTORY_ROW_CHANGES: Counter<1> = "tern_history_row_changes_total" ["reason"]
+        "Rows of the history that this node has fetched, repaired or removed, by reason.";
+    HISTORY_DROPPED: Counter<1> = "tern_history_dropped_total" ["reason"]
+        "Rows, messages, calls and files that the history of this node has refused or given up.";
 }
 
 // Measured by the HTTP server.

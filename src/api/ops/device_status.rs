@@ -137,22 +137,33 @@ impl Endpoint for GetDeviceState {
 }
 
 /// Tells the states of many devices at one moment.
-pub(super) struct Activity {
+#[derive(Debug)]
+pub struct Activity {
     now: WallTime,
     /// [`silent_after_s`] of each device profile.
     limits_s: BTreeMap<Id, u32>,
 }
 
 impl Activity {
-    pub(super) fn new(state: &State, now: WallTime) -> Self {
+    /// Reads the uplink intervals of all device profiles.
+    pub fn new(state: &State, now: WallTime) -> Self {
         let own = state.tenants().flat_map(|tenant| state.profiles_of(tenant.id));
         let profiles = own.chain(state.global_profiles());
         Self { now, limits_s: profiles.map(|one| (one.id, silent_after_s(one))).collect() }
     }
 
-    pub(super) fn state(&self, device: &Device) -> DeviceState {
-        let limit_s = self.limits_s.get(&device.device_profile_id).copied();
-        state_of(device, self.now, limit_s.unwrap_or(SILENT_DEFAULT_S))
+    /// Returns the state of a device.
+    pub fn state(&self, device: &Device) -> DeviceState {
+        state_of(device, self.now, self.limit_s(device))
+    }
+
+    /// Returns how long after its last frame a device is silent.
+    pub fn limit(&self, device: &Device) -> Duration {
+        Duration::from_secs(self.limit_s(device).into())
+    }
+
+    fn limit_s(&self, device: &Device) -> u32 {
+        self.limits_s.get(&device.device_profile_id).copied().unwrap_or(SILENT_DEFAULT_S)
     }
 
     /// The age of the device's last frame; `None` if it has never sent one.
@@ -189,7 +200,7 @@ fn state_of(device: &Device, now: WallTime, limit_s: u32) -> DeviceState {
 }
 
 /// Source: LoRaWAN 1.0.4 §5.5 (DevStatusAns).
-pub(super) fn battery_of(device: &Device) -> BatteryState {
+pub fn battery_of(device: &Device) -> BatteryState {
     match device.status.map(|status| status.battery) {
         None | Some(255) => BatteryState::Unknown,
         Some(0) => BatteryState::External,

@@ -223,7 +223,7 @@ impl RequestContext<'_> {
     }
 
     /// Returns the scope of the tenant that a filter names, or of the caller if it names none.
-    pub(super) fn filter_scope(&self, tenant: &str) -> Result<TenantScope, ApiError> {
+    pub(crate) fn filter_scope(&self, tenant: &str) -> Result<TenantScope, ApiError> {
         if tenant.is_empty() {
             return Ok(self.tenant_scope());
         }

@@ -3,10 +3,12 @@
 //! lists the operations and the response types.
 
 mod activation;
+mod alerts;
 mod api_keys;
 mod applications;
 mod backup;
 mod cluster_status;
+mod db;
 mod device_batch;
 mod device_keys;
 mod device_list;
@@ -18,8 +20,10 @@ mod events;
 mod export;
 mod frames;
 mod gateways;
+mod history;
 mod import;
 mod import_file;
+mod link_metrics;
 mod login;
 mod macros;
 mod members;
@@ -27,6 +31,7 @@ mod membership;
 mod mqtt_clients;
 mod mqtt_users;
 pub(crate) mod node;
+mod notes;
 mod queue;
 mod servers;
 mod summary;
@@ -36,7 +41,10 @@ mod upgrade;
 mod users;
 mod web;
 
+pub use self::backup::Omissions;
+pub use self::device_status::{Activity, battery_of};
 use self::macros::{operations, outcomes};
+pub use self::notes::NoteSubject;
 use crate::action::Action;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Kind};
@@ -63,6 +71,7 @@ operations! {
     device_status: FindDevices, GetDeviceState;
     device_batch: MoveDevices, DeleteDevices;
     summary: GetSummary;
+    alerts: ListAlerts, AcknowledgeAlert, ListAlertChannels, TestAlertChannels;
     device_keys: CreateDeviceKeys, GetDeviceKeys, UpdateDeviceKeys, DeleteDeviceKeys,
         FlushDevNonces;
     activation: ActivateDevice, GetActivation, DeactivateDevice, GetRandomDevAddr, GetNextFCntDown;
@@ -75,6 +84,9 @@ operations! {
     events: ReadEvents, WatchMembers, Watch, NoteRefusals;
     frames: WatchCluster, ListFrames, GetFrame, GetTraffic, ListUnknownDevices,
         ListUnknownGatewaysOfCluster, GetGatewayStats;
+    history: GetTrafficGraph, GetDeviceGraph, GetGatewayGraph, GetNodeGraph, ListPastFrames;
+    notes: GetNote, SetNote, DeleteNote;
+    link_metrics: GetLinkMetrics, GetGatewayMetrics;
     mqtt_users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
     mqtt_clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
         CheckRoutes;
@@ -85,6 +97,7 @@ operations! {
     members: ListMembers, GetMemberLog, PreviewMember, DrainMember, PingNode;
     membership: JoinCluster, LeaveCluster, StandAlone, RemoveMember, RecoverCluster, GetDiscovery,
         EnableDiscovery;
+    db: GetDbInfo, SetCopy, SetReplicationFactor;
     upgrade: GetUpgrade, FinishUpgrade, RotateCookie;
     eliasdb: GetEliasState, GetEliasMemberInfos, GetEliasLog, ClearEliasLog, EliasPing, EliasJoin,
         EliasEject;
@@ -113,6 +126,9 @@ outcomes! {
         DeviceSummaries(List<wire::DeviceSummary>),
         Batch(wire::BatchReport),
         Summary(wire::Summary),
+        Alerts(wire::AlertList),
+        AlertReceipt(wire::AlertReceipt),
+        AlertChannels(wire::AlertChannels),
         Imported(wire::ImportReport),
         ImportedOne(wire::DeviceVerdict),
         Exported(wire::DevicesExport),
@@ -131,6 +147,9 @@ outcomes! {
         ClusterWatch(wire::ClusterWatchPage),
         Frames(wire::FramePage),
         Traffic(wire::Traffic),
+        Graph(wire::Graph),
+        PastFrames(wire::PastFrames),
+        Note(wire::NoteDetails),
         UnknownDevices(wire::UnknownDevices),
         GatewayStats(wire::GatewayStats),
         MemberEvents(wire::MemberEventPage),
@@ -143,6 +162,7 @@ outcomes! {
         Membership(wire::MembershipResponse),
         MemberLog(wire::MemberLog),
         Ping(wire::PingResult),
+        CopyChange(wire::CopyChange),
         EliasState(wire::EliasState),
         EliasMemberInfos(wire::EliasMemberInfos),
         EliasLog(wire::EliasLog),
@@ -158,9 +178,12 @@ outcomes! {
         DeviceState(wire::DeviceStateDetails),
         Gateway(wire::GatewayDetails),
         Frame(wire::Frame),
+        LinkMetrics(wire::DeviceLinkMetrics),
+        GatewayMetrics(wire::GatewayMetrics),
         Node(wire::NodeInfo),
         Cluster(wire::ClusterInfo),
         Members(wire::ClusterMembers),
+        DbInfo(wire::DbInfo),
         MemberPreview(wire::MemberPreview),
         Partitions(wire::PartitionInfo),
         Discovery(wire::DiscoveryInfo),

@@ -27,6 +27,7 @@ fn record(sequence: u64, dev_eui: &str, tenant: u8) -> EventRecord {
             region: "eu868".into(),
         }),
         event: Event::Join { dev_addr: lorawan::DevAddr::default() },
+        history: None,
     }
 }
 

@@ -37,6 +37,9 @@ pub struct MemberInfo {
     /// Whether the member is a witness, which votes but does not serve gateways, clients or
     /// devices.
     pub witness: bool,
+    /// Where the member keeps the log: `disc`, or `ram` for a member without a vote. It is
+    /// `to_disc` or `to_ram` while that changes.
+    pub schema: String,
     /// Whether the member's disk is full. A disk whose state is unknown is reported as not full.
     pub disk_full: bool,
 }

@@ -6,9 +6,11 @@
 //! format of RFC 3339, and bytes are in base64.
 
 mod account;
+mod alert;
 mod application;
 mod broker;
 mod cluster;
+mod db;
 mod device;
 mod device_batch;
 mod device_status;
@@ -17,8 +19,10 @@ mod eliasdb;
 mod event;
 mod frame;
 mod gateway;
+mod history;
 mod import;
 mod import_file;
+mod link_metrics;
 mod member;
 mod member_report;
 mod names;
@@ -35,6 +39,10 @@ pub use account::{
     ApiKey, ApiKeyCreated, LoginToken, MqttUser, MqttUserCreated, NewPassword, NewUser, Profile,
     ProfileTenant, User, UserCreated, UserDetails, UserListItem, UserTenant,
 };
+pub use alert::{
+    Acknowledgement, Alert, AlertChannel, AlertChannels, AlertKind, AlertList, AlertReceipt,
+    AlertSeverity, AlertSubject, RefusedJoins,
+};
 pub use application::{Application, ApplicationDetails, ApplicationListItem};
 pub use broker::{
     MqttClient, MqttClients, MqttRoute, MqttRoutes, MqttSession, RouteCheck, RouteDifference,
@@ -42,6 +50,10 @@ pub use broker::{
 pub use cluster::{
     Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
     PartitionInfo, PartitionView,
+};
+pub use db::{
+    CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryReport,
+    HistoryTable, HistoryTransfer, Housekeeping, ReplicationRequest,
 };
 pub use device::{
     ActivationDetails, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
@@ -63,6 +75,9 @@ pub use frame::{
 pub use gateway::{
     Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, UnknownGateway,
 };
+pub use history::{
+    Coverage, Graph, GraphSeries, Note, NoteDetails, NoteText, PastFrames, Resolution,
+};
 pub use import::{
     DeviceChange, DeviceImport, DeviceToImport, DeviceVerdict, DevicesExport, DevicesImport,
     ExportQuery, GivenDevice, ImportAction, ImportReport, ImportedItem, ImportedSession,
@@ -70,6 +85,7 @@ pub use import::{
 pub use import_file::{
     FileColumn, FileImportOptions, FileImportProgress, FileImportReport, FileImportStep, FileRow,
 };
+pub use link_metrics::{AggregatedMetric, DeviceLinkMetrics, GatewayMetrics, MetricDataset};
 pub use member::{MemberEvent, MemberEventKind, MemberEventPage};
 pub use member_report::{
     ActionPreview, ClusterMembers, DiskUsage, MemberAlert, MemberContact, MemberDetails, MemberLog,

@@ -98,6 +98,22 @@ fn what_cannot_be_retained_at_qos_0_is_delivered_to_those_connected() {
 }
 
 #[test]
+fn a_qos_0_message_that_is_committed_late_is_not_delivered_after_a_later_one() {
+    for is_overtaken in [false, true] {
+        let mut bench = watching(Version::V5);
+        bench.say(2, "plant/a", "1", Qos::AtMostOnce, true);
+        let late = bench.proposed.clone();
+        bench.fail(ProposalError::Unknown);
+        bench.broker.set_quorum(false);
+        if is_overtaken {
+            bench.say(2, "plant/a", "2", Qos::AtMostOnce, true);
+        }
+        bench.apply(late);
+        assert_eq!(bench.received(1), [if is_overtaken { "2" } else { "1" }]);
+    }
+}
+
+#[test]
 fn a_jump_of_the_state_brings_what_was_retained_meanwhile() {
     let mut bench = watching(Version::V5);
     bench.say(2, "plant/gone", "x", QOS1, true);

@@ -32,9 +32,10 @@ impl Gaps {
 
 /// Prints all fields of one frame.
 pub(super) fn show(id: &str, client: &Client, out: &Printer) -> Result<(), CliError> {
-    if !id.starts_with(|letter: char| letter.is_ascii_digit())
-        || !id.chars().all(|letter| matches!(letter, '0'..='9' | '-' | '.'))
-    {
+    let is_live = id.starts_with(|letter: char| letter.is_ascii_digit())
+        && id.chars().all(|letter| matches!(letter, '0'..='9' | '-' | '.'));
+    let is_key = |key: &str| key.chars().all(|letter| letter.is_ascii_hexdigit() || letter == '-');
+    if !is_live && !id.strip_prefix("h-").is_some_and(is_key) {
         return Err(CliError::Usage("--frame: give an ID like 1-3-4711".to_owned()));
     }
     out.object(&client.get(&format!("/api/v1/frames/{id}"))?)

@@ -1,7 +1,7 @@
 //! Builds the advice about cluster members that `tern cluster status` prints for the operator.
 
 use api::wire::MemberInfo;
-use store::MemberStatus;
+use store::{MemberStatus, SchemaCopy};
 
 /// Returns advice for the operator if the quorum is lost, the cluster has only two members, or a
 /// joining node is unreachable.
@@ -14,7 +14,7 @@ pub(crate) fn about_members(members: &[MemberInfo], quorum: bool) -> Vec<String>
                     cluster recover`";
         advice.push(text.to_owned());
     }
-    if members.len() == 2 {
+    if members.iter().filter(|one| one.schema != SchemaCopy::Ram.name()).count() == 2 {
         let text = "two members: if either is away nothing can be committed, so two are less \
                     available than one; add a third, which can be a small machine that only votes \
                     (node.witness)";

@@ -115,6 +115,8 @@ fn remove(
             "The process of {name} ends. Its data is set aside in its data folder, not deleted."
         ));
         hand_over(&mut preview, member, others);
+    } else if member.info.schema == store::SchemaCopy::Ram.name() {
+        preview.effects.push(format!("If {name} starts again, it joins as a new member."));
     } else {
         preview.effects.push(format!("If {name} comes back, it sets its data aside and ends."));
         preview.warnings.push(format!(
@@ -128,6 +130,11 @@ fn remove(
              node, by a load balancer or by their settings.",
             counted(report.exclusive_gateways, "gateway")
         ));
+    }
+    let mut reports = others.iter().filter_map(|one| one.report.as_ref()?.history.as_ref());
+    if !member.info.running && reports.any(|one| one.replication_factor == 1) {
+        let text = format!("With the replication factor 1, the history that {name} holds is lost.");
+        preview.warnings.push(text);
     }
     let left = counted(u64::try_from(others.len()).unwrap_or(u64::MAX), "member");
     if tolerance == 0 {

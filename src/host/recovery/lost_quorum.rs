@@ -41,6 +41,9 @@ const EVENTS_COUNTED: u64 = 1_000_000;
 /// The error that `tern cluster recover` reports if the cluster still has a majority.
 const HAS_MAJORITY: &str = "this cluster has a majority, so there is nothing to recover; `tern \
                             cluster remove NAME` takes out a node that is lost";
+/// The error on a node whose storage would not outlive the restart.
+const IN_MEMORY: &str = "this node has its schema in RAM: run `tern cluster recover` on a voter. \
+                         If none is left, run `tern backup` here before this node stops";
 /// The response that the operator sees when the node starts the recovery.
 const RECOVERING: &str = "This node goes on alone, as a new cluster with the data that it has.";
 
@@ -198,6 +201,9 @@ impl<W: World> MembershipApi<W> {
         if context.read_barrier(peers).await {
             return Err(HAS_MAJORITY.to_owned());
         }
+        if context.disk.database().is_in_memory() {
+            return Err(IN_MEMORY.to_owned());
+        }
         let own = context.identity.raft_id;
         let voters = context.consensus.membership().voters;
         let status = context.consensus.status();
@@ -206,7 +212,12 @@ impl<W: World> MembershipApi<W> {
             Some(Response::Vote(response)) => response.last_entry(),
             Some(_) | None => return Err("the node is starting: try again in a moment".to_owned()),
         };
-        let others: Vec<Contact> = peers.contacts();
+        let mut others: Vec<Contact> = peers.contacts();
+        let with_disks = context.with_state(move |state| {
+            others.retain(|one| !state.is_in_memory(store::NodeId(one.raft_id)));
+            others
+        });
+        let others = with_disks.await.ok_or("the node is stopping")?;
         let looked = join_all(others.iter().map(|other| probe(peers, other, &request))).await;
         let is_voter = |(other, found): &(&Contact, &Option<MemberProbe>)| {
             matches!(found, Some(MemberProbe::Survivor(_))) && voters.contains(&other.raft_id)

@@ -51,5 +51,9 @@ pub(crate) async fn import_uplinks<W: World>(
         value: Vec::from(value).into(),
     };
     disk.commit(frames.into_iter().map(put).collect::<Batch>()).await?;
+    if disk.database().is_in_memory() {
+        // The file stays until the frames are committed.
+        return Ok(());
+    }
     world.write_state_file(StateFile::Frames, None).map_err(BootstrapError::StateFile)
 }

@@ -12,6 +12,7 @@ use store::{NodeId, State};
 
 use crate::env::disk::Disk;
 use crate::env::world::World;
+use crate::event_loop::message::{Local, StopReason};
 use crate::peer::Peers;
 use crate::peer::acceptor::Caller;
 use crate::peer::message::log_state::{LogState, LogSummary};
@@ -92,6 +93,13 @@ impl<W: World> MemberContext<W> {
         let starts =
             self.with_state(move |state| state.member(id).map_or(0, |member| member.boot)).await;
         let decides = read_index::<W>(&self.consensus, peers).await.is_some();
+        // The voters may go on with less than this node has applied. It has promised them nothing,
+        // so it forgets its log instead of making them wait for entries that none of them has.
+        if !decides && self.disk.database().is_in_memory() {
+            tracing::warn!("a voter runs on a copied data folder: this node starts again, empty");
+            self.local.push(Local::End(StopReason::Again));
+            return not_ready;
+        }
         let starts = starts.unwrap_or_default();
         Response::LogSummary(Box::new(LogSummary {
             log_state,

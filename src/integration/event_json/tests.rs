@@ -43,6 +43,7 @@ fn record(event: Event) -> EventRecord {
         time: WallTime::from_unix_micros(1_795_176_000_250_000),
         device: device(),
         event,
+        history: None,
     }
 }
 

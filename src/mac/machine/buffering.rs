@@ -285,7 +285,9 @@ impl Mac {
         self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
         let proposal = self.plan_of(&context, body, false);
         let planned = expected_plan(now, devices, &context, &proposal);
-        let has_f_cnt = self.owns_newest_range(&proposal, &context)
+        // An acknowledgement says that the frame is kept, which memory alone cannot promise.
+        let has_f_cnt = devices.has_disk()
+            && self.owns_newest_range(&proposal, &context)
             && self.f_cnts.has_f_cnt(id.dev_eui, id.session_epoch);
         let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty();
         if waits && !is_last_call {

@@ -96,6 +96,11 @@ pub trait Devices {
         false
     }
 
+    /// Returns whether what this node buffers outlives its process.
+    fn has_disk(&self) -> bool {
+        true
+    }
+
     /// Chooses another node to buffer a second copy of a frame from this device; `None` if no other
     /// node is reachable.
     fn replica(&self, dev_eui: DevEui) -> Option<NodeId> {

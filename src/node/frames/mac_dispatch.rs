@@ -108,7 +108,11 @@ impl Node {
 
     pub(crate) fn handle_mac_effect(&mut self, now: Now, effect: mac::Effect) {
         let (request, command) = match effect {
-            mac::Effect::Accept { request, accept } => (request, Command::AcceptUplink(accept)),
+            mac::Effect::Accept { request, mut accept } => {
+                // The log would move the device's range to the node that hears it.
+                accept.received_by.take_if(|node| self.state.is_in_memory(*node));
+                (request, Command::AcceptUplink(accept))
+            }
             mac::Effect::Join { request, join } => (request, Command::AcceptJoin(join)),
             mac::Effect::Plan { request, plan } => (request, Command::PlanDownlink(plan)),
             mac::Effect::Record { request, record } => (request, Command::RecordTxAck(record)),
@@ -180,6 +184,9 @@ impl Node {
         let settings = self.state.gateway(downlink.gateway).map(settings_of).unwrap_or_default();
         match self.gateways.send(now.instant, downlink, settings) {
             Ok(output) => {
+                if matches!(output, Output::Send { .. }) {
+                    self.history.note_sent(now.instant, downlink.gateway, downlink.downlink_id);
+                }
                 self.handle_output(now, output);
                 true
             }

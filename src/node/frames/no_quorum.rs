@@ -180,6 +180,10 @@ impl Node {
     /// might be behind on the Raft log, and unaware that the uplink is already committed. If the
     /// uplink is already committed, this node reports success without storing a copy.
     pub(crate) fn handle_buffer_request(&mut self, now: Now, from: NodeId, frame: Bytes) {
+        if self.state.is_in_memory(self.node) {
+            // The other node does not know yet that this one has no disk.
+            return;
+        }
         let accepted = self.accepted_name(&frame);
         if let Some(name) = accepted.or_else(|| self.mac.handle_replica(now, from, frame)) {
             self.peers.send(from, PeerMessage::UplinkBuffered { name: name.to_bytes().to_vec() });

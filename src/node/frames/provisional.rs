@@ -58,6 +58,7 @@ impl Node {
             time: accept.received_at,
             device: Arc::new(self.state.device_info(device)),
             event: Event::Up(Box::new(up)),
+            history: None,
         };
         let mut body = event_json::body(&record);
         body["provisional"] = json!(true);

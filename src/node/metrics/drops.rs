@@ -33,6 +33,8 @@ pub(crate) enum DropReason {
     MessageNotForwarded,
     SlowReader,
     EventNotFound,
+    HistoryFrameLimit,
+    HistoryOverload,
 }
 
 impl DropReason {
@@ -109,6 +111,16 @@ impl DropReason {
                 "event_not_found",
                 "events that left the event log before an MQTT session read them",
                 "let the client return within the time that events are kept",
+            ),
+            Self::HistoryFrameLimit => (
+                "history_frame_limit",
+                "records of frames that were not accepted, beyond what the history stores a second",
+                "`tern watch` shows these frames; the graphs of gateways still count them",
+            ),
+            Self::HistoryOverload => (
+                "history_overload",
+                "traces and counts that came faster than the history could store them",
+                "give the node a faster disk, or hold fewer tables there with `tern db set-copy`",
             ),
         }
     }

@@ -141,6 +141,7 @@ mod tests {
                 api: ApiSettings { region, channels: None, net_id, mqtt_port: 1_883 },
                 ticktime: Duration::from_secs(10),
                 rules: crate::MemberSettings::default(),
+                history: None,
                 identity: NodeIdentity::default(),
                 bootstrap: Some(BootstrapConfig {
                     cluster_id: None,

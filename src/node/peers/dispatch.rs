@@ -262,6 +262,8 @@ impl Node {
         // forgot a connected peer, it would wrongly consider that peer disconnected.
         let state = &self.state;
         self.peers.retain(|node| state.member(node).is_none_or(store::Member::is_live));
+        let in_memory = state.live_members().filter(|(_, member)| member.is_in_memory());
+        self.peers.in_memory = in_memory.map(|(id, _)| id).collect();
         self.effects.push_back(Effect::MembersChanged);
         self.advise_finish();
     }

@@ -9,7 +9,7 @@ mod dispatch;
 mod message;
 mod paths;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use clock::{Duration, Instant};
 use lorawan::{DevEui, GatewayEui};
@@ -45,6 +45,8 @@ struct PeerStatus {
 pub(crate) struct Peers {
     own: NodeId,
     statuses: BTreeMap<NodeId, PeerStatus>,
+    /// The members whose storage is in memory. They own no device and keep no second copy.
+    pub(crate) in_memory: BTreeSet<NodeId>,
     pub(crate) paths: Paths,
     outbox: VecDeque<(NodeId, PeerMessage)>,
     serving: bool,
@@ -55,6 +57,7 @@ impl Peers {
         Self {
             own,
             statuses: BTreeMap::new(),
+            in_memory: BTreeSet::new(),
             paths: Paths::default(),
             outbox: VecDeque::new(),
             serving: false,
@@ -77,8 +80,12 @@ impl Peers {
 
     /// Returns the nodes to which this node has a working link.
     pub(crate) fn connected(&self) -> Vec<NodeId> {
-        let up = self.statuses.iter().filter(|(_, one)| one.connected);
-        up.map(|(node, _)| *node).collect()
+        self.links().collect()
+    }
+
+    /// Like [`Self::connected`], without allocating.
+    pub(crate) fn links(&self) -> impl Iterator<Item = NodeId> {
+        self.statuses.iter().filter(|(_, one)| one.connected).map(|(node, _)| *node)
     }
 
     /// Sends a message to all nodes to which this node has a working link.
@@ -192,15 +199,16 @@ impl Peers {
     /// are ready to serve devices, including this node.
     pub(crate) fn rendezvous(&self, dev_eui: DevEui) -> NodeId {
         let own = self.serving.then_some(self.own);
-        let all = self.servers().chain(own);
+        let all = self.servers().chain(own).filter(|node| !self.in_memory.contains(node));
         all.max_by_key(|node| weight(dev_eui, *node)).unwrap_or(self.own)
     }
 
     /// Chooses the node that stores the backup copy of an uncommitted uplink from this device. Any
     /// connected node can be chosen, even a witness (a node that votes in Raft but serves no
-    /// devices). Returns `None` if no other node can be reached.
+    /// devices). Returns `None` if no other node with a disk can be reached.
     pub(crate) fn second(&self, dev_eui: DevEui) -> Option<NodeId> {
-        self.connected().into_iter().max_by_key(|node| weight(dev_eui, *node))
+        let with_disks = self.links().filter(|node| !self.in_memory.contains(node));
+        with_disks.max_by_key(|node| weight(dev_eui, *node))
     }
 
     /// Returns the other nodes that are ready to serve devices.
@@ -283,6 +291,25 @@ mod tests {
             *homes.entry(owner).or_insert(0) += 1;
         }
         assert!(homes.len() == 3 && homes.values().all(|count| *count > 60), "{homes:?}");
+    }
+
+    #[test]
+    fn a_member_in_memory_owns_a_device_only_if_no_other_serves_and_keeps_no_second_copy() {
+        let [own, other, voter] = [1_007, 1_008, 1].map(NodeId);
+        let mut peers = Peers::new(own);
+        peers.set_serving(true);
+        peers.in_memory = [own, other].into();
+        for node in [other, voter] {
+            peers.handle_link(node, true, Duration::ZERO);
+            peers.handle_status(node, true);
+        }
+        let all_go_to = |peers: &Peers, owner, second| {
+            let mut devices = (0..50_u64).map(|number| DevEui::from_be_bytes(number.to_be_bytes()));
+            devices.all(|one| (peers.rendezvous(one), peers.second(one)) == (owner, second))
+        };
+        assert!(all_go_to(&peers, voter, Some(voter)));
+        peers.handle_link(voter, false, Duration::ZERO);
+        assert!(all_go_to(&peers, own, None));
     }
 
     #[test]

@@ -120,6 +120,7 @@ impl<'t> Bodies<'t> {
             Value::Object(object) => object,
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => return,
         };
+        let mut forms = Vec::new();
         for (name, kind, meaning) in self.meanings(object) {
             let inner = object.get(&name).unwrap_or(&Value::Null);
             let wraps = WRAPPERS.contains(&name) && (inner.is_object() || inner.is_array());
@@ -128,7 +129,11 @@ impl<'t> Bodies<'t> {
                 writeln!(rows, "| `{place}` | {kind} | {meaning} |").unwrap();
             }
             let before = if wraps { before.to_owned() } else { format!("{before}{name}.") };
-            self.explain(inner, &before, rows);
+            // Of several objects of one form, only the first is explained.
+            if !(inner.is_object() && forms.contains(&inner)) {
+                self.explain(inner, &before, rows);
+            }
+            forms.push(inner);
         }
     }
 

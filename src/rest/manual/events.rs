@@ -106,6 +106,7 @@ fn row(kind: &str) -> EventRecord {
         time: WallTime::from_unix_micros(1_795_176_000_250_000),
         device: Arc::new(device()),
         event,
+        history: None,
     }
 }
 

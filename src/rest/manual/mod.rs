@@ -45,6 +45,8 @@ fn group(routes: &[&Route], types: &Types, described: &OpenApiDocument) -> Strin
                 | ResponseFormat::OpenApi
                 | ResponseFormat::Backup
                 | ResponseFormat::DevicesCsv
+                | ResponseFormat::GraphCsv
+                | ResponseFormat::FramesCsv
                 | ResponseFormat::DevicesJsonLines
         ) {
             continue;

@@ -71,6 +71,7 @@ fn of_node() -> Vec<Metric> {
         info: NodeInfo::default(),
         ticktime: clock::Duration::from_secs(10),
         rules: node::MemberSettings::default(),
+        history: None,
     };
     let mut node = Node::new(config, 1, [0; 32]);
     let now = Now { instant: Instant::from_secs(1), wall: WallTime::UNIX_EPOCH };

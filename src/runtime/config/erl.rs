@@ -5,7 +5,7 @@
 use super::{ConfigError, RawSettings};
 
 /// The words of each flag, and the setting that takes the flag's value.
-const FLAGS: [(&str, &str); 8] = [
+const FLAGS: [(&str, &str); 9] = [
     ("-name", "node.name"),
     ("-sname", "node.name"),
     ("-setcookie", "cluster.cookie"),
@@ -14,9 +14,19 @@ const FLAGS: [(&str, &str); 8] = [
     ("-kernel inet_dist_listen_max", "node.dist_listen_max"),
     ("-mnesia dir", "data"),
     ("-mnesia extra_db_nodes", "cluster.join"),
+    ("-mnesia schema_location", "node.schema"),
 ];
 /// The flag that starts Erlang's database. Tern's storage always starts.
 const START_MNESIA: &str = "-s mnesia";
+
+/// Parses `node.schema`. Like Mnesia's `opt_disc`, `ram` uses a storage file that is there already.
+pub(super) fn schema_in_ram(text: &str) -> Result<bool, String> {
+    match text {
+        "disc" | "disk" => Ok(false),
+        "ram" | "opt_disc" => Ok(true),
+        _ => Err(format!("`{text}` is neither disc nor ram")),
+    }
+}
 
 impl RawSettings {
     /// Adds the settings of flags like `-sname n1 -kernel inet_dist_listen_min 6900`.

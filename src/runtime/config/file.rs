@@ -2,7 +2,7 @@
 //!
 //! * TOML. A file that is valid TOML is always read as TOML.
 //! * `name = value` lines without sections, in which quotes are optional, as in EMQX's `emq.conf`.
-//! * EliasDB's `cluster.config.json`; see the module `eliasdb`.
+//! * EliasDB's `eliasdb.config.json` and `cluster.config.json`; see the module `eliasdb`.
 //!
 //! A TOML file with a mistake must not pass as lines. A value without quotes is therefore refused
 //! if it could be the remains of something else: a lost quote, a lost line break, a comment.

@@ -14,6 +14,7 @@ use tls::Tls;
 use super::declare::{DEFAULT, Value, settings};
 use super::web::{self, MapTiles};
 use super::{ClusterSettings, ConfigError, RawSettings, parse};
+use crate::alerts::AlertOptions;
 use crate::listeners::MqttOptions;
 
 settings! {
@@ -87,6 +88,18 @@ settings! {
         => reserve_bytes: u64 = parse::bytes;
     "storage.hold" = "256MiB", "memory and disk space for frames that wait for a quorum"
         => buffer_bytes: usize = parse::bytes_in_memory;
+    "history.frames_age" = "7d", "how long the history keeps frames; at least 2h"
+        => history_frames_age;
+    "history.frames_bytes" = "16GiB", "room for frames on this node; above it the oldest go"
+        => history_frames_bytes;
+    "history.memory_bytes" = "256MiB", "room for each table that this node has in memory"
+        => history_memory_bytes;
+    "history.tombstone_lifetime" = "30d",
+        "how long deletions are remembered for a member that the cluster has given up"
+        => history_tombstone_lifetime;
+    "history.replication_factor" = "",
+        "members that keep each row of the history, if the cluster has chosen none; if empty, 2"
+        => replication_factor: Option<u8> = super::eliasdb::factor;
     "node.name" = "", "name of this node, name@host; if empty, tern@ and the host's name"
         => node_name;
     "node.host" = "", "host name or IP address at which other nodes reach this one"
@@ -102,6 +115,8 @@ settings! {
         => node_ssl_dist_optfile;
     "node.witness" = "false", "whether this node only votes, and serves no gateway and no client"
         => node_witness;
+    "node.schema" = "disc", "with ram, an empty node joins without a vote and writes no log"
+        => schema_in_ram: bool = super::erl::schema_in_ram;
     "node.proto_dist" = "inet_tcp", "links between nodes use IPv4 (inet_tcp) or IPv6 (inet6_tcp)"
         => node_proto_dist;
     "cluster.name" = "tern", "name of the cluster; must be the same on all its nodes"
@@ -197,6 +212,30 @@ settings! {
         => cluster_join;
     "db_master" = "", "another name for cluster.join"
         => db_master;
+    "alerts.enabled" = "true", "whether this node looks for problems and sends notifications"
+        => alerts_enabled;
+    "alerts.delay" = "30s", "how long a problem must last to become an alert"
+        => alerts_delay;
+    "alerts.burst" = "5", "notifications that e-mail and web hook each send without a pause"
+        => alerts_burst;
+    "alerts.interval" = "5m", "time between notifications after a burst; each is then a digest"
+        => alerts_interval;
+    "alerts.mail.server" = "", "SMTP server for alerts, like smtp.example.org or host:port"
+        => alerts_mail_server;
+    "alerts.mail.security" = "starttls", "starttls (port 587), tls (port 465) or none (port 25)"
+        => alerts_mail_security;
+    "alerts.mail.user" = "", "login name at the SMTP server"
+        => alerts_mail_user;
+    "alerts.mail.password" = "", "password at the SMTP server"
+        => alerts_mail_password;
+    "alerts.mail.to" = "", "e-mail addresses that get all alerts"
+        => alerts_mail_to;
+    "alerts.mail.from" = "", "sender of the e-mails; if empty, the first recipient"
+        => alerts_mail_from;
+    "alerts.hook.url" = "", "URL to which alerts are posted as JSON, like a web hook of Slack"
+        => alerts_hook_url;
+    "alerts.ca_file" = "", "CA file for the SMTP server and the web hook; if empty, the system's"
+        => alerts_ca_file;
     "log.level" = "info", "what is logged: error, warn, info, debug, trace, or per module"
         => log_level: String = parse::log_level;
 
@@ -205,10 +244,14 @@ settings! {
         tls: Option<Tls> = values.tls()?;
         /// Additional listeners and options for the MQTT broker.
         mqtt_options: MqttOptions = values.mqtt_options(offset, tls.as_ref())?;
+        /// How alerts are raised and sent; `None` if they are switched off.
+        alerts: Option<AlertOptions> = values.alerts()?;
         /// The node's cluster membership settings.
         cluster: ClusterSettings = values.cluster(offset, home)?;
         /// The rules that govern the node's behavior in its cluster.
         rules: MemberSettings = values.rules()?;
+        /// The bounds and the replication factor of the history.
+        history: node::HistoryConfig = values.history(replication_factor)?;
     }
 }
 

@@ -281,7 +281,7 @@ fn the_member_file_of_eliasdb_is_a_configuration() {
     assert_eq!((&*cluster.name, &*cluster.address), ("m1@host1", "host1:0"));
     assert_eq!(cluster.listen, ["0.0.0.0:9030".parse().unwrap()]);
     assert!(cluster.cookie.is_some());
-    assert_eq!(remarks, [eliasdb::NO_FACTOR]);
+    assert!(remarks.is_empty(), "{remarks:?}");
     let error = source(r#"{"ClusterSecret": "secret123"}"#).unwrap().finish().unwrap_err();
     assert!(error.to_string().contains("published default"), "{error}");
 }

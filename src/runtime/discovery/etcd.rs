@@ -79,7 +79,9 @@ impl Etcd {
         // its lease expires.
         if own.discovery_state != DiscoveryState::Apart {
             keys.keep_alive(&format!("{nodes}{}", own.name), &own.address).await?;
-            obstacle = self.claim_bootstrap(keys, own).await?;
+            if !own.is_joining {
+                obstacle = self.claim_bootstrap(keys, own).await?;
+            }
         }
         let listed = keys.list(&nodes).await?;
         let addresses = listed.iter().filter_map(|value| value.parse().ok()).collect();

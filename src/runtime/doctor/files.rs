@@ -17,12 +17,13 @@ use crate::disk::{amount, available, has_space_to_begin};
 
 /// The files in the data folder that must be readable only by their owner. The flag is true if a
 /// node refuses to start when that file's permissions are too open.
-const PRIVATE: [(&str, bool); 5] = [
+const PRIVATE: [(&str, bool); 6] = [
     ("cluster.cookie", true),
     ("data.key", true),
     ("node.key", true),
     ("admin.password", false),
     ("tern.redb", false),
+    (host::storage::HISTORY_FILE, false),
 ];
 /// Free disk space below this number of bytes triggers a warning. The event log can grow to this
 /// size, not counting the node's other data.
@@ -135,6 +136,7 @@ fn space(config: &Config, folder: &Path) -> Finding {
     };
     let text = format!("{} are free in {shown}", amount(free));
     if !config.serve.data.join("tern.redb").exists()
+        && !config.serve.schema_in_ram
         && let Err(no_room) = has_space_to_begin(folder, config.serve.reserve_bytes)
     {
         return Verdict::Failure.of("disk-space", text, no_room.to_string());

@@ -5,6 +5,7 @@
 //! contact only addresses that appear in the settings or are reported by the running node.
 
 mod files;
+mod history;
 mod machine;
 mod node;
 mod peers;
@@ -78,6 +79,7 @@ pub fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
         |text: &&str| Verdict::Warning.of("settings", (*text).into(), "check these settings");
     findings.extend(config.warnings.iter().map(remark));
     findings.extend(node.map(Node::dropped).unwrap_or_default());
+    findings.extend(node.and_then(|node| history::examine(node.tables.as_ref()?)));
     findings.extend(node.map(Node::discovery).unwrap_or_default());
     if node.is_none() && config.serve.cluster.discovery.provider.is_some() {
         let text = "not checked, and neither are the nodes that it would find".to_owned();

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use api::wire::{ClusterInfo, DropInfo, Health, NodeInfo, NodeState};
+use api::wire::{ClusterInfo, DbInfo, DropInfo, Health, NodeInfo, NodeState};
 use client::{Client, Endpoint, SOCKET};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -27,6 +27,7 @@ pub(super) struct Node {
     pub(super) info: Option<NodeInfo>,
     pub(super) cluster: Option<ClusterInfo>,
     pub(super) discovery: Option<Discovery>,
+    pub(super) tables: Option<DbInfo>,
 }
 
 /// The fields of the `GET /api/v1/discovery` response that the checks use.
@@ -81,6 +82,7 @@ impl Node {
             info: get(&client, "/api/v1/node"),
             cluster: get(&client, "/api/v1/cluster"),
             discovery: get(&client, "/api/v1/discovery"),
+            tables: get(&client, "/api/v1/tables"),
         };
         (Some(node), state(&health, data))
     }

@@ -360,8 +360,8 @@ impl Model {
     pub(super) fn emit(&mut self, dev_eui: DevEui, time: WallTime, event: Event) {
         self.event_count += 1;
         let device = Arc::new(self.info(&self.devices[&dev_eui]));
-        let record =
-            EventRecord { sequence: self.event_count, id: Id::default(), time, device, event };
+        let (sequence, id) = (self.event_count, Id::default());
+        let record = EventRecord { sequence, id, time, device, event, history: None };
         self.queue_event(&record);
         self.events.push(record);
     }

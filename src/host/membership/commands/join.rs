@@ -20,6 +20,7 @@ use store::Feature;
 use store::levels::FINISH_FIRST;
 
 use super::{Handled, MembershipApi, Target, failed_to, starting};
+use crate::env::disk::Disk as _;
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
 use crate::event_loop::message::{Local, membership_reply};
@@ -87,6 +88,12 @@ impl<W: World> MembershipApi<W> {
         }
         let until = self.peers().now() + SETTLE_MAX;
         let (mut was_busy, mut was_invited) = (false, false);
+        if discard_local && context.disk.database().is_in_memory() {
+            return Err(failed(
+                "this node has its schema in RAM and nothing to bring along. Start it again to \
+                 follow a recovery, or run `tern cluster leave` first",
+            ));
+        }
         loop {
             let error = match self.try_join(context, &target, discard_local, attach).await? {
                 JoinAttempt::Done(handled) => return Ok(*handled),

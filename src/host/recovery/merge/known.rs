@@ -96,7 +96,8 @@ mod tests {
             locations: None,
         };
         let (id, time) = (Id([cluster; 16]), WallTime::from_unix_secs(at_s));
-        EventRecord { sequence, id, time, device: Arc::new(device), event: Event::Up(Box::new(up)) }
+        let event = Event::Up(Box::new(up));
+        EventRecord { sequence, id, time, device: Arc::new(device), event, history: None }
     }
 
     #[test]

@@ -17,7 +17,6 @@ use self::known::KnownEvents;
 use crate::env::disk::Disk;
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::{StateFile, World};
-use crate::event_loop::driver::read_records;
 use crate::event_loop::handle::StartError;
 use crate::event_loop::message::StopReason;
 use crate::membership::bootstrap::{BootstrapError, Bootstrapped, RETRY_DELAY, intent_of};
@@ -29,7 +28,7 @@ use crate::peer::message::merge::{DataKey, MergeRequest};
 use crate::peer::message::{Rejection, Request, Response, encode};
 use crate::peer::rpc::PeerRpc;
 use crate::recovery::lost_quorum::replay;
-use crate::storage::{Batch, Op, StorageError};
+use crate::storage::{Batch, Op, StorageError, read_records};
 
 /// Begins the reason why a node is not ready while it merges.
 pub const MERGING: &str = "it brings its frame counters and events to";

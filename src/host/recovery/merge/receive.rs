@@ -8,12 +8,11 @@ use store::{Command, Feature, MergedDevice, Reply, RequestId, State};
 
 use crate::env::disk::Disk;
 use crate::env::world::World;
-use crate::event_loop::driver::read_records;
 use crate::peer::Peers;
 use crate::peer::message::merge::{Fingerprint, FingerprintPage, MergeRequest};
 use crate::peer::message::{Rejection, Response};
 use crate::peer::rpc::MemberContext;
-use crate::storage::StorageError;
+use crate::storage::{StorageError, read_records};
 use crate::storage::backfill;
 
 /// Maximum number of fingerprints in one response.

@@ -227,6 +227,18 @@ fn a_frame_with_a_lasting_mac_answer_waits_for_the_log() {
 }
 
 #[test]
+fn a_node_without_a_disk_acknowledges_no_buffered_frame_although_it_has_counters() {
+    let mut world = World::cut_off();
+    world.state.is_in_memory = true;
+    world.hear_868(6_000, &confirmed_up(11));
+    world.run_to(9_000);
+    assert_eq!(world.answered(), [0; 0]);
+    world.heal(20_000);
+    world.run_to(22_000);
+    assert_eq!(world.accepted(), [(10, false), (11, true)]);
+}
+
+#[test]
 fn a_node_without_counters_for_the_device_buffers_the_frame_and_says_why_it_does_not_answer() {
     let mut world = World::new("EU868");
     world.no_quorum = true;

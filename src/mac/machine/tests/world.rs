@@ -70,6 +70,8 @@ pub(super) struct State {
     pub(super) within_reach: BTreeSet<NodeId>,
     /// The node that stores backup copies of this node's buffered uplinks.
     pub(super) replica: Option<NodeId>,
+    /// Whether this node's storage is in memory.
+    pub(super) is_in_memory: bool,
 }
 
 impl Devices for State {
@@ -124,6 +126,10 @@ impl Devices for State {
 
     fn is_reachable(&self, node: NodeId) -> bool {
         self.within_reach.contains(&node)
+    }
+
+    fn has_disk(&self) -> bool {
+        !self.is_in_memory
     }
 
     fn replica(&self, _: DevEui) -> Option<NodeId> {
@@ -230,6 +236,7 @@ impl World {
                 owner: None,
                 within_reach: BTreeSet::new(),
                 replica: None,
+                is_in_memory: false,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
