@@ -164,8 +164,7 @@ fn the_guide_of_ejabberd() {
 
     // "Second: Node Configuration", on an empty folder.
     let flags = format!(
-        "-sname {} -setcookie {COOKIE} -mnesia schema_location ram -mnesia extra_db_nodes ['{}'] \
-         -s mnesia",
+        "-sname {} -setcookie {COOKIE} -mnesia extra_db_nodes ['{}'] -s mnesia",
         name(2),
         place(1, &first)
     );

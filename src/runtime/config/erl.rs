@@ -51,6 +51,10 @@ impl RawSettings {
                 return Err(ConfigError::Value { place, name, why });
             };
             self.add("--erl", setting, value.trim_matches(['"', '\'']).to_owned())?;
+            // Mnesia's default: a node that joins with an empty folder has its schema in RAM.
+            if setting == "cluster.join" && self.value("node.schema").is_default() {
+                self.add("--erl", "node.schema", "opt_disc".to_owned())?;
+            }
         }
         Ok(())
     }
