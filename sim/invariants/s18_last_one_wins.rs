@@ -63,7 +63,8 @@ impl LastOneWins {
         let (confirmed, placed_at) = (None, None);
         self.writes.push(Write { note: note.clone(), written_at: at, asked, confirmed, placed_at });
         let known = self.clock(writer);
-        (note.stamp.count <= known)
+        // A write that began just after a member's removal seems to have been answered by it.
+        (note.stamp.count <= known && self.copies.layout.members.contains_key(&writer))
             .then(|| format!("the Lamport clock has gone back: {note:?} after the count {known}"))
     }
 

@@ -103,6 +103,11 @@ impl Machine {
         boot.up && !boot.paused && boot.handle.is_some()
     }
 
+    /// Returns whether the node has ended by itself, for example because it was removed.
+    pub(crate) fn has_ended(&self) -> bool {
+        locked(&self.0.boot).has_ended
+    }
+
     /// Records that the node is about to leave the cluster.
     ///
     /// * `alone`: true if the node should create its own one-node cluster after its removal.

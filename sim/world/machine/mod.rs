@@ -67,6 +67,8 @@ struct Boot {
     paused: bool,
     /// True from the shutdown request until the node's process has exited.
     stopping: bool,
+    /// True once the node has ended by itself. It takes no datagram until its process exits.
+    has_ended: bool,
     number: u32,
     handle: Option<NodeHandle>,
     failed: bool,
@@ -288,7 +290,7 @@ impl Machine {
             }
             boot.up = true;
             boot.paused = false;
-            boot.failed = false;
+            (boot.failed, boot.has_ended) = (false, false);
             boot.number += 1;
             boot.number
         };
@@ -330,6 +332,7 @@ impl Machine {
                 locked(&inner.boot).handle = Some(handle.clone());
                 locked(&inner.boot).on_copy = false;
                 let ended = handle.ended().await;
+                locked(&inner.boot).has_ended = true;
                 // A node that stops in order ends its loop before it closes its history.
                 if self.is_stopping() && ended == StopReason::Failed(LOOP_ENDED.to_owned()) {
                     return;

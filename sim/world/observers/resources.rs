@@ -71,7 +71,8 @@ async fn compare(machine: &Machine, operator: &Operator, record: &Record) -> boo
     }
     record.look(machine.name(), "metrics", format!("{families:?}").as_bytes());
     let (Some(arrived), Some(counted)) = (before, total(&families)) else { return true };
-    if arrived != counted {
+    // A node that has ended leaves datagrams unanswered, so that gateways turn to another.
+    if arrived != counted && !machine.has_ended() {
         let text = format!(
             "{arrived} datagrams reached the gateway port of {}, which counts {counted} of them: \
              {families:?}",
