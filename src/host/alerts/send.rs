@@ -24,7 +24,13 @@ pub(super) async fn try_once<W: World>(
     notification: &Notification,
 ) -> Result<(), String> {
     let result = W::Runtime::timeout(SEND_TIMEOUT, world.notify(channel, notification)).await;
-    let late = || format!("the server has not answered within {} s", SEND_TIMEOUT.as_secs());
+    // A server that expects TLS from the start never greets.
+    let advice = match channel {
+        AlertChannel::Mail => ": check that its port fits alerts.mail.security",
+        AlertChannel::Hook => "",
+    };
+    let late =
+        || format!("the server has not answered within {} s{advice}", SEND_TIMEOUT.as_secs());
     let result = result.unwrap_or_else(|_| Err(late())).map_err(|error| one_line(&error));
     if let Err(error) = &result {
         tracing::warn!(channel = channel_name(channel), %error, "a notification was not sent");

@@ -2,13 +2,24 @@
 //!
 //! Sources: RFC 8314 (TLS from the start), RFC 3207 (STARTTLS), RFC 3834 (`Auto-Submitted`).
 
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
 use host::alerts::Notification;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message};
-use lettre::transport::smtp::authentication::Credentials;
-use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
-use lettre::{AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream};
+use lettre::transport::smtp::commands::{self, Data, Rcpt, Starttls};
+use lettre::transport::smtp::extension::{ClientId, Extension, MailParameter};
 use secrets::Secret;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 /// How the connection to the mail server is protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,32 +45,73 @@ pub(crate) struct Mail {
 }
 
 impl Mail {
+    /// Succeeds if one recipient gets it, or the others would get it again with each try. A test
+    /// fails unless all get it.
     pub(crate) async fn send(&self, notification: &Notification) -> Result<(), String> {
-        let tls = match self.security {
-            Security::Tls => Tls::Wrapper(self.tls()?),
-            Security::StartTls => Tls::Required(self.tls()?),
-            Security::None => Tls::None,
-        };
-        let transport = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(&self.host);
-        let mut transport = transport.port(self.port).tls(tls);
-        if let Some((user, password)) = &self.login {
-            let credentials = Credentials::new(user.clone(), password.expose().to_owned());
-            transport = transport.credentials(credentials);
+        let message = self.message(notification)?.formatted();
+        let mut connection = self.connect().await?;
+        let refusals = self.deliver(&mut connection, &message).await;
+        let refusals = refusals.map_err(|error| self.without_password(error.to_string()))?;
+        if refusals.is_empty() {
+            return Ok(());
         }
-        let transport: AsyncSmtpTransport<Tokio1Executor> = transport.build();
-        let sent = transport.send(self.message(notification)?).await;
-        sent.map(drop).map_err(|error| self.without_password(error.to_string()))
+        let error = self.without_password(format!("the server refuses {}", refusals.join("; ")));
+        if refusals.len() == self.to.len() || notification.alerts.is_empty() {
+            return Err(error);
+        }
+        tracing::warn!(%error, "a notification has not reached all its recipients");
+        Ok(())
     }
 
     /// Reads the CA file anew, so that it can be replaced without a restart.
-    fn tls(&self) -> Result<TlsParameters, String> {
-        let mut tls = TlsParameters::builder(self.host.clone());
-        if let Some(path) = &self.ca_file {
-            let pem = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
-            let trusted = Certificate::from_pem(&pem).map_err(|why| format!("{path}: {why}"))?;
-            tls = tls.certificate_store(CertificateStore::None).add_root_certificate(trusted);
+    async fn connect(&self) -> Result<AsyncSmtpConnection, String> {
+        let tcp = TcpStream::connect((self.host.as_str(), self.port)).await;
+        let tcp = tcp.map_err(|error| format!("no connection to the server: {error}"))?;
+        let (tcp, greeting) = match self.security {
+            Security::None => return greet(tcp).await,
+            Security::Tls => (tcp, &b""[..]),
+            Security::StartTls => (start_tls(tcp).await?, &b"220 \r\n"[..]),
+        };
+        let config = tls::client_config(self.ca_file.as_deref(), None)?;
+        let name = ServerName::try_from(self.host.clone()).map_err(|error| error.to_string())?;
+        let stream = TlsConnector::from(config).connect(name, tcp).await;
+        let stream = stream.map_err(|error| match self.security {
+            Security::Tls => format!("{} (alerts.mail.security is tls)", tls::explain(&error)),
+            Security::StartTls | Security::None => tls::explain(&error),
+        })?;
+        greet(Encrypted { greeting, stream }).await
+    }
+
+    /// Returns the recipients that the server refuses, each with its reason.
+    async fn deliver(
+        &self,
+        connection: &mut AsyncSmtpConnection,
+        message: &[u8],
+    ) -> Result<Vec<String>, lettre::transport::smtp::Error> {
+        if let Some((user, password)) = &self.login {
+            let credentials = Credentials::new(user.clone(), password.expose().to_owned());
+            connection.auth(DEFAULT_MECHANISMS, &credentials).await?;
         }
-        tls.build().map_err(|error| error.to_string())
+        // Only an address can be other than ASCII: subject and body are encoded.
+        let options = (!message.is_ascii()).then_some(MailParameter::SmtpUtfEight);
+        let from = Some(self.from.email.clone());
+        connection.command(commands::Mail::new(from, Vec::from_iter(options))).await?;
+        let mut refusals = Vec::new();
+        for Mailbox { email, .. } in &self.to {
+            match connection.command(Rcpt::new(email.clone(), Vec::new())).await {
+                Err(error) if error.status().is_some() => {
+                    refusals.push(format!("{email}: {error}"));
+                }
+                result => drop(result?),
+            }
+        }
+        if refusals.len() < self.to.len() {
+            connection.command(Data).await?;
+            connection.message(message).await?;
+        }
+        // The mail is delivered, whatever the server says now.
+        connection.abort().await;
+        Ok(refusals)
     }
 
     fn message(&self, notification: &Notification) -> Result<Message, String> {
@@ -87,5 +139,68 @@ impl Mail {
             }
         }
         error
+    }
+}
+
+async fn greet(stream: impl AsyncTokioStream + 'static) -> Result<AsyncSmtpConnection, String> {
+    let name = ClientId::default();
+    let connection = AsyncSmtpConnection::connect_with_transport(Box::new(stream), &name).await;
+    connection.map_err(|error| error.to_string())
+}
+
+/// Returns the socket when the server waits for the handshake. What else it has sent is dropped.
+async fn start_tls(tcp: TcpStream) -> Result<TcpStream, String> {
+    let twice = tcp.into_std().and_then(|tcp| Ok((TcpStream::from_std(tcp.try_clone()?)?, tcp)));
+    let (plain, kept) = twice.map_err(|error| error.to_string())?;
+    let mut connection = greet(plain).await?;
+    if !connection.server_info().supports_feature(Extension::StartTls) {
+        return Err("the server offers no STARTTLS: check alerts.mail.security".to_owned());
+    }
+    connection.command(Starttls).await.map_err(|error| error.to_string())?;
+    TcpStream::from_std(kept).map_err(|error| error.to_string())
+}
+
+/// Gives lettre a connection that trusts what all other clients of this program trust.
+#[derive(Debug)]
+struct Encrypted {
+    /// What is read first. lettre waits for a greeting, and after STARTTLS the server sends none.
+    greeting: &'static [u8],
+    stream: TlsStream<TcpStream>,
+}
+
+impl AsyncTokioStream for Encrypted {
+    fn peer_addr(&self) -> io::Result<SocketAddr> {
+        self.stream.get_ref().0.peer_addr()
+    }
+}
+
+impl AsyncRead for Encrypted {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.greeting.is_empty() {
+            return Pin::new(&mut self.stream).poll_read(cx, buffer);
+        }
+        Pin::new(&mut self.greeting).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Encrypted {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

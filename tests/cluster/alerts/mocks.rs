@@ -17,6 +17,7 @@ use crate::api::tls::Files;
 
 pub(super) const USER: &str = "tern";
 pub(super) const PASSWORD: &str = "mail-s3cret";
+pub(super) const UNKNOWN: &str = "gone@example.org";
 pub(super) const HOOK_PATH: &str = "/services/hook-s3cret";
 
 /// What the servers have got.
@@ -49,10 +50,15 @@ fn line(stream: &mut BufReader<impl Read>) -> io::Result<String> {
     }
 }
 
-/// Starts a mail server with the certificate `mail`. It takes a mail only over TLS, after a login.
-pub(super) fn mail_server(inbox: &Arc<Inbox>, files: &Files, starttls: bool) -> SocketAddr {
-    let chain = vec![CertificateDer::from_pem_file(files.path("mail.pem")).unwrap()];
-    let key = PrivateKeyDer::from_pem_file(files.path("mail.key")).unwrap();
+/// Starts a mail server with the certificate `name`. It takes a mail only over TLS, after a login.
+pub(super) fn mail_server(
+    inbox: &Arc<Inbox>,
+    files: &Files,
+    name: &str,
+    starttls: bool,
+) -> SocketAddr {
+    let chain = vec![CertificateDer::from_pem_file(files.path(&format!("{name}.pem"))).unwrap()];
+    let key = PrivateKeyDer::from_pem_file(files.path(&format!("{name}.key"))).unwrap();
     #[expect(deprecated, reason = "the other provider adds a large C library to every build")]
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
@@ -90,6 +96,7 @@ fn session(mut stream: BufReader<impl Read + Write>, inbox: &Inbox) -> io::Resul
             }
             "QUIT" => "221 bye",
             _ if !is_logged_in => "530 log in first",
+            "RCPT" if command.contains(UNKNOWN) => "550 no such user",
             "DATA" => {
                 stream.get_mut().write_all(b"354 go on\r\n")?;
                 let mut mail = String::new();

@@ -15,7 +15,7 @@ use tests::subscriber::Subscriber;
 use tests::traffic::{self, GATEWAY};
 use tests::{Tern, eventually};
 
-use self::mocks::{HOOK_PATH, Inbox, PASSWORD, USER};
+use self::mocks::{HOOK_PATH, Inbox, PASSWORD, UNKNOWN, USER};
 use super::{joined, prepared, refused, reproduce};
 use crate::api::tls::Files;
 
@@ -34,7 +34,7 @@ fn start(inbox: &Arc<Inbox>, files: &Files) -> [Tern; 3] {
             ("burst", "20"),
             ("hook.url", &hook),
             ("ca_file", &files.path("ca.pem")),
-            ("mail.server", &mocks::mail_server(inbox, files, number < 3).to_string()),
+            ("mail.server", &mocks::mail_server(inbox, files, "mail", number < 3).to_string()),
             ("mail.security", if number < 3 { "starttls" } else { "tls" }),
             ("mail.user", USER),
             ("mail.password", PASSWORD),
@@ -206,4 +206,26 @@ fn each_alert_is_told_once_across_a_change_of_the_leader() {
     });
     wait_until_told(&inbox, "no_majority", true);
     assert!(nodes.iter().all(|node| !node.log().contains("s3cret")));
+}
+
+#[test]
+fn a_self_signed_mail_server_refuses_one_recipient_and_the_other_gets_the_mail() {
+    reproduce("alerts::a_self_signed_mail_server");
+    let (inbox, files, mut node) = (Arc::new(Inbox::default()), Files::new(), prepared(1));
+    for (name, value) in [
+        ("ca_file", &*files.path("ca.pem")),
+        ("mail.server", &mocks::mail_server(&inbox, &files, "ca", true).to_string()),
+        ("mail.user", USER),
+        ("mail.password", PASSWORD),
+        ("mail.to", &format!("{UNKNOWN},ops@example.org")),
+    ] {
+        node.set(&format!("alerts.{name}"), value);
+    }
+    node.start_again();
+    let said = refused(&node, &["alert", "test"]);
+    assert!(
+        said.contains(&format!("refuses {UNKNOWN}")) && said.contains("no such user"),
+        "{said}"
+    );
+    assert_eq!(inbox.mails.lock().unwrap().len(), 1);
 }
