@@ -27,6 +27,12 @@ impl GatewayPath {
     pub fn is_online(&self, stats_interval_s: u32) -> bool {
         self.age_ms <= u64::from(stats_interval_s.max(10)) * 2 * 1_000
     }
+
+    /// Returns whether this counts for a registration. A gateway that fell silent before, perhaps
+    /// under another tenant, was never seen by it.
+    pub fn is_of(&self, gateway: &store::model::Gateway) -> bool {
+        self.last_seen_at >= gateway.created_at || self.is_online(gateway.stats_interval_s)
+    }
 }
 
 /// The node's local state, which is not replicated.

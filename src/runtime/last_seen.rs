@@ -120,19 +120,25 @@ impl LastSeen {
     /// Fills in missing last-seen times in a gateway API response, using the saved times. If the
     /// response already has a last-seen time for a gateway, that time is left unchanged.
     pub(crate) fn complete(&self, mut outcome: Outcome) -> Outcome {
-        let complete = |id: &str, seen: &mut Option<WallTime>, state: &mut GatewayState| {
+        let complete = |id: &str, created_at, seen: &mut Option<_>, state: &mut GatewayState| {
+            // An earlier time is that of a former registration.
             if seen.is_none()
-                && let Some(at) = self.known().get(id)
+                && let Some(at) = self.known().get(id).filter(|at| Some(**at) >= created_at)
             {
                 (*seen, *state) = (Some(*at), GatewayState::Offline);
             }
         };
         if let Outcome::Gateway(one) = &mut outcome {
-            complete(&one.gateway.gateway_id, &mut one.last_seen_at, &mut one.state);
+            complete(
+                &one.gateway.gateway_id,
+                one.created_at,
+                &mut one.last_seen_at,
+                &mut one.state,
+            );
         }
         if let Outcome::Gateways(list) = &mut outcome {
             for one in &mut list.result {
-                complete(&one.gateway_id, &mut one.last_seen_at, &mut one.state);
+                complete(&one.gateway_id, one.created_at, &mut one.last_seen_at, &mut one.state);
             }
         }
         outcome

@@ -130,6 +130,22 @@ fn a_dead_gateway_is_one_alert_and_a_dead_device_behind_it_comes_later() {
 }
 
 #[test]
+fn a_silent_gateway_that_is_registered_again_was_never_heard() {
+    let mut site = Site::new(0);
+    site.pass(10);
+    site.has_gateway = false;
+    site.pass(120);
+    assert_eq!(site.subjects(), ["Gateway bench is silent"]);
+    let value = site.view().state.gateways().next().unwrap().clone();
+    site.node.commit(Command::DeleteGateway(value.gateway_id));
+    site.pass(10);
+    assert_eq!(site.subjects().len(), 1, "the all-clear");
+    site.node.commit(Command::PutGateway(Box::new(Put { must_exist: None, value })));
+    site.pass(120);
+    assert_eq!(site.subjects(), [""; 0]);
+}
+
+#[test]
 fn many_silent_devices_are_one_alert_and_two_log_entries() {
     let mut site = Site::new(120);
     site.send(120);

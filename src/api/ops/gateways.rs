@@ -256,7 +256,8 @@ impl RequestContext<'_> {
         &self,
         one: &Gateway,
     ) -> (Option<WallTime>, GatewayState, Option<f64>) {
-        let Some(path) = self.view.node.gateway_path(one.gateway_id) else {
+        let path = self.view.node.gateway_path(one.gateway_id);
+        let Some(path) = path.filter(|path| path.is_of(one)) else {
             return (None, GatewayState::NeverSeen, None);
         };
         let online = path.is_online(one.stats_interval_s);

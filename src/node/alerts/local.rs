@@ -132,8 +132,10 @@ impl Node {
     pub fn alert_fleet(&mut self, now: Now) -> Fleet {
         let mut paths = BTreeMap::new();
         self.with_api(now, |_, view| {
-            let ids = view.state.gateways().map(|gateway| gateway.gateway_id);
-            paths = ids.filter_map(|id| Some((id, view.node.gateway_path(id)?))).collect();
+            for gateway in view.state.gateways() {
+                let (id, path) = (gateway.gateway_id, view.node.gateway_path(gateway.gateway_id));
+                paths.extend(path.filter(|path| path.is_of(gateway)).map(|path| (id, path)));
+            }
         });
         Fleet { view: self.alert_view(now), paths, heard_by: self.alerts.heard_by.clone() }
     }
