@@ -24,7 +24,9 @@ use super::metrics::HttpMetrics;
 use super::page::{self, Page};
 use super::response::{error_response, json_response, outcome_response, plain_error, with_type};
 use super::upload::{self, UnreadFile};
-use super::{backup, cookie, export_file, history_file, openapi, servers, stale, stream, websocket};
+use super::{
+    backup, cookie, export_file, history_file, openapi, servers, stale, stream, websocket,
+};
 use crate::node_handle::{CallResult, NodeHandle};
 
 /// Maximum size of a request body, in bytes.

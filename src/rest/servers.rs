@@ -114,7 +114,12 @@ mod tests {
 
     #[test]
     fn a_report_gives_figures_and_who_is_away_has_decayed() {
-        let disk = DiskUsage { path: "data".to_owned(), total_bytes: 4_096, used_bytes: 1_024 };
+        let disk = DiskUsage {
+            path: "data".to_owned(),
+            total_bytes: 4_096,
+            used_bytes: 1_024,
+            available_bytes: 3_072,
+        };
         let report = Some(MemberReport { disk: Some(disk), ..MemberReport::default() });
         let members = vec![
             MemberDetails { report, ..MemberDetails::default() },

@@ -37,7 +37,8 @@ pub(crate) fn disk(folder: &Path) -> Option<DiskUsage> {
     let stat = rustix::fs::statvfs(folder).ok()?;
     let total_bytes = stat.f_blocks.saturating_mul(stat.f_frsize);
     let used_bytes = total_bytes.saturating_sub(stat.f_bfree.saturating_mul(stat.f_frsize));
-    Some(DiskUsage { path: folder.display().to_string(), total_bytes, used_bytes })
+    let available_bytes = stat.f_bavail.saturating_mul(stat.f_frsize);
+    Some(DiskUsage { path: folder.display().to_string(), total_bytes, used_bytes, available_bytes })
 }
 
 #[cfg(test)]

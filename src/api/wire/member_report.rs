@@ -177,6 +177,8 @@ pub struct DiskUsage {
     pub total_bytes: u64,
     /// Space that is in use.
     pub used_bytes: u64,
+    /// Space that the node can still use. What the file system reserves is not in it.
+    pub available_bytes: u64,
 }
 
 /// The recent lines of a member's log, oldest first.

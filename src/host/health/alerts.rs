@@ -115,7 +115,8 @@ pub(crate) mod tests {
             let (total_bytes, available_bytes) = (100, 100 - used_bytes);
             report.memory =
                 Some(MemoryUsage { total_bytes, available_bytes, ..MemoryUsage::default() });
-            report.disk = Some(DiskUsage { path: String::new(), total_bytes, used_bytes });
+            report.disk =
+                Some(DiskUsage { path: String::new(), total_bytes, used_bytes, available_bytes });
             alerts(&all).remove(0)
         };
         assert!(with(80).is_empty());

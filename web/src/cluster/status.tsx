@@ -80,7 +80,7 @@ export function FreeDisk({ member }: { member: Member }) {
   return (
     <Free
       label={`Free disk space on ${member.name}`}
-      free={disk.totalBytes - disk.usedBytes}
+      free={disk.availableBytes}
       total={disk.totalBytes}
       isAlert={member.alerts.includes('disk_almost_full')}
     />
