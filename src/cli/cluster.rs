@@ -254,7 +254,7 @@ fn with_retries(mut request: impl FnMut() -> Result<Value, CliError>) -> Result<
 }
 
 /// Shows the progress of a node that is joining the cluster, and returns when the node has become a
-/// voting member of another cluster than `former`.
+/// member of another cluster than `former`: with a vote, unless its schema is in RAM.
 fn wait_for(client: &Client, joiner: &str, former: &Value) -> Result<Value, CliError> {
     let mut progress = JoinProgress { shown: String::new(), since: Instant::now() };
     let mut starts = false;
@@ -266,8 +266,9 @@ fn wait_for(client: &Client, joiner: &str, former: &Value) -> Result<Value, CliE
             Ok(info) => {
                 let all = info["members"].as_array().cloned().unwrap_or_default();
                 let found = all.iter().find(|one| one["name"] == json!(joiner));
-                let is_up =
-                    |one: &&Value| one["status"] == json!("up") && one["votes"] == json!(true);
+                let is_up = |one: &&Value| {
+                    one["status"] == "up" && (one["votes"] == true || one["schema"] == "ram")
+                };
                 if all.len() > 1 && found.filter(is_up).is_some() {
                     return Ok(info);
                 }

@@ -101,8 +101,7 @@ fn a_node_serves_without_a_disk_and_changes_to_disc_and_back() {
 
     let site = serve_through(&n2);
     assert_no_storage(&n2);
-    // On a busy machine the voter may be silent for a moment, and n2 then stands in for it.
-    assert!(uplinks(&n1, "accepted") > uplinks(&n2, "accepted"), "the voter owns the device");
+    assert_eq!(uplinks(&n2, "accepted"), 0, "the voter owns the device");
     assert_refused(&n2, &["db", "set-copy", "schema", "n1", "ram"], "last voter");
     assert_refused(&n1, &["cluster", "leave"], "last voter");
 
@@ -125,6 +124,10 @@ fn a_node_serves_without_a_disk_and_changes_to_disc_and_back() {
         (!n2.data().join("frames").exists()).then_some(())
     });
     assert_no_storage(&n2);
+
+    n2.ok(&["cluster", "leave"]);
+    n2.ok(&["cluster", "join", &n1.peers().to_string()]);
+    schemas_are(&n1, ["disc", "ram"]);
 
     assert_eq!(n2.ok(&["db", "set-copy", "schema", "n2", "disc"]).trim(), "{atomic,ok}");
     let voters = schemas_are(&n1, ["disc", "disc"]);
