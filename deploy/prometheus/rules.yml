@@ -67,7 +67,10 @@ groups:
         annotations:
           summary: "Gateways that no node hears: {{ $value }}."
       - alert: TernDropsData
-        expr: sum by (job, reason) (increase(tern_dropped_total[10m])) > 0
+        # A reason has no series before its first drop.
+        expr: |
+          sum by (job, reason) (tern_dropped_total unless tern_dropped_total offset 10m
+            or increase(tern_dropped_total[10m])) > 0
         labels:
           severity: warning
         annotations:
