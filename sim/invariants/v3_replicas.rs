@@ -193,6 +193,7 @@ pub(super) mod tests {
                 clock: 0,
                 tables: all.iter().map(own).collect(),
                 transfers: Vec::new(),
+                undeliverable: 0,
                 failed: [].into(),
                 is_level: true,
                 is_disk_full: false,

@@ -75,7 +75,8 @@ pub(super) fn run(command: DbCommand, client: &Client, out: &Printer) -> Result<
                 let text = format!("not done yet: {left}. It goes on by itself: `tern db info`");
                 return Err(CliError::Serve(text));
             }
-            out.done("{atomic,ok}", &response)
+            let begun = "the change has begun; `tern db info` shows how far it is";
+            out.done(if timeout.is_zero() { begun } else { "{atomic,ok}" }, &response)
         }
         DbCommand::SetFactor { factor } => {
             let path = format!("{TABLES}/replication");
@@ -168,7 +169,7 @@ fn copy_progress(info: &DbInfo, change: &CopyChange) -> Option<String> {
     let Some(first) = open.next() else {
         let table = change.tables.first()?;
         let is_done = matches!(copies(table)[..], [only] if only.kind == change.kind);
-        return (!is_done).then(|| format!("{table} on {}: not of this kind yet", change.member));
+        return (!is_done).then(|| format!("{table} on {}: waits for the member", change.member));
     };
     Some(match open.count() {
         0 => first,
@@ -181,7 +182,10 @@ pub(super) fn leave_progress(client: &Client) -> Option<String> {
     let info = info(client).ok()?;
     let own = member(&info, THIS_NODE).ok()?;
     let open = own.history.iter().flat_map(|one| &one.transfers).filter(|one| one.unconfirmed > 0);
-    let open: Vec<_> = open.map(|one| format!("{} for {}", one.unconfirmed, one.to)).collect();
+    let is_down = |id| info.members.iter().any(|one| one.node_id == id && !one.running);
+    let state = |id| if is_down(id) { " (down)" } else { "" };
+    let open = open.map(|one| format!("{} for {}{}", one.unconfirmed, one.to, state(one.node_id)));
+    let open: Vec<_> = open.collect();
     let text = format!("{} hands its history over; partitions: {}", own.name, open.join(", "));
     (!open.is_empty()).then_some(text)
 }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use clock::{Duration, Instant, Now};
+use clock::{Duration, Instant, Now, WallTime};
 
 use crate::counter::Cells;
 use crate::hints::Hints;
@@ -62,6 +62,13 @@ pub trait Rules: Send {
     /// Returns whether a row passes [`crate::Query::filter`]. It is asked before the members' rows
     /// are compared, so an older row of a key is found if only that one passes.
     fn matches(&self, table: TableId, filter: &[u8], row: &Row) -> bool;
+
+    /// Returns the tables from which the caller computes the rows of `table`, each with a second.
+    /// While the same partition there has [`EventualStore::changes`] before that second, this
+    /// member's part of a read does not count as whole.
+    fn sources(&self, _table: TableId, _now: WallTime) -> Vec<(TableId, u32)> {
+        Vec::new()
+    }
 }
 
 /// The rules under which nothing is erased, and every row passes every filter.
@@ -118,6 +125,8 @@ pub struct EventualStore {
     pub(crate) stats: Stats,
     pub(crate) effects: VecDeque<Effect>,
     pub(crate) is_stopped: bool,
+    /// See [`Self::set_behind`].
+    pub(crate) is_behind: bool,
     /// When a commit is tried again, while the disk is full.
     pub(crate) full_until: Option<Instant>,
     /// What the open [`Effect::Sync`] covers.
@@ -159,6 +168,7 @@ impl EventualStore {
             stats: Stats::default(),
             effects: VecDeque::new(),
             is_stopped: false,
+            is_behind: false,
             full_until: None,
             syncing: None,
             flush_at: None,
@@ -345,6 +355,12 @@ impl EventualStore {
             self.flush(now);
             self.settle(now);
         }
+    }
+
+    /// Says whether the caller has yet to put rows of the past. An answer is incomplete if that is
+    /// so on all holders that take part in it.
+    pub const fn set_behind(&mut self, is_behind: bool) {
+        self.is_behind = is_behind;
     }
 
     /// Returns whether every row that was taken is committed. It is durable after the next sync.

@@ -125,6 +125,9 @@ pub(crate) struct Part {
     /// The members of its layout.
     #[n(3)]
     pub(crate) members: Vec<MemberId>,
+    /// The partitions of the query that it holds, and for which its caller has yet to put rows.
+    #[n(4)]
+    pub(crate) behind: Vec<u8>,
 }
 
 #[derive(Debug, Encode, Decode)]

@@ -63,7 +63,7 @@ pub struct Answer {
     /// was confirmed before the read began.
     pub missing: BTreeSet<MemberId>,
     /// Whether old rows may be lacking, too: no member that answered has a whole copy of a
-    /// partition.
+    /// partition, or the callers of those that have are behind.
     pub is_incomplete: bool,
     /// Why the table has too few copies, if it has.
     pub shortage: Option<Shortage>,
@@ -194,7 +194,7 @@ impl EventualStore {
         if self.reads.len() >= CALLS_MAX {
             return Err(ReadError::Busy);
         }
-        let own = self.part(&query);
+        let own = self.part(now, &query);
         let parts =
             BTreeMap::from([(self.member, self.checked(now, own).ok_or(ReadError::Stopped)?)]);
         let missing: BTreeSet<_> = self.peers.keys().copied().collect();
@@ -260,7 +260,7 @@ impl EventualStore {
         query.subject.map_or_else(|| spec.shards().collect(), |subject| vec![spec.shard(subject)])
     }
 
-    fn part(&self, query: &Query) -> Result<Part, StorageError> {
+    fn part(&self, now: Now, query: &Query) -> Result<Part, StorageError> {
         let shards = self.shards_of(query);
         let start = query.skip_to_subject(query.span);
         let mut rests: Vec<_> = shards.iter().map(|shard| (*shard, start)).collect();
@@ -290,7 +290,22 @@ impl EventualStore {
             rest: found.rest,
             filled: filled.map(|shard| shard.partition).collect(),
             members: self.layout().members.keys().copied().collect(),
+            behind: self.behind(now, query.table, &shards),
         })
+    }
+
+    fn behind(&self, now: Now, table: TableId, shards: &[Shard]) -> Vec<u8> {
+        // The rows of a table without an age are not from the past.
+        let is_behind = self.is_behind && self.local.tables[&table].spec.age_max.is_some();
+        let sources = self.rules.sources(table, now.wall);
+        let lacks_sums = |partition: u8| {
+            sources.iter().any(|&(table, before)| {
+                self.holds(table, partition)
+                    && self.changes(table, partition).next().is_some_and(|one| one.time < before)
+            })
+        };
+        let held = shards.iter().filter(|shard| self.is_holder(**shard));
+        held.map(|shard| shard.partition).filter(|one| is_behind || lacks_sums(*one)).collect()
     }
 
     fn passes(&self, query: &Query, row: &Row) -> bool {
@@ -308,7 +323,7 @@ impl EventualStore {
         query: &Query,
     ) -> Result<(), MessageError> {
         self.check(query).map_err(|_| MessageError::Invalid)?;
-        let part = self.part(query);
+        let part = self.part(now, query);
         if let Some(part) = self.checked(now, part) {
             self.send(from, Body::Part(request, part));
         }
@@ -359,7 +374,14 @@ impl EventualStore {
         }
         let is_whole =
             |shard: &Shard| parts.values().any(|one| one.filled.contains(&shard.partition));
-        let is_incomplete = !missing.is_empty() && !self.shards_of(&query).iter().all(is_whole);
+        let is_behind = |shard: &Shard| {
+            let lacks = |one: &Part| one.behind.contains(&shard.partition);
+            let has = |one: &Part| one.filled.contains(&shard.partition) && !lacks(one);
+            parts.values().any(lacks) && !parts.values().any(has)
+        };
+        let shards = self.shards_of(&query);
+        let is_incomplete =
+            !missing.is_empty() && !shards.iter().all(is_whole) || shards.iter().any(is_behind);
         let mut rows: Vec<_> = found.rows.into_values().filter(|row| row.value.is_some()).collect();
         if query.newest_first {
             rows.reverse();

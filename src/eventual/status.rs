@@ -96,9 +96,13 @@ pub struct Status {
     pub tables: Vec<TableStatus>,
     /// What waits for other members. A member can leave without loss when this is empty.
     pub transfers: Vec<Transfer>,
+    /// Of how many partitions it has rows that no holder has confirmed, while all their holders
+    /// are out of reach.
+    pub undeliverable: usize,
     /// The members out of reach.
     pub failed: BTreeSet<MemberId>,
-    /// Whether it has all that the members in reach had at their last summaries.
+    /// Whether it has all that the members in reach had at their last summaries, and its caller is
+    /// not behind.
     pub is_level: bool,
     /// Whether the last flush found the disk full.
     pub is_disk_full: bool,
@@ -140,14 +144,19 @@ impl EventualStore {
                 summary.shards.iter().all(|(shard, root)| has(shard, root.version))
             })
         };
+        let failed: BTreeSet<_> =
+            self.peers.keys().filter(|id| !self.links.contains(id)).copied().collect();
+        // In the first round, a member that seems to be out of reach may just be connecting.
+        let has_waited = failed.is_empty() || self.stats.rounds > 1;
         Status {
             epoch: self.layout().epoch,
             factor: self.layout().factor,
             clock: self.clock(),
             tables: self.local.tables.values().map(|table| self.table_status(table)).collect(),
             transfers: self.transfers(),
-            failed: self.peers.keys().filter(|id| !self.links.contains(id)).copied().collect(),
-            is_level: self.links.iter().all(has_all_of),
+            undeliverable: self.undeliverable(&failed),
+            failed,
+            is_level: has_waited && !self.is_behind && self.links.iter().all(has_all_of),
             is_disk_full: self.full_until.is_some(),
             unswept: self.local.unswept().count(),
             hint_bytes: self.hints.bytes,
@@ -169,6 +178,18 @@ impl EventualStore {
             unfilled: held().filter(|shard| !self.local.is_filled(*shard)).count(),
             shortage: self.shortage(state.spec.id),
         }
+    }
+
+    fn undeliverable(&self, failed: &BTreeSet<MemberId>) -> usize {
+        let waits = |shard: Shard| {
+            let (holders, state) = (&self.holders[&shard], self.local.shard(shard));
+            let is_pending = self.local.has_pending(shard);
+            let lacks = |id| is_pending || self.confirmed_by(id, shard) < Some(state.version);
+            (is_pending || state.root.rows > 0)
+                && !holders.is_empty()
+                && holders.iter().all(|holder| failed.contains(holder) && lacks(*holder))
+        };
+        self.holders.keys().filter(|shard| waits(**shard)).count()
     }
 
     fn transfers(&self) -> Vec<Transfer> {

@@ -229,7 +229,10 @@ impl Frame {
         let mut counts = Counts::from_iter([(field, 1)]);
         if let Some(reception) = reception.filter(|_| field == field::UPLINKS) {
             field::RSSI_DBM.add(&mut counts, reception.rssi_dbm);
-            field::SNR_DDB.add(&mut counts, reception.snr_ddb);
+            // FSK has no SNR, and its events say 0.
+            let is_fsk =
+                matches!(self.channel.map(|it| it.modulation), Some(Modulation::Fsk { .. }));
+            field::SNR_DDB.add(&mut counts, reception.snr_ddb.filter(|_| !is_fsk));
             if let Some(dr) = self.dr {
                 field::UPLINKS_BY_DR.add(&mut counts, dr.into());
             }

@@ -142,4 +142,8 @@ impl<R: Registry> Rules for HistoryRules<R> {
                 Some(Entry::Frame(frame)) if filter.matches(owner, &frame)
             )
     }
+
+    fn sources(&self, table: TableId, now: clock::WallTime) -> Vec<(TableId, u32)> {
+        crate::roll_ups::sources_of(table, now)
+    }
 }

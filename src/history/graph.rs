@@ -20,8 +20,9 @@ use crate::roll_ups::Sum;
 pub const POINTS_MAX: usize = 1_500;
 /// Maximum number of reads for one graph.
 const READS_MAX: usize = 64;
-/// A period that has ended less than so many seconds ago may not have been summed yet.
-const UNSUMMED_SECS: u32 = 1_800;
+/// A period that has ended less than so many seconds ago may not have been summed yet. One hour of
+/// that is for a reader whose clock is ahead.
+const UNSUMMED_SECS: u32 = 5_400;
 
 /// Why a graph is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

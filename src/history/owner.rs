@@ -17,7 +17,7 @@ pub enum Owner {
     Gateway(GatewayEui, u32),
     /// A gateway that is not registered.
     UnknownGateway(GatewayEui),
-    /// A node, by its raft id.
+    /// A node. Its sums go by [`Self::node`], and acknowledgements of its alerts by its raft id.
     Node(u64),
     /// The traffic of a tenant.
     Tenant([u8; 16]),
@@ -26,6 +26,13 @@ pub enum Owner {
 }
 
 impl Owner {
+    /// Returns the owner of a node's sums. The name outlasts the raft id, which a node without a
+    /// disk changes at each start. The hash is FNV-1a, and part of the format.
+    pub fn node(name: &str) -> Self {
+        let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+        Self::Node(name.bytes().fold(0xcbf2_9ce4_8422_2325, step))
+    }
+
     /// Returns the subject of its rows.
     pub fn subject(self) -> Subject {
         let of = |eui, serial: u32, kind| {

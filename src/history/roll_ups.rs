@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use clock::{Duration, Instant, Now};
+use clock::{Duration, Instant, Now, WallTime};
 use eventual::{Change, Counts, EventualStore, Key, Row, Span, Subject, Table, TableId};
 
 use crate::owner::Owner;
@@ -14,8 +14,13 @@ use crate::resolution::{Resolution, seconds};
 use crate::tables::{FAMILIES, FRAMES};
 use crate::{codec, field};
 
-/// Time between two looks at all partitions.
-const PASS_EVERY: Duration = Duration::from_secs(300);
+/// Time between two looks at all partitions, while there is nothing to sum.
+const PASS_EVERY: Duration = Duration::from_secs(10);
+/// After a pass that has summed something, the next one sums its results. It waits ten times as
+/// long as that pass took, within these bounds, so that a trickle of late rows costs little.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+/// A period that has ended so many seconds ago should have its sum.
+const OVERDUE_SECS: u32 = 1_800;
 /// A period is summed this many seconds after its end, when most rows have arrived.
 const GRACE_SECS: u32 = 60;
 /// How many pages one step reads.
@@ -78,6 +83,18 @@ pub struct RollUps {
     waiting: VecDeque<(Source, u32)>,
     job: Option<Job>,
     step_at: Instant,
+    /// When the current pass has found its first job.
+    working_since: Option<Instant>,
+}
+
+/// Implements [`eventual::Rules::sources`].
+pub(crate) fn sources_of(table: TableId, now: WallTime) -> Vec<(TableId, u32)> {
+    let Some(family) = FAMILIES.into_iter().find(|one| one.tables().contains(&table)) else {
+        return Vec::new();
+    };
+    let due = seconds(now).saturating_sub(OVERDUE_SECS);
+    let finer = family.tables().into_iter().take_while(|one| *one != table);
+    finer.zip(&Resolution::ALL[1..]).map(|(source, by)| (source, by.start(due))).collect()
 }
 
 impl RollUps {
@@ -94,7 +111,7 @@ impl RollUps {
                 sources.extend((0..partitions).map(source));
             }
         }
-        Self { sources, waiting: VecDeque::new(), job: None, step_at: now }
+        Self { sources, waiting: VecDeque::new(), job: None, step_at: now, working_since: None }
     }
 
     /// Returns when [`Self::handle_timeout`] is due.
@@ -112,12 +129,18 @@ impl RollUps {
         }
         let mut budget = Budget { pages: STEP_PAGES, sums: STEP_SUMS };
         while let Some(mut job) = self.job.take().or_else(|| self.next_job(store, now)) {
+            self.working_since.get_or_insert(now.instant);
             if job.run(store, now, &mut budget).is_none() {
-                self.job = Some(job);
-                break;
+                (self.job, self.step_at) = (Some(job), now.instant + STEP_PAUSE);
+                return;
             }
         }
-        self.step_at = now.instant + if self.job.is_some() { STEP_PAUSE } else { PASS_EVERY };
+        let worked = self.working_since.take().map(|since| now.instant.since(since));
+        if worked.is_some() {
+            store.flush_now(now);
+        }
+        let pause = worked.map_or(PASS_EVERY, |time| (10 * time).clamp(PAUSE.0, PAUSE.1));
+        self.step_at = now.instant + pause;
     }
 
     fn next_job(&mut self, store: &EventualStore, now: Now) -> Option<Job> {

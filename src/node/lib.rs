@@ -17,10 +17,10 @@ mod records;
 mod serving;
 mod views;
 
+pub use self::history::{HistoryConfig, HistoryInput};
 pub use config::{BootstrapConfig, Config};
 pub use effect::{AppliedEvents, Effect};
 pub use frames::no_quorum::{BUFFERED, buffered_name, buffered_uplink};
-pub use self::history::{HistoryConfig, HistoryInput};
 pub use input::{Input, Token};
 pub use machine::Node;
 pub use membership::rules::{HealMode, MemberSettings};

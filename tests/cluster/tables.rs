@@ -6,7 +6,7 @@ use std::fs;
 use serde_json::{Value, json};
 use tests::{Tern, eventually};
 
-use super::{COOKIE, SOON, members_are, name, place, prepared, refused, reproduce};
+use super::{COOKIE, SOON, cluster_of, members_are, name, place, prepared, refused, reproduce};
 
 /// Enough gateways for notes in most partitions.
 const GATEWAYS: u16 = 12;
@@ -153,6 +153,21 @@ fn the_guide_of_eliasdb() {
     n1.kill();
     members_are(&n2, &[2, 3]);
     assert!(has_all_notes(&n3, "once"));
+}
+
+#[test]
+fn a_member_does_not_leave_with_notes_whose_other_holder_is_down() {
+    reproduce("tables::a_member_does_not_leave_with_notes_whose_other_holder_is_down");
+    let [n1, mut n2, n3, n4] = cluster_of();
+    add_notes(&n1, "old");
+    ["n1", "n3"].into_iter().for_each(|member| set_copy(&n1, "notes", member, "none"));
+    n2.kill();
+    write_all(&n4, "new");
+    let said = refused(&n4, &["cluster", "leave", "--timeout", "3s"]);
+    assert!(said.contains(&format!("for {} (down)", name(2))), "{said}");
+    n2.start_again();
+    members_are(&n3, &[1, 2, 3]);
+    assert!(has_all_notes(&n1, "new"));
 }
 
 #[test]

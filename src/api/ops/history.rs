@@ -139,7 +139,8 @@ impl Endpoint for GetNodeGraph {
     fn handle(cx: &mut RequestContext<'_>, Self(member, query): Self) -> Handled<Self> {
         let id =
             if member.is_empty() { cx.view.node.info().node_id } else { raft_id(cx, &member)? };
-        cx.history(cx.graph(Owner::Node(id), query, Into::into)?)
+        let owner = Owner::node(&cx.view.state.member_name(store::NodeId(id)));
+        cx.history(cx.graph(owner, query, Into::into)?)
     }
 }
 

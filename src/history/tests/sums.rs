@@ -106,6 +106,52 @@ fn a_late_frame_corrects_its_hour_day_and_month_and_sums_outlive_their_frames() 
 }
 
 #[test]
+fn graphs_say_that_they_lack_old_frames_until_those_are_summed() {
+    let start = time("2027-02-27T12:00:00Z");
+    let mut members = Members::new(3, 2, later(start, 3 * 86_400));
+    members.apply(uplink(1, 1, start));
+    let months = |members: &mut Members| {
+        let series = members.graph(1, device(1), Resolution::Month, start);
+        (uplinks(&series), series.is_incomplete)
+    };
+    (1..=3).for_each(|id| members.store(id).set_behind(true));
+    assert_eq!(months(&mut members), (vec![0, 0], true));
+    members.run(6);
+    (1..=3).for_each(|id| members.store(id).set_behind(false));
+    assert_eq!(months(&mut members), (vec![0, 0], true));
+    members.run(10);
+    assert_eq!(months(&mut members), (vec![1, 0], false));
+    members.store(1).set_behind(true);
+    assert_eq!(months(&mut members), (vec![1, 0], false), "the other holder has them");
+    assert!(!members.store(1).status().is_level);
+}
+
+#[test]
+fn a_reader_whose_clock_is_an_hour_ahead_sees_the_running_hour() {
+    let start = time("2027-03-01T10:55:00Z");
+    let mut members = Members::new(1, 1, start);
+    members.apply(uplink(1, 1, start));
+    let ahead = later(start, 3_600);
+    let mut graph = Graph::new(ahead, device(1), Resolution::Day, (start, ahead)).unwrap();
+    while let Some(query) = graph.query() {
+        graph.take(members.read(1, query));
+    }
+    assert_eq!(uplinks(&graph.finish()), [1]);
+}
+
+#[test]
+fn fsk_does_not_count_in_the_mean_snr() {
+    let start = time("2027-03-01T10:00:00Z");
+    let mut members = Members::new(1, 1, start);
+    let mut event = uplink(1, 1, start);
+    let fsk = lorawan::Modulation::Fsk { bitrate_bps: 50_000, deviation_hz: 25_000 };
+    frame_of(&mut event.record).channel.as_mut().unwrap().modulation = fsk;
+    members.apply(event);
+    let sums = total(&members.graph(1, device(1), Resolution::Hour, start));
+    assert_eq!((sums.get(field::UPLINKS), field::SNR_DDB.of(&sums)), (1, None));
+}
+
+#[test]
 fn what_each_node_sees_of_a_gateway_is_added_to_what_the_log_says() {
     let start = time("2027-03-01T10:00:00Z");
     let mut members = Members::new(3, 2, start);

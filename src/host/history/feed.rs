@@ -3,7 +3,7 @@
 
 use clock::{Instant, WallTime};
 use eventual::Layout;
-use history::Logged;
+use history::{Logged, Owner};
 use node::HistoryInput;
 use store::{HistoryRegistry, NodeId, State};
 
@@ -98,6 +98,7 @@ impl Feed {
         let Some(cluster) = state.cluster().filter(|_| is_ready) else { return };
         let basis = Basis {
             cluster: (cluster.id, cluster.parent.as_ref().map(|parent| parent.id)),
+            node: Owner::node(&state.member_name(self.own.0)),
             layout: self.layout.clone(),
             registry: self.registry.clone(),
             next_event: self.position.live_from,

@@ -2,7 +2,7 @@
 //!
 //! The leader asks the member how many of its partitions no holder has confirmed. It removes the
 //! member when there are none, when the member does not answer, or when their number has not fallen
-//! for [`STALLED_AFTER`].
+//! for [`STALLED_AFTER`]. Rows whose holders are all down keep the member for as long as it runs.
 
 use clock::{Duration, Instant};
 use eventual::Status;
@@ -25,15 +25,19 @@ const LOG_EVERY: Duration = Duration::from_secs(5);
 pub(crate) async fn answer(history: &HistoryHandle, epoch: u64) -> Response {
     match history.inspect(|store, _| store.status()).await {
         Ok(status) if status.epoch < epoch => Response::No(Rejection::NotReady),
+        Ok(status) if status.undeliverable > 0 => {
+            let count = status.undeliverable;
+            Response::No(Rejection::Refused(format!("all holders of {count} partitions are down")))
+        }
         Ok(status) => Response::Index(outstanding(&status) as u64),
         Err(error) => Response::No(Rejection::Because(error.to_string())),
     }
 }
 
-/// A holder that is down is not waited for, if another one can take the rows.
+/// A holder that is down is not waited for: it fetches the rows from one that runs.
 fn outstanding(status: &Status) -> usize {
-    let is_awaited = |to| status.factor <= 1 || !status.failed.contains(&to);
-    status.transfers.iter().filter(|one| is_awaited(one.to)).map(|one| one.unconfirmed).sum()
+    let awaited = status.transfers.iter().filter(|one| !status.failed.contains(&one.to));
+    awaited.map(|one| one.unconfirmed).sum()
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +91,18 @@ impl HandOver {
                 true
             }
             Some(Response::Index(_)) => false,
+            Some(Response::No(Rejection::Refused(why))) => {
+                wait.least = (Some(u64::MAX), now);
+                if now.since(wait.logged_at) >= LOG_EVERY {
+                    wait.logged_at = now;
+                    tracing::warn!(
+                        member,
+                        why,
+                        "a member cannot leave with its rows of the history"
+                    );
+                }
+                return true;
+            }
             Some(Response::No(Rejection::NotReady)) => {
                 now.since(since) >= least.map_or(UNAWARE_MAX, |_| STALLED_AFTER)
             }
@@ -133,5 +149,8 @@ mod tests {
         assert_eq!(walk(&[(0, None)]), [false]);
         let unaware = || Some(Response::No(Rejection::NotReady));
         assert_eq!(walk(&[(0, unaware()), (5, unaware())]), [true, false]);
+        let down = || Some(Response::No(Rejection::Refused(String::new())));
+        let waits = [(0, down()), (900, down()), (901, None), (902, left(9)), (903, left(0))];
+        assert_eq!(walk(&waits), [true, true, true, true, false]);
     }
 }

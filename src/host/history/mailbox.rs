@@ -93,6 +93,8 @@ pub(crate) enum Call {
 pub(crate) struct Basis {
     /// The cluster, and the one from which it was restored or recovered.
     pub(crate) cluster: (Id, Option<Id>),
+    /// Whose sums this node's samples are.
+    pub(crate) node: Owner,
     pub(crate) layout: Layout,
     pub(crate) registry: HistoryRegistry,
     /// The end of the event log when the node last took its state from a snapshot.

@@ -1,6 +1,6 @@
 //! One open store: passes inputs and calls to it, and performs its effects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
@@ -8,11 +8,12 @@ use eventual::{
     Answer, CallId, Effect, EventualStore, Key, Receipt, Row, Span, Table, TableId, WriteError,
 };
 use history::{HistoryRules, RollUps, tables};
+use store::HistoryRegistry;
 
 use crate::env::world::HistoryStep;
 use crate::history::catch_up::CatchUp;
 use crate::history::environment::Environment;
-use crate::history::mailbox::{Basis, Call, Gone, Observation};
+use crate::history::mailbox::{Basis, Call, Gone, LiveEvent, LogPosition, Observation};
 use crate::history::reply::Reply;
 
 /// After a new layout with a member that holds nothing, members compare their rows so often, and
@@ -71,6 +72,24 @@ impl Member {
         }
         self.store.handle_layout(now, layout);
         is_new
+    }
+
+    /// Lets the catch-up take a step, and tells the store whether it is behind.
+    pub(crate) fn record_events(
+        &mut self,
+        now: Now,
+        waiting: &mut VecDeque<LiveEvent>,
+        log: (&LogPosition, &HistoryRegistry),
+        environment: &dyn Environment,
+    ) {
+        let was_behind = self.catch_up.step_at.is_some();
+        self.catch_up.advance((&mut self.store, now), waiting, log, environment);
+        let is_behind = self.catch_up.step_at.is_some();
+        self.store.set_behind(is_behind);
+        if was_behind && !is_behind {
+            // Only rows in the file count as changes that wait for their sums.
+            self.store.flush_now(now);
+        }
     }
 
     pub(crate) fn handle_links(&mut self, now: Now, links: BTreeSet<u64>) {
@@ -209,22 +228,13 @@ impl Member {
                 }
                 Effect::Read(call, result) => {
                     if let Some(to) = self.reads.remove(&call) {
-                        to.send(result.map(|answer| self.judged(answer)));
+                        to.send(result);
                     }
                 }
                 Effect::Damaged(eventual::StorageError::Damaged(why)) => self.damage = Some(why),
                 Effect::Damaged(error) => self.damage = Some(error.to_string()),
             }
         }
-    }
-
-    /// Marks an answer that may lack events which only this member would have recorded.
-    fn judged(&self, mut answer: Answer) -> Answer {
-        let layout = self.store.layout();
-        let holders = layout.members.values().filter(|member| !member.is_drained).count();
-        let is_only_copy = layout.factor <= 1 || holders <= 1 || answer.may_be_outdated();
-        answer.is_incomplete |= self.catch_up.step_at.is_some() && is_only_copy;
-        answer
     }
 
     /// Answers the calls that have waited for the sync. No sync may be open.

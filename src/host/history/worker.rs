@@ -11,7 +11,7 @@ use std::sync::Arc;
 use clock::{Duration, Instant, Now};
 use eventual::{Counts, Row, TableId};
 use futures_util::future::select;
-use history::{Owner, field};
+use history::field;
 
 use crate::env::world::HistoryStep;
 use crate::history::environment::Environment;
@@ -159,8 +159,8 @@ impl Worker {
             member.store.resume_clock(self.position.applied << STAMPS_PER_ENTRY_BITS);
         }
         member.sweep(now, core::mem::take(&mut self.gone));
-        let (store, log) = ((&mut member.store, now), &*self.environment);
-        member.catch_up.advance(store, &mut self.events, (&self.position, &basis.registry), log);
+        let log = (&self.position, &basis.registry);
+        member.record_events(now, &mut self.events, log, &*self.environment);
     }
 
     /// Returns whether the store is open now.
@@ -197,7 +197,7 @@ impl Worker {
         field::LOAD_PERMILLE.add(&mut counts, Some(10 * load_percent));
         field::MEMORY_KIB.add(&mut counts, shifted(memory_bytes, 10));
         field::DISK_FREE_MIB.add(&mut counts, shifted(free_bytes, 20));
-        Some(Observation::Counts(Owner::Node(self.raft_id), now.wall, counts))
+        Some(Observation::Counts(self.basis.as_ref()?.node, now.wall, counts))
     }
 
     /// Passes on the rest of the mail. Without a store it is dropped, and calls fail.

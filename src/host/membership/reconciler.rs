@@ -132,10 +132,7 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
         let Some(members) = context.with_state(members_of).await else { return };
         let ranking = context.consensus.ranking();
         let view = View { ranking, ..view_of(status.id, members, &composition, &peers) };
-        let step = reconciler::next_step(&view);
-        if is_held_back(&mut hand_over, step, &peers, &context).await {
-            continue;
-        }
+        let step = step_after_hand_over(view, &mut hand_over, &peers, &context).await;
         if let Some(step) = step {
             // A failed membership change is retried, but only the first attempt prints a log
             // message.
@@ -148,25 +145,35 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
     }
 }
 
-/// Returns whether the step would cut off a member that leaves, before it has passed on its rows of
-/// the history.
-async fn is_held_back<W: World>(
+/// Returns the next step, unless it would cut off a member that has yet to pass on its rows of the
+/// history. That can take until a holder returns, so other changes go on meanwhile.
+async fn step_after_hand_over<W: World>(
+    mut view: View,
     hand_over: &mut HandOver,
-    step: Option<Step>,
     peers: &Peers<W>,
     context: &MemberContext<W>,
-) -> bool {
-    let Some(Step::RemoveVoter(id) | Step::RemoveLearner(id) | Step::Revoke(id)) =
-        step.filter(|_| context.history.is_on())
-    else {
-        return false;
-    };
+) -> Option<Step> {
+    let step = reconciler::next_step(&view)?;
+    let Some(id) = removed_by(step).filter(|_| context.history.is_on()) else { return Some(step) };
     let epoch = context.with_state(move |state| {
         let leaves = state.member(NodeId(id))?.status == MemberStatus::Leaving;
         leaves.then(|| state.history_epoch())
     });
-    let Some(epoch) = epoch.await.flatten() else { return false };
-    hand_over.holds_back(peers, (id, epoch)).await
+    let Some(epoch) = epoch.await.flatten() else { return Some(step) };
+    if !hand_over.holds_back(peers, (id, epoch)).await {
+        return Some(step);
+    }
+    let staying = view.members.get_mut(&id)?;
+    (staying.status, staying.may_vote) = (Status::Healing, view.voters.contains(&id));
+    let other = reconciler::next_step(&view)?;
+    removed_by(other).is_none_or(|id| !view.reachable.contains(&id)).then_some(other)
+}
+
+fn removed_by(step: Step) -> Option<u64> {
+    let (Step::RemoveVoter(id) | Step::RemoveLearner(id) | Step::Revoke(id)) = step else {
+        return None;
+    };
+    Some(id)
 }
 
 fn members_of(state: &State) -> BTreeMap<u64, reconciler::Member> {

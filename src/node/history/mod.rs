@@ -215,7 +215,8 @@ impl Node {
         let Some((_, since)) = self.history.report else { return };
         self.records.flush(now);
         self.report_records(now);
-        let counts = self.history.counters.take(now.instant, Owner::Node(self.node.0));
+        let own = Owner::node(&self.state.member_name(self.node));
+        let counts = self.history.counters.take(now.instant, own);
         if !counts.is_empty() {
             self.report(HistoryInput::Counts(since, counts));
         }

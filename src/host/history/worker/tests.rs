@@ -21,6 +21,8 @@ use crate::storage::StorageError;
 use crate::storage::faulty_disk::{Fault, TornDisk};
 
 const BEGIN: WallTime = WallTime::from_unix_secs(1_800_000_000);
+const CLUSTER: (Id, Option<Id>) = (Id([9; 16]), None);
+const NODE: history::Owner = history::Owner::Node(1);
 const NOTE: Key = Key { time: 0, subject: Subject(1, 0), detail: 0 };
 
 #[derive(Default)]
@@ -117,8 +119,8 @@ impl Bench {
         let worker = Worker::new(environment, Some(medium), member, Arc::clone(&mailbox));
         let members = [(1, eventual::Member::default())].into();
         let (layout, registry) = (Layout { epoch: 1, factor: 2, members }, Default::default());
-        let cluster = (Id([9; 16]), None);
-        mailbox.set_basis(Basis { cluster, layout, registry, next_event: live_from }, true);
+        let basis = Basis { cluster: CLUSTER, node: NODE, layout, registry, next_event: live_from };
+        mailbox.set_basis(basis, true);
         let handle = HistoryHandle(Some(Arc::clone(&mailbox)));
         let bench = Self { node, mailbox, handle, worker };
         bench.apply(live_from, live_from..live_from);
@@ -176,8 +178,9 @@ fn a_member_takes_notes_only_once_it_is_in_the_layout() {
     let mut write_among = |epoch, ids: &[u64]| {
         let member = |id: &u64| (*id, eventual::Member { since: epoch, ..Default::default() });
         let layout = Layout { epoch, factor: 2, members: ids.iter().map(member).collect() };
-        let (cluster, registry) = ((Id([9; 16]), None), HistoryRegistry::default());
-        bench.mailbox.set_basis(Basis { cluster, layout, registry, next_event: 1 }, false);
+        let registry = HistoryRegistry::default();
+        let basis = Basis { cluster: CLUSTER, node: NODE, layout, registry, next_event: 1 };
+        bench.mailbox.set_basis(basis, false);
         bench.run(1);
         bench.write_note()
     };

@@ -144,7 +144,10 @@ fn history_copy(state: &State, layout: &Layout, table: &Table, member: &DbMember
 
 fn progress(kind: CopyType, part: &HistoryTable) -> String {
     if let Some(moved) = part.moved_bytes {
-        format!("{moved} of {} bytes are moved", part.bytes)
+        match part.bytes {
+            0 => "the table is being set up".to_owned(),
+            bytes => format!("{moved} of {bytes} bytes are moved"),
+        }
     } else if part.unfilled > 0 {
         format!("partitions to fetch: {} of {}", part.unfilled, part.held)
     } else if kind == CopyType::None && part.unconfirmed > 0 {

@@ -301,7 +301,8 @@ pub(crate) enum Request {
     #[n(17)]
     Member(#[n(0)] MemberCall),
     /// Asks a member that leaves how many transfers of its history are outstanding. The response
-    /// is a [`Response::Index`] with their number.
+    /// is a [`Response::Index`] with their number, or [`Rejection::Refused`] while some rows have
+    /// no holder that runs.
     #[n(18)]
     HistoryLeft {
         /// The epoch of the layout that the member must have.

@@ -12,8 +12,8 @@ use crate::peer::Peers;
 use crate::peer::message::merge::{Fingerprint, FingerprintPage, MergeRequest};
 use crate::peer::message::{Rejection, Response};
 use crate::peer::rpc::MemberContext;
-use crate::storage::{StorageError, read_records};
 use crate::storage::backfill;
+use crate::storage::{StorageError, read_records};
 
 /// Maximum number of fingerprints in one response.
 const PAGE_EVENTS: usize = 1_000;
