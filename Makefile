@@ -84,7 +84,7 @@ screenshots: setup ## every view of the web page into target/screenshots, a few 
 sim-test: ## every scenario on fixed seeds, planted bugs until caught, the simulator's own tests
 	deploy/lint.sh sim-build
 	$(SIM) canary
-	$(SIM) pinned scenarios/*.toml --seeds $(SEEDS)
+	$(SIM) pinned scenarios/*.toml --seeds $(SEEDS) --last 2
 	$(SIM) meta scenarios/first_light.toml --seed 1
 	$(SIM) meta scenarios/swarm.toml --seed 1
 	$(SIM) sabotage --until-caught

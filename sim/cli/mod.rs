@@ -103,6 +103,9 @@ enum Verb {
         /// includes FIRST and excludes END.
         #[arg(long, value_name = "FIRST..END", value_parser = parse_seeds)]
         seeds: Option<Range<u64>>,
+        /// Of a scenario with several nodes, only the last N of its own seeds.
+        #[arg(long, value_name = "N")]
+        last: Option<usize>,
     },
     /// Print a combined summary table for all result files in a folder.
     Table {
@@ -157,6 +160,9 @@ struct Run {
     /// `cargo sim sabotage` lists the available bugs.
     #[arg(long, value_name = "NAME", value_parser = parse_bug)]
     bug: Option<Bug>,
+    /// With --bug: end the run as soon as the checkers that must catch the bug have done so.
+    #[arg(long, requires = "bug", conflicts_with = "seeds")]
+    until_caught: bool,
 }
 
 /// The error returned when a string is not a valid range of seeds.
@@ -238,7 +244,7 @@ fn dispatch(cli: Cli) -> ExitStatus {
             }
             ExitStatus::Fine
         }
-        Some(Verb::Pinned { scenarios, seeds }) => pool::run(&scenarios, seeds),
+        Some(Verb::Pinned { scenarios, seeds, last }) => pool::run(&scenarios, seeds, last),
         Some(Verb::Table { folder, each }) => tally::table(&folder, each),
         None => simulate(cli.run),
     }
@@ -257,7 +263,10 @@ fn simulate(run: Run) -> ExitStatus {
             return ExitStatus::Unusable;
         }
         let options = batch::Options {
-            extras: RunOptions { bug: run.bug.map(|bug| bug.name().to_owned()), log: false },
+            extras: RunOptions {
+                bug: run.bug.map(|bug| bug.name().to_owned()),
+                ..RunOptions::default()
+            },
             json: run.json,
             keep_going: run.keep_going,
             double: run.double,
@@ -265,8 +274,13 @@ fn simulate(run: Run) -> ExitStatus {
         };
         return batch::seeds(&scenario, seeds, &options);
     }
-    let wanted =
-        once::OutputOptions { json: run.json, log: run.log, log_level: run.words, html: run.html };
+    let wanted = once::OutputOptions {
+        json: run.json,
+        log: run.log,
+        log_level: run.words,
+        html: run.html,
+        until_caught: run.until_caught,
+    };
     once::run(&scenario, run.seed, run.bug, &wanted)
 }
 

@@ -26,6 +26,8 @@ pub(super) struct OutputOptions {
     pub(super) log_level: Option<tracing::Level>,
     /// The file to which an HTML visualization of the run is written.
     pub(super) html: Option<PathBuf>,
+    /// Whether the run ends as soon as its planted bug is caught.
+    pub(super) until_caught: bool,
 }
 
 /// Simulates a scenario with one seed, prints the report, and returns the exit code.
@@ -59,6 +61,9 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &OutputOptio
     };
     if page.is_some() {
         record.draw();
+    }
+    if let Some(bug) = bug.filter(|_| wanted.until_caught) {
+        record.end_after(bug.catchers());
     }
     let report = world::run(&scenario, seed, bug, &record);
     // Print the remaining events of the run before the report.

@@ -38,11 +38,22 @@ struct Outcome {
 }
 
 /// Simulates each scenario with the seeds listed in its file, plus any seeds in the `seeds` range.
-pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> ExitStatus {
+///
+/// * `last`: how many of the listed seeds of a scenario with several nodes; `None` for all.
+pub(super) fn run(
+    scenarios: &[PathBuf],
+    seeds: Option<Range<u64>>,
+    last: Option<usize>,
+) -> ExitStatus {
     let mut jobs = Vec::new();
     for path in scenarios {
         match load::load(path) {
-            Ok(scenario) => jobs.extend(jobs_of(path, &scenario, seeds.clone())),
+            Ok(mut scenario) => {
+                if let Some(last) = last.filter(|_| scenario.nodes.count > 1) {
+                    scenario.seeds.drain(..scenario.seeds.len().saturating_sub(last));
+                }
+                jobs.extend(jobs_of(path, &scenario, seeds.clone()));
+            }
             Err(why) => {
                 complain(&why);
                 return ExitStatus::Unusable;

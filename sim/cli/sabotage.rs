@@ -13,7 +13,8 @@
 //!
 //! `cargo sim sabotage --until-caught` is a quick mode that moves on as soon as each bug has been
 //! detected once. To save time, `--until-caught` starts with a seed that is known to expose the
-//! bug. The file [`SEEDS`] lists one known seed for each bug.
+//! bug, and ends each run at the moment of detection. The file [`SEEDS`] lists one known seed for
+//! each bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -165,9 +166,9 @@ fn path_of(bug: Bug) -> PathBuf {
 /// failure.
 ///
 /// Errors: the simulation exited without producing a report.
-fn violated_checkers(bug: Bug, seed: u64) -> Result<BTreeSet<String>, String> {
+fn violated_checkers(bug: Bug, seed: u64, until_caught: bool) -> Result<BTreeSet<String>, String> {
     let path = path_of(bug);
-    let extras = RunOptions { bug: Some(bug.name().to_owned()), log: false };
+    let extras = RunOptions { bug: Some(bug.name().to_owned()), log: false, until_caught };
     if bug.catchers().contains(&DETERMINISM) {
         let (_, compared) = meta::compare(&path, seed, &extras)?;
         return Ok(if compared.is_ok() { [].into() } else { [DETERMINISM.to_owned()].into() });
@@ -197,8 +198,9 @@ fn detect(bug: Bug, tries: u64, known: Option<u64>) -> Result<Detection, String>
     while detection.tries < tries && detection.is_caught() {
         let known = known.filter(|_| detection.tries == 0);
         let others = (first..first + SEEDS_MAX).filter(|seed| Some(*seed) != known);
-        let seeds = detection
-            .try_with(known.into_iter().chain(others), |seed| violated_checkers(bug, seed))?;
+        let seeds = detection.try_with(known.into_iter().chain(others), |seed| {
+            violated_checkers(bug, seed, tries == 1)
+        })?;
         let (name, tried) = (bug.name(), detection.tries);
         let outcome = if detection.is_caught() { "caught" } else { "NOT CAUGHT" };
         complain(&format!("{name}: try {tried} of {tries}: {outcome} after {seeds} seeds"));
@@ -332,7 +334,7 @@ pub(super) fn canary() -> ExitStatus {
     let (bug, seed) = CANARY;
     let checker = bug.catchers()[0];
     let about = format!("{} in {}, seed {seed}", bug.name(), path_of(bug).display());
-    match violated_checkers(bug, seed) {
+    match violated_checkers(bug, seed, false) {
         Ok(violated_checkers) if violated_checkers.contains(checker) => {
             print_line(&format!("the checkers work: {checker} has caught {about}"));
             ExitStatus::Fine

@@ -143,7 +143,7 @@ impl Search {
         let path = self.folder.join("candidate.toml");
         let text = scenario.to_toml().map_err(|error| error.to_string())?;
         fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))?;
-        let extras = RunOptions { bug: self.bug.clone(), log: false };
+        let extras = RunOptions { bug: self.bug.clone(), ..RunOptions::default() };
         subprocess::run(&path, self.seed, &extras).map(|(_, report)| report)
     }
 

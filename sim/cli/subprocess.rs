@@ -17,6 +17,8 @@ pub(super) struct RunOptions {
     pub(super) bug: Option<String>,
     /// Whether to print every event of the simulation.
     pub(super) log: bool,
+    /// Whether the run ends as soon as its planted bug is caught.
+    pub(super) until_caught: bool,
 }
 
 /// Simulates one seed in a child process. Returns the child's complete standard output, and the
@@ -35,7 +37,7 @@ pub(super) fn run(
         command.args(["--log", "all"]);
     }
     if let Some(bug) = &extras.bug {
-        command.args(["--bug", bug]);
+        command.args(["--bug", bug]).args(extras.until_caught.then_some("--until-caught"));
     }
     let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
     let last = output.stdout.trim_ascii_end().rsplit(|&byte| byte == b'\n').next();

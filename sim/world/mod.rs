@@ -101,8 +101,8 @@ pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) ->
     let panics = Panics::listen();
     let ended = catch_unwind(AssertUnwindSafe(|| {
         tracing::subscriber::with_default(LogScanner::new(record), || {
-            new_runtime(seed)
-                .block_on(async move { run_in_runtime(story, Seed(seed), shared_record).await });
+            let run = run_in_runtime(story, Seed(seed), shared_record);
+            new_runtime(seed).block_on(record.drive(run));
         });
     }));
     if ended.is_err() {

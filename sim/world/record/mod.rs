@@ -10,6 +10,7 @@ mod clusters;
 pub(super) mod counts;
 mod painter;
 mod pushed;
+mod violations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -39,15 +40,12 @@ use crate::picture::Picture;
 use crate::runtime::{Once, OnceReceiver, OnceSender, locked};
 use crate::trace::Trace;
 
-/// Maximum number of violations that a report lists for one invariant.
-const VIOLATIONS_EACH_MAX: usize = 5;
-
 struct Inner {
     trace: Trace,
     /// Minimum severity of the node log lines that are copied to the trace.
     log_level: Option<tracing::Level>,
     invariants: Vec<Box<dyn Invariant + Send>>,
-    violations: Vec<Violation>,
+    violations: violations::Violations,
     unmet: Vec<String>,
     counts: Counts,
     faults: BTreeMap<FaultKind, u64>,
@@ -151,10 +149,7 @@ impl Inner {
         if let Some(painter) = &mut self.painter {
             painter.violation(&violation);
         }
-        let same = |known: &&Violation| known.invariant == violation.invariant;
-        if self.violations.iter().filter(same).count() < VIOLATIONS_EACH_MAX {
-            self.violations.push(violation);
-        }
+        self.violations.add(violation);
     }
 }
 
@@ -175,7 +170,7 @@ impl Record {
             trace,
             log_level: None,
             invariants: invariants::all(),
-            violations: Vec::new(),
+            violations: violations::Violations::default(),
             unmet: Vec::new(),
             counts: Counts::default(),
             faults: BTreeMap::new(),
@@ -562,7 +557,7 @@ impl Record {
     /// Returns the result of the run.
     pub fn report(&self, title: &str, seed: u64) -> Report {
         let inner = locked(&self.0);
-        let violations = inner.violations.iter();
+        let violations = inner.violations.listed.iter();
         Report {
             title: title.to_owned(),
             seed,
