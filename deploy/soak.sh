@@ -53,14 +53,15 @@ step kills env TERN_KILLS="$kills" TERN_SEED="$(date +%s%N)" \
 cluster() { # name test variables...
   local name=$1 test=$2; shift 2
   step "$name" env TERN_RELEASE="$PWD/target/release/tern" "$@" \
-    cargo test --locked -p tests --test main "cluster::kills::$test" -- --exact --nocapture --include-ignored
+    cargo test --locked -p tests --test main "cluster::$test" -- --exact --nocapture --include-ignored
 }
 step release cargo build --locked --release --bin tern
-cluster cluster-kills leaders_die_under_load TERN_KILLS="$kills" TERN_RATE="$rate"
-cluster cluster-gone any_one_node_is_gone_for_five_seconds TERN_GONE=all
-cluster cluster-join a_node_joins_many_devices_under_load TERN_DEVICES=100000 TERN_RATE=100
-cluster cluster-steady-1 steady_load TERN_NODES=1 TERN_RATE="$rate" TERN_SECONDS=30
-cluster cluster-steady-3 steady_load TERN_NODES=3 TERN_RATE="$rate" TERN_SECONDS=30
+cluster cluster-kills kills::leaders_die_under_load TERN_KILLS="$kills" TERN_RATE="$rate"
+cluster cluster-gone kills::any_one_node_is_gone_for_five_seconds TERN_GONE=all
+cluster cluster-join kills::a_node_joins_many_devices_under_load TERN_DEVICES=100000 TERN_RATE=100
+cluster cluster-steady-1 kills::steady_load TERN_NODES=1 TERN_RATE="$rate" TERN_SECONDS=30
+cluster cluster-steady-3 kills::steady_load TERN_NODES=3 TERN_RATE="$rate" TERN_SECONDS=30
+cluster cluster-history retention::frames_retention_at_scale
 
 # Each released version and today's build in one cluster: up, back, and up again.
 build_released() {

@@ -80,7 +80,7 @@ fn prepare(number: u8) -> Tern {
     node
 }
 
-fn nodes(count: u8) -> Vec<Tern> {
+pub(super) fn nodes(count: u8) -> Vec<Tern> {
     let mut nodes: Vec<_> = (1..=count).map(prepare).collect();
     let seeds: Vec<_> = nodes.iter().map(|node| node.peers().to_string()).collect();
     for node in &mut nodes {

@@ -26,6 +26,7 @@ mod network;
 mod past;
 mod quiet;
 mod restart;
+mod retention;
 mod routes;
 mod schema;
 mod sessions;
