@@ -56,6 +56,7 @@ sed -n 's/^| \[\(docs[^]]*\)\].*/\1/p' README.md | while read -r page; do
 done
 install -D -m 644 -t "$doc/docs/images" "$tree"/docs/images/*.png
 install -D -m 644 -t "$doc/examples" "$tree"/deploy/{keepalived,nginx,nginx-web}.conf
+install -m 644 -t "$doc/examples" "$tree"/deploy/{prometheus/rules.yml,grafana/tern.json}
 gzip -9n "$share"/man/man1/* "$doc/changelog"
 {
   echo "Tern is under the MIT licence below or, at your choice, under the Apache License 2.0"

@@ -46,6 +46,7 @@ fn the_package_has_all_that_a_server_needs() {
         "usr/share/doc/tern/docs/install.md",
         "usr/share/doc/tern/examples/keepalived.conf",
         "usr/share/doc/tern/examples/nginx.conf",
+        "usr/share/doc/tern/examples/rules.yml",
         "usr/share/fish/vendor_completions.d/tern.fish",
         "usr/share/man/man1/tern.1.gz",
         "usr/share/man/man1/tern-device-add.1.gz",
