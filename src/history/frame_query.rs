@@ -143,7 +143,7 @@ impl<R: Registry> Rules for HistoryRules<R> {
             )
     }
 
-    fn sources(&self, table: TableId, now: clock::WallTime) -> Vec<(TableId, u32)> {
+    fn sources(&self, table: TableId, now: WallTime) -> Vec<(TableId, u32)> {
         crate::roll_ups::sources_of(table, now)
     }
 }

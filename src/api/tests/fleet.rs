@@ -110,6 +110,10 @@ impl Fixture {
 fn fleet() -> Fixture {
     let mut world = Fixture::new();
     world.network();
+    for number in [1, 2] {
+        let gateway = json!({"gateway": {"gatewayId": eui(number), "name": "roof"}});
+        world.ok(post("/api/gateways", &gateway));
+    }
     for number in [1, 2, 3, 4, 7] {
         world.activated(number);
     }
@@ -132,10 +136,6 @@ fn fleet() -> Fixture {
 #[test]
 fn the_summary_counts_each_device_and_gateway_once() {
     let mut world = fleet();
-    for number in [1, 2] {
-        let gateway = json!({"gateway": {"gatewayId": eui(number), "name": "roof"}});
-        world.ok(post("/api/gateways", &gateway));
-    }
     let summary = world.ok(get("/api/v1/summary", ""));
     let expected = json!({
         "time": summary["time"], "tenants": 1, "applications": 1, "deviceProfiles": 2,
@@ -286,7 +286,6 @@ fn a_deletion_is_bounded_needs_the_right_and_says_what_goes() {
 #[test]
 fn each_put_refuses_a_version_that_is_out_of_date() {
     let mut world = fleet();
-    world.ok(post("/api/gateways", &json!({"gateway": {"gatewayId": eui(1), "name": "roof"}})));
     world.ok(post("/api/v1/mqtt-users", &json!({"mqttUser": {"name": "m", "all": true}})));
     for (path, wrapper) in [
         ("/api/tenants/{id} home", "tenant"),
@@ -294,7 +293,7 @@ fn each_put_refuses_a_version_that_is_out_of_date() {
         ("/api/applications/{id} app", "application"),
         ("/api/device-profiles/{id} abp", "deviceProfile"),
         ("/api/devices/{devEui} 0000000000000002", "device"),
-        ("/api/gateways/{gatewayId} roof", "gateway"),
+        ("/api/gateways/{gatewayId} 0000000000000001", "gateway"),
         ("/api/v1/mqtt-users/{name} m", "mqttUser"),
     ] {
         // The clock stands still, so the second round tests two changes at the same time.

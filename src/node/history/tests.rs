@@ -312,7 +312,7 @@ fn the_trace_of_an_uplink_replaces_the_row_of_its_event_and_adds_only_itself() {
     let fields = [field::RECEIVED, field::MESSAGES, field::DOWNLINKS, field::UPLINKS];
     assert_eq!(fields.map(|field| best.get(field)), [1, 3, 1, 0]);
     assert_eq!(fields.map(|field| bench.sum(bench.gateway(2)).get(field)), [1, 2, 0, 0]);
-    let own = Owner::node(&bench.node.state().member_name(store::NodeId(1)));
+    let own = Owner::node(&bench.node.state().member_name(NodeId(1)));
     assert_eq!(fields.map(|field| bench.sum(own).get(field)), [2, 0, 1, 1]);
     assert_eq!(fields.map(|field| bench.sum(Owner::Tenant(TENANT.0)).get(field)), [0, 0, 1, 0]);
     assert_eq!(field::ROUND_TRIP_US.of(&best), Some(30_000.0));
