@@ -1,7 +1,11 @@
 //! Finds the command that admits a node, and the member that the node replaces.
 
+use clock::{Duration, WallTime};
 use store::levels::FINISH_FIRST;
 use store::{Command, Feature, Member, MemberStatus, NodeId, NodeIdentity, State};
+
+/// How long an admitted node may stay silent before another node of its name takes its place.
+const JOINING_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// A node that asks to be admitted.
 pub(crate) struct Joiner {
@@ -48,6 +52,24 @@ fn former_selves(
         member.identity.key == identity.key || same_name
     });
     former.map(|(id, member)| (id, member.status)).collect()
+}
+
+/// Finds a silent member with the node's name and another key that never finished joining. The node
+/// has then lost its disk while it joined, and the member must leave before the name is free.
+pub(crate) fn abandoned_join(
+    state: &State,
+    identity: &NodeIdentity,
+    alive: &[u64],
+    now: WallTime,
+) -> Option<NodeId> {
+    let is_abandoned = |id: NodeId, member: &Member| {
+        member.status == MemberStatus::Joining
+            && member.identity.name == identity.name
+            && member.identity.key != identity.key
+            && !alive.contains(&id.0)
+            && now.max(state.now()).since(member.booted_at) >= JOINING_SILENCE_MAX
+    };
+    state.live_members().find(|(id, member)| is_abandoned(*id, member)).map(|(id, _)| id)
 }
 
 /// Returns whether a raft id has already been used, and is therefore unavailable to a joining node.

@@ -12,7 +12,9 @@ use clock::{Duration, Instant};
 use cluster::bootstrap::{Message, reply_as_member};
 use cluster::identity::{NodeKey, PeerAddress};
 use store::limits::MEMBERS_MAX;
-use store::{Command, Member, NodeId, NodeIdentity, Proposal, Reply, RequestId, State};
+use store::{
+    Command, Member, MemberStatus, NodeId, NodeIdentity, Proposal, Reply, RequestId, State,
+};
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::Mailbox;
@@ -28,7 +30,7 @@ use crate::membership::bootstrap::BootstrapMessage;
 use crate::membership::discovery::DiscoveryHandle;
 use crate::membership::identity::{Identity, PendingChange};
 use crate::peer::acceptor::{Caller, RpcHandler};
-use crate::peer::admission::{Joiner, is_taken};
+use crate::peer::admission::{Joiner, abandoned_join, is_taken};
 use crate::peer::link::{ANOTHER_MEMBER, Expected, Link};
 use crate::peer::message::log_state::LogSummary;
 use crate::peer::message::{
@@ -384,8 +386,11 @@ impl<W: World> MemberContext<W> {
             name: caller.hello.name.clone(),
             address: caller.hello.address.clone(),
         };
-        let joiner = Joiner { identity, feature_level: caller.hello.feature_level, is_in_memory };
         let alive = [peers.responsive(), vec![self.identity.raft_id]].concat();
+        if !is_in_memory && self.remove_abandoned_join(peers, &identity, &alive).await {
+            return because("its earlier, unfinished join is being removed");
+        }
+        let joiner = Joiner { identity, feature_level: caller.hello.feature_level, is_in_memory };
         let command = match self.with_state(move |state| joiner.command(state, &alive)).await {
             Some(Ok(command)) => command,
             Some(Err(why)) => return because(&why),
@@ -419,6 +424,23 @@ impl<W: World> MemberContext<W> {
             data_key: *self.data_key,
             members,
         }))
+    }
+
+    /// Starts to remove the member that [`abandoned_join`] finds. Returns whether there is one.
+    async fn remove_abandoned_join(
+        &self,
+        peers: &Peers<W>,
+        identity: &NodeIdentity,
+        alive: &[u64],
+    ) -> bool {
+        let (identity, alive, now) = (identity.clone(), alive.to_vec(), peers.world().now().wall);
+        let found = self.with_state(move |state| abandoned_join(state, &identity, &alive, now));
+        let Some(node) = found.await.flatten() else { return false };
+        let mut request = [0; 16];
+        request.copy_from_slice(&peers.world().seed()[..16]);
+        let command = Command::SetMemberStatus { node, status: MemberStatus::Leaving };
+        self.commit(RequestId(request), command).await;
+        true
     }
 
     /// Returns whether this node runs standalone because it has left its cluster. A node that has
