@@ -66,6 +66,7 @@ impl Node {
                 self.gateways.handle_stray_tx_ack(now.instant, &datagram);
             }
             PeerMessage::Paths(update) => {
+                tracing::trace!(from = from.0, ?update, "paths of a peer");
                 if self.peers.paths.handle_update(now.instant, from, &update) {
                     self.peers.send(from, PeerMessage::PathsWanted);
                 }
@@ -106,6 +107,10 @@ impl Node {
                     self.peers.send_status(from);
                     self.report_reachable_to(from);
                     self.send_paths(now.instant, from, None);
+                }
+                // The first messages of a node that joins can be lost, and no gap shows it.
+                if serving && !self.peers.paths.has_list_of(from) {
+                    self.peers.send(from, PeerMessage::PathsWanted);
                 }
                 // A peer that is gracefully going out of service finishes its own in-flight
                 // uplinks, so this node must not take them over.
@@ -242,7 +247,11 @@ impl Node {
                 let known = |gateway: &GatewayEui| Some((*gateway, self.gateways.known(*gateway)?));
                 only.iter().filter_map(known).map(entry).collect()
             }
-            None => self.gateways.registered().map(entry).collect(),
+            // A gateway counts as unregistered until its next datagram, even if this node has
+            // learned of its registration since.
+            None => {
+                self.gateways.unregistered().chain(self.gateways.registered()).map(entry).collect()
+            }
         };
         for update in self.peers.paths.messages(to, &entries, only.is_none()) {
             self.peers.send(to, PeerMessage::Paths(update));

@@ -116,6 +116,11 @@ impl Paths {
         all.map(|path| path.ages(now)).fold(None, |least, ages| Ages::least(least, Some(ages)))
     }
 
+    /// Returns whether any report of this peer has arrived.
+    pub(crate) fn has_list_of(&self, node: NodeId) -> bool {
+        self.by_peer.contains_key(&node)
+    }
+
     /// Handles a report in which another node lists the gateways that it can reach.
     ///
     /// * Returns true if a gap in the sequence numbers shows that an update from the peer was lost.
