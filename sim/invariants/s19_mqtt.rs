@@ -42,6 +42,8 @@
 //! * A node that is isolated by a network partition cannot learn that one of its clients has
 //!   connected to another node. During a fault, a client is allowed to have two connections at the
 //!   same time, because the node with the old connection might be unreachable.
+//! * A paused node reads its old connections when it resumes. A message that the publisher gave up
+//!   on there, unacknowledged, can follow the messages of the publisher's next connection.
 //! * Messages and session takeovers take a short time to propagate between nodes, and they take
 //!   longer during a fault.
 //! * The broker can acknowledge a retained message shortly before every Raft follower has stored
@@ -60,6 +62,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mqtt::TopicFilter;
+use scenario::FaultKind;
 
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Event, Fact, Message, Observation, Reading};
@@ -71,6 +74,8 @@ use session::{Client, Connection, Item, OwedRetained, SessionStored, Subscriptio
 const EVENT_QOS: u8 = 1;
 /// An acknowledged message must reach every node within this time, unless a fault is active.
 const FOLLOWS: Duration = Duration::from_millis(500);
+/// A node that resumes after a pause reads what waits in its connections within this time.
+const READS_BACKLOG: Duration = Duration::from_secs(2);
 /// A node might still process a CONNECT for up to this long after the client has abandoned the
 /// connection attempt.
 const LATE_MAX: Duration = Duration::from_secs(30);
@@ -87,6 +92,8 @@ pub struct Mqtt {
     /// Number of active faults.
     faults: u32,
     disturbed: Option<Duration>,
+    /// When the pause of a node last ended.
+    resumed: Option<Duration>,
     calm: Duration,
     /// The number of times each node has booted.
     starts: BTreeMap<String, u64>,
@@ -290,6 +297,7 @@ impl Mqtt {
         let follows = self.starts.len() > 1;
         let may_lag = follows && self.may_lag(at, Duration::ZERO);
         let late = if follows { FOLLOWS } else { Duration::ZERO };
+        let is_abandoned = self.is_abandoned_at_paused_node(at, published);
         let client = self.client(name);
         let asked = client.matching(&published.topic).map(|asked| asked.first).min();
         let long_ago =
@@ -308,9 +316,18 @@ impl Mqtt {
         }
         // A client can receive an older message after a newer one if the publisher has
         // retransmitted the older message.
-        (published.last <= newest.1).then(|| {
+        (published.last <= newest.1 && !is_abandoned).then(|| {
             format!("out of order: {name} got {message:?} after a later one of the publisher")
         })
+    }
+
+    /// Returns whether a node has just resumed, and the publisher has left the connection on which
+    /// it sent the message without an acknowledgement.
+    fn is_abandoned_at_paused_node(&self, at: Duration, published: &Publication) -> bool {
+        let link = self.clients.get(&published.publisher).and_then(|publisher| publisher.link);
+        published.acknowledged.is_none()
+            && link.is_none_or(|link| link.since > published.last)
+            && self.resumed.is_some_and(|resumed| at <= resumed + READS_BACKLOG)
     }
 
     /// Checks an event that a client has received.
@@ -476,7 +493,10 @@ impl Mqtt {
             }
             Fact::Started { node } => *self.starts.entry(node.clone()).or_default() += 1,
             Fact::Begins(setting) => self.calm = setting.calm,
-            Fact::Fault { begins, .. } => {
+            Fact::Fault { kind, begins, .. } => {
+                if *kind == FaultKind::Pause && !begins {
+                    self.resumed = Some(at);
+                }
                 self.faults = self.faults.saturating_add_signed(if *begins { 1 } else { -1 });
                 self.disturbed = Some(at);
             }

@@ -23,7 +23,8 @@
 //! If two nodes send to one device at almost the same time, a slow disk can make the downlinks
 //! leave in the wrong order. The device then receives the higher frame counter first, and so
 //! ignores the downlink with the lower counter. The checker does not report a violation if the
-//! frame counters are in queue order and only the transmissions are out of order.
+//! frame counters are in queue order and only the transmissions are out of order. The same holds
+//! for a downlink of an earlier session, which a paused node sends late and the device cannot read.
 //!
 //! If a majority of the disks are wiped, the surviving disks might hold an outdated copy of the
 //! downlink queue. A server with an old copy of the queue cannot know which downlinks it has
@@ -69,6 +70,8 @@ pub struct DownlinkQueue {
     /// For each device, the most recently queued downlink that has been sent. Each map value holds
     /// the time at which that downlink was enqueued, followed by its DevAddr and frame counter.
     latest: BTreeMap<DevEui, (Duration, (DevAddr, u32))>,
+    /// The addresses of each device's sessions, in the order of their first uplinks.
+    sessions: BTreeMap<DevEui, Vec<DevAddr>>,
 }
 
 impl DownlinkQueue {
@@ -106,7 +109,12 @@ impl DownlinkQueue {
             return None;
         }
         let latest = self.latest.entry(device).or_insert((item.since, f_cnt));
-        let is_lower = f_cnt.0 == latest.1.0 && f_cnt.1 < latest.1.1;
+        let sessions = self.sessions.entry(device).or_default();
+        let place = |(dev_addr, f_cnt): (DevAddr, u32)| {
+            sessions.iter().position(|one| *one == dev_addr).map(|session| (session, f_cnt))
+        };
+        let is_lower = f_cnt.0 == latest.1.0 && f_cnt.1 < latest.1.1
+            || place(f_cnt).zip(place(latest.1)).is_some_and(|(own, latest)| own < latest);
         let is_older = |(at, answer)| answer == CallOutcome::Done && at < latest.0;
         let overtaken = first && !is_lower && item.ended.is_some_and(is_older);
         if item.since > latest.0 {
@@ -178,6 +186,13 @@ impl Invariant for DownlinkQueue {
             Fact::DownlinkSent { device, dev_addr, f_cnt, payload: Some((_, payload)), .. } => {
                 self.sent(*device, payload, (*dev_addr, *f_cnt))
             }
+            Fact::UplinkSent { reading, .. } => {
+                let sessions = self.sessions.entry(reading.device).or_default();
+                if !sessions.contains(&reading.dev_addr) {
+                    sessions.push(reading.dev_addr);
+                }
+                None
+            }
             Fact::Arrived { device, payload } => self.arrived(*device, payload),
             Fact::Audited(permits) => permits.vanished_items.first().map(|(device, id)| {
                 let count = permits.vanished_items.len();
@@ -214,7 +229,7 @@ impl Invariant for DownlinkQueue {
 mod tests {
     use super::super::history::{device, disk_lost, downlink, judge, uplink_sent};
     use super::*;
-    use crate::oracle::Permits;
+    use crate::oracle::{Permits, Reading};
 
     const A: &[u8] = b"item a";
     const B: &[u8] = b"item b";
@@ -294,6 +309,27 @@ mod tests {
         assert!(found([requested(A), sent(1, A), arrived(A), forgets, arrived(A)]).is_empty());
         let lost = [requested(A), sent(1, A), arrived(A), disk_lost(true), sent(9, A), arrived(A)];
         assert!(found(lost).is_empty(), "the survivor's queue may be old");
+    }
+
+    #[test]
+    fn an_item_may_be_sent_late_only_in_an_earlier_session() {
+        let in_session = |mut fact: Fact, address: u32| {
+            if let Fact::DownlinkSent { dev_addr, .. }
+            | Fact::UplinkSent { reading: Reading { dev_addr, .. }, .. } = &mut fact
+            {
+                *dev_addr = DevAddr::from_u32(address);
+            }
+            fact
+        };
+        let turned = |of_a: u32, of_b: u32| {
+            let uplinks = [1, 2].map(|address| in_session(uplink_sent(0, "x"), address));
+            let done = CallOutcome::Done;
+            let queue = [requested(A), queued(A, done), requested(B), queued(B, done)];
+            let sends = [in_session(sent(0, B), of_b), in_session(sent(9, A), of_a)];
+            found(uplinks.into_iter().chain(queue).chain(sends))
+        };
+        assert!(turned(1, 2).is_empty());
+        assert!(turned(2, 1)[0].contains("was queued before"));
     }
 
     #[test]

@@ -298,6 +298,8 @@ fn one_publisher_on_one_topic_comes_in_order() {
         [listener("app1", "application/7/#"), both.clone(), again, back("app1"), repeated].concat(),
     );
     let both_again = vec![published(again_of("m1")), published(again_of("m2"))];
+    let resumed = vec![Fact::Fault { kind: FaultKind::Pause, target: owned("n2"), begins: false }];
+    passes([listener("app1", "application/7/#"), both.clone(), resumed, turned.clone()].concat());
     passes([listener("app1", "application/7/#"), both.clone(), both_again, turned].concat());
     let other = message("application/7/board/b", "m3", 1);
     let theirs =

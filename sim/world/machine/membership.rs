@@ -275,10 +275,12 @@ impl Machine {
 
     /// Stops a node that the cluster has removed. Like the production server, this function also
     /// writes a file to record that the node was removed.
-    pub(super) async fn end_as_removed(&self, handle: NodeHandle) {
+    pub(super) async fn end_as_removed(&self, handle: Option<NodeHandle>) {
         let inner = &self.0;
         inner.record.note(&inner.name, "was told that it is no member any more");
-        self.stop_in_order(&handle).await;
+        if let Some(handle) = handle {
+            self.stop_in_order(&handle).await;
+        }
         if let Err(error) = service::note_removal(&inner.outside) {
             let text = format!("{} cannot note that it was removed: {error}", inner.name);
             inner.record.violate("S22", text);

@@ -327,6 +327,9 @@ impl Machine {
             // The node has detected that its data folder is an outdated copy. The node might have
             // forgotten Raft votes and log entries, so it rejoins the cluster as a new member.
             Ok(Err(StopReason::Rejoin)) => return self.rejoin_empty(),
+            Ok(Err(StopReason::Removed)) if self.is_going() => {
+                return self.end_as_removed(None).await;
+            }
             Ok(Err(ended)) => (format!("does not start: {ended:?}"), false),
             Ok(Ok(handle)) => {
                 locked(&inner.boot).handle = Some(handle.clone());
@@ -338,7 +341,7 @@ impl Machine {
                     return;
                 }
                 if ended == StopReason::Removed && self.is_going() {
-                    return self.end_as_removed(handle).await;
+                    return self.end_as_removed(Some(handle)).await;
                 }
                 if ended == StopReason::Again && inner.scenario.nodes.heal_by_reboot {
                     return self.reboot(handle).await;
