@@ -30,6 +30,7 @@ pub(super) fn gateway(number: u8) -> GatewayEui {
 /// faults.
 pub(super) const SETTING: Setting = Setting {
     region: &lorawan::EU868,
+    dwell_time: false,
     nonces_rise: false,
     resets: false,
     rough: false,
@@ -224,6 +225,7 @@ pub(super) fn put_gateway(number: u8) -> Command {
         downlink_rf_chain: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
+        channel_plan: None,
     };
     Command::PutGateway(Box::new(Put { must_exist: None, value }))
 }
@@ -272,6 +274,7 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         received_by: None,
         f_cnt_reset: false,
         late: false,
+        repeats: None,
     }))
 }
 

@@ -7,6 +7,8 @@
 //! flips bits or forges uplinks, PUSH_DATA datagrams might contain arbitrary values. The checker
 //! therefore stops verifying downlinks after such a fault.
 //!
+//! If the channel plan has a dwell time, no downlink lasts longer than 400 ms.
+//!
 //! The checker measures each gateway's duty cycle in each sub-band, and reports the busiest hour at
 //! the end of the simulation. The server does not enforce duty cycle limits yet, so exceeding them
 //! is not a violation.
@@ -30,6 +32,7 @@ use crate::oracle::{Fact, Observation, PullRespId, Transmission};
 /// uplinks in its socket buffer, because it cannot tell how old they are. The gateway rejects
 /// downlinks that arrive too late.
 const UPLINK_RETENTION: Duration = Duration::from_secs(120);
+const DWELL_TIME: Duration = Duration::from_millis(400);
 /// The period over which the duty cycle is measured.
 const HOUR: Duration = Duration::from_secs(3_600);
 /// An uplink, described by the time of its PUSH_DATA datagram, its frequency in hertz and its
@@ -51,6 +54,7 @@ pub struct ChannelPlan {
     region: Option<&'static Region>,
     tampered: bool,
     holds_duty_cycle: bool,
+    dwell_time: bool,
     uplinks: BTreeMap<(GatewayEui, u32), Vec<Uplink>>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
     handed: BTreeMap<PullRespId, Transmission>,
@@ -86,6 +90,9 @@ impl ChannelPlan {
             return Vec::new();
         }
         let Some(region) = self.region else { return Vec::new() };
+        if self.dwell_time && how.airtime > DWELL_TIME {
+            return vec![format!("longer than the dwell time: {how:?}")];
+        }
         let wrong = outside(region, how).or_else(|| self.no_window(region, how, delay1));
         wrong.into_iter().collect()
     }
@@ -174,6 +181,7 @@ impl Invariant for ChannelPlan {
             Fact::Begins(setting) => {
                 self.region = Some(setting.region);
                 self.tampered = setting.tampered;
+                self.dwell_time = setting.dwell_time;
                 Vec::new()
             }
             // In response to forged or corrupted uplinks, nodes might send downlinks that violate

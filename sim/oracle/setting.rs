@@ -42,6 +42,8 @@ pub struct Setting {
     pub small_buffer: bool,
     /// The number of nodes that have a disk. Those behind them have `schema` in RAM.
     pub on_disk: u32,
+    /// Whether a downlink may last at most 400 ms.
+    pub dwell_time: bool,
 }
 
 /// A summary of the Raft log at the end of a simulation. The summary lists the downlink frame

@@ -344,7 +344,7 @@ mod tests {
             ("[devices]\nversion = \"2.0\"\n", "s.toml:4: there is no key `2.0` here"),
             ("[network]\nloss = 1.5\n", "s.toml:4: 1.5 is not a probability"),
             ("[network]\nqueue = 0\n", "network.queue is 0"),
-            ("[nodes]\nregion = \"EU433\"\n", "nodes.region"),
+            ("[nodes]\nregion = \"EU999\"\n", "nodes.region"),
             ("[[link]]\nfrom = \"n1\"\nto = \"gw2\"\n", "s.toml:3: there is no `gw2`"),
             ("[workload]\nuplink_every = \"0s..1s\"\n", "must not begin at zero"),
             ("[gateways]\nlate_by = \"1s..3m\"\n", "late_by must end at 120s or before"),

@@ -269,6 +269,13 @@ pub struct Devices {
     pub skip_fcnt_check: bool,
     /// LoRaWAN version of all devices: `1.0.3` or `1.0.4`.
     pub version: DeviceVersion,
+    /// Whether the profiles have ADR and the region's usual channel plan, as new ones do.
+    pub adr: bool,
+    /// Whether the profiles have a plan with six more channels and both dwell times (AS923).
+    pub dwell_time: bool,
+    /// The SNR of the farthest and the nearest device at full power, in dB. The devices then begin
+    /// at the slowest data rate, and a frame below the SNR that its data rate needs is lost.
+    pub snr_db: Option<[i8; 2]>,
 }
 
 impl Default for Devices {
@@ -282,6 +289,9 @@ impl Default for Devices {
             first_fcnt: 0,
             skip_fcnt_check: false,
             version: DeviceVersion::default(),
+            adr: false,
+            dwell_time: false,
+            snr_db: None,
         }
     }
 }

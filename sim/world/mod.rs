@@ -217,6 +217,7 @@ fn setting(scenario: &Scenario) -> Setting {
         min_members: scenario.nodes.min_members as usize,
         small_buffer: scenario.nodes.hold_kib < 1_024,
         on_disk: scenario.nodes.on_disk(),
+        dwell_time: scenario.devices.dwell_time,
     }
 }
 
@@ -306,8 +307,7 @@ impl World {
     async fn provision_again(&self) -> Result<(), String> {
         self.serve_within(SETUP_MAX, |_| true).await?;
         self.record.introduce_cluster(self.operator.cluster().await?);
-        let version = self.scenario.devices.version;
-        self.operator.provision(&self.gateways, &self.devices, version).await?;
+        self.operator.provision(&self.gateways, &self.devices, &self.scenario).await?;
         for (name, client) in &self.clients {
             client.set_account(self.operator.account(name, client.part()).await?);
         }
@@ -331,8 +331,7 @@ impl World {
         self.machines.iter().for_each(Machine::start);
         self.serve_within(SETUP_MAX, |_| true).await?;
         self.record.introduce_cluster(self.operator.cluster().await?);
-        let version = self.scenario.devices.version;
-        self.operator.provision(&self.gateways, &self.devices, version).await?;
+        self.operator.provision(&self.gateways, &self.devices, &self.scenario).await?;
         self.fleet.start();
         for (place, gateway) in (0..).zip(self.gateways.clone()) {
             self.switch_on(place, gateway).await?;

@@ -225,8 +225,9 @@ impl Operator {
         &self,
         gateways: &[(String, GatewayEui)],
         devices: &[(String, DevEui, RegisteredKeys)],
-        version: DeviceVersion,
+        scenario: &scenario::Scenario,
     ) -> Result<(), String> {
+        let scenario::Devices { version, adr, dwell_time, .. } = scenario.devices;
         let tenant_id = TENANT.to_owned();
         let application = Application {
             name: APPLICATION.to_owned(),
@@ -234,11 +235,26 @@ impl Operator {
             ..Application::default()
         };
         self.make(&ops::CreateApplication(application).into()).await?;
+        let mut channel_plan = (!adr).then(String::new);
+        if dwell_time {
+            let plan = wire::ChannelPlan {
+                name: "dwell-time".to_owned(),
+                region: scenario.nodes.region.clone(),
+                extra_channels: (0..6).map(|step| 923_600_000 + step * 200_000).collect(),
+                uplink_dwell_time: true,
+                downlink_dwell_time: true,
+                ..Default::default()
+            };
+            channel_plan = Some(plan.name.clone());
+            self.make(&ops::CreateChannelPlan(Box::new(plan)).into()).await?;
+        }
         for (name, supports_otaa) in [(PROFILE, true), (PROFILE_ABP, false)] {
             let profile = DeviceProfile {
                 name: name.to_owned(),
                 tenant_id: tenant_id.clone(),
                 mac_version: mac_version(version).to_owned(),
+                channel_plan: channel_plan.clone(),
+                adr: Some(wire::AdrSettings { enabled: adr, ..Default::default() }),
                 supports_otaa,
                 ..DeviceProfile::default()
             };

@@ -118,6 +118,9 @@ pub const fn of_status(status: Option<TxStatus>) -> &'static str {
 /// Returns what an operator can do about a downlink that was not sent.
 pub const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
     match reason {
+        NotSent::Barred => {
+            Some("check the channel plan of the gateway, and whether its tenant keeps it private")
+        }
         NotSent::NoGatewayPath { .. } => {
             Some("the gateway must send PULL_DATA to this server's port")
         }

@@ -25,6 +25,18 @@ pub fn check(
     let theirs = match (area, band) {
         ("EU" | "", Some(863 | 868)) => "EU868",
         ("US" | "", Some(902 | 915)) => "US915",
+        ("AU", Some(915)) => "AU915",
+        ("AS", Some(920 | 923)) if matches!(digits, "9232" | "9233" | "9234") => {
+            &format!("AS923_{}", &digits[3..])
+        }
+        ("AS", Some(920 | 923)) => "AS923",
+        ("EU", Some(433)) => "EU433",
+        ("IN", Some(865)) => "IN865",
+        ("KR", Some(920)) => "KR920",
+        ("RU", Some(864)) => "RU864",
+        ("CN", Some(470)) => "CN470",
+        ("CN", Some(779)) => "CN779",
+        ("ISM", Some(240)) => "ISM2400",
         // 240 is the beginning of 2400 MHz.
         (_, Some(240 | 433 | 470 | 779 | 863..=928)) if area.len() <= 3 => &name,
         // A column called "region" can also hold a place.
@@ -51,6 +63,9 @@ mod tests {
         }
         for plan in ["EU_433", "AU_915_928_FSB_2", "AS923-2", "IN865", "ISM_2400_3CH_DRAFT2"] {
             assert!(check(plan, "EU868", None).is_err() && check(plan, "US915", None).is_err());
+        }
+        for plan in mac::ChannelPlan::built_in() {
+            assert_eq!(check(&plan.name, &plan.region, plan.channels), Ok(None), "{}", plan.name);
         }
         assert!(check("Bavaria", "EU868", None).unwrap().unwrap().contains("not checked"));
         let second = "8-15+65".parse().ok();

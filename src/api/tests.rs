@@ -14,6 +14,7 @@ use super::*;
 use crate::effect::{CallId, Effect};
 
 mod access;
+mod channel_plans;
 mod devices;
 mod feeds;
 mod fleet;

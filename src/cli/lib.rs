@@ -6,6 +6,7 @@ extern crate terminal;
 mod account;
 mod alert;
 mod backup;
+mod channel_plan;
 mod cluster;
 mod cookie;
 mod db;
@@ -31,6 +32,7 @@ mod netsplit;
 mod network;
 mod parents;
 mod print;
+mod profile;
 mod serve;
 mod signals;
 mod traffic;
@@ -150,7 +152,10 @@ enum Command {
     Application(network::ApplicationCommand),
     /// Manage device profiles: settings that devices of one kind share.
     #[command(subcommand)]
-    Profile(network::ProfileCommand),
+    Profile(profile::ProfileCommand),
+    /// Manage channel plans: channels, receive windows and dwell times within a region.
+    #[command(subcommand)]
+    ChannelPlan(channel_plan::PlanCommand),
     /// Manage devices: registration, keys, activation, import.
     #[command(subcommand)]
     Device(device::DeviceCommand),
@@ -270,6 +275,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Tenant(_)
         | Command::Application(_)
         | Command::Profile(_)
+        | Command::ChannelPlan(_)
         | Command::Device(_)
         | Command::Gateway(_)
         | Command::Queue(_)
@@ -314,7 +320,8 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Alert(command) => alert::run(command, &client, &out),
         Command::Tenant(command) => network::tenant(command, &client, &out),
         Command::Application(command) => network::application(command, &client, &out),
-        Command::Profile(command) => network::profile(command, &client, &out),
+        Command::Profile(command) => profile::profile(command, &client, &out),
+        Command::ChannelPlan(command) => channel_plan::run(command, &client, &out),
         Command::Device(command) => device::device(command, &client, &out),
         Command::Gateway(command) => network::gateway(command, &client, &out),
         Command::Queue(command) => device::queue(command, &client, &out),

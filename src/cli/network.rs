@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use client::{CliError, Client, part, query};
 use serde_json::{Map, Value, json};
 
-use super::delete::{Confirmation, in_use, with_application, with_profile, with_tenant};
+use super::delete::{Confirmation, with_application, with_tenant};
 use super::history::{self, Of};
 use super::print::Printer;
 
@@ -116,6 +116,12 @@ pub(super) enum TenantCommand {
         rename: Option<String>,
         #[arg(long)]
         description: Option<String>,
+        /// Whether its gateways take uplinks only from its own devices.
+        #[arg(long, value_name = "BOOL")]
+        private_gateways_up: Option<bool>,
+        /// Whether its gateways send downlinks only to its own devices.
+        #[arg(long, value_name = "BOOL")]
+        private_gateways_down: Option<bool>,
         #[command(flatten)]
         tags: TagArgs,
     },
@@ -163,10 +169,21 @@ pub(super) fn tenant(
             let response = client.post("/api/tenants", &json!({"tenant": tenant}))?;
             out.done(&format!("tenant {name}: {}", id(&response)), &response)
         }
-        C::Update { name, rename, description, tags } => {
+        C::Update {
+            name,
+            rename,
+            description,
+            private_gateways_up,
+            private_gateways_down,
+            tags,
+        } => {
             let response = change(client, &one(&name), "tenant", |tenant| {
-                let fields =
-                    [("name", text(rename.as_ref())), ("description", text(description.as_ref()))];
+                let fields = [
+                    ("privateGatewaysUp", private_gateways_up.map(Value::from)),
+                    ("privateGatewaysDown", private_gateways_down.map(Value::from)),
+                    ("name", text(rename.as_ref())),
+                    ("description", text(description.as_ref())),
+                ];
                 set(tenant, &fields);
                 tags.add_to(tenant);
             })?;
@@ -282,139 +299,6 @@ pub(super) fn application(
     }
 }
 
-/// Options for the LoRaWAN settings of a device profile.
-#[derive(Clone, Debug, Args)]
-pub(super) struct ProfileArgs {
-    /// Region, EU868 or US915; a new profile defaults to the server's region.
-    #[arg(long)]
-    region: Option<String>,
-    /// LoRaWAN version, 1.0.0 to 1.0.4.
-    #[arg(long, value_name = "VERSION")]
-    mac_version: Option<String>,
-    /// The uplink channels to use in a region with a fixed channel plan. For example, 8-15+65
-    /// selects channels 8 to 15 and channel 65.
-    #[arg(long)]
-    channels: Option<String>,
-    /// RECEIVE_DELAY1 in seconds.
-    #[arg(long, value_name = "SECONDS")]
-    rx1_delay: Option<u32>,
-    /// The RECEIVE_DELAY1 with which ABP devices start, if it differs from --rx1-delay.
-    #[arg(long, value_name = "SECONDS")]
-    abp_rx1_delay: Option<u32>,
-    /// How many times per day the server asks a device for its battery level and link margin.
-    #[arg(long, value_name = "A_DAY")]
-    status_requests: Option<u32>,
-    #[arg(long)]
-    description: Option<String>,
-    #[command(flatten)]
-    tags: TagArgs,
-}
-
-impl ProfileArgs {
-    fn add_to(&self, object: &mut Value) {
-        // The two delays change together, until somebody sets them apart.
-        let together = self.rx1_delay.filter(|_| object["abpRx1Delay"] == object["rx1Delay"]);
-        set(
-            object,
-            &[
-                ("region", text(self.region.as_ref())),
-                ("macVersion", text(self.mac_version.as_ref())),
-                ("channels", text(self.channels.as_ref())),
-                ("rx1Delay", self.rx1_delay.map(|delay| json!(delay))),
-                ("abpRx1Delay", self.abp_rx1_delay.or(together).map(|delay| json!(delay))),
-                ("deviceStatusReqInterval", self.status_requests.map(|count| json!(count))),
-                ("description", text(self.description.as_ref())),
-            ],
-        );
-        self.tags.add_to(object);
-    }
-}
-
-#[derive(Debug, Subcommand)]
-pub(super) enum ProfileCommand {
-    /// List device profiles.
-    List {
-        #[command(flatten)]
-        list: ListArgs,
-        #[arg(long)]
-        tenant: Option<String>,
-    },
-    /// Show a device profile.
-    Get { name: String },
-    /// Add a device profile; without --tenant, the profile is available to all tenants.
-    #[command(visible_alias = "create")]
-    Add {
-        name: String,
-        #[arg(long)]
-        tenant: Option<String>,
-        /// Devices use activation by personalisation (ABP) instead of over-the-air activation
-        /// (OTAA).
-        #[arg(long)]
-        abp: bool,
-        #[command(flatten)]
-        mac: ProfileArgs,
-    },
-    /// Change a device profile.
-    Update {
-        name: String,
-        #[arg(long)]
-        rename: Option<String>,
-        #[command(flatten)]
-        mac: ProfileArgs,
-    },
-    /// Delete a device profile that no device uses.
-    Delete {
-        name: String,
-        #[command(flatten)]
-        sure: Confirmation,
-    },
-}
-
-pub(super) fn profile(
-    command: ProfileCommand,
-    client: &Client,
-    out: &Printer,
-) -> Result<(), CliError> {
-    use ProfileCommand as C;
-    let one = |name: &str| format!("/api/device-profiles/{}", part(name));
-    match command {
-        C::List { list, tenant } => out.list(
-            &client.get(&format!("/api/device-profiles{}", list.query(&[("tenantId", tenant)])))?,
-            &[
-                ("ID", "/id"),
-                ("NAME", "/name"),
-                ("REGION", "/region"),
-                ("VERSION", "/macVersion"),
-                ("OTAA", "/supportsOtaa"),
-            ],
-        ),
-        C::Get { name } => out.object(&client.get(&one(&name))?),
-        C::Add { name, tenant, abp, mac } => {
-            let mut object = json!({"name": name, "tenantId": tenant, "supportsOtaa": !abp});
-            mac.add_to(&mut object);
-            let response =
-                client.post("/api/device-profiles", &json!({"deviceProfile": object}))?;
-            out.done(&format!("device profile {name}: {}", id(&response)), &response)
-        }
-        C::Update { name, rename, mac } => {
-            let response = change(client, &one(&name), "deviceProfile", |object| {
-                set(object, &[("name", text(rename.as_ref()))]);
-                mac.add_to(object);
-            })?;
-            out.done(&format!("device profile {name} changed"), &response)
-        }
-        C::Delete { name, sure } => {
-            sure.confirm(out, &format!("device profile {name}"), || with_profile(client, &name))?;
-            let response = client.delete(&one(&name));
-            if let Err(CliError::Refused { status: 409, message }) = &response {
-                return Err(in_use(message, &name));
-            }
-            let response = response?;
-            out.done(&format!("device profile {name} deleted"), &response)
-        }
-    }
-}
-
 /// Options for the properties of a gateway.
 #[derive(Clone, Debug, Args)]
 pub(super) struct GatewayArgs {
@@ -429,6 +313,9 @@ pub(super) struct GatewayArgs {
     /// Seconds between the gateway's status reports.
     #[arg(long, value_name = "SECONDS")]
     stats_interval: Option<u32>,
+    /// The channel plan that the gateway is set up for; "" for none.
+    #[arg(long, value_name = "PLAN")]
+    channel_plan: Option<String>,
     /// LATITUDE,LONGITUDE or LATITUDE,LONGITUDE,ALTITUDE
     #[arg(long, value_name = "PLACE", allow_hyphen_values = true, value_parser = location)]
     location: Option<Value>,
@@ -457,6 +344,7 @@ impl GatewayArgs {
                 ("maxEirp", self.max_eirp.map(|power| json!(power))),
                 ("statsInterval", self.stats_interval.map(|seconds| json!(seconds))),
                 ("location", self.location.clone()),
+                ("channelPlan", text(self.channel_plan.as_ref())),
             ],
         );
         self.tags.add_to(object);
@@ -478,6 +366,8 @@ pub(super) enum GatewayCommand {
     Get { gateway: String },
     /// Show the last status reports of a gateway, and the nodes that it sends to.
     Stats { gateway: String },
+    /// Propose channel plans from the frequencies that a gateway has heard in the last week.
+    Plan { gateway: String },
     /// Show the history of a gateway: frames, air time and round trip.
     #[command(after_help = history::HELP)]
     History {
@@ -536,6 +426,7 @@ pub(super) fn gateway(
                 ("LAST SEEN", "/lastSeenAt"),
             ],
         ),
+        C::Plan { gateway } => super::channel_plan::propose(&gateway, client, out),
         C::Stats { gateway } => super::traffic::gateway_stats(&gateway, client, out),
         C::History { gateway, args } => history::show(Of::Gateway(&gateway), &args, client, out),
         C::Note { gateway, args } => history::note(Of::Gateway(&gateway), &args, client, out),

@@ -98,10 +98,15 @@ impl ChannelPlan {
     }
 
     /// Returns the frequency and modulation of the RX1 window that follows the given uplink.
-    pub(crate) fn rx1(&self, sent: TxChannel, rx1_dr_offset: u8) -> Option<Tuning> {
+    pub(crate) fn rx1(
+        &self,
+        sent: TxChannel,
+        rx1_dr_offset: u8,
+        dwell_time: bool,
+    ) -> Option<Tuning> {
         let own = self.channel(sent.index).and_then(|channel| channel.rx1_hz);
         let frequency_hz = own.or_else(|| self.region.rx1_frequency(sent.uplink_hz))?;
-        let data_rate = self.region.rx1_dr(sent.data_rate, rx1_dr_offset, false)?;
+        let data_rate = self.region.rx1_dr(sent.data_rate, rx1_dr_offset, dwell_time)?;
         Some(Tuning { frequency_hz, modulation: self.region.modulation(data_rate)? })
     }
 
@@ -281,7 +286,7 @@ mod tests {
             assert!((8..16).contains(&narrow.index));
             let wide = plan.choose(4, &mut rng).unwrap();
             assert_eq!((wide.index, wide.uplink_hz), (65, 904_600_000));
-            assert_eq!(plan.rx1(wide, 0).unwrap().frequency_hz, 923_900_000);
+            assert_eq!(plan.rx1(wide, 0, false).unwrap().frequency_hz, 923_900_000);
         }
     }
 
@@ -321,7 +326,7 @@ mod tests {
         assert_eq!(plan.dl_channel(5, 869_525_000), (true, false));
         let modulation = EU868.modulation(5).unwrap();
         let sent = TxChannel { index: 3, uplink_hz: 867_100_000, data_rate: 5, modulation };
-        assert_eq!(plan.rx1(sent, 0).unwrap().frequency_hz, 869_525_000);
+        assert_eq!(plan.rx1(sent, 0, false).unwrap().frequency_hz, 869_525_000);
         assert_eq!(plan.new_channel(3, 0, 0, 5), (true, true));
         assert_eq!(on(&plan), [0, 1, 2]);
     }

@@ -53,7 +53,8 @@ pub struct Device {
 
 impl Device {
     /// Creates a device. An ABP device has a session from the start.
-    pub fn new(config: DeviceConfig) -> Self {
+    pub fn new(mut config: DeviceConfig) -> Self {
+        config.data_rate = config.data_rate.max(config.region.min_dr(config.region.tx_param_setup));
         let mut device = Self {
             rng: Rng::new(config.seed),
             plan: ChannelPlan::new(config.region, config.channels.as_deref()),
@@ -280,7 +281,7 @@ impl Device {
         .collect();
         let f_opts = session.f_opts(&requests);
         let len = uplink.payload.len();
-        let room = self.config.region.max_payload(session.data_rate, false);
+        let room = self.config.region.max_payload(session.data_rate, self.uplink_dwell_time());
         let max = room.map_or(0, |room| usize::from(room.frm_payload)).saturating_sub(f_opts.len());
         if len > max {
             return Err(SendError::TooLong { len, max });
@@ -329,6 +330,8 @@ impl Device {
         let session = self.session.as_ref().filter(|_| !joining);
         let data_rate = session.map_or(self.config.data_rate, |session| session.data_rate);
         let tx_power = session.map_or(0, |session| session.tx_power);
+        let (region, params) = (self.config.region, session.and_then(|one| one.tx_params));
+        let max_eirp_dbm = params.map_or(region.max_eirp_dbm, |one| one.max_eirp_dbm);
         let choice = self.plan.choose(data_rate, &mut self.rng).ok_or(SendError::NoChannel)?;
         let (sent, phy_payload) = match &exchange.pending {
             PendingFrame::Join { dev_nonce } => {
@@ -344,7 +347,8 @@ impl Device {
             frequency_hz: choice.uplink_hz,
             modulation: choice.modulation,
             inverted_polarity: false,
-            eirp_dbm: self.config.region.uplink_eirp_dbm(tx_power).unwrap_or(0),
+            eirp_dbm: region.uplink_eirp_dbm(tx_power).unwrap_or(0)
+                + (max_eirp_dbm - region.max_eirp_dbm),
             starts_at: now,
             airtime: airtime(choice.modulation, len, true),
         };
@@ -401,7 +405,8 @@ impl Device {
             ),
             None => (JOIN_ACCEPT_DELAY1, 0, region.rx2_frequency_hz, region.rx2_dr),
         };
-        let rx1 = self.plan.rx1(choice, offset);
+        let params = self.session.as_ref().filter(|_| !joining).and_then(|one| one.tx_params);
+        let rx1 = self.plan.rx1(choice, offset, params.is_some_and(|one| one.downlink_dwell_time));
         let rx2 = self.plan.rx2(rx2_hz, rx2_dr);
         [
             rx1.map(|tuning| Window { opens: ended + delay, tuning }),
@@ -448,9 +453,13 @@ impl Device {
     /// the maximum transmit power, then lower the data rate, and finally enable all channels.
     /// Source: LoRaWAN 1.0.4 §4.3.1.1.
     fn back_off(&mut self) {
+        let min_dr = self.min_dr();
         let Some(session) = self.session.as_mut() else { return };
         let mask = self.plan.mask();
-        let lower = session.data_rate.checked_sub(1).filter(|dr| self.plan.carries(&mask, *dr));
+        let lower = session
+            .data_rate
+            .checked_sub(1)
+            .filter(|dr| *dr >= min_dr && self.plan.carries(&mask, *dr));
         match lower {
             _ if session.tx_power > 0 => session.tx_power = 0,
             Some(data_rate) => session.data_rate = data_rate,
@@ -459,5 +468,14 @@ impl Device {
                 self.plan.switch_all_on();
             }
         }
+    }
+
+    fn uplink_dwell_time(&self) -> bool {
+        let params = self.session.as_ref().and_then(|session| session.tx_params);
+        params.map_or(self.config.region.tx_param_setup, |params| params.uplink_dwell_time)
+    }
+
+    pub(crate) fn min_dr(&self) -> u8 {
+        self.config.region.min_dr(self.uplink_dwell_time())
     }
 }

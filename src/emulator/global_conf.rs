@@ -178,12 +178,31 @@ impl GlobalConf {
     /// US915, an SX1301 gateway listens on sub-band 1, and an SX1302 gateway listens on sub-band 2.
     #[must_use]
     pub fn reference(region: &Region, concentrator: Concentrator) -> Self {
-        match (region.is_fixed_plan(), concentrator) {
+        let stock = match (region.is_fixed_plan(), concentrator) {
             (false, Concentrator::Sx1301) => EU868_SX1301,
             (false, Concentrator::Sx1302) => EU868_SX1302,
             (true, Concentrator::Sx1301) => US915_SX1301,
             (true, Concentrator::Sx1302) => US915_SX1302,
+        };
+        if matches!(region.name, "EU868" | "US915") { stock } else { stock.retuned(region) }
+    }
+
+    /// Moves the radios to another region. With fixed channels they hear the second sub-band; else
+    /// the default channels, and those that follow in steps of 200 kHz.
+    fn retuned(mut self, region: &Region) -> Self {
+        let own: Vec<u32> = region.uplink_channels().map(|one| one.frequency_hz).collect();
+        let first = if region.is_fixed_plan() { 8 } else { 0 };
+        let (middle, last) = (own[first], own[own.len() - 1]);
+        let offset = |hz: u32| i32::try_from(hz - middle).unwrap_or(0);
+        let heard = own[first..].iter().copied().chain((1..).map(|step| last + step * 200_000));
+        for (channel, hz) in self.chan_multi_sf.iter_mut().zip(heard) {
+            *channel = multi_sf(0, offset(hz));
         }
+        if let Some(wide) = own.get(usize::from(region.first_wide_channel) + 1) {
+            (self.chan_lora_std.radio, self.chan_lora_std.if_hz) = (0, offset(*wide));
+        }
+        self.radios = [sends(middle, region.band_hz[0], region.band_hz[1]), hears_only(middle)];
+        self
     }
 
     /// Returns the configuration for the gateway with index `number`, in a network whose gateways
@@ -231,7 +250,7 @@ impl GlobalConf {
             middle.and_then(|freq| freq.checked_add_signed(if_hz)) == Some(frequency_hz)
         };
         match modulation {
-            Modulation::Lora { bandwidth_hz: 125_000, .. } => {
+            Modulation::Lora { bandwidth_hz: 125_000 | 812_500, .. } => {
                 let channels = (0..).zip(&self.chan_multi_sf);
                 let mut received = channels.filter(|(_, one)| is_there(one.radio, one.if_hz));
                 received.next().map(|(channel, one)| RxChannel { channel, rf_chain: one.radio })

@@ -7,6 +7,7 @@ use crate::air::Signal;
 use crate::config::DeviceVersion;
 use crate::device::Device;
 use crate::effect::DeviceEffect;
+use crate::session::TxParams;
 
 impl Device {
     /// Executes a block of MAC commands in order. Parsing stops at the first unknown command,
@@ -43,6 +44,18 @@ impl Device {
             DownlinkMacCommand::RxParamSetupReq { rx1_dr_offset, rx2_dr, freq_hz } => {
                 self.execute_rx_param(rx1_dr_offset, rx2_dr, freq_hz);
             }
+            DownlinkMacCommand::TxParamSetupReq {
+                downlink_dwell_time,
+                uplink_dwell_time,
+                max_eirp_index,
+            } => {
+                let max_eirp_dbm = lorawan::MAX_EIRP_DBM[usize::from(max_eirp_index & 0x0F)];
+                self.execute_tx_param(TxParams {
+                    uplink_dwell_time,
+                    downlink_dwell_time,
+                    max_eirp_dbm,
+                });
+            }
             DownlinkMacCommand::DevStatusReq => {
                 let margin = (signal.snr_ddb / 10).clamp(-32, 31);
                 let margin_db = i8::try_from(margin).unwrap_or(0);
@@ -65,22 +78,13 @@ impl Device {
                 self.sticky_answer(UplinkMacCommand::RxTimingSetupAns);
             }
             DownlinkMacCommand::DlChannelReq { ch_index, freq_hz } => {
-                if !self.config.region.is_fixed_plan() {
-                    let (channel_freq_ok, uplink_freq_exists) =
-                        self.plan.dl_channel(ch_index, freq_hz);
-                    self.sticky_answer(UplinkMacCommand::DlChannelAns {
-                        channel_freq_ok,
-                        uplink_freq_exists,
-                    });
-                }
+                self.execute_dl_channel(ch_index, freq_hz)
             }
             // The caller never passes a LinkADRReq to this function, because consecutive LinkADRReq
             // commands must be executed together. `execute_link_adr` executes each block of
             // LinkADRReq commands. The device ignores all other commands listed here, because it
-            // does not support LoRaWAN 1.1, class B or relays. TxParamSetupReq is ignored because
-            // the regions that use it are not supported yet.
+            // does not support LoRaWAN 1.1, class B or relays.
             DownlinkMacCommand::LinkAdrReq(_)
-            | DownlinkMacCommand::TxParamSetupReq { .. }
             | DownlinkMacCommand::ResetConf { .. }
             | DownlinkMacCommand::RekeyConf { .. }
             | DownlinkMacCommand::AdrParamSetupReq { .. }
@@ -142,6 +146,7 @@ impl Device {
     /// the other. The last LinkADRReq determines data rate, power and NbTrans. Every LinkADRReq in
     /// the block gets the same answer (LoRaWAN 1.0.2 to 1.0.4).
     fn execute_link_adr(&mut self, block: &[LinkAdrReq]) {
+        let min_dr = self.min_dr();
         let (Some(last), Some(session)) = (block.last(), self.session.as_mut()) else { return };
         let mask = block.iter().try_fold(self.plan.mask(), |mask, request| {
             self.plan.masked(mask, request.ch_mask_cntl, request.ch_mask)
@@ -153,7 +158,7 @@ impl Device {
         let tx_power = kept(last.tx_power, session.tx_power);
         let on = mask.clone().unwrap_or_else(|| self.plan.mask());
         let ch_mask_ack = mask.is_some();
-        let data_rate_ack = self.plan.carries(&on, data_rate);
+        let data_rate_ack = data_rate >= min_dr && self.plan.carries(&on, data_rate);
         let tx_power_ack = self.config.region.uplink_eirp_dbm(tx_power).is_some();
         if let Some(mask) = mask.filter(|_| data_rate_ack && tx_power_ack) {
             self.plan.switch(&mask);
@@ -163,5 +168,26 @@ impl Device {
         }
         let answer = UplinkMacCommand::LinkAdrAns { ch_mask_ack, data_rate_ack, tx_power_ack };
         session.answers.extend(block.iter().map(|_| answer));
+    }
+
+    /// A fixed channel plan ignores DlChannelReq.
+    fn execute_dl_channel(&mut self, ch_index: u8, freq_hz: u32) {
+        if !self.config.region.is_fixed_plan() {
+            let (channel_freq_ok, uplink_freq_exists) = self.plan.dl_channel(ch_index, freq_hz);
+            self.sticky_answer(UplinkMacCommand::DlChannelAns {
+                channel_freq_ok,
+                uplink_freq_exists,
+            });
+        }
+    }
+
+    /// A region without TxParamSetupReq ignores it.
+    fn execute_tx_param(&mut self, params: TxParams) {
+        let region = self.config.region;
+        if let Some(session) = self.session.as_mut().filter(|_| region.tx_param_setup) {
+            session.tx_params = Some(params);
+            session.data_rate = session.data_rate.max(region.min_dr(params.uplink_dwell_time));
+            self.answer(UplinkMacCommand::TxParamSetupAns);
+        }
     }
 }

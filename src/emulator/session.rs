@@ -36,6 +36,8 @@ pub(crate) struct Session {
     pub(crate) nb_trans: u8,
     /// MaxDutyCycle: a value of n limits the device's duty cycle to 1 / 2^n.
     pub(crate) max_duty_cycle: u8,
+    /// The last TxParamSetupReq. Before it, the region's dwell time holds for uplinks.
+    pub(crate) tx_params: Option<TxParams>,
     /// Number of uplinks since the last downlink.
     pub(crate) adr_ack_cnt: u32,
     /// Pending MAC command answers. The device sends these answers once and does not repeat them in
@@ -68,6 +70,15 @@ pub(crate) enum BackOff {
     Step,
 }
 
+/// What a TxParamSetupReq has set. Source: Lora-net/LoRaMac-node, `src/mac/LoRaMac.c`
+/// (`SRV_MAC_TX_PARAM_SETUP_REQ`) and `src/mac/region/RegionAS923.c`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TxParams {
+    pub(crate) uplink_dwell_time: bool,
+    pub(crate) downlink_dwell_time: bool,
+    pub(crate) max_eirp_dbm: i8,
+}
+
 impl Session {
     pub(crate) fn new(start: SessionStart) -> Self {
         Self {
@@ -85,6 +96,7 @@ impl Session {
             tx_power: 0,
             nb_trans: 1,
             max_duty_cycle: 0,
+            tx_params: None,
             adr_ack_cnt: 0,
             answers: Vec::new(),
             sticky: Vec::new(),

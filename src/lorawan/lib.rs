@@ -53,12 +53,22 @@ pub use radio::{
     CONTEXT_LEN_MAX, CodeRate, CrcStatus, Downlink, DownlinkTiming, LrFhssCodeRate, Modulation,
     TxAck, TxStatus, Uplink,
 };
+pub use region::as923::{AS923, AS923_2, AS923_3, AS923_4};
+pub use region::au915::AU915;
+pub use region::cn470::CN470;
+pub use region::cn779::CN779;
+pub use region::eu433::EU433;
 pub use region::eu868::EU868;
+pub use region::in865::IN865;
+pub use region::ism2400::ISM2400;
+pub use region::kr920::KR920;
+pub use region::revision::{EARLIER_TABLES, Revision};
+pub use region::ru864::RU864;
 pub use region::us915::US915;
 pub use region::{
     CfListKind, ChMaskCntl, Channel, ChannelBlock, ClassB, DataRate, JOIN_ACCEPT_DELAY1,
-    MAX_FCNT_GAP, MaxPayload, RECEIVE_DELAY1, REGIONS, RX2_AFTER_RX1, Region, Rx1Frequency,
-    SubBand, UnknownRegion, is_one_channel, same_rate,
+    MAX_EIRP_DBM, MAX_FCNT_GAP, MaxPayload, RECEIVE_DELAY1, REGIONS, RX2_AFTER_RX1, Region,
+    Rx1Frequency, SubBand, UnknownRegion, is_one_channel, same_rate,
 };
 pub use rejoin::RejoinRequest;
 pub use relay::{

@@ -54,6 +54,7 @@ pub(crate) fn profile(region: &str) -> MacProfile {
         status_requests_per_day: 0,
         confirmed_timeout_s: 0,
         abp_rx1_delay_s: None,
+        radio: None,
     }
 }
 
@@ -100,6 +101,7 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         received_by: None,
         f_cnt_reset: false,
         late: false,
+        repeats: None,
     }
 }
 

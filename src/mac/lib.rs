@@ -25,9 +25,12 @@ mod event_id;
 #[cfg(test)]
 mod fixtures;
 mod keys;
+mod link;
 mod machine;
+mod plans;
 mod profile;
 mod proposal;
+mod radio_settings;
 mod region;
 mod sealed;
 mod session;
@@ -36,19 +39,22 @@ mod version;
 
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
+pub use link::{AdrDecision, AdrOutcome, AdrSample, AdrState, LinkSettings, LinkState};
 pub use machine::{
     AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats, BufferWrite, CounterKind,
     DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect, FCntWrite, FrameId,
-    FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT, GatewayView, JoinView, LogCode,
-    LogEvent, LogLevel, Mac, MacConfig, Milestone, NotSent, Owner, PersistedFCnt, ReceptionTrace,
-    SessionView, UplinkContent, UplinkError, WrongPlan,
+    FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView,
+    JoinView, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone, NotSent, Owner,
+    PersistedFCnt, ReceptionTrace, SessionView, UplinkContent, UplinkError, WrongPlan,
 };
+pub use plans::ChannelPlan;
 pub use profile::MacProfile;
 pub use proposal::{
     AcceptJoin, AcceptUplink, AssignedItem, JoinReply, MissingMetadata, PlanDownlink, PlanReply,
     Reception, RecordTxAck, RequestId, UplinkReply,
 };
-pub use region::EXTRA_CHANNELS_MAX;
+pub use radio_settings::{AdrSettings, PlanName, RadioSettings, TxParams};
+pub use region::{DYNAMIC_CHANNELS_MAX, EXTRA_CHANNELS_MAX};
 pub use sealed::Sealed;
 pub use session::{
     ChannelSet, DeviceSession, Digest, DownlinkCounter, ExtraChannel, FCntRange, Gap, MacVersion,

@@ -3,12 +3,12 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::{ChannelSet, MacVersion};
+use crate::{ChannelSet, MacVersion, RadioSettings};
 
 /// The LoRaWAN settings of a device profile.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MacProfile {
-    /// Name of the region's table: `EU868` or `US915`.
+    /// Name of the region, like `EU868`.
     #[n(0)]
     pub region: String,
     /// LoRaWAN version of the devices with this profile.
@@ -33,8 +33,8 @@ pub struct MacProfile {
     /// example `channels = "8-15+65"`. `None` enables all channels.
     #[n(7)]
     pub channels: Option<ChannelSet>,
-    /// Frequencies of the extra channels in a dynamic channel plan, in hertz. The list has at most
-    /// five entries. The CFList of a join-accept has room for only five frequencies.
+    /// Frequencies of the extra channels in a dynamic channel plan, in hertz. A join-accept has
+    /// room for five. Only a channel plan has more, and NewChannelReq brings the rest.
     #[n(8)]
     pub extra_channels_hz: Vec<u32>,
     /// Number of DevStatusReq commands per day; 0 for none.
@@ -49,4 +49,8 @@ pub struct MacProfile {
     /// Set only from feature level 10 on.
     #[n(11)]
     pub abp_rx1_delay_s: Option<u8>,
+    /// ADR, channel plan and regional revision. Set only from feature level 10 on, so it also
+    /// tells `transition` whether the rules of that level hold.
+    #[n(12)]
+    pub radio: Option<Box<RadioSettings>>,
 }

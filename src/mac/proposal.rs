@@ -202,6 +202,9 @@ pub struct AcceptUplink {
     #[n(21)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub late: bool,
+    /// How often the device's previous uplink was heard again. Set only if the profile has ADR.
+    #[n(22)]
+    pub repeats: Option<u8>,
 }
 
 /// The replicated state machine's reply to an [`AcceptUplink`].

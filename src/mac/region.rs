@@ -2,7 +2,7 @@
 
 use lorawan::{Region, UnknownRegion};
 
-use crate::{ChannelSet, ExtraChannel, MacProfile, RxWindows};
+use crate::{AdrSettings, ChannelSet, ExtraChannel, MacProfile, PlanName, RxWindows, TxParams};
 
 /// Maximum number of channels that a profile can add, because a CFList holds no more frequencies.
 pub const EXTRA_CHANNELS_MAX: usize = lorawan::CF_LIST_FREQUENCIES;
@@ -12,7 +12,27 @@ impl MacProfile {
     ///
     /// * Errors: [`UnknownRegion`], when this version of Tern does not know the region.
     pub fn region_table(&self) -> Result<&'static Region, UnknownRegion> {
-        Region::from_name(&self.region)
+        let newest = Region::from_name(&self.region)?;
+        let revision = self.radio.as_ref().and_then(|radio| radio.revision);
+        Ok(revision.map_or(newest, |revision| newest.in_revision(revision)))
+    }
+
+    /// The settings of ADR, if it is switched on.
+    #[must_use]
+    pub fn adr(&self) -> Option<AdrSettings> {
+        self.radio.as_ref().map(|radio| radio.adr).filter(|adr| adr.is_enabled)
+    }
+
+    /// The channel plan that the profile follows.
+    #[must_use]
+    pub fn plan(&self) -> Option<&PlanName> {
+        self.radio.as_ref()?.plan.as_ref()
+    }
+
+    /// The dwell times and the power that devices shall use.
+    #[must_use]
+    pub fn tx_params(&self) -> TxParams {
+        self.radio.as_ref().map(|radio| radio.tx_params).unwrap_or_default()
     }
 
     /// The receive windows that devices with this profile shall use.
@@ -39,6 +59,9 @@ impl MacProfile {
     }
 }
 
+/// Most channels of a device in a region with dynamic channels (RP002-1.0.4 §2.4.2).
+pub const DYNAMIC_CHANNELS_MAX: u8 = 16;
+
 /// The channels that every device of the region has.
 pub(crate) fn default_channels(region: &Region) -> ChannelSet {
     (0..region.uplink_channel_count()).collect()
@@ -49,9 +72,10 @@ pub(crate) fn default_channels(region: &Region) -> ChannelSet {
 pub(crate) fn extra_channels(
     region: &Region,
     frequencies_hz: &[u32],
+    count_max: usize,
 ) -> impl Iterator<Item = (u8, ExtraChannel)> {
     let rates = region.uplink.first().map_or((0, 0), |block| (block.min_dr, block.max_dr));
-    let count = if region.is_fixed_plan() { 0 } else { EXTRA_CHANNELS_MAX };
+    let count = if region.is_fixed_plan() { 0 } else { count_max };
     (region.uplink_channel_count()..).zip(frequencies_hz).take(count).map(
         move |(index, frequency_hz)| {
             let (min_dr, max_dr) = rates;

@@ -9,7 +9,7 @@ use clock::WallTime;
 use lorawan::{DevAddr, Key};
 use minicbor::{Decode, Encode};
 
-use crate::Sealed;
+use crate::{LinkState, Sealed};
 
 /// The LoRaWAN version of a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -333,6 +333,9 @@ pub struct DeviceSession {
     /// them. Set only from feature level 10 on.
     #[n(24)]
     pub boot_windows: Option<RxWindows>,
+    /// `None` before the first uplink, and unless the profile has [`crate::RadioSettings`].
+    #[n(25)]
+    pub link: Option<Box<LinkState>>,
 }
 
 impl DeviceSession {

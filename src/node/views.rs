@@ -108,6 +108,10 @@ impl Devices for StateView<'_> {
         Some(GatewayView { has_path })
     }
 
+    fn access(&self, gateway: GatewayEui, dev_eui: DevEui) -> mac::GatewayAccess {
+        self.state.gateway_access(gateway, dev_eui)
+    }
+
     fn pull_age(&self, gateway: GatewayEui) -> Option<Duration> {
         let own = self.gateways.known(gateway).and_then(|known| known.path_at);
         let own = own.map(|at| self.now.instant.since(at));

@@ -39,6 +39,12 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
         "Most items in the answer; more than 1,000 counts as 1,000. Without it, a list answers \
          only `totalCount`, and the event log answers 100 events.",
     ),
+    (
+        "frequencies",
+        QueryType::Text,
+        "Only the plans that have these frequencies: hertz, separated by commas. The plan with \
+         the fewest channels comes first.",
+    ),
     ("afterFilter", QueryType::Text, "List the routes behind this topic filter."),
     ("offset", QueryType::Int32, "Items to leave out at the front."),
     (

@@ -179,7 +179,8 @@ fn schemas_say_what_is_sent() {
         "#/components/schemas/GatewayState"
     );
     assert_eq!(schema("GatewayState")["enum"], json!(["NEVER_SEEN", "ONLINE", "OFFLINE"]));
-    assert_eq!(field("DeviceProfileInput", "region")["enum"], json!(["EU868", "US915"]));
+    let regions = field("DeviceProfileInput", "region")["enum"].clone();
+    assert_eq!((&regions[0], &regions[13]), (&json!("EU868"), &json!("ISM2400")));
     let time = field("TenantDetails", "createdAt");
     assert_eq!((&time["format"], &time["nullable"]), (&json!("date-time"), &json!(true)));
     for (of, name) in [("DeviceDetails", "deviceStatus"), ("ActivationDetails", "deviceActivation")]

@@ -169,6 +169,10 @@ bugs! {
     LateWindow: "late-window", ["V5"], "slow_disk";
     /// Every downlink is sent at 20 dBm or more, ignoring any lower power limit.
     TooLoud: "too-loud", ["S20"], "first_light";
+    /// ADR keeps its history after a change, and so spends the same spare SNR twice.
+    AdrKeepsHistory: "adr-keeps-history", ["expect"], "adr_near";
+    /// A join-accept has a CFList in spite of the dwell time.
+    DwellTimeIgnored: "dwell-time-ignored", ["S20"], "dwell_time";
 
     // The following deliberate bugs are visible to MQTT or API clients.
     /// When a node restarts, the messages queued for its MQTT clients are lost.

@@ -520,4 +520,10 @@ pub enum Command {
     /// Change the layout of the history on a node's own initiative.
     #[n(74)]
     UpdateLayout(#[n(0)] LayoutUpdate),
+    /// Create or change a channel plan, and the profiles that follow it.
+    #[n(100)]
+    PutChannelPlan(#[n(0)] Box<Put<mac::ChannelPlan>>),
+    /// Delete a channel plan that no profile or gateway names.
+    #[n(101)]
+    DeleteChannelPlan(#[n(0)] String),
 }

@@ -18,6 +18,7 @@ impl Command {
         match self {
             Self::AcceptUplink(uplink) => {
                 uplink.late &= !lacks(Feature::LateUplinks);
+                uplink.repeats.take_if(|_| lacks(Feature::ChannelPlans));
                 uplink.f_cnt_reset &= !lacks(Feature::FCntResetDetection);
                 strip(&mut uplink.receptions);
             }

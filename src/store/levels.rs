@@ -118,6 +118,8 @@ features! {
         Alerts: "alerts about gateways, devices and members",
         /// The layout of the history, serial numbers, and [`crate::EventHistory`].
         History: "the history of frames, graphs, notes and `tern db set-copy`",
+        /// [`mac::RadioSettings`], the commands for channel plans, and private gateways.
+        ChannelPlans: "ADR, channel plans, regional revisions and private gateways",
     }
 }
 

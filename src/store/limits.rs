@@ -34,6 +34,8 @@ pub const MEMBERS_MAX: usize = 9;
 /// Maximum number of tombstones kept for removed members. If there are too many tombstones, the
 /// oldest ones are deleted.
 pub const REVOKED_MAX: usize = 1_000;
+/// Maximum number of channel plans that users have made.
+pub const CHANNEL_PLANS_MAX: usize = 256;
 /// Maximum number of downlinks queued for one device.
 pub const DEVICE_QUEUE_MAX: usize = 256;
 /// Maximum number of devices that a single command can import. A command of the maximum size takes

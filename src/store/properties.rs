@@ -86,6 +86,8 @@ impl Command {
             | Self::DeleteDevice(_)
             | Self::FlushQueue(_)
             | Self::CancelItem { .. } => (Maintenance, None, Single),
+            Self::PutChannelPlan(_) => (Write, Some(F::ChannelPlans), Single),
+            Self::DeleteChannelPlan(_) => (Maintenance, Some(F::ChannelPlans), Single),
             Self::LogOut { .. } => (Maintenance, Some(F::Logouts), Single),
             Self::ImportDevices(_) => (Write, Some(F::BulkDevices), Single),
             Self::DeleteDevices { .. } => (Maintenance, Some(F::BulkDevices), Single),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clock::WallTime;
 use imbl::OrdMap;
 use lorawan::{DevAddr, DevEui, GatewayEui, JoinNonce};
-use mac::{NodeId, RequestId, SessionEpoch};
+use mac::{ChannelPlan, NodeId, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
@@ -160,6 +160,8 @@ pub struct State {
     pub(crate) mqtt_accounts: OrdMap<String, Arc<MqttAccount>>,
     pub(crate) applications: OrdMap<Id, Arc<Application>>,
     pub(crate) device_profiles: OrdMap<Id, Arc<DeviceProfile>>,
+    /// The plans that users have made, by name.
+    pub(crate) channel_plans: OrdMap<String, Arc<ChannelPlan>>,
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
     /// The serial numbers of devices and gateways, as far as they are not 0.
@@ -188,6 +190,7 @@ tables! {
     gateways: 10, Values(|one: &Gateway| one.gateway_id), Counted("gateway"), Keep;
     applications: 7, Values(|one: &Application| one.id), Counted("application"), Keep;
     device_profiles: 8, Values(|one: &DeviceProfile| one.id), Counted("device profile"), Keep;
+    channel_plans: 19, Values(|one: &ChannelPlan| one.name.clone()), Counted("channel plan"), Keep;
     tenants: 2, Values(|one: &Tenant| one.id),
         CountedUnless("tenant", Self::has_only_first_tenant), Keep;
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;

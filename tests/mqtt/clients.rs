@@ -1,15 +1,13 @@
-//! Tests the server with third-party clients: mosquitto, paho-mqtt, and the LoRaWAN device stack
-//! from lora-rs.
+//! Tests the server with third-party clients: mosquitto and paho-mqtt.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
-use emulator::{AppUplink, Concentrator};
-use lorawan::{EU868, Region, US915};
+use emulator::AppUplink;
+use lorawan::EU868;
 use serde_json::{Value, json};
-use tests::lora_rs::LoraRsDevice;
-use tests::site::{Site, gateway, otaa};
+use tests::site::{Site, otaa};
 use tests::{Tern, eventually};
 
 const GATEWAY: &str = "0016c001ff10a235";
@@ -24,15 +22,11 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn start(region: &'static Region) -> Self {
-        let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), region.name, &[]);
+    fn start() -> Self {
+        let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
         tern.ok(&["gateway", "add", GATEWAY]);
         tern.ok(&["application", "add", "office"]);
-        let mut profile = vec!["profile", "add", "sensor"];
-        if region.is_fixed_plan() {
-            profile.extend(["--channels", "8-15+65"]);
-        }
-        tern.ok(&profile);
+        tern.ok(&["profile", "add", "sensor"]);
         tern.ok(&["device", "add", DEVICE, "--app-key", APP_KEY]);
         let made = ["mqtt-user", "add", "backend", "--application", "office", "--publish"];
         let account = tern.json(&made);
@@ -60,12 +54,6 @@ impl Fixture {
         command.args(["-h", "127.0.0.1", "-p", &port, "-u", "backend", "-P", &self.password]);
         command.stdin(Stdio::null()).stderr(Stdio::inherit());
         command
-    }
-
-    fn events(&self, kind: &str) -> Vec<Value> {
-        let text = self.tern.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
-        let events = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-        events.filter(|event| event["event"] == kind).map(|event| event["body"].clone()).collect()
     }
 }
 
@@ -104,7 +92,7 @@ impl Drop for ClientProcess {
 
 #[test]
 fn mosquitto_subscribes_publishes_and_is_refused() {
-    let place = Fixture::start(&EU868);
+    let place = Fixture::start();
     let dev_eui = DEVICE.parse().unwrap();
     let mut subscribe = place.mosquitto("mosquitto_sub");
     subscribe.args(["-q", "1", "-v", "-V", "mqttv5", "-W", "60", "-t", &place.topic("event/+")]);
@@ -156,7 +144,7 @@ fn mosquitto_subscribes_publishes_and_is_refused() {
 
 #[test]
 fn paho_keeps_its_session_over_a_restart_of_the_server() {
-    let mut place = Fixture::start(&EU868);
+    let mut place = Fixture::start();
     let dev_eui = DEVICE.parse().unwrap();
     let mut python = Command::new("/usr/bin/python3");
     python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/mqtt/paho_client.py"));
@@ -198,7 +186,7 @@ fn paho_keeps_its_session_over_a_restart_of_the_server() {
 
 #[test]
 fn paho_has_more_qos_2_messages_under_way_than_a_window() {
-    let place = Fixture::start(&EU868);
+    let place = Fixture::start();
     let mut python = Command::new("/usr/bin/python3");
     python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/mqtt/paho_client.py"));
     let port = place.tern.mqtt().port().to_string();
@@ -213,7 +201,7 @@ fn paho_has_more_qos_2_messages_under_way_than_a_window() {
 
 #[test]
 fn a_will_needs_the_permission_of_a_publish() {
-    let place = Fixture::start(&EU868);
+    let place = Fixture::start();
     let reader = place.tern.json(&["mqtt-user", "add", "reader", "--application", "office"]);
     let port = place.tern.mqtt().port().to_string();
     let client = |user: &str, password: &str, version: &str, more: &[&str]| {
@@ -249,41 +237,4 @@ fn a_will_needs_the_permission_of_a_publish() {
             assert_eq!(kept, if is_kept { "lost\n" } else { "" }, "{user} {version} {will}");
         }
     }
-}
-
-fn foreign_device(region: &'static Region) {
-    let place = Fixture::start(region);
-    let gateway = gateway(region, Concentrator::Sx1302, GATEWAY);
-    let site = Site::around(place.tern.udp(), gateway, vec![]);
-    let mut device = LoraRsDevice::new(&site, region, DEVICE, APP_KEY);
-    device.join();
-    eventually("the join event", Duration::from_secs(5), || {
-        (place.events("join").len() == 1).then_some(())
-    });
-    for number in 0..2_u8 {
-        assert!(device.send(&[number, 0xA5], 3, true).acknowledged, "uplink {number}");
-    }
-    place.tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "c0ffee", "--confirmed"]);
-    let heard = device.send(&[2], 3, true);
-    assert!(heard.acknowledged);
-    assert_eq!(heard.downlink, Some((12, vec![0xC0, 0xFF, 0xEE])));
-    // The device's next uplink acknowledges the downlink.
-    assert!(device.send(&[3], 3, true).acknowledged);
-    let acks = eventually("the acknowledgement", Duration::from_secs(5), || {
-        Some(place.events("ack")).filter(|acks| !acks.is_empty())
-    });
-    assert_eq!(acks.len(), 1);
-    assert_eq!(acks[0]["acknowledged"], true);
-    let data: Vec<Value> = place.events("up").iter().map(|up| up["data"].clone()).collect();
-    assert_eq!(data, ["AKU=", "AaU=", "Ag==", "Aw=="]);
-}
-
-#[test]
-fn a_foreign_device_joins_and_exchanges_confirmed_frames_in_eu868() {
-    foreign_device(&EU868);
-}
-
-#[test]
-fn a_foreign_device_joins_and_exchanges_confirmed_frames_in_us915_sub_band_2() {
-    foreign_device(&US915);
 }

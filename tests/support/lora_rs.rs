@@ -3,7 +3,7 @@
 //!
 //! The device's LoRaWAN logic is the real lora-rs code. Only the radio of the device is simulated.
 //! The simulated radio receives a frame only if the radio is tuned to the frame's frequency and
-//! modulation when the frame begins.
+//! modulation when the frame begins. It corrects four frequencies that the stack has wrong.
 #![allow(clippy::wildcard_enum_match_arm, reason = "one event is waited for, the rest passes")]
 
 use std::time::Duration;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use demo::fleet::FleetEvent;
 use emulator::{OnAir, airtime};
-use lorawan::{CodeRate, Modulation, Region};
+use lorawan::{CodeRate, DevAddr, Direction, Modulation, Region};
 use lorawan_device::nb_device::radio::{Event as RadioEvent, PhyRxTx, Response as RadioResponse};
 use lorawan_device::nb_device::radio::{RfConfig, RxQuality};
 use lorawan_device::nb_device::{Device, Event, Response};
@@ -39,18 +39,23 @@ pub struct UplinkResult {
 }
 
 /// The random number generator that the lora-rs stack uses to choose nonces and channels.
-struct StackRng(u64);
+struct StackRng {
+    state: u64,
+    /// With two default channels, the stack panics when it draws channel 7.
+    skips_channel_7: bool,
+}
 
 impl RngCore for StackRng {
     fn next_u32(&mut self) -> u32 {
-        u32::try_from(self.next_u64() >> 32).expect("the upper half")
+        let value = u32::try_from(self.next_u64() >> 32).expect("the upper half");
+        if self.skips_channel_7 && value % 8 == 7 { self.next_u32() } else { value }
     }
 
     fn next_u64(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
+        self.state ^= self.state << 13;
+        self.state ^= self.state >> 7;
+        self.state ^= self.state << 17;
+        self.state
     }
 
     fn fill_bytes(&mut self, bytes: &mut [u8]) {
@@ -81,6 +86,42 @@ fn modulation(rf: &RfConfig) -> Modulation {
         spreading_factor: u8::try_from(rf.bb.sf.factor()).expect("5 to 12"),
         bandwidth_hz: rf.bb.bw.hz(),
         code_rate: CodeRate::Cr45,
+    }
+}
+
+/// lorawan-device 0.12.2 adds the offsets of AS923-2 to AS923-4 where RP002 subtracts them, and has
+/// 922.3 MHz for the first downlink channel of AU915.
+fn corrected_hz(region: &Region, frequency_hz: u32) -> u32 {
+    match (region.name, frequency_hz) {
+        ("AS923_2", 925_000_000) => 921_400_000,
+        ("AS923_3", 929_800_000) => 916_600_000,
+        ("AS923_4", 929_100_000) => 917_300_000,
+        ("AU915", 922_300_000) => 923_300_000,
+        _ => frequency_hz,
+    }
+}
+
+fn configuration(region: &Region) -> Configuration {
+    use lorawan_device::Region::{AS923_1, AS923_2, AS923_3, AS923_4, EU433, EU868, IN865};
+    match region.name {
+        "US915" => {
+            let mut plan = lorawan_device::region::US915::new();
+            plan.set_join_bias_and_noncompliant_retries(Subband::_2, ATTEMPTS);
+            Configuration::from(plan)
+        }
+        "AU915" => {
+            let mut plan = lorawan_device::region::AU915::new();
+            plan.set_join_bias_and_noncompliant_retries(Subband::_2, ATTEMPTS);
+            Configuration::from(plan)
+        }
+        "AS923" => Configuration::new(AS923_1),
+        "AS923_2" => Configuration::new(AS923_2),
+        "AS923_3" => Configuration::new(AS923_3),
+        "AS923_4" => Configuration::new(AS923_4),
+        "EU433" => Configuration::new(EU433),
+        "EU868" => Configuration::new(EU868),
+        "IN865" => Configuration::new(IN865),
+        other => panic!("lorawan-device has no region {other}"),
     }
 }
 
@@ -141,22 +182,17 @@ type Stack = Device<AirRadio, default_crypto::DefaultFactory, StackRng, 256>;
 /// A simulated device that runs the lora-rs LoRaWAN stack.
 pub struct LoraRsDevice<'a> {
     site: &'a Site,
+    region: &'static Region,
     stack: Stack,
     credentials: JoinMode,
+    sets_adr_bit: bool,
 }
 
 impl<'a> LoraRsDevice<'a> {
     /// Creates a device that has never joined a network.
     pub fn new(site: &'a Site, region: &'static Region, dev_eui: &str, app_key: &str) -> Self {
-        let configuration = match region.name {
-            "US915" => {
-                let mut plan = lorawan_device::region::US915::new();
-                plan.set_join_bias_and_noncompliant_retries(Subband::_2, ATTEMPTS);
-                Configuration::from(plan)
-            }
-            _ => Configuration::new(lorawan_device::Region::EU868),
-        };
-        let mut stack = Stack::new(configuration, AirRadio::default(), StackRng(SEED));
+        let rng = StackRng { state: SEED, skips_channel_7: region.uplink_channels().count() == 2 };
+        let mut stack = Stack::new(configuration(region), AirRadio::default(), rng);
         // Do not set a data rate for US915 here. In US915, the lora-rs stack sends join-requests at
         // SF10 regardless of the configured data rate, but computes RX1 from the configured data
         // rate.
@@ -170,7 +206,25 @@ impl<'a> LoraRsDevice<'a> {
             appeui: AppEui::from([0; 8]),
             appkey: AppKey::from(*app_key.expose()),
         };
-        Self { site, stack, credentials }
+        Self { site, region, stack, credentials, sets_adr_bit: false }
+    }
+
+    /// From now on, sends at DR3 and asks for ADR. The stack never sets the ADR bit, so the radio
+    /// sets it and computes the MIC again.
+    pub fn ask_for_adr(&mut self) {
+        self.stack.set_datarate(DR::_3);
+        self.sets_adr_bit = true;
+    }
+
+    fn set_adr_bit(&self, frame: &mut [u8]) {
+        let key = self.stack.get_session_keys().expect("a session").newskey.inner().0;
+        let (message, mic) = frame.split_last_chunk_mut().expect("a frame");
+        let [_, a, b, c, d, f_ctrl, low, high, ..] = message else { panic!("no data frame") };
+        *f_ctrl |= 0x80;
+        let dev_addr = DevAddr::from_le_bytes([*a, *b, *c, *d]);
+        let f_cnt = u16::from_le_bytes([*low, *high]).into();
+        let key = (&lorawan::Key::from_bytes(key)).into();
+        *mic = lorawan::mic_1_0(&key, Direction::Up, dev_addr, f_cnt, message);
     }
 
     /// Activates the device with an OTAA join. Tries several times, because a frame can get lost on
@@ -217,11 +271,14 @@ impl<'a> LoraRsDevice<'a> {
     /// Drives the lora-rs stack through one uplink and its receive windows. Passes frames between
     /// the lora-rs device and the simulated gateway, and fires the device's timers.
     fn exchange(&mut self, mut response: Response) -> Response {
-        if let Some((rf, frame)) = self.stack.get_radio().transmitted.take() {
+        if let Some((rf, mut frame)) = self.stack.get_radio().transmitted.take() {
+            if self.sets_adr_bit {
+                self.set_adr_bit(&mut frame);
+            }
             let airtime = airtime_of(&rf, frame.len());
             let frame = OnAir {
                 phy_payload: Bytes::from(frame),
-                frequency_hz: rf.frequency,
+                frequency_hz: corrected_hz(self.region, rf.frequency),
                 modulation: modulation(&rf),
                 inverted_polarity: false,
                 eirp_dbm: 14,
@@ -254,7 +311,8 @@ impl<'a> LoraRsDevice<'a> {
             let frame = self.site.radiated(left)?;
             let listening = self.stack.get_radio().listening;
             let tuned = listening.is_some_and(|rf| {
-                rf.frequency == frame.frequency_hz && modulation(&rf) == frame.modulation
+                corrected_hz(self.region, rf.frequency) == frame.frequency_hz
+                    && modulation(&rf) == frame.modulation
             });
             if tuned && frame.inverted_polarity {
                 return Some(frame.phy_payload.to_vec());

@@ -157,6 +157,23 @@ test('an edit of a profile keeps the fields that the form does not show', async 
   assert.ok(await button(dialog, 'Delete profile').isDisabled());
 });
 
+test('a channel plan is copied and changed, and its profile follows', async (world) => {
+  const page = await world.open('/channel-plans/eu868');
+  const dialog = await openDialog(page, 'Make a copy');
+  await field(dialog, 'Name').fill('harbour');
+  await field(dialog, 'Extra channels (MHz)').fill('867.1');
+  await finish(dialog, 'Add plan');
+  await heading(page, 'harbour');
+  const deviceProfile = { name: 'in the harbour', supportsOtaa: true, channelPlan: 'harbour' };
+  const path = '/api/device-profiles';
+  const { id } = await world.node.call<Schema<'Created'>>('POST', path, { deviceProfile });
+  await openDialog(page, 'Edit');
+  await field(dialog, 'RX1 delay (s)').fill('5');
+  await finish(dialog, 'Save');
+  const { extraChannels, rx1Delay } = await readProfile(world, id);
+  assert.deepEqual([extraChannels, rx1Delay], [[867_100_000], 5]);
+});
+
 test('an API key is shown once, runs a curl line of the page, and is deleted', async (world) => {
   const site = await world.site();
   const page = await world.open('/api-keys', { user: await site.user('admin') });

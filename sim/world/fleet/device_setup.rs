@@ -51,7 +51,8 @@ impl DeviceSetup {
         let radio_seed = seed.bytes(&format!("radio {name}"));
         let mut config = DeviceConfig::otaa(region, dev_eui, JOIN_EUI, app_key.clone(), radio_seed);
         config.confirmed_tries = scenario.workload.tries;
-        config.data_rate = data_rate;
+        config.data_rate =
+            if scenario.devices.snr_db.is_some() && !is_probe { 0 } else { data_rate };
         // Regions with a fixed channel plan have many sub-bands, and the simulated gateways listen
         // only on sub-band 2. The device therefore uses only the channels of sub-band 2.
         config.channels = region.is_fixed_plan().then(|| (8..16).chain([65]).collect());
@@ -78,6 +79,18 @@ fn key(rng: &mut Rng) -> Key {
     let mut bytes = [0; 16];
     rng.fill(&mut bytes);
     Key::from_bytes(bytes)
+}
+
+/// Spreads the devices evenly over the scenario's range of SNR. Returns the SNR of each at 0 dBm,
+/// in tenths of a decibel.
+pub(crate) fn path_snr_ddb(scenario: &Scenario) -> Vec<i16> {
+    let Some([far, near]) = scenario.devices.snr_db.map(|both| both.map(i64::from)) else {
+        return Vec::new();
+    };
+    let (count, eirp) =
+        (i64::from(scenario.devices.count), i64::from(region(scenario).max_eirp_dbm));
+    let snr = |place| 10 * (far - eirp) + 10 * (near - far) * place / (count - 1).max(1);
+    (0..count).map(|place| i16::try_from(snr(place)).unwrap_or(0)).collect()
 }
 
 /// Returns the LoRaWAN region of a scenario. The scenario parser has already checked the region's

@@ -232,10 +232,24 @@ impl SimGateway {
     ///
     /// * `chance`: the probability that the gateway receives the frame, provided that nothing else
     ///   prevents reception.
-    pub(crate) fn hear(&mut self, now: Instant, flying: &AirFrame, chance: f64, record: &Record) {
+    /// * `snr_ddb`: the mean SNR of the frame, if the scenario places its devices.
+    pub(crate) fn hear(
+        &mut self,
+        now: Instant,
+        flying: &AirFrame,
+        (chance, snr_ddb): (f64, Option<i16>),
+        record: &Record,
+    ) {
         let AirFrame { frame, carried, text, broken, .. } = flying;
-        let heard = self.reception.chance(chance);
-        let signal = draw_signal(&mut self.reception);
+        let mut heard = self.reception.chance(chance);
+        let mut signal = draw_signal(&mut self.reception);
+        if let (Some(mean), lorawan::Modulation::Lora { spreading_factor, .. }) =
+            (snr_ddb, frame.modulation)
+        {
+            // Fading of 2 dB either way. Source of the floor: SX1276 datasheet §4.1.1.2.
+            signal.snr_ddb = mean + (signal.snr_ddb - 20) / 4;
+            heard &= signal.snr_ddb >= 100 - 25 * i16::from(spreading_factor);
+        }
         let twice = self.late_copies.chance(self.trouble.late_share);
         let late_by = self.late_copies.between(&self.trouble.late_by);
         let hears = self.forwarder.is_on() && self.forwarder.can_hear(frame);

@@ -49,7 +49,8 @@ impl Fleet {
     /// Creates the simulated devices. Gateways are added later, with [`Self::add`].
     pub(crate) fn new(scenario: &Scenario, devices: Vec<SimDevice>, record: &Record) -> Self {
         let hear = (scenario.gateways.hears.0, scenario.devices.hears.0);
-        let state = FleetState::new(devices, hear, scenario.devices.one_gateway, record);
+        let mut state = FleetState::new(devices, hear, scenario.devices.one_gateway, record);
+        state.path_snr_ddb = device_setup::path_snr_ddb(scenario);
         let (wake, woken) = Watch::channel(0);
         let ground = Arc::new(Mutex::new(Shared { state, wakes_at: None }));
         Self { ground, wake: Arc::new(Mutex::new(wake)), woken }

@@ -67,6 +67,8 @@ pub(crate) struct FleetState {
     devices_hear: f64,
     /// True if each device is within range of only one gateway.
     is_sparse: bool,
+    /// For each device that the scenario places, its SNR at 0 dBm, in tenths of a decibel.
+    pub(crate) path_snr_ddb: Vec<i16>,
 }
 
 impl FleetState {
@@ -92,6 +94,7 @@ impl FleetState {
             gateways_hear,
             devices_hear,
             is_sparse,
+            path_snr_ddb: Vec::new(),
         }
     }
 
@@ -127,7 +130,9 @@ impl FleetState {
             for place in 0..self.gateways.len() {
                 let in_range = !self.is_sparse || flying.sender % self.gateways.len() == place;
                 let chance = if in_range { self.gateways_hear } else { 0.0 };
-                self.gateways[place].hear(now, &flying, chance, &self.record);
+                let path = self.path_snr_ddb.get(flying.sender);
+                let snr_ddb = path.map(|snr| snr + 10 * i16::from(flying.frame.eirp_dbm));
+                self.gateways[place].hear(now, &flying, (chance, snr_ddb), &self.record);
                 self.settle_gateway(now, place);
             }
         }

@@ -8,6 +8,7 @@ use mac::{ChannelSet, MacProfile, MacVersion};
 use store::model::{DeviceProfile, UnusedSettings};
 use store::{Command, Feature, Id, Put, Update};
 
+use super::profile_radio::revision_text;
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
@@ -65,7 +66,7 @@ impl Endpoint for CreateDeviceProfile {
         };
         cx.need_profile_right(tenant_id)?;
         let id = cx.new_id();
-        let value = cx.profile_of_wire(id, tenant_id, profile)?;
+        let value = cx.profile_of_wire(id, tenant_id, profile, None)?;
         let command = Command::PutDeviceProfile(Put { must_exist: Some(false), value });
         Action::done(vec![command], created(id))
     }
@@ -178,7 +179,7 @@ impl Endpoint for UpdateDeviceProfile {
         let mut profile = *profile;
         let old = cx.profile_to_change(&profile.id)?;
         reconcile_channels(&mut profile, &profile_to_wire(old));
-        let value = cx.profile_of_wire(old.id, old.tenant_id, profile)?;
+        let value = cx.profile_of_wire(old.id, old.tenant_id, profile, Some(old))?;
         let update = Update::DeviceProfile(Box::new(Put { must_exist: Some(true), value }));
         Action::one(cx.update_command(update, version)?)
     }
@@ -223,21 +224,21 @@ impl RequestContext<'_> {
         &self,
         id: Id,
         tenant_id: Option<Id>,
-        one: wire::DeviceProfile,
+        mut one: wire::DeviceProfile,
+        old: Option<&DeviceProfile>,
     ) -> Result<DeviceProfile, ApiError> {
         refuse_unsupported(&one)?;
         check_text(&one.description, &[("tags", &one.tags)])?;
-        let mac = self.mac_profile_of_wire(&one)?;
+        let mac = self.mac_with_radio(&one, old)?;
+        if mac.plan().is_some_and(|plan| !plan.name.eq_ignore_ascii_case(&one.region_config_id)) {
+            one.region_config_id.clear();
+        }
         let unused = if self.view.state.supports(Feature::ExtendedMetadata) {
             unused_of_wire(&one)?
         } else {
             None
         };
-        let revision = if one.reg_params_revision.is_empty() {
-            if mac.mac_version == MacVersion::V1_0_4 { "RP002_1_0_4" } else { "A" }.to_owned()
-        } else {
-            one.reg_params_revision
-        };
+        let revision = revision_text(&one, &mac).to_owned();
         if !REVISIONS.contains(&revision.as_str()) {
             let why = format!("one of {}", REVISIONS.join(", "));
             return Err(ApiError::invalid("regParamsRevision", why));
@@ -258,15 +259,27 @@ impl RequestContext<'_> {
         })
     }
 
-    fn mac_profile_of_wire(&self, one: &wire::DeviceProfile) -> Result<MacProfile, ApiError> {
+    pub(super) fn region_of_wire(
+        &self,
+        one: &wire::DeviceProfile,
+    ) -> Result<&'static Region, ApiError> {
         let region = if one.region.is_empty() { &self.settings.region } else { &one.region };
         if region.is_empty() {
             let why = "which region, like EU868? This server has no default one: name it for the \
                        profile, or start the server with --region";
             return Err(ApiError::invalid("region", why));
         }
-        let region = Region::from_name(region)
-            .map_err(|error| ApiError::invalid("region", error.to_string()))?;
+        Region::from_name(region).map_err(|error| ApiError::invalid("region", error.to_string()))
+    }
+
+    /// Converts the fields that every feature level has.
+    pub(super) fn mac_profile_of_wire(
+        &self,
+        one: &wire::DeviceProfile,
+    ) -> Result<MacProfile, ApiError> {
+        let region = self.region_of_wire(one)?;
+        let extra_channels_hz = one.extra_channels.clone().unwrap_or_default();
+        check_extra_channels(&extra_channels_hz, region, mac::EXTRA_CHANNELS_MAX)?;
         let mac_version = if one.mac_version.is_empty() {
             MacVersion::V1_0_3
         } else {
@@ -303,10 +316,11 @@ impl RequestContext<'_> {
             rx2_dr,
             rx2_frequency_hz,
             channels: self.channels_of_wire(one, region)?,
-            extra_channels_hz: extra_channels_of_wire(one, region)?,
+            extra_channels_hz,
             status_requests_per_day: one.device_status_req_interval,
             confirmed_timeout_s: one.confirmed_timeout,
             abp_rx1_delay_s: boot_delay_s.transpose()?,
+            radio: None,
         };
         rx_windows::check(mac.windows(region), region, rx_windows::PROFILE_FIELDS)?;
         Ok(mac)
@@ -398,46 +412,40 @@ pub(super) fn parse_channels(text: &str, region: &Region) -> Result<ChannelSet, 
 /// Returns the uplink channels that a ChirpStack region configuration selects. For example,
 /// `us915_1` selects channels 8-15 and 65.
 fn sub_band_of(config: &str, region: &Region) -> Result<Option<String>, ApiError> {
-    let config = config.to_lowercase();
-    let name = region.name.to_lowercase();
-    if config.is_empty() || config == name {
+    if config.is_empty() || config.eq_ignore_ascii_case(region.name) {
         return Ok(None);
     }
-    let number = config.strip_prefix(&format!("{name}_")).and_then(|rest| rest.parse::<u8>().ok());
-    match number {
-        Some(number) if region.is_fixed_plan() && number < region.first_wide_channel / 8 => {
-            let (first, last) = (8 * number, 8 * number + 7);
-            Ok(Some(format!("{first}-{last}+{}", region.first_wide_channel + number)))
-        }
-        Some(_) | None => {
-            let why = format!("not a region configuration of {}", region.name);
-            Err(ApiError::invalid("regionConfigId", why))
-        }
-    }
+    let mut all = mac::ChannelPlan::built_in().into_iter().filter(|one| one.region == region.name);
+    let plan = all.find(|plan| plan.name.eq_ignore_ascii_case(config)).ok_or_else(|| {
+        ApiError::invalid(
+            "regionConfigId",
+            format!("not a region configuration of {}", region.name),
+        )
+    })?;
+    Ok(plan.channels.map(|set| set.to_string()))
 }
 
-fn extra_channels_of_wire(
-    one: &wire::DeviceProfile,
+/// Refuses extra channels that the region does not allow, and more than `count_max`.
+pub(super) fn check_extra_channels(
+    all_hz: &[u32],
     region: &Region,
-) -> Result<Vec<u32>, ApiError> {
-    if one.extra_channels.is_empty() {
-        return Ok(Vec::new());
-    }
-    if region.is_fixed_plan() {
-        let why = format!("{} has a fixed plan: use channels", region.name);
-        return Err(ApiError::invalid("extraChannels", why));
-    }
-    if one.extra_channels.len() > lorawan::CF_LIST_FREQUENCIES {
-        return Err(ApiError::invalid("extraChannels", "at most five"));
-    }
-    for frequency_hz in &one.extra_channels {
-        // RX1 uses the uplink's frequency.
-        if frequency_hz % 100 != 0 || !region.allows_downlink(*frequency_hz, region.adr_max_dr) {
-            let why = format!("{frequency_hz} Hz is no channel of {}", region.name);
-            return Err(ApiError::invalid("extraChannels", why));
-        }
-    }
-    Ok(one.extra_channels.clone())
+    count_max: usize,
+) -> Result<(), ApiError> {
+    // RX1 uses the uplink's frequency.
+    let is_wrong =
+        |hz: &&u32| !hz.is_multiple_of(100) || !region.allows_downlink(**hz, region.adr_max_dr);
+    let why = if region.is_fixed_plan() && !all_hz.is_empty() {
+        format!("{} has a fixed plan: use channels", region.name)
+    } else if all_hz.len() > count_max && count_max == mac::EXTRA_CHANNELS_MAX {
+        "at most five".to_owned()
+    } else if all_hz.len() > count_max {
+        format!("at most {count_max}")
+    } else if let Some(hz) = all_hz.iter().find(is_wrong) {
+        format!("{hz} Hz is no channel of {}", region.name)
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::invalid("extraChannels", why))
 }
 
 fn small(field: &str, value: u32, max: u8) -> Result<u8, ApiError> {
@@ -465,6 +473,7 @@ fn refuse_unsupported(one: &wire::DeviceProfile) -> Result<(), ApiError> {
 
 fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
     let mac = &one.mac;
+    let radio = mac.radio.clone().unwrap_or_default();
     let unused = one.unused.clone().unwrap_or_default();
     let measurements = unused.measurements.into_iter();
     let measurements =
@@ -496,7 +505,10 @@ fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         tags: one.tags.clone(),
         rx1_delay: mac.rx1_delay_s.into(),
         channels: mac.channels.map_or_else(String::new, |set| set.to_string()),
-        extra_channels: mac.extra_channels_hz.clone(),
+        extra_channels: Some(mac.extra_channels_hz.clone()),
+        channel_plan: Some(mac.plan().map_or_else(String::new, |plan| plan.name.clone())),
+        adr: Some(radio.adr.into()),
+        max_duty_cycle: Some(radio.max_duty_cycle),
         confirmed_timeout: mac.confirmed_timeout_s,
         ..wire::DeviceProfile::default()
     }

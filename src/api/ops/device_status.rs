@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use clock::{Duration, WallTime};
-use mac::DeviceSession;
+use mac::{DeviceSession, MacProfile};
 use store::model::{Device, DeviceProfile};
 use store::{Id, State};
 
 use super::devices::status_to_wire;
+use super::link_state::{adr_decisions, adr_status, tx_params};
 use crate::action::Action;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
@@ -120,6 +121,7 @@ impl Endpoint for GetDeviceState {
         let state = cx.view.state;
         let profile = state.device_profile(one.device_profile_id);
         let silent_after = profile.map_or(SILENT_DEFAULT_S, silent_after_s);
+        let mac = profile.map(|profile| &profile.mac);
         let nonces = one.keys.iter().flat_map(|keys| &keys.dev_nonces);
         Ok(Action::Respond(wire::DeviceStateDetails {
             device: summary_of(state, one, state_of(one, cx.view.now.wall, silent_after)),
@@ -129,8 +131,11 @@ impl Endpoint for GetDeviceState {
             status_at: one.status.map(|status| status.at),
             has_root_keys: one.keys.is_some(),
             dev_nonces: counted(nonces.map(|used| used.nonces.len()).sum()),
-            session: one.session.as_ref().map(|session| mac_state(state, session)),
-            pending_session: one.pending_session.as_ref().map(|session| mac_state(state, session)),
+            session: one.session.as_ref().map(|session| mac_state(state, session, mac)),
+            pending_session: one
+                .pending_session
+                .as_ref()
+                .map(|session| mac_state(state, session, mac)),
             can_change: rights.devices,
         }))
     }
@@ -245,9 +250,16 @@ fn summary_of(state: &State, one: &Device, device_state: DeviceState) -> wire::D
     }
 }
 
-fn mac_state(state: &State, session: &DeviceSession) -> wire::MacState {
+fn mac_state(
+    state: &State,
+    session: &DeviceSession,
+    profile: Option<&MacProfile>,
+) -> wire::MacState {
     let owner = session.n_f_cnt_down.range.map(|range| state.member_name(range.owner));
     wire::MacState {
+        adr_status: profile.map(|one| adr_status(session, one)).unwrap_or_default(),
+        adr_decisions: adr_decisions(session),
+        tx_params: profile.map(|one| tx_params(session, one)).unwrap_or_default(),
         dev_addr: session.dev_addr.to_string(),
         mac_version: session.mac_version.api_name().to_owned(),
         is_abp: session.abp,

@@ -2,11 +2,13 @@
 
 use clock::WallTime;
 use lorawan::GatewayEui;
-use store::model::{Gateway, Location};
-use store::{Command, Put, Update};
+use store::model::{Gateway, GatewayPlan, Location};
+use store::{Command, Feature, Put, Update};
 
 use crate::action::Action;
-use crate::context::{RequestContext, check_text, checked_name, denied, page, parse_eui};
+use crate::context::{
+    RequestContext, check_text, checked_name, denied, page, parse_eui, unfinished_upgrade,
+};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
@@ -55,6 +57,7 @@ impl Endpoint for CreateGateway {
             antenna_gain_ddbi: 0,
             max_eirp_dbm: None,
             downlink_rf_chain: None,
+            channel_plan: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
         };
@@ -62,7 +65,7 @@ impl Endpoint for CreateGateway {
             let text = format!("gateway {} is registered already", other.gateway_id);
             return Err(ApiError::AlreadyExists(text));
         }
-        let value = gateway_of_wire(one, old)?;
+        let value = cx.gateway_with_plan(one, old)?;
         Action::one(Command::PutGateway(Box::new(Put { must_exist: Some(false), value })))
     }
 }
@@ -159,6 +162,9 @@ impl Endpoint for GetGateway {
                 antenna_gain: f64::from(one.antenna_gain_ddbi) / 10.0,
                 max_eirp: one.max_eirp_dbm,
                 downlink_rf_chain: one.downlink_rf_chain,
+                channel_plan: Some(
+                    one.channel_plan.as_ref().map_or_else(String::new, |of| of.plan.name.clone()),
+                ),
             },
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
@@ -191,7 +197,7 @@ impl Endpoint for UpdateGateway {
 
     fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
         let old = cx.gateway_to_change(&one.gateway_id)?.clone();
-        let value = gateway_of_wire(one, old)?;
+        let value = cx.gateway_with_plan(one, old)?;
         let update = Update::Gateway(Box::new(Put { must_exist: Some(true), value }));
         Action::one(cx.update_command(update, version)?)
     }
@@ -244,6 +250,21 @@ impl Endpoint for ListUnknownGateways {
 }
 
 impl RequestContext<'_> {
+    fn gateway_with_plan(&self, one: wire::Gateway, old: Gateway) -> Result<Gateway, ApiError> {
+        let channel_plan = match one.channel_plan.as_deref().map(str::trim) {
+            None => old.channel_plan.clone(),
+            Some("") => None,
+            Some(_) if !self.view.state.supports(Feature::ChannelPlans) => {
+                return Err(unfinished_upgrade());
+            }
+            Some(name) => {
+                let (plan, name) = self.channel_plan(name)?;
+                Some(GatewayPlan { plan: name, region: plan.region })
+            }
+        };
+        gateway_of_wire(one, Gateway { channel_plan, ..old })
+    }
+
     fn gateway_to_change(&self, id: &str) -> Result<&Gateway, ApiError> {
         let one = self.gateway(id)?;
         let may = self.rights(one.tenant_id).gateways;

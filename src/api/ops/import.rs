@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use clock::WallTime;
-use lorawan::{DevEui, Region};
+use lorawan::DevEui;
 use mac::transition::AbpActivation;
 use mac::{DeviceSession, MacProfile};
 use secrets::aad_root;
@@ -229,7 +229,8 @@ impl RequestContext<'_> {
                 ApiError::invalid("session.macVersion", error.to_string())
             })?,
         };
-        let region = Region::from_name(&profile.region)
+        let region = profile
+            .region_table()
             .map_err(|error| ApiError::invalid("deviceProfileId", error.to_string()))?;
         let channels = match given.channels.as_str() {
             "" => None,

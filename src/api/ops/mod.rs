@@ -7,6 +7,7 @@ mod alerts;
 mod api_keys;
 mod applications;
 mod backup;
+mod channel_plans;
 mod cluster_status;
 mod db;
 mod device_batch;
@@ -24,6 +25,7 @@ mod history;
 mod import;
 mod import_file;
 mod link_metrics;
+mod link_state;
 mod login;
 mod macros;
 mod members;
@@ -32,6 +34,7 @@ mod mqtt_clients;
 mod mqtt_users;
 pub(crate) mod node;
 mod notes;
+mod profile_radio;
 mod queue;
 mod servers;
 mod summary;
@@ -65,6 +68,8 @@ operations! {
         DeleteApplication;
     device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile, UpdateDeviceProfile,
         DeleteDeviceProfile;
+    channel_plans: CreateChannelPlan, ListChannelPlans, GetChannelPlan, UpdateChannelPlan,
+        DeleteChannelPlan;
     devices: CreateDevice;
     device_list: ListDevices;
     devices: GetDevice, UpdateDevice, DeleteDevice;
@@ -122,6 +127,7 @@ outcomes! {
         Application(wire::ApplicationDetails),
         Applications(List<wire::ApplicationListItem>),
         DeviceProfiles(List<wire::DeviceProfileListItem>),
+        ChannelPlans(List<wire::ChannelPlan>),
         Devices(List<wire::DeviceListItem>),
         DeviceSummaries(List<wire::DeviceSummary>),
         Batch(wire::BatchReport),
@@ -174,6 +180,7 @@ outcomes! {
     }
     boxed {
         DeviceProfile(wire::DeviceProfileDetails),
+        ChannelPlan(wire::ChannelPlanDetails),
         Device(wire::DeviceDetails),
         DeviceState(wire::DeviceStateDetails),
         Gateway(wire::GatewayDetails),

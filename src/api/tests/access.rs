@@ -100,7 +100,9 @@ fn a_member_of_another_tenant_reads_no_object() {
     for route in ops::routes().iter().filter(|route| route.verb == HttpMethod::Get) {
         let operation = operation(route, &ids);
         let is_for_admins = matches!(operation.access(), Access::AdminRead | Access::ClusterRead);
-        if is_for_admins || route.path.contains('{') {
+        // Channel plans belong to no tenant.
+        let is_of_tenant = route.path.contains('{') && !route.path.contains("/channel-plans/");
+        if is_for_admins || is_of_tenant {
             let status = world.error(&outsider, operation).http_status();
             assert!(matches!(status, 403 | 404), "{route:?}: {status}");
         }

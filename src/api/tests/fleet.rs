@@ -84,6 +84,7 @@ impl Fixture {
             received_by: None,
             f_cnt_reset: false,
             late: false,
+            repeats: None,
         })));
     }
 

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::Time;
-use super::{DeviceStatus, Tags};
+use super::{AdrDecision, DeviceStatus, Tags};
 
 /// What a device is doing. The first state in this list that fits a device is its state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -154,6 +154,13 @@ pub struct MacState {
     /// MAC requests that the device has rejected, with how often. After two rejections the server
     /// stops sending a request.
     pub rejected_requests: Vec<MacRequestCount>,
+    /// What ADR is doing, as a sentence.
+    pub adr_status: String,
+    /// The latest changes that ADR has asked for, newest first.
+    pub adr_decisions: Vec<AdrDecision>,
+    /// The dwell times and the power that the device has accepted, as a sentence; empty in a
+    /// region without TxParamSetupReq.
+    pub tx_params: String,
 }
 
 /// A MAC request with a count.

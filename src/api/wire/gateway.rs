@@ -50,6 +50,12 @@ pub struct Gateway {
     /// The gateway's RF chain to use for downlinks, or null to use chain 0. ChirpStack's API does
     /// not have this field.
     pub downlink_rf_chain: Option<u8>,
+    /// Name of the channel plan that the gateway is set up for; empty for none. A gateway with a
+    /// plan sends only to devices of that plan's region. If the field is left out, the gateway
+    /// keeps its plan. ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub channel_plan: Option<String>,
 }
 
 /// Whether a gateway is online.

@@ -9,6 +9,7 @@ mod account;
 mod alert;
 mod application;
 mod broker;
+mod channel_plan;
 mod cluster;
 mod db;
 mod device;
@@ -47,6 +48,7 @@ pub use application::{Application, ApplicationDetails, ApplicationListItem};
 pub use broker::{
     MqttClient, MqttClients, MqttRoute, MqttRoutes, MqttSession, RouteCheck, RouteDifference,
 };
+pub use channel_plan::{AdrDecision, AdrSettings, ChannelPlan, ChannelPlanDetails, Rx1Channel};
 pub use cluster::{
     Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
     PartitionInfo, PartitionView,

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::{Time, needs};
-use super::{Tags, names};
+use super::{AdrSettings, Tags, names};
 
 /// A device profile. Most fields come from ChirpStack's API, and Tern either uses them or just
 /// stores them. The server rejects a profile that requires an unsupported feature, such as class C.
@@ -103,7 +103,26 @@ pub struct DeviceProfile {
     pub channels: String,
     /// Frequencies of up to five extra channels in hertz, for a region with a dynamic channel plan.
     /// ChirpStack's API does not have this field.
-    pub extra_channels: Vec<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Vec<u32>", !skip_serializing_if)]
+    pub extra_channels: Option<Vec<u32>>,
+    /// Name of the channel plan that the profile follows; empty for none. If it is left out, a new
+    /// profile gets the plan of its `regionConfigId` or region, and a stored one keeps its plan.
+    /// Changing `channels`, `extraChannels` or `rx1Delay` ends the link, and keeps the plan's other
+    /// values. ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", !skip_serializing_if)]
+    pub channel_plan: Option<String>,
+    /// Adaptive data rate. If it is left out, it is on in a new profile, and unchanged in a stored
+    /// one. ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "AdrSettings", !skip_serializing_if)]
+    pub adr: Option<AdrSettings>,
+    /// A device sends for at most 1 / 2^n of the time (DutyCycleReq), with n up to 15. The value 0
+    /// sets no limit. ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u8", !skip_serializing_if)]
+    pub max_duty_cycle: Option<u8>,
     /// Timeout in seconds after which an unacknowledged confirmed downlink is considered lost. The
     /// value 0 means that the device must acknowledge a confirmed downlink in its very next uplink,
     /// or the downlink is considered lost. ChirpStack's API does not have this field.

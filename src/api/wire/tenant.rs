@@ -24,11 +24,9 @@ pub struct Tenant {
     pub max_gateway_count: u32,
     /// Maximum number of devices that the tenant can own. The value 0 means unlimited.
     pub max_device_count: u32,
-    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways. The
-    /// server stores and returns this setting, but does not use it yet.
+    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways.
     pub private_gateways_up: bool,
-    /// Whether other tenants are barred from sending downlinks through this tenant's gateways. The
-    /// server stores and returns this setting, but does not use it yet.
+    /// Whether other tenants are barred from sending downlinks through this tenant's gateways.
     pub private_gateways_down: bool,
     /// User-defined key-value tags for the tenant.
     pub tags: Tags,
@@ -64,11 +62,9 @@ pub struct TenantListItem {
     pub name: String,
     /// Whether the tenant can own gateways.
     pub can_have_gateways: bool,
-    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways. The
-    /// server stores and returns this setting, but does not use it yet.
+    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways.
     pub private_gateways_up: bool,
-    /// Whether other tenants are barred from sending downlinks through this tenant's gateways. The
-    /// server stores and returns this setting, but does not use it yet.
+    /// Whether other tenants are barred from sending downlinks through this tenant's gateways.
     pub private_gateways_down: bool,
     /// Maximum number of gateways that the tenant can own. The value 0 means unlimited.
     pub max_gateway_count: u32,

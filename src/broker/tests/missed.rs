@@ -32,6 +32,7 @@ fn profile() -> MacProfile {
         status_requests_per_day: 0,
         confirmed_timeout_s: 0,
         abp_rx1_delay_s: None,
+        radio: None,
     }
 }
 
@@ -131,6 +132,7 @@ fn uplink(f_cnt: u32) -> Command {
         received_by: None,
         f_cnt_reset: false,
         late: false,
+        repeats: None,
     }))
 }
 

@@ -100,6 +100,8 @@ pub(super) struct Provision {
     pub(super) devices: Vec<Device>,
     #[serde(default)]
     pub(super) keys: Vec<Keys>,
+    #[serde(default)]
+    pub(super) tenants: Vec<Tenant>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -108,8 +110,17 @@ pub(super) struct Gateway {
     pub(super) gateway_id: String,
     /// The tenant that owns the gateway. The test runner ignores this field, because a gateway's
     /// tenant matters only if the gateway is private.
-    #[serde(rename = "tenant")]
-    _tenant: Option<String>,
+    pub(super) tenant: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Tenant {
+    pub(super) name: String,
+    #[serde(default)]
+    pub(super) private_gateways_up: bool,
+    #[serde(default)]
+    pub(super) private_gateways_down: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -147,6 +158,7 @@ pub(super) struct Device {
     #[serde(default)]
     pub(super) f_cnt_up: u32,
     pub(super) device_session: Option<Session>,
+    pub(super) tenant: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]

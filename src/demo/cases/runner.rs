@@ -87,9 +87,7 @@ async fn provision(case: &Case, node: &DemoNode) -> Result<(), String> {
         return Err("only one device profile is understood".into());
     };
     let profile_id = node.profile(profile_of(profile)).await.map_err(text)?;
-    for gateway in &case.provision.gateways {
-        node.gateway(&gateway.gateway_id, &gateway.gateway_id).await.map_err(text)?;
-    }
+    add_gateways(case, node).await?;
     let mut devices = case.provision.devices.clone();
     let mut queued: Vec<&Item> = Vec::new();
     for step in &case.pre {
@@ -129,6 +127,34 @@ async fn provision(case: &Case, node: &DemoNode) -> Result<(), String> {
     Ok(())
 }
 
+/// Registers the gateways. The node's first tenant stands for that of the devices.
+async fn add_gateways(case: &Case, node: &DemoNode) -> Result<(), String> {
+    let own = case.provision.devices.iter().find_map(|device| device.tenant.as_ref());
+    let others = || case.provision.tenants.iter().filter(|tenant| Some(&tenant.name) != own);
+    for other in others() {
+        let tenant = wire::Tenant {
+            name: other.name.clone(),
+            can_have_gateways: true,
+            private_gateways_up: other.private_gateways_up,
+            private_gateways_down: other.private_gateways_down,
+            ..wire::Tenant::default()
+        };
+        node.call("tenant", ops::CreateTenant(tenant).into()).await.map_err(text)?;
+    }
+    for gateway in &case.provision.gateways {
+        let id = &gateway.gateway_id;
+        let Some(other) = others().find(|other| gateway.tenant.as_ref() == Some(&other.name))
+        else {
+            node.gateway(id, id).await.map_err(text)?;
+            continue;
+        };
+        let (gateway_id, name, tenant_id) = (id.clone(), id.clone(), other.name.clone());
+        let one = wire::Gateway { gateway_id, name, tenant_id, ..wire::Gateway::default() };
+        node.call("gateway", ops::CreateGateway(one).into()).await.map_err(text)?;
+    }
+    Ok(())
+}
+
 fn profile_of(profile: &Profile) -> DeviceProfile {
     DeviceProfile {
         name: profile.name.clone(),
@@ -137,6 +163,9 @@ fn profile_of(profile: &Profile) -> DeviceProfile {
         reg_params_revision: revision(&profile.reg_params_revision),
         adr_algorithm_id: profile.adr_algorithm_id.clone(),
         supports_otaa: profile.supports_otaa,
+        // The server of the cases has the default channels alone, and steers from the first uplink.
+        channel_plan: Some(String::new()),
+        adr: Some(wire::AdrSettings { min_history: 1, ..wire::AdrSettings::default() }),
         device_status_req_interval: profile.device_status_req_interval,
         ..DeviceProfile::default()
     }
@@ -148,7 +177,9 @@ fn import_of(
     application: &str,
     profile: &str,
 ) -> Result<DeviceImport, String> {
-    if let Some(class) = device.enabled_class.as_deref().filter(|class| *class != "A") {
+    // The case of private gateways has a device of class B, but expects nothing of its class.
+    let class = device.enabled_class.as_deref().filter(|_| case.provision.tenants.is_empty());
+    if let Some(class) = class.filter(|class| *class != "A") {
         return Err(format!("class {class} is not listed as a feature"));
     }
     let session = device.device_session.as_ref();

@@ -205,7 +205,7 @@ fn parse_codr(codr: Option<&str>) -> Option<CodeRate> {
         None | Some("4/5") => Some(CodeRate::Cr45),
         Some("4/6" | "2/3") => Some(CodeRate::Cr46),
         Some("4/7") => Some(CodeRate::Cr47),
-        Some("4/8" | "1/2") => Some(CodeRate::Cr48),
+        Some("4/8" | "1/2" | "4/8LI") => Some(CodeRate::Cr48),
         Some(_) => None,
     }
 }
@@ -219,6 +219,8 @@ pub(crate) fn encode_modulation(modulation: Modulation) -> String {
                 CodeRate::Cr45 => "4/5",
                 CodeRate::Cr46 => "4/6",
                 CodeRate::Cr47 => "4/7",
+                // 2.4 GHz uses long interleaving (Lora-net/gateway_2g4_hal, PROTOCOL.md).
+                CodeRate::Cr48 if kilohertz == 812 => "4/8LI",
                 CodeRate::Cr48 => "4/8",
             };
             let datr = format!("SF{spreading_factor}BW{kilohertz}");

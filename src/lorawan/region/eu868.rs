@@ -7,7 +7,13 @@ use crate::region::{CfListKind, ChMaskCntl, ChannelBlock, ClassB, Region, Rx1Fre
 
 /// The region from 863 to 870 MHz, with three default channels and at most sixteen channels in all.
 /// The duty cycle limit in EU863-870 is mostly 1 %.
-pub static EU868: Region = Region {
+pub static EU868: Region = TABLE;
+
+/// Before RP001 1.0.2 revision B, EU868 has six power steps.
+pub(super) static SIX_POWERS: Region = Region { tx_power_steps_db: &[0, 2, 4, 6, 8, 10], ..TABLE };
+
+/// The other regions with a dynamic channel plan state how they differ from this table.
+pub(super) const TABLE: Region = Region {
     name: "EU868",
     feature_level: 2,
     band_hz: [863_000_000, 870_000_000],
@@ -93,7 +99,7 @@ pub static EU868: Region = Region {
     },
 };
 
-const fn sub_band(
+pub(super) const fn sub_band(
     from_hz: u32,
     to_hz: u32,
     duty_cycle_permille: u16,

@@ -4,8 +4,20 @@
 //! the tables capture every difference between regions. To add a region, write its table and list
 //! it in [`REGIONS`]. Source: RP002-1.0.4 §2 and §3.
 
+pub(crate) mod as923;
+pub(crate) mod au915;
+pub(crate) mod cn470;
+pub(crate) mod cn779;
+#[cfg(test)]
+mod comparison_tests;
+pub(crate) mod eu433;
 pub(crate) mod eu868;
+pub(crate) mod in865;
+pub(crate) mod ism2400;
+pub(crate) mod kr920;
 mod rate;
+pub(crate) mod revision;
+pub(crate) mod ru864;
 #[cfg(test)]
 mod tests;
 pub(crate) mod us915;
@@ -29,6 +41,8 @@ pub const JOIN_ACCEPT_DELAY1: Duration = Duration::from_secs(5);
 pub const RX2_AFTER_RX1: Duration = Duration::from_secs(1);
 /// Maximum allowed gap between two successive frame counters in LoRaWAN versions before 1.0.4.
 pub const MAX_FCNT_GAP: u32 = 16_384;
+/// The maximum EIRP in dBm for each index of a TxParamSetupReq (LoRaWAN 1.0.4 §5.8).
+pub const MAX_EIRP_DBM: [i8; 16] = [8, 10, 12, 13, 14, 16, 18, 20, 21, 24, 26, 27, 29, 30, 33, 36];
 /// Combined length in bytes of the FPort and an FHDR that has no FOpts. Subtracting this length
 /// from the maximum MACPayload length gives the maximum FRMPayload length.
 const HEADER_LEN: u8 = 8;
@@ -37,7 +51,22 @@ const HEADER_LEN: u8 = 8;
 const REPEATER_MAC_PAYLOAD_MAX: u8 = 230;
 
 /// All regions that Tern supports.
-pub const REGIONS: [&Region; 2] = [&eu868::EU868, &us915::US915];
+pub const REGIONS: [&Region; 14] = [
+    &eu868::EU868,
+    &us915::US915,
+    &au915::AU915,
+    &as923::AS923,
+    &as923::AS923_2,
+    &as923::AS923_3,
+    &as923::AS923_4,
+    &in865::IN865,
+    &kr920::KR920,
+    &ru864::RU864,
+    &eu433::EU433,
+    &cn779::CN779,
+    &cn470::CN470,
+    &ism2400::ISM2400,
+];
 
 /// The error returned when a name does not match any supported region.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -245,13 +274,15 @@ pub struct Region {
 }
 
 impl Region {
-    /// Finds a region by name, ignoring case.
+    /// Finds the newest table of a region by name. Case is ignored, and `AS923-2` is `AS923_2`.
     ///
     /// * Errors: [`UnknownRegion`], whose text lists the known regions.
     pub fn from_name(name: &str) -> Result<&'static Self, UnknownRegion> {
-        REGIONS
-            .into_iter()
-            .find(|region| region.name.eq_ignore_ascii_case(name))
+        let find = |name: &str| REGIONS.into_iter().find(|one| one.name.eq_ignore_ascii_case(name));
+        find(name)
+            .or_else(|| {
+                find(name.replace('-', "_").to_uppercase().replace("AS923_1", "AS923").as_str())
+            })
             .ok_or_else(|| UnknownRegion(name.chars().take(32).collect()))
     }
 
@@ -360,6 +391,11 @@ impl Region {
         let mac_payload = self.data_rate(dr)?.max_mac_payload[usize::from(dwell_time)];
         let frm_payload = mac_payload.checked_sub(HEADER_LEN)?;
         Some(MaxPayload { mac_payload, frm_payload })
+    }
+
+    /// The slowest uplink data rate. `dwell_time`: whether the dwell-time limit applies to uplinks.
+    pub fn min_dr(&self, dwell_time: bool) -> u8 {
+        (0..self.adr_max_dr).find(|dr| self.max_payload(*dr, dwell_time).is_some()).unwrap_or(0)
     }
 
     /// Returns the repeater-compatible payload size limits for the data rate index `dr`.

@@ -43,3 +43,33 @@ pub(crate) const fn down(rate: Option<DataRate>) -> Option<DataRate> {
         None => None,
     }
 }
+
+/// Returns a copy of `rate` with its longest MACPayload under the dwell-time limit; 0 forbids it.
+pub(crate) const fn dwell(rate: Option<DataRate>, max: u8) -> Option<DataRate> {
+    match rate {
+        Some(rate) => Some(DataRate { max_mac_payload: [rate.max_mac_payload[0], max], ..rate }),
+        None => None,
+    }
+}
+
+/// Makes a data rate of the 2.4 GHz band, whose code rate is 4/8 with long interleaving.
+pub(crate) const fn lora_2400(spreading_factor: u8, max: u8) -> Option<DataRate> {
+    let (bandwidth_hz, code_rate) = (812_500, CodeRate::Cr48);
+    let modulation = Modulation::Lora { spreading_factor, bandwidth_hz, code_rate };
+    Some(DataRate { modulation, max_mac_payload: [max, max], up: true, down: true })
+}
+
+/// Fills a table that is indexed by data rate: `first` from DR0 on, and `rest` behind it.
+pub(crate) const fn by_dr<T: Copy>(first: &[T], rest: T) -> [T; 16] {
+    let (mut all, mut dr) = ([rest; 16], 0);
+    while dr < first.len() {
+        all[dr] = first[dr];
+        dr += 1;
+    }
+    all
+}
+
+/// Returns the first `count` entries of a table that is indexed by data rate, and `rest` behind.
+pub(crate) const fn first_of<T: Copy>(all: [T; 16], count: usize, rest: T) -> [T; 16] {
+    by_dr(all.split_at(count).0, rest)
+}

@@ -16,7 +16,7 @@ use crate::*;
 const PEERS: [(&Region, &str, &[u8]); 2] =
     [(&EU868, "EU_863_870/RP002_V1_0_4", &[4]), (&US915, "US_902_928/RP002_V1_0_4", &[])];
 
-fn load(name: &str) -> Value {
+pub(super) fn load(name: &str) -> Value {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/data/vectors/");
     let text = std::fs::read_to_string(format!("{folder}{name}")).unwrap();
     serde_json::from_str(&text).unwrap()
@@ -28,7 +28,7 @@ fn tts(band: &str) -> Value {
 
 /// Returns the two names of a modulation: first as The Things Stack writes it, then as ChirpStack
 /// does. The Things Stack and ChirpStack use different notations for the LR-FHSS code rate.
-fn names(modulation: Modulation) -> [String; 2] {
+pub(super) fn names(modulation: Modulation) -> [String; 2] {
     match modulation {
         Modulation::Lora { spreading_factor, bandwidth_hz, .. } => {
             let name = format!("SF{spreading_factor}BW{}", bandwidth_hz / 1_000);
@@ -46,7 +46,7 @@ fn names(modulation: Modulation) -> [String; 2] {
     }
 }
 
-fn channels(channels: impl Iterator<Item = Channel>) -> Value {
+pub(super) fn channels(channels: impl Iterator<Item = Channel>) -> Value {
     channels
         .map(|channel| vec![channel.frequency_hz, channel.min_dr.into(), channel.max_dr.into()])
         .collect()
@@ -194,7 +194,9 @@ fn a_region_goes_by_its_name() {
     assert_eq!(Region::from_name("EU868").unwrap().name, "EU868");
     assert_eq!(Region::from_name("us915").unwrap().name, "US915");
     let error = Region::from_name("EU869").unwrap_err();
-    assert_eq!(error.to_string(), "region `EU869` is not known; known are EU868, US915");
+    assert!(error.to_string().starts_with("region `EU869` is not known; known are EU868, US915, "));
+    assert_eq!(Region::from_name("as923-2").unwrap().name, "AS923_2");
+    assert_eq!(Region::from_name("AS923-1").unwrap().name, "AS923");
 }
 
 #[test]

@@ -22,7 +22,14 @@ const DOWNLINK_EIRP_DBM: i8 = 26;
 
 /// The region from 902 to 928 MHz. US915 has 64 narrow and 8 wide uplink channels, and 8 wide
 /// downlink channels.
-pub static US915: Region = Region {
+pub static US915: Region = TABLE;
+
+/// Before RP001 1.0.3, US915 has eleven power steps.
+pub(super) static ELEVEN_POWERS: Region = Region { tx_power_steps_db: ELEVEN_STEPS_DB, ..TABLE };
+
+pub(super) const ELEVEN_STEPS_DB: &[u8] = &[0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 20];
+
+pub(super) const TABLE: Region = Region {
     name: "US915",
     feature_level: 2,
     band_hz: [902_000_000, 928_000_000],

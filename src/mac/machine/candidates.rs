@@ -130,6 +130,7 @@ pub(super) fn reachable<'a>(devices: &impl Devices, copies: &'a [RxInfo]) -> Vec
         // timestamp (`tmst`).
         let has_path = one.reception.known_tmst().is_some()
             && !one.out_of_band
+            && !one.is_barred
             && devices.gateway(gateway).is_some_and(|view| view.has_path);
         if !known && has_path && gateways.len() < GATEWAYS_TRIED_MAX {
             gateways.push(one);
@@ -149,6 +150,9 @@ pub(super) fn window_slot(uplink: CounterSample, window: &Window, len: usize) ->
 pub(super) fn no_path(devices: &impl Devices, copies: &[RxInfo]) -> NotSent {
     if copies.iter().all(|copy| copy.out_of_band) {
         return NotSent::OutOfBand;
+    }
+    if copies.iter().all(|copy| copy.is_barred) {
+        return NotSent::Barred;
     }
     if copies.iter().all(|copy| copy.reception.known_tmst().is_none()) {
         return NotSent::NoCounter;

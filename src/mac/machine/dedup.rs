@@ -15,7 +15,7 @@ use super::Mac;
 use super::effect::FrameOutcome;
 use super::error::WrongPlan;
 use super::flow::{Body, Flow, RxInfo, Stage};
-use super::views::Devices;
+use super::views::{Devices, GatewayAccess};
 use crate::{NodeId, RECEPTIONS_MAX, Reception};
 
 /// Distance on a gateway's counter between two transmissions of one frame, in microseconds. Both
@@ -129,6 +129,9 @@ impl Mac {
         let (region, dev_eui) = (flow.region, flow.key.dev_eui());
         let dr = region.dr_of(strongest.modulation, Direction::Up);
         flow.modulation = strongest.modulation;
+        for one in &mut flow.copies {
+            one.is_barred = devices.access(one.reception.gateway, dev_eui) != GatewayAccess::Both;
+        }
         match &mut flow.body {
             Body::Data(body) => {
                 let accept = &mut body.accept;

@@ -14,7 +14,8 @@ use lorawan::{
 use sabotage::Bug;
 
 use super::flow::RxInfo;
-use crate::{AssignedItem, DeviceSession, SessionKeys};
+use crate::transition::{downlink_dwell_time, required_snr_ddb};
+use crate::{AssignedItem, DeviceSession, MacProfile, SessionKeys};
 
 /// Total length of MHDR and MIC in bytes. A PHYPayload consists of the MHDR, the MACPayload and the
 /// MIC.
@@ -43,8 +44,9 @@ impl Window {
         number: u8,
         delay: Duration,
         (frequency_hz, dr): (u32, u8),
+        dwell_time: bool,
     ) -> Option<Self> {
-        let max = region.max_payload(dr, false)?;
+        let max = region.max_payload(dr, dwell_time)?;
         if !region.allows_downlink(frequency_hz, dr) {
             return None;
         }
@@ -71,20 +73,36 @@ impl Window {
 
 /// Finds the receive windows after a data uplink, RX1 first. A receive window is omitted if the
 /// region does not allow its frequency or its data rate.
+///
+/// While the device's dwell time is not known, the windows are those that it has either way.
 pub(super) fn data_windows(
     region: &Region,
-    session: &DeviceSession,
+    (session, profile): (&DeviceSession, &MacProfile),
     uplink_hz: u32,
     uplink_dr: u8,
 ) -> Vec<Window> {
     let delay = Duration::from_secs(session.rx1_delay_s.max(1).into());
-    let rx1 = region
-        .rx1_frequency(uplink_hz)
-        .zip(region.rx1_dr(uplink_dr, session.rx1_dr_offset, false))
-        .and_then(|at| Window::new(region, 1, delay, at));
+    let known = downlink_dwell_time(session, region);
+    let is_limited = known != Some(false) || profile.tx_params().downlink_dwell_time;
+
+    let moved = session.link.as_ref().filter(|link| !link.rx1_frequencies_hz.is_empty());
+    let moved_hz = moved.and_then(|link| {
+        let extra = session.extra_channels.iter().map(|(index, one)| (*index, one.frequency_hz));
+        link.rx1_frequencies_hz.get(&region.uplink_channel_index(uplink_hz, extra)?).copied()
+    });
+    let rx1 = moved_hz
+        .or_else(|| region.rx1_frequency(uplink_hz))
+        .zip(rx1_dr(region, uplink_dr, session.rx1_dr_offset, known))
+        .and_then(|at| Window::new(region, 1, delay, at, is_limited));
     let at = (session.rx2_frequency_hz, session.rx2_dr);
-    let rx2 = Window::new(region, 2, delay + RX2_AFTER_RX1, at);
+    let rx2 = Window::new(region, 2, delay + RX2_AFTER_RX1, at, is_limited);
     rx1.into_iter().chain(rx2).collect()
+}
+
+/// The data rate of RX1; `None` if it depends on a dwell time that is not known.
+fn rx1_dr(region: &Region, uplink_dr: u8, offset: u8, dwell_time: Option<bool>) -> Option<u8> {
+    let dr = region.rx1_dr(uplink_dr, offset, dwell_time.unwrap_or(false));
+    dr.filter(|_| dr == region.rx1_dr(uplink_dr, offset, dwell_time.unwrap_or(true)))
 }
 
 /// Finds the receive windows after a join-request. The receive windows after a join-request always
@@ -92,10 +110,10 @@ pub(super) fn data_windows(
 pub(super) fn join_windows(region: &Region, uplink_hz: u32, uplink_dr: u8) -> Vec<Window> {
     let rx1 = region
         .rx1_frequency(uplink_hz)
-        .zip(region.rx1_dr(uplink_dr, 0, false))
-        .and_then(|at| Window::new(region, 1, JOIN_ACCEPT_DELAY1, at));
+        .zip(rx1_dr(region, uplink_dr, 0, None))
+        .and_then(|at| Window::new(region, 1, JOIN_ACCEPT_DELAY1, at, false));
     let at = (region.rx2_frequency_hz, region.rx2_dr);
-    let rx2 = Window::new(region, 2, JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1, at);
+    let rx2 = Window::new(region, 2, JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1, at, false);
     rx1.into_iter().chain(rx2).collect()
 }
 
@@ -168,15 +186,6 @@ pub(super) fn gateway_count(copies: &[RxInfo]) -> usize {
     gateways.len()
 }
 
-/// The minimum SNR at which a receiver can decode this modulation, in tenths of a decibel. Source:
-/// Semtech SX1276 datasheet §4.1.1.2.
-pub(super) fn required_snr_ddb(modulation: Modulation) -> i32 {
-    match modulation {
-        Modulation::Lora { spreading_factor, .. } => 100 - 25 * i32::from(spreading_factor),
-        Modulation::Fsk { .. } | Modulation::LrFhss { .. } => 0,
-    }
-}
-
 fn device_time(at: GpsTime) -> DownlinkMacCommand {
     let micros = at.as_micros();
     DownlinkMacCommand::DeviceTimeAns {
@@ -188,7 +197,7 @@ fn device_time(at: GpsTime) -> DownlinkMacCommand {
 /// The content of one data downlink.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DownlinkContent {
-    /// Encoded MAC answers, followed by MAC requests; at most 15 bytes.
+    /// Encoded MAC answers, followed by MAC requests. More than 15 bytes go on port 0.
     pub(super) mac_commands: Vec<u8>,
     pub(super) item: Option<AssignedItem>,
     pub(super) f_pending: bool,
@@ -219,9 +228,13 @@ pub(super) fn build(
     content: &DownlinkContent,
 ) -> Result<Bytes, BuildError> {
     let item = content.item.as_ref();
-    let payload = match item {
-        Some(item) => payload_of(item, keys, session.dev_addr, f_cnt_down)?,
-        None => Vec::new(),
+    let commands = content.mac_commands.as_slice();
+    let (f_opts, f_port, payload) = match item {
+        Some(item) => {
+            (commands, Some(item.f_port), payload_of(item, keys, session.dev_addr, f_cnt_down)?)
+        }
+        None if commands.len() > lorawan::F_OPTS_LEN_MAX => (&[][..], Some(0), commands.to_vec()),
+        None => (commands, None, Vec::new()),
     };
     let message = DataMessage {
         direction: Direction::Down,
@@ -236,8 +249,8 @@ pub(super) fn build(
             ..FCtrl::default()
         },
         fcnt: f_cnt_down,
-        f_opts: &content.mac_commands,
-        f_port: item.map(|item| item.f_port),
+        f_opts,
+        f_port,
         payload: &payload,
     };
     let ciphers = keys.ciphers(session.mac_version);

@@ -313,6 +313,9 @@ pub enum NotSent {
     /// All gateways reported the uplink outside the band of the device's region.
     #[error("its gateways work outside the band of the device's region")]
     OutOfBand,
+    /// See [`super::GatewayAccess::UplinksOnly`].
+    #[error("its gateways are private to another tenant, or have a plan of another region")]
+    Barred,
     /// The downlink is too long for both receive windows.
     #[error("it is too long for both windows")]
     TooLarge,
@@ -352,6 +355,7 @@ impl FrameOutcome {
             Self::NotSent(NotSent::Busy) => "busy",
             Self::NotSent(NotSent::NoWindow) => "no_window",
             Self::NotSent(NotSent::OutOfBand) => "out_of_band",
+            Self::NotSent(NotSent::Barred) => "gateway_barred",
             Self::NotSent(NotSent::TooLarge) => "too_large",
             Self::NotSent(NotSent::FCntExhausted) => "no_number",
             Self::NotSent(NotSent::NoFCntRange) => "not_granted",

@@ -52,6 +52,12 @@ pub enum UplinkError {
         /// EUI of the unregistered gateway.
         gateway: GatewayEui,
     },
+    /// The gateway takes uplinks only for its own tenant, and the device is another's.
+    #[error("gateway {gateway} is private to another tenant than the device's")]
+    PrivateGateway {
+        /// EUI of the private gateway.
+        gateway: GatewayEui,
+    },
     /// No session uses the frame's DevAddr.
     #[error("no device has the address {dev_addr}")]
     UnknownDevAddr {
@@ -240,6 +246,7 @@ impl UplinkError {
             Self::Parse(_) => "parse",
             Self::Unserved { .. } => "unserved",
             Self::UnknownGateway { .. } => "unknown_gateway",
+            Self::PrivateGateway { .. } => "private_gateway",
             Self::UnknownDevAddr { .. } => "unknown_dev_addr",
             Self::Mic { .. } => "mic",
             Self::Disabled { .. } => "disabled",
@@ -271,6 +278,7 @@ impl UplinkError {
         matches!(
             self,
             Self::DataRate { .. }
+                | Self::PrivateGateway { .. }
                 | Self::JoinOutOfBand { .. }
                 | Self::LateCopy { .. }
                 | Self::MicBudget { .. }
@@ -284,7 +292,9 @@ impl UplinkError {
         Some(match self {
             Self::Crc | Self::Parse(_) | Self::Unserved { .. } | Self::Gone { .. } => return None,
             Self::UnknownGateway { gateway } => format!("tern gateway add {gateway}"),
-            Self::UnknownDevAddr { ours: false, .. } | Self::LateCopy { .. } => return None,
+            Self::UnknownDevAddr { ours: false, .. }
+            | Self::PrivateGateway { .. }
+            | Self::LateCopy { .. } => return None,
             Self::UnknownDevAddr { .. } => {
                 "its session is gone: let it join again, or activate it (ABP)".into()
             }
@@ -356,6 +366,7 @@ impl UplinkError {
             | Self::Parse(_)
             | Self::Unserved { .. }
             | Self::UnknownGateway { .. }
+            | Self::PrivateGateway { .. }
             | Self::UnknownDevAddr { .. }
             | Self::DataRate { .. }
             | Self::MicBudget { .. }
@@ -374,6 +385,7 @@ impl UplinkError {
             | Self::Parse(_)
             | Self::Unserved { .. }
             | Self::UnknownGateway { .. }
+            | Self::PrivateGateway { .. }
             | Self::Disabled { .. }
             | Self::Version { .. }
             | Self::Gone { .. }
@@ -415,7 +427,7 @@ impl UplinkError {
             Self::Crc
             | Self::Parse(_)
             | Self::Unserved { .. }
-            | Self::UnknownGateway { .. }
+            | Self::UnknownGateway { .. } | Self::PrivateGateway { .. }
             | Self::UnknownDevAddr { .. }
             // Several devices can share a DevAddr, so a frame with a bad MIC cannot be attributed
             // to any one device.

@@ -74,6 +74,8 @@ pub(super) struct RxInfo {
     /// Whether the frequency is outside the band of the device's region. Such a gateway might
     /// stand where that band is forbidden, so it must not answer.
     pub(super) out_of_band: bool,
+    /// Whether the gateway may not send to the device. See [`super::GatewayAccess`].
+    pub(super) is_barred: bool,
 }
 
 impl RxInfo {

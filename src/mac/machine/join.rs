@@ -203,7 +203,10 @@ fn session_version(version: MacVersion) -> MacVersion {
 }
 
 fn extra_channels(profile: &MacProfile, region: &lorawan::Region) -> Vec<u32> {
-    if region.is_fixed_plan() {
+    // With a CFList, a join-accept at SF10 lasts longer than the dwell time.
+    let is_limited =
+        profile.tx_params().downlink_dwell_time && !sabotage::planted(Bug::DwellTimeIgnored);
+    if region.is_fixed_plan() || is_limited {
         return Vec::new();
     }
     profile.extra_channels_hz.iter().copied().take(EXTRA_CHANNELS_MAX).collect()

@@ -29,6 +29,7 @@ mod join;
 mod late_copies;
 mod mic_budget;
 mod overtaken;
+mod repeats;
 mod requeue;
 mod respond;
 mod trace;
@@ -60,7 +61,7 @@ pub use f_cnt_allocator::PersistedFCnt;
 pub use forward::Owner;
 pub use trace::{AnswerTrace, AttemptTrace, FrameTrace, ReceptionTrace, UplinkContent};
 pub use uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
-pub use views::{Devices, GatewayView, JoinView, SessionView};
+pub use views::{Devices, GatewayAccess, GatewayView, JoinView, SessionView};
 
 use crate::{NodeId, RequestId};
 use buffering::LATE_AFTER;
@@ -69,6 +70,7 @@ use f_cnt_allocator::FCntAllocator;
 use flow::{Body, Flow, Flows, Pending, Stage};
 use late_copies::RecentFrames;
 use mic_budget::MicBudget;
+use repeats::Repeats;
 use requeue::OverduePlans;
 use transmit::Transmissions;
 use tx_schedule::TxSchedule;
@@ -151,6 +153,7 @@ pub struct Mac {
     downlinks: DownlinkCache,
     refusals: RefusalCache,
     recent: RecentFrames,
+    repeats: Repeats,
     mic_budget: MicBudget,
     records: PendingTxAcks,
     overdue_plans: OverduePlans,
@@ -182,6 +185,7 @@ impl Mac {
             downlinks: DownlinkCache::default(),
             refusals: RefusalCache::default(),
             recent: RecentFrames::default(),
+            repeats: Repeats::default(),
             mic_budget: MicBudget::default(),
             records: PendingTxAcks::default(),
             overdue_plans: OverduePlans::default(),

@@ -133,6 +133,9 @@ impl Mac {
         }
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let text = format!("uplink {f_cnt} received again");
+        if context.view.profile.adr().is_some() && context.session().nb_trans > 1 {
+            self.repeats.count(dev_eui, f_cnt);
+        }
         let outcome = FrameOutcome::Repeated { f_cnt, responded };
         flow.trace.decide(now, &outcome);
         self.report_frame(now, dev_eui, best, outcome);
@@ -285,6 +288,9 @@ impl Mac {
         let counter =
             FCntDown { epoch, owner_epoch, f_cnt_down, item_id, requeue_for, is_repeat, reported };
         self.cache_downlink(now, &flow.key, &bytes, &counter);
+        if session.nb_trans > 1 {
+            self.repeats.note_answer(dev_eui, body.accept.f_cnt);
+        }
         self.send_data(now, devices, flow, context, (bytes, counter));
         true
     }
@@ -421,7 +427,8 @@ impl Mac {
         let accept = &body.accept;
         let view = devices.session(accept.dev_eui, accept.session_epoch)?;
         let region = view.profile.region_table().ok()?;
-        let windows = data_windows(region, view.session, accept.frequency_hz, accept.dr);
+        let windows =
+            data_windows(region, (view.session, view.profile), accept.frequency_hz, accept.dr);
         let end = end_of_uplink(&flow.copies, flow.received_wall);
         let answers = answers(&accept.mac_commands, &flow.copies, accept.modulation, end);
         let due =

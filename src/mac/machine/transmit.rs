@@ -357,6 +357,7 @@ impl Mac {
             | NotSent::Busy
             | NotSent::NoWindow
             | NotSent::OutOfBand
+            | NotSent::Barred
             | NotSent::TooLarge
             | NotSent::NoFCntRange
             | NotSent::NoKey => LogCode::DownlinkGateway,

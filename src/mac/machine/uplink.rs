@@ -17,7 +17,7 @@ use super::error::UplinkError;
 use super::flow::{Body, DataBody, FLOWS_MAX, Flow, FlowKey, JoinBody, Pending, RxInfo, Stage};
 use super::trace::FlowTrace;
 use super::uplink_buffer::FrameId;
-use super::verify::{FCntPolicy, VerifiedUplink, authenticate, verify_join};
+use super::verify::{FCntPolicy, VerifiedUplink, authenticate, check_gateway, verify_join};
 use super::views::Devices;
 use super::{Mac, PROPOSAL_TIMEOUT};
 use crate::transition::is_past_repeats;
@@ -75,6 +75,7 @@ impl Mac {
             self.become_owner(now, &rx.phy_payload);
         }
         if let Some(flow) = self.flows.of_frame(&rx.phy_payload) {
+            check_gateway(devices, rx.gateway, flow.key.dev_eui())?;
             let owner = flow.add_copy(copy);
             self.forward_copy(owner, &rx);
             return Ok(());
@@ -226,6 +227,7 @@ impl Mac {
             modulation: rx.modulation,
             other_channel: false,
             out_of_band: false,
+            is_barred: false,
         }
     }
 
@@ -261,6 +263,7 @@ impl Mac {
             received_by: None,
             f_cnt_reset: false,
             late: false,
+            repeats: None,
         };
         let VerifiedUplink { repeat, resets, .. } = verified;
         DataBody { accept, repeat, resets, accepted_at: None, range: None }
@@ -285,6 +288,10 @@ impl Mac {
                 accept.receptions = receptions.take(RECEPTIONS_MAX).collect();
                 if let Some(view) = devices.session(accept.dev_eui, accept.session_epoch) {
                     self.f_cnts.track(accept.dev_eui, view.session, self.config.owner);
+                    if view.profile.adr().is_some() && view.session.nb_trans > 1 {
+                        let last = view.session.uplink.last;
+                        accept.repeats = Some(self.repeats.take(accept.dev_eui, last));
+                    }
                 }
                 accept.next_f_cnt = self.f_cnts.next(accept.dev_eui, accept.session_epoch);
                 let here = flow.copies.iter().any(|copy| copy.via.is_none());

@@ -5,12 +5,14 @@
 //! Source: LoRaWAN 1.0.4 §4.3.1.5 and §4.4.
 
 use bytes::Bytes;
-use lorawan::{DataFrame, DevEui, Direction, MicContext, Region, Signed, Uplink, fcnt_candidates};
+use lorawan::{
+    DataFrame, DevEui, Direction, GatewayEui, MicContext, Region, Signed, Uplink, fcnt_candidates,
+};
 use sabotage::Bug;
 
 use super::dev_addr::DevAddrPrefix;
 use super::error::{UplinkError, WrongPlan};
-use super::views::{Devices, JoinView, SessionView};
+use super::views::{Devices, GatewayAccess, JoinView, SessionView};
 use crate::transition::{FCntVerdict, classify};
 use crate::{Digest, SessionEpoch};
 
@@ -67,6 +69,7 @@ pub(super) fn authenticate(
     for view in &sessions {
         match verify_with(devices, view, frame) {
             Ok(Some((f_cnt, mac_commands, data))) => {
+                check_gateway(devices, rx.gateway, view.dev_eui)?;
                 return check_f_cnt(view, frame, rx, (f_cnt, counters), mac_commands, data);
             }
             Ok(None) => {}
@@ -183,6 +186,18 @@ fn check_f_cnt(
     })
 }
 
+/// Refuses a reception by a gateway that is private to another tenant than the device's.
+pub(super) fn check_gateway(
+    devices: &impl Devices,
+    gateway: GatewayEui,
+    dev_eui: DevEui,
+) -> Result<(), UplinkError> {
+    match devices.access(gateway, dev_eui) {
+        GatewayAccess::None => Err(UplinkError::PrivateGateway { gateway }),
+        GatewayAccess::Both | GatewayAccess::UplinksOnly => Ok(()),
+    }
+}
+
 /// Finds the table of regional parameters for a device.
 pub(super) fn region_of(
     dev_eui: DevEui,
@@ -222,6 +237,7 @@ pub(super) fn verify_join(
     if !signed.verify(&(&nwk_key).into()) {
         return Err(UplinkError::JoinMic { dev_eui });
     }
+    check_gateway(devices, rx.gateway, dev_eui)?;
     if is_disabled {
         return Err(UplinkError::Disabled { dev_eui });
     }

@@ -49,6 +49,17 @@ pub struct GatewayView {
     pub has_path: bool,
 }
 
+/// What a gateway may do for a device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GatewayAccess {
+    /// It carries uplinks and downlinks.
+    Both,
+    /// Its downlinks are private to another tenant, or its channel plan is of another region.
+    UplinksOnly,
+    /// Its uplinks are private to another tenant.
+    None,
+}
+
 /// Gives the MAC layer read access to the replicated state. The trait also has methods that encrypt
 /// and decrypt device keys.
 pub trait Devices {
@@ -81,6 +92,12 @@ pub trait Devices {
 
     /// Finds the registered gateway with this EUI.
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView>;
+
+    /// Returns what a gateway may do for a device.
+    fn access(&self, gateway: GatewayEui, dev_eui: DevEui) -> GatewayAccess {
+        let _ = (gateway, dev_eui);
+        GatewayAccess::Both
+    }
 
     /// Finds a device's owner. A device is normally handled by the node that holds its reserved
     /// range of downlink frame counters. If no reachable node holds such a range, rendezvous

@@ -59,7 +59,9 @@ pub fn activate_join(
     session.rx1_dr_offset = join.rx1_dr_offset;
     session.rx2_dr = join.rx2_dr;
     session.dr = join.dr;
-    for (index, channel) in extra_channels(region, &join.extra_channels_hz) {
+    for (index, channel) in
+        extra_channels(region, &join.extra_channels_hz, crate::EXTRA_CHANNELS_MAX)
+    {
         session.extra_channels.insert(index, channel);
         session.channels.insert(index);
     }
@@ -155,5 +157,6 @@ fn blank(
         item_for: None,
         gaps: None,
         boot_windows: None,
+        link: None,
     }
 }

@@ -46,6 +46,13 @@ pub(super) fn masks(
     banks.into_iter().map(|(_, mask)| mask).take(masks_max).collect()
 }
 
+/// Returns a mask that changes nothing. A LinkADRReq cannot do without one.
+pub(super) fn unchanged(channels: ChannelSet) -> ChannelMask {
+    // In all regions, ChMaskCntl counts the banks from 0.
+    let bank = channels.iter().next().unwrap_or(0) / 16;
+    ChannelMask { ch_mask: channels.bank(bank), ch_mask_cntl: bank }
+}
+
 /// Returns the enabled channels after the device has accepted `mask`. If the mask is not valid in
 /// the region, the function returns `channels` unchanged.
 pub(super) fn after(region: &Region, channels: ChannelSet, mask: ChannelMask) -> ChannelSet {

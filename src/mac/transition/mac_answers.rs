@@ -9,8 +9,12 @@ use lorawan::{
 };
 
 use super::channel_plan::after;
-use super::requests::{CID_LINK_ADR, CID_NEW_CHANNEL, CID_RX_PARAM_SETUP, CID_RX_TIMING_SETUP};
-use crate::{DeviceSession, ExtraChannel, MacProfile, MacVersion};
+use super::link_adr::{learn, outcome_of};
+use super::requests::{
+    CID_DL_CHANNEL, CID_DUTY_CYCLE, CID_LINK_ADR, CID_NEW_CHANNEL, CID_RX_PARAM_SETUP,
+    CID_RX_TIMING_SETUP, CID_TX_PARAM_SETUP,
+};
+use crate::{AdrOutcome, DeviceSession, ExtraChannel, MacProfile, MacVersion, TxParams};
 
 /// The content of a DevStatusAns, which the server publishes as a `status` event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +50,16 @@ pub struct MacOutcome {
     pub accepted: Vec<u8>,
     /// CIDs of the MAC requests that the device has refused.
     pub rejected: Vec<u8>,
+    /// What became of a LinkADRReq of ADR, if the uplink answers one.
+    pub adr: Option<AdrOutcome>,
+}
+
+impl MacOutcome {
+    /// Returns whether the device has accepted a LinkADRReq.
+    #[must_use]
+    pub fn accepts_link_adr(&self) -> bool {
+        self.accepted.contains(&CID_LINK_ADR)
+    }
 }
 
 /// Applies the MAC answers of one accepted uplink to the session.
@@ -69,11 +83,17 @@ pub fn apply_mac_answers(
         }
     }
     let Ok(region) = profile.region_table() else { return outcome };
-    let settlers: [(u8, AnswerHandler); 4] = [
+    if profile.radio.is_some() && !session.pending.is_empty() {
+        session.link.get_or_insert_default();
+    }
+    let settlers: [(u8, AnswerHandler); 7] = [
         (CID_LINK_ADR, settle_link_adr),
         (CID_RX_PARAM_SETUP, settle_rx_param),
         (CID_NEW_CHANNEL, settle_new_channels),
         (CID_RX_TIMING_SETUP, settle_rx_timing),
+        (CID_TX_PARAM_SETUP, settle_tx_param),
+        (CID_DL_CHANNEL, settle_dl_channels),
+        (CID_DUTY_CYCLE, settle_duty_cycle),
     ];
     for (cid, settle) in settlers {
         let Some(at) = session.pending.iter().position(|pending| pending.cid == cid) else {
@@ -81,9 +101,25 @@ pub fn apply_mac_answers(
         };
         let block = &session.pending[at].bytes;
         let requests: Vec<_> = DownlinkMacCommand::walk(block).map_while(Result::ok).collect();
+        let before = (session.tx_power, session.nb_trans);
         let Some(taken) = settle(region, session, &requests, commands) else { continue };
         session.pending.remove(at);
+        if let Some(DownlinkMacCommand::LinkAdrReq(request)) = requests.last()
+            && profile.adr().is_some()
+            && session.adr
+        {
+            let adr = *outcome.adr.insert(outcome_of(session, request, commands));
+            if adr == AdrOutcome::NotApplied {
+                (session.tx_power, session.nb_trans) = before;
+            }
+            if learn(region, session, request, adr) {
+                continue;
+            }
+        }
         if taken {
+            if profile.radio.is_some() {
+                session.rejected.remove(&cid);
+            }
             outcome.accepted.push(cid);
         } else {
             let times = session.rejected.entry(cid).or_insert(0);
@@ -136,7 +172,10 @@ fn settle_link_adr(
 fn adopt_link_adr(region: &Region, session: &mut DeviceSession, request: &LinkAdrReq) {
     let LinkAdrReq { ch_mask, ch_mask_cntl, .. } = *request;
     let mask = ChannelMask { ch_mask, ch_mask_cntl };
-    session.channels = after(region, session.channels, mask);
+    // In a region with dynamic channels, the server's mask is that of the session.
+    if region.is_fixed_plan() || session.link.is_none() {
+        session.channels = after(region, session.channels, mask);
+    }
     if request.tx_power != LINK_ADR_KEEP {
         session.tx_power = request.tx_power;
     }
@@ -190,7 +229,13 @@ fn settle_new_channels(
         else {
             continue;
         };
-        if *taken {
+        if let Some(link) = session.link.as_mut().filter(|_| *taken) {
+            link.rx1_frequencies_hz.remove(&ch_index);
+        }
+        if *taken && freq_hz == 0 && session.link.is_some() {
+            session.extra_channels.remove(&ch_index);
+            session.channels.remove(ch_index);
+        } else if *taken {
             let channel = ExtraChannel { frequency_hz: freq_hz, min_dr, max_dr };
             session.extra_channels.insert(ch_index, channel);
             session.channels.insert(ch_index);
@@ -208,6 +253,62 @@ fn settle_rx_timing(
     commands.contains(&UplinkMacCommand::RxTimingSetupAns).then_some(())?;
     if let Some(DownlinkMacCommand::RxTimingSetupReq { delay }) = requests.first() {
         session.rx1_delay_s = (*delay).max(1);
+    }
+    Some(true)
+}
+
+fn settle_tx_param(
+    _: &Region,
+    session: &mut DeviceSession,
+    requests: &[DownlinkMacCommand],
+    commands: &[UplinkMacCommand],
+) -> Option<bool> {
+    commands.contains(&UplinkMacCommand::TxParamSetupAns).then_some(())?;
+    if let Some(&DownlinkMacCommand::TxParamSetupReq {
+        downlink_dwell_time,
+        uplink_dwell_time,
+        max_eirp_index,
+    }) = requests.first()
+    {
+        let max_eirp_dbm = lorawan::MAX_EIRP_DBM.get(usize::from(max_eirp_index)).copied();
+        let link = session.link.get_or_insert_default();
+        link.tx_params = Some(TxParams { uplink_dwell_time, downlink_dwell_time, max_eirp_dbm });
+        link.adr.history.clear();
+    }
+    Some(true)
+}
+
+fn settle_dl_channels(
+    _: &Region,
+    session: &mut DeviceSession,
+    requests: &[DownlinkMacCommand],
+    commands: &[UplinkMacCommand],
+) -> Option<bool> {
+    let verdicts = commands.iter().filter_map(|command| {
+        let UplinkMacCommand::DlChannelAns { channel_freq_ok, uplink_freq_exists } = command else {
+            return None;
+        };
+        Some(*channel_freq_ok && *uplink_freq_exists)
+    });
+    let mut all = None;
+    for (request, taken) in requests.iter().zip(verdicts) {
+        *all.get_or_insert(true) &= taken;
+        if let (DownlinkMacCommand::DlChannelReq { ch_index, freq_hz }, true) = (request, taken) {
+            session.link.get_or_insert_default().rx1_frequencies_hz.insert(*ch_index, *freq_hz);
+        }
+    }
+    all
+}
+
+fn settle_duty_cycle(
+    _: &Region,
+    session: &mut DeviceSession,
+    requests: &[DownlinkMacCommand],
+    commands: &[UplinkMacCommand],
+) -> Option<bool> {
+    commands.contains(&UplinkMacCommand::DutyCycleAns).then_some(())?;
+    if let Some(DownlinkMacCommand::DutyCycleReq { max_duty_cycle }) = requests.first() {
+        session.link.get_or_insert_default().max_duty_cycle = *max_duty_cycle;
     }
     Some(true)
 }

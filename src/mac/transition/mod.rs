@@ -7,15 +7,18 @@
 //! locally, a node can predict the result of a Raft proposal before submitting it. A wrong
 //! prediction can cause an unnecessary Raft proposal, but never an incorrect frame.
 //!
-//! To process an uplink, call [`accept_uplink()`], [`apply_mac_answers()`] and [`confirm()`]. To
-//! process a downlink, call [`plan()`] and [`assign()`], and then [`record_tx_ack()`] when the
+//! To process an uplink, call [`accept_uplink()`], [`apply_mac_answers()`], [`note_for_adr()`],
+//! [`steer()`] and [`confirm()`]. To process a downlink,
+//! call [`plan()`] and [`assign()`], and then [`record_tx_ack()`] when the
 //! gateway's TX_ACK arrives.
 
 mod activate;
+mod adr;
 mod channel_plan;
 mod confirm;
 mod f_cnt_range;
 mod gaps;
+mod link_adr;
 mod mac_answers;
 mod plan;
 mod requests;
@@ -23,14 +26,19 @@ mod restart;
 mod uplink;
 
 #[cfg(test)]
+mod adr_tests;
+#[cfg(test)]
 mod tests;
 
 pub use activate::{AbpActivation, activate_abp, activate_join, install};
+pub(crate) use adr::required_snr_ddb;
+pub use adr::{ADR_HISTORY_MAX, ADR_NOT_APPLIED_MAX, note_for_adr, steer};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{fill_gap, note_gap};
 pub use mac_answers::{DeviceStatus, MacOutcome, apply_mac_answers};
 pub use plan::{DiscardReason, ItemState, Plan, QueueItem, assign, plan};
+pub(crate) use requests::downlink_dwell_time;
 pub use restart::{follow_restart, is_overtaken};
 pub(crate) use uplink::CONFIRMED_REPEATS;
 pub use uplink::{

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use clock::WallTime;
 
 use super::f_cnt_range::{own_part, raise_next, reserve_range, reserve_with_plan, skip};
-use super::requests::wanted;
+use super::requests::{CID_NEW_CHANNEL, CID_TX_PARAM_SETUP, wanted};
 use crate::{
     AssignedItem, DeviceSession, DownlinkCounter, MacProfile, NodeId, PendingRequest, PlanDownlink,
     PlanReply,
@@ -22,6 +22,8 @@ use crate::{
 /// application chooses a frame counter that lies ahead of the server's, the server skips forward by
 /// at most this amount.
 const ENCRYPTED_SKIP_MAX: u32 = 1_024;
+/// MAC commands that are too long for FOpts go on port 0, up to what SF12 carries.
+const PORT_0_LEN_MAX: usize = 51;
 
 /// The state of an item in the downlink queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,6 +115,17 @@ impl Plan {
         self.requests.is_empty() && self.item.is_none() && self.discarded.is_empty()
     }
 
+    /// Leaves NewChannelReq for later if the other requests then fit into `space` bytes. At SF10
+    /// with a dwell time only one fits, and a queue item would wait an uplink for each channel.
+    fn defer_new_channels(&mut self, space: usize) {
+        let is_urgent = |request: &PendingRequest| request.cid != CID_NEW_CHANNEL;
+        let urgent = self.requests.iter().filter(|request| is_urgent(request));
+        let urgent_len: usize = urgent.map(|request| request.bytes.len()).sum();
+        if (urgent_len..self.request_bytes().len()).contains(&space) {
+            self.requests.retain(is_urgent);
+        }
+    }
+
     fn request_bytes(&self) -> Vec<u8> {
         self.requests.iter().flat_map(|request| request.bytes.iter().copied()).collect()
     }
@@ -138,11 +151,14 @@ pub fn plan(
     let mut plan = Plan::default();
     let max_payload = usize::from(proposal.max_payload);
     if !proposal.f_cnt_only {
-        let space = max_payload.min(lorawan::F_OPTS_LEN_MAX);
+        let has_item = queue.iter().any(|item| item.state == ItemState::Queued);
+        let uses_port_0 = profile.radio.is_some() && !has_item;
+        let space =
+            max_payload.min(if uses_port_0 { PORT_0_LEN_MAX } else { lorawan::F_OPTS_LEN_MAX });
         let space = space.saturating_sub(proposal.answers_len.into());
         plan.requests = wanted(session, profile, now, space);
     }
-    let mac_len = usize::from(proposal.answers_len) + plan.request_bytes().len();
+
     let in_flight = queue.iter().any(|item| {
         matches!(item.state, ItemState::AwaitsAck { .. })
             || item.confirmed && item.state == ItemState::Assigned
@@ -153,13 +169,22 @@ pub fn plan(
             plan.f_pending = true;
             break;
         }
-        match discard_reason(session, item, proposal, now) {
+        // The windows can grow when the device has answered its TxParamSetupReq.
+        let may_fit = plan.requests.iter().any(|request| request.cid == CID_TX_PARAM_SETUP);
+        let reason = discard_reason(session, item, proposal, now);
+        match reason.filter(|reason| !may_fit || *reason != DiscardReason::TooLarge) {
             Some(reason) => plan.discarded.push((item.id, reason)),
-            None if item.data.len() + mac_len > max_payload => {
-                plan.f_pending = true;
-                break;
+            None => {
+                let len = usize::from(proposal.answers_len) + item.data.len();
+                if profile.radio.is_some() && len <= max_payload {
+                    plan.defer_new_channels(max_payload - len);
+                }
+                if len + plan.request_bytes().len() > max_payload {
+                    plan.f_pending = true;
+                    break;
+                }
+                plan.item = Some(assigned(item));
             }
-            None => plan.item = Some(assigned(item)),
         }
     }
     plan

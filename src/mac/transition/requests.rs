@@ -7,17 +7,25 @@
 //! [`REJECTIONS_MAX`] times. Source: LoRaWAN 1.0.4 §5.
 
 use clock::{Duration, WallTime};
-use lorawan::{DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq, MacCommand as _, Region};
+use lorawan::{
+    DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq, MAX_EIRP_DBM, MacCommand as _, Region,
+};
 
 use super::channel_plan;
 use crate::region::{default_channels, extra_channels};
-use crate::{ChannelSet, DeviceSession, ExtraChannel, MacProfile, MacVersion, PendingRequest};
+use crate::{
+    ChannelSet, DYNAMIC_CHANNELS_MAX, DeviceSession, EXTRA_CHANNELS_MAX, ExtraChannel, MacProfile,
+    MacVersion, PendingRequest, TxParams,
+};
 
 pub(super) const CID_LINK_ADR: u8 = 0x03;
+pub(super) const CID_DUTY_CYCLE: u8 = 0x04;
 pub(super) const CID_RX_PARAM_SETUP: u8 = 0x05;
 pub(super) const CID_DEV_STATUS: u8 = 0x06;
 pub(super) const CID_NEW_CHANNEL: u8 = 0x07;
 pub(super) const CID_RX_TIMING_SETUP: u8 = 0x08;
+pub(super) const CID_TX_PARAM_SETUP: u8 = 0x09;
+pub(super) const CID_DL_CHANNEL: u8 = 0x0A;
 
 /// Maximum number of times that the server sends a MAC request without getting an answer.
 pub(super) const TRIES_MAX: u8 = 16;
@@ -27,6 +35,9 @@ pub(super) const REJECTIONS_MAX: u8 = 2;
 
 const LINK_ADR_REQ_LEN: usize = 5;
 const NEW_CHANNEL_REQ_LEN: usize = 6;
+const DL_CHANNEL_REQ_LEN: usize = 5;
+/// Requests of one kind in a downlink. The answers to five leave room in the FOpts of an uplink.
+const BLOCK_MAX: usize = 5;
 const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Chooses the MAC requests for the next downlink, as many as fit into `space` bytes.
@@ -39,11 +50,14 @@ pub(super) fn wanted(
     let Ok(region) = profile.region_table() else { return Vec::new() };
     let mut left = space;
     let mut requests = Vec::new();
-    let kinds: [(u8, Builder); 5] = [
+    let kinds: [(u8, Builder); 8] = [
+        (CID_TX_PARAM_SETUP, tx_param_setup),
         (CID_LINK_ADR, link_adr),
         (CID_NEW_CHANNEL, new_channels),
         (CID_RX_PARAM_SETUP, rx_param_setup),
         (CID_RX_TIMING_SETUP, rx_timing_setup),
+        (CID_DL_CHANNEL, dl_channels),
+        (CID_DUTY_CYCLE, duty_cycle),
         (CID_DEV_STATUS, dev_status),
     ];
     for (cid, build) in kinds {
@@ -75,8 +89,7 @@ struct Context<'a> {
 type Builder = fn(&Context<'_>) -> Vec<DownlinkMacCommand>;
 
 /// Number of downlinks that have carried the same MAC request so far. The comparison ignores the
-/// data rate and TX power in a LinkADRReq, because this server uses the command only to set channel
-/// masks.
+/// data rate and TX power in a LinkADRReq, which can change with each uplink.
 fn tries_before(session: &DeviceSession, cid: u8, bytes: &[u8]) -> u8 {
     let same = |old: &PendingRequest| {
         old.bytes.len() == bytes.len()
@@ -88,25 +101,32 @@ fn tries_before(session: &DeviceSession, cid: u8, bytes: &[u8]) -> u8 {
     pending.filter(|old| same(old)).map_or(0, |old| old.tries)
 }
 
-/// Builds the commands that ask a device on a fixed channel plan to use the channels of its
-/// profile.
+/// Builds the commands that ask a device to use what ADR has decided, and in a fixed channel plan
+/// the channels of its profile. In a dynamic plan the mask has only channels that it has accepted.
 fn link_adr(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
     let (session, region) = (context.session, context.region);
-    if !region.is_fixed_plan() {
-        return Vec::new();
+    let wanted = session.link.as_ref().and_then(|link| link.adr.wanted);
+    let wanted = wanted.filter(|_| context.profile.adr().is_some());
+    let mut masks = Vec::new();
+    let target = region.is_fixed_plan().then(|| wanted_channels(context.profile, region));
+    if let Some(target) = target.filter(|target| session.channels != *target && !target.is_empty())
+    {
+        let atomic = session.mac_version >= MacVersion::V1_0_2;
+        let masks_max = context.space / LINK_ADR_REQ_LEN;
+        masks = channel_plan::masks(region, session.channels, target, atomic, masks_max);
+    } else if wanted.is_some() {
+        masks.push(channel_plan::unchanged(session.channels));
     }
-    let target = wanted_channels(context.profile, region);
-    if session.channels == target || target.is_empty() {
-        return Vec::new();
-    }
-    let masks_max = context.space / LINK_ADR_REQ_LEN;
-    let atomic = session.mac_version >= MacVersion::V1_0_2;
-    let (data_rate, tx_power) = if session.mac_version.link_adr_keeps() {
-        (LINK_ADR_KEEP, LINK_ADR_KEEP)
-    } else {
-        (session.dr.min(region.adr_max_dr), session.tx_power)
+    let (data_rate, tx_power) = match wanted {
+        Some(wanted) => (wanted.dr, wanted.tx_power),
+        None if session.mac_version.link_adr_keeps() => (LINK_ADR_KEEP, LINK_ADR_KEEP),
+        None => {
+            let min_tx_power = session.link.as_ref().map_or(0, |link| link.adr.min_tx_power);
+            (session.dr.min(region.adr_max_dr), session.tx_power.max(min_tx_power))
+        }
     };
-    channel_plan::masks(region, session.channels, target, atomic, masks_max)
+    let nb_trans = wanted.map_or(session.nb_trans, |wanted| wanted.nb_trans).max(1);
+    masks
         .into_iter()
         .map(|mask| {
             DownlinkMacCommand::LinkAdrReq(LinkAdrReq {
@@ -114,7 +134,7 @@ fn link_adr(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
                 tx_power,
                 ch_mask: mask.ch_mask,
                 ch_mask_cntl: mask.ch_mask_cntl,
-                nb_trans: session.nb_trans.max(1),
+                nb_trans,
             })
         })
         .collect()
@@ -136,12 +156,86 @@ fn new_channels(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
     if context.region.is_fixed_plan() {
         return Vec::new();
     }
-    let commands = extra_channels(context.region, &context.profile.extra_channels_hz)
-        .filter(|(index, channel)| context.session.extra_channels.get(index) != Some(channel))
-        .map(|(ch_index, ExtraChannel { frequency_hz, min_dr, max_dr })| {
-            DownlinkMacCommand::NewChannelReq { ch_index, freq_hz: frequency_hz, min_dr, max_dr }
-        });
-    commands.take(context.space / NEW_CHANNEL_REQ_LEN).collect()
+    let Context { session, profile, region, .. } = *context;
+    let count_max = match profile.radio {
+        Some(_) => usize::from(DYNAMIC_CHANNELS_MAX.saturating_sub(region.uplink_channel_count())),
+        None => EXTRA_CHANNELS_MAX,
+    };
+    let wanted = || extra_channels(region, &profile.extra_channels_hz, count_max);
+    let missing = wanted().filter(|(index, one)| session.extra_channels.get(index) != Some(one));
+    let is_surplus = |index: u8| profile.radio.is_some() && wanted().all(|(own, _)| own != index);
+    let surplus = session.extra_channels.iter().filter(|(index, _)| is_surplus(**index));
+    let removed = surplus.map(|(index, one)| (*index, ExtraChannel { frequency_hz: 0, ..*one }));
+    let commands = missing.chain(removed).map(|(ch_index, one)| {
+        let ExtraChannel { frequency_hz, min_dr, max_dr } = one;
+        DownlinkMacCommand::NewChannelReq { ch_index, freq_hz: frequency_hz, min_dr, max_dr }
+    });
+    commands.take((context.space / NEW_CHANNEL_REQ_LEN).min(BLOCK_MAX)).collect()
+}
+
+/// Returns whether the server can tell the device its dwell times.
+fn knows_tx_params(session: &DeviceSession, region: &Region) -> bool {
+    region.tx_param_setup && session.mac_version >= MacVersion::V1_0_2
+}
+
+/// Returns whether the device limits its downlinks to 400 ms; `None` while that is not known.
+pub(crate) fn downlink_dwell_time(session: &DeviceSession, region: &Region) -> Option<bool> {
+    if !region.tx_param_setup {
+        return Some(false);
+    }
+    let is_asked = session.pending.iter().any(|pending| pending.cid == CID_TX_PARAM_SETUP);
+    let accepted = session.link.as_ref()?.tx_params.filter(|_| !is_asked)?;
+    Some(accepted.downlink_dwell_time)
+}
+
+fn tx_param_setup(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
+    let Context { session, profile, region, .. } = *context;
+    if !knows_tx_params(session, region) {
+        return Vec::new();
+    }
+    let wanted = profile.tx_params();
+    let limit_dbm = wanted.max_eirp_dbm.unwrap_or(region.max_eirp_dbm);
+    let steps = (0..).zip(MAX_EIRP_DBM).take_while(|(_, dbm)| *dbm <= limit_dbm);
+    let (max_eirp_index, dbm) = steps.last().unwrap_or((0, MAX_EIRP_DBM[0]));
+    let accepted = session.link.as_ref().and_then(|link| link.tx_params);
+    let is_known = downlink_dwell_time(session, region).is_some();
+    if is_known && accepted == Some(TxParams { max_eirp_dbm: Some(dbm), ..wanted }) {
+        return Vec::new();
+    }
+    let TxParams { uplink_dwell_time, downlink_dwell_time, .. } = wanted;
+    vec![DownlinkMacCommand::TxParamSetupReq {
+        downlink_dwell_time,
+        uplink_dwell_time,
+        max_eirp_index,
+    }]
+}
+
+/// Builds the commands that move RX1 of the channels that the device has, or move it back.
+fn dl_channels(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
+    let Context { session, profile, region, .. } = *context;
+    let Some(radio) = &profile.radio else { return Vec::new() };
+    let accepted = session.link.as_ref().map(|link| &link.rx1_frequencies_hz);
+    let is_unused =
+        radio.rx1_frequencies_hz.is_empty() && accepted.is_none_or(|all| all.is_empty());
+    if is_unused || region.is_fixed_plan() || session.mac_version < MacVersion::V1_0_2 {
+        return Vec::new();
+    }
+    let own = (0..).zip(region.uplink_channels().map(|channel| channel.frequency_hz));
+    let extra = session.extra_channels.iter().map(|(index, one)| (*index, one.frequency_hz));
+    let commands = own.chain(extra).filter_map(|(ch_index, uplink_hz)| {
+        let freq_hz = *radio.rx1_frequencies_hz.get(&ch_index).unwrap_or(&uplink_hz);
+        let now_hz = *accepted.and_then(|all| all.get(&ch_index)).unwrap_or(&uplink_hz);
+        (freq_hz != now_hz).then_some(DownlinkMacCommand::DlChannelReq { ch_index, freq_hz })
+    });
+    commands.take((context.space / DL_CHANNEL_REQ_LEN).min(BLOCK_MAX)).collect()
+}
+
+fn duty_cycle(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
+    let max_duty_cycle = context.profile.radio.as_ref().map_or(0, |radio| radio.max_duty_cycle);
+    if max_duty_cycle == context.session.link.as_ref().map_or(0, |link| link.max_duty_cycle) {
+        return Vec::new();
+    }
+    vec![DownlinkMacCommand::DutyCycleReq { max_duty_cycle }]
 }
 
 fn rx_param_setup(context: &Context<'_>) -> Vec<DownlinkMacCommand> {

@@ -22,9 +22,9 @@ settings! {
 
     "data" = "./tern-data", "data folder"
         => data: PathBuf = |text| Ok(text.into());
-    "region" = "", "region of the devices, EU868 or US915; a broker alone needs none"
+    "region" = "", "region of the devices, like EU868 or AS923; a broker alone needs none"
         => region: String = parse::region;
-    "channels" = "", "uplink channels of a fixed channel plan (US915), like 8-15+65"
+    "channels" = "", "uplink channels of a fixed channel plan, like 8-15+65"
         => channels: Option<ChannelSet> = |text| parse::channels(text, &region);
     "net_id" = "000000", "NetID of the network, 6 hexadecimal digits"
         => net_id: NetId = parse::from_str;

@@ -17,6 +17,7 @@
 
 mod accounts;
 mod bootstrap;
+mod channel_plans;
 mod client_queue;
 mod clients;
 mod device;
@@ -305,6 +306,8 @@ impl State {
             C::DeleteApplication(id) => self.delete_application(*id, applied),
             C::PutDeviceProfile(put) => self.put_device_profile(put),
             C::DeleteDeviceProfile(id) => self.delete_device_profile(*id),
+            C::PutChannelPlan(put) => self.put_channel_plan(put),
+            C::DeleteChannelPlan(name) => self.delete_channel_plan(name),
             C::PutGateway(put) => self.put_gateway(put),
             C::DeleteGateway(id) => self.delete_gateway(*id, applied),
             C::PutDevice(put) => self.put_device(put, applied),

@@ -69,13 +69,17 @@ impl State {
         if self.index.profile_names.get(&name).is_some_and(|other| *other != id) {
             return Err(Refusal::AlreadyExists(format!("a device profile named {}", value.name)));
         }
+        let plan = self.need_plan(value.mac.plan(), &value.mac.region)?;
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
         let updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
         if let Some(old) = old {
             self.index.profile_names.remove(&(old.tenant_id, old.name.clone()));
         }
-        let profile = DeviceProfile { created_at, updated_at, ..value.clone() };
+        let mut profile = DeviceProfile { created_at, updated_at, ..value.clone() };
+        if let Some(plan) = plan {
+            plan.copy_into(&mut profile.mac);
+        }
         self.index.profile_added(&profile);
         self.device_profiles.insert(id, Arc::new(profile));
         Ok(Reply::Done)
@@ -119,6 +123,9 @@ impl State {
         }
         if old.as_ref().is_some_and(|old| old.tenant_id != value.tenant_id) {
             return Err(Refusal::Invalid("a gateway stays with its tenant".into()));
+        }
+        if let Some(one) = &value.channel_plan {
+            self.need_plan(Some(&one.plan), &one.region)?;
         }
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);

@@ -25,6 +25,9 @@ use crate::model::{
 };
 use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, UpEvent};
 
+const IGNORES_ADR: &str =
+    "ADR stopped for this session: the device accepts a data rate, but does not use it";
+
 /// The changes that an accepted uplink made to the device's state.
 pub(super) struct Accepted {
     session_epoch: SessionEpoch,
@@ -38,6 +41,8 @@ pub(super) struct Accepted {
     became_single_f_cnt: bool,
     /// See [`crate::EventHistory::lost`].
     lost: i32,
+    /// True if this uplink made ADR give up on a device that does not use what it accepts.
+    ignores_adr: bool,
 }
 
 impl Accepted {
@@ -57,6 +62,7 @@ impl Accepted {
             session_changed: false,
             became_single_f_cnt: false,
             lost,
+            ignores_adr: false,
         }
     }
 }
@@ -134,6 +140,9 @@ impl State {
         let mut events = EventWriter::of(self, applied, &device);
         if accepted.became_single_f_cnt {
             events.warn_single_f_cnt_ranges();
+        }
+        if accepted.ignores_adr {
+            events.log(LogLevel::Warning, LogCode::Unknown, IGNORES_ADR, Tags::new());
         }
         if let Some(status) = accepted.status {
             let (margin_db, battery) = (status.margin_db, status.battery);
@@ -241,7 +250,7 @@ fn accept(
     let slot = if activates { &mut device.pending_session } else { &mut device.session };
     let Some(session) = slot else { return (UplinkReply::Gone, None) };
     let epoch_before = session.epoch;
-    let (last, skip) = (session.uplink.last, device.skip_f_cnt_check);
+    let (last, skip, dr_before) = (session.uplink.last, device.skip_f_cnt_check, session.dr);
     let skipped = skipped_before(session, uplink.f_cnt);
     let before = horizon.filter(|_| skip).map(|horizon| EndedSession::of(session, horizon));
     let was_single = has_single_f_cnt_ranges(session);
@@ -271,9 +280,7 @@ fn accept(
     }
     let (session_epoch, dev_addr) = (session.epoch, session.dev_addr);
     let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
-    let commands: Vec<_> =
-        UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
-    let outcome = transition::apply_mac_answers(session, &profile.mac, &commands, now);
+    let (outcome, ignores_adr) = follow_link(session, &profile.mac, uplink, dr_before, now);
     let items_before = device.queue.len();
     let mut settled = if activates {
         let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
@@ -286,8 +293,7 @@ fn accept(
     };
     remove_settled(device, &mut settled);
     let queue_changed = device.queue.len() != items_before;
-    if let Some(status) = outcome.status {
-        let (battery, margin_db) = (status.battery, status.margin_db);
+    if let Some(transition::DeviceStatus { battery, margin_db }) = outcome.status {
         device.status = Some(DeviceStatus { battery, margin_db, at: now });
     }
     device.saw(uplink.received_at, now);
@@ -304,8 +310,28 @@ fn accept(
         session_changed: activates || was_reset,
         became_single_f_cnt,
         lost: if was_reset { 0 } else { skipped },
+        ignores_adr,
     };
     (UplinkReply::Accepted { session_epoch, range }, Some(accepted))
+}
+
+/// Applies the uplink's MAC answers and runs ADR. Also returns whether ADR has given up.
+fn follow_link(
+    session: &mut mac::DeviceSession,
+    profile: &mac::MacProfile,
+    uplink: &AcceptUplink,
+    dr_before: u8,
+    now: WallTime,
+) -> (transition::MacOutcome, bool) {
+    let commands: Vec<_> =
+        UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
+    let outcome = transition::apply_mac_answers(session, profile, &commands, now);
+    transition::note_for_adr(session, profile, uplink, (dr_before, outcome.accepts_link_adr()));
+    transition::steer(session, profile, now);
+    let not_applied = session.link.as_ref().map_or(0, |link| link.adr.not_applied);
+    let gives_up = outcome.adr == Some(mac::AdrOutcome::NotApplied)
+        && not_applied == transition::ADR_NOT_APPLIED_MAX;
+    (outcome, gives_up)
 }
 
 /// Returns how many frame counters lie between the session's last uplink and `f_cnt`. What a device

@@ -26,6 +26,17 @@ pub struct Location {
 /// permitted range.
 impl Eq for Location {}
 
+/// The channel plan of a gateway.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct GatewayPlan {
+    /// Which plan it is.
+    #[n(0)]
+    pub plan: mac::PlanName,
+    /// The plan's region, which never changes. The gateway sends only to devices of this region.
+    #[n(1)]
+    pub region: String,
+}
+
 /// A registered gateway.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Gateway {
@@ -71,4 +82,7 @@ pub struct Gateway {
     /// When the gateway was last changed.
     #[n(12)]
     pub updated_at: WallTime,
+    /// The plan that the gateway is set up for. Needs [`crate::Feature::ChannelPlans`].
+    #[n(13)]
+    pub channel_plan: Option<GatewayPlan>,
 }

@@ -19,7 +19,7 @@ pub use device::{Device, DeviceKeys, DeviceStatus, ItemState, QueueItem, UsedNon
 pub use earlier_replies::EarlierReplies;
 pub use ended_sessions::EndedSession;
 pub(crate) use ended_sessions::GapHorizon;
-pub use gateway::{Gateway, Location};
+pub use gateway::{Gateway, GatewayPlan, Location};
 pub use profile::{DeviceProfile, UnusedSettings};
 pub use tenant::{Tenant, TenantUser};
 

@@ -28,12 +28,10 @@ pub struct Tenant {
     /// Maximum number of devices; 0 means no limit.
     #[n(5)]
     pub max_device_count: u32,
-    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways. This
-    /// setting is stored but not enforced yet.
+    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways.
     #[n(6)]
     pub private_gateways_up: bool,
-    /// Whether other tenants are barred from sending downlinks through this tenant's gateways. This
-    /// setting is stored but not enforced yet.
+    /// Whether other tenants are barred from sending downlinks through this tenant's gateways.
     #[n(7)]
     pub private_gateways_down: bool,
     /// Key-value pairs that users attach to the tenant.

@@ -128,6 +128,8 @@ pub(super) fn samples() -> Vec<Command> {
         Command::DeleteDeviceBatch(vec![(DEVICE, APPLICATION)]),
         alerts::sample_steps(),
         alerts::sample_delivery(),
+        channel_plans::put_plan(5),
+        Command::DeleteChannelPlan("site".into()),
     ]
 }
 
@@ -310,6 +312,10 @@ const BYTES: &[&str] = &[
      02820181011b00065bfeda25e000",
     // RecordAlertDelivery
     "82185182018301f660",
+    // PutChannelPlan
+    "8218648182f68b647369746560654555383638f680a00500f6f682f4f4",
+    // DeleteChannelPlan
+    "821865816473697465",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

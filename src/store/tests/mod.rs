@@ -3,6 +3,7 @@
 
 mod abp_restart;
 mod alerts;
+mod channel_plans;
 mod client_bounds;
 mod clients;
 mod codec;
@@ -255,6 +256,7 @@ fn mac_profile() -> MacProfile {
         status_requests_per_day: 0,
         confirmed_timeout_s: 0,
         abp_rx1_delay_s: None,
+        radio: None,
     }
 }
 
@@ -358,6 +360,7 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         received_by: None,
         f_cnt_reset: false,
         late: false,
+        repeats: None,
     }
 }
 

@@ -10,10 +10,34 @@ use super::*;
 use crate::levels::switched_off;
 use crate::limits::{self, FEATURE_LEVEL};
 
-/// Each region with its feature level and the digest of its table. A new region gets
-/// [`FEATURE_LEVEL`], which no release may have yet.
-const TABLES: &[(&str, u32, &str)] =
-    &[("EU868", 2, "84d9bf47d930dd76"), ("US915", 2, "8e3555c0f98f6174")];
+/// Each region with its feature level and the digest of its table, and then the earlier tables.
+/// A new region gets [`FEATURE_LEVEL`], which no release may have yet.
+const TABLES: &[(&str, u32, &str)] = &[
+    ("EU868", 2, "84d9bf47d930dd76"),
+    ("US915", 2, "8e3555c0f98f6174"),
+    ("AU915", 10, "ff1f03ba44aa0716"),
+    ("AS923", 10, "b0499ff9b50bbcb2"),
+    ("AS923_2", 10, "0a1be5c1ed40fee6"),
+    ("AS923_3", 10, "2c80a6f3cbed5bf7"),
+    ("AS923_4", 10, "71eff84179bfcb97"),
+    ("IN865", 10, "797aa6babd9f877f"),
+    ("KR920", 10, "3c7098d5e54e39b7"),
+    ("RU864", 10, "2c199a5639d65f2d"),
+    ("EU433", 10, "c6b43f142d71dfc8"),
+    ("CN779", 10, "506c1bf6b4140f06"),
+    ("CN470", 10, "6874d8cf8a715c22"),
+    ("ISM2400", 10, "7e25bc3b87b1a649"),
+    ("EU868", 2, "84845d9220983cdc"),
+    ("US915", 2, "8d834291609a8c08"),
+    ("AU915", 10, "6848a4bff85662d1"),
+    ("AU915", 10, "a68e0d825af48181"),
+    ("AS923", 10, "883e64e0d600e99b"),
+    ("AS923", 10, "99dbb9310960b017"),
+    ("AS923", 10, "15e795be732e8032"),
+    ("IN865", 10, "8251c1f1d52f2494"),
+    ("KR920", 10, "66a84f4e1126948e"),
+    ("CN470", 10, "eebcc76a68592a86"),
+];
 
 /// Digests the values of a table, and none of the names in the code. The patterns have no `..`, so
 /// whoever adds a field must decide whether it counts.
@@ -75,8 +99,9 @@ fn digest(region: &Region) -> String {
 
 #[test]
 fn the_region_tables_stay_as_they_are() {
-    let digests = REGIONS.map(digest);
-    let tables = REGIONS.iter().zip(&digests);
+    let all: Vec<_> = REGIONS.into_iter().chain(lorawan::EARLIER_TABLES.map(|one| one.0)).collect();
+    let digests: Vec<_> = all.iter().copied().map(digest).collect();
+    let tables = all.iter().zip(&digests);
     let tables = tables.map(|(region, digest)| (region.name, region.feature_level, &**digest));
     assert_eq!(tables.collect::<Vec<_>>(), TABLES);
 }
@@ -130,6 +155,7 @@ fn the_limits_stay_as_they_are() {
         crate::RAM_MEMBERS_MAX => 16,
         REVOKED_MAX => 1_000,
         DEVICE_QUEUE_MAX => 256,
+        CHANNEL_PLANS_MAX => 256,
         IMPORT_DEVICES_MAX => 256,
         DOWNLINK_BYTES_MAX => 242,
         RETIRED_MAX => 100_000,

@@ -22,6 +22,7 @@ pub(super) fn gateway(last: u8, tenant_id: Id) -> Gateway {
         downlink_rf_chain: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
+        channel_plan: None,
     }
 }
 

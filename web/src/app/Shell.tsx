@@ -17,6 +17,7 @@ import {
   SlidersHorizontal,
   Sun,
   Users,
+  Waves,
 } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -45,6 +46,7 @@ function sections(): [string, Entry[]][] {
   const setup: Entry[] = [
     ['/applications', 'Applications', Boxes],
     ['/profiles', 'Device profiles', SlidersHorizontal],
+    ['/channel-plans', 'Channel plans', Waves],
     ['/mqtt', 'MQTT', MessagesSquare, may('devices')],
   ];
   const access: Entry[] = [

@@ -2,7 +2,7 @@
 import { Unplug } from 'lucide-preact';
 import type { Schema } from '../api/client.ts';
 import { count, number } from '../text/format.ts';
-import { Ago, Card, Empty, Facts, Hex, Name, Notice } from '../ui/index.ts';
+import { Ago, Card, type Column, Empty, Facts, Hex, Name, Notice, Table } from '../ui/index.ts';
 import type { Details } from './state.tsx';
 
 type MacState = Schema<'MacState'>;
@@ -53,6 +53,8 @@ function Radio({ session, region }: { session: MacState; region: string }) {
         ['Region', region],
         ['Data rate', session.lastUplinkAt && `DR${session.dr}`],
         ['ADR bit', session.lastUplinkAt && (session.adr ? 'Set' : 'Not set')],
+        ['ADR', session.adrStatus],
+        ['Limits', session.txParams],
         ['Transmit power', `${power} (TXPower ${session.txPowerIndex})`],
         ['Transmissions', `${session.nbTrans} of each uplink`],
         ['Channels', ranges(session.enabledChannels)],
@@ -68,6 +70,22 @@ function Radio({ session, region }: { session: MacState; region: string }) {
     />
   );
 }
+
+const OUTCOMES: Record<Schema<'AdrDecision'>['outcome'], string> = {
+  UNANSWERED: 'No answer',
+  ACCEPTED: 'Accepted',
+  MASK_REFUSED: 'Channels refused',
+  DATA_RATE_REFUSED: 'Data rate refused',
+  POWER_REFUSED: 'Power refused',
+  NOT_APPLIED: 'Accepted, but not used',
+};
+
+const DECISIONS: Column<Schema<'AdrDecision'>>[] = [
+  { title: 'When', cell: (row) => <Ago time={row.time} /> },
+  { title: 'Change', cell: (row) => row.change },
+  { title: 'Reason', cell: (row) => row.reason },
+  { title: 'Outcome', cell: (row) => OUTCOMES[row.outcome] },
+];
 
 export function Session({ details }: { details: Details }) {
   const { pendingSession, region } = details;
@@ -99,6 +117,17 @@ export function Session({ details }: { details: Details }) {
           <Radio session={session} region={region} />
         </Card>
       </div>
+      {session.adrDecisions.length > 0 && (
+        <Card title="Decisions of ADR" isFlush>
+          <Table
+            label="decisions of ADR"
+            rows={session.adrDecisions}
+            columns={DECISIONS}
+            rowKey={(row) => `${row.time} ${row.change}`}
+            empty={null}
+          />
+        </Card>
+      )}
     </>
   );
 }

@@ -10,6 +10,7 @@ import { Graphs } from '../history/Graphs.tsx';
 import { Note } from '../history/Note.tsx';
 import { gatewayPanels } from '../history/panels.ts';
 import { gatewaySource } from '../history/sources.ts';
+import { PlanLink, ProposedPlan } from '../manage/plans.tsx';
 import { tern } from '../text/command.ts';
 import { dateAndTime, number } from '../text/format.ts';
 import {
@@ -140,6 +141,14 @@ function About({ details }: { details: Details }) {
           ['Last heard', <Ago key="heard" time={lastSeenAt} never="not yet" />],
           ['Location', isPlaced(location) && positionText(location) + altitude],
           ['Radio', radioText(gateway)],
+          [
+            'Channel plan',
+            gateway.channelPlan ? (
+              <PlanLink name={gateway.channelPlan} />
+            ) : (
+              <ProposedPlan gatewayId={gatewayId} />
+            ),
+          ],
           ['Reports', `every ${number(gateway.statsInterval)} s`],
           ['Tenant', tenant && <Name value={tenant.name} />],
           ['Tags', tags(gateway.tags)],

@@ -19,6 +19,7 @@ export const NEW_GATEWAY: Gateway = {
   antennaGain: 0,
   maxEirp: null,
   downlinkRfChain: null,
+  channelPlan: '',
 };
 
 export function draftOf(gateway: Gateway) {
@@ -31,6 +32,7 @@ export function draftOf(gateway: Gateway) {
     tags,
     statsInterval,
     antennaGain,
+    channelPlan: gateway.channelPlan,
     maxEirp: String(gateway.maxEirp ?? ''),
     downlinkRfChain: String(gateway.downlinkRfChain ?? ''),
   };
@@ -47,6 +49,7 @@ export const LABELS: Record<keyof Draft, string> = {
   statsInterval: 'Seconds between status reports',
   antennaGain: 'Antenna gain in dBi',
   maxEirp: 'Maximum EIRP',
+  channelPlan: 'Channel plan',
   downlinkRfChain: 'Radio for downlinks',
 };
 
@@ -76,6 +79,7 @@ function options(old: Gateway, next: Gateway) {
   const isCleared =
     (has('maxEirp') && next.maxEirp === null) ||
     (has('description') && next.description === '') ||
+    (has('channelPlan') && next.channelPlan === '') ||
     Object.keys(old.tags).some((name) => !Object.hasOwn(next.tags, name));
   if (isCleared || has('downlinkRfChain')) return undefined;
   const { latitude, longitude, altitude } = next.location;
@@ -85,6 +89,7 @@ function options(old: Gateway, next: Gateway) {
     location: (has('position') || has('altitude')) && place.join(','),
     'antenna-gain': has('antennaGain') && next.antennaGain,
     'max-eirp': has('maxEirp') && next.maxEirp,
+    'channel-plan': has('channelPlan') && next.channelPlan,
     'stats-interval': has('statsInterval') && next.statsInterval,
     tag: has('tags') && Object.entries(next.tags).map(([name, value]) => `${name}=${value}`),
   };

@@ -1,6 +1,7 @@
 // The fields that the forms for a new and for a registered gateway share.
 import { LocateFixed } from 'lucide-preact';
 import { useState } from 'preact/hooks';
+import { PlanField } from '../manage/plans.tsx';
 import {
   Button,
   NumberField,
@@ -96,6 +97,11 @@ export function MoreFields({ form: { bind } }: { form: DraftForm }) {
         <SelectField label={LABELS.maxEirp} options={EIRPS} {...bind('maxEirp')} />
         <SelectField label={LABELS.downlinkRfChain} options={RADIOS} {...bind('downlinkRfChain')} />
       </div>
+      <PlanField
+        hint="With a plan, the gateway sends only to devices of the plan’s region."
+        value={bind('channelPlan').value}
+        onChange={(name) => bind('channelPlan').onChange(name ?? '')}
+      />
       <NumberField
         label={LABELS.statsInterval}
         hint="The forwarder’s stat_interval. After twice this silence the gateway is offline."

@@ -19,8 +19,11 @@ import {
 } from '../ui/index.ts';
 import { asOperand, commandOf, option } from './commands.ts';
 import { Fold, tenantName } from './parts.tsx';
+import { PlanField } from './plans.tsx';
 import {
+  ADR_DEFAULTS,
   activationName,
+  adrText,
   BLANK,
   bodyOf,
   type Draft,
@@ -53,6 +56,13 @@ function RadioFields({ form, base }: Props) {
   const revisions = base.regParamsRevision ? [] : [['', 'As the version has it'] as const];
   return (
     <>
+      <PlanField
+        region={values.region}
+        hint="Other channels or another RX1 delay below end the link to the plan."
+        value={values.channelPlan}
+        hasDefault={base.channelPlan === undefined}
+        onChange={(channelPlan) => set({ channelPlan })}
+      />
       {HAS_FIXED_PLAN[values.region] ? (
         <TextField hint="Like 8-15+65. Empty: the server's." isCode {...field('channels')} />
       ) : (
@@ -85,13 +95,51 @@ function RadioFields({ form, base }: Props) {
   );
 }
 
+function AdrFields({ form: { values, set } }: Pick<Props, 'form'>) {
+  const adr = values.adr ?? ADR_DEFAULTS;
+  const bind = <K extends keyof typeof adr>(name: K) => ({
+    value: adr[name],
+    onChange: (value: (typeof adr)[K]) => set({ adr: { ...adr, [name]: value } }),
+  });
+  const rates = [0, 1, 2, 3, 4, 5, 6, 7].map((dr) => [`${dr}`, `DR${dr}`] as const);
+  return (
+    <>
+      <CheckField label="The server steers data rate and power" {...bind('enabled')} />
+      <div class="field-row">
+        <NumberField label="Margin (dB)" min={0} max={30} {...bind('margin')} />
+        <NumberField label="Slowest data rate" min={0} max={7} {...bind('minDr')} />
+        <SelectField
+          label="Fastest data rate"
+          options={[['', 'Any'] as const, ...rates]}
+          value={`${adr.maxDr ?? ''}`}
+          onChange={(dr) => bind('maxDr').onChange(dr === '' ? null : Number(dr))}
+        />
+      </div>
+      <div class="field-row">
+        <NumberField label="Fewest transmissions" min={1} max={15} {...bind('minNbTrans')} />
+        <NumberField label="Most transmissions" min={1} max={15} {...bind('maxNbTrans')} />
+        <NumberField label="Uplinks before a step" min={1} max={20} {...bind('minHistory')} />
+      </div>
+      <NumberField
+        label={LABELS.maxDutyCycle}
+        hint="A device sends for at most 1 / 2ⁿ of the time. 0: no limit."
+        min={0}
+        max={15}
+        value={values.maxDutyCycle ?? 0}
+        onChange={(maxDutyCycle) => set({ maxDutyCycle })}
+      />
+    </>
+  );
+}
+
 function ProfileFields({ form, base }: Props) {
   const { values, set } = form;
   const field = fieldsOf(form);
   const setRegion = (region: Draft['region']) => {
     const { channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq } =
       region === base.region ? base : NO_CHANNELS;
-    set({ region, channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq });
+    const channelPlan = region === base.region ? base.channelPlan : undefined;
+    set({ region, channelPlan, channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq });
   };
   return (
     <>
@@ -120,6 +168,9 @@ function ProfileFields({ form, base }: Props) {
       </div>
       <Fold title="Channels and receive windows">
         <RadioFields form={form} base={base} />
+      </Fold>
+      <Fold title="Adaptive data rate">
+        <AdrFields form={form} />
       </Fold>
       <Fold title="Battery, downlinks, description and tags">
         <div class="field-row">
@@ -188,6 +239,7 @@ function versionOf({ deviceProfile, updatedAt }: Details) {
 
 function valueName(name: keyof Draft, draft: Draft): string | undefined {
   if (name === 'supportsOtaa') return activationName(draft.supportsOtaa);
+  if (name === 'adr') return draft.adr && adrText(draft.adr);
   return name === 'macVersion' ? VERSIONS[draft.macVersion] : undefined;
 }
 

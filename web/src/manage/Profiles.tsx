@@ -33,7 +33,16 @@ import {
   tenantName,
   useDialog,
 } from './parts.tsx';
-import { activationName, draftOf, LABELS, REGIONS, REVISIONS, VERSIONS } from './profile.ts';
+import { PlanLink } from './plans.tsx';
+import {
+  activationName,
+  adrText,
+  draftOf,
+  LABELS,
+  REGIONS,
+  REVISIONS,
+  VERSIONS,
+} from './profile.ts';
 
 type Profile = Schema<'DeviceProfile'>;
 type Details = Schema<'DeviceProfileDetails'>;
@@ -167,6 +176,9 @@ function Settings({ profile }: { profile: Profile }) {
           [LABELS.regParamsRevision, REVISIONS[profile.regParamsRevision]],
           [LABELS.supportsOtaa, activationName(profile.supportsOtaa)],
           [LABELS.uplinkInterval, or(profile.uplinkInterval, 'not given')],
+          [LABELS.channelPlan, profile.channelPlan && <PlanLink name={profile.channelPlan} />],
+          [LABELS.adr, adrText(profile.adr)],
+          [LABELS.maxDutyCycle, profile.maxDutyCycle > 0 && `1 / ${2 ** profile.maxDutyCycle}`],
           [LABELS.channels, profile.channels],
           [LABELS.extraChannels, draftOf(profile).extraChannels],
           [LABELS.rx1Delay, profile.rx1Delay],

@@ -17,18 +17,22 @@ import {
 import { asOperand, commandOf, option, tagOptions } from './commands.ts';
 import { Fold } from './parts.tsx';
 
-type Fields = Omit<Schema<'Tenant'>, 'id' | 'privateGatewaysUp' | 'privateGatewaysDown'>;
+type Fields = Omit<Schema<'Tenant'>, 'id'>;
 
 const BLANK: Fields = {
   name: '',
   description: '',
   canHaveGateways: true,
+  privateGatewaysUp: false,
+  privateGatewaysDown: false,
   maxDeviceCount: 0,
   maxGatewayCount: 0,
   tags: {},
 };
 const LABELS = {
   canHaveGateways: 'May own gateways',
+  privateGatewaysUp: 'Its gateways hear only its own devices',
+  privateGatewaysDown: 'Its gateways send only to its own devices',
   maxDeviceCount: 'Most devices',
   maxGatewayCount: 'Most gateways',
 };
@@ -46,6 +50,8 @@ function TenantFields({ bind }: Pick<ReturnType<typeof useValues<Fields>>, 'bind
           <NumberField label={LABELS.maxDeviceCount} {...limit} {...bind('maxDeviceCount')} />
           <NumberField label={LABELS.maxGatewayCount} {...limit} {...bind('maxGatewayCount')} />
         </div>
+        <CheckField label={LABELS.privateGatewaysUp} {...bind('privateGatewaysUp')} />
+        <CheckField label={LABELS.privateGatewaysDown} {...bind('privateGatewaysDown')} />
         <TagsField label="Tags" {...bind('tags')} />
       </Fold>
     </>

@@ -7,13 +7,32 @@ type Profile = Schema<'DeviceProfile'>;
 /** The fields that the form shows. The draft of an edit carries all others along. */
 export type Draft = Pick<
   Profile,
-  Exclude<keyof typeof LABELS, 'extraChannels' | 'regParamsRevision'> | 'tenantId'
+  Exclude<keyof typeof LABELS, 'extraChannels' | keyof Optional> | 'tenantId'
 > & {
   /** As typed, in MHz. */
   extraChannels: string;
-  /** Without it the server takes the one that fits the version. */
-  regParamsRevision?: Profile['regParamsRevision'] | undefined;
+} & Optional;
+
+/** Without these the server takes what fits the version and the region. */
+type Optional = {
+  [K in 'regParamsRevision' | 'channelPlan' | 'adr' | 'maxDutyCycle']?: Profile[K] | undefined;
 };
+
+export const ADR_DEFAULTS: Profile['adr'] = {
+  enabled: true,
+  margin: 10,
+  minDr: 0,
+  maxDr: null,
+  minNbTrans: 1,
+  maxNbTrans: 3,
+  minHistory: 6,
+};
+
+export function adrText(adr: Profile['adr']): string {
+  if (!adr.enabled) return 'off';
+  const rates = `DR${adr.minDr} to ${adr.maxDr === null ? 'the fastest' : `DR${adr.maxDr}`}`;
+  return `${adr.margin} dB margin, ${rates}, ${adr.minNbTrans} to ${adr.maxNbTrans} transmissions`;
+}
 
 export const LABELS = {
   name: 'Name',
@@ -23,6 +42,9 @@ export const LABELS = {
   supportsOtaa: 'Activation',
   uplinkInterval: 'Uplink interval (s)',
   regParamsRevision: 'Regional parameters',
+  channelPlan: 'Channel plan',
+  adr: 'ADR',
+  maxDutyCycle: 'Duty cycle limit',
   channels: 'Channels',
   extraChannels: 'Extra channels (MHz)',
   regionConfigId: 'Region configuration',
@@ -38,7 +60,22 @@ export const LABELS = {
 } as const;
 
 /** Whether a region's channel plan is fixed. A region that the API gains must be named here. */
-export const HAS_FIXED_PLAN: Record<Profile['region'], boolean> = { EU868: false, US915: true };
+export const HAS_FIXED_PLAN: Record<Profile['region'], boolean> = {
+  EU868: false,
+  US915: true,
+  AU915: true,
+  AS923: false,
+  AS923_2: false,
+  AS923_3: false,
+  AS923_4: false,
+  IN865: false,
+  KR920: false,
+  RU864: false,
+  EU433: false,
+  CN779: false,
+  CN470: true,
+  ISM2400: false,
+};
 
 export const REGIONS = Object.keys(HAS_FIXED_PLAN) as Profile['region'][];
 
@@ -97,6 +134,21 @@ export function spellingsOf(draft: Draft): Spellings<Draft> {
     region: option('region'),
     macVersion: (version) => ({ 'mac-version': VERSIONS[version] }),
     channels: option('channels'),
+    channelPlan: (plan) => (plan ? { 'channel-plan': plan } : undefined),
+    regParamsRevision: (revision) => ({ revision }),
+    maxDutyCycle: (exponent) => ({ 'max-duty-cycle': exponent }),
+    adr: (adr = ADR_DEFAULTS, old = ADR_DEFAULTS) =>
+      adr.maxDr === null && old.maxDr !== null
+        ? undefined
+        : {
+            adr: String(adr.enabled),
+            'adr-margin': adr.margin,
+            'adr-min-dr': adr.minDr,
+            'adr-max-dr': adr.maxDr,
+            'adr-min-nb-trans': adr.minNbTrans,
+            'adr-max-nb-trans': adr.maxNbTrans,
+            'adr-min-history': adr.minHistory,
+          },
     // Given alone, `--rx1-delay` also moves the delay with which ABP devices start.
     rx1Delay: (delay) => ({
       'rx1-delay': delay,

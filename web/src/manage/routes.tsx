@@ -3,6 +3,7 @@ import type { Route } from '../app/router.ts';
 import { Account } from './Account.tsx';
 import { ApiKeys } from './ApiKeys.tsx';
 import { ApplicationList, ApplicationPage } from './Applications.tsx';
+import { ChannelPlanList, ChannelPlanPage } from './ChannelPlans.tsx';
 import { ProfileList, ProfilePage } from './Profiles.tsx';
 import { TenantList, TenantPage } from './Tenants.tsx';
 import { UserList, UserPage } from './Users.tsx';
@@ -17,5 +18,7 @@ export const routes: Route[] = [
   { path: '/applications/:id', view: (param) => <ApplicationPage id={param('id')} /> },
   { path: '/profiles', view: () => <ProfileList /> },
   { path: '/profiles/:id', view: (param) => <ProfilePage id={param('id')} /> },
+  { path: '/channel-plans', view: () => <ChannelPlanList /> },
+  { path: '/channel-plans/:id', view: (param) => <ChannelPlanPage id={param('id')} /> },
   { path: '/api-keys', view: () => <ApiKeys /> },
 ];

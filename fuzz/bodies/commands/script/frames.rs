@@ -145,6 +145,7 @@ impl Script<'_> {
             received_by: heard_by(extra),
             f_cnt_reset: false,
             late: false,
+            repeats: None,
         }))
     }
 

@@ -133,6 +133,7 @@ impl Script<'_> {
                 downlink_rf_chain: None,
                 created_at: WallTime::UNIX_EPOCH,
                 updated_at: WallTime::UNIX_EPOCH,
+                channel_plan: None,
             },
         )))
     }
@@ -293,5 +294,6 @@ pub(super) fn mac_profile(kind: u8) -> MacProfile {
         status_requests_per_day: if bit(kind, 6) { 24 } else { 0 },
         confirmed_timeout_s: if bit(kind, 5) { 10 } else { 0 },
         abp_rx1_delay_s: None,
+        radio: None,
     }
 }

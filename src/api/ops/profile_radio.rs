@@ -1,0 +1,224 @@
+//! Gives a device profile its channel plan, its regional revision and its settings for ADR.
+//!
+//! Clients write back the whole profile that they have read, and those made for ChirpStack leave
+//! out Tern's fields. A field therefore counts as the caller's wish only if it differs from what
+//! is stored.
+
+use lorawan::{Region, Revision};
+use mac::{AdrSettings, ChannelPlan, MacProfile, MacVersion, PlanName};
+use store::Feature;
+use store::model::DeviceProfile;
+
+use crate::context::{RequestContext, unfinished_upgrade};
+use crate::error::ApiError;
+use crate::wire;
+
+/// Why a profile gets a plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    /// The request names it in `channelPlan`.
+    Named,
+    /// The profile has it already.
+    Kept,
+    /// It is that of `regionConfigId`, or of the region.
+    Implied,
+}
+
+type Chosen = (ChannelPlan, PlanName, Choice);
+
+impl RequestContext<'_> {
+    /// Returns the LoRaWAN settings of a new profile, or of the profile `old` after a change.
+    pub(super) fn mac_with_radio(
+        &self,
+        one: &wire::DeviceProfile,
+        old: Option<&DeviceProfile>,
+    ) -> Result<MacProfile, ApiError> {
+        if !self.view.state.supports(Feature::ChannelPlans) {
+            let has_plan = one.channel_plan.as_ref().is_some_and(|name| !name.is_empty());
+            if has_plan || one.adr.is_some_and(|adr| adr.enabled) || one.max_duty_cycle > Some(0) {
+                return Err(unfinished_upgrade());
+            }
+            return self.mac_profile_of_wire(one);
+        }
+        let stored = old.map(|old| &old.mac);
+        let mut mac = match self.choose_plan(one, old)? {
+            Some(chosen) => self.with_plan(one, stored, chosen)?,
+            None => self.without_plan(one, stored)?,
+        };
+        let before = stored.map(|mac| mac.radio.clone().unwrap_or_default());
+        let text = revision_text(one, &mac);
+        let is_same_table = old.is_some_and(|old| {
+            (&old.mac.region, old.mac.mac_version, old.reg_params_revision.as_str())
+                == (&mac.region, mac.mac_version, text)
+        });
+        let radio = mac.radio.get_or_insert_default();
+        radio.revision = match &before {
+            Some(before) if is_same_table => before.revision,
+            Some(_) | None => Some(revision_of(text, mac.mac_version)),
+        };
+        let kept = before.as_ref().map_or(0, |radio| radio.max_duty_cycle);
+        radio.max_duty_cycle = one.max_duty_cycle.unwrap_or(kept);
+        if radio.max_duty_cycle > 15 {
+            return Err(ApiError::invalid("maxDutyCycle", "0 to 15"));
+        }
+        let adr = one.adr.or(before.map(|radio| radio.adr.into())).unwrap_or_default();
+        let region =
+            mac.region_table().map_err(|why| ApiError::invalid("region", why.to_string()))?;
+        mac.radio.get_or_insert_default().adr = adr_of_wire(adr, region)?;
+        crate::rx_windows::check(mac.windows(region), region, crate::rx_windows::PROFILE_FIELDS)?;
+        mac.radio.take_if(|radio| **radio == mac::RadioSettings::default());
+        Ok(mac)
+    }
+
+    fn choose_plan(
+        &self,
+        one: &wire::DeviceProfile,
+        old: Option<&DeviceProfile>,
+    ) -> Result<Option<Chosen>, ApiError> {
+        let stored = old.and_then(|old| old.mac.plan()).map(|plan| plan.name.as_str());
+        let is_new = |name: &&str| !stored.is_some_and(|stored| stored.eq_ignore_ascii_case(name));
+        let named = one.channel_plan.as_deref().map(str::trim).filter(is_new);
+        if let Some(name) = named.filter(|name| !name.is_empty()) {
+            let (plan, name) = self.channel_plan(name)?;
+            if Region::from_name(&one.region).is_ok_and(|region| region.name != plan.region) {
+                let why =
+                    format!("`{}` is a plan for {}, not {}", plan.name, plan.region, one.region);
+                return Err(ApiError::invalid("channelPlan", why));
+            }
+            return Ok(Some((plan, name, Choice::Named)));
+        }
+        let region = self.region_of_wire(one)?.name;
+        let find = |name: &str, choice| {
+            let found = self.channel_plan(name).ok().filter(|(plan, _)| plan.region == region);
+            found.map(|(plan, name)| (plan, name, choice))
+        };
+        let config = old.and_then(|old| old.unused.as_ref()).map(|one| &one.region_config_id);
+        if !one.region_config_id.is_empty() && config != Some(&one.region_config_id) {
+            return Ok(find(&one.region_config_id, Choice::Implied));
+        }
+        let stays = old.is_some_and(|old| old.mac.region == region);
+        Ok(match (named, stored) {
+            (Some(_), _) => None,
+            (None, Some(name)) if stays => find(name, Choice::Kept),
+            (None, None) if old.is_some() => None,
+            (None, _) => find(region, Choice::Implied),
+        })
+    }
+
+    fn with_plan(
+        &self,
+        one: &wire::DeviceProfile,
+        stored: Option<&MacProfile>,
+        (plan, name, choice): Chosen,
+    ) -> Result<MacProfile, ApiError> {
+        let channels = one.channels.trim();
+        let had = [plan.channels, stored.and_then(|mac| mac.channels)];
+        let has_channels =
+            !channels.is_empty() && !channels.parse().is_ok_and(|set| had.contains(&Some(set)));
+        let extra = one.extra_channels.clone().filter(|extra| {
+            (!extra.is_empty() || choice == Choice::Kept)
+                && *extra != plan.extra_channels_hz
+                && stored.is_none_or(|mac| mac.extra_channels_hz != *extra)
+        });
+        let delays = [0, plan.rx1_delay_s, stored.map_or(1, |mac| mac.rx1_delay_s)].map(u32::from);
+        let has_delay = one.supports_otaa && !delays.contains(&one.rx1_delay);
+        let own = [
+            ("channels", has_channels),
+            ("extraChannels", extra.is_some()),
+            ("rx1Delay", has_delay),
+        ];
+        let own = own.into_iter().find(|(_, is_own)| *is_own).map(|(field, _)| field);
+        if let Some(field) = own.filter(|_| choice == Choice::Named) {
+            let why = format!("the plan `{}` sets this: leave out one of the two", plan.name);
+            return Err(ApiError::invalid(field, why));
+        }
+        let given = self.mac_profile_of_wire(&wire::DeviceProfile {
+            region: plan.region.clone(),
+            region_config_id: String::new(),
+            channels: if has_channels { channels.to_owned() } else { String::new() },
+            extra_channels: extra.clone(),
+            ..one.clone()
+        })?;
+        let mut mac = given.clone();
+        plan.copy_into(&mut mac);
+        mac.channels = if has_channels { given.channels } else { mac.channels };
+        mac.extra_channels_hz = extra.unwrap_or(mac.extra_channels_hz);
+        mac.rx1_delay_s = if has_delay { given.rx1_delay_s } else { mac.rx1_delay_s };
+        mac.radio.get_or_insert_default().plan = own.is_none().then_some(name);
+        Ok(mac)
+    }
+
+    /// Keeps what an earlier plan has set and the request has no field for.
+    fn without_plan(
+        &self,
+        one: &wire::DeviceProfile,
+        stored: Option<&MacProfile>,
+    ) -> Result<MacProfile, ApiError> {
+        let region = self.region_of_wire(one)?.name;
+        let Some(old) = stored.filter(|old| old.region == region && old.radio.is_some()) else {
+            return self.mac_profile_of_wire(one);
+        };
+        let extra = one.extra_channels.clone().filter(|extra| *extra != old.extra_channels_hz);
+        let given = wire::DeviceProfile { extra_channels: extra.clone(), ..one.clone() };
+        let mut mac = self.mac_profile_of_wire(&given)?;
+        mac.extra_channels_hz = extra.unwrap_or_else(|| old.extra_channels_hz.clone());
+        if mac.supports_otaa && old.supports_otaa {
+            mac.rx1_dr_offset = old.rx1_dr_offset;
+            (mac.rx2_dr, mac.rx2_frequency_hz) = (old.rx2_dr, old.rx2_frequency_hz);
+        }
+        mac.radio.clone_from(&old.radio);
+        mac.radio.get_or_insert_default().plan = None;
+        Ok(mac)
+    }
+}
+
+/// The `regParamsRevision` of a profile: the given one, or the usual one of its version.
+pub(super) fn revision_text<'a>(one: &'a wire::DeviceProfile, mac: &MacProfile) -> &'a str {
+    let is_later_region = !matches!(mac.region.as_str(), "EU868" | "US915");
+    match one.reg_params_revision.as_str() {
+        "" if mac.mac_version == MacVersion::V1_0_4 => "RP002_1_0_4",
+        // Revision A of 1.0.2 was replaced within months, and has other data rates in AU915.
+        "" if mac.mac_version == MacVersion::V1_0_2 && is_later_region => "B",
+        "" => "A",
+        given => given,
+    }
+}
+
+fn revision_of(text: &str, version: MacVersion) -> Revision {
+    match text {
+        "A" if version <= MacVersion::V1_0_2 => Revision::V1_0_2A,
+        "B" if version <= MacVersion::V1_0_2 => Revision::V1_0_2B,
+        "A" if version.is_1_1() => Revision::V1_1A,
+        "A" | "B" => Revision::V1_0_3A,
+        "RP002_1_0_0" => Revision::Rp002V1_0_0,
+        _ => Revision::Rp002V1_0_1,
+    }
+}
+
+fn adr_of_wire(one: wire::AdrSettings, region: &Region) -> Result<AdrSettings, ApiError> {
+    let wire::AdrSettings { min_dr, max_dr, min_nb_trans, max_nb_trans, min_history, .. } = one;
+    for (field, value, allowed) in [
+        ("adr.margin", one.margin, 0..=30),
+        ("adr.minDr", min_dr, 0..=region.adr_max_dr),
+        ("adr.maxDr", max_dr.unwrap_or(region.adr_max_dr), min_dr..=region.adr_max_dr),
+        ("adr.minNbTrans", min_nb_trans, 1..=15),
+        ("adr.maxNbTrans", max_nb_trans, min_nb_trans..=15),
+        ("adr.minHistory", min_history, 1..=mac::transition::ADR_HISTORY_MAX),
+    ] {
+        if !allowed.contains(&value) {
+            let (low, high) = allowed.into_inner();
+            let why = format!("{low} to {high} for this {} profile, not {value}", region.name);
+            return Err(ApiError::invalid(field, why));
+        }
+    }
+    let (is_enabled, margin_db) = (one.enabled, one.margin);
+    Ok(AdrSettings {
+        is_enabled,
+        margin_db,
+        min_dr,
+        max_dr,
+        min_nb_trans,
+        max_nb_trans,
+        min_history,
+    })
+}
