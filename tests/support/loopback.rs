@@ -90,6 +90,8 @@ impl Loopback {
                 region: "EU868".into(),
                 mac_version: "LORAWAN_1_0_4".into(),
                 supports_otaa: true,
+                // The devices answer no NewChannelReq.
+                channel_plan: Some(String::new()),
                 ..DeviceProfile::default()
             }))
             .into(),

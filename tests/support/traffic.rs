@@ -146,10 +146,12 @@ pub struct Account {
 /// events.
 pub fn provision(tern: &Tern, gateways: &[String], config: TrafficConfig) -> Account {
     tern.ok(&["application", "add", "load"]);
+    // These devices answer no MAC command, so a plan's NewChannelReq would fill the gateway.
+    let add = ["profile", "add", "load", "--mac-version", "1.0.3", "--channel-plan", ""];
     if config.rx2_dr == 0 {
-        tern.ok(&["profile", "add", "load", "--mac-version", "1.0.3"]);
+        tern.ok(&add);
     } else {
-        let made = tern.json(&["profile", "add", "load", "--mac-version", "1.0.3", "--abp"]);
+        let made = tern.json(&[&add[..], &["--abp"]].concat());
         let path = format!("/api/device-profiles/{}", made["id"].as_str().expect("an id"));
         let mut profile = tern.call("GET", &path, "").1;
         profile["deviceProfile"]["abpRx2Dr"] = json!(config.rx2_dr);
