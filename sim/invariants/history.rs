@@ -31,6 +31,7 @@ pub(super) fn gateway(number: u8) -> GatewayEui {
 pub(super) const SETTING: Setting = Setting {
     region: &lorawan::EU868,
     dwell_time: false,
+    class_c: false,
     nonces_rise: false,
     resets: false,
     rough: false,

@@ -7,7 +7,8 @@
 //! flips bits or forges uplinks, PUSH_DATA datagrams might contain arbitrary values. The checker
 //! therefore stops verifying downlinks after such a fault.
 //!
-//! If the channel plan has a dwell time, no downlink lasts longer than 400 ms.
+//! If the channel plan has a dwell time, no downlink lasts longer than 400 ms. A class C
+//! device can get a downlink with the parameters of RX2 at any time.
 //!
 //! The checker measures each gateway's duty cycle in each sub-band, and reports the busiest hour at
 //! the end of the simulation. The server does not enforce duty cycle limits yet, so exceeding them
@@ -55,6 +56,7 @@ pub struct ChannelPlan {
     tampered: bool,
     holds_duty_cycle: bool,
     dwell_time: bool,
+    class_c: bool,
     uplinks: BTreeMap<(GatewayEui, u32), Vec<Uplink>>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
     handed: BTreeMap<PullRespId, Transmission>,
@@ -100,6 +102,11 @@ impl ChannelPlan {
     /// Returns an error message if a downlink does not match any receive window, or `None` if the
     /// downlink matches RX1 or RX2.
     fn no_window(&self, region: &Region, how: &Transmission, delay1: Duration) -> Option<String> {
+        let asked = (how.frequency_hz, region.dr_of(how.modulation, Direction::Down));
+        let is_rx2 = asked == (region.rx2_frequency_hz, Some(region.rx2_dr));
+        if self.class_c && is_rx2 && delay1 == RECEIVE_DELAY1 {
+            return None;
+        }
         let Some(tmst) = how.tmst else {
             return Some(format!("class A has no downlink at once: {how:?}"));
         };
@@ -107,15 +114,13 @@ impl ChannelPlan {
             tmst.wrapping_sub(u32::try_from(delay.as_micros()).unwrap_or(u32::MAX))
         };
         let heard = |delay| self.uplinks.get(&(how.gateway, begins(delay))).into_iter().flatten();
-        let asked = (how.frequency_hz, region.dr_of(how.modulation, Direction::Down));
         let rx1 = heard(delay1).any(|(_, frequency_hz, modulation)| {
             let dr = region.dr_of(*modulation, Direction::Up);
             let dr = dr.and_then(|dr| region.rx1_dr(dr, 0, false));
             (region.rx1_frequency(*frequency_hz), dr) == (Some(asked.0), asked.1) && dr.is_some()
         });
         let later = delay1 + RX2_AFTER_RX1;
-        let rx2 = heard(later).next().is_some()
-            && asked == (region.rx2_frequency_hz, Some(region.rx2_dr));
+        let rx2 = heard(later).next().is_some() && is_rx2;
         let excused = self.tampered || rx1 || rx2;
         (!excused).then(|| format!("in no window of an uplink: {how:?}"))
     }
@@ -182,6 +187,7 @@ impl Invariant for ChannelPlan {
                 self.region = Some(setting.region);
                 self.tampered = setting.tampered;
                 self.dwell_time = setting.dwell_time;
+                self.class_c = setting.class_c;
                 Vec::new()
             }
             // In response to forged or corrupted uplinks, nodes might send downlinks that violate

@@ -9,7 +9,7 @@
 //! * All transmissions of a queued downlink have the same frame counter. A node is allowed to
 //!   resend an identical downlink in RX2, through another gateway, or in response to a
 //!   retransmitted uplink. If a queued downlink is lost, the server does not resend it with a new
-//!   frame counter.
+//!   frame counter. Only a confirmed downlink to a class C device is sent up to three times.
 //! * Downlinks are sent in the order in which clients enqueued them. If two enqueue requests
 //!   overlapped in time, their downlinks are allowed to be sent in either order. An enqueue request
 //!   that got no response might have taken effect at any time. If an enqueue request got no
@@ -47,6 +47,8 @@ use crate::oracle::{CallOutcome, Fact, Observation};
 /// receives an event with `acknowledged: false`. It is up to the application to enqueue the
 /// downlink again (see `mac::transition::confirm`).
 const TRIES_MAX: usize = 1;
+/// A confirmed item for a class C device is repeated after its timeout.
+const CLASS_C_TRIES_MAX: usize = 3;
 
 #[derive(Clone, Debug, Default)]
 struct Item {
@@ -56,6 +58,7 @@ struct Item {
     /// pending.
     ended: Option<(Duration, CallOutcome)>,
     cancelled: bool,
+    confirmed: bool,
     /// True if the downlink had already been sent when a majority of the disks were wiped. A
     /// downlink that was sent before the data loss might still be in flight.
     forgotten: bool,
@@ -66,6 +69,7 @@ struct Item {
 /// Checks that queued downlinks arrive in order, and at most once (invariant S8).
 #[derive(Debug, Default)]
 pub struct DownlinkQueue {
+    class_c: bool,
     items: BTreeMap<(DevEui, Bytes), Item>,
     /// For each device, the most recently queued downlink that has been sent. Each map value holds
     /// the time at which that downlink was enqueued, followed by its DevAddr and frame counter.
@@ -75,8 +79,13 @@ pub struct DownlinkQueue {
 }
 
 impl DownlinkQueue {
-    fn requested(&mut self, device: DevEui, payload: &Bytes, at: Duration) -> Option<String> {
-        let item = Item { since: at, ..Item::default() };
+    fn requested(
+        &mut self,
+        (device, payload): (DevEui, Bytes),
+        confirmed: bool,
+        at: Duration,
+    ) -> Option<String> {
+        let item = Item { since: at, confirmed, ..Item::default() };
         let before = self.items.insert((device, payload.clone()), item);
         before.map(|_| format!("the workload queued {payload:02x?} for {device} twice"))
     }
@@ -121,7 +130,8 @@ impl DownlinkQueue {
             *latest = (item.since, f_cnt);
         }
         let what = format!("{payload:02x?} for {device}, sent as {f_cnt:?},");
-        if item.f_cnts.len() > TRIES_MAX {
+        let tries_max = if self.class_c && item.confirmed { CLASS_C_TRIES_MAX } else { TRIES_MAX };
+        if item.f_cnts.len() > tries_max {
             return Some(format!("{what} was sent before: {:?}", item.f_cnts));
         }
         if item.cancelled {
@@ -153,7 +163,8 @@ impl DownlinkQueue {
         self.latest.clear();
         for item in self.items.values_mut() {
             item.forgotten |= !item.f_cnts.is_empty();
-            *item = Item { since: item.since, forgotten: item.forgotten, ..Item::default() };
+            let Item { since, forgotten, confirmed, .. } = *item;
+            *item = Item { since, forgotten, confirmed, ..Item::default() };
         }
     }
 
@@ -174,8 +185,12 @@ impl Invariant for DownlinkQueue {
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
-            Fact::EnqueueRequested { device, payload, .. } => {
-                self.requested(*device, payload, seen.at)
+            Fact::Begins(setting) => {
+                self.class_c = setting.class_c;
+                None
+            }
+            Fact::EnqueueRequested { device, payload, confirmed } => {
+                self.requested((*device, payload.clone()), *confirmed, seen.at)
             }
             Fact::Queued { device, payload, outcome: answer, .. } => {
                 self.queued(*device, payload, (seen.at, *answer))

@@ -44,6 +44,8 @@ pub struct Setting {
     pub on_disk: u32,
     /// Whether a downlink may last at most 400 ms.
     pub dwell_time: bool,
+    /// Whether downlinks need no uplink.
+    pub class_c: bool,
 }
 
 /// A summary of the Raft log at the end of a simulation. The summary lists the downlink frame

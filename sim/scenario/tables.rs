@@ -273,6 +273,8 @@ pub struct Devices {
     pub adr: bool,
     /// Whether the profiles have a plan with six more channels and both dwell times (AS923).
     pub dwell_time: bool,
+    /// Whether the devices listen all the time, and acknowledge a downlink with an uplink at once.
+    pub class_c: bool,
     /// The SNR of the farthest and the nearest device at full power, in dB. The devices then begin
     /// at the slowest data rate, and a frame below the SNR that its data rate needs is lost.
     pub snr_db: Option<[i8; 2]>,
@@ -291,6 +293,7 @@ impl Default for Devices {
             version: DeviceVersion::default(),
             adr: false,
             dwell_time: false,
+            class_c: false,
             snr_db: None,
         }
     }

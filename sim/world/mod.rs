@@ -218,6 +218,7 @@ fn setting(scenario: &Scenario) -> Setting {
         small_buffer: scenario.nodes.hold_kib < 1_024,
         on_disk: scenario.nodes.on_disk(),
         dwell_time: scenario.devices.dwell_time,
+        class_c: scenario.devices.class_c,
     }
 }
 

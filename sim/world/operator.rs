@@ -254,6 +254,7 @@ impl Operator {
                 tenant_id: tenant_id.clone(),
                 mac_version: mac_version(version).to_owned(),
                 channel_plan: channel_plan.clone(),
+                supports_class_c: scenario.devices.class_c,
                 adr: Some(wire::AdrSettings { enabled: adr, ..Default::default() }),
                 supports_otaa,
                 ..DeviceProfile::default()

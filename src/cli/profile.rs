@@ -30,6 +30,12 @@ pub(super) struct ProfileArgs {
     /// Let a device send for at most 1 / 2^N of the time; 0 sets no limit.
     #[arg(long, value_name = "N")]
     max_duty_cycle: Option<u8>,
+    /// Whether the devices listen all the time, so that downlinks need no uplink.
+    #[arg(long, value_name = "BOOL")]
+    class_c: Option<bool>,
+    /// Seconds that a class C device has to acknowledge a downlink; 8 by default.
+    #[arg(long, value_name = "SECONDS")]
+    class_c_timeout: Option<u32>,
     #[command(flatten)]
     adr: AdrArgs,
     /// RECEIVE_DELAY1 in seconds.
@@ -60,6 +66,8 @@ impl ProfileArgs {
                 ("channelPlan", text(self.channel_plan.as_ref())),
                 ("regParamsRevision", text(self.revision.as_ref())),
                 ("maxDutyCycle", self.max_duty_cycle.map(Value::from)),
+                ("supportsClassC", self.class_c.map(Value::from)),
+                ("classCTimeout", self.class_c_timeout.map(Value::from)),
                 ("rx1Delay", self.rx1_delay.map(|delay| json!(delay))),
                 ("abpRx1Delay", self.abp_rx1_delay.or(together).map(|delay| json!(delay))),
                 ("deviceStatusReqInterval", self.status_requests.map(|count| json!(count))),

@@ -54,6 +54,8 @@ pub struct DeviceConfig {
     pub data_rate: u8,
     /// Whether the device sets the ADR bit, so that the network controls its data rate.
     pub adr: bool,
+    /// Whether the device listens with the parameters of RX2 whenever it can.
+    pub class_c: bool,
     /// The frame counter of the device's first data frame. Most devices start counting at 0, but
     /// one widely used LoRaWAN stack starts at 1.
     pub first_fcnt: u32,
@@ -85,6 +87,7 @@ impl DeviceConfig {
             channels: None,
             data_rate: 0,
             adr: true,
+            class_c: false,
             first_fcnt: 0,
             confirmed_tries: 8,
             battery: 255,

@@ -25,7 +25,7 @@ use crate::air::{OnAir, Signal, airtime};
 use crate::channel_plan::{ChannelPlan, TxChannel};
 use crate::config::{Activation, AppUplink, DeviceConfig, DeviceVersion, SendError};
 use crate::effect::{DeviceEffect, Missed, Sent};
-use crate::exchange::{Exchange, Message, PendingFrame, Phase, Window};
+use crate::exchange::{Exchange, Message, PendingFrame, Phase, Reception, Window};
 use crate::rng::Rng;
 use crate::session::{BackOff, Session, SessionStart};
 
@@ -43,6 +43,7 @@ pub struct Device {
     pub(crate) exchange: Option<Exchange>,
     pub(crate) last_join_nonce: Option<JoinNonce>,
     pub(crate) effects: VecDeque<DeviceEffect>,
+    pub(crate) class_c_reception: Option<Reception>,
     /// The next DevNonce, for a device that uses a counter as its DevNonce. `None` if the counter
     /// is exhausted.
     next_dev_nonce: Option<u16>,
@@ -62,6 +63,7 @@ impl Device {
             exchange: None,
             last_join_nonce: None,
             effects: VecDeque::new(),
+            class_c_reception: None,
             next_dev_nonce: Some(0),
             silent_until: Instant::ZERO,
             config,
@@ -76,6 +78,7 @@ impl Device {
     ///   loses its memory also restarts its frame counters. If `memory_lost` is false, an ABP
     ///   device continues its existing session after rebooting.
     pub fn reboot(&mut self, memory_lost: bool) {
+        self.class_c_reception = None;
         self.exchange = None;
         match (&self.config.activation, memory_lost) {
             (Activation::Abp { .. }, false) => {}
@@ -136,8 +139,13 @@ impl Device {
     ///
     /// * Errors: the reason why the device misses the frame. An error leaves the device unchanged.
     pub fn handle_frame(&mut self, frame: &OnAir, signal: Signal) -> Result<(), Missed> {
-        let exchange = self.exchange.as_mut().ok_or(Missed::NotListening)?;
-        exchange.begin_reception(frame, signal)
+        let exchange = self.exchange.as_mut().ok_or(Missed::NotListening);
+        match exchange.and_then(|exchange| exchange.begin_reception(frame, signal)) {
+            Err(Missed::NotListening) if self.config.class_c => {
+                self.begin_class_c_reception(frame, signal)
+            }
+            other => other,
+        }
     }
 
     /// Returns the device's next output event, or `None` if no event is pending.
@@ -148,12 +156,14 @@ impl Device {
     /// Returns the time at which to call [`Self::handle_timeout`] next, together with the name of
     /// that deadline.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.exchange.as_ref().map(Exchange::due)
+        let class_c = self.class_c_reception.iter().map(|one| (one.frame.ends_at(), "reception"));
+        class_c.chain(self.exchange.as_ref().map(Exchange::due)).min()
     }
 
     /// Advances the device's state if its timer has expired, for example by closing a receive
     /// window or retransmitting a frame.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.end_class_c_reception(now);
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.due().0 <= now)
         else {
             return;
@@ -352,6 +362,7 @@ impl Device {
             starts_at: now,
             airtime: airtime(choice.modulation, len, true),
         };
+        self.class_c_reception = None;
         let ended = frame.ends_at();
         self.keep_duty_cycle(ended, frame.airtime);
         let windows = self.windows(ended, choice, joining);

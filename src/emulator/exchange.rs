@@ -88,7 +88,27 @@ pub(crate) struct Exchange {
     pub(crate) got_downlink: bool,
 }
 
+impl Tuning {
+    /// Checks that a receiver with this tuning can demodulate the frame.
+    pub(crate) fn check(&self, frame: &OnAir) -> Result<(), Missed> {
+        if !frame.inverted_polarity {
+            return Err(Missed::Polarity);
+        }
+        if frame.frequency_hz != self.frequency_hz {
+            return Err(Missed::Frequency { listening_hz: self.frequency_hz });
+        }
+        if frame.modulation != self.modulation {
+            return Err(Missed::Modulation);
+        }
+        Ok(())
+    }
+}
+
 impl Exchange {
+    pub(crate) const fn is_receiving(&self) -> bool {
+        matches!(self.phase, Phase::Listening { reception: Some(_), .. })
+    }
+
     /// Returns the next deadline, together with a name that identifies the deadline.
     pub(crate) fn due(&self) -> (Instant, &'static str) {
         match &self.phase {
@@ -125,15 +145,7 @@ impl Exchange {
         if reception.is_some() {
             return Err(Missed::Busy);
         }
-        if !frame.inverted_polarity {
-            return Err(Missed::Polarity);
-        }
-        if frame.frequency_hz != tuning.frequency_hz {
-            return Err(Missed::Frequency { listening_hz: tuning.frequency_hz });
-        }
-        if frame.modulation != tuning.modulation {
-            return Err(Missed::Modulation);
-        }
+        tuning.check(frame)?;
         *reception = Some(Reception { frame: frame.clone(), signal });
         Ok(())
     }

@@ -15,6 +15,7 @@
 
 mod air;
 mod channel_plan;
+mod class_c;
 mod config;
 mod device;
 mod effect;

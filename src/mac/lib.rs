@@ -39,7 +39,9 @@ mod version;
 
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
-pub use link::{AdrDecision, AdrOutcome, AdrSample, AdrState, LinkSettings, LinkState};
+pub use link::{
+    AdrDecision, AdrOutcome, AdrSample, AdrState, ClassCState, LinkSettings, LinkState,
+};
 pub use machine::{
     AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats, BufferWrite, CounterKind,
     DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect, FCntWrite, FrameId,

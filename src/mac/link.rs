@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use clock::WallTime;
+use lorawan::GatewayEui;
 use minicbor::{Decode, Encode};
 
-use crate::TxParams;
+use crate::{DeviceSession, TxParams};
 
 /// The radio state of a session whose profile has [`crate::RadioSettings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -23,6 +24,38 @@ pub struct LinkState {
     /// Adaptive data rate.
     #[n(3)]
     pub adr: AdrState,
+    /// `None` unless the profile had class C at the last uplink.
+    #[n(4)]
+    pub class_c: Option<ClassCState>,
+}
+
+/// What the server needs to send to a device without an uplink.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ClassCState {
+    /// The gateways that heard the last uplink, the best first.
+    #[n(0)]
+    pub gateways: Vec<GatewayEui>,
+    /// The log's ticks at which the last downlink with a queue item is over.
+    #[n(1)]
+    pub sent_until: u64,
+    /// The frame counter of that downlink.
+    #[n(2)]
+    pub f_cnt_down: Option<u32>,
+    /// Its queue item.
+    #[n(3)]
+    #[cbor(with = "minicbor::bytes")]
+    pub item_id: Option<[u8; 16]>,
+    /// How often that item has timed out.
+    #[n(4)]
+    pub timeouts: u8,
+}
+
+impl DeviceSession {
+    /// The state of class C, which begins with an uplink.
+    #[must_use]
+    pub fn class_c(&self) -> Option<&ClassCState> {
+        self.link.as_ref()?.class_c.as_ref()
+    }
 }
 
 /// What ADR knows of a device.

@@ -380,6 +380,10 @@ pub struct PlanDownlink {
     /// flag if a device retransmits an uplink and the first response is no longer cached.
     #[n(8)]
     pub f_cnt_only: bool,
+    /// Whether the downlink follows no uplink. `uplink_f_cnt` is then that of the last one.
+    #[n(9)]
+    #[cbor(with = "crate::cbor_flag", has_nil)]
+    pub class_c: bool,
 }
 
 /// A queued downlink. The cluster has chosen one node to transmit it to the device.

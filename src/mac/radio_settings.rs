@@ -26,6 +26,9 @@ pub struct RadioSettings {
     /// A device sends for at most 1 / 2^n of the time (DutyCycleReq); 0 sets no limit.
     #[n(5)]
     pub max_duty_cycle: u8,
+    /// Seconds that a class C device has to acknowledge a downlink; `None` for class A.
+    #[n(6)]
+    pub class_c_timeout_s: Option<u32>,
 }
 
 /// Names a channel plan.

@@ -23,6 +23,12 @@ impl MacProfile {
         self.radio.as_ref().map(|radio| radio.adr).filter(|adr| adr.is_enabled)
     }
 
+    /// The time that a class C device has to acknowledge a downlink; `None` for class A.
+    #[must_use]
+    pub fn class_c_timeout(&self) -> Option<clock::Duration> {
+        Some(clock::Duration::from_secs(self.radio.as_ref()?.class_c_timeout_s?.into()))
+    }
+
     /// The channel plan that the profile follows.
     #[must_use]
     pub fn plan(&self) -> Option<&PlanName> {

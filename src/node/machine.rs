@@ -319,6 +319,7 @@ impl Node {
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.count_applied_drops(now, &dropped, &events);
         self.alerts_applied(now, &events, &changes);
+        self.wake_class_c(now, entry, &changes);
         let view = BrokerView { now, state: &self.state };
         self.broker.handle_events(view, &events);
         for (request, message) in &retained {
@@ -357,6 +358,7 @@ impl Node {
         self.report_restored(now);
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.alerts_restored(now);
+        self.wake_all_class_c(now);
         self.members_restored(now);
         self.members_changed(now);
         self.broker.handle_restored(BrokerView { now, state: &self.state }, before);

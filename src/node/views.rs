@@ -51,6 +51,11 @@ impl<'a> StateView<'a> {
 }
 
 impl Devices for StateView<'_> {
+    fn current_session(&self, dev_eui: DevEui) -> Option<SessionView<'_>> {
+        let device = self.state.device(dev_eui)?;
+        self.view(device, device.session.as_ref()?)
+    }
+
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
         let sessions = self.state.sessions_by_addr(dev_addr);
         sessions.filter_map(|(device, _, session)| self.view(device, session)).collect()

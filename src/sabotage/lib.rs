@@ -173,6 +173,8 @@ bugs! {
     AdrKeepsHistory: "adr-keeps-history", ["expect"], "adr_near";
     /// A join-accept has a CFList in spite of the dwell time.
     DwellTimeIgnored: "dwell-time-ignored", ["S20"], "dwell_time";
+    /// A confirmed class C downlink is repeated until it is acknowledged, however often.
+    ClassCWithoutEnd: "class-c-without-end", ["S8"], "class_c";
 
     // The following deliberate bugs are visible to MQTT or API clients.
     /// When a node restarts, the messages queued for its MQTT clients are lost.

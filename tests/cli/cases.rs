@@ -13,5 +13,5 @@ fn every_case_passes_unless_it_names_a_feature_that_is_missing() {
     let text = String::from_utf8(output.stdout).unwrap();
     println!("{text}{}", String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success());
-    assert_eq!(text.lines().last(), Some("17 passed, 0 failed, 11 skipped"));
+    assert_eq!(text.lines().last(), Some("18 passed, 0 failed, 10 skipped"));
 }

@@ -1,5 +1,6 @@
 //! Tests what gateways see of a node: which downlinks come, when, and from which address.
 
+mod class_c;
 mod in_memory;
 mod lora_rs;
 mod receive_windows;

@@ -164,7 +164,13 @@ test('a channel plan is copied and changed, and its profile follows', async (wor
   await field(dialog, 'Extra channels (MHz)').fill('867.1');
   await finish(dialog, 'Add plan');
   await heading(page, 'harbour');
-  const deviceProfile = { name: 'in the harbour', supportsOtaa: true, channelPlan: 'harbour' };
+  const { tenantId } = await world.site();
+  const deviceProfile = {
+    tenantId,
+    name: 'in the harbour',
+    supportsOtaa: true,
+    channelPlan: 'harbour',
+  };
   const path = '/api/device-profiles';
   const { id } = await world.node.call<Schema<'Created'>>('POST', path, { deviceProfile });
   await openDialog(page, 'Edit');

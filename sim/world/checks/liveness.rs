@@ -28,6 +28,8 @@ use crate::world::{Counts, World};
 const IN_CORE: f64 = 0.75;
 /// Polling interval while the simulator waits for a condition.
 const LOOKS: Duration = Duration::from_millis(100);
+/// The windows of the last uplink close after 4 s; the rest is for a gateway that is busy.
+const CLASS_C_WITHIN: Duration = Duration::from_secs(15);
 
 impl World {
     /// Stops injecting faults, and waits until the nodes have recovered. The simulator picks a
@@ -218,6 +220,11 @@ impl World {
             .ok_or("been acknowledged")?;
         let mut rng = self.seed.stream("downlinks probe");
         self.operator.enqueue(dev_eui, 0, 0.0, &mut rng).await;
+        if self.scenario.devices.class_c {
+            sleep_virtual(CLASS_C_WITHIN).await;
+            let has_downlink = self.fleet.look(place).1.downlinks > 0;
+            return has_downlink.then_some(()).ok_or("got its downlink without an uplink");
+        }
         self.within_tries(tries, place, DeviceAction::Uplink, |now, before| {
             now.downlinks > before.downlinks
         })

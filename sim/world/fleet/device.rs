@@ -108,6 +108,7 @@ pub(crate) struct SimDevice {
     /// True if this device is the probe, which the simulator uses at the end of a run to check that
     /// the server still works.
     is_probe: bool,
+    is_class_c: bool,
 }
 
 impl SimDevice {
@@ -170,6 +171,7 @@ impl SimDevice {
             sending: None,
             receiving: None,
             is_probe,
+            is_class_c: scenario.devices.class_c,
             name,
         }
     }
@@ -220,7 +222,7 @@ impl SimDevice {
 
     /// Executes the device's next action, if the action is due.
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        if self.device.is_busy() {
+        if self.device.poll_timeout().is_some() {
             self.device.handle_timeout(now);
         } else if self.rejoins_at.is_some_and(|at| at <= now) {
             self.act(now, Some(DeviceAction::Join));
@@ -376,6 +378,10 @@ impl SimDevice {
                 }
                 DeviceEffect::Delivered(down) => {
                     self.outcomes.downlinks += 1;
+                    // A class C device acknowledges with an uplink of its own.
+                    if down.confirmed && !self.device.is_busy() && self.is_class_c {
+                        self.next = Some(now + self.streams.workload.between(&BOOT));
+                    }
                     let text = format!("took down {}", down.fcnt);
                     self.record.arrived(&self.name, &text, self.device.dev_eui(), down.payload);
                 }

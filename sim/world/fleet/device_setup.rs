@@ -51,6 +51,7 @@ impl DeviceSetup {
         let radio_seed = seed.bytes(&format!("radio {name}"));
         let mut config = DeviceConfig::otaa(region, dev_eui, JOIN_EUI, app_key.clone(), radio_seed);
         config.confirmed_tries = scenario.workload.tries;
+        config.class_c = scenario.devices.class_c;
         config.data_rate =
             if scenario.devices.snr_db.is_some() && !is_probe { 0 } else { data_rate };
         // Regions with a fixed channel plan have many sub-bands, and the simulated gateways listen

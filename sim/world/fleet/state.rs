@@ -69,6 +69,7 @@ pub(crate) struct FleetState {
     is_sparse: bool,
     /// For each device that the scenario places, its SNR at 0 dBm, in tenths of a decibel.
     pub(crate) path_snr_ddb: Vec<i16>,
+    pub(crate) is_class_c: bool,
 }
 
 impl FleetState {
@@ -95,6 +96,7 @@ impl FleetState {
             devices_hear,
             is_sparse,
             path_snr_ddb: Vec::new(),
+            is_class_c: false,
         }
     }
 
@@ -171,7 +173,10 @@ impl FleetState {
         let from = frame.starts_at.saturating_sub(WINDOW_TOLERANCE);
         let to = frame.starts_at + WINDOW_TOLERANCE;
         let listening = self.windows.range((from, 0)..=(to, usize::MAX));
-        let listening: Vec<usize> = listening.map(|(_, device)| *device).collect();
+        let listening: Vec<usize> = match self.is_class_c {
+            true => (0..self.devices.len()).collect(),
+            false => listening.map(|(_, device)| *device).collect(),
+        };
         for device in listening {
             self.devices[device].hear(frame, self.devices_hear);
             self.settle_device(now, device);

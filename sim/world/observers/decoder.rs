@@ -116,6 +116,8 @@ struct Session {
 /// Decrypts downlinks, and matches each downlink to the uplink that it responds to.
 #[derive(Debug, Default)]
 pub struct Decoder {
+    /// Whether a downlink may leave its time to the gateway.
+    pub(crate) has_class_c: bool,
     roots: BTreeMap<DevEui, RegisteredKeys>,
     gateways: BTreeMap<IpAddr, GatewayEui>,
     /// All frames that gateways have received. The map's key consists of the gateway's EUI, the
@@ -289,10 +291,13 @@ impl Decoder {
         by: (&str, u16),
         txpk: &Txpk,
     ) -> Result<TracedFact, String> {
-        let TxTiming::Counter(tmst) = txpk.timing else {
-            return Err(format!("a class A downlink without its moment for gateway {gateway}"));
+        let asked = match txpk.timing {
+            TxTiming::Counter(tmst) => self.candidates(gateway, to, tmst),
+            TxTiming::Immediately if self.has_class_c => Vec::new(),
+            TxTiming::Immediately | TxTiming::Gps(_) => {
+                return Err(format!("a class A downlink without its moment for gateway {gateway}"));
+            }
         };
-        let asked = self.candidates(gateway, to, tmst);
         let frame = Frame::parse(&txpk.phy_payload);
         match frame.map_err(|error| format!("no frame for gateway {gateway}: {error}"))? {
             Frame::JoinAccept(accept) => {

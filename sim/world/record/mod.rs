@@ -97,6 +97,7 @@ impl Inner {
     }
 
     fn fact(&mut self, at: Duration, fact: Fact) {
+        self.decoder.has_class_c |= matches!(&fact, Fact::Begins(setting) if setting.class_c);
         if let Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } = &fact {
             self.join_requests.entry((*dev_eui, *join_eui)).or_default().insert(*dev_nonce);
         }

@@ -1,5 +1,5 @@
 //! Converts device profiles between ChirpStack's API format and Tern's internal format. The server
-//! rejects a profile that requires an unsupported feature, such as class C. The server ignores
+//! rejects a profile that requires an unsupported feature, such as class B. The server ignores
 //! settings that are not in [`wire::DeviceProfile`].
 
 use clock::WallTime;
@@ -120,7 +120,7 @@ impl Endpoint for ListDeviceProfiles {
             reg_params_revision: one.reg_params_revision.clone(),
             supports_otaa: one.mac.supports_otaa,
             supports_class_b: false,
-            supports_class_c: false,
+            supports_class_c: one.mac.class_c_timeout().is_some(),
         };
         let result = items.into_iter().map(item).collect();
         Ok(Action::Respond(List { total_count, result }))
@@ -458,7 +458,6 @@ fn refuse_unsupported(one: &wire::DeviceProfile) -> Result<(), ApiError> {
     let adr = one.adr_algorithm_id.as_str();
     for (field, requested, what) in [
         ("supportsClassB", one.supports_class_b, "class B"),
-        ("supportsClassC", one.supports_class_c, "class C"),
         ("isRelay", one.is_relay, "relays"),
         ("isRelayEd", one.is_relay_ed, "devices behind relays"),
         ("payloadCodecRuntime", !matches!(codec, "" | "NONE"), "payload codecs"),
@@ -509,6 +508,8 @@ fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         channel_plan: Some(mac.plan().map_or_else(String::new, |plan| plan.name.clone())),
         adr: Some(radio.adr.into()),
         max_duty_cycle: Some(radio.max_duty_cycle),
+        supports_class_c: radio.class_c_timeout_s.is_some(),
+        class_c_timeout: radio.class_c_timeout_s.unwrap_or(0),
         confirmed_timeout: mac.confirmed_timeout_s,
         ..wire::DeviceProfile::default()
     }

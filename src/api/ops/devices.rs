@@ -60,6 +60,7 @@ impl Endpoint for GetDevice {
 
     fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
         let (one, _) = cx.device(&id)?;
+        let is_class_c = one.session.as_ref().is_some_and(|session| session.class_c().is_some());
         Ok(Action::Respond(wire::DeviceDetails {
             device: wire::Device {
                 dev_eui: one.dev_eui.to_string(),
@@ -77,7 +78,7 @@ impl Endpoint for GetDevice {
             updated_at: Some(one.updated_at),
             last_seen_at: one.last_seen_at,
             device_status: one.status.map(status_to_wire),
-            class_enabled: "CLASS_A".to_owned(),
+            class_enabled: if is_class_c { "CLASS_C" } else { "CLASS_A" }.to_owned(),
         }))
     }
 }

@@ -35,7 +35,8 @@ impl RequestContext<'_> {
     ) -> Result<MacProfile, ApiError> {
         if !self.view.state.supports(Feature::ChannelPlans) {
             let has_plan = one.channel_plan.as_ref().is_some_and(|name| !name.is_empty());
-            if has_plan || one.adr.is_some_and(|adr| adr.enabled) || one.max_duty_cycle > Some(0) {
+            let has_adr = one.adr.is_some_and(|adr| adr.enabled);
+            if has_plan || has_adr || one.max_duty_cycle > Some(0) || one.supports_class_c {
                 return Err(unfinished_upgrade());
             }
             return self.mac_profile_of_wire(one);
@@ -55,6 +56,13 @@ impl RequestContext<'_> {
         radio.revision = match &before {
             Some(before) if is_same_table => before.revision,
             Some(_) | None => Some(revision_of(text, mac.mac_version)),
+        };
+        radio.class_c_timeout_s = match one.class_c_timeout {
+            _ if !one.supports_class_c => None,
+            // CLASS_C_RESP_TIMEOUT (RP002-1.0.4 §2.3).
+            0 => Some(8),
+            seconds @ 1..=3600 => Some(seconds),
+            _ => return Err(ApiError::invalid("classCTimeout", "at most 3600 seconds")),
         };
         let kept = before.as_ref().map_or(0, |radio| radio.max_duty_cycle);
         radio.max_duty_cycle = one.max_duty_cycle.unwrap_or(kept);

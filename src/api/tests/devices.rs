@@ -244,7 +244,7 @@ fn a_profile_refuses_what_the_server_cannot_do_and_names_sub_bands() {
         ops::CreateDeviceProfile(Box::new(serde_json::from_value(value).unwrap())).into()
     };
     for wrong in [
-        json!({"supportsClassC": true}),
+        json!({"supportsClassC": true, "classCTimeout": 3601}),
         json!({"supportsClassB": true}),
         json!({"payloadCodecRuntime": "JS"}),
         json!({"region": "EU999"}),

@@ -97,7 +97,7 @@ pub struct DeviceDetails {
     pub last_seen_at: Option<WallTime>,
     /// The latest status that the device has reported.
     pub device_status: Option<DeviceStatus>,
-    /// Class of the device, which is always `CLASS_A`.
+    /// `CLASS_C` from the first uplink with a class C profile on; otherwise `CLASS_A`.
     pub class_enabled: String,
 }
 

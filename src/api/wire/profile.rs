@@ -10,7 +10,7 @@ use super::schema::{Time, needs};
 use super::{AdrSettings, Tags, names};
 
 /// A device profile. Most fields come from ChirpStack's API, and Tern either uses them or just
-/// stores them. The server rejects a profile that requires an unsupported feature, such as class C.
+/// stores them. The server rejects a profile that requires an unsupported feature, such as class B.
 /// Any ChirpStack setting that is not listed here is ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -61,9 +61,10 @@ pub struct DeviceProfile {
     /// Whether the device supports class B. The server rejects `true`, because class B is not
     /// supported yet.
     pub supports_class_b: bool,
-    /// Whether the device supports class C. The server rejects `true`, because class C is not
-    /// supported yet.
+    /// Whether the device listens all the time (class C), so that downlinks need no uplink.
     pub supports_class_c: bool,
+    /// Seconds that a class C device has to acknowledge a downlink, up to 3600; 0 means 8.
+    pub class_c_timeout: u32,
     /// The RECEIVE_DELAY1 with which an ABP device starts, in seconds. The server then moves it to
     /// `rx1Delay`. With the value 0, the device starts with `rx1Delay`.
     pub abp_rx1_delay: u32,

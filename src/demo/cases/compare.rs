@@ -35,7 +35,11 @@ pub(super) fn differences(expect: &Expect, observed: &Observed) -> Vec<String> {
     let classes = observed.classes.iter();
     let classes =
         classes.map(|(eui, class)| (eui.clone(), class.trim_start_matches("CLASS_").to_owned()));
-    values("enabled_class", &state.enabled_class, &classes.collect(), &mut found);
+    let classes = classes.collect();
+    values("enabled_class", &state.enabled_class, &classes, &mut found);
+    let scheduled = state.scheduler_run_after_set.clone();
+    let scheduled = scheduled.map(|dev_eui| DeviceValue { dev_eui, value: "C".to_owned() });
+    values("scheduler_run_after_set", scheduled.as_slice(), &classes, &mut found);
     found
 }
 

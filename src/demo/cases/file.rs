@@ -313,6 +313,8 @@ pub(super) struct ExpectedState {
     pub(super) n_f_cnt_down: Vec<DeviceValue<u32>>,
     pub(super) a_f_cnt_down: Vec<DeviceValue<u32>>,
     pub(super) enabled_class: Vec<DeviceValue<String>>,
+    /// A device that ChirpStack's class C scheduler has noted. From outside, its class shows that.
+    pub(super) scheduler_run_after_set: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]

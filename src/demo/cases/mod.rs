@@ -21,7 +21,7 @@ pub use self::file::CaseFileError;
 
 /// The optional features that this server supports in addition to LoRaWAN 1.0 class A. A test case
 /// is skipped if it needs a feature that is not listed here.
-const FEATURES: [&str; 2] = ["adr", "private_gateways"];
+const FEATURES: [&str; 3] = ["adr", "class_c", "private_gateways"];
 /// Maximum number of nodes that run at the same time. It is fine to run more nodes than there are
 /// CPUs, because the nodes are idle most of the time.
 const NODES_MAX: usize = 8;

@@ -86,7 +86,11 @@ async fn provision(case: &Case, node: &DemoNode) -> Result<(), String> {
     let [profile] = case.provision.device_profiles.as_slice() else {
         return Err("only one device profile is understood".into());
     };
-    let profile_id = node.profile(profile_of(profile)).await.map_err(text)?;
+    let supports_class_c = case.pre.iter().any(|step| {
+matches!(step, Step::DevicePartialUpdate(one) if one.enabled_class.as_deref() == Some("C"))
+});
+    let profile = DeviceProfile { supports_class_c, ..profile_of(profile) };
+    let profile_id = node.profile(profile).await.map_err(text)?;
     add_gateways(case, node).await?;
     let mut devices = case.provision.devices.clone();
     let mut queued: Vec<&Item> = Vec::new();
@@ -179,7 +183,7 @@ fn import_of(
 ) -> Result<DeviceImport, String> {
     // The case of private gateways has a device of class B, but expects nothing of its class.
     let class = device.enabled_class.as_deref().filter(|_| case.provision.tenants.is_empty());
-    if let Some(class) = class.filter(|class| *class != "A") {
+    if let Some(class) = class.filter(|class| *class == "B") {
         return Err(format!("class {class} is not listed as a feature"));
     }
     let session = device.device_session.as_ref();

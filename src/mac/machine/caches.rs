@@ -103,6 +103,10 @@ pub(super) struct DownlinkCache {
 }
 
 impl DownlinkCache {
+    pub(super) fn forget(&mut self, dev_eui: DevEui) {
+        self.by_device.remove(&dev_eui);
+    }
+
     pub(super) fn insert(&mut self, now: Instant, dev_eui: DevEui, downlink: CachedDownlink) {
         while let Some((at, oldest)) = self.by_age.front().copied() {
             let old = now.since(at) >= DOWNLINK_TTL || self.by_age.len() >= DOWNLINKS_MAX;

@@ -40,9 +40,32 @@ pub(super) struct Candidate {
     /// The deadline for asking the gateway to send the downlink in this receive window.
     pub(super) latest: Instant,
     pub(super) window: Window,
+    pub(super) timing: Timing,
+}
+
+/// How the start of a downlink is chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Timing {
+    /// In a receive window of an uplink.
+    Window,
+    /// Class C: at a time of the gateway's counter that this node books.
+    Booked,
+    /// Class C: by the gateway, because this node does not know its counter.
+    Immediately,
 }
 
 impl Candidate {
+    pub(super) fn class_c(gateway: GatewayEui, window: Window, latest: Instant) -> Self {
+        let uplink = CounterSample { tmst: 0, at: Instant::ZERO };
+        let (context, timing) = (Bytes::new(), Timing::Booked);
+        Self { gateway, uplink, antenna: 0, context, latest, window, timing }
+    }
+
+    /// Sets the start of a class C downlink to `delay` after the counter's present value.
+    pub(super) const fn begin_after(&mut self, counter: CounterSample, delay: Duration) {
+        (self.uplink, self.window.delay) = (counter, delay);
+    }
+
     /// Returns the time slot during which a downlink of `len` bytes would occupy the gateway's
     /// radio.
     pub(super) fn slot(&self, len: usize) -> Slot {
@@ -73,7 +96,12 @@ impl Candidate {
             downlink_id,
             gateway: self.gateway,
             phy_payload: frame.bytes.clone(),
-            timing: DownlinkTiming::Delay { tmst: self.uplink.tmst, delay: self.window.delay },
+            timing: match self.timing {
+                Timing::Window | Timing::Booked => {
+                    DownlinkTiming::Delay { tmst: self.uplink.tmst, delay: self.window.delay }
+                }
+                Timing::Immediately => DownlinkTiming::Immediately,
+            },
             frequency_hz: self.window.frequency_hz,
             modulation: self.window.modulation,
             eirp_dbm: self.window.eirp_dbm,
@@ -81,7 +109,7 @@ impl Candidate {
             antenna: self.antenna,
             dev_addr: frame.dev_addr,
             context: self.context.clone(),
-            uplink_at: Some(self.uplink.at),
+            uplink_at: (self.timing != Timing::Immediately).then_some(self.uplink.at),
         }
     }
 
@@ -189,6 +217,7 @@ pub(super) fn candidates(
             context: copy.context.clone(),
             latest: (copy.received_at + window.delay).saturating_sub(gateway_delay),
             window: *window,
+            timing: Timing::Window,
         }));
     }
     if candidates.is_empty() { Err(NotSent::TooLarge) } else { Ok(candidates) }

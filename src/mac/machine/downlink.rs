@@ -13,6 +13,7 @@ use lorawan::{
 };
 use sabotage::Bug;
 
+use super::effect::NotSent;
 use super::flow::RxInfo;
 use crate::transition::{downlink_dwell_time, required_snr_ddb};
 use crate::{AssignedItem, DeviceSession, MacProfile, SessionKeys};
@@ -97,6 +98,17 @@ pub(super) fn data_windows(
     let at = (session.rx2_frequency_hz, session.rx2_dr);
     let rx2 = Window::new(region, 2, delay + RX2_AFTER_RX1, at, is_limited);
     rx1.into_iter().chain(rx2).collect()
+}
+
+/// What a class C device listens on between its receive windows: the parameters of RX2.
+pub(super) fn class_c_window(
+    region: &Region,
+    session: &DeviceSession,
+    profile: &MacProfile,
+) -> Option<Window> {
+    let is_limited = downlink_dwell_time(session, region) != Some(false)
+        || profile.tx_params().downlink_dwell_time;
+    Window::new(region, 2, Duration::ZERO, (session.rx2_frequency_hz, session.rx2_dr), is_limited)
 }
 
 /// The data rate of RX1; `None` if it depends on a dwell time that is not known.
@@ -218,6 +230,16 @@ pub(super) enum BuildError {
     /// The MAC commands and the queue item together are too long for one frame.
     #[error(transparent)]
     Encode(#[from] EncodeError),
+}
+
+impl From<BuildError> for NotSent {
+    fn from(error: BuildError) -> Self {
+        match error {
+            BuildError::NoAppKey => Self::NoKey,
+            BuildError::WrongFCnt => Self::FCntExhausted,
+            BuildError::Encode(_) => Self::TooLarge,
+        }
+    }
 }
 
 /// Builds the PHYPayload of a downlink with the frame counter `f_cnt_down`.

@@ -218,6 +218,14 @@ pub(super) struct Flows {
 }
 
 impl Flows {
+    /// Returns whether a data uplink of this device is in progress.
+    pub(super) fn has_device(&self, dev_eui: DevEui) -> bool {
+        let first =
+            FlowKey::Data { dev_eui, epoch: SessionEpoch(0), f_cnt: 0, digest: Digest([0; 16]) };
+        let next = self.by_key.range(first..).next();
+        next.is_some_and(|(key, _)| key.dev_eui() == dev_eui)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
     }

@@ -16,6 +16,7 @@
 mod buffering;
 mod caches;
 mod candidates;
+mod class_c;
 mod dedup;
 mod dev_addr;
 mod downlink;
@@ -66,6 +67,7 @@ pub use views::{Devices, GatewayAccess, GatewayView, JoinView, SessionView};
 use crate::{NodeId, RequestId};
 use buffering::LATE_AFTER;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
+use class_c::ClassCScheduler;
 use f_cnt_allocator::FCntAllocator;
 use flow::{Body, Flow, Flows, Pending, Stage};
 use late_copies::RecentFrames;
@@ -159,6 +161,7 @@ pub struct Mac {
     overdue_plans: OverduePlans,
     log_limit: LogLimit,
     schedule: TxSchedule,
+    class_c: ClassCScheduler,
     log_time: LogTime,
     next_downlink_id: u32,
     effects: VecDeque<Effect>,
@@ -191,6 +194,7 @@ impl Mac {
             overdue_plans: OverduePlans::default(),
             log_limit: LogLimit::default(),
             schedule: TxSchedule::default(),
+            class_c: ClassCScheduler::default(),
             log_time: LogTime::default(),
             next_downlink_id: rng.next_u32(),
             rng,
@@ -213,6 +217,7 @@ impl Mac {
             self.records.next_deadline(),
             self.buffer.next_scan.map(|at| (at, "buffered uplinks")),
             self.unverified.next_deadline(),
+            self.class_c.next_deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -262,6 +267,7 @@ impl Mac {
         self.handle_transmissions_due(now);
         self.retry_unverified(now, devices);
         self.propose_buffered(now);
+        self.handle_class_c_due(now, devices);
         while let Some((request, record)) = self.records.take_due(now.instant) {
             self.effects.push_back(Effect::Record { request, record });
         }

@@ -20,9 +20,7 @@ use super::Mac;
 use super::buffering::RESPONSE_MARGIN;
 use super::caches::{CachedDownlink, REPEATS_MAX, RepeatAction};
 use super::candidates::{candidates, latest, no_path, reachable, window_slot};
-use super::downlink::{
-    BuildError, DownlinkContent, MacAnswers, Window, answers, build, data_windows,
-};
+use super::downlink::{DownlinkContent, MacAnswers, Window, answers, build, data_windows};
 use super::effect::{Effect, FrameOutcome, LogLevel, NotSent};
 use super::error::LogCode;
 use super::flow::{Body, DataBody, Flow, FlowKey, Pending, RxInfo, Stage};
@@ -188,6 +186,7 @@ impl Mac {
         reply: PlanReply,
     ) {
         self.requeue_overdue(now, request, &reply);
+        self.handle_class_c_reply(now, devices, request, &reply);
         let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
         let proposed = match &flow.stage {
             Stage::Planning { request: proposed, plan, .. } if *proposed == request => {
@@ -272,12 +271,7 @@ impl Mac {
         let bytes = match build(&keys, session, f_cnt_down, content) {
             Ok(bytes) => bytes,
             Err(error) => {
-                let why = match error {
-                    BuildError::NoAppKey => NotSent::NoKey,
-                    BuildError::WrongFCnt => NotSent::FCntExhausted,
-                    BuildError::Encode(_) => NotSent::TooLarge,
-                };
-                self.leave_unanswered(now, flow, why);
+                self.leave_unanswered(now, flow, error.into());
                 return true;
             }
         };
@@ -474,6 +468,7 @@ impl Mac {
             answers_len: u8::try_from(answers_len).unwrap_or(u8::MAX),
             uplink_f_cnt: accept.f_cnt,
             f_cnt_only,
+            class_c: false,
         }
     }
 

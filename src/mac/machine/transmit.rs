@@ -17,7 +17,7 @@ use lorawan::{
 use sabotage::Bug;
 
 use super::Mac;
-use super::candidates::Candidate;
+use super::candidates::{Candidate, Timing};
 use super::effect::{CounterKind, Effect, FCntWrite, FrameOutcome, LogLevel, Milestone, NotSent};
 use super::error::LogCode;
 use super::trace::AnswerTrace;
@@ -31,6 +31,10 @@ const TX_ACK_TIMEOUT: Duration = Duration::from_millis(300);
 /// between that deadline and the start of the radio transmission. This time must be longer than
 /// [`super::MacConfig::gateway_delay`].
 const TX_START_MAX: Duration = Duration::from_secs(1);
+/// A class C downlink is booked at most half a second ahead, so that it begins before RX1 of an
+/// uplink that the server has not seen yet.
+const CLASS_C_STEP: Duration = Duration::from_millis(50);
+const CLASS_C_STEPS: u32 = 10;
 
 /// Identifies the transmission of one frame. A [`Mac`] never reuses an identifier.
 pub(super) type TransmissionId = u64;
@@ -150,6 +154,24 @@ impl Transmissions {
 }
 
 impl Mac {
+    /// Returns whether the gateway is free for the frame. For class C, chooses when it begins.
+    fn find_time(&self, now: Instant, next: &mut Candidate, frame: &[u8]) -> bool {
+        let is_free = |next: &Candidate| {
+            self.schedule.is_free(now, next.gateway, next.slot(frame.len()), frame)
+        };
+        match (next.timing, self.class_c.counter(now, next.gateway)) {
+            (Timing::Window, _) => is_free(next),
+            (Timing::Booked, Some(counter)) => (1..=CLASS_C_STEPS).any(|step| {
+                next.begin_after(counter, self.config.gateway_delay + CLASS_C_STEP * step);
+                is_free(next)
+            }),
+            (Timing::Booked | Timing::Immediately, _) => {
+                next.timing = Timing::Immediately;
+                true
+            }
+        }
+    }
+
     /// Sends a frame to a device. If the downlink uses a new frame counter, the node first records
     /// that counter on disk.
     pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Progress {
@@ -214,6 +236,18 @@ impl Mac {
             }
             Some((_, attempt)) if is_last => {
                 sending.status = Some(ack.status);
+                // The gateway itself can find a time when this node's was wrong or taken.
+                let is_mistimed = matches!(ack.status, TxStatus::TooLate | TxStatus::TooEarly);
+                if attempt.timing == Timing::Booked
+                    && (is_mistimed || ack.status == TxStatus::CollisionPacket)
+                {
+                    if is_mistimed {
+                        self.class_c.forget_counter(ack.gateway);
+                    }
+                    let mut again = attempt.clone();
+                    again.timing = Timing::Immediately;
+                    sending.frame.candidates.push_front(again);
+                }
                 self.show_refusal(now, &sending, attempt);
                 self.try_next(now, id, sending);
             }
@@ -269,23 +303,25 @@ impl Mac {
             missed = frame.candidates.pop_front();
             frame.candidates.clear();
         }
-        while let Some(next) = frame.candidates.pop_front() {
+        while let Some(mut next) = frame.candidates.pop_front() {
             if now.instant > next.latest && !sabotage::planted(Bug::LateWindow) {
                 missed = Some(next);
                 continue;
             }
-            let slot = next.slot(frame.bytes.len());
-            if !self.schedule.is_free(now.instant, next.gateway, slot, &frame.bytes) {
+            if !self.find_time(now.instant, &mut next, &frame.bytes) {
                 busy = Some(next);
                 continue;
             }
             let downlink_id = self.next_downlink_id;
             self.next_downlink_id = downlink_id.wrapping_add(1);
-            let ends_at = next.latest + TX_START_MAX + slot.airtime();
-            let frame_slot = (&frame.bytes, slot);
-            self.schedule.reserve(now.instant, ends_at, next.gateway, downlink_id, frame_slot);
+            if next.timing != Timing::Immediately {
+                let slot = next.slot(frame.bytes.len());
+                let ends_at = next.latest + TX_START_MAX + slot.airtime();
+                let frame_slot = (&frame.bytes, slot);
+                self.schedule.reserve(now.instant, ends_at, next.gateway, downlink_id, frame_slot);
+            }
             self.effects.push_back(Effect::Send(next.downlink(downlink_id, frame)));
-            if sending.attempts.is_empty() {
+            if sending.attempts.is_empty() && next.timing == Timing::Window {
                 let after = next.age(now.instant);
                 self.effects.push_back(Effect::Reached { step: Milestone::Responded, after });
             }

@@ -71,6 +71,9 @@ impl Mac {
             return Err(UplinkError::UnknownGateway { gateway: rx.gateway });
         }
         let copy = self.rx_info(now, &rx, via);
+        if rx.tmst.is_some() {
+            self.class_c.note_counter(rx.gateway, copy.counter());
+        }
         if via.is_some() {
             self.become_owner(now, &rx.phy_payload);
         }

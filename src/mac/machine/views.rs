@@ -63,6 +63,12 @@ pub enum GatewayAccess {
 /// Gives the MAC layer read access to the replicated state. The trait also has methods that encrypt
 /// and decrypt device keys.
 pub trait Devices {
+    /// The session of a device's last uplink. Only class C needs it.
+    fn current_session(&self, dev_eui: DevEui) -> Option<SessionView<'_>> {
+        let _ = dev_eui;
+        None
+    }
+
     /// Finds every session with this device address, including sessions that have not received an
     /// uplink yet.
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>>;

@@ -6,7 +6,6 @@
 
 use clock::WallTime;
 use lorawan::{Modulation, Region};
-use sabotage::Bug;
 
 use super::requests::{CID_LINK_ADR, REJECTIONS_MAX};
 use crate::{
@@ -57,7 +56,7 @@ pub fn note_for_adr(
         return;
     }
     let adr = &mut session.link.get_or_insert_default().adr;
-    if uplink.dr != dr_before && !sabotage::planted(Bug::AdrKeepsHistory) {
+    if uplink.dr != dr_before {
         adr.history.clear();
     }
     // A device that backs off returns to full power first (LoRaWAN 1.0.4 §4.3.1.1).

@@ -150,7 +150,8 @@ pub fn plan(
 ) -> Plan {
     let mut plan = Plan::default();
     let max_payload = usize::from(proposal.max_payload);
-    if !proposal.f_cnt_only {
+    // A class C downlink has no MAC commands (LoRaWAN 1.0.4 §15).
+    if !proposal.f_cnt_only && !proposal.class_c {
         let has_item = queue.iter().any(|item| item.state == ItemState::Queued);
         let uses_port_0 = profile.radio.is_some() && !has_item;
         let space =
@@ -163,7 +164,7 @@ pub fn plan(
         matches!(item.state, ItemState::AwaitsAck { .. })
             || item.confirmed && item.state == ItemState::Assigned
     });
-    let has_one = session.item_for == Some(proposal.uplink_f_cnt);
+    let has_one = !proposal.class_c && session.item_for == Some(proposal.uplink_f_cnt);
     for item in queue.iter().filter(|item| item.state == ItemState::Queued) {
         if proposal.f_cnt_only || in_flight || has_one || plan.item.is_some() {
             plan.f_pending = true;

@@ -83,6 +83,7 @@ impl Node {
                 }
             }
             Output::PathChanged { gateway, address } => {
+                self.mac.forget_gateway_counter(gateway);
                 if self.state.gateway(gateway).is_some() {
                     self.show(now, live_view::path_changed(now, gateway, address));
                 }

@@ -77,13 +77,19 @@ impl State {
         if device.is_disabled || !fits {
             return gone;
         }
-        let now = self.time();
+        if proposal.class_c && !self.admits_class_c(proposal, &profile.mac, applied) {
+            return gone;
+        }
+        let (now, ticks) = (self.time(), self.core.ticks);
         let planned = self.change_device(proposal.dev_eui, |device| {
             let queue: Vec<_> = device.queue.iter().map(item_view).collect();
             let session = device.session.as_mut()?;
             let was_single = has_single_f_cnt_ranges(session);
             let plan = transition::plan(session, &profile.mac, &queue, proposal, now);
             let (reply, f_cnt) = transition::assign(session, &plan, proposal, now);
+            if let Some(item) = &plan.item {
+                transition::note_assigned(session, &profile.mac, (item, f_cnt), ticks);
+            }
             let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
             drop(queue);
             mark(&mut device.queue, &plan, f_cnt, now);
@@ -216,7 +222,9 @@ fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, f_cnt: Option<u32>, now: clock:
 /// another kind, or if an item was chosen for another uplink since, which must not be overtaken.
 fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
     let is_latest = device.session.as_ref().is_some_and(|session| {
-        session.epoch == record.session_epoch && session.item_for == record.requeue_for
+        // Several class C downlinks follow one uplink.
+        let is_last = session.class_c().is_none_or(|one| one.f_cnt_down == Some(record.f_cnt_down));
+        session.epoch == record.session_epoch && session.item_for == record.requeue_for && is_last
     });
     let item = device.queue.iter_mut().find(|item| Some(item.id.0) == record.item_id);
     let item = item.filter(|_| is_latest && record.requeue_for.is_some());

@@ -108,6 +108,7 @@ fn accept(
     }
     device.last_epoch = session_epoch;
     device.pending_session = Some(session);
+    device.session.iter_mut().for_each(transition::forget_gateways);
     device.saw(join.received_at, now);
     JoinReply::Accepted { session_epoch }
 }

@@ -18,6 +18,7 @@
 mod accounts;
 mod bootstrap;
 mod channel_plans;
+mod class_c;
 mod client_queue;
 mod clients;
 mod device;

@@ -328,6 +328,7 @@ fn follow_link(
     let outcome = transition::apply_mac_answers(session, profile, &commands, now);
     transition::note_for_adr(session, profile, uplink, (dr_before, outcome.accepts_link_adr()));
     transition::steer(session, profile, now);
+    transition::note_gateways(session, profile, uplink);
     let not_applied = session.link.as_ref().map_or(0, |link| link.adr.not_applied);
     let gives_up = outcome.adr == Some(mac::AdrOutcome::NotApplied)
         && not_applied == transition::ADR_NOT_APPLIED_MAX;

@@ -401,6 +401,7 @@ fn plan_request(session_epoch: u32) -> PlanDownlink {
         answers_len: 0,
         uplink_f_cnt: 0,
         f_cnt_only: false,
+        class_c: false,
     }
 }
 

@@ -181,6 +181,15 @@ function ProfileFields({ form, base }: Props) {
           />
           <NumberField min={0} hint="0: until the next uplink" {...field('confirmedTimeout')} />
         </div>
+        <CheckField {...field('supportsClassC')} />
+        {form.values.supportsClassC && (
+          <NumberField
+            min={0}
+            max={3600}
+            hint="For the acknowledgement of a downlink. 0: 8 s."
+            {...field('classCTimeout')}
+          />
+        )}
         <CheckField {...field('flushQueueOnActivate')} />
         <TextField rows={2} {...field('description')} />
         <TagsField hint="Every event of its devices carries them." {...field('tags')} />

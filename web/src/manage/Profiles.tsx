@@ -178,6 +178,10 @@ function Settings({ profile }: { profile: Profile }) {
           [LABELS.uplinkInterval, or(profile.uplinkInterval, 'not given')],
           [LABELS.channelPlan, profile.channelPlan && <PlanLink name={profile.channelPlan} />],
           [LABELS.adr, adrText(profile.adr)],
+          [
+            'Class',
+            profile.supportsClassC ? `C, with a timeout of ${profile.classCTimeout} s` : 'A',
+          ],
           [LABELS.maxDutyCycle, profile.maxDutyCycle > 0 && `1 / ${2 ** profile.maxDutyCycle}`],
           [LABELS.channels, profile.channels],
           [LABELS.extraChannels, draftOf(profile).extraChannels],

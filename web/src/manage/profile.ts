@@ -45,6 +45,8 @@ export const LABELS = {
   channelPlan: 'Channel plan',
   adr: 'ADR',
   maxDutyCycle: 'Duty cycle limit',
+  supportsClassC: 'Class C',
+  classCTimeout: 'Class C timeout (s)',
   channels: 'Channels',
   extraChannels: 'Extra channels (MHz)',
   regionConfigId: 'Region configuration',
@@ -122,6 +124,8 @@ export const BLANK: Omit<Draft, 'region'> = {
   rx1Delay: 1,
   deviceStatusReqInterval: 0,
   confirmedTimeout: 0,
+  supportsClassC: false,
+  classCTimeout: 0,
   flushQueueOnActivate: false,
   abpRx1Delay: 0,
   abpRx1DrOffset: 0,
@@ -137,6 +141,8 @@ export function spellingsOf(draft: Draft): Spellings<Draft> {
     channelPlan: (plan) => (plan ? { 'channel-plan': plan } : undefined),
     regParamsRevision: (revision) => ({ revision }),
     maxDutyCycle: (exponent) => ({ 'max-duty-cycle': exponent }),
+    supportsClassC: (isOn) => ({ 'class-c': String(isOn) }),
+    classCTimeout: option('class-c-timeout'),
     adr: (adr = ADR_DEFAULTS, old = ADR_DEFAULTS) =>
       adr.maxDr === null && old.maxDr !== null
         ? undefined

@@ -60,5 +60,6 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
     profiles: site.deviceProfileId,
     tenants: tenantId,
     users: user.email,
+    'channel-plans': 'eu868',
   } satisfies Subjects;
 }

@@ -1,0 +1,300 @@
+//! Sends the queue items of class C devices without waiting for an uplink.
+//!
+//! Every node keeps a timer for each such device whose queue is not empty. The device's owner
+//! proposes the downlink, and `apply` lets only one at a time through. So another node takes over
+//! when the owner changes, and two that both think they own the device do no harm.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clock::{Duration, Instant, Now};
+use lorawan::{CounterSample, DevEui, GatewayEui, TxStatus};
+
+use super::Mac;
+use super::candidates::Candidate;
+use super::downlink::{DownlinkContent, Window, build, class_c_window};
+use super::effect::{Effect, NotSent};
+use super::forward::Owner;
+use super::transmit::{FCntDown, Outgoing};
+use super::views::{Devices, GatewayAccess, SessionView};
+use crate::transition::{ClassCStep, class_c_airtime, class_c_step, downlink_dwell_time};
+use crate::{AssignedItem, PlanDownlink, PlanReply, RecordTxAck, RequestId};
+
+/// How often a node looks at a device that it cannot serve. It looks at 1,000 a second at most.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// Pause after a proposal that `apply` found too early, and while an uplink is in progress.
+const SOON: Duration = Duration::from_millis(200);
+/// An item goes back into the queue if its downlink has reached no gateway by then.
+const SEND_WITHIN: Duration = Duration::from_millis(1_500);
+/// A crystal that is off by 20 ppm has drifted by 12 ms after this time.
+const COUNTER_AGE_MAX: Duration = Duration::from_secs(600);
+/// Number of devices that one timeout looks at, so that frames go first.
+const BATCH_MAX: usize = 64;
+
+/// The timers and proposals of the class C devices that have queue items.
+#[derive(Debug, Default)]
+pub(super) struct ClassCScheduler {
+    devices: BTreeMap<DevEui, Entry>,
+    deadlines: BTreeSet<(Instant, DevEui)>,
+    proposals: BTreeMap<RequestId, (Instant, PlanDownlink)>,
+    /// The earliest time of the next class C downlink of each gateway.
+    next_turn: BTreeMap<GatewayEui, Instant>,
+    /// The concentrator's counter at the latest uplink of each gateway.
+    counters: BTreeMap<GatewayEui, CounterSample>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    at: Instant,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Waiting,
+    /// The gateway has time for this device at the deadline.
+    HasTurn,
+    Proposed(RequestId),
+}
+
+impl ClassCScheduler {
+    pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
+        self.deadlines.first().map(|(at, _)| (*at, "class C"))
+    }
+
+    pub(super) fn note_counter(&mut self, gateway: GatewayEui, sample: CounterSample) {
+        self.counters.insert(gateway, sample);
+    }
+
+    pub(super) fn forget_counter(&mut self, gateway: GatewayEui) {
+        self.counters.remove(&gateway);
+    }
+
+    /// Estimates a gateway's counter; `None` without a recent uplink.
+    pub(super) fn counter(&self, now: Instant, gateway: GatewayEui) -> Option<CounterSample> {
+        let sample = self.counters.get(&gateway)?;
+        let age = Some(now.since(sample.at)).filter(|age| *age <= COUNTER_AGE_MAX)?;
+        let tmst = sample.tmst.wrapping_add(u32::try_from(age.as_micros()).ok()?);
+        Some(CounterSample { tmst, at: now })
+    }
+
+    fn set(&mut self, dev_eui: DevEui, at: Instant, stage: Stage) {
+        if let Some(before) = self.devices.insert(dev_eui, Entry { at, stage }) {
+            self.deadlines.remove(&(before.at, dev_eui));
+        }
+        self.deadlines.insert((at, dev_eui));
+    }
+
+    fn take_due(&mut self, now: Instant) -> Option<(DevEui, Stage)> {
+        let (_, dev_eui) = *self.deadlines.first().filter(|(at, _)| *at <= now)?;
+        self.deadlines.pop_first();
+        Some((dev_eui, self.devices.remove(&dev_eui)?.stage))
+    }
+
+    fn look_again_at(&self, now: Instant) -> Instant {
+        now + LOOK_AGAIN.max(Duration::from_millis(self.devices.len() as u64))
+    }
+
+    /// Returns when a downlink has its turn. Class C gets half of a gateway's time at most, so that
+    /// receive windows find it free.
+    fn book_turn(&mut self, now: Instant, gateway: GatewayEui, airtime: Duration) -> Instant {
+        let next = self.next_turn.entry(gateway).or_insert(now);
+        let turn = now.max(*next);
+        *next = turn + airtime * 2;
+        turn
+    }
+}
+
+impl Mac {
+    /// Call this when the queue or the session of a class C device has changed.
+    pub fn wake_class_c(&mut self, now: Instant, dev_eui: DevEui) {
+        if self.class_c.devices.get(&dev_eui).is_none_or(|entry| entry.stage == Stage::Waiting) {
+            self.class_c.set(dev_eui, now, Stage::Waiting);
+        }
+    }
+
+    /// Call this when a gateway may have restarted, and with it its counter.
+    pub fn forget_gateway_counter(&mut self, gateway: GatewayEui) {
+        self.class_c.forget_counter(gateway);
+    }
+
+    pub(super) fn handle_class_c_due(&mut self, now: Now, devices: &impl Devices) {
+        for _ in 0..BATCH_MAX {
+            let Some((dev_eui, stage)) = self.class_c.take_due(now.instant) else { return };
+            let next = match stage {
+                // The same request again: the reply tells whether an item was assigned.
+                Stage::Proposed(request) => self.propose_class_c(now.instant, request),
+                Stage::Waiting | Stage::HasTurn => self.serve(now.instant, devices, dev_eui, stage),
+            };
+            if let Some((at, stage)) = next {
+                self.class_c.set(dev_eui, at, stage);
+            }
+        }
+    }
+
+    /// Proposes what is due. Returns when to look at the device again.
+    fn serve(
+        &mut self,
+        now: Instant,
+        devices: &impl Devices,
+        dev_eui: DevEui,
+        stage: Stage,
+    ) -> Option<(Instant, Stage)> {
+        let view = devices.current_session(dev_eui).filter(|view| !view.is_disabled)?;
+        let (session, queue) = (view.session, devices.queue(dev_eui));
+        let later = Some((self.class_c.look_again_at(now), Stage::Waiting));
+        let step = class_c_step(session, view.profile, &queue, self.log_time.ticks(now)?);
+        match step {
+            ClassCStep::Idle => return None,
+            ClassCStep::Wait(left) => return Some((now + left, Stage::Waiting)),
+            ClassCStep::Send | ClassCStep::TimeOut(_) => {}
+        }
+        if devices.owner(dev_eui) != Owner::Local {
+            return later;
+        }
+        // The log knows neither an uplink that is not committed yet nor a repeated one.
+        if self.flows.has_device(dev_eui) {
+            return Some((now + SOON, Stage::Waiting));
+        }
+        let region = view.profile.region_table().ok()?;
+        let max_payload = class_c_window(region, session, view.profile)?.payload_max;
+        if step == ClassCStep::Send {
+            let len = queue.first()?.data.len();
+            // The answer to the TxParamSetupReq may make room, and its uplink wakes the device.
+            if len > max_payload.into() && downlink_dwell_time(session, region).is_none() {
+                return None;
+            }
+            let Some(gateway) = gateways(devices, &view).first().copied() else { return later };
+            if stage == Stage::Waiting {
+                let airtime = class_c_airtime(session, view.profile, len);
+                let turn = self.class_c.book_turn(now, gateway, airtime);
+                if turn > now {
+                    return Some((turn, Stage::HasTurn));
+                }
+            }
+        }
+        self.f_cnts.track(dev_eui, session, self.config.owner);
+        let plan = PlanDownlink {
+            dev_eui,
+            session_epoch: session.epoch,
+            owner: self.config.owner,
+            next_f_cnt: self.f_cnts.next(dev_eui, session.epoch),
+            next_a_f_cnt: None,
+            max_payload,
+            answers_len: 0,
+            uplink_f_cnt: session.uplink.last?,
+            f_cnt_only: false,
+            class_c: true,
+        };
+        let request = self.draw_request();
+        self.class_c.proposals.insert(request, (now, plan));
+        self.propose_class_c(now, request)
+    }
+
+    fn propose_class_c(&mut self, now: Instant, request: RequestId) -> Option<(Instant, Stage)> {
+        let (_, plan) = self.class_c.proposals.get(&request)?;
+        self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
+        Some((self.class_c.look_again_at(now), Stage::Proposed(request)))
+    }
+
+    /// Sends the item that the cluster has assigned, if `request` is a class C proposal.
+    pub(super) fn handle_class_c_reply(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        request: RequestId,
+        reply: &PlanReply,
+    ) {
+        let Some((since, plan)) = self.class_c.proposals.remove(&request) else { return };
+        let (dev_eui, epoch) = (plan.dev_eui, plan.session_epoch);
+        self.class_c.set(dev_eui, now.instant + SOON, Stage::Waiting);
+        let PlanReply::Planned { item, f_pending, range: Some(range), .. } = reply else { return };
+        self.f_cnts.adopt(dev_eui, epoch, plan.next_f_cnt, epoch, *range);
+        let (Some(item), Some(view)) = (item, devices.session(dev_eui, epoch)) else { return };
+        let region = view.profile.region_table().ok();
+        let window = region.and_then(|region| class_c_window(region, view.session, view.profile));
+        let Some(window) = window else { return };
+        let (latest, gateways) = (since + SEND_WITHIN, gateways(devices, &view));
+        let is_overtaken =
+            view.session.uplink.last != Some(plan.uplink_f_cnt) || self.flows.has_device(dev_eui);
+        if now.instant > latest || is_overtaken || gateways.is_empty() {
+            let gateway = view.session.class_c().and_then(|state| state.gateways.first());
+            if let Some(gateway) = gateway {
+                self.report(now, unsent(&plan, (item, range.lo), *gateway, &window));
+            }
+            return;
+        }
+        let content = DownlinkContent {
+            item: Some(item.clone()),
+            f_pending: *f_pending,
+            ..Default::default()
+        };
+        match self.compose_class_c(devices, &view, &content) {
+            Ok(mut frame) => {
+                let candidate = |gateway| Candidate::class_c(gateway, window, latest);
+                frame.candidates = gateways.into_iter().map(candidate).collect();
+                // The answer to a repeated uplink needs a counter above this one.
+                self.downlinks.forget(dev_eui);
+                self.send(now, frame);
+            }
+            Err(why) => self.not_sent(now, dev_eui, why),
+        }
+    }
+
+    fn compose_class_c(
+        &mut self,
+        devices: &impl Devices,
+        view: &SessionView<'_>,
+        content: &DownlinkContent,
+    ) -> Result<Outgoing, NotSent> {
+        let SessionView { dev_eui, session, .. } = *view;
+        let keys = devices.keys(dev_eui, session).ok_or(NotSent::NoKey)?;
+        let (f_cnt_down, range) =
+            self.f_cnts.allocate(dev_eui, session.epoch).ok_or(NotSent::FCntExhausted)?;
+        let bytes = build(&keys, session, f_cnt_down, content)?;
+        let counter = FCntDown {
+            epoch: session.epoch,
+            owner_epoch: range.owner_epoch,
+            f_cnt_down,
+            item_id: content.item.as_ref().map(|item| item.item_id),
+            requeue_for: session.uplink.last,
+            is_repeat: false,
+            reported: false,
+        };
+        let (dev_addr, counter) = (Some(session.dev_addr), Some(counter));
+        Ok(Outgoing { dev_eui, dev_addr, bytes, counter, candidates: [].into() })
+    }
+}
+
+/// The gateways that heard the last uplink and can send to the device now, the best first.
+fn gateways(devices: &impl Devices, view: &SessionView<'_>) -> Vec<GatewayEui> {
+    let can_send = |gateway: &GatewayEui| {
+        devices.gateway(*gateway).is_some_and(|one| one.has_path)
+            && devices.access(*gateway, view.dev_eui) == GatewayAccess::Both
+    };
+    let heard = view.session.class_c().into_iter().flat_map(|state| &state.gateways);
+    heard.copied().filter(can_send).collect()
+}
+
+/// The report that puts an item back into the queue.
+fn unsent(
+    plan: &PlanDownlink,
+    (item, f_cnt_down): (&AssignedItem, u32),
+    gateway: GatewayEui,
+    window: &Window,
+) -> RecordTxAck {
+    RecordTxAck {
+        dev_eui: plan.dev_eui,
+        session_epoch: plan.session_epoch,
+        f_cnt_down,
+        a_counter: false,
+        item_id: Some(item.item_id),
+        status: Some(TxStatus::TooLate),
+        gateway,
+        downlink_id: 0,
+        frequency_hz: window.frequency_hz,
+        eirp_dbm: window.eirp_dbm,
+        modulation: window.modulation,
+        delay_s: 0,
+        requeue_for: Some(plan.uplink_f_cnt),
+    }
+}

@@ -1,0 +1,123 @@
+//! Decides when a class C device is due a downlink. The node that proposes it and `apply` run the
+//! same function. All times are the log's ticks, in microseconds, which no clock change moves.
+//!
+//! Source: LoRaWAN 1.0.4 §15.
+
+use clock::Duration;
+
+use super::plan::{ItemState, QueueItem};
+use crate::{AcceptUplink, AssignedItem, ClassCState, DeviceSession, MacProfile};
+
+/// Number of frame counters under which a confirmed item is sent before it counts as lost.
+pub const CLASS_C_TRIES_MAX: u8 = 3;
+/// Number of gateways that a session remembers.
+const GATEWAYS_MAX: usize = 3;
+/// Time from RX1 until a frame in RX2 is over.
+const WINDOWS_LAST: Duration = Duration::from_secs(3);
+/// Longest usual time from the commit of a downlink until it begins, with another gateway tried.
+const BEGINS_WITHIN: Duration = Duration::from_secs(2);
+/// MHDR, FHDR, FPort and MIC.
+const OVERHEAD_LEN: usize = 13;
+
+/// What the queue of a class C device needs next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClassCStep {
+    /// Nothing, until its queue or its session changes.
+    Idle,
+    /// Receive windows are open, or a downlink is under way.
+    Wait(Duration),
+    /// The first item can be sent.
+    Send,
+    /// No outcome has come for this item, which has left the server.
+    TimeOut([u8; 16]),
+}
+
+/// Returns what is due at the time `ticks`.
+#[must_use]
+pub fn class_c_step(
+    session: &DeviceSession,
+    profile: &MacProfile,
+    queue: &[QueueItem<'_>],
+    ticks: u64,
+) -> ClassCStep {
+    let (Some(timeout), Some(state)) = (profile.class_c_timeout(), session.class_c()) else {
+        return ClassCStep::Idle;
+    };
+    if queue.is_empty() || state.gateways.is_empty() {
+        return ClassCStep::Idle;
+    }
+    let in_flight = queue.iter().find(|item| item.state != ItemState::Queued);
+    let windows = Duration::from_secs(session.rx1_delay_s.max(1).into()) + WINDOWS_LAST;
+    let closed_at = after(session.uplink.ticks.unwrap_or(0), windows);
+    let free_at = after(state.sent_until, in_flight.map_or(Duration::ZERO, |_| timeout));
+    match (closed_at.max(free_at).saturating_sub(ticks), in_flight) {
+        (0, Some(item)) => ClassCStep::TimeOut(item.id),
+        (0, None) => ClassCStep::Send,
+        (left, _) => ClassCStep::Wait(Duration::from_micros(left)),
+    }
+}
+
+fn after(ticks: u64, time: Duration) -> u64 {
+    ticks.saturating_add(u64::try_from(time.as_micros()).unwrap_or(u64::MAX))
+}
+
+/// Remembers the gateways of an accepted uplink, the best first.
+pub fn note_gateways(session: &mut DeviceSession, profile: &MacProfile, uplink: &AcceptUplink) {
+    if profile.class_c_timeout().is_none() {
+        session.link.iter_mut().for_each(|link| link.class_c = None);
+        return;
+    }
+    let gateways =
+        &mut session.link.get_or_insert_default().class_c.get_or_insert_default().gateways;
+    gateways.clear();
+    for reception in &uplink.receptions {
+        if gateways.len() < GATEWAYS_MAX && !gateways.contains(&reception.gateway) {
+            gateways.push(reception.gateway);
+        }
+    }
+}
+
+/// A device that has asked to join no longer listens in this session, until an uplink shows it.
+pub fn forget_gateways(session: &mut DeviceSession) {
+    state_of(session).into_iter().for_each(|state| state.gateways.clear());
+}
+
+/// Records that an item was assigned to a downlink with the counter `f_cnt_down`.
+pub fn note_assigned(
+    session: &mut DeviceSession,
+    profile: &MacProfile,
+    (item, f_cnt_down): (&AssignedItem, Option<u32>),
+    ticks: u64,
+) {
+    let airtime = class_c_airtime(session, profile, item.data.len());
+    if let Some(state) = state_of(session) {
+        state.sent_until = after(ticks, BEGINS_WITHIN + airtime);
+        state.f_cnt_down = f_cnt_down;
+        if state.item_id.replace(item.item_id) != Some(item.item_id) {
+            state.timeouts = 0;
+        }
+    }
+}
+
+/// Counts a timeout of a confirmed item. Returns whether the item is sent once more.
+pub fn note_timeout(session: &mut DeviceSession) -> bool {
+    state_of(session).is_some_and(|state| {
+        state.timeouts = state.timeouts.saturating_add(1);
+        state.timeouts < CLASS_C_TRIES_MAX
+    })
+}
+
+/// Time on air of a payload with the parameters of RX2.
+pub(crate) fn class_c_airtime(
+    session: &DeviceSession,
+    profile: &MacProfile,
+    len: usize,
+) -> Duration {
+    let modulation = profile.region_table().ok().and_then(|one| one.modulation(session.rx2_dr));
+    let len = u8::try_from(len + OVERHEAD_LEN).unwrap_or(u8::MAX);
+    modulation.map_or(Duration::ZERO, |modulation| lorawan::airtime(modulation, len, false))
+}
+
+fn state_of(session: &mut DeviceSession) -> Option<&mut ClassCState> {
+    session.link.as_mut()?.class_c.as_mut()
+}

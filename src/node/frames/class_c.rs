@@ -1,0 +1,39 @@
+//! Tells the MAC layer which class C devices may be due a downlink.
+
+use clock::Now;
+use store::model::Device;
+use store::{Change, Command, Entry, State};
+
+use crate::machine::Node;
+
+impl Node {
+    /// Wakes the devices whose queue or session an entry has changed.
+    pub(crate) fn wake_class_c(&mut self, now: Now, entry: &Entry, changes: &[Change]) {
+        let changed = changes.iter().filter_map(|change| {
+            let (Change::Device(dev_eui) | Change::DeviceQueue(dev_eui)) = change else {
+                return None;
+            };
+            Some(*dev_eui)
+        });
+        let heard = entry.proposals.iter().filter_map(|proposal| {
+            let Command::AcceptUplink(uplink) = &proposal.command else { return None };
+            Some(uplink.dev_eui)
+        });
+        let devices = changed.chain(heard).filter_map(|dev_eui| self.state.device(dev_eui));
+        for device in devices.filter(|device| has_class_c_items(&self.state, device)) {
+            self.mac.wake_class_c(now.instant, device.dev_eui);
+        }
+    }
+
+    /// Wakes all devices with queue items, after a snapshot.
+    pub(crate) fn wake_all_class_c(&mut self, now: Now) {
+        for device in self.state.devices().filter(|device| has_class_c_items(&self.state, device)) {
+            self.mac.wake_class_c(now.instant, device.dev_eui);
+        }
+    }
+}
+
+fn has_class_c_items(state: &State, device: &Device) -> bool {
+    let profile = || state.device_profile(device.device_profile_id);
+    !device.queue.is_empty() && profile().is_some_and(|one| one.mac.class_c_timeout().is_some())
+}

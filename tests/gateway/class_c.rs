@@ -1,0 +1,68 @@
+//! A class C device gets its downlinks without sending an uplink for each.
+
+use std::time::Duration;
+
+use emulator::{AppUplink, DeviceConfig};
+use lorawan::EU868;
+use serde_json::Value;
+use tests::site::{Site, otaa};
+use tests::{Tern, eventually};
+
+const GATEWAY: &str = "0016c001ff10a235";
+const DEVICE: &str = "70b3d57ed0001234";
+const APP_KEY: &str = "00112233445566778899aabbccddeeff";
+
+/// Returns a node, and a device that has joined and has sent no uplink.
+fn start(timeout_s: &str) -> (Tern, Site) {
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    tern.ok(&["gateway", "add", GATEWAY]);
+    tern.ok(&["application", "add", "street"]);
+    tern.ok(&["channel-plan", "add", "fast", "--from", "eu868", "--rx2-dr", "5"]);
+    let class_c = ["--class-c", "true", "--class-c-timeout", timeout_s];
+    tern.ok(&[&["profile", "add", "lamp", "--channel-plan", "fast"], &class_c[..]].concat());
+    tern.ok(&["device", "add", DEVICE, "--app-key", APP_KEY]);
+    let device = DeviceConfig { class_c: true, ..otaa(&EU868, DEVICE, APP_KEY) };
+    let site = Site::start(tern.udp(), GATEWAY, vec![device]);
+    site.join(DEVICE.parse().unwrap());
+    (tern, site)
+}
+
+fn uplink(site: &Site) {
+    site.fleet.send(DEVICE.parse().unwrap(), AppUplink::unconfirmed(2, "on")).unwrap();
+    site.done();
+}
+
+fn ack(tern: &Tern) -> Value {
+    eventually("an ack event", Duration::from_secs(15), || {
+        let text = tern.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
+        let mut events = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        events.find(|event| event["event"] == "ack").map(|event| event["body"].clone())
+    })
+}
+
+#[test]
+fn items_arrive_in_their_order_and_an_uplink_acknowledges_the_confirmed_one() {
+    let (tern, site) = start("60");
+    let class =
+        || tern.call("GET", &format!("/api/devices/{DEVICE}"), "").1["classEnabled"].clone();
+    assert_eq!(class(), "CLASS_A");
+    uplink(&site);
+    assert_eq!(class(), "CLASS_C");
+    tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "01"]);
+    tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "02", "--confirmed"]);
+    assert_eq!([site.delivered().payload, site.delivered().payload], [[1].as_slice(), &[2]]);
+    uplink(&site);
+    assert_eq!(ack(&tern)["acknowledged"], true);
+}
+
+#[test]
+fn a_confirmed_item_is_sent_under_three_counters_and_then_told_as_lost() {
+    let (tern, site) = start("1");
+    uplink(&site);
+    tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "01", "--confirmed"]);
+    let counters = [(); 3].map(|()| site.delivered().fcnt);
+    assert!(counters.is_sorted_by(|one, next| one < next), "{counters:?}");
+    let ack = ack(&tern);
+    assert_eq!((&ack["acknowledged"], &ack["fCntDown"]), (&false.into(), &counters[2].into()));
+    assert_eq!(tern.json(&["queue", "list", DEVICE])["totalCount"], 0);
+}
