@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use clock::{Duration, Instant, Now};
 use lorawan::{CounterSample, DevEui, GatewayEui, TxStatus};
 
-use super::Mac;
 use super::candidates::Candidate;
 use super::downlink::{DownlinkContent, Window, build, class_c_window};
 use super::effect::{Effect, NotSent};
 use super::forward::Owner;
 use super::transmit::{FCntDown, Outgoing};
 use super::views::{Devices, GatewayAccess, SessionView};
+use super::{Mac, PROPOSAL_TIMEOUT};
 use crate::transition::{ClassCStep, class_c_airtime, class_c_step, downlink_dwell_time};
 use crate::{AssignedItem, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 
@@ -75,6 +75,14 @@ impl ClassCScheduler {
         let age = Some(now.since(sample.at)).filter(|age| *age <= COUNTER_AGE_MAX)?;
         let tmst = sample.tmst.wrapping_add(u32::try_from(age.as_micros()).ok()?);
         Some(CounterSample { tmst, at: now })
+    }
+
+    /// A proposal is repeated only after it has failed. To repeat one that is outstanding would
+    /// extend its timeout, and with it those of all proposals behind it.
+    pub(super) fn proposal_failed(&mut self, now: Instant, request: RequestId) {
+        if let Some((_, plan)) = self.proposals.get(&request) {
+            self.set(plan.dev_eui, self.look_again_at(now), Stage::Proposed(request));
+        }
     }
 
     fn set(&mut self, dev_eui: DevEui, at: Instant, stage: Stage) {
@@ -193,7 +201,7 @@ impl Mac {
     fn propose_class_c(&mut self, now: Instant, request: RequestId) -> Option<(Instant, Stage)> {
         let (_, plan) = self.class_c.proposals.get(&request)?;
         self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
-        Some((self.class_c.look_again_at(now), Stage::Proposed(request)))
+        Some((now + PROPOSAL_TIMEOUT, Stage::Proposed(request)))
     }
 
     /// Sends the item that the cluster has assigned, if `request` is a class C proposal.

@@ -278,6 +278,7 @@ impl Mac {
     /// * `retry`: whether the proposal can still succeed if it is submitted again. If `retry` is
     ///   true, the node resubmits the proposal until the proposal's deadline expires.
     pub fn handle_proposal_failed(&mut self, now: Now, request: RequestId, retry: bool) {
+        self.class_c.proposal_failed(now.instant, request);
         let at = now.instant + RETRY_DELAY;
         if retry {
             self.records.retry(at, request);
