@@ -107,6 +107,8 @@ impl Bench {
         self.ok(ops::CreateApplication(application).into());
         let profile = wire::DeviceProfile {
             name: named("class A"),
+            // The device answers no NewChannelReq.
+            channel_plan: Some(String::new()),
             supports_otaa: true,
             ..Default::default()
         };
