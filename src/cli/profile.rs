@@ -11,7 +11,7 @@ use super::print::Printer;
 /// Options for the LoRaWAN settings of a device profile.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ProfileArgs {
-    /// Region, EU868 or US915; a new profile defaults to the server's region.
+    /// Region, such as AS923; a new profile defaults to the server's region.
     #[arg(long)]
     region: Option<String>,
     /// LoRaWAN version, 1.0.0 to 1.0.4.

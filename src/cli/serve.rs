@@ -49,7 +49,7 @@ pub(super) struct ServeArgs {
     /// Configuration file.
     #[arg(long, env = "TERN_CONFIG", hide_env_values = true, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Region of the devices, EU868 or US915.
+    /// Region of the devices, such as EU868 or AS923.
     #[arg(long)]
     region: Option<String>,
     /// Offset added to every port number, so that several nodes can run on one machine.

@@ -35,7 +35,7 @@ pub struct DemoArgs {
     /// How long the demo runs, like 30s or 5m; by default it runs until Ctrl-C.
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     pub duration: Option<Duration>,
-    /// Region of the devices, EU868 or US915.
+    /// Region of the devices, such as EU868 or AS923.
     #[arg(long, default_value = "EU868")]
     pub region: String,
     /// Number of simulated devices.
