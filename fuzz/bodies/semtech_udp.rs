@@ -142,6 +142,7 @@ impl Session {
             dev_addr: None,
             context: bytes::Bytes::new(),
             uplink_at: None,
+            duty_cycle: None,
         };
         if let Ok((_, bytes)) = self.server.send(self.now, &downlink, GatewaySettings::default()) {
             self.in_flight.insert(self.next_id);

@@ -128,6 +128,8 @@ fn print_report(path: &Path, scenario: &Scenario, report: &Report) {
         counts.delivered,
         counts.acknowledged
     ));
+    let airtime_ms = f64::from(counts.airtime_ms) / f64::from(counts.uplinks.max(1));
+    print_line(&format!("  {airtime_ms:.0} ms on air for each uplink, with its repeats"));
     print_line(&format!(
         "  {} of {} downlinks arrived; {} calls answered; {} restarts; {} nodes departed, \
          {} readmitted",

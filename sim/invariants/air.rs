@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use lorawan::{GatewayEui, Modulation, TxStatus};
+use lorawan::{DutyCycle, GatewayEui, Modulation, Region, TxStatus};
 
 use crate::oracle::{Fact, Observation, PullRespId, Transmission};
 
@@ -15,6 +15,9 @@ const GUARD_US: u32 = 45_000;
 /// How long the record of a downlink or an uplink is kept. This duration exceeds the airtime of any
 /// frame and the delay of any receive window.
 const RETENTION: Duration = Duration::from_secs(30);
+
+/// How long a node can count a downlink against the duty cycle.
+const COUNTED_FOR: Duration = Duration::from_secs(66 * 60);
 
 /// A record of each gateway's recent radio traffic. It contains the uplinks that the gateway
 /// received and the downlinks that it was asked to send. A downlink is normally forgotten when the
@@ -30,7 +33,11 @@ pub(super) struct RadioTraffic {
     /// True if the scenario drops some datagrams throughout the run. If datagrams are lost, a node
     /// might never learn that a gateway has rejected a downlink.
     rough: bool,
-    uplinks: BTreeMap<(GatewayEui, u32), Modulation>,
+    uplinks: BTreeMap<(GatewayEui, u32), (u32, Modulation)>,
+    /// The region, if its duty cycle is enforced.
+    limited: Option<&'static Region>,
+    /// Time and air time of the downlinks in each limited sub-band.
+    airtimes: BTreeMap<(GatewayEui, DutyCycle), VecDeque<(Duration, Duration)>>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
 }
 
@@ -39,7 +46,10 @@ impl RadioTraffic {
     pub(super) fn observe(&mut self, seen: &Observation) {
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
-            Fact::Begins(setting) => self.rough = setting.rough,
+            Fact::Begins(setting) => {
+                self.rough = setting.rough;
+                self.limited = setting.duty_cycle.then_some(setting.region);
+            }
             Fact::DownlinkSent { how, .. } | Fact::JoinAcceptSent { how, .. } => {
                 let frames = self.frames.entry(how.gateway).or_default();
                 while frames.front().is_some_and(|(at, _)| *at + RETENTION < seen.at) {
@@ -47,6 +57,7 @@ impl RadioTraffic {
                 }
                 frames.push_back((seen.at, how.clone()));
                 self.taken.remove(&how.id());
+                self.book(seen.at, how);
             }
             Fact::TxAcked { pull_resp: order, status: TxStatus::Ok } => {
                 self.taken.insert(order.clone());
@@ -59,23 +70,48 @@ impl RadioTraffic {
                     frames.retain(|(_, how)| (&how.node, how.token) != (node, *token));
                 }
             }
-            Fact::Pushed { gateway, tmst, modulation, .. } => {
+            Fact::Pushed { gateway, tmst, frequency_hz, modulation } => {
                 while let Some((at, gateway, tmst)) = self.order.front().copied()
                     && at + RETENTION < seen.at
                 {
                     self.order.pop_front();
                     self.uplinks.remove(&(gateway, tmst));
                 }
-                self.uplinks.insert((*gateway, *tmst), *modulation);
+                self.uplinks.insert((*gateway, *tmst), (*frequency_hz, *modulation));
                 self.order.push_back((seen.at, *gateway, *tmst));
             }
             _ => {}
         }
     }
 
-    /// Returns the modulation of the uplink that a gateway received at the timestamp `tmst`, or
-    /// `None` if the gateway reported no such uplink.
-    pub(super) fn uplink(&self, gateway: GatewayEui, tmst: u32) -> Option<Modulation> {
+    fn book(&mut self, at: Duration, how: &Transmission) {
+        if let Some(sub_band) = self.limited.and_then(|region| region.duty_cycle(how.frequency_hz))
+        {
+            let frames = self.airtimes.entry((how.gateway, sub_band)).or_default();
+            while frames.front().is_some_and(|(then, _)| *then + COUNTED_FOR + RETENTION < at) {
+                frames.pop_front();
+            }
+            frames.push_back((at, how.airtime));
+        }
+    }
+
+    /// Returns whether a node may refuse an answer for the duty cycle. It stops at 90 %, of which
+    /// it can have assumed 25 % after a start, and some more after restarts and failovers.
+    pub(super) fn lacks_airtime(
+        &self,
+        gateway: GatewayEui,
+        frequency_hz: u32,
+        airtime: Duration,
+    ) -> bool {
+        let sub_band = self.limited.and_then(|region| region.duty_cycle(frequency_hz));
+        sub_band.is_some_and(|sub_band| {
+            let frames = self.airtimes.get(&(gateway, sub_band)).into_iter().flatten();
+            frames.map(|(_, used)| *used).sum::<Duration>() + airtime > sub_band.allowed() / 2
+        })
+    }
+
+    /// Returns frequency and modulation of the uplink that a gateway has reported at `tmst`.
+    pub(super) fn uplink(&self, gateway: GatewayEui, tmst: u32) -> Option<(u32, Modulation)> {
         self.uplinks.get(&(gateway, tmst)).copied()
     }
 

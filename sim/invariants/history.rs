@@ -32,6 +32,7 @@ pub(super) const SETTING: Setting = Setting {
     region: &lorawan::EU868,
     dwell_time: false,
     class_c: false,
+    duty_cycle: false,
     nonces_rise: false,
     resets: false,
     rough: false,
@@ -227,6 +228,7 @@ pub(super) fn put_gateway(number: u8) -> Command {
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         channel_plan: None,
+        enforce_duty_cycle: None,
     };
     Command::PutGateway(Box::new(Put { must_exist: None, value }))
 }

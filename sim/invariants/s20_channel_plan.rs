@@ -11,8 +11,7 @@
 //! device can get a downlink with the parameters of RX2 at any time.
 //!
 //! The checker measures each gateway's duty cycle in each sub-band, and reports the busiest hour at
-//! the end of the simulation. The server does not enforce duty cycle limits yet, so exceeding them
-//! is not a violation.
+//! the end of the simulation. With `gateways.duty_cycle`, no hour may exceed the limit.
 //!
 //! Source: RP002-1.0.4.
 
@@ -67,13 +66,6 @@ pub struct ChannelPlan {
 }
 
 impl ChannelPlan {
-    /// Makes the checker report a violation if a gateway exceeds its duty cycle.
-    #[must_use]
-    pub const fn holding_duty_cycle(mut self) -> Self {
-        self.holds_duty_cycle = true;
-        self
-    }
-
     fn pushed(&mut self, at: Duration, gateway: GatewayEui, tmst: u32, uplink: (u32, Modulation)) {
         while let Some((since, gateway, tmst)) = self.order.front().copied()
             && at > since + UPLINK_RETENTION
@@ -188,6 +180,7 @@ impl Invariant for ChannelPlan {
                 self.tampered = setting.tampered;
                 self.dwell_time = setting.dwell_time;
                 self.class_c = setting.class_c;
+                self.holds_duty_cycle = setting.duty_cycle;
                 Vec::new()
             }
             // In response to forged or corrupted uplinks, nodes might send downlinks that violate
@@ -325,7 +318,7 @@ mod tests {
         // The sub-band's 1 % duty cycle allows a gateway to transmit for 36 s per hour. In this
         // test, the gateway transmits for 40 s.
         let long = Transmission { airtime: Duration::from_secs(1), ..rx1() };
-        let frames = || {
+        let frames = |duty_cycle| {
             let busy = (0..40).flat_map(|n| {
                 let tmst = HEARD + 1_000_000 + n * 2_000_000;
                 let (gateway, modulation) = (gateway(1), SF7);
@@ -338,14 +331,14 @@ mod tests {
                 let how = Transmission { tmst: Some(tmst), ..long.clone() };
                 [uplink, handed(how), decided(1, TxStatus::Ok)]
             });
-            [Fact::Begins(SETTING)].into_iter().chain(busy)
+            [Fact::Begins(crate::oracle::Setting { duty_cycle, ..SETTING })].into_iter().chain(busy)
         };
         let mut telling = ChannelPlan::default();
-        assert!(judge(&mut telling, frames()).is_empty());
+        assert!(judge(&mut telling, frames(false)).is_empty());
         let words = telling.closing().unwrap();
         assert!(words.contains("40.0 s an hour of 36 s"), "{words}");
-        let mut holding = ChannelPlan::default().holding_duty_cycle();
-        let violations = judge(&mut holding, frames());
+        let mut holding = ChannelPlan::default();
+        let violations = judge(&mut holding, frames(true));
         assert_eq!(violations.len(), 1, "once: {violations:?}");
         assert!(
             violations[0].contains("36.") || violations[0].contains("37.0 s"),

@@ -27,6 +27,7 @@
 //!   transmit at the requested power. After a TX_POWER error, the checker assumes that the gateway
 //!   cannot reach the power required for RX2. The checker then treats RX2 as unavailable on that
 //!   gateway. With more than 20 ms of latency a response may miss RX1, so only RX2 counts.
+//!   Where the duty cycle is enforced, a sub-band that is more than half used counts as busy.
 //! * Some scenarios drop datagrams throughout the run, so a response might be lost at any time. On
 //!   a lossy network, the checker expects a response only to frames that have reached the Raft log.
 //!   On a lossy network, the checker expects a response through a gateway only if a node has
@@ -326,18 +327,22 @@ impl Windows {
             Key::Data(_) => RECEIVE_DELAY1,
             Key::Join(..) => JOIN_ACCEPT_DELAY1,
         };
-        let taken = |gateway: GatewayEui, tmst: u32, delay: Duration, dr: Option<u8>| {
-            let Some(modulation) = dr.and_then(|dr| region.modulation(dr)) else { return true };
-            let begin = tmst.wrapping_add(u32::try_from(delay.as_micros()).unwrap_or(u32::MAX));
-            let airtime = lorawan::airtime(modulation, ANSWER_LEN_MAX, false);
-            self.air.is_taken(gateway, begin, airtime, frame.until)
-        };
+        let taken =
+            |gateway: GatewayEui, tmst: u32, delay: Duration, (hz, dr): (u32, Option<u8>)| {
+                let Some(modulation) = dr.and_then(|dr| region.modulation(dr)) else { return true };
+                let begin = tmst.wrapping_add(u32::try_from(delay.as_micros()).unwrap_or(u32::MAX));
+                let airtime = lorawan::airtime(modulation, ANSWER_LEN_MAX, false);
+                self.air.is_taken(gateway, begin, airtime, frame.until)
+                    || self.air.lacks_airtime(gateway, hz, airtime)
+            };
         let heard = if self.rough { &frame.received } else { &frame.live };
         let crowded = |(gateway, tmst): &(GatewayEui, u32)| {
             let uplink = self.air.uplink(*gateway, *tmst);
-            let dr = uplink.and_then(|modulation| region.dr_of(modulation, Direction::Up));
-            let rx1 = dr.and_then(|dr| region.rx1_dr(dr, 0, false));
-            let (rx2, later) = (Some(region.rx2_dr), delay1 + RX2_AFTER_RX1);
+            let dr = uplink.and_then(|(_, modulation)| region.dr_of(modulation, Direction::Up));
+            let hz = uplink.and_then(|(hz, _)| region.rx1_frequency(hz)).unwrap_or(0);
+            let rx1 = (hz, dr.and_then(|dr| region.rx1_dr(dr, 0, false)));
+            let (rx2, later) =
+                ((region.rx2_frequency_hz, Some(region.rx2_dr)), delay1 + RX2_AFTER_RX1);
             let quieter = (*gateway, Some(TxStatus::TxPower));
             let too_loud = frame.answers.iter().any(|(order, said)| (order.1, *said) == quieter);
             let rx2_is_taken = too_loud || taken(*gateway, *tmst, later, rx2);

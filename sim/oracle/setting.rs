@@ -46,6 +46,8 @@ pub struct Setting {
     pub dwell_time: bool,
     /// Whether downlinks need no uplink.
     pub class_c: bool,
+    /// Whether gateways must stay within their duty cycle.
+    pub duty_cycle: bool,
 }
 
 /// A summary of the Raft log at the end of a simulation. The summary lists the downlink frame

@@ -204,6 +204,8 @@ pub struct Gateways {
     /// with health checks. By default, a gateway keeps sending to the same node even if that node
     /// does not respond.
     pub failover: Option<SpanRange>,
+    /// Whether the nodes keep the gateways within their duty cycle, and S20 holds them to it.
+    pub duty_cycle: bool,
 }
 
 impl Default for Gateways {
@@ -221,6 +223,7 @@ impl Default for Gateways {
             spread: false,
             hop_every: None,
             failover: None,
+            duty_cycle: false,
         }
     }
 }

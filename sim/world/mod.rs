@@ -219,6 +219,7 @@ fn setting(scenario: &Scenario) -> Setting {
         on_disk: scenario.nodes.on_disk(),
         dwell_time: scenario.devices.dwell_time,
         class_c: scenario.devices.class_c,
+        duty_cycle: gateways.duty_cycle,
     }
 }
 

@@ -9,6 +9,9 @@ use mac::NotSent;
 
 use crate::wire::FrameFields;
 
+const FREE_AIRTIME: &str =
+    "add gateways, or use ADR, a faster RX2 data rate and fewer confirmed uplinks";
+
 /// Returns the time on the air in milliseconds, if the frame's bytes are known.
 pub fn airtime_ms(modulation: Modulation, phy_payload: &[u8]) -> Option<f64> {
     let length = u8::try_from(phy_payload.len()).ok().filter(|length| *length > 0)?;
@@ -90,6 +93,7 @@ pub const fn tx_ack(status: TxStatus) -> &'static str {
         TxStatus::GpsUnlocked => "GPS_UNLOCKED",
         TxStatus::QueueFull => "QUEUE_FULL",
         TxStatus::InternalError => "INTERNAL_ERROR",
+        TxStatus::DutyCycleOverflow => "DUTY_CYCLE_OVERFLOW",
     }
 }
 
@@ -111,6 +115,7 @@ pub const fn of_status(status: Option<TxStatus>) -> &'static str {
         Some(
             TxStatus::Ok | TxStatus::GpsUnlocked | TxStatus::QueueFull | TxStatus::InternalError,
         ) => "look at the gateway's own log",
+        Some(TxStatus::DutyCycleOverflow) => FREE_AIRTIME,
         None => "no TX_ACK: look at the gateway's network and its own log",
     }
 }
@@ -129,6 +134,7 @@ pub const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
         }
         NotSent::TooLate => Some("the way to the gateway is too slow: look at its network"),
         NotSent::Busy => Some("add gateways, or use faster data rates, to free air-time"),
+        NotSent::DutyCycle => Some(FREE_AIRTIME),
         NotSent::FCntExhausted => Some("let the device join again"),
         NotSent::NoFCntRange => Some("bring the missing nodes back: see `tern cluster status`"),
         NotSent::NoKey => Some("this node lacks the key file of the data folder"),

@@ -40,6 +40,12 @@ pub trait NodeView {
     /// Returns the time of a gateway's most recent message to any node, or `None` if no message
     /// from the gateway is known.
     fn gateway_path(&self, id: GatewayEui) -> Option<GatewayPath>;
+    /// Returns the limited sub-bands that a gateway has used within the last hour.
+    fn airtime_used(&self, id: GatewayEui) -> Vec<mac::AirtimeUse> {
+        let _ = id;
+        Vec::new()
+    }
+
     /// Returns the gateways that send messages to this node but are not registered. The length of
     /// this list is limited.
     fn unknown_gateways(&self) -> Vec<UnknownGateway>;

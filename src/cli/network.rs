@@ -316,6 +316,9 @@ pub(super) struct GatewayArgs {
     /// The channel plan that the gateway is set up for; "" for none.
     #[arg(long, value_name = "PLAN")]
     channel_plan: Option<String>,
+    /// Whether the server keeps the gateway within its duty cycle [default: true].
+    #[arg(long, value_name = "BOOL")]
+    enforce_duty_cycle: Option<bool>,
     /// LATITUDE,LONGITUDE or LATITUDE,LONGITUDE,ALTITUDE
     #[arg(long, value_name = "PLACE", allow_hyphen_values = true, value_parser = location)]
     location: Option<Value>,
@@ -345,6 +348,7 @@ impl GatewayArgs {
                 ("statsInterval", self.stats_interval.map(|seconds| json!(seconds))),
                 ("location", self.location.clone()),
                 ("channelPlan", text(self.channel_plan.as_ref())),
+                ("enforceDutyCycle", self.enforce_duty_cycle.map(Value::from)),
             ],
         );
         self.tags.add_to(object);

@@ -103,6 +103,12 @@ struct AdrArgs {
     /// Uplinks that ADR collects before a step [default: 6].
     #[arg(long, value_name = "N")]
     adr_min_history: Option<u8>,
+    /// Uplinks without a downlink until a LoRaWAN 1.1 device asks for one [default: 64].
+    #[arg(long, value_name = "N")]
+    adr_ack_limit: Option<u16>,
+    /// Further uplinks until it steps back [default: 32].
+    #[arg(long, value_name = "N")]
+    adr_ack_delay: Option<u16>,
 }
 
 impl AdrArgs {
@@ -115,6 +121,8 @@ impl AdrArgs {
             ("minNbTrans", self.adr_min_nb_trans.map(Value::from)),
             ("maxNbTrans", self.adr_max_nb_trans.map(Value::from)),
             ("minHistory", self.adr_min_history.map(Value::from)),
+            ("ackLimit", self.adr_ack_limit.map(Value::from)),
+            ("ackDelay", self.adr_ack_delay.map(Value::from)),
         ];
         if fields.iter().any(|(_, value)| value.is_some()) {
             set(&mut profile["adr"], &fields);

@@ -20,7 +20,7 @@ use super::mqtt_client::MqttClient;
 use super::outage::{Outage, OutageStep};
 use super::output::{Event, Output, readable, time_of_day};
 use super::processes::{Node, Nodes};
-use super::provision::{GATEWAYS, Provisioned, Sensor, provision};
+use super::provision::{GATEWAYS, Provisioned, Quantity, Sensor, provision};
 use super::stats::Stats;
 use super::{DemoArgs, DemoError};
 use crate::fleet::{Fleet, FleetConfig, FleetEvent};
@@ -40,6 +40,8 @@ const RECONNECT_EVERY: Duration = Duration::from_millis(200);
 const SESSION_S: u32 = 600;
 /// The demo application queues a downlink each time a device has sent this many uplinks.
 const DOWNLINK_EVERY: u32 = 3;
+/// Interval between the uplinks of a lamp, which leaves time for class C downlinks.
+const LAMP_EVERY: Duration = Duration::from_secs(60);
 /// Capacity of the channel that carries events from the simulated gateways and devices.
 const FLEET_EVENTS_MAX: usize = 4_096;
 
@@ -321,6 +323,9 @@ impl Demo {
             }
             sensor.uplinks += 1;
             sensor.next = now + Duration::from_millis(4_500) + Duration::from_millis(370) * number;
+            if sensor.quantity == Quantity::Lamp {
+                sensor.next = now + LAMP_EVERY;
+            }
             let reading = sensor.quantity.reading(sensor.uplinks);
             let uplink = match sensor.uplinks % 2 {
                 0 => AppUplink::confirmed(2, reading),
@@ -363,7 +368,9 @@ impl Demo {
                 self.output.heard(&time, &sensor.name, &what)?;
                 // Schedule the device's next uplink soon, because that uplink is needed to
                 // acknowledge a confirmed downlink.
-                sensor.next = sensor.next.min(now + Duration::from_millis(1_500));
+                if down.confirmed {
+                    sensor.next = sensor.next.min(now + Duration::from_millis(1_500));
+                }
             }
             DeviceEffect::Done { fcnt, acked: true, .. } => {
                 self.stats.answered += 1;
@@ -401,18 +408,28 @@ impl Demo {
     }
 
     /// Queues a downlink in response to some of the uplinks, as a real application would. The
-    /// downlinks alternate between confirmed and unconfirmed.
+    /// downlinks alternate between confirmed and unconfirmed. A door switches the first lamp.
     fn queue_downlink(&mut self, dev_eui: &str) -> Result<(), DemoError> {
         let find = self.sensors.iter().find(|sensor| sensor.dev_eui.to_string() == dev_eui);
         let (Some(sensor), Some(link)) = (find, &self.link) else { return Ok(()) };
-        if !sensor.uplinks.is_multiple_of(DOWNLINK_EVERY) {
-            return Ok(());
-        }
-        let text = format!("hello, {}", sensor.name);
+        let lamp =
+            self.sensors.iter().find(|one| one.quantity == Quantity::Lamp && one.uplinks > 0);
+        let (dev_eui, text, confirmed) = match lamp.filter(|_| sensor.quantity == Quantity::Door) {
+            Some(lamp) if sensor.uplinks.is_multiple_of(2) => {
+                (lamp.dev_eui, "off".to_owned(), false)
+            }
+            Some(lamp) => (lamp.dev_eui, "on".to_owned(), false),
+            None if !sensor.uplinks.is_multiple_of(DOWNLINK_EVERY) => return Ok(()),
+            None => (
+                sensor.dev_eui,
+                format!("hello, {}", sensor.name),
+                (sensor.uplinks / DOWNLINK_EVERY) % 2 == 1,
+            ),
+        };
         let command = json!({
-            "devEui": dev_eui,
+            "devEui": dev_eui.to_string(),
             "fPort": 10,
-            "confirmed": (sensor.uplinks / DOWNLINK_EVERY) % 2 == 1,
+            "confirmed": confirmed,
             "data": STANDARD.encode(text),
         });
         let topic = format!("application/{}/device/{dev_eui}/command/down", self.application);

@@ -170,6 +170,11 @@ impl Event {
         let what = match self.kind.as_str() {
             "join" => format!("has the address {}", self.text("/devAddr")),
             "up" => self.uplink(),
+            "txack" if self.text("/txInfo/timing/delay/delay") == "0s" => format!(
+                "#{:<4} class C downlink sent by {}",
+                self.number("/fCntDown"),
+                self.text("/gatewayId")
+            ),
             "txack" => format!(
                 "#{:<4} downlink sent by {} {} s after the uplink",
                 self.number("/fCntDown"),

@@ -1,7 +1,9 @@
 //! Registers the demo's gateways, devices, application and MQTT account through one node's HTTP
 //! API.
 
-use api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, Location, MqttUser};
+use api::wire::{
+    Application, ChannelPlan, Device, DeviceKeys, DeviceProfile, Gateway, Location, MqttUser,
+};
 use clock::Instant;
 use emulator::{DeviceConfig, Signal};
 use lorawan::{DevEui, GatewayEui, JoinEui, Key, Region};
@@ -46,20 +48,23 @@ pub(super) struct Sensor {
 }
 
 /// The physical quantity that a simulated sensor measures.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Quantity {
     Temperature,
     Door,
     Meter,
     Moisture,
+    /// A class C device that follows the door.
+    Lamp,
 }
 
 impl Quantity {
-    const ALL: [(Self, &'static str); 4] = [
+    const ALL: [(Self, &'static str); 5] = [
         (Self::Temperature, "room-temp"),
         (Self::Door, "front-door"),
         (Self::Meter, "water-meter"),
         (Self::Moisture, "soil"),
+        (Self::Lamp, "lamp"),
     ];
 
     /// Returns the simulated sensor reading with the given sequence number. The sensor's value
@@ -71,6 +76,7 @@ impl Quantity {
             Self::Door => "open".to_owned(),
             Self::Meter => format!("{:.3} m3", 118.25 + f64::from(number) * 0.012),
             Self::Moisture => format!("{} %", 41 - number % 9),
+            Self::Lamp => format!("{} Wh", 40 + number),
         }
     }
 }
@@ -104,15 +110,7 @@ pub(super) fn provision(
     let one = Application { name: "demo".to_owned(), tenant_id, ..Application::default() };
     let application = id(&node.post("/api/applications", &json!({"application": one}))?);
     let channels = region.is_fixed_plan().then(|| (8..16).chain([65]).collect::<Vec<u8>>());
-    let profile = DeviceProfile {
-        name: "demo sensor".to_owned(),
-        tenant_id: TENANT.to_owned(),
-        region: region.name.to_owned(),
-        supports_otaa: true,
-        channels: if channels.is_some() { "8-15+65".to_owned() } else { String::new() },
-        ..DeviceProfile::default()
-    };
-    let profile = id(&node.post("/api/device-profiles", &json!({"deviceProfile": profile}))?);
+    let profiles = profiles(node, region)?;
     let mut gateways = Vec::new();
     let placed = GATEWAYS.into_iter().zip(PLACES);
     for ((eui, name), (latitude, longitude)) in placed.take(nodes.max(2)) {
@@ -121,6 +119,8 @@ pub(super) fn provision(
             name: name.to_owned(),
             tenant_id: TENANT.to_owned(),
             location: Location { latitude, longitude, altitude: 30.0 },
+            // The devices report so often that only the 10 % of EU868's RX2 last for hours.
+            enforce_duty_cycle: Some(*region == lorawan::EU868),
             ..Gateway::default()
         };
         node.post("/api/gateways", &json!({"gateway": one}))?;
@@ -132,12 +132,42 @@ pub(super) fn provision(
     let password = account["password"].as_str().unwrap_or_default().to_owned();
     let (mut sensors, mut devices) = (Vec::new(), Vec::new());
     for number in 0..count {
-        let (sensor, mut config) = register(node, region, number, &application, &profile)?;
+        let (sensor, mut config) = register(node, region, number, &application, &profiles)?;
         config.channels.clone_from(&channels);
         sensors.push(sensor);
         devices.push(FleetDevice { config, signals: signals(number, nodes, gateways.len()) });
     }
     Ok(Provisioned { application, password, sensors, devices, gateways })
+}
+
+/// Creates the profile of the sensors and that of the lamps, and returns their IDs.
+fn profiles(node: &Admin, region: &Region) -> Result<[String; 2], DemoError> {
+    let mut profile = DeviceProfile {
+        name: "demo sensor".to_owned(),
+        tenant_id: TENANT.to_owned(),
+        region: region.name.to_owned(),
+        supports_otaa: true,
+        ..DeviceProfile::default()
+    };
+    if region.is_fixed_plan() {
+        profile.channels = "8-15+65".to_owned();
+    } else {
+        let extra = (0..5).map(|step| 867_100_000 + step * 200_000);
+        let plan = ChannelPlan {
+            name: "demo".to_owned(),
+            description: "with a fast RX2, which saves air time".to_owned(),
+            region: region.name.to_owned(),
+            extra_channels: extra.filter(|_| *region == lorawan::EU868).collect(),
+            rx2_dr: Some(5),
+            ..ChannelPlan::default()
+        };
+        node.post("/api/v1/channel-plans", &json!({"channelPlan": plan}))?;
+        profile.channel_plan = Some(plan.name);
+    }
+    let lamp =
+        DeviceProfile { name: "demo lamp".to_owned(), supports_class_c: true, ..profile.clone() };
+    let create = |one| node.post("/api/device-profiles", &json!({"deviceProfile": one}));
+    Ok([id(&create(profile)?), id(&create(lamp)?)])
 }
 
 fn id(response: &Value) -> String {
@@ -149,7 +179,7 @@ fn register(
     region: &'static Region,
     number: u8,
     application: &str,
-    profile: &str,
+    profiles: &[String; 2],
 ) -> Result<(Sensor, DeviceConfig), DemoError> {
     let eui = FIRST_DEVICE + u64::from(number);
     let dev_eui = DevEui::from_be_bytes(eui.to_be_bytes());
@@ -160,7 +190,7 @@ fn register(
         dev_eui: dev_eui.to_string(),
         name: name.clone(),
         application_id: application.to_owned(),
-        device_profile_id: profile.to_owned(),
+        device_profile_id: profiles[usize::from(quantity == Quantity::Lamp)].clone(),
         ..Device::default()
     };
     node.post("/api/devices", &json!({"device": device}))?;
@@ -170,7 +200,9 @@ fn register(
     let join_eui = JoinEui::from_be_bytes([0; 8]);
     let seed = random_bytes();
     let mut config = DeviceConfig::otaa(region, dev_eui, join_eui, Key::from_bytes(key), seed);
-    config.data_rate = if region.is_fixed_plan() { 3 } else { 5 };
+    // The soil sensors begin slower, so that ADR has a step to take.
+    config.data_rate = region.adr_max_dr.min(5) - u8::from(quantity == Quantity::Moisture);
+    config.class_c = quantity == Quantity::Lamp;
     let next = Instant::ZERO;
     Ok((Sensor { dev_eui, name, quantity, joined: false, uplinks: 0, next }, config))
 }

@@ -1,7 +1,7 @@
 //! A class C device listens with the parameters of RX2, except while it sends or joins, and in its
 //! receive windows. Those end a reception that is under way.
 //!
-//! Source: LoRaWAN 1.0.4 §15.
+//! Source: LoRaWAN 1.0.4 §15; Lora-net/LoRaMac-node, `src/mac/LoRaMac.c`.
 
 use clock::Instant;
 
@@ -9,6 +9,7 @@ use crate::air::{OnAir, Signal};
 use crate::device::Device;
 use crate::effect::Missed;
 use crate::exchange::{Exchange, PendingFrame, Reception};
+use crate::receive::RxSlot;
 
 impl Device {
     pub(crate) fn begin_class_c_reception(
@@ -31,7 +32,7 @@ impl Device {
 
     pub(crate) fn end_class_c_reception(&mut self, now: Instant) {
         if let Some(reception) = self.class_c_reception.take_if(|one| one.frame.ends_at() <= now) {
-            self.receive(reception);
+            self.receive(reception, RxSlot::ClassC);
         }
     }
 }

@@ -10,7 +10,8 @@
 //!
 //! A device must finish sending one frame before it can start on the next. An exchange covers every
 //! transmission of one frame, the receive windows after each transmission, and the delays between
-//! retransmissions. Source: LoRaWAN 1.0.4 §3.3, §4, §6; 1.0.3 for older devices.
+//! retransmissions. Source: LoRaWAN 1.0.4 §3.3, §4, §6; 1.0.3 for older devices;
+//! Lora-net/LoRaMac-node, `src/mac/LoRaMac.c` and `src/mac/LoRaMacAdr.c`.
 
 use std::collections::VecDeque;
 
@@ -26,6 +27,7 @@ use crate::channel_plan::{ChannelPlan, TxChannel};
 use crate::config::{Activation, AppUplink, DeviceConfig, DeviceVersion, SendError};
 use crate::effect::{DeviceEffect, Missed, Sent};
 use crate::exchange::{Exchange, Message, PendingFrame, Phase, Reception, Window};
+use crate::receive::RxSlot;
 use crate::rng::Rng;
 use crate::session::{BackOff, Session, SessionStart};
 
@@ -127,8 +129,10 @@ impl Device {
         session.next_fcnt_up = message.fcnt.checked_add(1);
         session.ack_due = None;
         session.answers.clear();
-        if self.config.adr && session.count_uplink() == BackOff::Step {
-            self.back_off();
+        match self.config.adr.then(|| session.count_uplink()) {
+            Some(BackOff::Power) => session.tx_power = 0,
+            Some(BackOff::DataRate) => self.back_off(),
+            Some(BackOff::None) | None => {}
         }
         self.begin(now, PendingFrame::Data(message), attempts_max)
     }
@@ -178,7 +182,7 @@ impl Device {
             }
             Phase::Listening { reception, .. } => match reception.take() {
                 Some(reception) => {
-                    let received = self.receive(reception);
+                    let received = self.receive(reception, RxSlot::Window);
                     let over =
                         self.exchange.as_ref().is_none_or(|exchange| exchange.due().0 <= now);
                     // RX2 still opens if the frame received in RX1 was meant for another device.
@@ -460,9 +464,7 @@ impl Device {
         self.exchange = Some(exchange);
     }
 
-    /// Takes one ADR backoff step to restore connectivity. Successive backoff steps first restore
-    /// the maximum transmit power, then lower the data rate, and finally enable all channels.
-    /// Source: LoRaWAN 1.0.4 §4.3.1.1.
+    /// Lowers the data rate, and at the lowest enables all channels (LoRaWAN 1.0.4 §4.3.1.1).
     fn back_off(&mut self) {
         let min_dr = self.min_dr();
         let Some(session) = self.session.as_mut() else { return };
@@ -472,7 +474,6 @@ impl Device {
             .checked_sub(1)
             .filter(|dr| *dr >= min_dr && self.plan.carries(&mask, *dr));
         match lower {
-            _ if session.tx_power > 0 => session.tx_power = 0,
             Some(data_rate) => session.data_rate = data_rate,
             None => {
                 session.nb_trans = 1;

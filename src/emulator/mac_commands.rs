@@ -1,4 +1,6 @@
-//! Executes the network's MAC commands on a simulated device. Source: LoRaWAN 1.0.4 §5.
+//! Executes the network's MAC commands on a simulated device.
+//!
+//! Source: LoRaWAN 1.0.4 §5; Lora-net/LoRaMac-node, `src/mac/LoRaMac.c`.
 
 use clock::GpsTime;
 use lorawan::{DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq, MacCommand as _, UplinkMacCommand};
@@ -56,6 +58,9 @@ impl Device {
                     max_eirp_dbm,
                 });
             }
+            DownlinkMacCommand::AdrParamSetupReq { limit_exp, delay_exp } => {
+                self.execute_adr_param(limit_exp, delay_exp)
+            }
             DownlinkMacCommand::DevStatusReq => {
                 let margin = (signal.snr_ddb / 10).clamp(-32, 31);
                 let margin_db = i8::try_from(margin).unwrap_or(0);
@@ -87,7 +92,6 @@ impl Device {
             DownlinkMacCommand::LinkAdrReq(_)
             | DownlinkMacCommand::ResetConf { .. }
             | DownlinkMacCommand::RekeyConf { .. }
-            | DownlinkMacCommand::AdrParamSetupReq { .. }
             | DownlinkMacCommand::ForceRejoinReq { .. }
             | DownlinkMacCommand::RejoinParamSetupReq { .. }
             | DownlinkMacCommand::PingSlotInfoAns
@@ -171,6 +175,14 @@ impl Device {
     }
 
     /// A fixed channel plan ignores DlChannelReq.
+    /// LoRaMac-node takes this command in a session of any version.
+    fn execute_adr_param(&mut self, limit_exp: u8, delay_exp: u8) {
+        if let Some(session) = self.session.as_mut() {
+            (session.adr_ack_limit, session.adr_ack_delay) = (1 << limit_exp, 1 << delay_exp);
+        }
+        self.answer(UplinkMacCommand::AdrParamSetupAns);
+    }
+
     fn execute_dl_channel(&mut self, ch_index: u8, freq_hz: u32) {
         if !self.config.region.is_fixed_plan() {
             let (channel_freq_ok, uplink_freq_exists) = self.plan.dl_channel(ch_index, freq_hz);

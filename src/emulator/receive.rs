@@ -14,17 +14,26 @@ use crate::effect::{AppDownlink, DeviceEffect, Verdict};
 use crate::exchange::{PendingFrame, Reception};
 use crate::session::{Session, SessionStart};
 
+/// When a device has received a frame.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RxSlot {
+    /// In RX1 or RX2.
+    Window,
+    /// Between the windows.
+    ClassC,
+}
+
 impl Device {
     /// Validates a received frame. If the frame is valid, updates the device's state accordingly.
     /// Returns whether the device has accepted the frame.
-    pub(crate) fn receive(&mut self, reception: Reception) -> bool {
+    pub(crate) fn receive(&mut self, reception: Reception, slot: RxSlot) -> bool {
         let verdict = self.judge(&reception);
         let accepted = matches!(verdict, Verdict::Accepted { .. });
         // Report whether the frame was accepted (the `Judged` event) before emitting any events
         // that result from processing the frame.
         self.effects.push_back(DeviceEffect::Judged(verdict));
         if accepted {
-            self.take(&reception, verdict);
+            self.take(&reception, verdict, slot);
         }
         accepted
     }
@@ -110,7 +119,7 @@ impl Device {
         }
     }
 
-    fn take(&mut self, reception: &Reception, verdict: Verdict) {
+    fn take(&mut self, reception: &Reception, verdict: Verdict, slot: RxSlot) {
         match (Frame::parse(&reception.frame.phy_payload), verdict) {
             (Ok(Frame::JoinAccept(accept)), _) => {
                 if let Ok(fields) = self.open_accept(&accept) {
@@ -118,7 +127,7 @@ impl Device {
                 }
             }
             (Ok(Frame::Data(data)), Verdict::Accepted { fcnt }) => {
-                self.take_data(reception, &data, fcnt);
+                self.take_data(reception, &data, (fcnt, slot));
             }
             _ => {}
         }
@@ -152,18 +161,21 @@ impl Device {
         });
     }
 
-    fn take_data(&mut self, reception: &Reception, data: &DataFrame<'_>, fcnt: u32) {
+    fn take_data(
+        &mut self,
+        reception: &Reception,
+        data: &DataFrame<'_>,
+        (fcnt, slot): (u32, RxSlot),
+    ) {
         let Some(session) = self.session.as_mut() else { return };
         let opened = session.ciphers.open(data, fcnt);
         session.last_fcnt_down = Some(fcnt);
-        session.adr_ack_cnt = 0;
-        // The device repeats some MAC answers, such as RXTimingSetupAns, in every uplink until it
-        // receives a downlink. A downlink has now arrived, so the device stops repeating those MAC
-        // answers.
-        session.sticky.clear();
-        if data.confirmed {
-            session.ack_due = Some(data.fcnt);
+        // A class C downlink does not show that the network has heard an uplink.
+        if slot == RxSlot::Window {
+            session.adr_ack_cnt = 0;
+            session.sticky.clear();
         }
+        session.ack_due = data.confirmed.then_some(data.fcnt);
         if let Some(exchange) = self.exchange.as_mut()
             && let PendingFrame::Data(message) = &exchange.pending
         {

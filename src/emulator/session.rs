@@ -40,6 +40,8 @@ pub(crate) struct Session {
     pub(crate) tx_params: Option<TxParams>,
     /// Number of uplinks since the last downlink.
     pub(crate) adr_ack_cnt: u32,
+    pub(crate) adr_ack_limit: u32,
+    pub(crate) adr_ack_delay: u32,
     /// Pending MAC command answers. The device sends these answers once and does not repeat them in
     /// later uplinks.
     pub(crate) answers: Vec<UplinkMacCommand>,
@@ -63,11 +65,11 @@ pub(crate) struct SessionStart {
 /// The ADR backoff action that a device takes after a long time without any downlink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BackOff {
-    /// The device keeps its settings.
     None,
-    /// The device must try to restore connectivity by using more power, a lower data rate or more
-    /// channels.
-    Step,
+    /// Return to full power.
+    Power,
+    /// Lower the data rate.
+    DataRate,
 }
 
 /// What a TxParamSetupReq has set. Source: Lora-net/LoRaMac-node, `src/mac/LoRaMac.c`
@@ -98,6 +100,8 @@ impl Session {
             max_duty_cycle: 0,
             tx_params: None,
             adr_ack_cnt: 0,
+            adr_ack_limit: ADR_ACK_LIMIT,
+            adr_ack_delay: ADR_ACK_DELAY,
             answers: Vec::new(),
             sticky: Vec::new(),
         }
@@ -121,18 +125,17 @@ impl Session {
 
     /// Whether the next uplink must ask the network for a downlink (ADRACKReq).
     pub(crate) fn adr_ack_req(&self) -> bool {
-        self.adr_ack_cnt >= ADR_ACK_LIMIT
+        self.adr_ack_cnt >= self.adr_ack_limit
     }
 
     /// Increments the count of uplinks sent since the last downlink. Returns whether the device has
     /// gone so long without a downlink that an ADR backoff step is due.
     pub(crate) fn count_uplink(&mut self) -> BackOff {
         self.adr_ack_cnt = self.adr_ack_cnt.saturating_add(1);
-        let beyond = self.adr_ack_cnt.saturating_sub(ADR_ACK_LIMIT);
-        if beyond > 0 && beyond.is_multiple_of(ADR_ACK_DELAY) {
-            BackOff::Step
-        } else {
-            BackOff::None
+        match self.adr_ack_cnt.saturating_sub(self.adr_ack_limit) {
+            beyond if beyond == self.adr_ack_delay => BackOff::Power,
+            beyond if beyond > 0 && beyond.is_multiple_of(self.adr_ack_delay) => BackOff::DataRate,
+            _ => BackOff::None,
         }
     }
 }

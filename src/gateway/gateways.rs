@@ -294,6 +294,7 @@ mod tests {
             dev_addr: None,
             context: bytes::Bytes::new(),
             uplink_at: None,
+            duty_cycle: None,
         };
         let settings = GatewaySettings::default();
         let sent = gateways.send(Instant::from_secs(second), &downlink, settings)?;

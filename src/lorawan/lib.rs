@@ -10,6 +10,7 @@ mod counter;
 mod crypto;
 mod data;
 mod derive;
+mod duty_cycle;
 mod fcnt;
 mod frame;
 mod freq;
@@ -39,6 +40,7 @@ pub use crypto::{
 };
 pub use data::{Ciphers1_1, DataFrame, DataMessage, F_OPTS_LEN_MAX, FCtrl};
 pub use derive::{derive_js_enc_key, derive_js_int_key, derive_session_1_0, derive_session_1_1};
+pub use duty_cycle::{DUTY_CYCLE_WINDOW, DutyCycle};
 pub use fcnt::{FCntExhausted, fcnt_candidates};
 pub use frame::{
     EncodeError, Frame, MType, PHY_PAYLOAD_LEN_MAX, ParseError, Signed, encode_proprietary,

@@ -6,7 +6,7 @@ use clock::{Duration, GpsTime, Instant, WallTime};
 
 use minicbor::{Decode, Encode};
 
-use crate::{DevAddr, GatewayEui};
+use crate::{DevAddr, DutyCycle, GatewayEui};
 
 /// Maximum length of [`Uplink::context`] and [`Downlink::context`], in bytes.
 pub const CONTEXT_LEN_MAX: usize = 64;
@@ -194,6 +194,20 @@ pub struct Downlink {
     /// The [`Uplink::received_at`] of the uplink that this downlink answers, on this node's clock;
     /// `None` if there is no such uplink, or if the time is not known.
     pub uplink_at: Option<Instant>,
+    /// The limit that the gateway must keep in this sub-band; `None` if none is enforced.
+    pub duty_cycle: Option<DutyCycle>,
+}
+
+impl Downlink {
+    /// Time on air of the frame.
+    #[must_use]
+    pub fn airtime(&self) -> Duration {
+        crate::airtime(
+            self.modulation,
+            u8::try_from(self.phy_payload.len()).unwrap_or(u8::MAX),
+            false,
+        )
+    }
 }
 
 /// The outcome of a [`Downlink`]. The variant names follow the Semtech UDP protocol and
@@ -232,6 +246,9 @@ pub enum TxStatus {
     /// The gateway reported some other error.
     #[n(9)]
     InternalError,
+    /// The frame would take the gateway beyond its duty cycle. It exists from feature level 10 on.
+    #[n(10)]
+    DutyCycleOverflow,
 }
 
 /// A gateway's response to a [`Downlink`]. The response reports whether the gateway accepted the

@@ -43,11 +43,12 @@ pub use link::{
     AdrDecision, AdrOutcome, AdrSample, AdrState, ClassCState, LinkSettings, LinkState,
 };
 pub use machine::{
-    AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats, BufferWrite, CounterKind,
-    DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect, FCntWrite, FrameId,
-    FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView,
-    JoinView, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone, NotSent, Owner,
-    PersistedFCnt, ReceptionTrace, SessionView, UplinkContent, UplinkError, WrongPlan,
+    AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats,
+    BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect,
+    FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT,
+    GatewayAccess, GatewayView, JoinView, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone,
+    NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView, UplinkContent, UplinkError,
+    WrongPlan,
 };
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;
@@ -55,7 +56,7 @@ pub use proposal::{
     AcceptJoin, AcceptUplink, AssignedItem, JoinReply, MissingMetadata, PlanDownlink, PlanReply,
     Reception, RecordTxAck, RequestId, UplinkReply,
 };
-pub use radio_settings::{AdrSettings, PlanName, RadioSettings, TxParams};
+pub use radio_settings::{AdrBackOff, AdrSettings, PlanName, RadioSettings, TxParams};
 pub use region::{DYNAMIC_CHANNELS_MAX, EXTRA_CHANNELS_MAX};
 pub use sealed::Sealed;
 pub use session::{

@@ -7,7 +7,7 @@ use clock::WallTime;
 use lorawan::GatewayEui;
 use minicbor::{Decode, Encode};
 
-use crate::{DeviceSession, TxParams};
+use crate::{AdrBackOff, DeviceSession, TxParams};
 
 /// The radio state of a session whose profile has [`crate::RadioSettings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -27,6 +27,9 @@ pub struct LinkState {
     /// `None` unless the profile had class C at the last uplink.
     #[n(4)]
     pub class_c: Option<ClassCState>,
+    /// The ADRParamSetupReq that the device has answered last.
+    #[n(5)]
+    pub adr_back_off: Option<AdrBackOff>,
 }
 
 /// What the server needs to send to a device without an uplink.

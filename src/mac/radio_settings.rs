@@ -80,6 +80,27 @@ pub struct AdrSettings {
     /// Number of uplinks to collect before a step, 1..=20.
     #[n(6)]
     pub min_history: u8,
+    /// What ADRParamSetupReq asks for; `None` for the device's defaults.
+    #[n(7)]
+    pub back_off: Option<AdrBackOff>,
+}
+
+/// When a device that hears no downlink asks for one, and when it steps back (LoRaWAN 1.1 §5.11).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AdrBackOff {
+    /// ADR_ACK_LIMIT is 2 to this power.
+    #[n(0)]
+    pub limit_exp: u8,
+    /// ADR_ACK_DELAY is 2 to this power.
+    #[n(1)]
+    pub delay_exp: u8,
+}
+
+/// 64 and 32 uplinks, in all regions.
+impl Default for AdrBackOff {
+    fn default() -> Self {
+        Self { limit_exp: 6, delay_exp: 5 }
+    }
 }
 
 /// Switched off, as in a profile that has no such settings.
@@ -93,6 +114,7 @@ impl Default for AdrSettings {
             min_nb_trans: 1,
             max_nb_trans: 3,
             min_history: 6,
+            back_off: None,
         }
     }
 }

@@ -21,6 +21,8 @@ pub enum Token {
     Mac(u64),
     /// Identifies a request to buffer an uplink on disk until the cluster can commit it.
     Buffer(u64),
+    /// Marks a write of air time, for which nothing waits.
+    Airtime,
 }
 
 /// An external event, for example a datagram from a gateway.

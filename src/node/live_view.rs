@@ -106,6 +106,9 @@ pub(crate) fn assess(outcome: &FrameOutcome) -> (&'static str, WatchLevel, Optio
         FrameOutcome::NotSent(reason) => {
             ("downlink", WatchLevel::Bad, of_not_sent(*reason).map(str::to_owned))
         }
+        FrameOutcome::Deferred(reason) => {
+            ("downlink", WatchLevel::Note, of_not_sent(*reason).map(str::to_owned))
+        }
         FrameOutcome::ItemUnsent => ("downlink", WatchLevel::Note, None),
         FrameOutcome::GivenUp => ("uplink", WatchLevel::Bad, None),
     }

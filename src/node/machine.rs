@@ -260,7 +260,7 @@ impl Node {
             Input::RecordPersisted { token } => match token {
                 Token::Mac(number) => self.mac.handle_f_cnt_persisted(now, number),
                 Token::Buffer(number) => self.handle_buffered(now, number),
-                Token::Api(_) | Token::Broker(_) => {}
+                Token::Api(_) | Token::Broker(_) | Token::Airtime => {}
             },
             Input::EventsRead { token, events } => {
                 let view = BrokerView { now, state: &self.state };
@@ -344,6 +344,7 @@ impl Node {
             if matches!(proposal.command, Command::AcceptUplink(_)) {
                 self.quorum_loss.note_frame(now.instant, index);
             }
+            self.metrics.count_planned(self.node, &proposal.command, reply);
             self.handle_others_frame(now, &proposal.command, reply);
             self.handle_reply(now, *request, reply.clone());
         }
@@ -388,6 +389,7 @@ impl Node {
             state: self.node_state(),
             gateways: &self.gateways,
             peers: &self.peers,
+            mac: &self.mac,
             metrics: &self.metrics,
             records: &self.records,
             alerts: &self.alerts,
@@ -434,7 +436,7 @@ impl Node {
             Token::Api(token) => {
                 self.api.handle_password_checked(now, token, is_correct);
             }
-            Token::Mac(_) | Token::Buffer(_) => {}
+            Token::Mac(_) | Token::Buffer(_) | Token::Airtime => {}
         }
     }
 

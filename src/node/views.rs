@@ -108,9 +108,10 @@ impl Devices for StateView<'_> {
     }
 
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView> {
-        self.state.gateway(gateway)?;
+        let is_exempt = self.state.gateway(gateway)?.enforce_duty_cycle == Some(false);
+        let keeps_duty_cycle = !is_exempt && self.state.supports(store::Feature::ChannelPlans);
         let has_path = self.pull_age(gateway).is_some_and(|age| age <= PATH_AGE_MAX);
-        Some(GatewayView { has_path })
+        Some(GatewayView { has_path, keeps_duty_cycle })
     }
 
     fn access(&self, gateway: GatewayEui, dev_eui: DevEui) -> mac::GatewayAccess {
@@ -157,6 +158,7 @@ pub(crate) struct LocalView<'a> {
     pub(crate) state: NodeState,
     pub(crate) gateways: &'a Gateways,
     pub(crate) peers: &'a Peers,
+    pub(crate) mac: &'a mac::Mac,
     pub(crate) metrics: &'a Metrics,
     pub(crate) records: &'a Records,
     pub(crate) alerts: &'a LocalAlerts,
@@ -213,6 +215,10 @@ impl NodeView for LocalView<'_> {
             age_ms: millis(seen),
             pull_age_ms: pull.map(millis),
         })
+    }
+
+    fn airtime_used(&self, id: GatewayEui) -> Vec<mac::AirtimeUse> {
+        self.mac.airtime_used(self.now.instant, id)
     }
 
     fn unknown_gateways(&self) -> Vec<UnknownGateway> {

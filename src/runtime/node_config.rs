@@ -34,7 +34,7 @@ pub(crate) fn node_config(
     let ServeSettings {
         region, channels, net_id, gateways, mqtt, http, dedup, downlink_wait, gateway_delay,
         needs_second, session_expiry_s, buffer_bytes, cluster_name, ticktime, mqtt_options, rules,
-        history,
+        history, duty_cycle,
         // It is part of `history`.
         replication_factor: _,
         // `start` uses these.
@@ -49,6 +49,7 @@ pub(crate) fn node_config(
     mac.dedup = dedup;
     mac.downlink_wait = downlink_wait;
     mac.gateway_delay = gateway_delay;
+    mac.duty_cycle = duty_cycle;
     mac.buffer_bytes = buffer_bytes;
     mac.needs_replica = needs_second;
     let mut broker = BrokerConfig::new(raft_id);

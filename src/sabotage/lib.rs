@@ -175,6 +175,10 @@ bugs! {
     DwellTimeIgnored: "dwell-time-ignored", ["S20"], "dwell_time";
     /// A confirmed class C downlink is repeated until it is acknowledged, however often.
     ClassCWithoutEnd: "class-c-without-end", ["S8"], "class_c";
+    /// A node keeps the air time of its gateways to itself, so that a failover loses it.
+    AirtimeNotShared: "airtime-not-shared", ["S20"], "duty_cycle_failover";
+    /// A node does not read the air time of its gateways from its disk when it starts.
+    AirtimeNotRestored: "airtime-not-restored", ["S20"], "duty_cycle";
 
     // The following deliberate bugs are visible to MQTT or API clients.
     /// When a node restarts, the messages queued for its MQTT clients are lost.

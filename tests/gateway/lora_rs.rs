@@ -6,6 +6,7 @@ use emulator::Concentrator;
 use lorawan::{AS923, AS923_2, AS923_3, AS923_4, AU915, EU433, EU868, IN865, Region, US915};
 use serde_json::Value;
 use tests::lora_rs::LoraRsDevice;
+use tests::lora_rs_class_c::ClassCDevice;
 use tests::site::{Site, gateway};
 use tests::{Tern, eventually};
 
@@ -97,6 +98,30 @@ fn joins_and_exchanges_confirmed_frames_in_eu433() {
 #[test]
 fn joins_and_exchanges_confirmed_frames_in_in865() {
     joins_and_exchanges_confirmed_frames(&IN865);
+}
+
+fn receives_in_class_c(region: &'static Region) {
+    let channels: &[&str] = if region.is_fixed_plan() { &["--channels", "8-15+65"] } else { &[] };
+    let (tern, site) = start(region, &[channels, &["--class-c", "true"]].concat());
+    let mut device = ClassCDevice::joined(&site, region, DEVICE, APP_KEY);
+    assert!(device.send(&[1], 3));
+    tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "c0ffee", "--confirmed"]);
+    assert_eq!(device.listen(), (12, vec![0xC0, 0xFF, 0xEE]));
+    // The device has its frame at once, while the gateway is on the air for up to 1.2 s more.
+    std::thread::sleep(Duration::from_millis(1_300));
+    assert!(device.send(&[2], 3));
+    assert_eq!(events(&tern, "ack", 1)[0]["acknowledged"], true);
+}
+
+#[test]
+fn receives_in_class_c_in_all_its_regions() {
+    std::thread::scope(|scope| {
+        for region in [&EU868, &US915, &AU915, &AS923, &AS923_2, &AS923_3, &AS923_4, &EU433, &IN865]
+        {
+            let thread = std::thread::Builder::new().name(region.name.to_owned());
+            thread.spawn_scoped(scope, || receives_in_class_c(region)).unwrap();
+        }
+    });
 }
 
 #[test]

@@ -8,6 +8,7 @@ pub mod discovery;
 pub mod fleet;
 pub mod loopback;
 pub mod lora_rs;
+pub mod lora_rs_class_c;
 pub mod mqtt_client;
 pub mod namespaces;
 pub mod peer_client;

@@ -21,11 +21,11 @@ use lorawan_device::{AppEui, AppKey, DevEui, JoinMode, RngCore, Timings, default
 use crate::site::Site;
 
 /// The receiver starts 20 ms before a receive window, and stays on for 150 ms.
-const EARLY_MS: i32 = -20;
-const OPEN_MS: u32 = 150;
+pub(crate) const EARLY_MS: i32 = -20;
+pub(crate) const OPEN_MS: u32 = 150;
 
 /// Maximum number of OTAA join attempts before the test fails.
-const ATTEMPTS: usize = 3;
+pub(crate) const ATTEMPTS: usize = 3;
 /// The seed from which the device draws its DevNonces and channels. It must not be 0.
 const SEED: u64 = 0x9E37_79B9_7F4A_7C15;
 
@@ -39,10 +39,16 @@ pub struct UplinkResult {
 }
 
 /// The random number generator that the lora-rs stack uses to choose nonces and channels.
-struct StackRng {
+pub(crate) struct StackRng {
     state: u64,
     /// With two default channels, the stack panics when it draws channel 7.
     skips_channel_7: bool,
+}
+
+impl StackRng {
+    pub(crate) fn new(region: &Region) -> Self {
+        Self { state: SEED, skips_channel_7: region.uplink_channels().count() == 2 }
+    }
 }
 
 impl RngCore for StackRng {
@@ -101,7 +107,7 @@ fn corrected_hz(region: &Region, frequency_hz: u32) -> u32 {
     }
 }
 
-fn configuration(region: &Region) -> Configuration {
+pub(crate) fn configuration(region: &Region) -> Configuration {
     use lorawan_device::Region::{AS923_1, AS923_2, AS923_3, AS923_4, EU433, EU868, IN865};
     match region.name {
         "US915" => {
@@ -191,21 +197,15 @@ pub struct LoraRsDevice<'a> {
 impl<'a> LoraRsDevice<'a> {
     /// Creates a device that has never joined a network.
     pub fn new(site: &'a Site, region: &'static Region, dev_eui: &str, app_key: &str) -> Self {
-        let rng = StackRng { state: SEED, skips_channel_7: region.uplink_channels().count() == 2 };
-        let mut stack = Stack::new(configuration(region), AirRadio::default(), rng);
+        let mut stack =
+            Stack::new(configuration(region), AirRadio::default(), StackRng::new(region));
         // Do not set a data rate for US915 here. In US915, the lora-rs stack sends join-requests at
         // SF10 regardless of the configured data rate, but computes RX1 from the configured data
         // rate.
         if !region.is_fixed_plan() {
             stack.set_datarate(DR::_5);
         }
-        let dev_eui: lorawan::DevEui = dev_eui.parse().expect("an EUI");
-        let app_key: lorawan::Key = app_key.parse().expect("a key");
-        let credentials = JoinMode::OTAA {
-            deveui: DevEui::from(dev_eui.to_le_bytes()),
-            appeui: AppEui::from([0; 8]),
-            appkey: AppKey::from(*app_key.expose()),
-        };
+        let credentials = credentials(dev_eui, app_key);
         Self { site, region, stack, credentials, sets_adr_bit: false }
     }
 
@@ -275,17 +275,7 @@ impl<'a> LoraRsDevice<'a> {
             if self.sets_adr_bit {
                 self.set_adr_bit(&mut frame);
             }
-            let airtime = airtime_of(&rf, frame.len());
-            let frame = OnAir {
-                phy_payload: Bytes::from(frame),
-                frequency_hz: corrected_hz(self.region, rf.frequency),
-                modulation: modulation(&rf),
-                inverted_polarity: false,
-                eirp_dbm: 14,
-                starts_at: self.site.fleet.now(),
-                airtime,
-            };
-            self.site.fleet.transmit(frame).expect("the field is there");
+            transmit(self.site, self.region, &rf, frame);
         }
         let mut due_ms = self.now_ms();
         loop {
@@ -295,28 +285,59 @@ impl<'a> LoraRsDevice<'a> {
                 over => return over,
             }
             let left_ms = u64::from(due_ms.saturating_sub(self.now_ms()));
-            let event = match self.heard(Duration::from_millis(left_ms)) {
+            let tuning = self.stack.get_radio().listening;
+            let event = match heard(self.site, self.region, tuning, Duration::from_millis(left_ms))
+            {
                 Some(frame) => Event::RadioEvent(RadioEvent::Phy(frame)),
                 None => Event::TimeoutFired,
             };
             response = self.stack.handle_event(event).expect("a radio that always works");
         }
     }
+}
 
-    /// Waits for a frame that the radio can receive, with `within` as the timeout.
-    fn heard(&mut self, within: Duration) -> Option<Vec<u8>> {
-        let until = self.site.fleet.now() + within;
-        loop {
-            let left = until.since(self.site.fleet.now());
-            let frame = self.site.radiated(left)?;
-            let listening = self.stack.get_radio().listening;
-            let tuned = listening.is_some_and(|rf| {
-                corrected_hz(self.region, rf.frequency) == frame.frequency_hz
-                    && modulation(&rf) == frame.modulation
-            });
-            if tuned && frame.inverted_polarity {
-                return Some(frame.phy_payload.to_vec());
-            }
+pub(crate) fn credentials(dev_eui: &str, app_key: &str) -> JoinMode {
+    let dev_eui: lorawan::DevEui = dev_eui.parse().expect("an EUI");
+    let app_key: lorawan::Key = app_key.parse().expect("a key");
+    JoinMode::OTAA {
+        deveui: DevEui::from(dev_eui.to_le_bytes()),
+        appeui: AppEui::from([0; 8]),
+        appkey: AppKey::from(*app_key.expose()),
+    }
+}
+
+/// Puts a frame on the air, and returns its air time.
+pub(crate) fn transmit(site: &Site, region: &Region, rf: &RfConfig, frame: Vec<u8>) -> Duration {
+    let airtime = airtime_of(rf, frame.len());
+    let frame = OnAir {
+        phy_payload: Bytes::from(frame),
+        frequency_hz: corrected_hz(region, rf.frequency),
+        modulation: modulation(rf),
+        inverted_polarity: false,
+        eirp_dbm: 14,
+        starts_at: site.fleet.now(),
+        airtime,
+    };
+    site.fleet.transmit(frame).expect("the field is there");
+    airtime
+}
+
+/// Waits for a frame that a radio with this tuning can receive, with `within` as the timeout.
+pub(crate) fn heard(
+    site: &Site,
+    region: &Region,
+    tuning: Option<RfConfig>,
+    within: Duration,
+) -> Option<Vec<u8>> {
+    let until = site.fleet.now() + within;
+    loop {
+        let frame = site.radiated(until.since(site.fleet.now()))?;
+        let tuned = tuning.is_some_and(|rf| {
+            corrected_hz(region, rf.frequency) == frame.frequency_hz
+                && modulation(&rf) == frame.modulation
+        });
+        if tuned && frame.inverted_polarity {
+            return Some(frame.phy_payload.to_vec());
         }
     }
 }

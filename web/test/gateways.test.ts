@@ -116,6 +116,27 @@ test('an edit of a gateway keeps what somebody else has saved meanwhile', async 
   assert.deepEqual([antennaGain, location, metadata], [5.5, BERLIN, { model: 'x1' }]);
 });
 
+test('a gateway shows its duty cycle, and is exempted from it', async (world) => {
+  const site = await world.site();
+  const [gateway, device] = [await site.gateway(), await site.activeDevice()];
+  const page = await world.open(`/gateways/${gateway.gatewayId}`);
+  const radio = world.radio([[gateway, world.cluster.nodes[1]]], [device]);
+  await page.getByText('Online', { exact: true }).waitFor();
+  await world.node.run('queue', 'push', device.devEui, '--fport', '1', '--hex', '01');
+  const row = page.getByRole('row', { name: /868–868.6 MHz/ });
+  await until('a downlink is booked', async () => {
+    await radio.send(device);
+    return (await row.count()) > 0;
+  });
+  await row.getByText(/of 36 s, with 9 s assumed/).waitFor();
+  await assertAccessible(page);
+  await page.getByRole('link', { name: 'Edit', exact: true }).click();
+  await page.getByLabel('Keep it within its duty cycle').uncheck();
+  await page.getByText('--enforce-duty-cycle false').waitFor();
+  await page.getByRole('button', { name: 'Save' }).click();
+  await page.getByText('Not enforced').waitFor();
+});
+
 test('a reader finds gateways by page, state, search and map, and changes none', async (world) => {
   const [site, other] = [await world.site(), await world.site()];
   const foreign = await other.gateway();

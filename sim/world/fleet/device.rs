@@ -358,7 +358,7 @@ impl SimDevice {
             match effect {
                 DeviceEffect::Transmit { frame, sent } => {
                     let carried = self.carried(sent)?;
-                    self.report_sent(sent, &carried);
+                    self.report_sent(sent, &carried, frame.airtime);
                     return Some((frame, carried));
                 }
                 DeviceEffect::Judged(verdict) => self.judged(verdict),
@@ -436,7 +436,7 @@ impl SimDevice {
         }
     }
 
-    fn report_sent(&self, sent: Sent, carried: &FrameContent) {
+    fn report_sent(&self, sent: Sent, carried: &FrameContent, airtime: Duration) {
         let attempt = match sent {
             Sent::Join { .. } => 1,
             Sent::Data { attempt, .. } => attempt,
@@ -449,7 +449,11 @@ impl SimDevice {
                 self.record.fact(&self.name, &text, fact);
             }
             FrameContent::Data { reading, confirmed } => {
-                self.record.count(|counts| counts.transmissions += 1);
+                let airtime_ms = u32::try_from(airtime.as_millis()).unwrap_or(0);
+                self.record.count(|counts| {
+                    counts.transmissions += 1;
+                    counts.airtime_ms = counts.airtime_ms.saturating_add(airtime_ms);
+                });
                 if attempt == 1 {
                     self.record.count_built(reading);
                 }

@@ -114,6 +114,7 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
     let region = region(scenario).name.to_owned();
     let mut mac = MacConfig::new(raft_id, net_id);
     mac.dedup = scenario.nodes.deduplication.0;
+    mac.duty_cycle = scenario.gateways.duty_cycle;
     mac.buffer_bytes = (scenario.nodes.hold_kib as usize) << 10;
     let info = NodeInfo {
         version: env!("CARGO_PKG_VERSION").to_owned(),

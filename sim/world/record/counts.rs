@@ -11,6 +11,9 @@ pub struct Counts {
     pub uplinks: u32,
     /// Number of data frames that devices have sent, including retransmissions.
     pub transmissions: u32,
+    /// Time on air of those transmissions, in milliseconds.
+    #[serde(default)]
+    pub airtime_ms: u32,
     /// Number of uplinks in the event log.
     pub accepted: u32,
     /// Number of uplinks that MQTT clients have received. An uplink that two clients receive counts
@@ -41,6 +44,7 @@ impl Counts {
             (&mut self.joined, other.joined),
             (&mut self.uplinks, other.uplinks),
             (&mut self.transmissions, other.transmissions),
+            (&mut self.airtime_ms, other.airtime_ms),
             (&mut self.accepted, other.accepted),
             (&mut self.delivered, other.delivered),
             (&mut self.acknowledged, other.acknowledged),

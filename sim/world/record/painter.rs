@@ -318,6 +318,7 @@ impl Painter {
             | TxStatus::TxPower
             | TxStatus::GpsUnlocked
             | TxStatus::QueueFull
+            | TxStatus::DutyCycleOverflow
             | TxStatus::InternalError => Verdict::Refused,
         };
         self.builder.settle(arrow, Some(at), verdict, "");

@@ -14,6 +14,8 @@ macro_rules! metrics {
 metrics! {
     DOWNLINKS: Counter<1> = "tern_downlinks_total" ["reason"]
         "Downlinks by result, and frames that were given up.";
+    MAC_REQUESTS: Counter<1> = "tern_mac_requests_total" ["command"]
+        "MAC requests that this node has put into downlinks. Those of ADR are LinkADRReq.";
     GATEWAY_REFUSED: Counter<1> = "tern_gateway_refused_total" ["reason"]
         "Datagrams of gateways, and parts of them, that were refused.";
     MQTT_CLOSED: Counter<1> = "tern_mqtt_closed_total" ["reason"]
@@ -64,6 +66,8 @@ metrics! {
         "Members of the cluster, by status.";
     GATEWAYS: Gauge<1> = "tern_gateways" ["state"]
         "Registered gateways: online, offline, or never seen.";
+    DUTY_CYCLE_USED: Gauge<0> = "tern_duty_cycle_used_ratio" []
+        "Highest share of its air time for an hour that any gateway has used in a sub-band.";
     ALERTS: Gauge<1> = "tern_alerts" ["kind"]
         "Open alerts of the cluster and of this node, by kind.";
     ALERTS_LEFT_OUT: Gauge<0> = "tern_alerts_left_out" []

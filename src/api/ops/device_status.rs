@@ -9,7 +9,7 @@ use store::model::{Device, DeviceProfile};
 use store::{Id, State};
 
 use super::devices::status_to_wire;
-use super::link_state::{adr_decisions, adr_status, tx_params};
+use super::link_state::{adr_decisions, adr_status, class_status, tx_params};
 use crate::action::Action;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
@@ -259,6 +259,7 @@ fn mac_state(
     wire::MacState {
         adr_status: profile.map(|one| adr_status(session, one)).unwrap_or_default(),
         adr_decisions: adr_decisions(session),
+        class_status: profile.map(|one| class_status(session, one)).unwrap_or_default(),
         tx_params: profile.map(|one| tx_params(session, one)).unwrap_or_default(),
         dev_addr: session.dev_addr.to_string(),
         mac_version: session.mac_version.api_name().to_owned(),

@@ -58,6 +58,7 @@ impl Endpoint for CreateGateway {
             max_eirp_dbm: None,
             downlink_rf_chain: None,
             channel_plan: None,
+            enforce_duty_cycle: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
         };
@@ -149,6 +150,7 @@ impl Endpoint for GetGateway {
     fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
         let one = cx.gateway(&id)?;
         let (last_seen_at, state, pull_age) = cx.connectivity_of(one);
+        let airtime = cx.view.node.airtime_used(one.gateway_id);
         Ok(Action::Respond(wire::GatewayDetails {
             gateway: wire::Gateway {
                 gateway_id: one.gateway_id.to_string(),
@@ -165,12 +167,14 @@ impl Endpoint for GetGateway {
                 channel_plan: Some(
                     one.channel_plan.as_ref().map_or_else(String::new, |of| of.plan.name.clone()),
                 ),
+                enforce_duty_cycle: Some(one.enforce_duty_cycle.unwrap_or(true)),
             },
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
             last_seen_at,
             state,
             pull_age,
+            sub_bands: airtime.into_iter().map(Into::into).collect(),
         }))
     }
 }
@@ -262,7 +266,11 @@ impl RequestContext<'_> {
                 Some(GatewayPlan { plan: name, region: plan.region })
             }
         };
-        gateway_of_wire(one, Gateway { channel_plan, ..old })
+        let enforce_duty_cycle = one.enforce_duty_cycle.or(old.enforce_duty_cycle).filter(|is| !is);
+        if enforce_duty_cycle.is_some() && !self.view.state.supports(Feature::ChannelPlans) {
+            return Err(unfinished_upgrade());
+        }
+        gateway_of_wire(one, Gateway { channel_plan, enforce_duty_cycle, ..old })
     }
 
     fn gateway_to_change(&self, id: &str) -> Result<&Gateway, ApiError> {

@@ -62,6 +62,16 @@ fn decision_to_wire(one: &AdrDecision) -> wire::AdrDecision {
     }
 }
 
+pub(super) fn class_status(session: &DeviceSession, profile: &MacProfile) -> String {
+    let gateways = session.class_c().into_iter().flat_map(|state| &state.gateways);
+    let gateways: Vec<String> = gateways.map(ToString::to_string).collect();
+    match profile.class_c_timeout() {
+        None => "A: downlinks wait for an uplink".into(),
+        Some(_) if gateways.is_empty() => "C from its next uplink on".into(),
+        Some(_) => format!("C, over {}", gateways.join(" or ")),
+    }
+}
+
 pub(super) fn tx_params(session: &DeviceSession, profile: &MacProfile) -> String {
     if !profile.region_table().is_ok_and(|region| region.tx_param_setup) {
         return String::new();

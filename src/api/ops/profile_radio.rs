@@ -5,7 +5,7 @@
 //! is stored.
 
 use lorawan::{Region, Revision};
-use mac::{AdrSettings, ChannelPlan, MacProfile, MacVersion, PlanName};
+use mac::{AdrBackOff, AdrSettings, ChannelPlan, MacProfile, MacVersion, PlanName};
 use store::Feature;
 use store::model::DeviceProfile;
 
@@ -72,7 +72,9 @@ impl RequestContext<'_> {
         let adr = one.adr.or(before.map(|radio| radio.adr.into())).unwrap_or_default();
         let region =
             mac.region_table().map_err(|why| ApiError::invalid("region", why.to_string()))?;
-        mac.radio.get_or_insert_default().adr = adr_of_wire(adr, region)?;
+        let back_off = back_off_of_wire(adr, mac.mac_version)?;
+        mac.radio.get_or_insert_default().adr =
+            AdrSettings { back_off, ..adr_of_wire(adr, region)? };
         crate::rx_windows::check(mac.windows(region), region, crate::rx_windows::PROFILE_FIELDS)?;
         mac.radio.take_if(|radio| **radio == mac::RadioSettings::default());
         Ok(mac)
@@ -228,5 +230,27 @@ fn adr_of_wire(one: wire::AdrSettings, region: &Region) -> Result<AdrSettings, A
         min_nb_trans,
         max_nb_trans,
         min_history,
+        back_off: None,
     })
+}
+
+fn back_off_of_wire(
+    one: wire::AdrSettings,
+    version: MacVersion,
+) -> Result<Option<AdrBackOff>, ApiError> {
+    let exponent = |field, value: u16, usual: u8| match (0..16).find(|exp| value == 1 << exp) {
+        Some(exp) if exp == usual || version.is_1_1() => Ok(exp),
+        Some(_) => {
+            Err(ApiError::invalid(field, format!("{} before LoRaWAN 1.1, not {value}", 1 << usual)))
+        }
+        None => {
+            Err(ApiError::invalid(field, format!("a power of two from 1 to 32768, not {value}")))
+        }
+    };
+    let usual = AdrBackOff::default();
+    let back_off = AdrBackOff {
+        limit_exp: exponent("adr.ackLimit", one.ack_limit, usual.limit_exp)?,
+        delay_exp: exponent("adr.ackDelay", one.ack_delay, usual.delay_exp)?,
+    };
+    Ok((back_off != usual).then_some(back_off))
 }

@@ -50,6 +50,7 @@ pub(super) fn of_answer(answer: &Answer) -> Option<&'static str> {
         NotSent::NoCounter,
         NotSent::TooLate,
         NotSent::Busy,
+        NotSent::DutyCycle,
         NotSent::OutOfBand,
         NotSent::FCntExhausted,
         NotSent::NoFCntRange,

@@ -83,13 +83,31 @@ pub struct AdrSettings {
     pub max_nb_trans: u8,
     /// Number of uplinks to collect before a step, 1 to 20. Default: 6.
     pub min_history: u8,
+    /// ADR_ACK_LIMIT: a device asks for a downlink after this many uplinks without one. A power of
+    /// two. Only a profile of LoRaWAN 1.1 can have another value than the default, 64.
+    pub ack_limit: u16,
+    /// ADR_ACK_DELAY: it then steps back after this many more. A power of two. Only a profile of
+    /// LoRaWAN 1.1 can have another value than the default, 32.
+    pub ack_delay: u16,
 }
 
 impl From<mac::AdrSettings> for AdrSettings {
     fn from(one: mac::AdrSettings) -> Self {
         let mac::AdrSettings { min_dr, max_dr, min_nb_trans, max_nb_trans, min_history, .. } = one;
         let (enabled, margin) = (one.is_enabled, one.margin_db);
-        Self { enabled, margin, min_dr, max_dr, min_nb_trans, max_nb_trans, min_history }
+        let mac::AdrBackOff { limit_exp, delay_exp } = one.back_off.unwrap_or_default();
+        let [ack_limit, ack_delay] = [limit_exp, delay_exp].map(|exp| 1 << exp.min(15));
+        Self {
+            enabled,
+            margin,
+            min_dr,
+            max_dr,
+            min_nb_trans,
+            max_nb_trans,
+            min_history,
+            ack_limit,
+            ack_delay,
+        }
     }
 }
 

@@ -154,6 +154,8 @@ pub struct MacState {
     /// MAC requests that the device has rejected, with how often. After two rejections the server
     /// stops sending a request.
     pub rejected_requests: Vec<MacRequestCount>,
+    /// The class in which the device gets downlinks, as a sentence.
+    pub class_status: String,
     /// What ADR is doing, as a sentence.
     pub adr_status: String,
     /// The latest changes that ADR has asked for, newest first.

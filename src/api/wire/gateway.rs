@@ -56,6 +56,12 @@ pub struct Gateway {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub channel_plan: Option<String>,
+    /// Whether the server keeps the gateway within the duty cycle of its region. If the field is
+    /// left out, a new gateway has true, and another keeps its value. ChirpStack's API does not
+    /// have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool")]
+    pub enforce_duty_cycle: Option<bool>,
 }
 
 /// Whether a gateway is online.
@@ -94,6 +100,40 @@ pub struct GatewayDetails {
     /// Seconds since the gateway's last PULL_DATA, or null if there is no downlink path to the
     /// gateway. ChirpStack's API does not have this field.
     pub pull_age: Option<f64>,
+    /// The sub-bands with a duty cycle in which the gateway has sent within the last hour.
+    /// ChirpStack's API does not have this field.
+    pub sub_bands: Vec<SubBandUse>,
+}
+
+/// The air time of a gateway in a sub-band, within the last hour.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SubBandUse {
+    /// Lower edge of the sub-band in hertz.
+    pub min_frequency: u32,
+    /// Upper edge of the sub-band in hertz.
+    pub max_frequency: u32,
+    /// The limit in percent of the time.
+    pub duty_cycle: f64,
+    /// The limit in seconds an hour.
+    pub allowed: f64,
+    /// The seconds that count against the limit.
+    pub used: f64,
+    /// The seconds of `used` that are assumed for the time before the server started.
+    pub assumed: f64,
+}
+
+impl From<mac::AirtimeUse> for SubBandUse {
+    fn from(mac::AirtimeUse { sub_band, used, assumed }: mac::AirtimeUse) -> Self {
+        Self {
+            min_frequency: sub_band.from_hz,
+            max_frequency: sub_band.to_hz,
+            duty_cycle: f64::from(sub_band.permille) / 10.0,
+            allowed: sub_band.allowed().as_secs_f64(),
+            used: (used.as_secs_f64() * 1_000.0).round() / 1_000.0,
+            assumed: assumed.as_secs_f64(),
+        }
+    }
 }
 
 /// A summary of one gateway, as returned when listing gateways.

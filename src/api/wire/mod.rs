@@ -75,7 +75,7 @@ pub use frame::{
     FramePage, FrameReception, FrameResult,
 };
 pub use gateway::{
-    Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, UnknownGateway,
+    Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, SubBandUse, UnknownGateway,
 };
 pub use history::{
     Coverage, Graph, GraphSeries, Note, NoteDetails, NoteText, PastFrames, Resolution,

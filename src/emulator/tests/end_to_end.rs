@@ -177,6 +177,7 @@ impl Chain {
             dev_addr: Some(DEV_ADDR),
             context: uplink.context.clone(),
             uplink_at: None,
+            duty_cycle: None,
         };
         let settings = GatewaySettings::default();
         let (to, bytes) = self.server.send(self.now, &downlink, settings).unwrap();

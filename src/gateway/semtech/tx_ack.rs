@@ -87,6 +87,6 @@ fn name_from_status(status: TxStatus) -> &'static str {
         TxStatus::TxPower => "TX_POWER",
         TxStatus::GpsUnlocked => "GPS_UNLOCKED",
         TxStatus::QueueFull => "QUEUE_FULL",
-        TxStatus::InternalError => "UNKNOWN",
+        TxStatus::InternalError | TxStatus::DutyCycleOverflow => "UNKNOWN",
     }
 }

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use lorawan::{CounterSample, DevEui, Downlink, DownlinkTiming, GatewayEui, TxStatus};
+use lorawan::{CounterSample, DevEui, Downlink, DownlinkTiming, DutyCycle, GatewayEui, TxStatus};
 
 use super::downlink::Window;
 use super::effect::NotSent;
@@ -41,6 +41,8 @@ pub(super) struct Candidate {
     pub(super) latest: Instant,
     pub(super) window: Window,
     pub(super) timing: Timing,
+    /// See [`super::GatewayView::keeps_duty_cycle`].
+    pub(super) keeps_duty_cycle: bool,
 }
 
 /// How the start of a downlink is chosen.
@@ -55,10 +57,16 @@ pub(super) enum Timing {
 }
 
 impl Candidate {
-    pub(super) fn class_c(gateway: GatewayEui, window: Window, latest: Instant) -> Self {
+    pub(super) fn class_c(
+        devices: &impl Devices,
+        gateway: GatewayEui,
+        window: Window,
+        latest: Instant,
+    ) -> Self {
         let uplink = CounterSample { tmst: 0, at: Instant::ZERO };
         let (context, timing) = (Bytes::new(), Timing::Booked);
-        Self { gateway, uplink, antenna: 0, context, latest, window, timing }
+        let keeps_duty_cycle = keeps_duty_cycle(devices, gateway);
+        Self { gateway, uplink, antenna: 0, context, latest, window, timing, keeps_duty_cycle }
     }
 
     /// Sets the start of a class C downlink to `delay` after the counter's present value.
@@ -69,7 +77,12 @@ impl Candidate {
     /// Returns the time slot during which a downlink of `len` bytes would occupy the gateway's
     /// radio.
     pub(super) fn slot(&self, len: usize) -> Slot {
-        window_slot(self.uplink, &self.window, len)
+        let len = u8::try_from(len).unwrap_or(u8::MAX);
+        Slot::new(
+            self.uplink,
+            self.window.delay,
+            lorawan::airtime(self.window.modulation, len, false),
+        )
     }
 
     /// Returns how long ago this gateway's copy of the uplink arrived.
@@ -91,7 +104,12 @@ impl Candidate {
     }
 
     /// Builds the request that asks the gateway to send `frame`.
-    pub(super) fn downlink(&self, downlink_id: u32, frame: &Outgoing) -> Downlink {
+    pub(super) fn downlink(
+        &self,
+        downlink_id: u32,
+        frame: &Outgoing,
+        duty_cycle: Option<DutyCycle>,
+    ) -> Downlink {
         Downlink {
             downlink_id,
             gateway: self.gateway,
@@ -110,6 +128,7 @@ impl Candidate {
             dev_addr: frame.dev_addr,
             context: self.context.clone(),
             uplink_at: (self.timing != Timing::Immediately).then_some(self.uplink.at),
+            duty_cycle,
         }
     }
 
@@ -167,10 +186,8 @@ pub(super) fn reachable<'a>(devices: &impl Devices, copies: &'a [RxInfo]) -> Vec
     gateways
 }
 
-/// The time slot that a frame of `len` bytes would occupy in a receive window.
-pub(super) fn window_slot(uplink: CounterSample, window: &Window, len: usize) -> Slot {
-    let len = u8::try_from(len).unwrap_or(u8::MAX);
-    Slot::new(uplink, window.delay, lorawan::airtime(window.modulation, len, false))
+fn keeps_duty_cycle(devices: &impl Devices, gateway: GatewayEui) -> bool {
+    devices.gateway(gateway).is_some_and(|view| view.keeps_duty_cycle)
 }
 
 /// Returns the reason why no gateway can send a downlink. If the gateways are unreachable, the
@@ -189,8 +206,8 @@ pub(super) fn no_path(devices: &impl Devices, copies: &[RxInfo]) -> NotSent {
     NotSent::NoGatewayPath { pull_age_s: best.map(|age| age.as_secs()) }
 }
 
-/// Finds the gateways and receive windows in which the downlink `frame` can be sent. The gateway
-/// with the best signal comes first, and each gateway's receive windows are listed in order.
+/// Finds the gateways and receive windows in which a frame of `len` bytes can be sent. The
+/// gateway with the best signal comes first, and each gateway's windows are listed in order.
 ///
 /// * Errors: [`NotSent`], when no gateway or no receive window can carry the frame.
 pub(super) fn candidates(
@@ -198,7 +215,7 @@ pub(super) fn candidates(
     copies: &[RxInfo],
     windows: &[Window],
     gateway_delay: Duration,
-    frame: &[u8],
+    len: usize,
 ) -> Result<VecDeque<Candidate>, NotSent> {
     let gateways = reachable(devices, copies);
     if gateways.is_empty() {
@@ -209,7 +226,7 @@ pub(super) fn candidates(
     }
     let mut candidates = VecDeque::new();
     for copy in gateways {
-        let carries = |window: &&Window| copy.precedes(window) && window.carries(frame);
+        let carries = |window: &&Window| copy.precedes(window) && window.carries(len);
         candidates.extend(windows.iter().filter(carries).map(|window| Candidate {
             gateway: copy.reception.gateway,
             uplink: copy.counter(),
@@ -218,6 +235,7 @@ pub(super) fn candidates(
             latest: (copy.received_at + window.delay).saturating_sub(gateway_delay),
             window: *window,
             timing: Timing::Window,
+            keeps_duty_cycle: keeps_duty_cycle(devices, copy.reception.gateway),
         }));
     }
     if candidates.is_empty() { Err(NotSent::TooLarge) } else { Ok(candidates) }

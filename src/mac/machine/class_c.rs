@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clock::{Duration, Instant, Now};
 use lorawan::{CounterSample, DevEui, GatewayEui, TxStatus};
 
+use super::airtime::Priority;
 use super::candidates::Candidate;
 use super::downlink::{DownlinkContent, Window, build, class_c_window};
 use super::effect::{Effect, NotSent};
@@ -16,7 +17,9 @@ use super::forward::Owner;
 use super::transmit::{FCntDown, Outgoing};
 use super::views::{Devices, GatewayAccess, SessionView};
 use super::{Mac, PROPOSAL_TIMEOUT};
-use crate::transition::{ClassCStep, class_c_airtime, class_c_step, downlink_dwell_time};
+use crate::transition::{
+    ClassCStep, OVERHEAD_LEN, class_c_airtime, class_c_step, downlink_dwell_time,
+};
 use crate::{AssignedItem, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 
 /// How often a node looks at a device that it cannot serve. It looks at 1,000 a second at most.
@@ -27,6 +30,9 @@ const SOON: Duration = Duration::from_millis(200);
 const SEND_WITHIN: Duration = Duration::from_millis(1_500);
 /// A crystal that is off by 20 ppm has drifted by 12 ms after this time.
 const COUNTER_AGE_MAX: Duration = Duration::from_secs(600);
+/// How often a node looks whether a gateway has air time again.
+const AIRTIME_AGAIN: Duration = Duration::from_secs(10);
+
 /// Number of devices that one timeout looks at, so that frames go first.
 const BATCH_MAX: usize = 64;
 
@@ -53,6 +59,8 @@ enum Stage {
     Waiting,
     /// The gateway has time for this device at the deadline.
     HasTurn,
+    /// The application has been told that the duty cycle holds the queue back.
+    Deferred,
     Proposed(RequestId),
 }
 
@@ -131,7 +139,9 @@ impl Mac {
             let next = match stage {
                 // The same request again: the reply tells whether an item was assigned.
                 Stage::Proposed(request) => self.propose_class_c(now.instant, request),
-                Stage::Waiting | Stage::HasTurn => self.serve(now.instant, devices, dev_eui, stage),
+                Stage::Waiting | Stage::HasTurn | Stage::Deferred => {
+                    self.serve(now, devices, dev_eui, stage)
+                }
             };
             if let Some((at, stage)) = next {
                 self.class_c.set(dev_eui, at, stage);
@@ -142,11 +152,12 @@ impl Mac {
     /// Proposes what is due. Returns when to look at the device again.
     fn serve(
         &mut self,
-        now: Instant,
+        time: Now,
         devices: &impl Devices,
         dev_eui: DevEui,
         stage: Stage,
     ) -> Option<(Instant, Stage)> {
+        let now = time.instant;
         let view = devices.current_session(dev_eui).filter(|view| !view.is_disabled)?;
         let (session, queue) = (view.session, devices.queue(dev_eui));
         let later = Some((self.class_c.look_again_at(now), Stage::Waiting));
@@ -164,20 +175,22 @@ impl Mac {
             return Some((now + SOON, Stage::Waiting));
         }
         let region = view.profile.region_table().ok()?;
-        let max_payload = class_c_window(region, session, view.profile)?.payload_max;
+        let window = class_c_window(region, session, view.profile)?;
+        let max_payload = window.payload_max;
         if step == ClassCStep::Send {
-            let len = queue.first()?.data.len();
+            let item = queue.first()?;
+            let len = item.data.len();
             // The answer to the TxParamSetupReq may make room, and its uplink wakes the device.
             if len > max_payload.into() && downlink_dwell_time(session, region).is_none() {
                 return None;
             }
-            let Some(gateway) = gateways(devices, &view).first().copied() else { return later };
-            if stage == Stage::Waiting {
-                let airtime = class_c_airtime(session, view.profile, len);
-                let turn = self.class_c.book_turn(now, gateway, airtime);
-                if turn > now {
-                    return Some((turn, Stage::HasTurn));
-                }
+            // An item that is to be discarded needs no gateway.
+            let is_lost =
+                len > max_payload.into() || item.expires_at.is_some_and(|at| at <= time.wall);
+            if !is_lost
+                && let Some(next) = self.await_turn(time, devices, &view, (window, len), stage)
+            {
+                return Some(next);
             }
         }
         self.f_cnts.track(dev_eui, session, self.config.owner);
@@ -196,6 +209,37 @@ impl Mac {
         let request = self.draw_request();
         self.class_c.proposals.insert(request, (now, plan));
         self.propose_class_c(now, request)
+    }
+
+    /// Returns what to wait for, unless a gateway has time for a payload of `len` bytes now.
+    fn await_turn(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        view: &SessionView<'_>,
+        (window, len): (Window, usize),
+        stage: Stage,
+    ) -> Option<(Instant, Stage)> {
+        let (later, gateways) = (self.class_c.look_again_at(now.instant), gateways(devices, view));
+        if gateways.is_empty() {
+            return Some((later, Stage::Waiting));
+        }
+        let has_airtime = |gateway: &GatewayEui| {
+            let candidate = Candidate::class_c(devices, *gateway, window, now.instant);
+            self.has_airtime(now.instant, &candidate, len + OVERHEAD_LEN, Priority::Other)
+        };
+        let Some(gateway) = gateways.into_iter().find(has_airtime) else {
+            if stage != Stage::Deferred {
+                self.defer(now, view.dev_eui, NotSent::DutyCycle, true);
+            }
+            return Some((later.max(now.instant + AIRTIME_AGAIN), Stage::Deferred));
+        };
+        if stage == Stage::HasTurn {
+            return None;
+        }
+        let airtime = class_c_airtime(view.session, view.profile, len);
+        let turn = self.class_c.book_turn(now.instant, gateway, airtime);
+        (turn > now.instant).then_some((turn, Stage::HasTurn))
     }
 
     fn propose_class_c(&mut self, now: Instant, request: RequestId) -> Option<(Instant, Stage)> {
@@ -238,7 +282,7 @@ impl Mac {
         };
         match self.compose_class_c(devices, &view, &content) {
             Ok(mut frame) => {
-                let candidate = |gateway| Candidate::class_c(gateway, window, latest);
+                let candidate = |gateway| Candidate::class_c(devices, gateway, window, latest);
                 frame.candidates = gateways.into_iter().map(candidate).collect();
                 // The answer to a repeated uplink needs a counter above this one.
                 self.downlinks.forget(dev_eui);
@@ -269,7 +313,8 @@ impl Mac {
             reported: false,
         };
         let (dev_addr, counter) = (Some(session.dev_addr), Some(counter));
-        Ok(Outgoing { dev_eui, dev_addr, bytes, counter, candidates: [].into() })
+        let priority = Priority::Other;
+        Ok(Outgoing { dev_eui, dev_addr, bytes, counter, priority, candidates: [].into() })
     }
 }
 

@@ -7,9 +7,9 @@
 use bytes::Bytes;
 use clock::{Duration, GpsTime};
 use lorawan::{
-    DataMessage, DevAddr, Direction, DownlinkMacCommand, EncodeError, FCtrl, JOIN_ACCEPT_DELAY1,
-    MacCommand as _, MicContext, Modulation, RX2_AFTER_RX1, Region, UplinkMacCommand,
-    apply_payload_cipher,
+    DataMessage, DevAddr, Direction, DownlinkMacCommand, DutyCycle, EncodeError, FCtrl,
+    JOIN_ACCEPT_DELAY1, MacCommand as _, MicContext, Modulation, RX2_AFTER_RX1, Region,
+    UplinkMacCommand, apply_payload_cipher,
 };
 use sabotage::Bug;
 
@@ -37,6 +37,7 @@ pub(super) struct Window {
     /// Maximum combined length of FRMPayload and FOpts in this receive window, in bytes. This limit
     /// is named N in the LoRaWAN Regional Parameters.
     pub(super) payload_max: u8,
+    pub(super) duty_cycle: Option<DutyCycle>,
 }
 
 impl Window {
@@ -63,12 +64,13 @@ impl Window {
             eirp_dbm,
             mac_payload_max: max.mac_payload,
             payload_max: max.frm_payload,
+            duty_cycle: region.duty_cycle(frequency_hz),
         })
     }
 
-    /// Returns whether a frame of this length can be sent in this window.
-    pub(super) fn carries(&self, frame: &[u8]) -> bool {
-        frame.len() <= usize::from(self.mac_payload_max) + MHDR_AND_MIC_LEN
+    /// Returns whether a frame of `len` bytes can be sent in this window.
+    pub(super) fn carries(&self, len: usize) -> bool {
+        len <= usize::from(self.mac_payload_max) + MHDR_AND_MIC_LEN
     }
 }
 

@@ -3,8 +3,9 @@
 
 use bytes::Bytes;
 use clock::{Duration, WallTime};
-use lorawan::{DevAddr, DevEui, Downlink, GatewayEui, TxStatus, Uplink};
+use lorawan::{DevAddr, DevEui, Downlink, DutyCycle, GatewayEui, TxStatus, Uplink};
 
+use super::airtime::AirtimeReport;
 use super::error::{LogCode, UplinkError, WrongPlan};
 use super::trace::FrameTrace;
 use super::uplink_buffer::FrameId;
@@ -68,6 +69,17 @@ pub enum Effect {
     /// Send this downlink to its gateway. If several nodes can reach the gateway, route the
     /// downlink through the node with the freshest connection.
     Send(Downlink),
+    /// Pass this account to [`super::Mac::handle_airtime_report`] on all other nodes.
+    ShareAirtime(AirtimeReport),
+    /// Write this account to disk, for [`super::Mac::restore_airtime`]. Nothing waits for it.
+    PersistAirtime(AirtimeReport),
+    /// Delete an account from disk, if it is there.
+    DeleteAirtime {
+        /// The gateway.
+        gateway: GatewayEui,
+        /// The sub-band.
+        sub_band: DutyCycle,
+    },
     /// Forward this reception to the remote node that is responsible for the device.
     ForwardUplink {
         /// The node that is responsible for the device and will process the frame.
@@ -276,6 +288,9 @@ pub enum FrameOutcome {
     /// The node could not send a downlink in response to a device's uplink.
     #[error("no downlink: {0}")]
     NotSent(#[from] NotSent),
+    /// A queue item or MAC requests wait for a later downlink.
+    #[error("a downlink waits: {0}")]
+    Deferred(NotSent),
     /// The cluster chose a queue item for a downlink that reached no gateway.
     #[error("a queued downlink reached no gateway")]
     ItemUnsent,
@@ -307,6 +322,9 @@ pub enum NotSent {
     /// In both receive windows, every gateway is already scheduled to transmit.
     #[error("every gateway sends another frame at that time")]
     Busy,
+    /// The frame would take every gateway beyond the share of its duty cycle that it may use.
+    #[error("its gateways have used up their duty cycle")]
+    DutyCycle,
     /// The regional parameters define no valid receive window for this uplink.
     #[error("the region has no window for this uplink")]
     NoWindow,
@@ -353,6 +371,7 @@ impl FrameOutcome {
             Self::NotSent(NotSent::TooLate) => "too_late",
             Self::NotSent(NotSent::Refused) => "refused",
             Self::NotSent(NotSent::Busy) => "busy",
+            Self::NotSent(NotSent::DutyCycle) => "duty_cycle",
             Self::NotSent(NotSent::NoWindow) => "no_window",
             Self::NotSent(NotSent::OutOfBand) => "out_of_band",
             Self::NotSent(NotSent::Barred) => "gateway_barred",
@@ -360,6 +379,7 @@ impl FrameOutcome {
             Self::NotSent(NotSent::FCntExhausted) => "no_number",
             Self::NotSent(NotSent::NoFCntRange) => "not_granted",
             Self::NotSent(NotSent::NoKey) => "no_key",
+            Self::Deferred(_) => "deferred",
             Self::ItemUnsent => "item_unsent",
             Self::GivenUp => "given_up",
         }
@@ -401,6 +421,7 @@ fn refusal_text(status: Option<TxStatus>) -> String {
         TxStatus::GpsUnlocked => "refused: GPS_UNLOCKED",
         TxStatus::QueueFull => "refused: QUEUE_FULL",
         TxStatus::InternalError => "refused: INTERNAL_ERROR",
+        TxStatus::DutyCycleOverflow => "refused: DUTY_CYCLE_OVERFLOW",
     };
     id.into()
 }

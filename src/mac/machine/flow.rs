@@ -12,6 +12,7 @@ use lorawan::{CounterSample, DevEui, DevNonce, JoinEui, Modulation, Region};
 use sabotage::Bug;
 
 use super::downlink::Window;
+use super::obstacles::Withheld;
 use super::trace::FlowTrace;
 use super::transmit::TransmissionId;
 use crate::{
@@ -140,6 +141,8 @@ pub(super) struct DataBody {
     pub(super) resets: bool,
     pub(super) accepted_at: Option<Instant>,
     pub(super) range: Option<FCntRange>,
+    /// The answer that has made way for a bare one.
+    pub(super) withheld: Option<Withheld>,
 }
 
 /// A join-request that this node is handling.

@@ -13,6 +13,7 @@ use rand_chacha::rand_core::Rng as _;
 use sabotage::Bug;
 
 use super::Mac;
+use super::airtime::Priority;
 use super::candidates::candidates;
 use super::downlink::join_windows;
 use super::effect::{Effect, FrameOutcome};
@@ -181,12 +182,15 @@ impl Mac {
             .unwrap_or_default();
         let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
         let outgoing =
-            candidates(devices, &flow.copies, &windows, delay, &bytes).map(|candidates| Outgoing {
-                dev_eui,
-                dev_addr: None,
-                bytes,
-                counter: None,
-                candidates,
+            candidates(devices, &flow.copies, &windows, delay, bytes.len()).map(|candidates| {
+                Outgoing {
+                    dev_eui,
+                    dev_addr: None,
+                    bytes,
+                    counter: None,
+                    priority: Priority::JoinAccept,
+                    candidates,
+                }
             });
         self.recent.note_flow(flow);
         flow.trace.decide(now, &joined);

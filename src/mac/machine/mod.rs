@@ -13,6 +13,7 @@
 //! poll until no effects are left before it makes another call. `docs/architecture.md` describes
 //! the path of a frame through the whole cluster.
 
+mod airtime;
 mod buffering;
 mod caches;
 mod candidates;
@@ -21,6 +22,7 @@ mod dedup;
 mod dev_addr;
 mod downlink;
 mod drain;
+mod duty_cycle;
 mod effect;
 mod error;
 mod f_cnt_allocator;
@@ -29,6 +31,7 @@ mod forward;
 mod join;
 mod late_copies;
 mod mic_budget;
+mod obstacles;
 mod overtaken;
 mod repeats;
 mod requeue;
@@ -52,6 +55,7 @@ use lorawan::{DevEui, GatewayEui, NetId};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
+pub use airtime::{AirtimeReport, AirtimeUse};
 pub use dev_addr::DevAddrPrefix;
 pub use effect::{
     BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
@@ -65,6 +69,7 @@ pub use uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use views::{Devices, GatewayAccess, GatewayView, JoinView, SessionView};
 
 use crate::{NodeId, RequestId};
+use airtime::AirtimeLedger;
 use buffering::LATE_AFTER;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
 use class_c::ClassCScheduler;
@@ -120,6 +125,8 @@ pub struct MacConfig {
     /// Whether a second node must have an uncommitted uplink on disk before this node sends the
     /// device an ACK. This setting is ignored while no other node is reachable.
     pub needs_replica: bool,
+    /// Whether gateways are kept within their duty cycle.
+    pub duty_cycle: bool,
 }
 
 impl MacConfig {
@@ -135,6 +142,7 @@ impl MacConfig {
             dev_addr_prefixes: Vec::new(),
             buffer_bytes: BUFFER_BYTES_DEFAULT,
             needs_replica: true,
+            duty_cycle: true,
         }
     }
 }
@@ -161,6 +169,7 @@ pub struct Mac {
     overdue_plans: OverduePlans,
     log_limit: LogLimit,
     schedule: TxSchedule,
+    airtime: AirtimeLedger,
     class_c: ClassCScheduler,
     log_time: LogTime,
     next_downlink_id: u32,
@@ -178,6 +187,7 @@ impl Mac {
             config.dev_addr_prefixes = vec![DevAddrPrefix::of(config.net_id)];
         }
         let mut rng = ChaCha12Rng::from_seed(seed);
+        let next_downlink_id = rng.next_u32();
         Self {
             buffer: UplinkBuffer::new(config.buffer_bytes),
             unverified: UnverifiedUplinks::default(),
@@ -196,7 +206,8 @@ impl Mac {
             schedule: TxSchedule::default(),
             class_c: ClassCScheduler::default(),
             log_time: LogTime::default(),
-            next_downlink_id: rng.next_u32(),
+            airtime: AirtimeLedger::new(next_downlink_id),
+            next_downlink_id,
             rng,
             effects: VecDeque::new(),
         }

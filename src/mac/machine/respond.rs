@@ -17,27 +17,26 @@ use clock::{Duration, Instant, Now, WallTime};
 use sabotage::Bug;
 
 use super::Mac;
+use super::airtime::Priority;
 use super::buffering::RESPONSE_MARGIN;
 use super::caches::{CachedDownlink, REPEATS_MAX, RepeatAction};
-use super::candidates::{candidates, latest, no_path, reachable, window_slot};
+use super::candidates::{candidates, latest};
 use super::downlink::{DownlinkContent, MacAnswers, Window, answers, build, data_windows};
 use super::effect::{Effect, FrameOutcome, LogLevel, NotSent};
 use super::error::LogCode;
 use super::flow::{Body, DataBody, Flow, FlowKey, Pending, RxInfo, Stage};
+use super::obstacles::Withheld;
 use super::requeue::{unsent_report, with_item};
 use super::trace::AnswerTrace;
 use super::transmit::{FCntDown, Outgoing, Progress, TransmissionId};
 use super::uplink_buffer::FrameId;
 use super::views::{Devices, SessionView};
 use crate::transition::{ItemState, Plan, QueueItem, plan};
-use crate::{AssignedItem, DeviceSession, PlanDownlink, PlanReply, Reception, RequestId};
+use crate::{AssignedItem, DeviceSession, PlanDownlink, PlanReply, RequestId};
 
 /// Maximum length of the MAC answers in a downlink, in bytes. A LinkCheckAns and a DeviceTimeAns
 /// together need 9 bytes.
 const ANSWERS_LEN_MAX: usize = lorawan::F_OPTS_LEN_MAX;
-
-/// Length of a data frame without port and payload, in bytes: header, address, counter and MIC.
-const EMPTY_FRAME_LEN: usize = 12;
 
 /// A duplicate that arrives within this time after a frame was accepted is treated as a delayed
 /// copy of the same transmission. If a duplicate arrives after `COPY_WINDOW` has elapsed, the node
@@ -51,7 +50,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The data that this node needs to answer an uplink.
 pub(super) struct DownlinkContext<'a> {
     view: SessionView<'a>,
-    windows: Vec<Window>,
+    pub(super) windows: Vec<Window>,
     pub(super) answers: MacAnswers,
     /// Whether the uplink requires a downlink even if there are no MAC requests or queued items to
     /// send.
@@ -64,6 +63,11 @@ impl DownlinkContext<'_> {
     pub(super) const fn session(&self) -> &DeviceSession {
         self.view.session
     }
+
+    /// What goes along with an answer that is due has its priority: that costs the least air time.
+    pub(super) const fn priority(&self) -> Priority {
+        if self.due { Priority::Answer } else { Priority::Other }
+    }
 }
 
 impl Mac {
@@ -75,6 +79,9 @@ impl Mac {
             return self.done(now, flow);
         };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        if let Some(withheld) = body.withheld {
+            return self.respond_bare(now, devices, flow, &context, withheld);
+        }
         let proposal = self.plan_of(&context, body, false);
         let mut planned = expected_plan(now, devices, &context, &proposal);
         if sabotage::planted(Bug::AckStarvesQueue) && body.accept.confirmed {
@@ -83,8 +90,16 @@ impl Mac {
         if planned.is_empty() && !context.due {
             return self.done(now, flow);
         }
-        if let Some(why) = self.cannot_send(now, devices, flow, &context) {
+        if let Some(why) = self.cannot_send(now, devices, flow, &context)
+            && (context.due || why != NotSent::DutyCycle)
+        {
             return self.leave_unanswered(now, flow, why);
+        }
+        if let Some(len) = context.planned_len(&planned)
+            && let Some(why) = self.no_room(now, devices, flow, &context, len)
+        {
+            self.defer(now, body.accept.dev_eui, why, planned.item.is_some());
+            return self.respond_bare(now, devices, flow, &context, Withheld { why, len });
         }
         if planned.is_empty() {
             let content = DownlinkContent {
@@ -151,29 +166,50 @@ impl Mac {
             return self.leave_unanswered(now, flow, why);
         }
         if let Some(RepeatAction::Resend(cached)) = repeat {
-            let counter = FCntDown {
-                epoch: cached.epoch,
-                owner_epoch: cached.owner_epoch,
-                f_cnt_down: cached.f_cnt_down,
-                item_id: cached.item_id,
-                requeue_for: None,
-                is_repeat: true,
-                reported: cached.sent,
-            };
-            let mut bytes = cached.bytes;
-            if sabotage::planted(Bug::RepeatRebuilt) {
-                let session = context.view.session;
-                let keys = devices.keys(dev_eui, session);
-                let rebuilt =
-                    keys.and_then(|k| build(&k, session, cached.f_cnt_down, &content).ok());
-                bytes = rebuilt.unwrap_or(bytes);
+            // A queue item is worth another retransmission of the uplink. MAC requests are not.
+            let has_room =
+                || self.no_room(now, devices, flow, &context, cached.bytes.len()).is_none();
+            if cached.item_id.is_some()
+                || !context.due
+                || cached.bytes.len() <= context.bare_len()
+                || has_room()
+            {
+                return self.resend(now, devices, flow, &context, (cached, &content));
             }
-            return self.send_data(now, devices, flow, &context, (bytes, counter));
         }
         let is_newest = self.owns_newest_range(&proposal, &context);
         if !is_newest || !self.compose(now, devices, flow, &context, &content) {
             self.propose_plan(flow, proposal, context.latest);
         }
+    }
+
+    /// Sends the cached answer again. Only a planted bug looks at `content`.
+    fn resend(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        context: &DownlinkContext<'_>,
+        (cached, content): (CachedDownlink, &DownlinkContent),
+    ) {
+        let dev_eui = flow.key.dev_eui();
+        let counter = FCntDown {
+            epoch: cached.epoch,
+            owner_epoch: cached.owner_epoch,
+            f_cnt_down: cached.f_cnt_down,
+            item_id: cached.item_id,
+            requeue_for: None,
+            is_repeat: true,
+            reported: cached.sent,
+        };
+        let mut bytes = cached.bytes;
+        if sabotage::planted(Bug::RepeatRebuilt) {
+            let session = context.view.session;
+            let keys = devices.keys(dev_eui, session);
+            let rebuilt = keys.and_then(|k| build(&k, session, cached.f_cnt_down, content).ok());
+            bytes = rebuilt.unwrap_or(bytes);
+        }
+        self.send_data(now, devices, flow, context, (bytes, counter));
     }
 
     /// Continues processing an uplink after the cluster has replied to this node's `PlanDownlink`
@@ -268,6 +304,10 @@ impl Mac {
             return true;
         };
         let Some((f_cnt_down, range)) = self.f_cnts.allocate(dev_eui, epoch) else { return false };
+        // FPending would call for an uplink at once, which finds no more air time.
+        let is_short = body.withheld.is_some_and(|one| one.why == NotSent::DutyCycle);
+        let content =
+            &DownlinkContent { f_pending: content.f_pending && !is_short, ..content.clone() };
         let bytes = match build(&keys, session, f_cnt_down, content) {
             Ok(bytes) => bytes,
             Err(error) => {
@@ -299,12 +339,13 @@ impl Mac {
         (bytes, counter): (Bytes, FCntDown),
     ) {
         let delay = self.config.gateway_delay;
-        let outgoing = candidates(devices, &flow.copies, &context.windows, delay, &bytes);
+        let outgoing = candidates(devices, &flow.copies, &context.windows, delay, bytes.len());
         let outgoing = outgoing.map(|candidates| Outgoing {
             dev_eui: flow.key.dev_eui(),
             dev_addr: Some(context.view.session.dev_addr),
             bytes,
             counter: Some(counter),
+            priority: context.priority(),
             candidates,
         });
         self.send_response(now, flow, outgoing);
@@ -350,8 +391,15 @@ impl Mac {
         let Some((id, mut flow)) = self.flows.take(Pending::Sending(id)) else {
             return Some(answer);
         };
+        let withheld = Withheld::of(&answer);
         flow.trace.answer = Some(answer);
-        self.done(now, &mut flow);
+        match &mut flow.body {
+            Body::Data(body) if withheld.is_some() && body.withheld.is_none() && !body.repeat => {
+                body.withheld = withheld;
+                (flow.stage, flow.deadline) = (Stage::Waiting, now.instant);
+            }
+            Body::Data(_) | Body::Join(_) => self.done(now, &mut flow),
+        }
         self.flows.put(id, flow);
         None
     }
@@ -400,7 +448,7 @@ impl Mac {
         owned >= Some(context.view.session.n_f_cnt_down.owner_epoch)
     }
 
-    fn propose_plan(&mut self, flow: &mut Flow, plan: PlanDownlink, latest: Instant) {
+    pub(super) fn propose_plan(&mut self, flow: &mut Flow, plan: PlanDownlink, latest: Instant) {
         let until = latest.saturating_sub(RESPONSE_MARGIN);
         let request = self.draw_request();
         flow.pending.push(Pending::Request(request));
@@ -470,35 +518,6 @@ impl Mac {
             f_cnt_only,
             class_c: false,
         }
-    }
-
-    /// Returns the reason why a downlink cannot be sent to the device now, or `None` if sending is
-    /// possible. Call this function before proposing a `PlanDownlink`. Without this check, the
-    /// cluster might assign a queued payload to a downlink that no gateway can transmit.
-    pub(super) fn cannot_send(
-        &self,
-        now: Now,
-        devices: &impl Devices,
-        flow: &Flow,
-        context: &DownlinkContext<'_>,
-    ) -> Option<NotSent> {
-        let gateways = reachable(devices, &flow.copies);
-        if gateways.is_empty() {
-            return Some(no_path(devices, &flow.copies));
-        }
-        if context.windows.is_empty() {
-            return Some(NotSent::NoWindow);
-        }
-        if now.instant > context.latest {
-            return Some(NotSent::TooLate);
-        }
-        let free = gateways.iter().any(|copy| {
-            let Reception { gateway, .. } = copy.reception;
-            let slot = |window| window_slot(copy.counter(), window, EMPTY_FRAME_LEN);
-            let mut windows = context.windows.iter().filter(|window| copy.precedes(window));
-            windows.any(|window| self.schedule.is_free(now.instant, gateway, slot(window), &[]))
-        });
-        (!free).then_some(NotSent::Busy)
     }
 }
 

@@ -17,6 +17,7 @@ use lorawan::{
 use sabotage::Bug;
 
 use super::Mac;
+use super::airtime::Priority;
 use super::candidates::{Candidate, Timing};
 use super::effect::{CounterKind, Effect, FCntWrite, FrameOutcome, LogLevel, Milestone, NotSent};
 use super::error::LogCode;
@@ -69,6 +70,7 @@ pub(super) struct Outgoing {
     pub(super) bytes: Bytes,
     /// The downlink's frame counter and related details; `None` for a join-accept.
     pub(super) counter: Option<FCntDown>,
+    pub(super) priority: Priority,
     /// The gateways and receive windows that can carry the frame, best first.
     pub(super) candidates: VecDeque<Candidate>,
 }
@@ -106,6 +108,11 @@ struct Transmission {
 }
 
 impl Transmission {
+    /// Only a node refuses a frame for the duty cycle, and before it goes to the gateway.
+    fn has_reached_no_gateway(&self) -> bool {
+        self.trace.attempts.iter().all(|one| one.status == Some(TxStatus::DutyCycleOverflow))
+    }
+
     const fn reason(&self) -> &'static str {
         if self.attempts.is_empty() { "frame counter on disk" } else { "TX_ACK" }
     }
@@ -293,7 +300,7 @@ impl Mac {
         id: TransmissionId,
         mut sending: Transmission,
     ) -> Option<AnswerTrace> {
-        let (mut missed, mut busy) = (None, None);
+        let (mut missed, mut busy, mut exhausted) = (None, None, None);
         let frame = &mut sending.frame;
         if let Some(FCntDown { epoch, f_cnt_down, .. }) = frame.counter
             && !self.f_cnts.may_send(frame.dev_eui, epoch, f_cnt_down)
@@ -308,6 +315,10 @@ impl Mac {
                 missed = Some(next);
                 continue;
             }
+            if !self.has_airtime(now.instant, &next, frame.bytes.len(), frame.priority) {
+                exhausted = Some(next);
+                continue;
+            }
             if !self.find_time(now.instant, &mut next, &frame.bytes) {
                 busy = Some(next);
                 continue;
@@ -320,7 +331,8 @@ impl Mac {
                 let frame_slot = (&frame.bytes, slot);
                 self.schedule.reserve(now.instant, ends_at, next.gateway, downlink_id, frame_slot);
             }
-            self.effects.push_back(Effect::Send(next.downlink(downlink_id, frame)));
+            let downlink = next.downlink(downlink_id, frame, self.duty_cycle_of(&next));
+            self.effects.push_back(Effect::Send(downlink));
             if sending.attempts.is_empty() && next.timing == Timing::Window {
                 let after = next.age(now.instant);
                 self.effects.push_back(Effect::Reached { step: Milestone::Responded, after });
@@ -331,11 +343,32 @@ impl Mac {
             self.transmissions.put(id, sending);
             return None;
         }
-        let (why, status, last) = match (sending.attempts.last().cloned(), busy) {
-            (Some(attempt), _) => (NotSent::Refused, sending.status, Some(attempt)),
-            (None, Some(busy)) => (NotSent::Busy, Some(TxStatus::CollisionPacket), Some((0, busy))),
-            (None, None) => (NotSent::TooLate, Some(TxStatus::TooLate), missed.map(|m| (0, m))),
+        let (why, status, last) = match (sending.attempts.last().cloned(), exhausted, busy) {
+            (Some(last), ..) if !sending.has_reached_no_gateway() => {
+                (NotSent::Refused, sending.status, Some(last))
+            }
+            (Some((_, last)), ..) | (None, Some(last), _) => {
+                (NotSent::DutyCycle, Some(TxStatus::DutyCycleOverflow), Some((0, last)))
+            }
+            (None, None, Some(busy)) => {
+                (NotSent::Busy, Some(TxStatus::CollisionPacket), Some((0, busy)))
+            }
+            (None, None, None) => {
+                (NotSent::TooLate, Some(TxStatus::TooLate), missed.map(|m| (0, m)))
+            }
         };
+        self.fail(now, id, sending, (why, status), last)
+    }
+
+    /// Ends a transmission that no gateway has accepted. See [`Self::end`] for `last`.
+    fn fail(
+        &mut self,
+        now: Now,
+        id: TransmissionId,
+        mut sending: Transmission,
+        (why, status): (NotSent, Option<TxStatus>),
+        last: Option<(u32, Candidate)>,
+    ) -> Option<AnswerTrace> {
         let dev_eui = sending.frame.dev_eui;
         if sending.frame.counter.is_some_and(|counter| counter.item_id.is_some()) {
             // The item either returns to the queue, or ends in a replicated `log` event. A local
@@ -363,6 +396,7 @@ impl Mac {
         last: Option<(u32, Candidate)>,
     ) -> Option<AnswerTrace> {
         self.transmissions.close(&sending);
+        let is_unsent = sending.has_reached_no_gateway();
         let Outgoing { dev_eui, counter, .. } = sending.frame;
         if let Some((downlink_id, candidate)) = last {
             if status == Some(TxStatus::Ok) {
@@ -375,7 +409,7 @@ impl Mac {
                     self.downlinks.mark_sent(dev_eui, counter.f_cnt_down);
                 }
                 let mut record = candidate.record(dev_eui, counter, status, downlink_id);
-                record.requeue_for = counter.requeue_for.filter(|_| sending.attempts.is_empty());
+                record.requeue_for = counter.requeue_for.filter(|_| is_unsent);
                 self.report(now, record);
             }
         }
@@ -391,6 +425,7 @@ impl Mac {
             | NotSent::TooLate
             | NotSent::Refused
             | NotSent::Busy
+            | NotSent::DutyCycle
             | NotSent::NoWindow
             | NotSent::OutOfBand
             | NotSent::Barred
@@ -410,8 +445,7 @@ impl Mac {
     ///   accept two overlapping downlinks even though it can transmit only one of them.
     pub fn handle_peer_downlink(&mut self, now: Now, downlink: &Downlink) -> bool {
         let DownlinkTiming::Delay { tmst, delay } = downlink.timing else { return true };
-        let len = u8::try_from(downlink.phy_payload.len()).unwrap_or(u8::MAX);
-        let airtime = lorawan::airtime(downlink.modulation, len, false);
+        let airtime = downlink.airtime();
         // The downlink is scheduled relative to an uplink, but the peer does not tell this node
         // when that uplink was received. Use the current time as an approximation, because the
         // uplink can only be a few seconds old.

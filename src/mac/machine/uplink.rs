@@ -269,7 +269,7 @@ impl Mac {
             repeats: None,
         };
         let VerifiedUplink { repeat, resets, .. } = verified;
-        DataBody { accept, repeat, resets, accepted_at: None, range: None }
+        DataBody { accept, repeat, resets, accepted_at: None, range: None, withheld: None }
     }
 
     /// Closes the deduplication window of a frame. If the frame is new, the node proposes it to the

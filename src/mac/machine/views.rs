@@ -47,6 +47,8 @@ pub struct GatewayView {
     /// True if the gateway is reachable for downlinks. A gateway is reachable if some node has
     /// recently received a PULL_DATA from it.
     pub has_path: bool,
+    /// Whether its duty cycle is enforced.
+    pub keeps_duty_cycle: bool,
 }
 
 /// What a gateway may do for a device.

@@ -217,3 +217,15 @@ fn what_a_plan_no_longer_has_is_taken_back() {
     assert_eq!(link.send(&[NEW_CHANNEL_OK, moved, Up::DutyCycleAns]), []);
     assert_eq!(link.session.channels.iter().count(), 3);
 }
+
+#[test]
+fn the_back_off_is_asked_for_until_the_device_answers_and_is_taken_back() {
+    let mut link = Link::new("EU868");
+    link.radio().adr.back_off = Some(AdrBackOff { limit_exp: 3, delay_exp: 1 });
+    for _ in 0..2 {
+        assert_eq!(link.send(&[]), [Down::AdrParamSetupReq { limit_exp: 3, delay_exp: 1 }]);
+    }
+    assert_eq!(link.send(&[Up::AdrParamSetupAns]), []);
+    link.radio().adr.back_off = None;
+    assert_eq!(link.send(&[]), [Down::AdrParamSetupReq { limit_exp: 6, delay_exp: 5 }]);
+}

@@ -17,7 +17,7 @@ const WINDOWS_LAST: Duration = Duration::from_secs(3);
 /// Longest usual time from the commit of a downlink until it begins, with another gateway tried.
 const BEGINS_WITHIN: Duration = Duration::from_secs(2);
 /// MHDR, FHDR, FPort and MIC.
-const OVERHEAD_LEN: usize = 13;
+pub(crate) const OVERHEAD_LEN: usize = 13;
 
 /// What the queue of a class C device needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,10 +11,12 @@ use lorawan::{
 use super::channel_plan::after;
 use super::link_adr::{learn, outcome_of};
 use super::requests::{
-    CID_DL_CHANNEL, CID_DUTY_CYCLE, CID_LINK_ADR, CID_NEW_CHANNEL, CID_RX_PARAM_SETUP,
-    CID_RX_TIMING_SETUP, CID_TX_PARAM_SETUP,
+    CID_ADR_PARAM_SETUP, CID_DL_CHANNEL, CID_DUTY_CYCLE, CID_LINK_ADR, CID_NEW_CHANNEL,
+    CID_RX_PARAM_SETUP, CID_RX_TIMING_SETUP, CID_TX_PARAM_SETUP,
 };
-use crate::{AdrOutcome, DeviceSession, ExtraChannel, MacProfile, MacVersion, TxParams};
+use crate::{
+    AdrBackOff, AdrOutcome, DeviceSession, ExtraChannel, MacProfile, MacVersion, TxParams,
+};
 
 /// The content of a DevStatusAns, which the server publishes as a `status` event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +88,7 @@ pub fn apply_mac_answers(
     if profile.radio.is_some() && !session.pending.is_empty() {
         session.link.get_or_insert_default();
     }
-    let settlers: [(u8, AnswerHandler); 7] = [
+    let settlers: [(u8, AnswerHandler); 8] = [
         (CID_LINK_ADR, settle_link_adr),
         (CID_RX_PARAM_SETUP, settle_rx_param),
         (CID_NEW_CHANNEL, settle_new_channels),
@@ -94,6 +96,7 @@ pub fn apply_mac_answers(
         (CID_TX_PARAM_SETUP, settle_tx_param),
         (CID_DL_CHANNEL, settle_dl_channels),
         (CID_DUTY_CYCLE, settle_duty_cycle),
+        (CID_ADR_PARAM_SETUP, settle_adr_param),
     ];
     for (cid, settle) in settlers {
         let Some(at) = session.pending.iter().position(|pending| pending.cid == cid) else {
@@ -309,6 +312,20 @@ fn settle_duty_cycle(
     commands.contains(&UplinkMacCommand::DutyCycleAns).then_some(())?;
     if let Some(DownlinkMacCommand::DutyCycleReq { max_duty_cycle }) = requests.first() {
         session.link.get_or_insert_default().max_duty_cycle = *max_duty_cycle;
+    }
+    Some(true)
+}
+
+fn settle_adr_param(
+    _: &Region,
+    session: &mut DeviceSession,
+    requests: &[DownlinkMacCommand],
+    commands: &[UplinkMacCommand],
+) -> Option<bool> {
+    commands.contains(&UplinkMacCommand::AdrParamSetupAns).then_some(())?;
+    if let Some(&DownlinkMacCommand::AdrParamSetupReq { limit_exp, delay_exp }) = requests.first() {
+        session.link.get_or_insert_default().adr_back_off =
+            Some(AdrBackOff { limit_exp, delay_exp });
     }
     Some(true)
 }

@@ -34,11 +34,11 @@ mod tests;
 pub use activate::{AbpActivation, activate_abp, activate_join, install};
 pub(crate) use adr::required_snr_ddb;
 pub use adr::{ADR_HISTORY_MAX, ADR_NOT_APPLIED_MAX, note_for_adr, steer};
-pub(crate) use class_c::class_c_airtime;
 pub use class_c::{
     CLASS_C_TRIES_MAX, ClassCStep, class_c_step, forget_gateways, note_assigned, note_gateways,
     note_timeout,
 };
+pub(crate) use class_c::{OVERHEAD_LEN, class_c_airtime};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{fill_gap, note_gap};

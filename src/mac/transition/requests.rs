@@ -14,8 +14,8 @@ use lorawan::{
 use super::channel_plan;
 use crate::region::{default_channels, extra_channels};
 use crate::{
-    ChannelSet, DYNAMIC_CHANNELS_MAX, DeviceSession, EXTRA_CHANNELS_MAX, ExtraChannel, MacProfile,
-    MacVersion, PendingRequest, TxParams,
+    AdrBackOff, ChannelSet, DYNAMIC_CHANNELS_MAX, DeviceSession, EXTRA_CHANNELS_MAX, ExtraChannel,
+    MacProfile, MacVersion, PendingRequest, TxParams,
 };
 
 pub(super) const CID_LINK_ADR: u8 = 0x03;
@@ -26,6 +26,7 @@ pub(super) const CID_NEW_CHANNEL: u8 = 0x07;
 pub(super) const CID_RX_TIMING_SETUP: u8 = 0x08;
 pub(super) const CID_TX_PARAM_SETUP: u8 = 0x09;
 pub(super) const CID_DL_CHANNEL: u8 = 0x0A;
+pub(super) const CID_ADR_PARAM_SETUP: u8 = 0x0C;
 
 /// Maximum number of times that the server sends a MAC request without getting an answer.
 pub(super) const TRIES_MAX: u8 = 16;
@@ -50,7 +51,7 @@ pub(super) fn wanted(
     let Ok(region) = profile.region_table() else { return Vec::new() };
     let mut left = space;
     let mut requests = Vec::new();
-    let kinds: [(u8, Builder); 8] = [
+    let kinds: [(u8, Builder); 9] = [
         (CID_TX_PARAM_SETUP, tx_param_setup),
         (CID_LINK_ADR, link_adr),
         (CID_NEW_CHANNEL, new_channels),
@@ -59,6 +60,8 @@ pub(super) fn wanted(
         (CID_DL_CHANNEL, dl_channels),
         (CID_DUTY_CYCLE, duty_cycle),
         (CID_DEV_STATUS, dev_status),
+        // Last, because a device that does not know a command skips those behind it.
+        (CID_ADR_PARAM_SETUP, adr_param_setup),
     ];
     for (cid, build) in kinds {
         if session.rejected.get(&cid).is_some_and(|times| *times >= REJECTIONS_MAX) {
@@ -236,6 +239,16 @@ fn duty_cycle(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
         return Vec::new();
     }
     vec![DownlinkMacCommand::DutyCycleReq { max_duty_cycle }]
+}
+
+fn adr_param_setup(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
+    let Context { session, profile, .. } = *context;
+    let wanted = profile.radio.as_ref().and_then(|radio| radio.adr.back_off).unwrap_or_default();
+    if wanted == session.link.as_ref().and_then(|link| link.adr_back_off).unwrap_or_default() {
+        return Vec::new();
+    }
+    let AdrBackOff { limit_exp, delay_exp } = wanted;
+    vec![DownlinkMacCommand::AdrParamSetupReq { limit_exp, delay_exp }]
 }
 
 fn rx_param_setup(context: &Context<'_>) -> Vec<DownlinkMacCommand> {

@@ -59,21 +59,13 @@ impl Node {
                 self.metrics.uplinks.count("gateway_stat");
                 self.records.add_report(now, gateway, &stat);
             }
-            Output::TxAck(ack) => match self.peer_downlinks.remove(&(ack.gateway, ack.downlink_id))
-            {
-                Some(node) => {
-                    if ack.status != TxStatus::Ok {
-                        self.mac.handle_peer_downlink_refused(ack.gateway, ack.downlink_id);
-                    }
-                    self.peers.send(node, PeerMessage::tx_ack(ack));
-                }
-                None => self.mac.handle_tx_ack(now, ack),
-            },
+            Output::TxAck(ack) => self.handle_tx_ack(now, ack),
             // The gateway has not sent a TX_ACK in time. Do not retry the downlink here. The MAC
             // layer has its own timeout, and has already moved on to the next gateway or receive
             // window.
             Output::TxAckTimeout { gateway, downlink_id } => {
                 self.peer_downlinks.remove(&(gateway, downlink_id));
+                self.mac.settle_airtime(now.instant, (gateway, downlink_id), None);
                 self.metrics.downlinks.count("no_tx_ack");
             }
             Output::PathConfirmed { gateway, before } => self.note_path(now, gateway, before),
@@ -125,39 +117,64 @@ impl Node {
             }
             mac::Effect::AnnounceBuffered(accept) => return self.publish_provisional(now, &accept),
             mac::Effect::Send(downlink) => return self.send(now, &downlink),
+            mac::Effect::ShareAirtime(report) => {
+                return self.share_airtime(&self.peers.connected(), &[report]);
+            }
+            mac::Effect::PersistAirtime(report) => return self.persist_airtime(now, &report),
+            mac::Effect::DeleteAirtime { gateway, sub_band } => {
+                return self.delete_airtime(gateway, sub_band);
+            }
             mac::Effect::ForwardUplink { to, uplink } => {
                 let message =
                     PeerMessage::Uplink(Box::new(ForwardedUplink::of(&uplink, now.instant)));
                 self.metrics.uplinks.count("handed_over");
                 return self.peers.send(to, message);
             }
-            mac::Effect::Report(verdict) => {
-                let counts = match verdict.outcome {
-                    mac::FrameOutcome::Accepted { .. }
-                    | mac::FrameOutcome::Buffered { .. }
-                    | mac::FrameOutcome::Late { .. }
-                    | mac::FrameOutcome::Joined { .. }
-                    | mac::FrameOutcome::WrongPlan(_)
-                    | mac::FrameOutcome::Repeated { .. } => &mut self.metrics.uplinks,
-                    mac::FrameOutcome::Refused(_) | mac::FrameOutcome::Dropped { .. } => {
-                        &mut self.metrics.uplinks_refused
-                    }
-                    mac::FrameOutcome::Sent { .. }
-                    | mac::FrameOutcome::GatewayRefused { .. }
-                    | mac::FrameOutcome::NotSent(_)
-                    | mac::FrameOutcome::ItemUnsent
-                    | mac::FrameOutcome::GivenUp => &mut self.metrics.downlinks,
-                };
-                counts.count(verdict.outcome.reason());
-                self.count_dropped_uplink(now, &verdict);
-                tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
-                return self.show(now, live_view::verdict(now, &verdict));
-            }
+            mac::Effect::Report(verdict) => return self.report_outcome(now, &verdict),
             mac::Effect::Trace(trace) => return self.records.add(now, &self.state, *trace),
             mac::Effect::Reached { step, after } => return self.metrics.reached(step, after),
             mac::Effect::Log(event) => return self.notice(now, &event),
         };
         self.effects.push_back(Effect::Propose(Proposal { request, command }));
+    }
+
+    /// Counts what became of a frame, and shows it.
+    fn report_outcome(&mut self, now: Now, verdict: &mac::FrameReport) {
+        let counts = match verdict.outcome {
+            mac::FrameOutcome::Accepted { .. }
+            | mac::FrameOutcome::Buffered { .. }
+            | mac::FrameOutcome::Late { .. }
+            | mac::FrameOutcome::Joined { .. }
+            | mac::FrameOutcome::WrongPlan(_)
+            | mac::FrameOutcome::Repeated { .. } => &mut self.metrics.uplinks,
+            mac::FrameOutcome::Refused(_) | mac::FrameOutcome::Dropped { .. } => {
+                &mut self.metrics.uplinks_refused
+            }
+            mac::FrameOutcome::Sent { .. }
+            | mac::FrameOutcome::GatewayRefused { .. }
+            | mac::FrameOutcome::NotSent(_)
+            | mac::FrameOutcome::Deferred(_)
+            | mac::FrameOutcome::ItemUnsent
+            | mac::FrameOutcome::GivenUp => &mut self.metrics.downlinks,
+        };
+        counts.count(verdict.outcome.reason());
+        self.count_dropped_uplink(now, verdict);
+        tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
+        self.show(now, live_view::verdict(now, verdict));
+    }
+
+    /// Passes a gateway's TX_ACK to the node that has asked for the downlink.
+    fn handle_tx_ack(&mut self, now: Now, ack: TxAck) {
+        self.mac.settle_airtime(now.instant, (ack.gateway, ack.downlink_id), Some(ack.status));
+        match self.peer_downlinks.remove(&(ack.gateway, ack.downlink_id)) {
+            Some(node) => {
+                if ack.status != TxStatus::Ok {
+                    self.mac.handle_peer_downlink_refused(ack.gateway, ack.downlink_id);
+                }
+                self.peers.send(node, PeerMessage::tx_ack(ack));
+            }
+            None => self.mac.handle_tx_ack(now, ack),
+        }
     }
 
     /// Sends a downlink to its gateway. If another node received the gateway's most recent
@@ -173,15 +190,17 @@ impl Node {
             self.metrics.downlinks.count("over_another_node");
             return self.peers.send(node, request);
         }
-        if !self.send_locally(now, downlink) {
-            let (downlink_id, status) = (downlink.downlink_id, TxStatus::InternalError);
+        if let Err(status) = self.send_locally(now, downlink) {
+            let downlink_id = downlink.downlink_id;
             self.mac.handle_tx_ack(now, TxAck { gateway, downlink_id, status });
         }
     }
 
-    /// Sends a downlink through one of this node's own sockets. Returns false if this node cannot
-    /// send the downlink.
-    pub(crate) fn send_locally(&mut self, now: Now, downlink: &Downlink) -> bool {
+    /// Sends a downlink through one of this node's own sockets. Returns why it cannot.
+    pub(crate) fn send_locally(&mut self, now: Now, downlink: &Downlink) -> Result<(), TxStatus> {
+        if !self.mac.book_airtime(now.instant, downlink) {
+            return Err(TxStatus::DutyCycleOverflow);
+        }
         let settings = self.state.gateway(downlink.gateway).map(settings_of).unwrap_or_default();
         match self.gateways.send(now.instant, downlink, settings) {
             Ok(output) => {
@@ -189,11 +208,14 @@ impl Node {
                     self.history.note_sent(now.instant, downlink.gateway, downlink.downlink_id);
                 }
                 self.handle_output(now, output);
-                true
+                Ok(())
             }
             Err(_) => {
                 self.metrics.downlinks.count("no_path");
-                false
+                let (id, status) =
+                    ((downlink.gateway, downlink.downlink_id), TxStatus::InternalError);
+                self.mac.settle_airtime(now.instant, id, Some(status));
+                Err(status)
             }
         }
     }

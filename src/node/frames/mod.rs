@@ -1,5 +1,6 @@
 //! Carries frames between the gateways, the MAC layer and the log, with or without a quorum.
 
+mod airtime;
 mod class_c;
 mod mac_dispatch;
 pub(crate) mod no_quorum;

@@ -10,10 +10,12 @@ use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::DevEui;
 use mac::{
-    AcceptUplink, BufferWrite, CounterKind, FCntWrite, FrameId, NodeId, PersistedFCnt, SessionEpoch,
+    AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, NodeId,
+    PersistedFCnt, SessionEpoch,
 };
 use store::{Feature, Id};
 
+use super::airtime::AIRTIME;
 use crate::effect::Effect;
 use crate::input::Token;
 use crate::machine::{Node, Phase};
@@ -37,8 +39,8 @@ const USED: &[u8] = b"fcnt-down:";
 /// another cluster, the node's old buffered uplinks stay on disk under the old cluster ID. The node
 /// loads these uplinks again if it rejoins the old cluster.
 pub const BUFFERED: &[u8] = b"held:";
-/// Format version of the storage records that this module writes.
-const FORMAT: u8 = 1;
+/// Format version of the storage records that a node writes for itself.
+pub(super) const FORMAT: u8 = 1;
 
 /// The state that a node needs to boot and run without a quorum. This struct also tracks when the
 /// node should next tell the cluster that all its uplinks are committed.
@@ -95,13 +97,13 @@ impl QuorumLoss {
 impl Node {
     /// Returns the key prefixes to load from storage at boot. The caller must load every record
     /// under these key prefixes, and pass the records to [`Self::restore_local_records`].
-    pub fn local_record_prefixes(cluster: Id) -> [Vec<u8>; 2] {
-        [USED.to_vec(), [BUFFERED, &cluster.0].concat()]
+    pub fn local_record_prefixes(cluster: Id) -> [Vec<u8>; 3] {
+        [USED.to_vec(), AIRTIME.to_vec(), [BUFFERED, &cluster.0].concat()]
     }
 
     /// Restores the state that the node saved to disk before this boot. The saved state contains
-    /// the uncommitted uplinks, and records which downlink frame counters the node has already
-    /// used.
+    /// the uncommitted uplinks, the downlink frame counters that the node has used, and the air
+    /// time of gateways.
     ///
     /// * `cluster`: the cluster to which this node belongs.
     /// * Returns the number of records that only a newer version of Tern can read. Records from a
@@ -114,6 +116,7 @@ impl Node {
     ) -> usize {
         self.quorum_loss.cluster = cluster;
         let mut used = BTreeMap::new();
+        let mut airtime = Vec::new();
         let mut unknown = 0;
         for (key, value) in records {
             match read(&key, &value) {
@@ -121,11 +124,13 @@ impl Node {
                 LocalRecord::Frame(keeper, frame) => {
                     self.mac.restore_buffered(now.instant, keeper, frame)
                 }
+                LocalRecord::Airtime(at, report) => airtime.push((at, report)),
                 LocalRecord::Nothing => {}
                 LocalRecord::Unknown => unknown += 1,
             }
         }
         self.mac.restore_f_cnt(used);
+        self.restore_airtime(now, airtime);
         unknown
     }
 
@@ -309,6 +314,8 @@ enum LocalRecord {
     /// An uplink that was buffered on disk. Two nodes can each hold a copy of the same uplink. The
     /// `NodeId` identifies the node that is primarily responsible for proposing the uplink.
     Frame(NodeId, Bytes),
+    /// The air time of a gateway in a sub-band, and when it was written.
+    Airtime(WallTime, AirtimeReport),
     /// The record is unusable, for example because it is truncated, so the node ignores it.
     Nothing,
     /// A record that was written by a newer version of Tern.
@@ -322,6 +329,11 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
     if let Some(device) = key.strip_prefix(USED) {
         return used_of(device, value)
             .map_or(LocalRecord::Nothing, |(id, used)| LocalRecord::Used(id, used));
+    }
+    if key.starts_with(AIRTIME) {
+        let record = minicbor::decode(&value[1..]);
+        return record
+            .map_or(LocalRecord::Nothing, |(at, report)| LocalRecord::Airtime(at, report));
     }
     match value.get(1..9) {
         Some(keeper) if key.starts_with(BUFFERED) && value.len() > 9 => {

@@ -50,6 +50,7 @@ impl LocalView<'_> {
             catalog::LOG_APPLIED_INDEX.single(number(self.applied)),
             catalog::DEVICES.single(number(state.device_count())),
             self.gateways_by_state(),
+            catalog::DUTY_CYCLE_USED.single(self.mac.highest_airtime_share(self.now.instant)),
             catalog::MQTT_CLIENTS.single(number(readings.mqtt_clients)),
             catalog::MQTT_SESSIONS.single(number(state.client_session_count())),
             catalog::FRAMES_IN_HAND.single(number(readings.frames_in_flight)),

@@ -8,7 +8,9 @@ use api::metrics::{Histogram, ReasonCounts, catalog};
 use api::wire::Metric;
 use broker::Incident;
 use clock::Duration;
-use mac::Milestone;
+use lorawan::{DownlinkMacCommand, MacCommand as _};
+use mac::{Milestone, NodeId, PlanReply};
+use store::{Command, Reply};
 
 use self::drops::Drops;
 
@@ -30,6 +32,7 @@ const FRAME_MS: [u64; 9] = [100, 250, 350, 500, 700, 800, 1_800, 4_800, 5_800];
 #[derive(Debug)]
 pub(crate) struct Metrics {
     pub(crate) downlinks: ReasonCounts,
+    mac_requests: ReasonCounts,
     pub(crate) gateway_refused: ReasonCounts,
     pub(crate) mqtt_closed: ReasonCounts,
     pub(crate) mqtt_refused: ReasonCounts,
@@ -48,6 +51,7 @@ impl Default for Metrics {
     fn default() -> Self {
         Self {
             downlinks: ReasonCounts::default(),
+            mac_requests: ReasonCounts::default(),
             gateway_refused: ReasonCounts::default(),
             mqtt_closed: ReasonCounts::default(),
             mqtt_refused: ReasonCounts::default(),
@@ -74,6 +78,21 @@ impl Metrics {
         }
     }
 
+    /// Counts what the cluster has planned for a downlink of the node `own`.
+    pub(crate) fn count_planned(&mut self, own: NodeId, command: &Command, reply: &Reply) {
+        if let Command::PlanDownlink(plan) = command
+            && let Reply::Plan(PlanReply::Planned { requests, item, .. }) = reply
+            && plan.owner == own
+        {
+            for request in DownlinkMacCommand::walk(requests).map_while(Result::ok) {
+                self.mac_requests.count(request.name());
+            }
+            if plan.class_c && item.is_some() {
+                self.downlinks.count("class_c");
+            }
+        }
+    }
+
     pub(crate) fn count_incident(&mut self, incident: &Incident) {
         let refused = &mut self.mqtt_refused;
         match incident {
@@ -94,6 +113,7 @@ impl Metrics {
         // Without `..`, a counter that is not exported does not compile.
         let Self {
             downlinks,
+            mac_requests,
             gateway_refused,
             mqtt_closed,
             mqtt_refused,
@@ -109,6 +129,7 @@ impl Metrics {
         } = self;
         vec![
             catalog::DOWNLINKS.export(downlinks.samples()),
+            catalog::MAC_REQUESTS.export(mac_requests.samples()),
             catalog::GATEWAY_REFUSED.export(gateway_refused.samples()),
             catalog::MQTT_CLOSED.export(mqtt_closed.samples()),
             catalog::MQTT_REFUSED.export(mqtt_refused.samples()),

@@ -71,6 +71,11 @@ impl Node {
                     self.peers.send(from, PeerMessage::PathsWanted);
                 }
             }
+            PeerMessage::Airtime(reports) => {
+                reports
+                    .iter()
+                    .for_each(|report| self.mac.handle_airtime_report(now.instant, report));
+            }
             PeerMessage::PathsWanted => self.send_paths(now.instant, from, None),
             PeerMessage::Broker(envelope) => {
                 self.broker.handle_envelope(BrokerView { now, state: &self.state }, from, envelope);
@@ -101,23 +106,27 @@ impl Node {
                 self.handle_answer(now, from, (boot, number), &json);
             }
             PeerMessage::Status { serving, wants_reply } => {
-                tracing::debug!(from = from.0, serving, "standing of a peer");
-                self.peers.handle_status(from, serving);
-                if wants_reply {
-                    self.peers.send_status(from);
-                    self.report_reachable_to(from);
-                    self.send_paths(now.instant, from, None);
-                }
-                // The first messages of a node that joins can be lost, and no gap shows it.
-                if serving && !self.peers.paths.has_list_of(from) {
-                    self.peers.send(from, PeerMessage::PathsWanted);
-                }
-                // A peer that is gracefully going out of service finishes its own in-flight
-                // uplinks, so this node must not take them over.
-                if !serving && !self.peers.finishes(from) {
-                    self.node_lost(now, from);
-                }
+                self.handle_status(now, from, serving, wants_reply)
             }
+        }
+    }
+
+    fn handle_status(&mut self, now: Now, from: NodeId, serving: bool, wants_reply: bool) {
+        tracing::debug!(from = from.0, serving, "standing of a peer");
+        self.peers.handle_status(from, serving);
+        if wants_reply {
+            self.peers.send_status(from);
+            self.report_reachable_to(from);
+            self.send_paths(now.instant, from, None);
+        }
+        // The first messages of a node that joins can be lost, and no gap shows it.
+        if serving && !self.peers.paths.has_list_of(from) {
+            self.peers.send(from, PeerMessage::PathsWanted);
+        }
+        // A peer that is gracefully going out of service finishes its own in-flight
+        // uplinks, so this node must not take them over.
+        if !serving && !self.peers.finishes(from) {
+            self.node_lost(now, from);
         }
     }
 
@@ -132,9 +141,9 @@ impl Node {
         self.peer_downlinks.insert((gateway, downlink_id), from);
         let refusal = if !self.mac.handle_peer_downlink(now, &downlink) {
             Some(TxStatus::CollisionPacket)
-        } else if !self.send_locally(now, &downlink) {
+        } else if let Err(status) = self.send_locally(now, &downlink) {
             self.mac.handle_peer_downlink_refused(gateway, downlink_id);
-            Some(TxStatus::InternalError)
+            Some(status)
         } else {
             None
         };
@@ -214,6 +223,8 @@ impl Node {
             (Some(own), Some((_, age))) => age < own,
             (Some(_), None) => false,
         };
+        let known = own_age.into_iter().chain(other.map(|(_, age)| age)).min();
+        self.take_over_airtime(now.instant, gateway, known);
         tracing::trace!(%gateway, moved, "PULL_DATA");
         self.peers.paths.note_own(now.instant, gateway, moved);
     }
@@ -253,6 +264,9 @@ impl Node {
                 self.gateways.unregistered().chain(self.gateways.registered()).map(entry).collect()
             }
         };
+        if only.is_none() {
+            self.share_airtime(&[to], &self.mac.airtime_reports(now));
+        }
         for update in self.peers.paths.messages(to, &entries, only.is_none()) {
             self.peers.send(to, PeerMessage::Paths(update));
         }

@@ -10,9 +10,10 @@
 use bytes::Bytes;
 use clock::{Duration, GpsTime, Instant, WallTime};
 use lorawan::{
-    CrcStatus, DevAddr, Downlink, DownlinkTiming, GatewayEui, Modulation, TxAck, TxStatus, Uplink,
+    CrcStatus, DevAddr, Downlink, DownlinkTiming, DutyCycle, GatewayEui, Modulation, TxAck,
+    TxStatus, Uplink,
 };
-use mac::{MissingMetadata, NodeId};
+use mac::{AirtimeReport, MissingMetadata, NodeId};
 use minicbor::{Decode, Encode};
 
 /// A message from one node to another.
@@ -156,6 +157,9 @@ pub(crate) enum PeerMessage {
         #[cbor(with = "minicbor::bytes")]
         json: Vec<u8>,
     },
+    /// The air time that gateways have used.
+    #[n(18)]
+    Airtime(#[n(0)] Vec<AirtimeReport>),
 }
 
 /// An uplink and its radio metadata, as forwarded to the device's owner.
@@ -293,6 +297,8 @@ pub(crate) struct DownlinkRequest {
     /// Time since the answered uplink arrived, in microseconds. Older nodes skip this field.
     #[n(11)]
     uplink_age_us: Option<u64>,
+    #[n(12)]
+    duty_cycle: Option<DutyCycle>,
 }
 
 impl DownlinkRequest {
@@ -316,6 +322,7 @@ impl DownlinkRequest {
             dev_addr: downlink.dev_addr,
             context: downlink.context.clone(),
             uplink_age_us: downlink.uplink_at.map(|at| micros(now.since(at))),
+            duty_cycle: downlink.duty_cycle,
         }
     }
 
@@ -341,6 +348,7 @@ impl DownlinkRequest {
             dev_addr: self.dev_addr,
             context: self.context,
             uplink_at: uplink_age.map(|age| now.saturating_sub(age)),
+            duty_cycle: self.duty_cycle,
         }
     }
 }
@@ -442,6 +450,7 @@ mod tests {
             dev_addr: None,
             context: vec![0xC0; context_len].into(),
             uplink_at: None,
+            duty_cycle: None,
         }
     }
 

@@ -110,6 +110,7 @@ const fn result_of(outcome: &FrameOutcome) -> FrameResult {
         | FrameOutcome::Sent { .. }
         | FrameOutcome::GatewayRefused { .. }
         | FrameOutcome::NotSent(_)
+        | FrameOutcome::Deferred(_)
         | FrameOutcome::ItemUnsent => FrameResult::Refused,
     }
 }

@@ -11,7 +11,7 @@ use cluster::identity::PeerAddress;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use host::membership::bootstrap::BootstrapMode;
 use host::membership::discovery::DiscoveryHandle;
-use lenient::{duration, yes_or_no};
+use lenient::duration;
 use zeroize::Zeroizing;
 
 use super::parse::{items, number};
@@ -188,11 +188,7 @@ impl Values<'_> {
                     .map_err(|_| format!("`{text}` is not the IPv4 address of an interface"))
             })?,
             ttl: self.cluster_mcast_ttl.read(number)?,
-            loops: self.cluster_mcast_loop.read(|text| match &*text.to_lowercase() {
-                "on" => Ok(true),
-                "off" => Ok(false),
-                _ => yes_or_no(text).ok_or(format!("`{text}` is neither on nor off")),
-            })?,
+            loops: self.cluster_mcast_loop.read(super::parse::on_or_off)?,
         })
     }
 

@@ -76,6 +76,14 @@ pub(super) fn optional_address(text: &str, offset: u16) -> Result<Option<SocketA
     (!text.is_empty()).then(|| address(text, offset)).transpose()
 }
 
+pub(super) fn on_or_off(text: &str) -> Result<bool, String> {
+    match &*text.to_lowercase() {
+        "on" => Ok(true),
+        "off" => Ok(false),
+        _ => lenient::yes_or_no(text).ok_or(format!("`{text}` is neither on nor off")),
+    }
+}
+
 pub(super) fn from_str<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {
     text.parse().map_err(|error: T::Err| error.to_string())
 }

@@ -52,6 +52,8 @@ settings! {
     "downlink.gateway_delay" = "200ms",
         "how long before its receive window a downlink must leave the node"
         => gateway_delay: Duration = duration;
+    "downlink.duty_cycle" = "on", "whether gateways are kept within their duty cycle: on or off"
+        => duty_cycle: bool = parse::on_or_off;
     "listen.peers" = "0.0.0.0:6369-7369",
         "TCP address for other nodes; the first free port of the range is used"
         => listen_peers;

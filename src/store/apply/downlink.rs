@@ -286,5 +286,6 @@ const fn status_name(status: TxStatus) -> &'static str {
         TxStatus::GpsUnlocked => "GPS_UNLOCKED",
         TxStatus::QueueFull => "QUEUE_FULL",
         TxStatus::InternalError => "INTERNAL_ERROR",
+        TxStatus::DutyCycleOverflow => "DUTY_CYCLE_OVERFLOW",
     }
 }

@@ -124,6 +124,7 @@ impl State {
         if old.as_ref().is_some_and(|old| old.tenant_id != value.tenant_id) {
             return Err(Refusal::Invalid("a gateway stays with its tenant".into()));
         }
+
         if let Some(one) = &value.channel_plan {
             self.need_plan(Some(&one.plan), &one.region)?;
         }

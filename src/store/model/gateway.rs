@@ -85,4 +85,7 @@ pub struct Gateway {
     /// The plan that the gateway is set up for. Needs [`crate::Feature::ChannelPlans`].
     #[n(13)]
     pub channel_plan: Option<GatewayPlan>,
+    /// `Some(false)` exempts it from the duty cycle. Needs [`crate::Feature::ChannelPlans`].
+    #[n(14)]
+    pub enforce_duty_cycle: Option<bool>,
 }

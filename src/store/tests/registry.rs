@@ -23,6 +23,7 @@ pub(super) fn gateway(last: u8, tenant_id: Id) -> Gateway {
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         channel_plan: None,
+        enforce_duty_cycle: None,
     }
 }
 

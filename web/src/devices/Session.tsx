@@ -51,6 +51,7 @@ function Radio({ session, region }: { session: MacState; region: string }) {
     <Facts
       facts={[
         ['Region', region],
+        ['Class', session.classStatus],
         ['Data rate', session.lastUplinkAt && `DR${session.dr}`],
         ['ADR bit', session.lastUplinkAt && (session.adr ? 'Set' : 'Not set')],
         ['ADR', session.adrStatus],

@@ -34,6 +34,7 @@ import {
   tabsOf,
   toast,
 } from '../ui/index.ts';
+import { DutyCycle } from './DutyCycle.tsx';
 import { ForwarderSettings } from './ForwarderSettings.tsx';
 import { isPlaced, positionText } from './location.ts';
 import { MapView } from './MapView.tsx';
@@ -141,6 +142,7 @@ function About({ details }: { details: Details }) {
           ['Last heard', <Ago key="heard" time={lastSeenAt} never="not yet" />],
           ['Location', isPlaced(location) && positionText(location) + altitude],
           ['Radio', radioText(gateway)],
+          ['Duty cycle', gateway.enforceDutyCycle === false && 'Not enforced'],
           [
             'Channel plan',
             gateway.channelPlan ? (
@@ -241,6 +243,7 @@ function Overview({ details }: { details: Details }) {
         <About details={details} />
         <Place details={details} reported={reportedLocation(reports.data?.reports)} />
       </div>
+      <DutyCycle subBands={details.subBands} />
       <Nodes query={reports} />
       <Reports query={reports} />
       <Card

@@ -20,6 +20,7 @@ export const NEW_GATEWAY: Gateway = {
   maxEirp: null,
   downlinkRfChain: null,
   channelPlan: '',
+  enforceDutyCycle: true,
 };
 
 export function draftOf(gateway: Gateway) {
@@ -33,6 +34,7 @@ export function draftOf(gateway: Gateway) {
     statsInterval,
     antennaGain,
     channelPlan: gateway.channelPlan,
+    enforceDutyCycle: gateway.enforceDutyCycle ?? true,
     maxEirp: String(gateway.maxEirp ?? ''),
     downlinkRfChain: String(gateway.downlinkRfChain ?? ''),
   };
@@ -50,6 +52,7 @@ export const LABELS: Record<keyof Draft, string> = {
   antennaGain: 'Antenna gain in dBi',
   maxEirp: 'Maximum EIRP',
   channelPlan: 'Channel plan',
+  enforceDutyCycle: 'Keep it within its duty cycle',
   downlinkRfChain: 'Radio for downlinks',
 };
 
@@ -90,6 +93,7 @@ function options(old: Gateway, next: Gateway) {
     'antenna-gain': has('antennaGain') && next.antennaGain,
     'max-eirp': has('maxEirp') && next.maxEirp,
     'channel-plan': has('channelPlan') && next.channelPlan,
+    'enforce-duty-cycle': has('enforceDutyCycle') && String(next.enforceDutyCycle),
     'stats-interval': has('statsInterval') && next.statsInterval,
     tag: has('tags') && Object.entries(next.tags).map(([name, value]) => `${name}=${value}`),
   };

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { PlanField } from '../manage/plans.tsx';
 import {
   Button,
+  CheckField,
   NumberField,
   type Options,
   SelectField,
@@ -101,6 +102,11 @@ export function MoreFields({ form: { bind } }: { form: DraftForm }) {
         hint="With a plan, the gateway sends only to devices of the plan’s region."
         value={bind('channelPlan').value}
         onChange={(name) => bind('channelPlan').onChange(name ?? '')}
+      />
+      <CheckField
+        label={LABELS.enforceDutyCycle}
+        hint="Switch it off only where the law sets no limit."
+        {...bind('enforceDutyCycle')}
       />
       <NumberField
         label={LABELS.statsInterval}

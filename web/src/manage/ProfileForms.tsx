@@ -120,6 +120,14 @@ function AdrFields({ form: { values, set } }: Pick<Props, 'form'>) {
         <NumberField label="Most transmissions" min={1} max={15} {...bind('maxNbTrans')} />
         <NumberField label="Uplinks before a step" min={1} max={20} {...bind('minHistory')} />
       </div>
+      {(values.macVersion === 'LORAWAN_1_1_0' ||
+        adr.ackLimit !== ADR_DEFAULTS.ackLimit ||
+        adr.ackDelay !== ADR_DEFAULTS.ackDelay) && (
+        <div class="field-row">
+          <NumberField label="ADR_ACK_LIMIT" hint="A power of two" min={1} {...bind('ackLimit')} />
+          <NumberField label="ADR_ACK_DELAY" hint="A power of two" min={1} {...bind('ackDelay')} />
+        </div>
+      )}
       <NumberField
         label={LABELS.maxDutyCycle}
         hint="A device sends for at most 1 / 2ⁿ of the time. 0: no limit."

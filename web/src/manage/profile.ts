@@ -26,6 +26,8 @@ export const ADR_DEFAULTS: Profile['adr'] = {
   minNbTrans: 1,
   maxNbTrans: 3,
   minHistory: 6,
+  ackLimit: 64,
+  ackDelay: 32,
 };
 
 export function adrText(adr: Profile['adr']): string {
@@ -154,6 +156,8 @@ export function spellingsOf(draft: Draft): Spellings<Draft> {
             'adr-min-nb-trans': adr.minNbTrans,
             'adr-max-nb-trans': adr.maxNbTrans,
             'adr-min-history': adr.minHistory,
+            'adr-ack-limit': adr.ackLimit !== old.ackLimit && adr.ackLimit,
+            'adr-ack-delay': adr.ackDelay !== old.ackDelay && adr.ackDelay,
           },
     // Given alone, `--rx1-delay` also moves the delay with which ABP devices start.
     rx1Delay: (delay) => ({

@@ -134,6 +134,7 @@ impl Script<'_> {
                 created_at: WallTime::UNIX_EPOCH,
                 updated_at: WallTime::UNIX_EPOCH,
                 channel_plan: None,
+                enforce_duty_cycle: None,
             },
         )))
     }

@@ -77,6 +77,7 @@ fn downlink(downlink_id: u32, eirp_dbm: i8, timing: DownlinkTiming) -> Downlink 
         dev_addr: None,
         context: Bytes::new(),
         uplink_at: None,
+        duty_cycle: None,
     }
 }
 

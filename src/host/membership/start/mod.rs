@@ -255,10 +255,11 @@ impl<W: World> BootingNode<W> {
         node.set_copied_at(copied_at(disk.database())?);
         saved_uplinks::import_uplinks(&world, &disk).await?;
         let keys = Node::local_record_prefixes(bootstrapped.identity.cluster);
-        let [used, stored] = keys.map(|key| disk.database().local_records(&key));
+        let records: Vec<_> =
+            keys.iter().map(|key| disk.database().local_records(key)).collect::<Result<_, _>>()?;
         let cluster = bootstrapped.identity.cluster;
         let unknown =
-            node.restore_local_records(world.now(), cluster, used?.into_iter().chain(stored?));
+            node.restore_local_records(world.now(), cluster, records.into_iter().flatten());
         if unknown > 0 {
             tracing::error!(
                 unknown,

@@ -7,6 +7,7 @@ mod cases;
 mod chaos;
 mod dedup;
 mod downlinks;
+mod duty_cycle;
 mod forward;
 mod joins;
 mod missing_metadata;

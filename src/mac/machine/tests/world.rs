@@ -72,6 +72,7 @@ pub(super) struct State {
     pub(super) replica: Option<NodeId>,
     /// Whether this node's storage is in memory.
     pub(super) is_in_memory: bool,
+    pub(super) keeps_duty_cycle: bool,
 }
 
 impl Devices for State {
@@ -116,7 +117,10 @@ impl Devices for State {
     }
 
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView> {
-        self.gateways.get(&gateway).map(|has_path| GatewayView { has_path: *has_path })
+        self.gateways.get(&gateway).map(|has_path| GatewayView {
+            has_path: *has_path,
+            keeps_duty_cycle: self.keeps_duty_cycle,
+        })
     }
 
     fn owner(&self, _: DevEui) -> Owner {
@@ -237,6 +241,7 @@ impl World {
                 within_reach: BTreeSet::new(),
                 replica: None,
                 is_in_memory: false,
+                keeps_duty_cycle: false,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
@@ -381,7 +386,9 @@ impl World {
             }
             Effect::Unbuffer { id: name, outcome } => self.seen.forgotten.push((name, outcome)),
             Effect::AnnounceBuffered(accept) => self.seen.announced.push(FrameId::of(&accept)),
+            Effect::ShareAirtime(_) | Effect::PersistAirtime(_) | Effect::DeleteAirtime { .. } => {}
             Effect::Send(downlink) => {
+                assert!(self.mac.book_airtime(self.now().instant, &downlink));
                 if let Some(status) = self.acks.pop_front().unwrap_or(Some(TxStatus::Ok)) {
                     let Downlink { gateway, downlink_id, .. } = downlink;
                     let at = self.now_micros + u64::try_from(ACK_AFTER.as_micros()).unwrap();

@@ -1,0 +1,128 @@
+//! Decides what the answer to an uplink can carry. A queue item and MAC requests wait if no gateway
+//! has room for them, so that they never cost the device its acknowledgement.
+
+use clock::Now;
+use lorawan::TxStatus;
+
+use super::Mac;
+use super::candidates::{candidates, no_path, reachable};
+use super::effect::{FrameOutcome, NotSent};
+use super::flow::{Body, Flow};
+use super::respond::{DownlinkContext, bare};
+use super::trace::AnswerTrace;
+use super::views::Devices;
+use crate::transition::Plan;
+
+/// Length of a data frame without port and payload, in bytes: header, address, counter and MIC.
+const EMPTY_FRAME_LEN: usize = 12;
+
+/// An answer for which no gateway had room.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Withheld {
+    pub(super) why: NotSent,
+    /// Length of the frame in bytes.
+    pub(super) len: usize,
+}
+
+impl Withheld {
+    /// Returns `None` if the frame can have gone on the air, or has nothing to leave out.
+    pub(super) fn of(answer: &AnswerTrace) -> Option<Self> {
+        let Some(FrameOutcome::NotSent(why)) = answer.failure else { return None };
+        let is_refusal = |status: TxStatus| status != TxStatus::Ok;
+        let is_unsent = answer.attempts.iter().all(|one| one.status.is_some_and(is_refusal));
+        let len = answer.phy_payload.len();
+        (is_unsent && len > EMPTY_FRAME_LEN).then_some(Self { why, len })
+    }
+}
+
+impl DownlinkContext<'_> {
+    /// Length of the answer without MAC requests and queue item, in bytes.
+    pub(super) const fn bare_len(&self) -> usize {
+        EMPTY_FRAME_LEN + self.answers.bytes.len()
+    }
+
+    /// Length of the answer with a plan, in bytes; `None` if the plan adds nothing.
+    pub(super) fn planned_len(&self, plan: &Plan) -> Option<usize> {
+        let requests: usize = plan.requests.iter().map(|request| request.bytes.len()).sum();
+        let item = plan.item.as_ref().map(|item| item.data.len());
+        let has_port =
+            item.is_some() || self.answers.bytes.len() + requests > lorawan::F_OPTS_LEN_MAX;
+        let added = requests + usize::from(has_port) + item.unwrap_or(0);
+        (added > 0).then_some(self.bare_len() + added)
+    }
+}
+
+impl Mac {
+    /// Returns why not even a bare answer can be sent now. Call this before proposing a
+    /// `PlanDownlink`, or the cluster might assign a queue item that no gateway can transmit.
+    pub(super) fn cannot_send(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &Flow,
+        context: &DownlinkContext<'_>,
+    ) -> Option<NotSent> {
+        if reachable(devices, &flow.copies).is_empty() {
+            return Some(no_path(devices, &flow.copies));
+        }
+        if context.windows.is_empty() {
+            return Some(NotSent::NoWindow);
+        }
+        if now.instant > context.latest {
+            return Some(NotSent::TooLate);
+        }
+        self.no_room(now, devices, flow, context, EMPTY_FRAME_LEN)
+    }
+
+    /// Returns why no gateway has room for a frame of `len` bytes in any window.
+    pub(super) fn no_room(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &Flow,
+        context: &DownlinkContext<'_>,
+        len: usize,
+    ) -> Option<NotSent> {
+        let delay = self.config.gateway_delay;
+        let all = candidates(devices, &flow.copies, &context.windows, delay, len);
+        let mut why = NotSent::Busy;
+        for one in all.iter().flatten() {
+            if now.instant > one.latest {
+                continue;
+            }
+            if !self.has_airtime(now.instant, one, len, context.priority()) {
+                why = NotSent::DutyCycle;
+            } else if self.schedule.is_free(now.instant, one.gateway, one.slot(len), &[]) {
+                return None;
+            }
+        }
+        Some(why)
+    }
+
+    /// Sends a bare answer in the place of a longer one, if the device waits for it.
+    pub(super) fn respond_bare(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        context: &DownlinkContext<'_>,
+        withheld: Withheld,
+    ) {
+        let Body::Data(body) = &mut flow.body else { return self.done(now, flow) };
+        body.withheld = Some(withheld);
+        let (proposal, content) = (self.plan_of(context, body, true), bare(devices, context, body));
+        // A gateway that has refused the frame in every window would refuse a shorter one, too.
+        let can_help = withheld.len > context.bare_len()
+            && (withheld.why != NotSent::Refused
+                || context.windows.iter().any(|window| !window.carries(withheld.len)));
+        if !context.due || !can_help || self.cannot_send(now, devices, flow, context).is_some() {
+            let failed = || AnswerTrace::failed(FrameOutcome::NotSent(withheld.why));
+            flow.trace.answer.get_or_insert_with(failed);
+            return self.done(now, flow);
+        }
+        let is_newest = self.owns_newest_range(&proposal, context);
+        if !is_newest || !self.compose(now, devices, flow, context, &content) {
+            self.propose_plan(flow, proposal, context.latest);
+        }
+    }
+}
