@@ -12,6 +12,7 @@ use lorawan_device::async_device::radio::{
 };
 use lorawan_device::async_device::{Device, JoinResponse, SendResponse, Timings};
 use lorawan_device::default_crypto::DefaultFactory;
+use lorawan_device::nb_device::radio::SpreadingFactor;
 use lorawan_device::region::DR;
 
 use crate::lora_rs::{
@@ -49,7 +50,7 @@ impl PhyRxTx for Radio<'_> {
     async fn setup_rx(&mut self, mut config: RxConfig) -> Result<(), ()> {
 // lorawan-device 0.12.2 has DR0 for RX2 where the region and the join-accept say DR2.
 if matches!(config.mode, RxMode::Continuous) && self.region.rx2_dr == 2 {
-config.rf.bb.sf = lorawan_device::region::constants::SpreadingFactor::_10;
+config.rf.bb.sf = SpreadingFactor::_10;
 }
         self.tuning = Some(config.rf);
         Ok(())
