@@ -17,7 +17,7 @@ const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 100;
 /// The crates that must not depend on an async runtime or on sockets. The list covers every crate
 /// up to and including `host` in the crate hierarchy (see docs/architecture.md).
-const RUNTIME_FREE: [&str; 18] = [
+const RUNTIME_FREE: [&str; 19] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -30,6 +30,7 @@ const RUNTIME_FREE: [&str; 18] = [
     "eventual",
     "history",
     "lenient",
+    "codec",
     "secrets",
     "integration",
     "broker",
@@ -39,7 +40,7 @@ const RUNTIME_FREE: [&str; 18] = [
 ];
 /// The crates that must not depend on a source of randomness. The list contains the `node` crate
 /// and all the lower-level server crates (see docs/architecture.md).
-const RANDOM_FREE: [&str; 17] = [
+const RANDOM_FREE: [&str; 18] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -52,6 +53,7 @@ const RANDOM_FREE: [&str; 17] = [
     "eventual",
     "history",
     "lenient",
+    "codec",
     "secrets",
     "integration",
     "broker",

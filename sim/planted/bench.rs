@@ -329,6 +329,7 @@ impl Bench {
             | Effect::MembersChanged
             | Effect::History(_)
             | Effect::Cluster { .. }
+            | Effect::RunScript { .. }
             | Effect::HistoryCall { .. }
             | Effect::TransferLeadership
             | Effect::Restart

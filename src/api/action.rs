@@ -1,6 +1,8 @@
 //! What the handler of an operation returns: a response, or the work that leads to one.
 
 use clock::WallTime;
+use codec::{Job, Report};
+use integration::payload_codec::Step;
 use secrets::Secret;
 use store::Command;
 use store::model::PasswordHash;
@@ -17,6 +19,10 @@ use super::wire::{Empty, WatchLine};
 /// A callback that takes a password hash and builds the commands to propose to the cluster.
 pub(super) type WithHash = Box<dyn FnOnce(PasswordHash) -> Vec<Command> + Send>;
 
+/// Makes the commands and the response of a call from the report of a script.
+pub(super) type WithReport<T> =
+    Box<dyn FnOnce(Report) -> Result<(Vec<Command>, T), ApiError> + Send>;
+
 /// The action needed to complete an API request whose response is a `T`.
 pub(super) enum Action<T> {
     /// Send this response to the caller immediately.
@@ -28,6 +34,8 @@ pub(super) enum Action<T> {
     Hash { password: Secret, then: WithHash, outcome: T },
     /// Hand the request to another part of the node, which builds the response.
     Defer(Task),
+    /// Run the script of a payload codec, and go on with its report.
+    Script { job: Box<Job>, then: WithReport<T> },
 }
 
 /// Work that a handler cannot do, because it needs more than the replicated state.
@@ -69,7 +77,7 @@ impl Action<Empty> {
     }
 }
 
-impl<T> Action<T> {
+impl<T: 'static> Action<T> {
     /// Proposes commands to the cluster. If they all succeed, the API client receives `outcome` as
     /// the response.
     #[expect(clippy::unnecessary_wraps, reason = "ends every operation, which may fail")]
@@ -78,7 +86,7 @@ impl<T> Action<T> {
     }
 
     /// Converts the response.
-    pub(super) fn map<U>(self, convert: fn(T) -> U) -> Action<U> {
+    pub(super) fn map<U: 'static>(self, convert: fn(T) -> U) -> Action<U> {
         match self {
             Self::Respond(outcome) => Action::Respond(convert(outcome)),
             Self::Propose { commands, outcome } => {
@@ -88,6 +96,26 @@ impl<T> Action<T> {
                 Action::Hash { password, then, outcome: convert(outcome) }
             }
             Self::Defer(task) => Action::Defer(task),
+            Self::Script { job, then } => {
+                let then = move |report| {
+                    then(report).map(|(commands, outcome)| (commands, convert(outcome)))
+                };
+                Action::Script { job, then: Box::new(then) }
+            }
+        }
+    }
+
+    /// Goes on with the report of a payload codec, at once or when its script has run.
+    pub(super) fn after_codec(
+        step: Step,
+        then: impl FnOnce(Report) -> Result<(Vec<Command>, T), ApiError> + Send + 'static,
+    ) -> Result<Self, ApiError> {
+        match step {
+            Step::Script(job) => Ok(Self::Script { job, then: Box::new(then) }),
+            Step::Done(report) => match then(report)? {
+                (commands, outcome) if commands.is_empty() => Ok(Self::Respond(outcome)),
+                (commands, outcome) => Self::done(commands, outcome),
+            },
         }
     }
 }

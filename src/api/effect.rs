@@ -18,6 +18,13 @@ pub struct Token(pub u64);
 /// One piece of work, from [`crate::Api::poll_effect`].
 #[derive(Debug)]
 pub enum Effect {
+    /// Run a script, and pass its report to [`crate::Api::handle_script_ran`].
+    RunScript {
+        /// Identifies the request.
+        token: Token,
+        /// The script and its input.
+        job: Box<codec::Job>,
+    },
     /// Respond to a call. Each call gets exactly one response.
     Reply {
         /// The call.

@@ -15,7 +15,7 @@ use store::{
     Command, EventRecord, MissingEvents, Proposal, ProposalError, Refusal, Reply, RequestId, State,
 };
 
-use super::action::{Action, Task, WithHash};
+use super::action::{Action, Task, WithHash, WithReport};
 use super::auth::{Principal, identify};
 use super::call::Credentials;
 use super::context::{RequestContext, unfinished_upgrade};
@@ -96,6 +96,8 @@ pub struct Api {
     limiter: LoginLimiter,
     writes: BTreeMap<RequestId, PendingWrite>,
     password_jobs: BTreeMap<Token, PasswordJob>,
+    /// The calls that wait for a script. The queues of those who run it bound their number.
+    scripts: BTreeMap<Token, (CallId, WithReport<Outcome>)>,
     feeds: Feeds,
     members: MemberFeed,
     effects: VecDeque<Effect>,
@@ -126,6 +128,7 @@ impl Api {
             limiter: LoginLimiter::default(),
             writes: BTreeMap::new(),
             password_jobs: BTreeMap::new(),
+            scripts: BTreeMap::new(),
             feeds: Feeds::default(),
             members: MemberFeed::default(),
             effects: VecDeque::new(),
@@ -198,6 +201,20 @@ impl Api {
                 });
             }
             Ok(Action::Defer(task)) => self.start(view, call, credentials, task),
+            Ok(Action::Script { job, then }) => {
+                let token = self.token();
+                self.scripts.insert(token, (call, then));
+                self.effects.push_back(Effect::RunScript { token, job });
+            }
+        }
+    }
+
+    /// Call this with the answer to an [`Effect::RunScript`].
+    pub fn handle_script_ran(&mut self, token: Token, report: codec::Report) {
+        let Some((call, then)) = self.scripts.remove(&token) else { return };
+        match then(report) {
+            Ok((commands, outcome)) => self.begin(call, commands, outcome),
+            Err(error) => self.reply(call, Err(error)),
         }
     }
 

@@ -101,6 +101,7 @@ mod tests {
             dev_eui: if sequence.is_multiple_of(20_000) { RARE } else { DevEui::default() },
             tags: crate::wire::Tags::new(),
             region: "eu868".into(),
+            is_class_c: None,
         };
         let event = Event::Join { dev_addr: DevAddr::default() };
         let (id, time) = (Id([4; 16]), WallTime::UNIX_EPOCH);

@@ -24,15 +24,28 @@ pub(super) fn check(
     let (field, why) = if rx1_delay_s > 15 {
         (delay, format!("at most 15, not {rx1_delay_s}"))
     } else if region.rx1_dr(0, rx1_dr_offset, false).is_none() {
-        (offset, format!("{name} has no RX1 data rate offset {rx1_dr_offset}"))
+        let allowed = listed(|offset| region.rx1_dr(0, offset, false).is_some());
+        (offset, format!("{name} has no RX1 data rate offset {rx1_dr_offset}, only {allowed}"))
     } else if !is_downlink_dr(region, rx2_dr) {
-        (dr, format!("DR{rx2_dr} is no data rate for downlinks in {name}"))
+        let allowed = listed(|dr| is_downlink_dr(region, dr));
+        (dr, format!("DR{rx2_dr} is no data rate for downlinks in {name}, only {allowed}"))
     } else if !region.allows_downlink(rx2_frequency_hz, rx2_dr) {
-        (frequency, format!("{name} allows no downlink at {rx2_frequency_hz} Hz"))
+        (frequency, format!("{name} allows no downlink at {rx2_frequency_hz} Hz: {}", band(region)))
     } else {
         return Ok(());
     };
     Err(ApiError::invalid(field, why))
+}
+
+fn listed(is_allowed: impl Fn(u8) -> bool) -> String {
+    let allowed = (0..16).filter(|value| is_allowed(*value)).map(|value| value.to_string());
+    allowed.collect::<Vec<_>>().join(", ")
+}
+
+/// Says which frequencies a region allows.
+pub(super) fn band(region: &Region) -> String {
+    let [low, high] = region.band_hz.map(|hz| f64::from(hz) / 1e6);
+    format!("a channel must lie in a sub-band between {low} and {high} MHz, in steps of 100 Hz")
 }
 
 pub(super) fn is_downlink_dr(region: &Region, dr: u8) -> bool {

@@ -163,6 +163,7 @@ impl Fixture {
                     }
                     None => self.apply(proposal),
                 },
+                Effect::RunScript { .. } => panic!("scripts run in the tests with real processes"),
                 Effect::HashPassword { token, password, .. } => {
                     let phc = format!("phc:{}", password.expose());
                     assert!(self.api.handle_password_hashed(self.now(), token, phc));

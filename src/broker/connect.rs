@@ -16,7 +16,7 @@ use store::{ANONYMOUS, Command, Refusal, Reply, State, is_shared};
 use super::client::{Client, Identity, LoginPhase};
 use super::deliver::mark_acked;
 use super::offline::{OfflineState, last_position};
-use super::publish::PublishCheck;
+
 use super::{
     Broker, BrokerView, Effect, Incident, LastWill, OFFLINE_MAX, PASSWORD_CACHE_MAX, PASSWORDS_MAX,
     StreamId, Token, Waiter, qos2,
@@ -143,9 +143,8 @@ impl Broker {
         let name = format!("{}/{}", account.name, connect.client_id);
         let stamp = self.stamp(view, &name);
         let identity = Arc::new(Identity { account, name: name.clone(), stamp });
-        if let Some(Will { topic, payload, .. }) = &connect.will
-            && let PublishCheck::Refused(ReasonCode::NotAuthorized) =
-                self.authorize(view, &identity, topic, payload)
+        if let Some(Will { topic, .. }) = &connect.will
+            && !self.authorize(view, &identity, topic)
         {
             // The account is not allowed to publish the client's will message. Many MQTT libraries
             // set a Last Will by default, so an unauthorized Last Will should not make the login

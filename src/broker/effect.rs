@@ -14,6 +14,13 @@ pub struct Token(pub u64);
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "the node moves a proposal on at once, unboxed")]
 pub enum Effect {
+    /// Run a script, and pass its report to [`crate::Broker::handle_script_ran`].
+    RunScript {
+        /// Identifies the request.
+        token: Token,
+        /// The script and its input.
+        job: Box<codec::Job>,
+    },
     /// Write bytes to a connection, behind all earlier writes to it.
     Write {
         /// The connection.

@@ -20,6 +20,7 @@ mod delayed_acks;
 mod deliver;
 mod drain;
 mod effect;
+mod encoding;
 mod forward;
 mod incident;
 mod message;
@@ -162,6 +163,8 @@ pub struct Broker {
     retries: Vec<RequestId>,
     retry_at: Option<Instant>,
     checking: BTreeMap<Token, StreamId>,
+    /// The clients whose downlink command waits for a script.
+    encodings: BTreeMap<Token, StreamId>,
     password_cache: BTreeMap<String, [u8; 32]>,
     /// When the client of a persistent session disconnects from this node, the state of its
     /// in-flight messages is saved here. The map key is the session name.
@@ -269,6 +272,7 @@ impl Broker {
             retries: Vec::new(),
             retry_at: None,
             checking: BTreeMap::new(),
+            encodings: BTreeMap::new(),
             password_cache: BTreeMap::new(),
             offline: BTreeMap::new(),
             wills: BTreeMap::new(),
@@ -468,7 +472,7 @@ impl Broker {
         let is_wrong = |kind, ack: &Ack| client.session.is_wrong_ack(kind, ack.packet_id);
         match event {
             Event::Connect(connect) => self.connect(view, stream, connect),
-            Event::Publish(publish) => self.handle_publish(view, stream, publish),
+            Event::Publish(publish) => self.publish_or_encode(view, stream, publish),
             Event::Puback(ack) if is_wrong(Puback, &ack) => client.connection.reject_ack(Puback),
             Event::Pubrec(ack) if is_wrong(Pubrec, &ack) => client.connection.reject_ack(Pubrec),
             Event::Pubcomp(ack) if is_wrong(Pubcomp, &ack) => client.connection.reject_ack(Pubcomp),

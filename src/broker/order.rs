@@ -18,6 +18,7 @@ use mqtt::{Event, PacketId, ReasonCode};
 use store::RequestId;
 
 use super::client::Client;
+use super::encoding::Encoding;
 use super::{Broker, BrokerView, StreamId};
 
 /// The postponed packets of one client, and what they wait for.
@@ -31,6 +32,7 @@ pub(crate) struct PacketOrder {
     /// Whether the broker is ending the connection. Nothing waits then, because a new connection
     /// of the client might follow at once.
     pub(super) is_ending: bool,
+    pub(super) encoding: Option<Encoding>,
 }
 
 /// The client's messages of one QoS that are not acknowledged yet, oldest first. A message that
@@ -70,7 +72,9 @@ fn must_wait(client: &Client, event: &Event) -> bool {
     let waits = match event {
         Event::Publish(publish) => {
             let is_reused = |id: PacketId| client.qos2.pubrels.contains(&id);
-            !order.subscribing.is_empty() || publish.delivery.packet_id().is_some_and(is_reused)
+            matches!(order.encoding, Some(Encoding::Running))
+                || !order.subscribing.is_empty()
+                || publish.delivery.packet_id().is_some_and(is_reused)
         }
         Event::Subscribe(_) | Event::Unsubscribe { .. } => order.awaits.is_some(),
         Event::Connect(_)

@@ -8,7 +8,8 @@
 
 use std::sync::Arc;
 
-use integration::command_down;
+use codec::Report;
+use integration::command_down::{self, Payload};
 use lorawan::DevEui;
 use mqtt::{Delivery, Incoming, Publish, ReasonCode, TopicName};
 use rand_chacha::rand_core::Rng;
@@ -17,6 +18,7 @@ use store::{Command, Id, MqttAction, Qos2Publish, Refusal, Reply};
 
 use super::client::Identity;
 use super::deliver::wants_queue;
+use super::encoding::encoded;
 use super::message::Message;
 use super::retained::delivered_at_commit;
 use super::{Broker, BrokerView, Incident, StreamId, Waiter, qos2};
@@ -27,6 +29,7 @@ impl Broker {
         view: BrokerView<'_>,
         stream: StreamId,
         publish: Publish,
+        report: Option<Report>,
     ) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let Some(identity) = client.identity.clone() else { return };
@@ -49,16 +52,17 @@ impl Broker {
         if !self.is_new(view, stream, publish.delivery, replicated.is_some()) {
             return;
         }
-        let downlink = match self.authorize(view, &identity, &publish.topic, &publish.payload) {
-            PublishCheck::Refused(reason) => {
-                if let Some(packet_id) = packet_id {
-                    self.acknowledge(view, stream, packet_id, qos, reason);
+        let downlink =
+            match self.check_publish(view, &identity, &publish.topic, (&publish.payload, report)) {
+                PublishCheck::Refused(reason) => {
+                    if let Some(packet_id) = packet_id {
+                        self.acknowledge(view, stream, packet_id, qos, reason);
+                    }
+                    return;
                 }
-                return;
-            }
-            PublishCheck::Plain => None,
-            PublishCheck::Downlink(downlink) => Some(downlink),
-        };
+                PublishCheck::Plain => None,
+                PublishCheck::Downlink(downlink) => Some(downlink),
+            };
         let message = Message::from_publish(view.now.wall, publish, &identity.name);
         if let Some(id) = replicated {
             let command = Command::PublishQos2(Box::new(Qos2Publish {
@@ -135,7 +139,7 @@ impl Broker {
         message: Message,
     ) {
         let Message { topic, payload, .. } = &message;
-        let downlink = match self.authorize(view, identity, topic, payload) {
+        let downlink = match self.check_publish(view, identity, topic, (payload, None)) {
             PublishCheck::Refused(_) => return,
             PublishCheck::Plain => None,
             PublishCheck::Downlink(downlink) => Some(enqueue(*downlink)),
@@ -176,26 +180,20 @@ impl Broker {
     /// downlink. The check uses the account's current permissions. The broker checks permissions
     /// for a PUBLISH packet when the packet arrives. The broker checks a Last Will twice: when the
     /// client connects, and just before publishing the message.
-    pub(super) fn authorize(
+    fn check_publish(
         &mut self,
         view: BrokerView<'_>,
         identity: &Identity,
         topic: &TopicName,
-        payload: &[u8],
+        (payload, report): (&[u8], Option<Report>),
     ) -> PublishCheck {
-        let may_publish = |account: &MqttAccount| {
-            let client_id = identity.client_id();
-            view.state.mqtt_allows(account, client_id, MqttAction::Publish, topic.as_str())
-        };
-        if !view.state.mqtt_account(&identity.account.name).is_some_and(may_publish) {
-            let (name, topic) = (identity.name.clone(), topic.as_str().to_owned());
-            self.incidents.push(Incident::NotAllowed { name, topic });
+        if !self.authorize(view, identity, topic) {
             return PublishCheck::Refused(ReasonCode::NotAuthorized);
         }
         let Some((application, dev_eui)) = command_down::parse_topic(topic.as_str()) else {
             return PublishCheck::Plain;
         };
-        match self.downlink(view, application, dev_eui, payload) {
+        match self.downlink(view, application, dev_eui, (payload, report)) {
             Ok(item) => PublishCheck::Downlink(Box::new((dev_eui, item))),
             Err(error) => {
                 self.incidents
@@ -205,25 +203,53 @@ impl Broker {
         }
     }
 
+    /// Returns whether an account may publish on a topic, and notes an incident if not.
+    pub(super) fn authorize(
+        &mut self,
+        view: BrokerView<'_>,
+        identity: &Identity,
+        topic: &TopicName,
+    ) -> bool {
+        let may_publish = |account: &MqttAccount| {
+            let client_id = identity.client_id();
+            view.state.mqtt_allows(account, client_id, MqttAction::Publish, topic.as_str())
+        };
+        if !view.state.mqtt_account(&identity.account.name).is_some_and(may_publish) {
+            let (name, topic) = (identity.name.clone(), topic.as_str().to_owned());
+            self.incidents.push(Incident::NotAllowed { name, topic });
+            return false;
+        }
+        true
+    }
+
     fn downlink(
         &mut self,
         view: BrokerView<'_>,
         application: Id,
         dev_eui: DevEui,
-        payload: &[u8],
+        (payload, report): (&[u8], Option<Report>),
     ) -> Result<QueueItem, String> {
         let down = command_down::parse(dev_eui, payload).map_err(|error| error.to_string())?;
         let registered = view.state.device(dev_eui);
-        if registered.is_none_or(|device| device.application_id != application) {
+        let Some(device) = registered.filter(|device| device.application_id == application) else {
             return Err(format!("application {application} has no device {dev_eui}"));
-        }
+        };
+        let (f_port, data) = match down.payload {
+            Payload::Data { f_port, data } => (f_port, data),
+            Payload::Object { f_port, object } => encoded(view, device, (f_port, object), report)
+                .map_err(|why| {
+                let error = format!("object: {why}");
+                self.incidents.push(Incident::NotEncoded { dev_eui, why });
+                error
+            })?,
+        };
         let mut drawn = [0; 16];
         self.rng.fill_bytes(&mut drawn);
         Ok(QueueItem {
             id: down.id.unwrap_or(Id::from_random(drawn)),
-            f_port: down.f_port,
+            f_port,
             confirmed: down.confirmed,
-            data: down.data,
+            data,
             encrypted_f_cnt: None,
             expires_at: down.expires_at,
             state: ItemState::Queued,
@@ -269,7 +295,7 @@ fn enqueue((dev_eui, item): (DevEui, QueueItem)) -> Command {
 }
 
 /// The result of checking a message that a client has published.
-pub(super) enum PublishCheck {
+enum PublishCheck {
     /// The message is invalid or not allowed, so the broker drops it.
     Refused(ReasonCode),
     /// The message is an ordinary MQTT message, not a downlink command.

@@ -304,6 +304,7 @@ impl Fixture {
                         self.broker.handle_events_read(view, token, &events);
                     }
                     other @ (Effect::Reply { .. }
+                    | Effect::RunScript { .. }
                     | Effect::Send { .. }
                     | Effect::CheckPassword { .. }) => panic!("{other:?}"),
                 }

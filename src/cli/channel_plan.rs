@@ -5,7 +5,7 @@ use client::{CliError, Client, part, query};
 use serde_json::{Value, json};
 
 use super::delete::Confirmation;
-use super::network::{ListArgs, set, text};
+use super::network::{ListArgs, change, set, text};
 use super::print::Printer;
 
 const PLANS: &str = "/api/v1/channel-plans";
@@ -79,7 +79,7 @@ fn rx1_channels(text: &str) -> Result<Value, String> {
 }
 
 impl PlanArgs {
-    fn body(self, mut plan: Value) -> Value {
+    fn put_into(self, plan: &mut Value) {
         let fields = [
             ("channels", text(self.channels.as_ref())),
             ("extraChannels", self.extra_channels),
@@ -93,8 +93,7 @@ impl PlanArgs {
             ("maxEirp", self.max_eirp.map(Value::from)),
             ("description", text(self.description.as_ref())),
         ];
-        set(&mut plan, &fields);
-        json!({"channelPlan": plan})
+        set(plan, &fields);
     }
 }
 
@@ -141,10 +140,12 @@ pub(super) fn run(command: PlanCommand, client: &Client, out: &Printer) -> Resul
         C::Add { name, region, from, plan } => {
             let mut base = from.map_or(Ok(json!({"region": region})), |from| read(&from))?;
             base["name"] = json!(name);
-            out.done(&format!("channel plan {name} made"), &client.post(PLANS, &plan.body(base))?)
+            plan.put_into(&mut base);
+            let response = client.post(PLANS, &json!({"channelPlan": base}))?;
+            out.done(&format!("channel plan {name} made"), &response)
         }
         C::Update { name, plan } => {
-            let response = client.put(&one(&name), &plan.body(read(&name)?))?;
+            let response = change(client, &one(&name), "channelPlan", |read| plan.put_into(read))?;
             out.done(&format!("channel plan {name} changed"), &response)
         }
         C::Delete { name, sure } => {
@@ -180,5 +181,7 @@ pub(super) fn propose(gateway: &str, client: &Client, out: &Printer) -> Result<(
     if out.json {
         return Ok(());
     }
-    out.line(&format!("\ntake the first: tern gateway update {gateway} --channel-plan {best}"))
+    out.line(&format!(
+        "\nif its region is right: tern gateway update {gateway} --channel-plan {best}"
+    ))
 }

@@ -370,9 +370,14 @@ pub(super) enum QueueCommand {
 #[derive(Clone, Debug, Args)]
 pub(super) struct PushArgs {
     device: String,
-    /// FPort, 1 to 223.
+    /// FPort, 1 to 223. With --object, the codec can choose it.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=223))]
-    fport: u32,
+    #[arg(required_unless_present = "object")]
+    fport: Option<u32>,
+    /// JSON object, which the device's payload codec encodes.
+    #[arg(long, value_name = "JSON", conflicts_with_all = ["hex", "base64"])]
+    #[arg(value_parser = super::codec::object)]
+    object: Option<Value>,
     /// Payload in hexadecimal, like 0102 or 01-02.
     #[arg(long, conflicts_with = "base64")]
     hex: Option<String>,
@@ -412,7 +417,7 @@ pub(super) fn queue(command: QueueCommand, client: &Client, out: &Printer) -> Re
                 (None, None) => String::new(),
             };
             let body = json!({"queueItem": {"fPort": args.fport, "data": data,
-                "confirmed": args.confirmed, "expiresAt": args.expires_at},
+                "confirmed": args.confirmed, "expiresAt": args.expires_at, "object": args.object},
                 "flushQueue": args.flush});
             let response = client.post(&path(&args.device), &body)?;
             let text = format!("queued for {}: {}", args.device, id(&response));
@@ -425,7 +430,12 @@ pub(super) fn queue(command: QueueCommand, client: &Client, out: &Printer) -> Re
         }
         C::Flush { device } => {
             let response = client.delete(&path(&device))?;
-            out.done(&format!("all downlinks that waited for {device} are dropped"), &response)
+            out.done(
+                &format!(
+                    "all downlinks that waited for {device} are dropped, except one under way"
+                ),
+                &response,
+            )
         }
     }
 }

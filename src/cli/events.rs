@@ -34,6 +34,10 @@ pub(super) struct EventsArgs {
 }
 
 pub(super) fn events(args: &EventsArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
+    let is_filtered = args.application.is_some() || args.device.is_some();
+    if is_filtered && args.after.is_none() && !args.follow {
+        return newest(args, client)?.iter().rev().try_for_each(|event| print_event(event, out));
+    }
     let after = match args.after {
         Some(after) => after,
         None => {
@@ -61,6 +65,24 @@ pub(super) fn events(args: &EventsArgs, client: &Client, out: &Printer) -> Resul
     Ok(())
 }
 
+/// Returns the latest events that pass the filter, the newest first.
+fn newest(args: &EventsArgs, client: &Client) -> Result<Vec<Value>, CliError> {
+    let (mut events, mut before) = (Vec::new(), None);
+    while (events.len() as u64) < args.limit && before != Some(0) {
+        let params = query(&[
+            ("newestFirst", Some("true".to_owned())),
+            ("before", before.map(|before: u64| before.to_string())),
+            ("limit", Some((args.limit - events.len() as u64).to_string())),
+            ("applicationId", args.application.clone()),
+            ("devEui", args.device.clone()),
+        ]);
+        let page = client.get(&format!("/api/v1/events{params}"))?;
+        events.extend(page["events"].as_array().into_iter().flatten().cloned());
+        before = Some(page["next"].as_u64().unwrap_or(0));
+    }
+    Ok(events)
+}
+
 fn print_event(event: &Value, out: &Printer) -> Result<(), CliError> {
     if out.json {
         return out.line(&event.to_string());
@@ -85,7 +107,7 @@ fn event_line(event: &Value) -> String {
             number("fCnt"),
             number("fPort"),
             number("dr"),
-            field("data"),
+            body.get("object").map_or_else(|| field("data").to_string(), Value::to_string),
             if body["confirmed"] == true { " confirmed" } else { "" }
         ),
         "join" => format!("joined as {}", field("devAddr")),

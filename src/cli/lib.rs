@@ -8,6 +8,7 @@ mod alert;
 mod backup;
 mod channel_plan;
 mod cluster;
+mod codec;
 mod cookie;
 mod db;
 mod db_info;
@@ -156,6 +157,9 @@ enum Command {
     /// Manage channel plans: channels, receive windows and dwell times within a region.
     #[command(subcommand)]
     ChannelPlan(channel_plan::PlanCommand),
+    /// Try a payload codec.
+    #[command(subcommand, after_help = codec::HELP)]
+    Codec(codec::CodecCommand),
     /// Manage devices: registration, keys, activation, import.
     #[command(subcommand)]
     Device(device::DeviceCommand),
@@ -221,6 +225,9 @@ enum Command {
 ///
 /// * `page`: the files of the web page, which `tern serve` and `tern demo` offer.
 pub fn main(page: &'static [PageFile]) -> ExitCode {
+    if std::env::args_os().nth(1).is_some_and(|first| first == javascript::WORKER_ARGUMENT) {
+        return javascript::serve().map_or(ExitCode::FAILURE, |()| ok());
+    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
@@ -276,6 +283,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Application(_)
         | Command::Profile(_)
         | Command::ChannelPlan(_)
+        | Command::Codec(_)
         | Command::Device(_)
         | Command::Gateway(_)
         | Command::Queue(_)
@@ -322,6 +330,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Application(command) => network::application(command, &client, &out),
         Command::Profile(command) => profile::profile(command, &client, &out),
         Command::ChannelPlan(command) => channel_plan::run(command, &client, &out),
+        Command::Codec(command) => return codec::run(command, &client, &out),
         Command::Device(command) => device::device(command, &client, &out),
         Command::Gateway(command) => network::gateway(command, &client, &out),
         Command::Queue(command) => device::queue(command, &client, &out),

@@ -36,6 +36,9 @@ pub(super) struct ProfileArgs {
     /// Seconds that a class C device has to acknowledge a downlink; 8 by default.
     #[arg(long, value_name = "SECONDS")]
     class_c_timeout: Option<u32>,
+    /// The payload codec: a JavaScript file, cayenne-lpp or none.
+    #[arg(long, value_name = "FILE")]
+    codec: Option<std::path::PathBuf>,
     #[command(flatten)]
     adr: AdrArgs,
     /// RECEIVE_DELAY1 in seconds.
@@ -54,6 +57,10 @@ pub(super) struct ProfileArgs {
 }
 
 impl ProfileArgs {
+    fn codec_fields(&self) -> Result<Vec<(&'static str, Option<Value>)>, CliError> {
+        self.codec.as_deref().map_or(Ok(Vec::new()), super::codec::fields)
+    }
+
     fn add_to(&self, object: &mut Value) {
         // The two delays change together, until somebody sets them apart.
         let together = self.rx1_delay.filter(|_| object["abpRx1Delay"] == object["rx1Delay"]);
@@ -190,16 +197,20 @@ pub(super) fn profile(
         ),
         C::Get { name } => out.object(&client.get(&one(&name))?),
         C::Add { name, tenant, abp, mac } => {
+            let codec = mac.codec_fields()?;
             let mut object = json!({"name": name, "tenantId": tenant, "supportsOtaa": !abp});
             mac.add_to(&mut object);
+            set(&mut object, &codec);
             let response =
                 client.post("/api/device-profiles", &json!({"deviceProfile": object}))?;
             out.done(&format!("device profile {name}: {}", id(&response)), &response)
         }
         C::Update { name, rename, mac } => {
+            let codec = mac.codec_fields()?;
             let response = change(client, &one(&name), "deviceProfile", |object| {
                 set(object, &[("name", text(rename.as_ref()))]);
                 mac.add_to(object);
+                set(object, &codec);
             })?;
             out.done(&format!("device profile {name} changed"), &response)
         }

@@ -30,12 +30,29 @@ pub struct DownCommand {
     pub id: Option<Id>,
     /// Whether the device must acknowledge the downlink.
     pub confirmed: bool,
-    /// FPort of the downlink, 1..=223.
-    pub f_port: u8,
-    /// The application payload, in plaintext.
-    pub data: Bytes,
+    /// What is to be sent.
+    pub payload: Payload,
     /// The time after which the downlink expires and is no longer sent.
     pub expires_at: Option<WallTime>,
+}
+
+/// The content of a downlink command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Payload {
+    /// Bytes.
+    Data {
+        /// FPort of the downlink, 1..=223.
+        f_port: u8,
+        /// The application payload, in plaintext.
+        data: Bytes,
+    },
+    /// A command for the device's payload codec. It wins over `data`.
+    Object {
+        /// FPort of the downlink, unless the codec chooses one.
+        f_port: Option<u8>,
+        /// The command.
+        object: codec::Object,
+    },
 }
 
 /// The reason why a downlink command was rejected.
@@ -63,10 +80,6 @@ pub enum DownCommandError {
         /// Explains what is wrong with the value.
         why: String,
     },
-    /// The payload uses the `object` field, which requires a payload codec. The server has no
-    /// payload codecs.
-    #[error("object: this server has no payload codecs yet; give data (base64)")]
-    NoCodec,
 }
 
 impl DownCommandError {
@@ -77,7 +90,6 @@ impl DownCommandError {
             Self::NotAnObject => "not_an_object",
             Self::OtherDevice { .. } => "other_device",
             Self::Field { .. } => "field",
-            Self::NoCodec => "no_codec",
         }
     }
 }
@@ -119,10 +131,21 @@ pub fn parse(dev_eui: DevEui, payload: &[u8]) -> Result<DownCommand, DownCommand
         let named = named.chars().take(32).collect();
         return Err(DownCommandError::OtherDevice { named, topic: dev_eui });
     }
-    let object = get("object", "object");
-    if object.is_some_and(|object| object.as_object().is_none_or(|object| !object.is_empty())) {
-        return Err(DownCommandError::NoCodec);
-    }
+    let port = get("fPort", "f_port");
+    let payload = match get("object", "object") {
+        Some(Value::Object(object)) if !object.is_empty() => {
+            let is_named = port.is_some_and(|port| *port != 0);
+            Payload::Object {
+                f_port: is_named.then(|| f_port(port)).transpose()?,
+                object: object.clone(),
+            }
+        }
+        Some(Value::Object(_)) | None => Payload::Data {
+            f_port: f_port(port)?,
+            data: data(text("data", get("data", "data"))?.unwrap_or(""))?,
+        },
+        Some(_) => return Err(field("object", "a JSON object is needed")),
+    };
     Ok(DownCommand {
         dev_eui,
         id: id(text("id", get("id", "id"))?)?,
@@ -131,8 +154,7 @@ pub fn parse(dev_eui: DevEui, payload: &[u8]) -> Result<DownCommand, DownCommand
             Some(value) => tolerant_json::read(value)
                 .map_err(|error| field("confirmed", &error.to_string()))?,
         },
-        f_port: f_port(get("fPort", "f_port"))?,
-        data: data(text("data", get("data", "data"))?.unwrap_or(""))?,
+        payload,
         expires_at: match text("expiresAt", get("expiresAt", "expires_at"))? {
             None => None,
             Some(time) => Some(time.parse().map_err(|error: clock::ParseTimeError| {
@@ -213,8 +235,7 @@ mod tests {
                 dev_eui: eui(),
                 id: Some("539f1aac-e912-41c5-b46c-46c5ea04ce46".parse().unwrap()),
                 confirmed: true,
-                f_port: 10,
-                data: Bytes::from_static(&[1, 2, 3]),
+                payload: Payload::Data { f_port: 10, data: Bytes::from_static(&[1, 2, 3]) },
                 expires_at: Some(WallTime::from_unix_secs(1_795_176_000)),
             })
         );
@@ -228,10 +249,14 @@ mod tests {
             r#""fPort":7.0,"data":"+/8=","id":"","object":{}"#,
         ] {
             let command = with(fields).unwrap_or_else(|error| panic!("{fields}: {error}"));
-            assert_eq!((command.f_port, &command.data[..]), (7, &[0xFB, 0xFF][..]), "{fields}");
+            let data = Bytes::from_static(&[0xFB, 0xFF]);
+            assert_eq!(command.payload, Payload::Data { f_port: 7, data }, "{fields}");
         }
         let dashes = br#"{"dev_eui":"01-02-03-04-05-06-07-08","fPort":1}"#;
-        assert!(parse(eui(), dashes).unwrap().data.is_empty());
+        assert_eq!(
+            parse(eui(), dashes).unwrap().payload,
+            Payload::Data { f_port: 1, data: Bytes::new() }
+        );
     }
 
     #[test]
@@ -250,8 +275,8 @@ mod tests {
             (r#""fPort":1,"confirmed":"yes""#, "field"),
             (r#""fPort":1,"id":"x""#, "field"),
             (r#""fPort":1,"expiresAt":"tomorrow""#, "field"),
-            (r#""fPort":1,"object":{"led":1}"#, "no_codec"),
-            (r#""fPort":1,"object":[]"#, "no_codec"),
+            (r#""fPort":224,"object":{"led":1}"#, "field"),
+            (r#""fPort":1,"object":[]"#, "field"),
             (r#""fPort":1,"fPort":2"#, "syntax"),
             (r#""fPort":NaN"#, "syntax"),
             (&long, "field"),

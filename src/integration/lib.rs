@@ -3,3 +3,4 @@
 
 pub mod command_down;
 pub mod event_json;
+pub mod payload_codec;

@@ -102,6 +102,7 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         f_cnt_reset: false,
         late: false,
         repeats: None,
+        decoded: None,
     }
 }
 

@@ -53,8 +53,8 @@ pub use machine::{
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;
 pub use proposal::{
-    AcceptJoin, AcceptUplink, AssignedItem, JoinReply, MissingMetadata, PlanDownlink, PlanReply,
-    Reception, RecordTxAck, RequestId, UplinkReply,
+    AcceptJoin, AcceptUplink, AssignedItem, Decoded, JoinReply, MissingMetadata, PlanDownlink,
+    PlanReply, Reception, RecordTxAck, RequestId, UplinkReply,
 };
 pub use radio_settings::{AdrBackOff, AdrSettings, PlanName, RadioSettings, TxParams};
 pub use region::{DYNAMIC_CHANNELS_MAX, EXTRA_CHANNELS_MAX};

@@ -30,6 +30,10 @@ pub struct LinkState {
     /// The ADRParamSetupReq that the device has answered last.
     #[n(5)]
     pub adr_back_off: Option<AdrBackOff>,
+    /// How often the device has used a channel outside a mask that it had accepted.
+    #[n(6)]
+    #[cbor(default)]
+    pub masks_ignored: u8,
 }
 
 /// What the server needs to send to a device without an uplink.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use clock::WallTime;
 use lorawan::{
     AS923, AU915, CN470, EU433, EU868, IN865, ISM2400, KR920, REGIONS, RU864, Region, US915,
     is_one_channel,
@@ -73,6 +74,9 @@ pub struct ChannelPlan {
     /// Dwell times and maximum EIRP.
     #[n(10)]
     pub tx_params: TxParams,
+    /// When it was last changed; `None` for a built-in plan.
+    #[n(11)]
+    pub updated_at: Option<WallTime>,
 }
 
 impl ChannelPlan {

@@ -205,6 +205,32 @@ pub struct AcceptUplink {
     /// How often the device's previous uplink was heard again. Set only if the profile has ADR.
     #[n(22)]
     pub repeats: Option<u8>,
+    /// The work of the device's payload codec; `None` without a codec or without a payload.
+    #[n(23)]
+    pub decoded: Option<Decoded>,
+}
+
+/// What a payload codec has made of an uplink. It is decided before the uplink is proposed, because
+/// a script need not give the same answer twice.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Decoded {
+    /// A JSON object.
+    #[n(0)]
+    Object(#[n(0)] String),
+    /// Why there is none.
+    #[n(1)]
+    Failed(#[n(0)] String),
+}
+
+impl Decoded {
+    /// The JSON object, if there is one.
+    #[must_use]
+    pub fn object(&self) -> Option<&str> {
+        match self {
+            Self::Object(json) => Some(json),
+            Self::Failed(_) => None,
+        }
+    }
 }
 
 /// The replicated state machine's reply to an [`AcceptUplink`].

@@ -143,6 +143,13 @@ pub enum Effect {
     Fatal(String),
     /// Restart this node, keeping its data.
     Restart,
+    /// Run the script of a payload codec outside the loop, and send [`crate::Input::ScriptRan`].
+    RunScript {
+        /// A request ID, which the I/O layer passes back.
+        token: Token,
+        /// The script and its input.
+        job: Box<codec::Job>,
+    },
     /// Verify a password against a hash in PHC string format. Password verification is deliberately
     /// slow.
     CheckPassword {
@@ -169,6 +176,9 @@ impl From<broker::Effect> for Effect {
         match effect {
             broker::Effect::Write { stream, bytes } => Self::Write { stream, bytes },
             broker::Effect::PauseReading { stream, pause } => Self::PauseReading { stream, pause },
+            broker::Effect::RunScript { token, job } => {
+                Self::RunScript { token: Token::Broker(token), job }
+            }
             broker::Effect::Close { stream } => Self::Close { stream },
             broker::Effect::Propose(proposal) => Self::Propose(proposal),
             broker::Effect::Withdraw(request) => Self::Withdraw(request),
@@ -200,6 +210,9 @@ impl From<api::Effect> for Effect {
                 Self::ScanEvents { token: Token::Api(token), scan }
             }
             api::Effect::Cluster { call, request } => Self::Cluster { call, request },
+            api::Effect::RunScript { token, job } => {
+                Self::RunScript { token: Token::Api(token), job }
+            }
             api::Effect::TransferLeadership => Self::TransferLeadership,
             api::Effect::CheckPassword { token, password, phc } => {
                 Self::CheckPassword { token: Token::Api(token), password, phc }

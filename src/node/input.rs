@@ -23,11 +23,20 @@ pub enum Token {
     Buffer(u64),
     /// Marks a write of air time, for which nothing waits.
     Airtime,
+    /// Identifies the uplink that a script decodes.
+    Decode(mac::FrameId),
 }
 
 /// An external event, for example a datagram from a gateway.
 #[derive(Debug)]
 pub enum Input {
+    /// A script has run, or has been given up.
+    ScriptRan {
+        /// The request ID that the node passed in [`crate::Effect::RunScript`].
+        token: Token,
+        /// What became of it.
+        report: Box<codec::Report>,
+    },
     /// The node has received a datagram from a gateway.
     Datagram {
         /// Index of the UDP socket that received the datagram. The gateway sockets are indexed in

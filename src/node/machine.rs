@@ -257,11 +257,7 @@ impl Node {
             }
             Input::CallDropped { call } => self.api.handle_call_dropped(call),
             Input::ProposalFailed { request, why } => self.proposal_failed(now, request, why),
-            Input::RecordPersisted { token } => match token {
-                Token::Mac(number) => self.mac.handle_f_cnt_persisted(now, number),
-                Token::Buffer(number) => self.handle_buffered(now, number),
-                Token::Api(_) | Token::Broker(_) | Token::Airtime => {}
-            },
+            Input::RecordPersisted { token } => self.record_persisted(now, token),
             Input::EventsRead { token, events } => {
                 let view = BrokerView { now, state: &self.state };
                 if let Token::Broker(token) = token {
@@ -291,6 +287,7 @@ impl Node {
                 self.leader = leader.map(NodeId);
                 self.handle_quorum(now, available, disk_full);
             }
+            Input::ScriptRan { token, report } => self.handle_script_ran(now, token, *report),
             Input::Halt { halted } => self.halt(halted),
             Input::PeerLink { node, up, transit } => {
                 self.handle_peer_link(now, NodeId(node), up, transit);
@@ -427,6 +424,14 @@ impl Node {
         self.gateways.handle_datagram(now.instant, listener, from, bytes, registered);
     }
 
+    fn record_persisted(&mut self, now: Now, token: Token) {
+        match token {
+            Token::Mac(number) => self.mac.handle_f_cnt_persisted(now, number),
+            Token::Buffer(number) => self.handle_buffered(now, number),
+            Token::Api(_) | Token::Broker(_) | Token::Airtime | Token::Decode(_) => {}
+        }
+    }
+
     fn password_checked(&mut self, now: Now, token: Token, is_correct: bool) {
         let view = BrokerView { now, state: &self.state };
         match token {
@@ -436,7 +441,7 @@ impl Node {
             Token::Api(token) => {
                 self.api.handle_password_checked(now, token, is_correct);
             }
-            Token::Mac(_) | Token::Buffer(_) | Token::Airtime => {}
+            Token::Mac(_) | Token::Buffer(_) | Token::Airtime | Token::Decode(_) => {}
         }
     }
 

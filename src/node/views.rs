@@ -9,6 +9,7 @@ use api::{GatewayPath, NodeView};
 use clock::{Duration, Now, WallTime};
 use cluster::autoclean;
 use gateway::{Gateways, PATH_AGE_MAX};
+use integration::payload_codec;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, Key};
 use mac::transition::QueueItem;
 use mac::{
@@ -123,6 +124,12 @@ impl Devices for StateView<'_> {
         let own = own.map(|at| self.now.instant.since(at));
         let other = self.peers.path(self.now.instant, gateway).map(|(_, age)| age);
         own.into_iter().chain(other).min()
+    }
+
+    fn has_codec(&self, dev_eui: DevEui) -> bool {
+        self.state
+            .device(dev_eui)
+            .is_some_and(|one| payload_codec::codec_of(self.state, one).is_some())
     }
 
     fn owner(&self, dev_eui: DevEui) -> Owner {

@@ -48,7 +48,8 @@ fn a_downlink_is_the_same_over_rest_and_mqtt() {
             let data = lenient::base64(&item.data).unwrap();
             assert_eq!((item.f_port, item.confirmed, &data[..]), (7, true, &[0xFB, 0xFF][..]));
             assert_eq!(item.expires_at, down.expires_at);
-            assert_eq!((down.f_port, down.confirmed, &down.data[..]), (7, true, &data[..]));
+            let payload = command_down::Payload::Data { f_port: 7, data: data.into() };
+            assert_eq!((down.confirmed, down.payload), (true, payload));
         }
     }
 }

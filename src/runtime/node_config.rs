@@ -50,6 +50,9 @@ pub(crate) fn node_config(
     mac.downlink_wait = downlink_wait;
     mac.gateway_delay = gateway_delay;
     mac.duty_cycle = duty_cycle;
+    if !duty_cycle {
+        tracing::warn!("downlink.duty_cycle is off: gateways can send more than the law allows");
+    }
     mac.buffer_bytes = buffer_bytes;
     mac.needs_replica = needs_second;
     let mut broker = BrokerConfig::new(raft_id);

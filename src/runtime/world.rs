@@ -52,6 +52,7 @@ pub struct RealWorld {
     tls: Option<Tls>,
     alerts: Option<Arc<AlertOptions>>,
     has_history_file: bool,
+    scripts: Arc<javascript::Pool>,
 }
 
 /// A message that explains why a node is not yet participating in its cluster. The message is empty
@@ -128,6 +129,7 @@ impl RealWorld {
             tls: None,
             alerts: None,
             has_history_file: true,
+            scripts: Arc::default(),
         }
     }
 
@@ -305,6 +307,10 @@ impl World for RealWorld {
         notification: &host::alerts::Notification,
     ) -> Result<(), String> {
         self.alerts.as_ref().ok_or("alerts are switched off")?.send(channel, notification).await
+    }
+
+    fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {
+        self.scripts.submit(job, done);
     }
 
     fn recent_log(&self, after: u64) -> MemberLog {

@@ -20,3 +20,23 @@ pub(crate) fn decode<'b, C, T: Decode<'b, C>>(
 ) -> Result<Arc<T>, minicbor::decode::Error> {
     T::decode(decoder, context).map(Arc::new)
 }
+
+/// The same for a text.
+pub(crate) mod text {
+    use super::{Arc, Decoder, Encoder};
+
+    pub(crate) fn encode<C, W: minicbor::encode::Write>(
+        value: &Arc<str>,
+        encoder: &mut Encoder<W>,
+        _: &mut C,
+    ) -> Result<(), minicbor::encode::Error<W::Error>> {
+        encoder.str(value)?.ok()
+    }
+
+    pub(crate) fn decode<C>(
+        decoder: &mut Decoder<'_>,
+        _: &mut C,
+    ) -> Result<Arc<str>, minicbor::decode::Error> {
+        decoder.str().map(Arc::from)
+    }
+}

@@ -50,6 +50,9 @@ pub struct DeviceInfo {
     /// The region in the spelling that events use, for example `eu868`.
     #[n(9)]
     pub region: String,
+    /// `Some(true)` if the device is served as class C.
+    #[n(10)]
+    pub is_class_c: Option<bool>,
 }
 
 /// One record of the event log.
@@ -220,6 +223,9 @@ pub struct UpEvent {
     /// event was written.
     #[n(11)]
     pub locations: Option<Vec<Option<Location>>>,
+    /// What the payload codec has decoded: a JSON object.
+    #[n(12)]
+    pub object: Option<String>,
 }
 
 /// A downlink that a gateway reported as sent.

@@ -19,6 +19,7 @@ impl Command {
             Self::AcceptUplink(uplink) => {
                 uplink.late &= !lacks(Feature::LateUplinks);
                 uplink.repeats.take_if(|_| lacks(Feature::ChannelPlans));
+                uplink.decoded.take_if(|_| lacks(Feature::Codecs));
                 uplink.f_cnt_reset &= !lacks(Feature::FCntResetDetection);
                 strip(&mut uplink.receptions);
             }

@@ -283,6 +283,11 @@ impl State {
         self.device_profiles.get(&id).map(AsRef::as_ref)
     }
 
+    /// Returns the regions of all device profiles.
+    pub fn regions_in_use(&self) -> impl Iterator<Item = &str> {
+        self.device_profiles.values().map(|one| one.mac.region.as_str())
+    }
+
     /// Finds a device profile by its name. Searches the tenant's own profiles first, then the
     /// global profiles.
     pub fn device_profile_named(&self, tenant: Id, name: &str) -> Option<&DeviceProfile> {

@@ -31,6 +31,9 @@ pub enum Update {
     /// As in [`Command::PutMqttAccount`].
     #[n(6)]
     MqttAccount(#[n(0)] Put<MqttAccount>),
+    /// As in [`Command::PutChannelPlan`].
+    #[n(7)]
+    ChannelPlan(#[n(0)] Box<Put<mac::ChannelPlan>>),
 }
 
 impl Update {
@@ -48,6 +51,7 @@ impl Update {
             Self::Device(put) => Command::PutDevice(put),
             Self::Gateway(put) => Command::PutGateway(put),
             Self::MqttAccount(put) => Command::PutMqttAccount(put),
+            Self::ChannelPlan(put) => Command::PutChannelPlan(put),
         }
     }
 }
@@ -71,6 +75,10 @@ impl State {
             }
             Update::Gateway(put) => {
                 ("gateway", self.gateway(put.value.gateway_id).map(|one| one.updated_at))
+            }
+            Update::ChannelPlan(put) => {
+                let plan = self.channel_plans().find(|one| one.name == put.value.name);
+                ("channel plan", plan.and_then(|one| one.updated_at))
             }
             Update::MqttAccount(put) => {
                 ("MQTT account", self.mqtt_account(&put.value.name).map(MqttAccount::changed_at))

@@ -52,7 +52,36 @@ fn items_arrive_in_their_order_and_an_uplink_acknowledges_the_confirmed_one() {
     tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "02", "--confirmed"]);
     assert_eq!([site.delivered().payload, site.delivered().payload], [[1].as_slice(), &[2]]);
     uplink(&site);
-    assert_eq!(ack(&tern)["acknowledged"], true);
+    let ack = ack(&tern);
+    assert_eq!(ack["acknowledged"], true);
+    assert_eq!(ack["deviceInfo"]["deviceClassEnabled"], "CLASS_C");
+    tern.ok(&["profile", "update", "lamp", "--class-c", "false"]);
+    assert_eq!(class(), "CLASS_A");
+}
+
+#[test]
+fn items_wait_until_the_device_has_confirmed_its_new_rx2() {
+    let (tern, site) = start("60");
+    tern.ok(&["channel-plan", "update", "fast", "--rx2-dr", "4"]);
+    uplink(&site);
+    tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "01"]);
+    // Class C would begin 4 s after the uplink.
+    std::thread::sleep(Duration::from_secs(5));
+    assert_eq!(tern.json(&["queue", "list", DEVICE])["totalCount"], 1);
+    site.fleet.send(DEVICE.parse().unwrap(), AppUplink::unconfirmed(2, "on")).unwrap();
+    assert_eq!(site.delivered().payload, [1].as_slice());
+}
+
+#[test]
+fn a_flush_ends_the_repeats_of_a_confirmed_item() {
+    let (tern, site) = start("2");
+    uplink(&site);
+    tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", "01", "--confirmed"]);
+    let first = site.delivered().fcnt;
+    tern.ok(&["queue", "flush", DEVICE]);
+    assert_eq!(ack(&tern)["fCntDown"], first);
+    let newest = tern.ok(&["events", "--device", DEVICE, "--limit", "1", "--json"]);
+    assert_eq!(serde_json::from_str::<Value>(&newest).unwrap()["event"], "ack");
 }
 
 #[test]

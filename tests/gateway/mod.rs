@@ -1,6 +1,7 @@
 //! Tests what gateways see of a node: which downlinks come, when, and from which address.
 
 mod class_c;
+mod codecs;
 mod duty_cycle;
 mod in_memory;
 mod lora_rs;

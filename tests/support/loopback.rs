@@ -237,6 +237,7 @@ impl Loopback {
                 | Effect::PauseReading { .. }
                 | Effect::ReadEvents { .. }
                 | Effect::ScanEvents { .. }
+                | Effect::RunScript { .. }
                 | Effect::CheckPassword { .. }
                 | Effect::HashPassword { .. } => {}
             }

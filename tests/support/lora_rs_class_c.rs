@@ -48,10 +48,10 @@ impl PhyRxTx for Radio<'_> {
     }
 
     async fn setup_rx(&mut self, mut config: RxConfig) -> Result<(), ()> {
-// lorawan-device 0.12.2 has DR0 for RX2 where the region and the join-accept say DR2.
-if matches!(config.mode, RxMode::Continuous) && self.region.rx2_dr == 2 {
-config.rf.bb.sf = SpreadingFactor::_10;
-}
+        // lorawan-device 0.12.2 has DR0 for RX2 where the region and the join-accept say DR2.
+        if matches!(config.mode, RxMode::Continuous) && self.region.rx2_dr == 2 {
+            config.rf.bb.sf = SpreadingFactor::_10;
+        }
         self.tuning = Some(config.rf);
         Ok(())
     }

@@ -14,7 +14,14 @@ import {
   paste,
   runInstead,
 } from './shown.ts';
-import { assertAccessible, HOSTILE_NAME, type Login, test, type World } from './support/index.ts';
+import {
+  assertAccessible,
+  HOSTILE_NAME,
+  type Login,
+  test,
+  until,
+  type World,
+} from './support/index.ts';
 
 const idIn = (page: Page) => page.url().split('/').at(-1) ?? '';
 
@@ -178,6 +185,39 @@ test('a channel plan is copied and changed, and its profile follows', async (wor
   await finish(dialog, 'Save');
   const { extraChannels, rx1Delay } = await readProfile(world, id);
   assert.deepEqual([extraChannels, rx1Delay], [[867_100_000], 5]);
+});
+
+test('a codec is written, tried and saved, and the device shows its values', async (world) => {
+  const site = await world.site();
+  const [gateway, device] = [await site.gateway(), await site.activeDevice()];
+  const stored = await world.node.call<Schema<'DeviceDetails'>>(
+    'GET',
+    `/api/devices/${device.devEui}`,
+  );
+  const page = await world.open(`/profiles/${stored.device.deviceProfileId}`);
+  await page.getByLabel('Codec', { exact: true }).selectOption('JS');
+  const script = (data: string) =>
+    `function decodeUplink(input) {\nconsole.log('<b>seen');\nreturn {data: ${data}} }`;
+  await page.getByLabel('Script', { exact: true }).fill(script('none'));
+  await page.getByLabel('Payload', { exact: true }).fill('01 02 03');
+  await page.getByRole('button', { name: 'Run' }).click();
+  await page.getByText('Error in line 3').waitFor();
+  await page
+    .getByLabel('Script', { exact: true })
+    .fill(script('{room: {length: input.bytes.length}}'));
+  await page.getByRole('button', { name: 'Run' }).click();
+  await page.getByText('"length": 3').waitFor();
+  await page.getByText('<b>seen', { exact: true }).waitFor();
+  await assertAccessible(page);
+  await page.getByRole('button', { name: 'Save codec' }).click();
+  await page.getByText('The codec is saved.').waitFor();
+
+  const radio = world.radio([[gateway, world.node]], [device]);
+  const overview = await world.open(`/devices/${device.devEui}`);
+  await until('an uplink has its values', async () => {
+    await radio.send(device);
+    return (await overview.getByRole('row', { name: 'room.length' }).count()) > 0;
+  });
 });
 
 test('an API key is shown once, runs a curl line of the page, and is deleted', async (world) => {

@@ -30,6 +30,8 @@ impl Record {
     pub fn pushed(&self, sent: &Sent<'_>) {
         let Ok(Upstream::PushData(head, push)) = parse_upstream(sent.payload) else { return };
         let mut inner = locked(&self.0);
+        // A token has 16 bits and comes again. Its PUSH_ACK is not for the earlier datagram.
+        inner.awaited.retain(|(earlier, _)| *earlier != (sent.from, head.token));
         for rxpk in push.rxpks {
             // Skip frames that have no gateway timestamp (`tmst`), because a node cannot schedule a
             // downlink for them.

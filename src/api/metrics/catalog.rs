@@ -16,6 +16,8 @@ metrics! {
         "Downlinks by result, and frames that were given up.";
     MAC_REQUESTS: Counter<1> = "tern_mac_requests_total" ["command"]
         "MAC requests that this node has put into downlinks. Those of ADR are LinkADRReq.";
+    DECODES: Counter<1> = "tern_decodes_total" ["result"]
+        "Uplinks that this node has given to a payload codec: decoded, failed or too_late.";
     GATEWAY_REFUSED: Counter<1> = "tern_gateway_refused_total" ["reason"]
         "Datagrams of gateways, and parts of them, that were refused.";
     MQTT_CLOSED: Counter<1> = "tern_mqtt_closed_total" ["reason"]

@@ -1,9 +1,12 @@
 //! Operations on channel plans. Everybody who is logged in can read them, because any profile and
 //! any gateway can name one.
 
+use std::collections::BTreeSet;
+
+use clock::WallTime;
 use lorawan::{MAX_EIRP_DBM, Region};
 use mac::{ChannelPlan, DYNAMIC_CHANNELS_MAX, PlanName, RxWindows, TxParams};
-use store::{Command, Put};
+use store::{Command, Put, Update};
 
 use super::device_profiles::{check_extra_channels, parse_channels};
 use crate::action::Action;
@@ -61,8 +64,8 @@ impl Endpoint for CreateChannelPlan {
 pub struct ListChannelPlans {
     /// Paging and search.
     pub query: ListQuery,
-    /// Frequencies in hertz, separated by commas. Lists only the plans that have them all, the one
-    /// with the fewest channels first.
+    /// Frequencies in hertz, separated by commas. Lists only the plans that have them all: first
+    /// those of regions that profiles have, and among them the one with the fewest channels.
     pub frequencies: String,
 }
 
@@ -94,7 +97,10 @@ impl Endpoint for ListChannelPlans {
             contains(&query.search, &[&one.name, &one.region]) && one.covers(&heard)
         });
         if !heard.is_empty() {
-            all.sort_by_cached_key(|(one, _)| one.uplink_frequencies_hz().len());
+            let used: BTreeSet<_> = cx.view.state.regions_in_use().collect();
+            all.sort_by_cached_key(|(one, _)| {
+                (!used.contains(one.region.as_str()), one.uplink_frequencies_hz().len())
+            });
         }
         let (total_count, items) = page(query.limit, query.offset, all.into_iter());
         Ok(Action::Respond(List {
@@ -118,14 +124,15 @@ impl Endpoint for GetChannelPlan {
     }
 
     fn handle(cx: &mut RequestContext<'_>, Self(name): Self) -> Handled<Self> {
-        let channel_plan = plan_to_wire(cx.channel_plan(&name)?);
-        Ok(Action::Respond(wire::ChannelPlanDetails { channel_plan }))
+        let found = cx.channel_plan(&name)?;
+        let (updated_at, channel_plan) = (found.0.updated_at, plan_to_wire(found));
+        Ok(Action::Respond(wire::ChannelPlanDetails { channel_plan, updated_at }))
     }
 }
 
 /// Change a channel plan, and with it the profiles that follow it.
 #[derive(Clone, Debug)]
-pub struct UpdateChannelPlan(pub Box<wire::ChannelPlan>);
+pub struct UpdateChannelPlan(pub Box<wire::ChannelPlan>, pub Option<WallTime>);
 
 impl Endpoint for UpdateChannelPlan {
     type Response = Empty;
@@ -133,18 +140,21 @@ impl Endpoint for UpdateChannelPlan {
     const ACCESS: Access = Access::Admin;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put(
-            "/api/v1/channel-plans/{id}",
-            "Change a channel plan.",
-            wrapped::<wire::ChannelPlan>,
-            |p| {
-                let set = |one: &mut wire::ChannelPlan, name| one.name = name;
-                Ok(Self(Box::new(p.with_path("channelPlan", "id", set)?)))
-            },
-        )]
+        vec![
+            put(
+                "/api/v1/channel-plans/{id}",
+                "Change a channel plan.",
+                wrapped::<wire::ChannelPlan>,
+                |p| {
+                    let set = |one: &mut wire::ChannelPlan, name| one.name = name;
+                    Ok(Self(Box::new(p.with_path("channelPlan", "id", set)?), p.if_updated_at()?))
+                },
+            )
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(mut one): Self) -> Handled<Self> {
+    fn handle(cx: &mut RequestContext<'_>, Self(mut one, version): Self) -> Handled<Self> {
         let old = cx.plan_to_change(&one.name)?;
         if Region::from_name(&one.region).is_ok_and(|region| region.name != old.region) {
             return Err(ApiError::invalid("region", format!("this plan stays in {}", old.region)));
@@ -154,7 +164,7 @@ impl Endpoint for UpdateChannelPlan {
             one.region = old.region;
         }
         let put = Put { must_exist: Some(true), value: plan_of_wire(*one)? };
-        Action::one(Command::PutChannelPlan(Box::new(put)))
+        Action::one(cx.update_command(Update::ChannelPlan(Box::new(put)), version)?)
     }
 }
 
@@ -220,6 +230,10 @@ fn plan_of_wire(one: wire::ChannelPlan) -> Result<ChannelPlan, ApiError> {
             return Err(ApiError::invalid("channels", why));
         }
     };
+    if channels.is_some_and(|set| set.iter().all(|channel| channel >= region.first_wide_channel)) {
+        let why = format!("devices need a 125 kHz channel, 0 to {}", region.first_wide_channel - 1);
+        return Err(ApiError::invalid("channels", why));
+    }
     let room = DYNAMIC_CHANNELS_MAX.saturating_sub(region.uplink_channel_count());
     check_extra_channels(&one.extra_channels, region, room.into())?;
     let windows = RxWindows {
@@ -242,6 +256,7 @@ fn plan_of_wire(one: wire::ChannelPlan) -> Result<ChannelPlan, ApiError> {
         rx1_dr_offset: one.rx1_dr_offset,
         rx2_dr: one.rx2_dr,
         rx2_frequency_hz: one.rx2_frequency,
+        updated_at: None,
     })
 }
 
@@ -266,7 +281,7 @@ fn check_frequencies(one: &wire::ChannelPlan, region: &Region) -> Result<(), Api
         } else if usize::from(*channel) >= all.len() {
             format!("this plan has the channels 0 to {}", all.len() - 1)
         } else if frequency % 100 != 0 || !region.allows_downlink(*frequency, region.adr_max_dr) {
-            format!("{} allows no downlink at {frequency} Hz", region.name)
+            format!("no downlink at {frequency} Hz: {}", rx_windows::band(region))
         } else {
             continue;
         };

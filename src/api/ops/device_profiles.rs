@@ -5,9 +5,10 @@
 use clock::WallTime;
 use lorawan::Region;
 use mac::{ChannelSet, MacProfile, MacVersion};
-use store::model::{DeviceProfile, UnusedSettings};
+use store::model::{DeviceProfile, PayloadCodec, UnusedSettings};
 use store::{Command, Feature, Id, Put, Update};
 
+use super::codecs::{codec_of_wire, codec_to_wire};
 use super::profile_radio::revision_text;
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
@@ -28,9 +29,6 @@ const REVISIONS: [&str; 8] = [
     "RP002_1_0_4",
     "RP002_1_0_5",
 ];
-/// Maximum size of a payload codec script, in bytes.
-const SCRIPT_BYTES_MAX: usize = 64 * 1024;
-
 /// Create a device profile.
 #[derive(Clone, Debug)]
 pub struct CreateDeviceProfile(pub Box<wire::DeviceProfile>);
@@ -233,6 +231,13 @@ impl RequestContext<'_> {
         if mac.plan().is_some_and(|plan| !plan.name.eq_ignore_ascii_case(&one.region_config_id)) {
             one.region_config_id.clear();
         }
+        let codec = codec_of_wire(&one.payload_codec_runtime, &one.payload_codec_script)?;
+        if codec.is_some() && !self.view.state.supports(Feature::Codecs) {
+            return Err(crate::context::unfinished_upgrade());
+        }
+        if let Some(PayloadCodec::JavaScript(_)) = codec {
+            one.payload_codec_script.clear();
+        }
         let unused = if self.view.state.supports(Feature::ExtendedMetadata) {
             unused_of_wire(&one)?
         } else {
@@ -256,6 +261,7 @@ impl RequestContext<'_> {
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
             unused,
+            codec,
         })
     }
 
@@ -359,10 +365,6 @@ impl RequestContext<'_> {
 /// Extracts the profile settings that the server stores and reports but never acts on. Returns
 /// `None` if all these settings are at their defaults.
 fn unused_of_wire(one: &wire::DeviceProfile) -> Result<Option<UnusedSettings>, ApiError> {
-    if one.payload_codec_script.len() > SCRIPT_BYTES_MAX {
-        let why = format!("at most {SCRIPT_BYTES_MAX} bytes");
-        return Err(ApiError::invalid("payloadCodecScript", why));
-    }
     let names = one.measurements.iter().map(|(key, of)| (key.clone(), of.name.clone())).collect();
     check_text("", &[("measurements", &names)])?;
     let measurements = one.measurements.iter();
@@ -441,7 +443,7 @@ pub(super) fn check_extra_channels(
     } else if all_hz.len() > count_max {
         format!("at most {count_max}")
     } else if let Some(hz) = all_hz.iter().find(is_wrong) {
-        format!("{hz} Hz is no channel of {}", region.name)
+        format!("{hz} Hz is no channel of {}: {}", region.name, rx_windows::band(region))
     } else {
         return Ok(());
     };
@@ -454,13 +456,11 @@ fn small(field: &str, value: u32, max: u8) -> Result<u8, ApiError> {
 }
 
 fn refuse_unsupported(one: &wire::DeviceProfile) -> Result<(), ApiError> {
-    let codec = one.payload_codec_runtime.as_str();
     let adr = one.adr_algorithm_id.as_str();
     for (field, requested, what) in [
         ("supportsClassB", one.supports_class_b, "class B"),
         ("isRelay", one.is_relay, "relays"),
         ("isRelayEd", one.is_relay_ed, "devices behind relays"),
-        ("payloadCodecRuntime", !matches!(codec, "" | "NONE"), "payload codecs"),
         ("adrAlgorithmId", !matches!(adr, "" | "default"), "ADR plug-ins"),
     ] {
         if requested {
@@ -477,6 +477,7 @@ fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
     let measurements = unused.measurements.into_iter();
     let measurements =
         measurements.map(|(key, (name, kind))| (key, wire::Measurement { name, kind }));
+    let (runtime, script) = codec_to_wire(one.codec.as_ref());
     let abp = !mac.supports_otaa;
     wire::DeviceProfile {
         id: one.id.to_string(),
@@ -487,8 +488,8 @@ fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         mac_version: mac.mac_version.api_name().to_owned(),
         reg_params_revision: one.reg_params_revision.clone(),
         adr_algorithm_id: "default".to_owned(),
-        payload_codec_runtime: "NONE".to_owned(),
-        payload_codec_script: unused.payload_codec_script,
+        payload_codec_runtime: runtime.to_owned(),
+        payload_codec_script: script.map_or(unused.payload_codec_script, str::to_owned),
         measurements: measurements.collect(),
         auto_detect_measurements: unused.auto_detect_measurements,
         allow_roaming: unused.allow_roaming,

@@ -60,7 +60,7 @@ impl Endpoint for GetDevice {
 
     fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
         let (one, _) = cx.device(&id)?;
-        let is_class_c = one.session.as_ref().is_some_and(|session| session.class_c().is_some());
+        let is_class_c = cx.view.state.is_class_c(one);
         Ok(Action::Respond(wire::DeviceDetails {
             device: wire::Device {
                 dev_eui: one.dev_eui.to_string(),

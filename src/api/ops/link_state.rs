@@ -68,6 +68,9 @@ pub(super) fn class_status(session: &DeviceSession, profile: &MacProfile) -> Str
     match profile.class_c_timeout() {
         None => "A: downlinks wait for an uplink".into(),
         Some(_) if gateways.is_empty() => "C from its next uplink on".into(),
+        Some(_) if mac::transition::is_rx2_in_doubt(session) => {
+            "C again when an uplink confirms the new RX2".into()
+        }
         Some(_) => format!("C, over {}", gateways.join(" or ")),
     }
 }

@@ -9,6 +9,7 @@ mod applications;
 mod backup;
 mod channel_plans;
 mod cluster_status;
+mod codecs;
 mod db;
 mod device_batch;
 mod device_keys;
@@ -70,6 +71,7 @@ operations! {
         DeleteDeviceProfile;
     channel_plans: CreateChannelPlan, ListChannelPlans, GetChannelPlan, UpdateChannelPlan,
         DeleteChannelPlan;
+    codecs: TryCodec;
     devices: CreateDevice;
     device_list: ListDevices;
     devices: GetDevice, UpdateDevice, DeleteDevice;
@@ -181,6 +183,7 @@ outcomes! {
     boxed {
         DeviceProfile(wire::DeviceProfileDetails),
         ChannelPlan(wire::ChannelPlanDetails),
+        Codec(wire::CodecResult),
         Device(wire::DeviceDetails),
         DeviceState(wire::DeviceStateDetails),
         Gateway(wire::GatewayDetails),

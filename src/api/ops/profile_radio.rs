@@ -166,7 +166,15 @@ impl RequestContext<'_> {
     ) -> Result<MacProfile, ApiError> {
         let region = self.region_of_wire(one)?.name;
         let Some(old) = stored.filter(|old| old.region == region && old.radio.is_some()) else {
-            return self.mac_profile_of_wire(one);
+            let is_left = |extra: &Vec<u32>| {
+                stored.is_some_and(|old| old.region != region && old.extra_channels_hz == *extra)
+            };
+            let extra_channels = one
+                .extra_channels
+                .clone()
+                .map(|extra| if is_left(&extra) { Vec::new() } else { extra });
+            return self
+                .mac_profile_of_wire(&wire::DeviceProfile { extra_channels, ..one.clone() });
         };
         let extra = one.extra_channels.clone().filter(|extra| *extra != old.extra_channels_hz);
         let given = wire::DeviceProfile { extra_channels: extra.clone(), ..one.clone() };

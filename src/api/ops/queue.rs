@@ -3,11 +3,13 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use integration::payload_codec::{self, NO_CODEC};
 use schemars::{Schema, SchemaGenerator, json_schema};
-use serde_json::json;
+
 use store::model::{ItemState, QueueItem};
 use store::{Command, Id};
 
+use super::codecs::object_of_wire;
 use crate::action::Action;
 use crate::context::{RequestContext, created, missing};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
@@ -47,16 +49,38 @@ impl Endpoint for Enqueue {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { item, flush }: Self) -> Handled<Self> {
-        let dev_eui = cx.device_to_change(&item.dev_eui)?.dev_eui;
-        let item = cx.item_of_wire(item)?;
-        let id = item.id;
-        let mut commands = Vec::new();
-        if flush {
-            commands.push(Command::FlushQueue(dev_eui));
+    fn handle(cx: &mut RequestContext<'_>, Self { mut item, flush }: Self) -> Handled<Self> {
+        let device = cx.device_to_change(&item.dev_eui)?;
+        let dev_eui = device.dev_eui;
+        let enqueue = move |item: QueueItem| {
+            let (created, flush) =
+                (created(item.id), flush.then_some(Command::FlushQueue(dev_eui)));
+            (flush.into_iter().chain([Command::Enqueue { dev_eui, item }]).collect(), created)
+        };
+        let Some(object) = object_of_wire(item.object.take())? else {
+            let (commands, created) = enqueue(cx.item_of_wire(item)?);
+            return Action::done(commands, created);
+        };
+        if item.is_encrypted {
+            return Err(ApiError::invalid("isEncrypted", "a codec makes plaintext: give data"));
         }
-        commands.push(Command::Enqueue { dev_eui, item });
-        Action::done(commands, created(id))
+        let is_named = item.f_port != 0;
+        let item = cx.item_of_wire(wire::QueueItem {
+            f_port: item.f_port.max(1),
+            data: String::new(),
+            ..item
+        })?;
+        let f_port = is_named.then_some(item.f_port);
+        let task = codec::Task::Encode { object, f_port };
+        let step = payload_codec::begin_for(cx.view.state, device, task, cx.view.now.wall);
+        Action::after_codec(
+            step.ok_or_else(|| ApiError::invalid("object", NO_CODEC))?,
+            move |report| {
+                let encoded = payload_codec::downlink_of(report, f_port);
+                let (f_port, data) = encoded.map_err(|why| ApiError::invalid("object", why))?;
+                Ok(enqueue(QueueItem { f_port, data, ..item }))
+            },
+        )
     }
 }
 
@@ -163,11 +187,11 @@ impl RequestContext<'_> {
         let f_port = u8::try_from(item.f_port).ok().filter(|port| (1..=223).contains(port));
         let f_port = f_port
             .ok_or_else(|| ApiError::invalid("fPort", format!("1 to 223, not {}", item.f_port)))?;
-        // Treat an empty `object` field (`{}`) as if it were missing. Downlinks that are submitted
-        // over MQTT are handled in the same way.
-        if item.object.is_some_and(|object| !object.is_null() && object != json!({})) {
-            let why = "this server has no payload codecs yet: give data (base64)";
-            return Err(ApiError::invalid("object", why));
+        if object_of_wire(item.object)?.is_some() {
+            return Err(ApiError::invalid(
+                "object",
+                "no codec runs for an import: give data (base64)",
+            ));
         }
         let data = lenient::base64(&item.data).ok_or_else(|| {
             ApiError::invalid("data", "this is not base64; bytes 01 02 are written AQI=")

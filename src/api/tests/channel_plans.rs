@@ -64,7 +64,10 @@ fn profiles_follow_their_plan_and_keep_it_from_being_deleted() {
     world.ok(ops::CreateChannelPlan(plan(json!({"name": "site", "region": "EU868"}))));
     add(&mut world, json!({"name": "p", "channelPlan": "SITE"})).unwrap();
     let wider = json!({"name": "site", "extraChannels": [867_100_000], "rx1Delay": 5});
-    world.ok(ops::UpdateChannelPlan(plan(wider)));
+    let read_at = world.ok(ops::GetChannelPlan("site".into()))["updatedAt"].take();
+    let update = ops::UpdateChannelPlan(plan(wider), serde_json::from_value(read_at).unwrap());
+    world.ok(update.clone());
+    assert!(matches!(world.error(&Credentials::Local, update), ApiError::Conflict(_)));
     let profile = read(&mut world, "p");
     assert_eq!((count(&profile["extraChannels"]), &profile["rx1Delay"]), (1, &json!(5)));
     let in_use = world.error(&Credentials::Local, ops::DeleteChannelPlan("site".into()));
@@ -95,6 +98,7 @@ fn a_contradiction_names_its_field() {
         ("AS923", "maxEirp", json!(17)),
         ("AS923", "rx2Dr", json!(0)),
         ("AU915", "channels", json!("72")),
+        ("US915", "channels", json!("64-71")),
     ] {
         let wrong = plan(json!({"name": "own", "region": region, field: value}));
         let error = world.error(&Credentials::Local, ops::CreateChannelPlan(wrong)).to_string();
@@ -109,4 +113,15 @@ fn frequencies_find_the_smallest_plan_that_has_them() {
         let found = world.ok(ops::ListChannelPlans { query: all(), frequencies: heard.into() });
         assert_eq!(found["result"][0]["name"], name);
     }
+    add(&mut world, json!({"name": "p", "region": "AU915"})).unwrap();
+    let found = world.ok(ops::ListChannelPlans { query: all(), frequencies: "923200000".into() });
+    assert_eq!(found["result"][0]["region"], "AU915");
+}
+
+#[test]
+fn a_profile_that_changes_its_region_leaves_its_channels_behind() {
+    let mut world = Fixture::new();
+    add(&mut world, json!({"name": "p", "region": "EU868"})).unwrap();
+    change(&mut world, "p", &json!({"channelPlan": ""}));
+    assert_eq!(count(&change(&mut world, "p", &json!({"region": "KR920"}))["extraChannels"]), 0);
 }

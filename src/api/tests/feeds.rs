@@ -25,6 +25,7 @@ fn record(sequence: u64, dev_eui: &str, tenant: u8) -> EventRecord {
             dev_eui: dev_eui.parse().unwrap(),
             tags: wire::Tags::new(),
             region: "eu868".into(),
+            is_class_c: None,
         }),
         event: Event::Join { dev_addr: lorawan::DevAddr::default() },
         history: None,

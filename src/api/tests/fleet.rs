@@ -85,6 +85,7 @@ impl Fixture {
             f_cnt_reset: false,
             late: false,
             repeats: None,
+            decoded: None,
         })));
     }
 

@@ -63,6 +63,9 @@ pub struct Rx1Channel {
 pub struct ChannelPlanDetails {
     /// The plan.
     pub channel_plan: ChannelPlan,
+    /// When it was last changed; null for a built-in plan.
+    #[schemars(with = "Option<Time>")]
+    pub updated_at: Option<WallTime>,
 }
 
 /// The settings of adaptive data rate. A field that is left out has its default.

@@ -208,8 +208,8 @@ pub struct QueueItem {
     /// Application payload of the downlink in base64.
     #[schemars(extend("format" = "byte"))]
     pub data: String,
-    /// Application payload as JSON, for a payload codec to encode. The server has no codecs yet, so
-    /// it refuses a downlink with an `object` that is not empty.
+    /// Application payload as JSON, which the device's payload codec encodes. Unless it is empty,
+    /// it wins over `data`, and the codec can choose the port.
     #[schemars(with = "Option<Object>")]
     pub object: Option<serde_json::Value>,
     /// True if the downlink is in flight: the server has begun to send it, and might be waiting for

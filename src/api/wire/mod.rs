@@ -11,6 +11,7 @@ mod application;
 mod broker;
 mod channel_plan;
 mod cluster;
+mod codec;
 mod db;
 mod device;
 mod device_batch;
@@ -53,6 +54,7 @@ pub use cluster::{
     Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
     PartitionInfo, PartitionView,
 };
+pub use codec::{CodecResult, CodecTrial};
 pub use db::{
     CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryReport,
     HistoryTable, HistoryTransfer, Housekeeping, ReplicationRequest,

@@ -41,12 +41,10 @@ pub struct DeviceProfile {
     pub reg_params_revision: String,
     /// Name of the ADR algorithm. The server accepts only `default` or an empty string.
     pub adr_algorithm_id: String,
-    /// Language of the payload codec. The server accepts only `NONE`, because payload codecs are
-    /// not supported yet.
+    /// The payload codec: `NONE`, `CAYENNE_LPP` or `JS`.
     #[serde(deserialize_with = "names::codec")]
     pub payload_codec_runtime: String,
-    /// Script of the payload codec. The server stores and returns the codec script, but does not
-    /// run it.
+    /// Script of the payload codec, at most 256 KiB. It runs if the codec is `JS`.
     pub payload_codec_script: String,
     /// Whether the server empties the downlink queue when the device activates.
     pub flush_queue_on_activate: bool,

@@ -55,6 +55,7 @@ fn registry() -> Vec<Command> {
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         unused: None,
+        codec: None,
     };
     let sensor = Device {
         dev_eui: device(),
@@ -133,6 +134,7 @@ fn uplink(f_cnt: u32) -> Command {
         f_cnt_reset: false,
         late: false,
         repeats: None,
+        decoded: None,
     }))
 }
 

@@ -247,6 +247,12 @@ pub trait World: Clone + Send + Sync + 'static {
         std::future::ready(Err("this node cannot send notifications".to_owned()))
     }
 
+    /// Starts the script of a payload codec without waiting for it. `done` must be called once.
+    fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {
+        drop(job);
+        done(codec::Report::failed("this node cannot run scripts"));
+    }
+
     /// Returns the process's recent log lines whose sequence number is above `after`.
     fn recent_log(&self, after: u64) -> MemberLog {
         MemberLog { next: after, ..MemberLog::default() }

@@ -243,6 +243,7 @@ impl<W: World> EventLoop<W> {
                 Effect::ReadEvents { token, from, limit } => {
                     self.local.push(Local::ReadEvents(token, from, limit));
                 }
+                Effect::RunScript { token, job } => self.run_script(token, *job),
                 Effect::ScanEvents { token, scan } => self.scan_events(token, scan),
                 Effect::CheckPassword { token, password, phc } => {
                     self.work(move || Input::PasswordChecked {
@@ -266,6 +267,14 @@ impl<W: World> EventLoop<W> {
         {
             self.node.count_datagram_not_sent(self.world.now());
         }
+    }
+
+    fn run_script(&self, token: Token, job: codec::Job) {
+        let local = self.local.clone();
+        let done = move |report| {
+            local.push(Local::Input(Input::ScriptRan { token, report: Box::new(report) }))
+        };
+        self.world.run_script(job, Box::new(done));
     }
 
     fn pass_to_history(&mut self, input: node::HistoryInput) {

@@ -126,6 +126,8 @@ struct EventJson {
     #[serde(skip_serializing_if = "unset")]
     data: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    object: Option<serde_json::Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     rx_info: Option<Vec<RxInfo>>,
     #[serde(skip_serializing_if = "unset")]
     queue_item_id: Option<String>,
@@ -308,6 +310,7 @@ impl EventJson {
             late: up.late,
             confirmed: Some(up.confirmed),
             data: Some(STANDARD.encode(&up.data)),
+            object: up.object.as_deref().and_then(|json| serde_json::from_str(json).ok()),
             rx_info: Some(up.receptions.iter().zip(locations).map(RxInfo::of).collect()),
             tx_info: Some(TxInfo {
                 frequency: up.frequency_hz,
@@ -349,7 +352,11 @@ impl DeviceInfoJson {
             device_profile_name: device.device_profile_name.clone(),
             device_name: device.device_name.clone(),
             dev_eui: device.dev_eui.to_string(),
-            device_class_enabled: "CLASS_A",
+            device_class_enabled: if device.is_class_c == Some(true) {
+                "CLASS_C"
+            } else {
+                "CLASS_A"
+            },
             tags: device.tags.clone(),
         }
     }

@@ -23,6 +23,7 @@ fn device() -> Arc<DeviceInfo> {
         dev_eui: "0102030405060708".parse().unwrap(),
         tags: Tags::from([("room".to_owned(), "5".to_owned())]),
         region: "eu868".into(),
+        is_class_c: None,
     })
 }
 
@@ -79,6 +80,7 @@ fn an_uplink_has_every_field() {
         modulation: LORA,
         late: false,
         locations: Some(vec![Some(Location { latitude: 52.5, longitude: 13.4, altitude: 0.0 })]),
+        object: None,
     })));
     let (topic, payload) = topic_and_json(&up);
     assert_eq!(
@@ -139,6 +141,7 @@ fn zero_and_false_are_values() {
             modulation: Modulation::Fsk { bitrate_bps: 50_000, deviation_hz: 0 },
             late: false,
             locations,
+            object: None,
         })))
     };
     assert_eq!(

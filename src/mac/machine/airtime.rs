@@ -94,7 +94,7 @@ struct Entry {
 #[derive(Debug, Default)]
 struct Account {
     entries: BTreeMap<EntryId, Entry>,
-    /// What this node has booked since it last wrote the account to disk.
+    /// What all nodes have booked since this one last wrote the account to disk.
     unpersisted: Duration,
 }
 
@@ -167,7 +167,12 @@ impl AirtimeLedger {
             self.bookings.pop_first();
         }
         self.bookings.insert((id.0, downlink_id), (id.1, entry, airtime));
-        let account = self.accounts.entry(id).or_default();
+        self.take_due(id)
+    }
+
+    /// Returns whether an account is due to be written to disk, which the caller then does.
+    pub(super) fn take_due(&mut self, id: AccountId) -> bool {
+        let Some(account) = self.accounts.get_mut(&id) else { return false };
         let is_due = account.unpersisted >= percent(id.1, PERSIST_PERCENT);
         if is_due {
             account.unpersisted = Duration::ZERO;
@@ -218,8 +223,11 @@ impl AirtimeLedger {
             let expires_at = now + left.min(PERIOD + ENDS_WITHIN + DUTY_CYCLE_WINDOW);
             let account = self.accounts.entry((report.gateway, report.sub_band)).or_default();
             let entry = account.entry(reported.id, expires_at);
-            entry.booked = entry.booked.max(Duration::from_micros(reported.booked_us.into()));
+            let added =
+                Duration::from_micros(reported.booked_us.into()).saturating_sub(entry.booked);
+            entry.booked += added;
             entry.refused = entry.refused.max(Duration::from_micros(reported.refused_us.into()));
+            account.unpersisted += added;
         }
         is_current
     }
@@ -368,6 +376,17 @@ mod tests {
         assert!(after.restore(at(0), &report, SECOND * 3_000));
         assert_eq!(after.uses(at(0), GATEWAY)[0].used, Duration::from_millis(1_720));
         assert_eq!(after.uses(at(1_000), GATEWAY)[0].used, Duration::from_millis(720));
+    }
+
+    #[test]
+    fn what_another_node_has_booked_is_written_to_disk_once() {
+        let (mut sender, mut other) = (AirtimeLedger::new(1), AirtimeLedger::new(2));
+        sender.book(at(7_200), ID, 1, SECOND);
+        let due = [(); 2].map(|()| {
+            other.merge(at(7_200), &sender.report(at(7_200), ID), Duration::ZERO);
+            other.take_due(ID)
+        });
+        assert_eq!(due, [true, false]);
     }
 
     #[test]

@@ -59,8 +59,10 @@ enum Stage {
     Waiting,
     /// The gateway has time for this device at the deadline.
     HasTurn,
-    /// The application has been told that the duty cycle holds the queue back.
-    Deferred,
+    /// It has been told what holds the queue back.
+    Deferred {
+        is_unreachable: bool,
+    },
     Proposed(RequestId),
 }
 
@@ -139,7 +141,7 @@ impl Mac {
             let next = match stage {
                 // The same request again: the reply tells whether an item was assigned.
                 Stage::Proposed(request) => self.propose_class_c(now.instant, request),
-                Stage::Waiting | Stage::HasTurn | Stage::Deferred => {
+                Stage::Waiting | Stage::HasTurn | Stage::Deferred { .. } => {
                     self.serve(now, devices, dev_eui, stage)
                 }
             };
@@ -221,18 +223,20 @@ impl Mac {
         stage: Stage,
     ) -> Option<(Instant, Stage)> {
         let (later, gateways) = (self.class_c.look_again_at(now.instant), gateways(devices, view));
-        if gateways.is_empty() {
-            return Some((later, Stage::Waiting));
-        }
+        let is_unreachable = gateways.is_empty();
         let has_airtime = |gateway: &GatewayEui| {
             let candidate = Candidate::class_c(devices, *gateway, window, now.instant);
             self.has_airtime(now.instant, &candidate, len + OVERHEAD_LEN, Priority::Other)
         };
         let Some(gateway) = gateways.into_iter().find(has_airtime) else {
-            if stage != Stage::Deferred {
-                self.defer(now, view.dev_eui, NotSent::DutyCycle, true);
+            let (why, at) = match is_unreachable {
+                true => (no_path(devices, view), later),
+                false => (NotSent::DutyCycle, later.max(now.instant + AIRTIME_AGAIN)),
+            };
+            if stage != (Stage::Deferred { is_unreachable }) {
+                self.defer(now, view.dev_eui, why, true);
             }
-            return Some((later.max(now.instant + AIRTIME_AGAIN), Stage::Deferred));
+            return Some((at, Stage::Deferred { is_unreachable }));
         };
         if stage == Stage::HasTurn {
             return None;
@@ -326,6 +330,12 @@ fn gateways(devices: &impl Devices, view: &SessionView<'_>) -> Vec<GatewayEui> {
     };
     let heard = view.session.class_c().into_iter().flat_map(|state| &state.gateways);
     heard.copied().filter(can_send).collect()
+}
+
+fn no_path(devices: &impl Devices, view: &SessionView<'_>) -> NotSent {
+    let best = view.session.class_c().and_then(|state| state.gateways.first());
+    let pull_age = best.and_then(|gateway| devices.pull_age(*gateway));
+    NotSent::NoGatewayPath { pull_age_s: pull_age.map(|age| age.as_secs()) }
 }
 
 /// The report that puts an item back into the queue.

@@ -75,6 +75,11 @@ impl Mac {
     pub fn handle_airtime_report(&mut self, now: Instant, report: &AirtimeReport) {
         self.prune_airtime(now);
         self.airtime.merge(now, report, Duration::ZERO);
+        // The cluster can restart without the node that has sent the frames.
+        let id = (report.gateway, report.sub_band);
+        if self.airtime.take_due(id) {
+            self.effects.push_back(Effect::PersistAirtime(self.airtime.report(now, id)));
+        }
     }
 
     /// Call this when a gateway has spent `time` where this node could not see its downlinks.

@@ -69,6 +69,17 @@ pub enum Effect {
     /// Send this downlink to its gateway. If several nodes can reach the gateway, route the
     /// downlink through the node with the freshest connection.
     Send(Downlink),
+    /// Pass this payload to the device's codec, and its answer to [`super::Mac::handle_decoded`].
+    Decode {
+        /// Identifies the uplink.
+        id: FrameId,
+        /// Its FPort.
+        f_port: u8,
+        /// Its FRMPayload, decrypted.
+        data: Bytes,
+        /// When it arrived.
+        received_at: WallTime,
+    },
     /// Pass this account to [`super::Mac::handle_airtime_report`] on all other nodes.
     ShareAirtime(AirtimeReport),
     /// Write this account to disk, for [`super::Mac::restore_airtime`]. Nothing waits for it.

@@ -91,9 +91,12 @@ impl Mac {
 
     /// Stops waiting for another node to process a forwarded frame, and processes the frame on this
     /// node instead. This node will propose the frame when the deduplication window closes.
-    pub(super) fn take_back(&self, now: Now, flow: &mut Flow) {
+    ///
+    /// * Returns whether the frame waits for its codec.
+    pub(super) fn take_back(&mut self, now: Now, flow: &mut Flow) -> bool {
         flow.stage = Stage::Collecting;
         flow.deadline = (flow.opened_at + self.config.dedup).max(now.instant);
+        self.decode_taken_over(now, flow)
     }
 
     /// Lets another node (`winner`) respond to the device, because the cluster accepted the frame
@@ -169,7 +172,9 @@ impl Mac {
         for id in self.flows.of_owner(node) {
             let Some((id, mut flow)) = self.flows.take_id(id) else { continue };
             match flow.stage {
-                Stage::Forwarded { .. } => self.take_back(now, &mut flow),
+                Stage::Forwarded { .. } => {
+                    self.take_back(now, &mut flow);
+                }
                 Stage::Standby { .. } => self.respond_for_owner(now, devices, &mut flow),
                 Stage::Collecting
                 | Stage::Committing { .. }

@@ -18,6 +18,7 @@ mod buffering;
 mod caches;
 mod candidates;
 mod class_c;
+mod decoding;
 mod dedup;
 mod dev_addr;
 mod downlink;
@@ -239,8 +240,9 @@ impl Mac {
             let stage = core::mem::replace(&mut flow.stage, Stage::Done);
             match stage {
                 Stage::Forwarded { .. } => {
-                    self.take_back(now, &mut flow);
-                    self.close_window(now, devices, &mut flow);
+                    if !self.take_back(now, &mut flow) {
+                        self.close_window(now, devices, &mut flow);
+                    }
                 }
                 Stage::Standby { .. } => self.done(now, &mut flow),
                 Stage::Collecting => self.close_window(now, devices, &mut flow),

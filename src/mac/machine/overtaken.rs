@@ -47,7 +47,7 @@ impl Mac {
         if !was_skipped {
             return false;
         }
-        let mut accept = self.data_body(now, frame, rx, verified).accept;
+        let mut accept = self.data_body(now, devices, frame, rx, verified).accept;
         accept.receptions = vec![self.rx_info(now, rx, None).reception];
         let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, now.wall, &accept.receptions);

@@ -117,7 +117,7 @@ impl Mac {
             return false;
         };
         let then = Now { wall: received_at, ..now };
-        let mut accept = self.data_body(then, frame, rx, verified).accept;
+        let mut accept = self.data_body(then, devices, frame, rx, verified).accept;
         accept.receptions = vec![self.rx_info(then, rx, None).reception];
         self.propose_late(now, &accept);
         true

@@ -11,6 +11,7 @@ use lorawan::{CrcStatus, Direction, Frame, Signed, Uplink};
 use rand_chacha::rand_core::Rng as _;
 
 use super::buffering::BUFFER_AFTER;
+use super::decoding::undecoded;
 use super::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, Milestone};
 use super::error::UplinkError;
@@ -125,7 +126,7 @@ impl Mac {
                 let VerifiedUplink { dev_eui, epoch, f_cnt, digest, region, frequency_hz, .. } =
                     uplink;
                 let f_cnt_reset = self.is_f_cnt_reset(now, devices, &uplink, data.confirmed);
-                let mut body = self.data_body(now, data, rx, uplink);
+                let mut body = self.data_body(now, devices, data, rx, uplink);
                 body.accept.f_cnt_reset = f_cnt_reset;
                 // If the same frame is already in this node's buffer of uncommitted uplinks, treat
                 // this copy as a retransmission.
@@ -165,6 +166,7 @@ impl Mac {
             trace: FlowTrace::default(),
         };
         self.route_frame(now, devices, &mut flow, rx, via);
+        self.decode(&mut flow);
         self.flows.open(flow);
         Ok(())
     }
@@ -239,11 +241,12 @@ impl Mac {
     pub(super) fn data_body(
         &self,
         now: Now,
+        devices: &impl Devices,
         frame: &lorawan::DataFrame<'_>,
         rx: &Uplink,
         verified: VerifiedUplink,
     ) -> DataBody {
-        let accept = AcceptUplink {
+        let mut accept = AcceptUplink {
             dev_eui: verified.dev_eui,
             session_epoch: verified.epoch,
             f_cnt: verified.f_cnt,
@@ -267,7 +270,9 @@ impl Mac {
             f_cnt_reset: false,
             late: false,
             repeats: None,
+            decoded: None,
         };
+        accept.decoded = undecoded(devices, &accept);
         let VerifiedUplink { repeat, resets, .. } = verified;
         DataBody { accept, repeat, resets, accepted_at: None, range: None, withheld: None }
     }

@@ -107,6 +107,12 @@ pub trait Devices {
         GatewayAccess::Both
     }
 
+    /// Returns whether a device's profile has a payload codec.
+    fn has_codec(&self, dev_eui: DevEui) -> bool {
+        let _ = dev_eui;
+        false
+    }
+
     /// Finds a device's owner. A device is normally handled by the node that holds its reserved
     /// range of downlink frame counters. If no reachable node holds such a range, rendezvous
     /// hashing picks one of the reachable nodes.

@@ -88,7 +88,8 @@ pub fn steer(session: &mut DeviceSession, profile: &MacProfile, now: WallTime) {
     let Some(adr) = session.link.as_mut().map(|link| &mut link.adr) else { return };
     let is_given_up = has_refused || adr.not_applied >= ADR_NOT_APPLIED_MAX;
     let min_dr = settings.min_dr.max(region.min_dr(profile.tx_params().uplink_dwell_time));
-    let decision = decide(region, &AdrSettings { min_dr, ..settings }, adr, from, now);
+    let max_dr = settings.max_dr.map(|max_dr| max_dr.max(min_dr));
+    let decision = decide(region, &AdrSettings { min_dr, max_dr, ..settings }, adr, from, now);
     let decision = decision.filter(|_| !is_given_up);
     let wanted = decision.map(|decision| decision.to);
     if let Some(decision) = decision.filter(|_| wanted != adr.wanted) {

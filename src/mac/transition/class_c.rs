@@ -4,8 +4,10 @@
 //! Source: LoRaWAN 1.0.4 §15.
 
 use clock::Duration;
+use lorawan::{DownlinkMacCommand, MacCommand as _};
 
 use super::plan::{ItemState, QueueItem};
+use super::requests::TRIES_MAX;
 use crate::{AcceptUplink, AssignedItem, ClassCState, DeviceSession, MacProfile};
 
 /// Number of frame counters under which a confirmed item is sent before it counts as lost.
@@ -52,9 +54,20 @@ pub fn class_c_step(
     let free_at = after(state.sent_until, in_flight.map_or(Duration::ZERO, |_| timeout));
     match (closed_at.max(free_at).saturating_sub(ticks), in_flight) {
         (0, Some(item)) => ClassCStep::TimeOut(item.id),
+        (0, None) if is_rx2_in_doubt(session) => ClassCStep::Idle,
         (0, None) => ClassCStep::Send,
         (left, _) => ClassCStep::Wait(Duration::from_micros(left)),
     }
+}
+
+/// A device moves RX2 as soon as it hears RXParamSetupReq, and only its next uplink says so.
+#[must_use]
+pub fn is_rx2_in_doubt(session: &DeviceSession) -> bool {
+    let asked = session.pending.iter().filter(|request| request.tries < TRIES_MAX);
+    asked.flat_map(|request| DownlinkMacCommand::walk(&request.bytes)).any(|command| {
+        matches!(command, Ok(DownlinkMacCommand::RxParamSetupReq { rx2_dr, freq_hz, .. })
+            if (rx2_dr, freq_hz) != (session.rx2_dr, session.rx2_frequency_hz))
+    })
 }
 
 fn after(ticks: u64, time: Duration) -> u64 {
@@ -105,6 +118,11 @@ pub fn note_timeout(session: &mut DeviceSession) -> bool {
         state.timeouts = state.timeouts.saturating_add(1);
         state.timeouts < CLASS_C_TRIES_MAX
     })
+}
+
+/// Makes the try that is under way the last one.
+pub fn stop_repeats(session: &mut DeviceSession) {
+    state_of(session).into_iter().for_each(|state| state.timeouts = CLASS_C_TRIES_MAX);
 }
 
 /// Time on air of a payload with the parameters of RX2.

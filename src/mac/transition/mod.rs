@@ -35,8 +35,8 @@ pub use activate::{AbpActivation, activate_abp, activate_join, install};
 pub(crate) use adr::required_snr_ddb;
 pub use adr::{ADR_HISTORY_MAX, ADR_NOT_APPLIED_MAX, note_for_adr, steer};
 pub use class_c::{
-    CLASS_C_TRIES_MAX, ClassCStep, class_c_step, forget_gateways, note_assigned, note_gateways,
-    note_timeout,
+    CLASS_C_TRIES_MAX, ClassCStep, class_c_step, forget_gateways, is_rx2_in_doubt, note_assigned,
+    note_gateways, note_timeout, stop_repeats,
 };
 pub(crate) use class_c::{OVERHEAD_LEN, class_c_airtime};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};

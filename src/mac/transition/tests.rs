@@ -421,6 +421,19 @@ fn a_device_that_may_have_lost_its_channels_is_sent_them_again() {
 }
 
 #[test]
+fn a_device_that_ignores_its_mask_is_asked_twice_more() {
+    let mut p = profile("US915");
+    (p.channels, p.radio) = (Some(sub_band_2()), Some(Box::default()));
+    let mut s = session(&p);
+    let on_channel_0 = crate::AcceptUplink { frequency_hz: 902_300_000, ..uplink(11, 2) };
+    let steps = [(); 4].map(|()| {
+        s.channels = sub_band_2();
+        (note_lost_channels(&mut s, &p, &on_channel_0, false), s.channels != sub_band_2())
+    });
+    assert_eq!(steps, [(false, true), (false, true), (true, false), (false, false)]);
+}
+
+#[test]
 fn before_1_0_4_a_mask_repeats_data_rate_and_power() {
     let mut p = profile("US915");
     p.channels = Some(sub_band_2());

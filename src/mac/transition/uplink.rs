@@ -225,18 +225,30 @@ pub fn accept_uplink(
 ///
 /// A device enables every channel if it has received no downlink for a long time. Source: LoRaWAN
 /// 1.0.4 §4.3.1.1.
+///
+/// Returns true when the server gives up on a device that accepts its mask and does not keep to it.
 pub fn note_lost_channels(
     session: &mut DeviceSession,
     profile: &MacProfile,
     uplink: &AcceptUplink,
     was_reset: bool,
-) {
+) -> bool {
     let Some(region) = profile.region_table().ok().filter(|region| region.is_fixed_plan()) else {
-        return;
+        return false;
     };
     let channel = region.uplink_channel_index(uplink.frequency_hz, []);
     let is_elsewhere = channel.is_some_and(|channel| !session.channels.contains(channel));
-    if was_reset || uplink.adr_ack_req || is_elsewhere {
+    let has_cause = was_reset || uplink.adr_ack_req;
+    if !has_cause && !is_elsewhere {
+        return false;
+    }
+    let ignored = profile.radio.as_ref().map_or(0, |_| {
+        let link = session.link.get_or_insert_default();
+        link.masks_ignored = if has_cause { 0 } else { link.masks_ignored.saturating_add(1) };
+        link.masks_ignored
+    });
+    if ignored < super::ADR_NOT_APPLIED_MAX {
         session.channels = default_channels(region);
     }
+    ignored == super::ADR_NOT_APPLIED_MAX
 }

@@ -2,13 +2,16 @@
 
 use clock::Now;
 use store::model::Device;
-use store::{Change, Command, Entry, State};
+use store::{Change, Command, Entry, State, Update};
 
 use crate::machine::Node;
 
 impl Node {
     /// Wakes the devices whose queue or session an entry has changed.
     pub(crate) fn wake_class_c(&mut self, now: Now, entry: &Entry, changes: &[Change]) {
+        if entry.proposals.iter().any(|proposal| changes_profile(&proposal.command)) {
+            return self.wake_all_class_c(now);
+        }
         let changed = changes.iter().filter_map(|change| {
             let (Change::Device(dev_eui) | Change::DeviceQueue(dev_eui)) = change else {
                 return None;
@@ -25,12 +28,19 @@ impl Node {
         }
     }
 
-    /// Wakes all devices with queue items, after a snapshot.
+    /// Wakes all devices with queue items.
     pub(crate) fn wake_all_class_c(&mut self, now: Now) {
         for device in self.state.devices().filter(|device| has_class_c_items(&self.state, device)) {
             self.mac.wake_class_c(now.instant, device.dev_eui);
         }
     }
+}
+
+fn changes_profile(command: &Command) -> bool {
+    if let Command::UpdateIfUnchanged { update, .. } = command {
+        return matches!(**update, Update::DeviceProfile(_));
+    }
+    matches!(command, Command::PutDeviceProfile(put) if put.must_exist != Some(false))
 }
 
 fn has_class_c_items(state: &State, device: &Device) -> bool {

@@ -8,9 +8,9 @@ use broker::BrokerView;
 use clock::Now;
 use gateway::{GatewaySettings, Output, Refusal, semtech};
 use integration::event_json;
-use lorawan::{Downlink, TxAck, TxStatus, Uplink};
+use lorawan::{DevEui, Downlink, TxAck, TxStatus, Uplink};
 use mac::{FrameTrace, LogEvent};
-use store::{Command, Proposal};
+use store::{Command, LogCode, LogLevel, Proposal};
 
 use crate::effect::Effect;
 use crate::live_view;
@@ -124,6 +124,14 @@ impl Node {
             mac::Effect::DeleteAirtime { gateway, sub_band } => {
                 return self.delete_airtime(gateway, sub_band);
             }
+            mac::Effect::Decode { id, f_port, data, received_at } => {
+                return self.decode(
+                    now,
+                    id,
+                    codec::Task::Decode { bytes: data.into(), f_port },
+                    received_at,
+                );
+            }
             mac::Effect::ForwardUplink { to, uplink } => {
                 let message =
                     PeerMessage::Uplink(Box::new(ForwardedUplink::of(&uplink, now.instant)));
@@ -133,7 +141,10 @@ impl Node {
             mac::Effect::Report(verdict) => return self.report_outcome(now, &verdict),
             mac::Effect::Trace(trace) => return self.records.add(now, &self.state, *trace),
             mac::Effect::Reached { step, after } => return self.metrics.reached(step, after),
-            mac::Effect::Log(event) => return self.notice(now, &event),
+            mac::Effect::Log(LogEvent { dev_eui, level, code, description }) => {
+                let kind = (live_view::log_level(level), live_view::log_code(code));
+                return self.notice(now, dev_eui, kind, &description);
+            }
         };
         self.effects.push_back(Effect::Propose(Proposal { request, command }));
     }
@@ -222,13 +233,19 @@ impl Node {
 
     /// Publishes an MQTT event of type `log`, but only to this node's own clients. The event is not
     /// stored in the replicated event log.
-    fn notice(&mut self, now: Now, event: &LogEvent) {
-        let Some(device) = self.state.device(event.dev_eui) else { return };
+    pub(crate) fn notice(
+        &mut self,
+        now: Now,
+        dev_eui: DevEui,
+        (level, code): (LogLevel, LogCode),
+        description: &str,
+    ) {
+        let Some(device) = self.state.device(dev_eui) else { return };
         let info = self.state.device_info(device);
-        let (level, code) = (live_view::log_level(event.level), live_view::log_code(event.code));
+
         let context = BTreeMap::new();
         let (topic, json) =
-            event_json::log_event(now.wall, &info, level, code, &event.description, &context);
+            event_json::log_event(now.wall, &info, level, code, description, &context);
         self.broker.handle_notice(BrokerView { now, state: &self.state }, &topic, json);
     }
 }

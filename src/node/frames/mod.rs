@@ -2,6 +2,7 @@
 
 mod airtime;
 mod class_c;
+mod codecs;
 mod mac_dispatch;
 pub(crate) mod no_quorum;
 mod provisional;

@@ -50,6 +50,7 @@ impl Node {
             frequency_hz: accept.frequency_hz,
             modulation: accept.modulation,
             late: true,
+            object: accept.decoded.as_ref().and_then(mac::Decoded::object).map(str::to_owned),
             locations: Some(accept.receptions.iter().map(location).collect()),
         };
         let record = EventRecord {

@@ -236,6 +236,14 @@ impl Node {
         }
         for note in self.broker.take_incidents() {
             self.metrics.count_incident(&note);
+            if let Incident::NotEncoded { dev_eui, why } = &note {
+                self.notice(
+                    now,
+                    *dev_eui,
+                    (store::LogLevel::Error, store::LogCode::DownlinkCodec),
+                    why,
+                );
+            }
             if let Incident::NotAllowed { name, .. } = &note {
                 self.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
             } else if let Incident::QuotaExceeded { name, .. }

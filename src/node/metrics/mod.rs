@@ -33,6 +33,7 @@ const FRAME_MS: [u64; 9] = [100, 250, 350, 500, 700, 800, 1_800, 4_800, 5_800];
 pub(crate) struct Metrics {
     pub(crate) downlinks: ReasonCounts,
     mac_requests: ReasonCounts,
+    pub(crate) decodes: ReasonCounts,
     pub(crate) gateway_refused: ReasonCounts,
     pub(crate) mqtt_closed: ReasonCounts,
     pub(crate) mqtt_refused: ReasonCounts,
@@ -52,6 +53,7 @@ impl Default for Metrics {
         Self {
             downlinks: ReasonCounts::default(),
             mac_requests: ReasonCounts::default(),
+            decodes: ReasonCounts::default(),
             gateway_refused: ReasonCounts::default(),
             mqtt_closed: ReasonCounts::default(),
             mqtt_refused: ReasonCounts::default(),
@@ -104,6 +106,7 @@ impl Metrics {
             Incident::NotReading { .. } => refused.count("slow_reader"),
             Incident::NoSession { .. } => refused.count("no_session"),
             Incident::QuotaExceeded { .. } => refused.count("refused_by_log"),
+            Incident::NotEncoded { .. } => {}
             Incident::BadCommand { .. } => refused.count("bad_command"),
         }
     }
@@ -114,6 +117,7 @@ impl Metrics {
         let Self {
             downlinks,
             mac_requests,
+            decodes,
             gateway_refused,
             mqtt_closed,
             mqtt_refused,
@@ -130,6 +134,7 @@ impl Metrics {
         vec![
             catalog::DOWNLINKS.export(downlinks.samples()),
             catalog::MAC_REQUESTS.export(mac_requests.samples()),
+            catalog::DECODES.export(decodes.samples()),
             catalog::GATEWAY_REFUSED.export(gateway_refused.samples()),
             catalog::MQTT_CLOSED.export(mqtt_closed.samples()),
             catalog::MQTT_REFUSED.export(mqtt_refused.samples()),

@@ -40,6 +40,7 @@ fn device() -> DeviceInfo {
         dev_eui: "70b3d57ed0001234".parse().unwrap(),
         tags: Tags::from([("floor".to_owned(), "2".to_owned())]),
         region: "eu868".into(),
+        is_class_c: None,
     }
 }
 
@@ -72,6 +73,7 @@ fn up() -> Event {
         modulation: LORA,
         late: false,
         locations: Some(vec![Some(Location { latitude: 52.5, longitude: 13.4, altitude: 40.0 })]),
+        object: None,
     }))
 }
 
@@ -133,6 +135,9 @@ pub(super) fn item() -> Value {
 pub(super) fn command() -> String {
     let dev_eui: DevEui = "70b3d57ed0001234".parse().unwrap();
     let command = command_down::parse(dev_eui, COMMAND.as_bytes()).unwrap();
-    assert_eq!((command.f_port, command.confirmed), (10, true));
+    assert!(
+        command.confirmed
+            && matches!(command.payload, command_down::Payload::Data { f_port: 10, .. })
+    );
     format!("```json\n{}\n```", Tree::of_text(COMMAND).text())
 }

@@ -55,13 +55,15 @@ impl State {
             let text = format!("there are {CHANNEL_PLANS_MAX} channel plans already");
             return Err(Refusal::LimitReached(text));
         }
+        let updated_at = Some(self.next_updated_at(old.and_then(|old| old.updated_at)));
         let followers: Vec<_> = self.profiles_following(&value.name).cloned().collect();
         for mut profile in followers {
             value.copy_into(&mut profile.mac);
             profile.updated_at = self.next_updated_at(Some(profile.updated_at));
             self.device_profiles.insert(profile.id, Arc::new(profile));
         }
-        self.channel_plans.insert(value.name.clone(), Arc::new(value.clone()));
+        self.channel_plans
+            .insert(value.name.clone(), Arc::new(ChannelPlan { updated_at, ..value.clone() }));
         Ok(Reply::Done)
     }
 

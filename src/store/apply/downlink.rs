@@ -233,9 +233,9 @@ fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
 
 /// Updates a device's session and queue according to the gateway's TX_ACK report for a downlink. If
 /// the gateway rejected a downlink that carried a queue item, the item is dropped from the queue.
-/// The server does not retry a queue item that the gateway rejected. A confirmed downlink stays in
-/// the queue if no TX_ACK arrives. The gateway might have transmitted the downlink anyway, so the
-/// device could still acknowledge it.
+/// Only a confirmed class C item is tried again. A confirmed downlink stays in the queue if no
+/// TX_ACK arrives. The gateway might have transmitted the downlink anyway, so the device could
+/// still acknowledge it.
 fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
     let mut outcome = TxAckOutcome { sent: false, failed: None, queue_changed: false };
     if let Some(session) = &mut device.session {
@@ -265,7 +265,9 @@ fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
         device.queue.get_mut(at).into_iter().for_each(|item| item.state = ItemState::Queued);
         return outcome;
     }
-    if refused || !confirmed {
+    // Only a class C downlink has no delay. Its timeout repeats it, or reports it as lost.
+    let is_class_c = device.session.as_ref().is_some_and(|one| one.class_c().is_some());
+    if !confirmed || refused && !(is_class_c && record.delay_s == 0) {
         let item = device.queue.remove(at);
         outcome.queue_changed = true;
         outcome.failed = (record.status != Some(TxStatus::Ok)).then_some(item);

@@ -50,8 +50,7 @@ impl<'a> EventWriter<'a> {
             Event::TxAck(_) => EventKind::TxAck,
             Event::Log { .. } => EventKind::Log,
         };
-        let cluster = self.state.core.cluster.as_ref().map_or([0; 16], |cluster| cluster.id.0);
-        let id = Id(event_id(cluster, self.device.dev_eui, kind, source));
+        let id = self.id_of(kind, source);
         let device = Arc::clone(&self.device);
         let history = self.state.event_history(device.dev_eui, &event, lost);
         let sequence = self.state.events.next;
@@ -60,6 +59,12 @@ impl<'a> EventWriter<'a> {
         self.state.events.append(&codec::encode_event_record(&record), now);
         self.state.queue_event(&record, self.applied);
         self.applied.events.push(record);
+    }
+
+    /// The ID of the device's event of this kind and source.
+    pub(super) fn id_of(&self, kind: EventKind, source: &EventSource) -> Id {
+        let cluster = self.state.core.cluster.as_ref().map_or([0; 16], |cluster| cluster.id.0);
+        Id(event_id(cluster, self.device.dev_eui, kind, source))
     }
 
     /// Appends a `log` event to the event log. The event ID is derived from the timestamp and the
@@ -117,6 +122,14 @@ impl State {
             dev_eui: device.dev_eui,
             tags,
             region: profile.map(|p| p.mac.region.to_ascii_lowercase()).unwrap_or_default(),
+            is_class_c: self.is_class_c(device).then_some(true),
         }
+    }
+
+    /// Returns whether the device's profile has class C, and had it at the last uplink.
+    pub fn is_class_c(&self, device: &Device) -> bool {
+        let profile = || self.device_profile(device.device_profile_id);
+        device.session.as_ref().is_some_and(|session| session.class_c().is_some())
+            && profile().is_some_and(|profile| profile.mac.class_c_timeout().is_some())
     }
 }

@@ -56,6 +56,7 @@ impl State {
         self.need_device(dev_eui)?;
         self.change_device(dev_eui, |device| {
             device.queue.retain(|item| item.state != ItemState::Queued);
+            device.session.iter_mut().for_each(mac::transition::stop_repeats);
         });
         applied.changes.push(Change::DeviceQueue(dev_eui));
         Ok(Reply::Done)

@@ -27,6 +27,7 @@ impl State {
             Update::DeviceProfile(put) => self.put_device_profile(put),
             Update::Device(put) => self.put_device(put, applied),
             Update::Gateway(put) => self.put_gateway(put),
+            Update::ChannelPlan(put) => self.put_channel_plan(put),
             Update::MqttAccount(put) => self.put_mqtt_account(put, applied),
         }
     }

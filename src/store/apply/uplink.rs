@@ -11,7 +11,8 @@ use clock::WallTime;
 use lorawan::{DevAddr, MacCommand as _, UplinkMacCommand};
 use mac::transition::{self, Confirmation, ItemOutcome};
 use mac::{
-    AcceptUplink, EventSource, RECEPTIONS_MAX, Reception, RequestId, SessionEpoch, UplinkReply,
+    AcceptUplink, Decoded, EventKind, EventSource, RECEPTIONS_MAX, Reception, RequestId,
+    SessionEpoch, UplinkReply,
 };
 use sabotage::Bug;
 
@@ -25,6 +26,8 @@ use crate::model::{
 };
 use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, UpEvent};
 
+const IGNORES_MASK: &str =
+    "the channel mask is not sent again: the device accepts it, but uses other channels";
 const IGNORES_ADR: &str =
     "ADR stopped for this session: the device accepts a data rate, but does not use it";
 
@@ -41,8 +44,8 @@ pub(super) struct Accepted {
     became_single_f_cnt: bool,
     /// See [`crate::EventHistory::lost`].
     lost: i32,
-    /// True if this uplink made ADR give up on a device that does not use what it accepts.
-    ignores_adr: bool,
+    /// Why this uplink made the server give up on a device that does not use what it accepts.
+    given_up: Option<&'static str>,
 }
 
 impl Accepted {
@@ -62,7 +65,7 @@ impl Accepted {
             session_changed: false,
             became_single_f_cnt: false,
             lost,
-            ignores_adr: false,
+            given_up: None,
         }
     }
 }
@@ -141,8 +144,8 @@ impl State {
         if accepted.became_single_f_cnt {
             events.warn_single_f_cnt_ranges();
         }
-        if accepted.ignores_adr {
-            events.log(LogLevel::Warning, LogCode::Unknown, IGNORES_ADR, Tags::new());
+        if let Some(why) = accepted.given_up {
+            events.log(LogLevel::Warning, LogCode::Unknown, why, Tags::new());
         }
         if let Some(status) = accepted.status {
             let (margin_db, battery) = (status.margin_db, status.battery);
@@ -162,6 +165,11 @@ impl State {
             // own `EventSource`, so that the event IDs differ.
             ack_source = events.next_source();
         }
+        if let Some(Decoded::Failed(why)) = &uplink.decoded {
+            let id = events.id_of(EventKind::Up, &source).to_string();
+            let context = Tags::from([("deduplication_id".to_owned(), id)]);
+            events.log(LogLevel::Error, LogCode::UplinkCodec, why, context);
+        }
         let up = UpEvent {
             dev_addr: accepted.dev_addr,
             adr: uplink.adr,
@@ -175,6 +183,7 @@ impl State {
             modulation: uplink.modulation,
             late: uplink.late,
             locations,
+            object: uplink.decoded.as_ref().and_then(Decoded::object).map(str::to_owned),
         };
         events.write_with_loss(&source, time, Event::Up(Box::new(up)), accepted.lost);
     }
@@ -272,9 +281,8 @@ fn accept(
     } else if let Some(GapHorizon { index, settled }) = horizon {
         transition::note_gap(&mut session.gaps, last, uplink.f_cnt, index, settled);
     }
-    if ticks.is_some() {
-        transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
-    }
+    let ignores_mask =
+        ticks.is_some() && transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
     if time.follows_restarts {
         transition::follow_restart(session, &profile.mac, was_reset && !is_overtaken);
     }
@@ -310,7 +318,7 @@ fn accept(
         session_changed: activates || was_reset,
         became_single_f_cnt,
         lost: if was_reset { 0 } else { skipped },
-        ignores_adr,
+        given_up: ignores_adr.then_some(IGNORES_ADR).or(ignores_mask.then_some(IGNORES_MASK)),
     };
     (UplinkReply::Accepted { session_epoch, range }, Some(accepted))
 }

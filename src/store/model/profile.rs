@@ -1,6 +1,7 @@
 //! Device profiles.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use clock::WallTime;
 use mac::MacProfile;
@@ -51,6 +52,24 @@ pub struct DeviceProfile {
     /// [`crate::Feature::ExtendedMetadata`].
     #[n(11)]
     pub unused: Option<UnusedSettings>,
+    /// The payload codec. Needs [`crate::Feature::Codecs`].
+    #[n(12)]
+    pub codec: Option<PayloadCodec>,
+}
+
+/// Turns the payloads of a profile's devices into values, and commands into payloads.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum PayloadCodec {
+    /// Cayenne Low Power Payload.
+    #[n(0)]
+    CayenneLpp,
+    /// The source of a script.
+    #[n(1)]
+    JavaScript(
+        #[n(0)]
+        #[cbor(with = "crate::cbor_arc::text")]
+        Arc<str>,
+    ),
 }
 
 /// ChirpStack-specific settings. Tern stores them and returns them unchanged.
@@ -60,7 +79,7 @@ pub struct UnusedSettings {
     /// in the profile's `mac` settings.
     #[n(0)]
     pub region_config_id: String,
-    /// ChirpStack's setting `payloadCodecScript`.
+    /// ChirpStack's setting `payloadCodecScript`, while the profile's codec is not that script.
     #[n(1)]
     pub payload_codec_script: String,
     /// ChirpStack's setting `autoDetectMeasurements`.

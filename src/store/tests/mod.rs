@@ -274,6 +274,7 @@ fn profile(id: Id, tenant_id: Option<Id>, name: &str) -> DeviceProfile {
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         unused: None,
+        codec: None,
     }
 }
 
@@ -361,6 +362,7 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         f_cnt_reset: false,
         late: false,
         repeats: None,
+        decoded: None,
     }
 }
 

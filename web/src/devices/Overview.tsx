@@ -10,6 +10,7 @@ import { Ago, Button, Card, Facts, Hex, Loaded, Name, Notice, Stat, Tags } from 
 import { EventTable } from './EventList.tsx';
 import { bestReception, type Events } from './events.ts';
 import { batteryText, type Details } from './state.tsx';
+import { Values } from './Values.tsx';
 
 const EVENTS_SHOWN = 5;
 
@@ -173,6 +174,7 @@ export function Overview({ details, events, onEdit }: Props) {
     <>
       <Advice details={details} onEdit={onEdit} />
       <Figures details={details} events={events} />
+      <Values events={events.query.data ?? []} />
       <Note kind="device" id={devEui} canChange={details.canChange} />
       <div class="columns device-cards">
         <Card title="Signal">

@@ -15,6 +15,7 @@ interface Body {
   fCnt?: number;
   fPort?: number;
   data?: string;
+  object?: Record<string, unknown>;
   rxInfo?: { gatewayId: string; rssi: number; snr: number }[];
   margin?: number;
   batteryLevel?: number;

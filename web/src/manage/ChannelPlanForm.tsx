@@ -102,8 +102,13 @@ function Fields({ form: { values, bind } }: { form: ReturnType<typeof useValues<
   );
 }
 
-export function PlanDialog(props: { plan: Plan; isCopy: boolean; onClose: () => void }) {
-  const { plan, isCopy, onClose } = props;
+export function PlanDialog(props: {
+  plan: Plan;
+  updatedAt: string | null;
+  isCopy: boolean;
+  onClose: () => void;
+}) {
+  const { plan, updatedAt, isCopy, onClose } = props;
   const form = useValues(draftOf({ ...plan, isBuiltIn: false, name: isCopy ? '' : plan.name }));
   const channelPlan = planOf(form.values);
   const body = { channelPlan };
@@ -125,7 +130,10 @@ export function PlanDialog(props: { plan: Plan; isCopy: boolean; onClose: () => 
       go(link(['channel-plans', id]));
     } else {
       await call(
-        api.PUT('/api/v1/channel-plans/{id}', { params: { path: { id: plan.name } }, body }),
+        api.PUT('/api/v1/channel-plans/{id}', {
+          params: { path: { id: plan.name }, query: updatedAt ? { ifUpdatedAt: updatedAt } : {} },
+          body,
+        }),
       );
       toast('The channel plan is saved. Devices are told after their next uplink.');
     }

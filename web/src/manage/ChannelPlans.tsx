@@ -72,9 +72,12 @@ function DeletePlan({ name, onClose }: { name: string; onClose: () => void }) {
   );
 }
 
-function Actions({ plan, open }: { plan: Plan; open: Open }) {
+function Actions(props: { plan: Plan; updatedAt: string | null; open: Open }) {
+  const { plan, updatedAt, open } = props;
   const form = (isCopy: boolean) => () =>
-    open((close) => <PlanDialog plan={plan} isCopy={isCopy} onClose={close} />);
+    open((close) => (
+      <PlanDialog plan={plan} updatedAt={updatedAt} isCopy={isCopy} onClose={close} />
+    ));
   const remove = () => open((close) => <DeletePlan name={plan.name} onClose={close} />);
   return (
     <>
@@ -130,7 +133,12 @@ export function ChannelPlanPage({ id }: { id: string }) {
       title={plan?.name ?? 'Channel plan'}
       parent={['Channel plans', link(['channel-plans'])]}
       subtitle={plan?.description && <Name value={plan.description} />}
-      actions={plan && isAdmin.value && <Actions plan={plan} open={open} />}
+      actions={
+        plan &&
+        isAdmin.value && (
+          <Actions plan={plan} updatedAt={query.data?.updatedAt ?? null} open={open} />
+        )
+      }
     >
       <Loaded query={query}>
         {({ channelPlan }) => (

@@ -23,6 +23,7 @@ import {
   Tags,
   toast,
 } from '../ui/index.ts';
+import { CodecEditor, runtimeName } from './Codec.tsx';
 import { AddProfile, EditProfile } from './ProfileForms.tsx';
 import {
   chosenTenantName,
@@ -193,16 +194,18 @@ function Settings({ profile }: { profile: Profile }) {
           [LABELS.deviceStatusReqInterval, or(profile.deviceStatusReqInterval, 'none')],
           [LABELS.confirmedTimeout, or(profile.confirmedTimeout, 'until the next uplink')],
           [LABELS.flushQueueOnActivate, profile.flushQueueOnActivate ? 'yes' : 'no'],
-          ['Payload codec', profile.payloadCodecScript && 'stored, but not run'],
+          ['Payload codec', runtimeName(profile.payloadCodecRuntime)],
         ]}
       />
     </Card>
   );
 }
 
+const mayChange = (one: Profile) => (one.tenantId ? may('devices', one.tenantId) : isAdmin.value);
+
 function Actions({ details, open }: { details: Details; open: Open }) {
   const profile = details.deviceProfile;
-  if (profile.tenantId ? !may('devices', profile.tenantId) : !isAdmin.value) return null;
+  if (!mayChange(profile)) return null;
   const edit = () => open((close) => <EditProfile details={details} onClose={close} />);
   const remove = () => open((close) => <DeleteProfile profile={profile} onClose={close} />);
   return (
@@ -238,6 +241,9 @@ export function ProfilePage({ id }: { id: string }) {
               <Settings profile={details.deviceProfile} />
               <About details={details} />
             </div>
+            {mayChange(details.deviceProfile) && (
+              <CodecEditor key={details.deviceProfile.id} details={details} />
+            )}
             <Command text={tern('profile get', [details.deviceProfile.id])} />
           </>
         )}

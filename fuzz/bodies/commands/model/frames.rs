@@ -118,7 +118,6 @@ impl Model {
         if is_reset {
             (session.epoch, session.item_for) = (last_epoch, None);
         }
-        let session_epoch = session.epoch;
         let (last, digest, at) = (Some(uplink.f_cnt), Some(uplink.digest), Some(now));
         session.uplink = UplinkCounter { last, digest, at, ticks };
         (session.dr, session.adr) = (uplink.dr, uplink.adr);
@@ -131,12 +130,12 @@ impl Model {
         } else {
             settle(device, session, uplink.ack, timeout, now)
         };
-        let (dev_addr, time) = (session.dev_addr, uplink.received_at);
+        let (session_epoch, dev_addr, time) = (session.epoch, session.dev_addr, uplink.received_at);
         device.session = Some(session.clone());
         let status = status_of(&uplink.mac_commands);
-        if let Some((battery, margin_db)) = status {
-            device.status = Some(DeviceStatus { battery, margin_db, at: now });
-        }
+        let reported =
+            status.map(|(battery, margin_db)| DeviceStatus { battery, margin_db, at: now });
+        device.status = reported.or(device.status);
         device.last_seen_at = device.last_seen_at.max(Some(uplink.received_at.min(now)));
         device.last_owner = Some(uplink.owner);
         self.emit_dropped(dev_eui, &queue);
@@ -165,6 +164,7 @@ impl Model {
             modulation: uplink.modulation,
             late: false,
             locations: is_reported.then_some(places),
+            object: None,
         };
         self.emit(dev_eui, time, Event::Up(Box::new(up)));
         UplinkReply::Accepted { session_epoch, range }
@@ -384,6 +384,7 @@ impl Model {
             dev_eui: device.dev_eui,
             tags,
             region: profile.mac.region.to_lowercase(),
+            is_class_c: None,
         }
     }
 }

@@ -146,6 +146,7 @@ impl Script<'_> {
             f_cnt_reset: false,
             late: false,
             repeats: None,
+            decoded: None,
         }))
     }
 

@@ -111,6 +111,7 @@ impl Script<'_> {
                 created_at: WallTime::UNIX_EPOCH,
                 updated_at: WallTime::UNIX_EPOCH,
                 unused: None,
+                codec: None,
             },
         ))
     }

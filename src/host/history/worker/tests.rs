@@ -89,6 +89,7 @@ fn event(sequence: u64) -> EventRecord {
         dev_eui: lorawan::DevEui::from_be_bytes([4; 8]),
         tags: Default::default(),
         region: String::new(),
+        is_class_c: None,
     };
     EventRecord {
         sequence,

@@ -76,6 +76,7 @@ mod tests {
             dev_eui: lorawan::DevEui::from_be_bytes([1; 8]),
             tags: store::model::Tags::new(),
             region: String::new(),
+            is_class_c: None,
         };
         let up = UpEvent {
             dev_addr: lorawan::DevAddr::from_u32(1),
@@ -94,6 +95,7 @@ mod tests {
             },
             late: false,
             locations: None,
+            object: None,
         };
         let (id, time) = (Id([cluster; 16]), WallTime::from_unix_secs(at_s));
         let event = Event::Up(Box::new(up));

@@ -112,5 +112,8 @@ fn a_bare_acknowledgement_takes_rx2_if_rx1_is_refused_and_the_item_is_too_long_f
     world.enqueue(1, false, &[0; 100]);
     world.hear(1_000, GATEWAY, 50, (RX1_HZ, lora(7, 125)), &confirmed_up(10)).unwrap();
     world.run_to(5_000);
-    assert_eq!(sent(&world), [(GATEWAY, RX1_HZ, 113), (GATEWAY, RX1_HZ, 12), (GATEWAY, RX2_HZ, 12)]);
+    assert_eq!(
+        sent(&world),
+        [(GATEWAY, RX1_HZ, 113), (GATEWAY, RX1_HZ, 12), (GATEWAY, RX2_HZ, 12)]
+    );
 }

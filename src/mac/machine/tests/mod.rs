@@ -5,6 +5,7 @@
 mod band;
 mod cases;
 mod chaos;
+mod decoding;
 mod dedup;
 mod downlinks;
 mod duty_cycle;

@@ -73,6 +73,7 @@ pub(super) struct State {
     /// Whether this node's storage is in memory.
     pub(super) is_in_memory: bool,
     pub(super) keeps_duty_cycle: bool,
+    pub(super) has_codec: bool,
 }
 
 impl Devices for State {
@@ -132,6 +133,10 @@ impl Devices for State {
         self.within_reach.contains(&node)
     }
 
+    fn has_codec(&self, _: DevEui) -> bool {
+        self.has_codec
+    }
+
     fn has_disk(&self) -> bool {
         !self.is_in_memory
     }
@@ -176,6 +181,7 @@ impl Device {
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) accepts: Vec<AcceptUplink>,
+    pub(super) decodes: Vec<FrameId>,
     pub(super) accepted: Vec<AcceptUplink>,
     pub(super) joins: Vec<AcceptJoin>,
     pub(super) plans: Vec<PlanDownlink>,
@@ -242,6 +248,7 @@ impl World {
                 replica: None,
                 is_in_memory: false,
                 keeps_duty_cycle: false,
+                has_codec: false,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
@@ -386,6 +393,7 @@ impl World {
             }
             Effect::Unbuffer { id: name, outcome } => self.seen.forgotten.push((name, outcome)),
             Effect::AnnounceBuffered(accept) => self.seen.announced.push(FrameId::of(&accept)),
+            Effect::Decode { id, .. } => self.seen.decodes.push(id),
             Effect::ShareAirtime(_) | Effect::PersistAirtime(_) | Effect::DeleteAirtime { .. } => {}
             Effect::Send(downlink) => {
                 assert!(self.mac.book_airtime(self.now().instant, &downlink));

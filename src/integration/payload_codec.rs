@@ -1,0 +1,64 @@
+//! Finds out how a payload of a device is decoded or encoded.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use clock::WallTime;
+use codec::{Input, Job, Output, Report, Scope, Task, cayenne_lpp};
+use store::State;
+use store::model::{Device, PayloadCodec, Tags};
+
+/// The answer to a downlink that has an `object` but no codec.
+pub const NO_CODEC: &str = "the device's profile has no payload codec: give data (base64)";
+
+/// How a task for a codec goes on.
+#[derive(Debug)]
+pub enum Step {
+    /// The codec is built in, and has answered.
+    Done(Report),
+    /// A script must run, outside the node's loop.
+    Script(Box<Job>),
+}
+
+/// Begins a task with the codec of a device; `None` if it has none.
+#[must_use]
+pub fn begin_for(state: &State, device: &Device, task: Task, at: WallTime) -> Option<Step> {
+    let codec = codec_of(state, device)?;
+    let tenant = state.application(device.application_id)?.tenant_id.0;
+    let scope = Scope::Profile { tenant, profile: device.device_profile_id.0 };
+    Some(begin(codec, scope, task, &device.variables, at))
+}
+
+/// Returns the codec of a device's profile.
+#[must_use]
+pub fn codec_of<'a>(state: &'a State, device: &Device) -> Option<&'a PayloadCodec> {
+    state.device_profile(device.device_profile_id)?.codec.as_ref()
+}
+
+/// Begins a task. A script's clock shows `at`.
+#[must_use]
+pub fn begin(
+    codec: &PayloadCodec,
+    scope: Scope,
+    task: Task,
+    variables: &Tags,
+    at: WallTime,
+) -> Step {
+    match codec {
+        PayloadCodec::CayenneLpp => Step::Done(cayenne_lpp::run(&task)),
+        PayloadCodec::JavaScript(script) => {
+            let (variables, unix_ms) = (variables.clone(), at.unix_micros() / 1_000);
+            let input = Input { task, variables, unix_ms };
+            Step::Script(Box::new(Job { scope, script: Arc::clone(script), input }))
+        }
+    }
+}
+
+/// Returns the port and the payload of a downlink. The codec's port wins over the `given` one.
+pub fn downlink_of(report: Report, given: Option<u8>) -> Result<(u8, Bytes), String> {
+    let Output::Payload { bytes, f_port } = report.into_result()? else {
+        return Err("the codec has made no payload".to_owned());
+    };
+    let f_port = f_port.or(given).ok_or("neither the downlink nor the codec names an fPort")?;
+    Ok((f_port, bytes.into()))
+}

@@ -1,0 +1,183 @@
+//! Shares a few worker processes among the tenants.
+//!
+//! Each tenant has a queue, and so have all trials together. One job of a queue runs at a time, and
+//! the queues take turns. So a script that hangs holds up its own tenant only.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::ErrorKind;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use codec::{Job, Report, Scope, Task};
+
+use crate::process::{KILL_AFTER, Process, is_same};
+
+/// A process starts only when a job finds the others busy.
+const WORKERS_MAX: usize = 3;
+/// Number of jobs that one queue holds.
+const QUEUE_MAX: usize = 1_024;
+/// An uplink that has waited this long has been delivered without its object.
+const UPLINK_WAITS_MAX: Duration = Duration::from_millis(500);
+/// How long any other job waits for its turn.
+const CALLER_WAITS_MAX: Duration = Duration::from_secs(5);
+/// How long a script is not run after it has cost a process.
+const SUSPENDED_FOR: Duration = Duration::from_secs(60);
+
+const OVERLOADED: &str = "too many payloads wait for a codec";
+
+/// The ID of a tenant; `None` for the trials.
+type QueueId = Option<[u8; 16]>;
+
+struct Waiting {
+    job: Job,
+    since: Instant,
+    done: Box<dyn FnOnce(Report) + Send>,
+}
+
+#[derive(Default)]
+struct State {
+    /// A queue exists from its first job until its last has ended.
+    queues: BTreeMap<QueueId, VecDeque<Waiting>>,
+    /// The queues of which no job runs, in the order of their turns.
+    turns: VecDeque<QueueId>,
+    suspended: BTreeMap<Scope, (Arc<str>, Instant)>,
+    workers: usize,
+    busy: usize,
+    is_closed: bool,
+}
+
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    has_work: Condvar,
+}
+
+/// Runs scripts in child processes, which end when it is dropped.
+#[derive(Default)]
+pub struct Pool(Arc<Shared>);
+
+impl core::fmt::Debug for Pool {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Pool({} workers)", self.0.lock().workers)
+    }
+}
+
+impl Pool {
+    /// Queues a job without waiting. `done` is called once, usually on another thread.
+    pub fn submit(&self, job: Job, done: Box<dyn FnOnce(Report) + Send>) {
+        let id = match job.scope {
+            Scope::Profile { tenant, .. } => Some(tenant),
+            Scope::Trial => None,
+        };
+        let mut state = self.0.lock();
+        if let Some(why) = state.refusal(id, &job) {
+            drop(state);
+            return done(Report::failed(&why));
+        }
+        if !state.queues.contains_key(&id) {
+            state.turns.push_back(id);
+        }
+        if state.busy + state.turns.len() > state.workers && state.workers < WORKERS_MAX {
+            let shared = Arc::clone(&self.0);
+            match std::thread::Builder::new().name("codec".to_owned()).spawn(move || shared.work())
+            {
+                Ok(_) => state.workers += 1,
+                Err(error) => tracing::error!(%error, "no thread for payload codecs"),
+            }
+        }
+        state.queues.entry(id).or_default().push_back(Waiting { job, since: Instant::now(), done });
+        self.0.has_work.notify_one();
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        self.0.lock().is_closed = true;
+        self.0.has_work.notify_all();
+    }
+}
+
+impl State {
+    fn refusal(&self, id: QueueId, job: &Job) -> Option<String> {
+        let is_full = self.queues.get(&id).is_some_and(|queue| queue.len() >= QUEUE_MAX);
+        self.suspension(job).or_else(|| is_full.then(|| OVERLOADED.to_owned()))
+    }
+
+    fn suspension(&self, job: &Job) -> Option<String> {
+        let (script, since) = self.suspended.get(&job.scope)?;
+        (since.elapsed() < SUSPENDED_FOR && is_same(script, &job.script)).then(|| {
+            format!(
+                "the script is not run for {} s, because it had to be killed",
+                SUSPENDED_FOR.as_secs()
+            )
+        })
+    }
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn work(&self) {
+        let mut process = None;
+        while let Some((id, Waiting { job, since, done })) = self.take() {
+            let is_uplink = id.is_some() && matches!(job.input.task, Task::Decode { .. });
+            let patience = if is_uplink { UPLINK_WAITS_MAX } else { CALLER_WAITS_MAX };
+            let suspension = self.lock().suspension(&job);
+            let report = match suspension {
+                Some(why) => Report::failed(&why),
+                None if since.elapsed() > patience => Report::failed(OVERLOADED),
+                None => self.run(&mut process, &job),
+            };
+            self.end_turn(id);
+            done(report);
+        }
+    }
+
+    fn take(&self) -> Option<(QueueId, Waiting)> {
+        let is_idle = |state: &mut State| state.turns.is_empty() && !state.is_closed;
+        let state = self.has_work.wait_while(self.lock(), is_idle);
+        let mut state = state.unwrap_or_else(PoisonError::into_inner);
+        let id = state.turns.pop_front().filter(|_| !state.is_closed)?;
+        state.busy += 1;
+        Some((id, state.queues.get_mut(&id)?.pop_front()?))
+    }
+
+    fn end_turn(&self, id: QueueId) {
+        let mut state = self.lock();
+        state.busy -= 1;
+        if state.queues.get(&id).is_some_and(|queue| !queue.is_empty()) {
+            state.turns.push_back(id);
+        } else {
+            state.queues.remove(&id);
+        }
+    }
+
+    fn run(&self, process: &mut Option<Process>, job: &Job) -> Report {
+        process.take_if(Process::has_ended);
+        let mut running = match process.take().map_or_else(Process::start, Ok) {
+            Ok(running) => running,
+            Err(error) => return Report::failed(&format!("no process for the script: {error}")),
+        };
+        let error = match running.run(job) {
+            Ok(report) => {
+                *process = Some(running);
+                return report;
+            }
+            Err(error) => error,
+        };
+        if job.scope != Scope::Trial {
+            let suspended = &mut self.lock().suspended;
+            suspended.retain(|_, (_, since)| since.elapsed() < SUSPENDED_FOR);
+            suspended.insert(job.scope, (Arc::clone(&job.script), Instant::now()));
+        }
+        if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) {
+            return Report::failed(&format!(
+                "the script was killed after {} s",
+                KILL_AFTER.as_secs()
+            ));
+        }
+        Report::failed("the process of the script has ended")
+    }
+}
