@@ -278,6 +278,7 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         f_cnt_reset: false,
         late: false,
         repeats: None,
+        decoded: None,
     }))
 }
 

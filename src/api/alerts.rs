@@ -9,7 +9,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::wire::{self, AlertSeverity};
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, wire::AlertKind); 10] = [
+pub const KINDS: [(AlertKind, &str, wire::AlertKind); 11] = [
     (AlertKind::NoMajority, "no_majority", wire::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", wire::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", wire::AlertKind::Disk),
@@ -20,6 +20,7 @@ pub const KINDS: [(AlertKind, &str, wire::AlertKind); 10] = [
     (AlertKind::DeviceSilent, "device_silent", wire::AlertKind::DeviceSilent),
     (AlertKind::BatteryLow, "battery_low", wire::AlertKind::BatteryLow),
     (AlertKind::JoinsRefused, "joins_refused", wire::AlertKind::JoinsRefused),
+    (AlertKind::IntegrationBehind, "integration_behind", wire::AlertKind::IntegrationBehind),
 ];
 
 /// An authorised call about alerts, which the I/O layer answers.
@@ -134,6 +135,7 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),
         (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
         (AlertKind::HistoryCopies, _) => "The history has too few copies".to_owned(),
+        (AlertKind::IntegrationBehind, _) => format!("Integrations of {name} that wait: {count}"),
         (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
         (AlertKind::DeviceSilent, false) => format!("Device {name} is silent"),
         (AlertKind::BatteryLow, false) => format!("The battery of {name} is low"),

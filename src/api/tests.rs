@@ -19,6 +19,7 @@ mod devices;
 mod feeds;
 mod fleet;
 mod import;
+mod integrations;
 mod past;
 mod roles;
 mod rx_windows;

@@ -88,7 +88,7 @@ pub(super) fn fields(codec: &Path) -> Result<Vec<(&'static str, Option<Value>)>,
     Ok(vec![("payloadCodecRuntime", Some(runtime.into())), ("payloadCodecScript", script)])
 }
 
-fn read(path: &Path) -> Result<String, Box<dyn std::error::Error>> {
+pub(super) fn read(path: &Path) -> Result<String, Box<dyn std::error::Error>> {
     let mut bytes = Vec::new();
     std::io::copy(
         &mut std::io::Read::take(std::fs::File::open(path)?, FILE_BYTES_MAX),

@@ -134,18 +134,27 @@ pub(super) fn graph(
     } else if out.json {
         out.line(&response.to_string())?;
     } else {
-        graph_table(&graph).iter().try_for_each(|line| out.line(line))?;
+        let plain = graph.series.iter().filter(|one| one.key.is_empty()).enumerate();
+        let shown =
+            plain.filter(|(at, one)| *at == 0 || one.values.iter().flatten().any(|n| *n != 0.0));
+        let mut lines = graph_table(&graph, &shown.map(|(_, one)| one).collect::<Vec<_>>());
+        let measured: Vec<_> =
+            graph.series.iter().filter(|one| one.name == "measurements").collect();
+        if !measured.is_empty() {
+            lines.push(String::new());
+            lines.extend(graph_table(&graph, &measured));
+        }
+        lines.iter().try_for_each(|line| out.line(line))?;
     }
     warn(&graph.coverage);
     Ok(())
 }
 
-fn graph_table(graph: &Graph) -> Vec<String> {
-    let plain = graph.series.iter().filter(|one| one.key.is_empty()).enumerate();
-    let shown =
-        plain.filter(|(at, one)| *at == 0 || one.values.iter().flatten().any(|n| *n != 0.0));
-    let shown: Vec<_> = shown.map(|(_, one)| one).collect();
-    let heads = shown.iter().map(|one| heading(&one.name, &one.unit));
+fn graph_table(graph: &Graph, shown: &[&api::wire::GraphSeries]) -> Vec<String> {
+    let heads = shown.iter().map(|one| match one.key.as_str() {
+        "" => heading(&one.name, &one.unit),
+        key => clean(key).to_string(),
+    });
     let heads = ["TIME".to_owned()].into_iter().chain(heads).enumerate();
     let columns: Vec<_> = heads.map(|(at, head)| (head, format!("/{at}"))).collect();
     let row = |(at, time): (usize, &clock::WallTime)| {

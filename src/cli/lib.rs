@@ -24,6 +24,7 @@ mod help;
 mod history;
 mod import;
 mod install;
+mod integration;
 mod locate;
 mod login;
 mod members;
@@ -157,6 +158,9 @@ enum Command {
     /// Manage channel plans: channels, receive windows and dwell times within a region.
     #[command(subcommand)]
     ChannelPlan(channel_plan::PlanCommand),
+    /// Deliver the events of an application to a web hook or to InfluxDB.
+    #[command(subcommand)]
+    Integration(integration::IntegrationCommand),
     /// Try a payload codec.
     #[command(subcommand, after_help = codec::HELP)]
     Codec(codec::CodecCommand),
@@ -284,6 +288,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Profile(_)
         | Command::ChannelPlan(_)
         | Command::Codec(_)
+        | Command::Integration(_)
         | Command::Device(_)
         | Command::Gateway(_)
         | Command::Queue(_)
@@ -330,6 +335,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Application(command) => network::application(command, &client, &out),
         Command::Profile(command) => profile::profile(command, &client, &out),
         Command::ChannelPlan(command) => channel_plan::run(command, &client, &out),
+        Command::Integration(command) => integration::run(command, &client, &out),
         Command::Codec(command) => return codec::run(command, &client, &out),
         Command::Device(command) => device::device(command, &client, &out),
         Command::Gateway(command) => network::gateway(command, &client, &out),

@@ -1,5 +1,7 @@
 //! `tern profile`: the settings that devices of one kind share.
 
+mod import;
+
 use clap::{Args, Subcommand};
 use client::{CliError, Client, part};
 use serde_json::{Value, json};
@@ -161,6 +163,8 @@ pub(super) enum ProfileCommand {
         #[command(flatten)]
         mac: ProfileArgs,
     },
+    /// Add profiles with their codecs from a checkout of chirpstack-device-profiles.
+    Import(import::ImportArgs),
     /// Change a device profile.
     Update {
         name: String,
@@ -205,6 +209,7 @@ pub(super) fn profile(
                 client.post("/api/device-profiles", &json!({"deviceProfile": object}))?;
             out.done(&format!("device profile {name}: {}", id(&response)), &response)
         }
+        C::Import(args) => import::run(&args, client, out),
         C::Update { name, rename, mac } => {
             let codec = mac.codec_fields()?;
             let response = change(client, &one(&name), "deviceProfile", |object| {

@@ -3,6 +3,7 @@
 
 use std::error::Error;
 use std::io;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -73,6 +74,19 @@ pub enum HttpError {
     },
 }
 
+impl HttpError {
+    /// Returns the most telling text.
+    pub fn into_reason(self) -> String {
+        match self {
+            Self::Exchange { cause: Some(why), .. }
+            | Self::Exchange { message: why, .. }
+            | Self::Request(why)
+            | Self::Connect(_, why)
+            | Self::Handshake(why) => why,
+        }
+    }
+}
+
 /// A client of one server. It follows no redirect, so credentials go nowhere else.
 #[derive(Debug)]
 pub struct HttpClient {
@@ -86,8 +100,27 @@ impl HttpClient {
         // A server may close an idle connection just as a request is written to it, and a POST
         // cannot be repeated.
         let mut builder = Client::builder(TokioExecutor::new());
-        let client = builder.pool_max_idle_per_host(0).build(Connector(transport));
+        let client = builder.pool_max_idle_per_host(0).build(Connector(transport, |_| true));
         Self { client, authority }
+    }
+
+    /// Creates a client that keeps its connections, for requests that may be repeated. It connects
+    /// only to the resolved addresses that `admits` allows.
+    pub fn pooled(transport: Transport, authority: String, admits: fn(IpAddr) -> bool) -> Self {
+        let client = Client::builder(TokioExecutor::new()).build(Connector(transport, admits));
+        Self { client, authority }
+    }
+
+    /// Posts a body, and returns when the response's head has arrived.
+    pub async fn post(
+        &self,
+        path: &str,
+        headers: impl IntoIterator<Item = (String, String)>,
+        body: Vec<u8>,
+    ) -> Result<Response<Incoming>, HttpError> {
+        let request = Request::post(format!("http://server{path}")).header(HOST, &self.authority);
+        let request = headers.into_iter().fold(request, |it, (name, value)| it.header(name, value));
+        self.exchange(request, body.into()).await
     }
 
     /// Sends a request over a new connection, and returns when the response's head has arrived.
@@ -102,8 +135,16 @@ impl HttpClient {
         if let Some((content_type, _)) = &body {
             request = request.header(CONTENT_TYPE, *content_type);
         }
-        let body = Full::new(body.map_or_else(Bytes::new, |(_, text)| text.into()));
-        let request = request.body(body).map_err(|error| HttpError::Request(error.to_string()))?;
+        self.exchange(request, body.map_or_else(Bytes::new, |(_, text)| text.into())).await
+    }
+
+    async fn exchange(
+        &self,
+        head: hyper::http::request::Builder,
+        body: Bytes,
+    ) -> Result<Response<Incoming>, HttpError> {
+        let request =
+            head.body(Full::new(body)).map_err(|error| HttpError::Request(error.to_string()))?;
         self.client.request(request).await.map_err(|error| {
             find::<HttpError>(&error).cloned().unwrap_or_else(|| HttpError::Exchange {
                 message: error.source().unwrap_or(&error).to_string(),
@@ -129,7 +170,7 @@ impl Connection for Box<dyn Stream> {
 }
 
 #[derive(Clone, Debug)]
-struct Connector(Transport);
+struct Connector(Transport, fn(IpAddr) -> bool);
 
 impl tower_service::Service<Uri> for Connector {
     type Response = TokioIo<Box<dyn Stream>>;
@@ -141,17 +182,27 @@ impl tower_service::Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let transport = self.0.clone();
-        Box::pin(async { connect(transport).await.map(TokioIo::new) })
+        let Self(transport, admits) = self.clone();
+        Box::pin(async move { connect(transport, admits).await.map(TokioIo::new) })
     }
 }
 
-async fn connect(transport: Transport) -> Result<Box<dyn Stream>, HttpError> {
+async fn connect(
+    transport: Transport,
+    admits: fn(IpAddr) -> bool,
+) -> Result<Box<dyn Stream>, HttpError> {
     let failed = |error: io::Error| HttpError::Connect(error.kind(), error.to_string());
     match transport {
         Transport::Unix(path) => Ok(Box::new(UnixStream::connect(path).await.map_err(failed)?)),
         Transport::Tcp { host, port, tls } => {
-            let stream = TcpStream::connect((host.as_str(), port)).await.map_err(failed)?;
+            let resolved = tokio::net::lookup_host((host.as_str(), port)).await.map_err(failed)?;
+            let admitted: Vec<_> = resolved.filter(|address| admits(address.ip())).collect();
+            if admitted.is_empty() {
+                let why = format!("{host} has no address that is allowed");
+                return Err(HttpError::Connect(io::ErrorKind::AddrNotAvailable, why));
+            }
+            let stream = TcpStream::connect(&*admitted).await.map_err(failed)?;
+            stream.set_nodelay(true).map_err(failed)?;
             let Some(config) = tls else { return Ok(Box::new(stream)) };
             let name = ServerName::try_from(host);
             let name = name.map_err(|error| HttpError::Handshake(error.to_string()))?;

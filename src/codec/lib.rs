@@ -2,12 +2,15 @@
 //! downlink. This crate has the question, the answer and Cayenne LPP. Scripts run in `javascript`.
 
 pub mod cayenne_lpp;
+mod numbers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+pub use numbers::numbers;
 
 /// Maximum length of a script in bytes. The longest known one has 101 kB.
 pub const SCRIPT_BYTES_MAX: usize = 256 << 10;

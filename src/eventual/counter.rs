@@ -21,41 +21,79 @@ const CELLS_MAX: usize = 65_536;
 /// A cell is closed when nothing was added for this long.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 
-/// Sums by the number of their field. A field that is left out is 0.
+/// Separates the numbered fields of a row from the named ones. No two numbers are so far apart.
+const NAMED_FOLLOW: u64 = 1 << 32;
+
+/// Sums by the number of their field, and means by name. A field that is left out is 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Counts(Vec<(u32, i64)>);
+pub struct Counts {
+    numbered: Vec<(u32, i64)>,
+    /// The bits of the sum, and the number of values.
+    named: BTreeMap<String, (u64, u64)>,
+}
 
 impl Counts {
+    /// Maximum number of names. Further ones are left out, so that the counts fit a row.
+    pub const NAMES_MAX: usize = 64;
+    /// Maximum length of a name in bytes.
+    pub const NAME_BYTES_MAX: usize = 64;
+
     /// Adds to one field.
     pub fn add(&mut self, field: u32, amount: i64) {
-        match self.0.binary_search_by_key(&field, |(known, _)| *known) {
-            Ok(place) => self.0[place].1 = self.0[place].1.saturating_add(amount),
-            Err(place) => self.0.insert(place, (field, amount)),
+        match self.numbered.binary_search_by_key(&field, |(known, _)| *known) {
+            Ok(place) => self.numbered[place].1 = self.numbered[place].1.saturating_add(amount),
+            Err(place) => self.numbered.insert(place, (field, amount)),
         }
+    }
+
+    /// Adds the sum of some values to the mean of a name.
+    pub fn add_named(&mut self, name: &str, sum: f64, values: u64) {
+        if let Some((bits, count)) = self.named.get_mut(name) {
+            *bits = (f64::from_bits(*bits) + sum).to_bits();
+            *count = count.saturating_add(values);
+        } else if self.named.len() < Self::NAMES_MAX && name.len() <= Self::NAME_BYTES_MAX {
+            self.named.insert(name.to_owned(), (sum.to_bits(), values));
+        }
+    }
+
+    /// Returns each name with its sum and its number of values.
+    pub fn named(&self) -> impl Iterator<Item = (&str, f64, u64)> {
+        self.named.iter().map(|(name, (bits, count))| (&**name, f64::from_bits(*bits), *count))
     }
 
     /// Adds to each field what `other` has in it.
     pub fn add_all(&mut self, other: &Self) {
         self.extend(other.fields());
+        other.named().for_each(|(name, sum, values)| self.add_named(name, sum, values));
     }
 
     /// Returns one field.
     pub fn get(&self, field: u32) -> i64 {
-        self.0.binary_search_by_key(&field, |(known, _)| *known).map_or(0, |place| self.0[place].1)
+        let place = self.numbered.binary_search_by_key(&field, |(known, _)| *known);
+        place.map_or(0, |place| self.numbered[place].1)
     }
 
     /// Returns the fields to which something was added, by rising number.
     pub fn fields(&self) -> impl ExactSizeIterator<Item = (u32, i64)> {
-        self.0.iter().copied()
+        self.numbered.iter().copied()
     }
 
     /// Returns the counts as the value of a row.
     pub fn to_bytes(&self) -> Bytes {
-        let (mut out, mut before) = (Vec::with_capacity(4 * self.0.len()), 0);
+        let (mut out, mut before) = (Vec::with_capacity(4 * self.numbered.len()), 0);
         for (field, amount) in self.fields() {
             varint::put(&mut out, u64::from(field - before));
             varint::put_signed(&mut out, amount);
             before = field;
+        }
+        if !self.named.is_empty() {
+            varint::put(&mut out, NAMED_FOLLOW);
+        }
+        for (name, (bits, count)) in &self.named {
+            varint::put(&mut out, name.len() as u64);
+            out.extend_from_slice(name.as_bytes());
+            out.extend_from_slice(&bits.to_le_bytes());
+            varint::put(&mut out, *count);
         }
         out.into()
     }
@@ -64,8 +102,18 @@ impl Counts {
     pub fn from_bytes(mut bytes: &[u8]) -> Option<Self> {
         let (mut counts, mut field) = (Self::default(), 0_u32);
         while !bytes.is_empty() {
-            field = field.checked_add(u32::try_from(varint::take(&mut bytes)?).ok()?)?;
+            let step = varint::take(&mut bytes)?;
+            if step == NAMED_FOLLOW {
+                break;
+            }
+            field = field.checked_add(u32::try_from(step).ok()?)?;
             counts.add(field, varint::take_signed(&mut bytes)?);
+        }
+        while !bytes.is_empty() {
+            let length = usize::try_from(varint::take(&mut bytes)?).ok()?;
+            let name = str::from_utf8(bytes.split_off(..length)?).ok()?;
+            let sum = f64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?);
+            counts.add_named(name, sum, varint::take(&mut bytes)?);
         }
         Some(counts)
     }

@@ -9,7 +9,7 @@ use eventual::varint;
 use lorawan::{CodeRate, DevAddr, GatewayEui, Modulation, TxStatus};
 
 use crate::frame::{
-    Answer, Attempt, Channel, Entry, Frame, FrameKind, FrameResult, Reception, Trace,
+    Answer, Attempt, Channel, Entry, Frame, FrameKind, FrameResult, Measurement, Reception, Trace,
 };
 
 const KINDS: [FrameKind; 3] = [FrameKind::Uplink, FrameKind::Join, FrameKind::Other];
@@ -126,6 +126,18 @@ impl Field for DevAddr {
     }
 }
 
+impl Field for Measurement {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        // The low bytes of a whole number are 0.
+        self.bits.swap_bytes().put(out);
+    }
+
+    fn take(bytes: &mut &[u8]) -> Option<Self> {
+        Some(Self { name: String::take(bytes)?, bits: u64::take(bytes)?.swap_bytes() })
+    }
+}
+
 fn put_cbor(out: &mut Vec<u8>, value: impl minicbor::Encode<()>) {
     put_slice(out, &minicbor::to_vec(value).expect("writing to a vector cannot fail"));
 }
@@ -235,7 +247,7 @@ pub(crate) fn encode(entry: &Entry) -> Bytes {
     let dev_addr = frame.dev_addr.filter(|_| !is_on_air);
     put_optional!(&mut out;
         frame.f_cnt, frame.f_port, frame.data, frame.channel, frame.dr, frame.receptions,
-        frame.trace, is_on_air, dev_addr, frame.lost, frame.is_problem
+        frame.trace, is_on_air, dev_addr, frame.lost, frame.is_problem, frame.measurements
     );
     out.into()
 }
@@ -257,6 +269,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Option<Entry> {
         dev_addr: if is_on_air { address_on_air(trace.as_ref()) } else { dev_addr },
         lost: rest.field()?,
         is_problem: rest.field()?,
+        measurements: rest.field()?,
         f_cnt,
         f_port,
         data,

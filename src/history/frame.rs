@@ -96,6 +96,17 @@ pub struct Frame {
     pub receptions: Vec<Reception>,
     /// What only the node knows that has handled it.
     pub trace: Option<Trace>,
+    /// The numbers that the payload codec has decoded.
+    pub measurements: Vec<Measurement>,
+}
+
+/// One number of a decoded object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Measurement {
+    /// Its path in the object.
+    pub name: String,
+    /// The bits of the `f64`.
+    pub bits: u64,
 }
 
 /// One gateway's reception of a frame.
@@ -198,6 +209,9 @@ impl Entry {
         match self {
             Self::Frame(frame) => {
                 counts = frame.counts(frame.receptions.first());
+                for Measurement { name, bits } in &frame.measurements {
+                    counts.add_named(name, f64::from_bits(*bits), 1);
+                }
                 counts.extend((frame.lost != 0).then_some((field::LOST, frame.lost.into())));
                 let answer = frame.trace.as_ref().and_then(|trace| trace.answer.as_ref());
                 counts.extend(answer.map(|answer| match answer.failure.as_str() {

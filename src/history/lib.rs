@@ -25,7 +25,8 @@ pub mod tables;
 mod tests;
 
 pub use frame::{
-    Answer, Attempt, Channel, Entry, Frame, FrameKind, FrameResult, Reception, Record, Trace,
+    Answer, Attempt, Channel, Entry, Frame, FrameKind, FrameResult, Measurement, Reception, Record,
+    Trace,
 };
 pub use frame_query::{FrameFilter, FrameQuery, HistoryRules, Place, Registry};
 pub use graph::{Graph, GraphError, POINTS_MAX, Series};

@@ -22,6 +22,7 @@ pub mod env;
 pub mod event_loop;
 pub mod health;
 pub mod history;
+pub mod integrations;
 pub mod membership;
 pub mod password;
 pub mod peer;

@@ -2,5 +2,8 @@
 //! are those of ChirpStack's `integration.proto`, whether MQTT or the API carries them.
 
 pub mod command_down;
+pub mod delivery;
 pub mod event_json;
+mod line_protocol;
 pub mod payload_codec;
+pub mod target;

@@ -7,6 +7,7 @@ mod effect;
 mod frames;
 mod history;
 mod input;
+pub mod integrations;
 mod live_view;
 mod machine;
 mod membership;

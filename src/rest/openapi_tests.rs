@@ -197,7 +197,7 @@ fn schemas_say_what_is_sent() {
 
 /// Requests that populate a fresh node with test objects, as (path, body) pairs. The requests must
 /// be sent in the order listed. A collection that is not listed gets the example of its route.
-const FILLING: [(&str, &str); 14] = [
+const FILLING: [(&str, &str); 16] = [
     ("/api/applications", r#"{"application": {"name": "office", "tags": {"a": "b"}}}"#),
     (
         "/api/device-profiles",
@@ -233,6 +233,14 @@ const FILLING: [(&str, &str); 14] = [
     ),
     ("/api/v1/users/{id}/reset-password", "{}"),
     ("/api/internal/api-keys", r#"{"apiKey": {"name": "importer", "isAdmin": true}}"#),
+    (
+        "/api/applications/{id}/integrations/http",
+        r#"{"integration": {"eventEndpointUrl": "http://127.0.0.1:1"}}"#,
+    ),
+    (
+        "/api/v1/integrations",
+        r#"{"integration": {"applicationId": "office", "name": "a", "url": "http://127.0.0.1:1"}}"#,
+    ),
     ("/api/v1/mqtt-users", r#"{"mqttUser": {"name": "dashboard", "all": true}}"#),
 ];
 

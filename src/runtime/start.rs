@@ -151,6 +151,7 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let world =
         world.with_listeners(&settings.mqtt_options.listeners).with_gateways(&settings.gateways);
     let world = world.with_tls(settings.tls.clone()).with_alerts(settings.alerts.clone());
+    let world = world.with_private_targets(settings.private_targets);
     // A member's storage file counts, whatever the settings say.
     let open = || match in_memory && !folder.has_data() {
         true => FileDisk::in_memory(folder.path()),

@@ -51,6 +51,7 @@ pub struct RealWorld {
     link_filter: Option<Arc<LinkFilter>>,
     tls: Option<Tls>,
     alerts: Option<Arc<AlertOptions>>,
+    allows_private_targets: bool,
     has_history_file: bool,
     scripts: Arc<javascript::Pool>,
 }
@@ -128,6 +129,7 @@ impl RealWorld {
             link_filter: None,
             tls: None,
             alerts: None,
+            allows_private_targets: false,
             has_history_file: true,
             scripts: Arc::default(),
         }
@@ -155,6 +157,12 @@ impl RealWorld {
     #[must_use]
     pub fn with_history_in_memory(self) -> Self {
         Self { has_history_file: false, ..self }
+    }
+
+    /// Lets tenants' integrations reach private addresses.
+    #[must_use]
+    pub fn with_private_targets(self, allows_private_targets: bool) -> Self {
+        Self { allows_private_targets, ..self }
     }
 
     /// Lets the node raise and send alerts.
@@ -307,6 +315,12 @@ impl World for RealWorld {
         notification: &host::alerts::Notification,
     ) -> Result<(), String> {
         self.alerts.as_ref().ok_or("alerts are switched off")?.send(channel, notification).await
+    }
+
+    fn integration_connector(&self) -> Option<Arc<dyn host::integrations::Connector>> {
+        Some(Arc::new(crate::integrations::HttpConnector {
+            allows_private: self.allows_private_targets,
+        }))
     }
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {

@@ -53,6 +53,9 @@ pub enum AlertKind {
     /// The join-requests of a device are refused.
     #[n(9)]
     JoinsRefused = 9,
+    /// Integrations of a tenant fail, or the log will drop what they have not delivered.
+    #[n(10)]
+    IntegrationBehind = 10,
 }
 
 /// What an alert is about.

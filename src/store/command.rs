@@ -526,4 +526,13 @@ pub enum Command {
     /// Delete a channel plan that no profile or gateway names.
     #[n(101)]
     DeleteChannelPlan(#[n(0)] String),
+    /// Create or change an integration.
+    #[n(102)]
+    PutIntegration(#[n(0)] Box<Put<crate::integrations::Integration>>),
+    /// Delete an integration.
+    #[n(103)]
+    DeleteIntegration(#[n(0)] Id),
+    /// Change the position or the owner of an integration.
+    #[n(104)]
+    StepDelivery(#[n(0)] Id, #[n(1)] crate::integrations::DeliveryStep),
 }

@@ -163,6 +163,19 @@ impl EventLog {
         self.next += 1;
     }
 
+    /// Returns a sequence number below which no event was written at `time` or later.
+    pub(crate) fn first_since(&self, time: WallTime) -> u64 {
+        self.segments.iter().find(|one| one.last_at >= time).map_or(self.next, |one| one.first)
+    }
+
+    /// Returns whether an event is half as old, or has half as much behind it, as the bounds allow.
+    pub(crate) fn is_half_gone(&self, sequence: u64, now: WallTime) -> bool {
+        let at = self.segments.partition_point(|one| one.first <= sequence).saturating_sub(1);
+        let bytes: u64 = self.segments.range(at..).map(|one| one.bytes).sum();
+        let age = self.segments.get(at).map_or(0, |one| micros(now.since(one.last_at)));
+        sequence < self.next && (bytes > self.bounds.bytes / 2 || age > self.bounds.age_micros / 2)
+    }
+
     /// Deletes the oldest segments if they are too old, or if the event log is too large. The
     /// newest segment is never deleted.
     ///

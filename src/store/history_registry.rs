@@ -172,6 +172,7 @@ const fn accepted(kind: FrameKind, dev_addr: DevAddr) -> Frame {
         lost: 0,
         receptions: Vec::new(),
         trace: None,
+        measurements: Vec::new(),
     }
 }
 
@@ -184,6 +185,9 @@ fn uplink(up: &UpEvent, lost: i32) -> Frame {
         after_ms: 0,
         channel: None,
     };
+    let numbers = up.object.as_deref().map(codec::numbers).unwrap_or_default();
+    let measurement =
+        |(name, value): (String, f64)| history::Measurement { name, bits: value.to_bits() };
     Frame {
         f_cnt: Some(up.f_cnt),
         f_port: up.f_port,
@@ -192,6 +196,7 @@ fn uplink(up: &UpEvent, lost: i32) -> Frame {
         dr: Some(up.dr),
         lost,
         receptions: up.receptions.iter().map(reception).collect(),
+        measurements: numbers.into_iter().map(measurement).collect(),
         ..accepted(FrameKind::Uplink, up.dev_addr)
     }
 }

@@ -120,8 +120,10 @@ features! {
         History: "the history of frames, graphs, notes and `tern db set-copy`",
         /// [`mac::RadioSettings`], the commands for channel plans, and private gateways.
         ChannelPlans: "ADR, channel plans, regional revisions and private gateways",
-/// [`crate::model::PayloadCodec`], and what it has decoded in uplinks and events.
-Codecs: "payload codecs",
+        /// [`crate::model::PayloadCodec`], and what it has decoded in uplinks and events.
+        Codecs: "payload codecs",
+        /// The commands for [`crate::integrations`].
+        Integrations: "integrations",
     }
 }
 

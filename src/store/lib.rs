@@ -39,6 +39,7 @@ mod history_layout;
 mod history_registry;
 mod id;
 mod index;
+pub mod integrations;
 mod inventory;
 mod keep_to_level;
 pub mod levels;

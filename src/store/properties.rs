@@ -88,6 +88,10 @@ impl Command {
             | Self::CancelItem { .. } => (Maintenance, None, Single),
             Self::PutChannelPlan(_) => (Write, Some(F::ChannelPlans), Single),
             Self::DeleteChannelPlan(_) => (Maintenance, Some(F::ChannelPlans), Single),
+            Self::PutIntegration(_) => (Write, Some(F::Integrations), Single),
+            Self::DeleteIntegration(_) | Self::StepDelivery(..) => {
+                (Maintenance, Some(F::Integrations), Single)
+            }
             Self::LogOut { .. } => (Maintenance, Some(F::Logouts), Single),
             Self::ImportDevices(_) => (Write, Some(F::BulkDevices), Single),
             Self::DeleteDevices { .. } => (Maintenance, Some(F::BulkDevices), Single),

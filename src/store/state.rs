@@ -16,6 +16,7 @@ use crate::event_log::EventLog;
 use crate::history_layout::HistoryLayout;
 use crate::history_registry::Registered;
 use crate::index::Index;
+use crate::integrations::Integration;
 use crate::member::{ClusterSettings, Member, NodeIdentity};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
@@ -162,6 +163,7 @@ pub struct State {
     pub(crate) device_profiles: OrdMap<Id, Arc<DeviceProfile>>,
     /// The plans that users have made, by name.
     pub(crate) channel_plans: OrdMap<String, Arc<ChannelPlan>>,
+    pub(crate) integrations: OrdMap<Id, Arc<Integration>>,
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
     /// The serial numbers of devices and gateways, as far as they are not 0.
@@ -191,6 +193,7 @@ tables! {
     applications: 7, Values(|one: &Application| one.id), Counted("application"), Keep;
     device_profiles: 8, Values(|one: &DeviceProfile| one.id), Counted("device profile"), Keep;
     channel_plans: 19, Values(|one: &ChannelPlan| one.name.clone()), Counted("channel plan"), Keep;
+    integrations: 33, Values(|one: &Integration| one.id), Counted("integration"), Keep;
     tenants: 2, Values(|one: &Tenant| one.id),
         CountedUnless("tenant", Self::has_only_first_tenant), Keep;
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;

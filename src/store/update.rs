@@ -34,6 +34,9 @@ pub enum Update {
     /// As in [`Command::PutChannelPlan`].
     #[n(7)]
     ChannelPlan(#[n(0)] Box<Put<mac::ChannelPlan>>),
+    /// As in [`Command::PutIntegration`].
+    #[n(8)]
+    Integration(#[n(0)] Box<Put<crate::integrations::Integration>>),
 }
 
 impl Update {
@@ -52,6 +55,7 @@ impl Update {
             Self::Gateway(put) => Command::PutGateway(put),
             Self::MqttAccount(put) => Command::PutMqttAccount(put),
             Self::ChannelPlan(put) => Command::PutChannelPlan(put),
+            Self::Integration(put) => Command::PutIntegration(put),
         }
     }
 }
@@ -75,6 +79,9 @@ impl State {
             }
             Update::Gateway(put) => {
                 ("gateway", self.gateway(put.value.gateway_id).map(|one| one.updated_at))
+            }
+            Update::Integration(put) => {
+                ("integration", self.integration(put.value.id).map(|one| one.updated_at))
             }
             Update::ChannelPlan(put) => {
                 let plan = self.channel_plans().find(|one| one.name == put.value.name);

@@ -77,7 +77,7 @@ fn fill(path: &Path, spare: u64) {
 }
 
 /// Asks `node` which member is the leader, and returns the leader's position in the list of nodes.
-fn leader(node: &Tern) -> Option<usize> {
+pub(super) fn leader(node: &Tern) -> Option<usize> {
     let (_, info) = node.call("GET", "/api/v1/cluster", "");
     let leader = info["members"].as_array()?.iter().find(|one| one["leads"] == true)?;
     (1..=3_u8).position(|number| leader["name"] == name(number).as_str())

@@ -14,6 +14,7 @@ mod fleet;
 mod folders;
 mod frames;
 mod history;
+mod integrations;
 mod join;
 mod kills;
 mod leave;

@@ -76,6 +76,12 @@ fn a_script_decodes_uplinks_and_cannot_lose_one() {
         (&json!({"celsius": 21.5}), &json!("ANc="), "")
     );
     assert!(tern.ok(&["codec", "try", "--device", DEVICE, "--last", "1"]).contains("21.5"));
+    eventually("the mean in the history", Duration::from_secs(15), || {
+        let (_, all) = tern.call("GET", &format!("/api/devices/{DEVICE}/metrics"), "");
+        let means = all["metrics"]["celsius"]["datasets"][0]["data"].as_array()?;
+        means.contains(&json!(21.5)).then_some(())
+    });
+    assert!(tern.ok(&["device", "history", DEVICE, "--last", "5m"]).contains("21.5"));
     let (up, told) = send(&tern, &site, 2, &[0]);
     assert!(up.get("object").is_none() && told.ends_with("(line 5)"), "{told}");
     for f_port in [3, 4] {
@@ -134,4 +140,42 @@ fn cayenne_lpp_needs_no_script() {
     assert_eq!(up["object"], json!({"temperatureSensor": {"3": 27.2}}));
     tern.ok(&["queue", "push", DEVICE, "--fport", "2", "--object", r#"{"switch": {"4": true}}"#]);
     assert_eq!(queued(&tern), [json!([2, "BI4B"])]);
+}
+
+#[test]
+fn a_checkout_becomes_profiles_once_and_a_broken_model_stops_no_other() {
+    let (tern, checkout) = (start(None), tempfile::tempdir().unwrap());
+    let device = |name: &str, codec: &str| {
+        format!(
+            "[device]\nname = '{name}'\n[[device.firmware]]\nversion = '2'\n\
+             profiles = ['eu.toml', 'us.toml']\ncodec = '{codec}'"
+        )
+    };
+    let profile = |region: &str| {
+        format!(
+            "[profile]\nregion = '{region}'\nmac_version = '1.0.4'\n\
+             reg_params_revision = 'RP002-1.0.3'\nsupports_otaa = true"
+        )
+    };
+    for (path, text) in [
+        ("vendor.toml", "[vendor]\nname = 'Acme'\ndevices = ['bad.toml', 't1.toml']".to_owned()),
+        ("devices/bad.toml", device("Bad", "../../../private.js")),
+        ("devices/t1.toml", device("T1", "t1.js")),
+        ("profiles/eu.toml", profile("EU868")),
+        ("profiles/us.toml", profile("US915")),
+        ("codecs/t1.js", format!("\u{feff}{SCRIPT}")),
+        ("../../private.js", SCRIPT.to_owned()),
+    ] {
+        let path = checkout.path().join("vendors/acme").join(path);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+    let import = ["profile", "import", checkout.path().to_str().unwrap(), "--region", "eu868"];
+    let all = tern.run(&import);
+    let said = String::from_utf8_lossy(&all.stderr);
+    assert!(!all.status.success() && said.contains("outside its maker's folder"), "{said}");
+    let again = tern.json(&[&import[..], &["--model", "t1"]].concat());
+    assert_eq!(again["result"], json!([{"name": "Acme T1 2 EU868", "outcome": "exists already"}]));
+    let tried = tern.ok(&["codec", "try", "--profile", "Acme T1 2 EU868", "--hex", "00d7"]);
+    assert!(tried.contains("21.5"), "{tried}");
 }

@@ -19,5 +19,6 @@ pub mod site;
 pub mod subscriber;
 pub mod traffic;
 pub mod wall_clock;
+pub mod webhook;
 
 pub use process::{Tern, eventually};

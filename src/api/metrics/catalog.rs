@@ -18,6 +18,8 @@ metrics! {
         "MAC requests that this node has put into downlinks. Those of ADR are LinkADRReq.";
     DECODES: Counter<1> = "tern_decodes_total" ["result"]
         "Uplinks that this node has given to a payload codec: decoded, failed or too_late.";
+    INTEGRATION_EVENTS: Counter<1> = "tern_integration_events_total" ["result"]
+        "Tries of this node to deliver an event to an integration: delivered, refused or failed.";
     GATEWAY_REFUSED: Counter<1> = "tern_gateway_refused_total" ["reason"]
         "Datagrams of gateways, and parts of them, that were refused.";
     MQTT_CLOSED: Counter<1> = "tern_mqtt_closed_total" ["reason"]

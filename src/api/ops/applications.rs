@@ -186,7 +186,7 @@ impl Endpoint for DeleteApplication {
 }
 
 impl RequestContext<'_> {
-    fn application_to_change(&self, id: &str) -> Result<&Application, ApiError> {
+    pub(super) fn application_to_change(&self, id: &str) -> Result<&Application, ApiError> {
         let one = self.application(id)?;
         let may = self.rights(one.tenant_id).devices;
         if may { Ok(one) } else { Err(denied("a device administrator")) }

@@ -10,8 +10,8 @@ use crate::error::ApiError;
 use crate::http::{Binding, Params, get};
 use crate::past::graph::GraphQuery;
 use crate::wire::{
-    AggregatedMetric, DeviceLinkMetrics, GatewayMetrics, Graph, GraphSeries, MetricDataset,
-    Resolution,
+    AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, GatewayMetrics, Graph, GraphSeries,
+    MetricDataset, Resolution,
 };
 
 const QUERY: &[&str] = &["start", "end", "aggregation"];
@@ -39,6 +39,30 @@ impl Endpoint for GetLinkMetrics {
     fn handle(cx: &mut RequestContext<'_>, Self(device, query): Self) -> Handled<Self> {
         let owner = cx.device_owner(cx.device(&device)?.0)?;
         cx.history(cx.graph(owner, query, |graph| of_device(graph).into())?)
+    }
+}
+
+/// Fetch the decoded numbers of a device, by its DevEUI or name.
+#[derive(Clone, Debug)]
+pub struct GetDeviceMetrics(pub String, pub GraphQuery);
+
+impl Endpoint for GetDeviceMetrics {
+    type Response = DeviceMetrics;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/devices/{devEui}/metrics", "Decoded numbers over time.", |p| {
+                Ok(Self(p.path("devEui"), query(p)?))
+            })
+            .query(QUERY),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(device, query): Self) -> Handled<Self> {
+        let owner = cx.device_owner(cx.device(&device)?.0)?;
+        cx.history(cx.graph(owner, query, |graph| measurements(graph).into())?)
     }
 }
 
@@ -87,6 +111,25 @@ fn of_device(graph: Graph) -> DeviceLinkMetrics {
         rx_packets_per_dr: metric(&graph, "Received / DR", &[("uplinksByDr", "")]),
         errors: metric(&graph, "Errors", &[("errors", "")]),
         coverage: graph.coverage,
+    }
+}
+
+fn measurements(graph: Graph) -> DeviceMetrics {
+    let gauge = |GraphSeries { key, values, .. }: GraphSeries| {
+        let data = values.into_iter().map(|value| value.unwrap_or(0.0)).collect();
+        let metric = AggregatedMetric {
+            name: key.clone(),
+            timestamps: graph.times.clone(),
+            datasets: vec![MetricDataset { label: key.clone(), data }],
+            kind: "GAUGE".to_owned(),
+        };
+        (key, metric)
+    };
+    let measured = graph.series.into_iter().filter(|series| series.name == "measurements");
+    DeviceMetrics {
+        metrics: measured.map(gauge).collect(),
+        coverage: graph.coverage,
+        ..Default::default()
     }
 }
 

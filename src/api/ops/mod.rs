@@ -23,8 +23,10 @@ mod export;
 mod frames;
 mod gateways;
 mod history;
+mod http_integration;
 mod import;
 mod import_file;
+mod integrations;
 mod link_metrics;
 mod link_state;
 mod login;
@@ -67,6 +69,10 @@ operations! {
     web: GetWebSettings;
     applications: CreateApplication, ListApplications, GetApplication, UpdateApplication,
         DeleteApplication;
+    http_integration: ListIntegrationKinds, SetHttpIntegration, GetHttpIntegration,
+        DeleteHttpIntegration;
+    integrations: CreateIntegration, ListIntegrations, GetIntegration, UpdateIntegration,
+        DeleteIntegration, ReplayIntegration, SkipEvent;
     device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile, UpdateDeviceProfile,
         DeleteDeviceProfile;
     channel_plans: CreateChannelPlan, ListChannelPlans, GetChannelPlan, UpdateChannelPlan,
@@ -93,7 +99,7 @@ operations! {
         ListUnknownGatewaysOfCluster, GetGatewayStats;
     history: GetTrafficGraph, GetDeviceGraph, GetGatewayGraph, GetNodeGraph, ListPastFrames;
     notes: GetNote, SetNote, DeleteNote;
-    link_metrics: GetLinkMetrics, GetGatewayMetrics;
+    link_metrics: GetLinkMetrics, GetDeviceMetrics, GetGatewayMetrics;
     mqtt_users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
     mqtt_clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
         CheckRoutes;
@@ -134,6 +140,9 @@ outcomes! {
         DeviceSummaries(List<wire::DeviceSummary>),
         Batch(wire::BatchReport),
         Summary(wire::Summary),
+        Integrations(List<wire::IntegrationDetails>),
+        IntegrationKinds(List<wire::IntegrationListItem>),
+        HttpIntegration(wire::HttpIntegrationDetails),
         Alerts(wire::AlertList),
         AlertReceipt(wire::AlertReceipt),
         AlertChannels(wire::AlertChannels),
@@ -184,11 +193,13 @@ outcomes! {
         DeviceProfile(wire::DeviceProfileDetails),
         ChannelPlan(wire::ChannelPlanDetails),
         Codec(wire::CodecResult),
+        Integration(wire::IntegrationDetails),
         Device(wire::DeviceDetails),
         DeviceState(wire::DeviceStateDetails),
         Gateway(wire::GatewayDetails),
         Frame(wire::Frame),
         LinkMetrics(wire::DeviceLinkMetrics),
+        DeviceMetrics(wire::DeviceMetrics),
         GatewayMetrics(wire::GatewayMetrics),
         Node(wire::NodeInfo),
         Cluster(wire::ClusterInfo),

@@ -40,6 +40,8 @@ pub(super) enum Line {
     Mean(&'static str, Mean, &'static str, f64),
     /// A count for each key that occurs, with the function that names a key.
     ByKey(&'static str, Histogram, fn(u32) -> String),
+    /// A mean for each number that the payload codec has decoded.
+    Measurements,
 }
 
 const UPLINKS: Line = Line::Count("uplinks", field::UPLINKS);
@@ -76,6 +78,7 @@ const DEVICE: &[Line] = &[
     BY_DR,
     BY_FREQUENCY,
     Line::ByKey("errors", field::ERRORS, log_code),
+    Line::Measurements,
 ];
 const GATEWAY: &[Line] = &[
     Line::Count("received", field::RECEIVED),
@@ -130,6 +133,7 @@ impl Line {
                 one(name, unit, &|counts| mean.of(counts).map(|value| value / per))
             }
             Self::ByKey(name, histogram, label) => by_key(name, histogram, label, points),
+            Self::Measurements => measurements(points),
         }
     }
 }
@@ -163,6 +167,28 @@ fn by_key(
         values: values.into_iter().map(Some).collect(),
     };
     keys.into_iter().zip(values).map(series).collect()
+}
+
+fn measurements(points: &[(WallTime, Counts)]) -> Vec<GraphSeries> {
+    let mut all = BTreeMap::new();
+    // The latest names go first, if a device has had too many.
+    for (period, (_, counts)) in points.iter().enumerate().rev() {
+        for (name, sum, count) in counts.named() {
+            if all.len() < Counts::NAMES_MAX || all.contains_key(name) {
+                // Twelve digits hide the error of a sum of binary fractions.
+                let mean = format!("{:.11e}", sum / count as f64).parse().ok();
+                all.entry(name).or_insert_with(|| vec![None; points.len()])[period] =
+                    mean.filter(|mean: &f64| mean.is_finite());
+            }
+        }
+    }
+    let series = |(key, values): (&str, _)| GraphSeries {
+        name: "measurements".to_owned(),
+        key: key.to_owned(),
+        unit: String::new(),
+        values,
+    };
+    all.into_iter().map(series).collect()
 }
 
 fn rounded(value: f64) -> f64 {

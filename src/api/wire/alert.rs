@@ -31,6 +31,8 @@ pub enum AlertKind {
     Certificate,
     /// The history has too few copies.
     HistoryCopies,
+    /// Integrations of a tenant fail, or the event log will drop what they have not delivered.
+    IntegrationBehind,
 }
 
 /// How urgent an alert is.

@@ -67,7 +67,8 @@ impl Graph {
 pub struct GraphSeries {
     /// What it shows, like `uplinks` or `rssi`.
     pub name: String,
-    /// The data rate, the frequency in hertz or the error code, if several series have this name.
+    /// The data rate, the frequency in hertz, the error code or the path of a decoded number, if
+    /// several series have this name.
     pub key: String,
     /// The unit, like `dBm`. It is empty for a count.
     pub unit: String,

@@ -4,6 +4,8 @@
 //! `api/proto/api/device.proto` and `GetGatewayMetricsResponse` in `api/proto/api/gateway.proto`
 //! of the chirpstack/chirpstack repository.
 
+use std::collections::BTreeMap;
+
 use clock::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,8 +24,8 @@ pub struct AggregatedMetric {
     pub timestamps: Vec<WallTime>,
     /// Its lines.
     pub datasets: Vec<MetricDataset>,
-    /// Always `ABSOLUTE`: each period begins at zero.
-    #[schemars(extend("enum" = ["ABSOLUTE"]))]
+    /// `ABSOLUTE`: each period begins at zero. `GAUGE`: the mean of a decoded number.
+    #[schemars(extend("enum" = ["ABSOLUTE", "GAUGE"]))]
     pub kind: String,
 }
 
@@ -35,6 +37,19 @@ pub struct MetricDataset {
     pub label: String,
     /// One value for each of `timestamps`. A mean is 0 where nothing was measured.
     pub data: Vec<f64>,
+}
+
+/// The numbers that a device's payload codec has decoded, over a range of time.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DeviceMetrics {
+    /// The means, by the path of the number in `object`.
+    pub metrics: BTreeMap<String, AggregatedMetric>,
+    /// Always empty: texts are not kept.
+    pub states: super::Tags,
+    /// How far the figures can be trusted.
+    #[serde(flatten)]
+    pub coverage: Coverage,
 }
 
 /// The radio link of a device over a range of time.

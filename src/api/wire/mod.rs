@@ -24,6 +24,7 @@ mod gateway;
 mod history;
 mod import;
 mod import_file;
+mod integration;
 mod link_metrics;
 mod member;
 mod member_report;
@@ -37,6 +38,10 @@ mod traffic;
 mod upgrade;
 mod web;
 
+pub use self::integration::{
+    HttpIntegration, HttpIntegrationDetails, Integration, IntegrationDetails, IntegrationKind,
+    IntegrationListItem, Replay, Skip, SkippedEvent,
+};
 pub use account::{
     ApiKey, ApiKeyCreated, LoginToken, MqttUser, MqttUserCreated, NewPassword, NewUser, Profile,
     ProfileTenant, User, UserCreated, UserDetails, UserListItem, UserTenant,
@@ -89,7 +94,9 @@ pub use import::{
 pub use import_file::{
     FileColumn, FileImportOptions, FileImportProgress, FileImportReport, FileImportStep, FileRow,
 };
-pub use link_metrics::{AggregatedMetric, DeviceLinkMetrics, GatewayMetrics, MetricDataset};
+pub use link_metrics::{
+    AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, GatewayMetrics, MetricDataset,
+};
 pub use member::{MemberEvent, MemberEventKind, MemberEventPage};
 pub use member_report::{
     ActionPreview, ClusterMembers, DiskUsage, MemberAlert, MemberContact, MemberDetails, MemberLog,

@@ -69,6 +69,10 @@ pub(super) fn codec<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Er
     value.deserialize_any(NameVisitor(CODECS))
 }
 
+pub(super) fn encoding<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(&[("JSON", 0), ("PROTOBUF", 1)]))
+}
+
 pub(super) fn measurement_kind<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
     value.deserialize_any(NameVisitor(MEASUREMENT_KINDS))
 }

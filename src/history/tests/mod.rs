@@ -74,6 +74,7 @@ fn uplink(sequence: u64, number: u32, time: WallTime) -> Logged {
         lost: i32::from(drawn(5, 20) == 0),
         receptions: vec![reception(1), reception(2)],
         trace: None,
+        measurements: Vec::new(),
     };
     let id = u32::try_from(noise(sequence * 8 + 6) >> 16).unwrap();
     let time = time.saturating_add(Duration::from_millis(drawn(7, 1_000).into()));

@@ -36,7 +36,10 @@ fn every_frame_is_there_once_and_sums_are_exact_although_one_member_is_killed_an
             }
             _ => {}
         }
-        let event = uplink(u64::from(step) * 300, step % 5, members.now.wall);
+        let mut event = uplink(u64::from(step) * 300, step % 5, members.now.wall);
+        let celsius =
+            crate::Measurement { name: "celsius".into(), bits: f64::from(step).to_bits() };
+        frame_of(&mut event.record).measurements.push(celsius);
         let (now, owner) = (members.now, *members.running.keys().next().unwrap());
         ledger.push(event.record.clone());
         members.apply(event);
@@ -57,6 +60,7 @@ fn every_frame_is_there_once_and_sums_are_exact_although_one_member_is_killed_an
                 "{by:?}"
             );
             assert_eq!(field::RSSI_DBM.of(&sums), Some(f64::from(rssi) / 40.0));
+            assert_eq!(sums.named().collect::<Vec<_>>(), [("celsius", 4_020.0, 40)]);
             assert_eq!(field::UPLINKS_BY_100_HZ.of(&sums).map(|(_, n)| n).sum::<i64>(), 40);
             for (owner, all) in
                 [(gateway(2), 200), (Owner::Tenant(tenant_of(1)), 80), (Owner::Network, 200)]

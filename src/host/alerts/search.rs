@@ -22,7 +22,7 @@ use crate::raft::machine::respond;
 const PAUSE_PER_DEVICE: Duration = Duration::from_micros(60);
 
 /// Runs `call` in the node's loop. Returns `None` if the node has stopped.
-pub(super) async fn with_node<W: World, T: Send + 'static>(
+pub(crate) async fn with_node<W: World, T: Send + 'static>(
     context: &MemberContext<W>,
     call: impl FnOnce(&mut Node, Now) -> T + Send + 'static,
 ) -> Option<T> {
@@ -37,7 +37,7 @@ pub(super) async fn view_of<W: World>(context: &MemberContext<W>) -> Option<View
 }
 
 /// Returns whether the cluster has committed the command in time.
-pub(super) async fn commit<W: World>(
+pub(crate) async fn commit<W: World>(
     world: &W,
     context: &MemberContext<W>,
     command: Command,

@@ -247,6 +247,11 @@ pub trait World: Clone + Send + Sync + 'static {
         std::future::ready(Err("this node cannot send notifications".to_owned()))
     }
 
+    /// Returns what reaches the targets of integrations. With `None` the node serves none.
+    fn integration_connector(&self) -> Option<Arc<dyn crate::integrations::Connector>> {
+        None
+    }
+
     /// Starts the script of a payload codec without waiting for it. `done` must be called once.
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {
         drop(job);

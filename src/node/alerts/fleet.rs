@@ -88,6 +88,7 @@ impl Fleet {
         search.devices(own.is_none_or(|own| !own.alerts.contains(&MemberAlert::ClockSkew)));
         search.gateways();
         search.joins(members);
+        search.integrations();
         search.finish();
     }
 }
@@ -218,6 +219,26 @@ impl Search<'_> {
         if bucket.first.len() < SINGLES_MAX && self.kept < ALERTS_MAX {
             self.kept += 1;
             bucket.first.push((key, Finding { name: name.to_owned(), detail: detail(), count: 1 }));
+        }
+    }
+
+    fn integrations(&mut self) {
+        let state = self.state;
+        for one in state.integrations() {
+            let why = if state.will_drop_event(one.progress.next) {
+                "the event log will drop what it has not delivered"
+            } else if one.is_paused || one.progress.error.is_empty() {
+                continue;
+            } else {
+                &one.progress.error
+            };
+            let (tenant, kind) =
+                (state.tenant_of(one.application_id), AlertKind::IntegrationBehind);
+            let name = tenant.and_then(|id| state.tenant(id)).map(|one| one.name.clone());
+            let detail = format!("{}: {why}. See `tern integration list`.", one.name);
+            let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
+            let key = AlertKey { tenant, kind, subject: AlertSubject::Group };
+            self.findings.found.entry(key).or_insert(first).count += 1;
         }
     }
 

@@ -190,6 +190,7 @@ fn unlogged(record: &Record) -> Frame {
         lost: 0,
         receptions: Vec::new(),
         trace: None,
+        measurements: Vec::new(),
     }
 }
 

@@ -51,13 +51,7 @@ impl Hook {
             authorization: None,
             body: Some(("application/json", body(notification).to_string())),
         };
-        let response = client.send(request).await.map_err(|error| match error {
-            HttpError::Exchange { cause: Some(why), .. }
-            | HttpError::Exchange { message: why, .. }
-            | HttpError::Request(why)
-            | HttpError::Connect(_, why)
-            | HttpError::Handshake(why) => why,
-        })?;
+        let response = client.send(request).await.map_err(HttpError::into_reason)?;
         // The body is not shown, because an error page can quote the path.
         match response.status() {
             status if status.is_success() => Ok(()),

@@ -214,6 +214,9 @@ settings! {
         => cluster_join;
     "db_master" = "", "another name for cluster.join"
         => db_master;
+    "integrations.private_targets" = "off",
+        "whether tenants' integrations may reach private addresses: on or off"
+        => private_targets: bool = parse::on_or_off;
     "alerts.enabled" = "true", "whether this node looks for problems and sends notifications"
         => alerts_enabled;
     "alerts.delay" = "30s", "how long a problem must last to become an alert"

@@ -27,6 +27,7 @@ impl State {
             Update::DeviceProfile(put) => self.put_device_profile(put),
             Update::Device(put) => self.put_device(put, applied),
             Update::Gateway(put) => self.put_gateway(put),
+            Update::Integration(put) => self.put_integration(put),
             Update::ChannelPlan(put) => self.put_channel_plan(put),
             Update::MqttAccount(put) => self.put_mqtt_account(put, applied),
         }
@@ -37,7 +38,7 @@ impl State {
     /// The cluster's time is the same for all proposals of one entry, and stands still while the
     /// leader's clock is behind it. A change therefore counts on by a microsecond, or it would look
     /// like no change to a caller who has read the object before.
-    pub(super) fn next_updated_at(&self, before: Option<WallTime>) -> WallTime {
+    pub(crate) fn next_updated_at(&self, before: Option<WallTime>) -> WallTime {
         let now = self.time();
         let counts_on = |before: &WallTime| {
             self.supports(Feature::ConditionalUpdates)

@@ -15,6 +15,7 @@ mod groups;
 mod history_layout;
 mod history_rows;
 mod import;
+mod integrations;
 mod item_outcomes;
 mod late_uplinks;
 mod logouts;

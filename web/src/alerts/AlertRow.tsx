@@ -14,6 +14,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   gateway_silent: link(['gateways'], { state: 'OFFLINE' }),
   device_silent: link(['devices'], { state: 'SILENT' }),
   battery_low: link(['devices'], { battery: 'LOW' }),
+  integration_behind: link(['applications']),
   joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
 };
 

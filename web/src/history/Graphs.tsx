@@ -97,7 +97,10 @@ function Cards({ graph, panels }: { graph: Graph; panels: Panels }) {
       <>
         <div class="graphs">
           {shown.map((panel) => (
-            <div key={panel.title} class={panel.isWide ? 'graph-wide' : undefined}>
+            <div
+              key={`${panel.title} ${panel.note}`}
+              class={panel.isWide ? 'graph-wide' : undefined}
+            >
               <Card
                 title={panel.title}
                 actions={panel.note && <span class="muted small">{panel.note}</span>}

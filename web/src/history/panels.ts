@@ -34,7 +34,7 @@ function counted(label: string, tone: Colour, values: Values, unit?: string): Se
   return total > 0 ? [{ label, tone, values, unit, summary: amount(total, unit) }] : [];
 }
 
-function measured(label: string, tone: Colour, values: Values, unit: string): Series[] {
+function measured(label: string, tone: Colour, values: Values, unit?: string): Series[] {
   const given = values.filter((one) => one !== null);
   if (given.length === 0) return [];
   const [low, high] = [Math.min(...given), Math.max(...given)];
@@ -99,7 +99,16 @@ export function devicePanels(graph: Graph): Panel[] {
     counted(key, 4 + at, values),
   );
   const battery = measured('Charge', 2, valuesOf(graph, 'battery'), '%');
+  const decoded = keyed(graph, 'measurements').map(
+    ({ key, values }): Panel => ({
+      title: key,
+      kind: 'levels',
+      series: measured('Mean', 2, values),
+      note: 'Decoded',
+    }),
+  );
   return [
+    ...decoded,
     {
       ...bars(graph, 'Uplinks', ['uplinks', 'Received', 0], ['lost', 'Lost', 'bad']),
       note: loss,

@@ -24,6 +24,7 @@ import {
 } from '../ui/index.ts';
 import { AddApplication, EditApplication } from './ApplicationForms.tsx';
 import { DeleteDialog } from './DeleteDialog.tsx';
+import { Integrations } from './Integrations.tsx';
 import {
   chosenTenantName,
   ListCard,
@@ -191,6 +192,7 @@ export function ApplicationPage({ id }: { id: string }) {
           <>
             <About details={details} />
             <Data application={details.application} open={open} />
+            <Integrations application={details.application} open={open} />
             <Command text={tern('application get', [details.application.id])} />
           </>
         )}

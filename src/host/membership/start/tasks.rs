@@ -79,6 +79,9 @@ pub(super) fn spawn_tasks<W: World>(
         }
         open(search::run(peers.clone(), Arc::clone(context), settings).boxed());
     }
+    if let Some(connector) = world.integration_connector() {
+        open(crate::integrations::run(world.clone(), Arc::clone(context), connector).boxed());
+    }
     open(outages::watch(peers.clone()).boxed());
     open(watch_links(peers.clone(), local, failure).boxed());
 }

@@ -1,0 +1,313 @@
+//! Operations on integrations. Who may manage an application's devices may manage these, and only
+//! they see the secrets.
+
+use clock::WallTime;
+use integration::target::{self, Target};
+use store::integrations::{DeliveryStep, Integration, Progress};
+use store::{Command, Feature, Id, Put, Update};
+
+use crate::action::Action;
+use crate::context::{
+    RequestContext, checked_name, contains, created, denied, missing, page, unfinished_upgrade,
+};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, delete, get, post, put, schema, wrapped};
+use crate::wire::{self, Created, Empty, IntegrationKind, List, ListQuery};
+
+/// Create an integration. It begins with the next event.
+#[derive(Clone, Debug)]
+pub struct CreateIntegration(pub Box<wire::Integration>);
+
+impl Endpoint for CreateIntegration {
+    type Response = Created;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/v1/integrations",
+                "Add an integration.",
+                wrapped::<wire::Integration>,
+                |p| Ok(Self(Box::new(p.needed("integration")?))),
+            )
+            .example(
+                r#"{"integration": {"applicationId": "office", "name": "dashboard",
+                    "url": "https://example.org/events", "events": ["up"]}}"#,
+            ),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+        let application = cx.application_to_change(&one.application_id)?.id;
+        if !cx.view.state.supports(Feature::Integrations) {
+            return Err(unfinished_upgrade());
+        }
+        let id = cx.new_id();
+        let value = cx.integration_of_wire((id, application), *one)?;
+        let put = Put { must_exist: Some(false), value };
+        Action::done(vec![Command::PutIntegration(Box::new(put))], created(id))
+    }
+}
+
+/// List the integrations of one application, or all that the caller can see.
+#[derive(Clone, Debug, Default)]
+pub struct ListIntegrations(pub ListQuery, pub String);
+
+impl Endpoint for ListIntegrations {
+    type Response = List<wire::IntegrationDetails>;
+    const KIND: Kind = Kind::List;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/v1/integrations", "List integrations.", |p| {
+                Ok(Self(p.list()?, p.text("applicationId")))
+            })
+            .query(&["limit", "offset", "search", "applicationId"]),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(query, application): Self) -> Handled<Self> {
+        let only = Some(application).filter(|text| !text.is_empty());
+        let only = only.map(|text| cx.application(&text).map(|one| one.id)).transpose()?;
+        let mut all: Vec<_> = cx.integrations().collect();
+        all.retain(|one| {
+            only.is_none_or(|id| id == one.application_id) && contains(&query.search, &[&one.name])
+        });
+        all.sort_by_key(|one| &one.name);
+        let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+        let result = items.into_iter().map(|one| cx.integration_to_wire(one));
+        Ok(Action::Respond(List { total_count, result: result.collect::<Result<_, _>>()? }))
+    }
+}
+
+/// Show an integration, by its id or name.
+#[derive(Clone, Debug)]
+pub struct GetIntegration(pub String);
+
+impl Endpoint for GetIntegration {
+    type Response = wire::IntegrationDetails;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/v1/integrations/{id}", "One integration.", |p| Ok(Self(p.path("id"))))]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        cx.integration_to_wire(cx.integration(&id)?).map(Action::Respond)
+    }
+}
+
+/// Change an integration. It keeps its position.
+#[derive(Clone, Debug)]
+pub struct UpdateIntegration(pub Box<wire::Integration>, pub Option<WallTime>);
+
+impl Endpoint for UpdateIntegration {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        let summary = "Change, pause or resume an integration.";
+        vec![
+            put("/api/v1/integrations/{id}", summary, wrapped::<wire::Integration>, |p| {
+                let set = |one: &mut wire::Integration, id| one.id = id;
+                Ok(Self(Box::new(p.with_path("integration", "id", set)?), p.if_updated_at()?))
+            })
+            .query(&["ifUpdatedAt"]),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
+        let old = cx.integration_to_change(&one.id)?;
+        let is_same_url = cx.target(old)?.url == one.url.trim();
+        let mut value = cx.integration_of_wire((old.id, old.application_id), *one)?;
+        // An administrator who only pauses a tenant's integration does not vouch for its address.
+        if is_same_url {
+            value.is_trusted = old.is_trusted;
+        }
+        let update = Update::Integration(Box::new(Put { must_exist: Some(true), value }));
+        Action::one(cx.update_command(update, version)?)
+    }
+}
+
+/// Delete an integration. What it has not delivered stays in the event log.
+#[derive(Clone, Debug)]
+pub struct DeleteIntegration(pub String);
+
+impl Endpoint for DeleteIntegration {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete("/api/v1/integrations/{id}", "Delete an integration.", |p| {
+            Ok(Self(p.path("id")))
+        })]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+        Action::one(Command::DeleteIntegration(cx.integration_to_change(&id)?.id))
+    }
+}
+
+/// Deliver the events since a time again.
+#[derive(Clone, Debug)]
+pub struct ReplayIntegration(pub String, pub wire::Replay);
+
+impl Endpoint for ReplayIntegration {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        let summary = "Deliver the events since a time again.";
+        vec![
+            post("/api/v1/integrations/{id}/replay", summary, schema::<wire::Replay>, |p| {
+                Ok(Self(p.path("id"), p.whole()?))
+            })
+            .example(r#"{"since": "2026-11-20T12:00:00Z"}"#),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id, replay): Self) -> Handled<Self> {
+        let id = cx.integration_to_change(&id)?.id;
+        let since = replay.since.filter(|since| *since <= cx.view.now.wall);
+        let since =
+            since.ok_or_else(|| ApiError::invalid("since", "a time in the past is needed"))?;
+        Action::one(Command::StepDelivery(id, DeliveryStep::Replay(since)))
+    }
+}
+
+/// Give up on the event at which an integration fails.
+#[derive(Clone, Debug)]
+pub struct SkipEvent(pub String, pub wire::Skip);
+
+impl Endpoint for SkipEvent {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        let summary = "Give up on the event at which an integration fails.";
+        vec![
+            post("/api/v1/integrations/{id}/skip", summary, schema::<wire::Skip>, |p| {
+                Ok(Self(p.path("id"), p.whole()?))
+            })
+            .example(r#"{"position": 15230}"#),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(id, skip): Self) -> Handled<Self> {
+        let one = cx.integration_to_change(&id)?;
+        if one.progress.error.is_empty() || one.progress.waiting_since.is_none() {
+            return Err(ApiError::Conflict("this integration is not stuck at an event".into()));
+        }
+        Action::one(Command::StepDelivery(one.id, DeliveryStep::Skip(skip.position)))
+    }
+}
+
+impl<'a> RequestContext<'a> {
+    fn integrations(&self) -> impl Iterator<Item = &'a Integration> {
+        let all = self.view.state.integrations();
+        all.filter(|one| self.application(&one.application_id.to_string()).is_ok())
+    }
+
+    fn integration(&self, text: &str) -> Result<&'a Integration, ApiError> {
+        let is_named = |one: &&Integration| one.name == text || one.id.to_string() == text;
+        match self.integrations().filter(is_named).collect::<Vec<_>>()[..] {
+            [] => Err(missing("integration", text)),
+            [one] => Ok(one),
+            _ => Err(ApiError::invalid("id", "several integrations have this name: give the id")),
+        }
+    }
+
+    fn may_change_integration(&self, one: &Integration) -> bool {
+        self.view.state.tenant_of(one.application_id).is_some_and(|id| self.rights(id).devices)
+    }
+
+    fn integration_to_change(&self, text: &str) -> Result<&'a Integration, ApiError> {
+        let one = Some(self.integration(text)?).filter(|one| self.may_change_integration(one));
+        one.ok_or_else(|| denied("a device administrator"))
+    }
+
+    fn target(&self, one: &Integration) -> Result<Target, ApiError> {
+        let why = || ApiError::Conflict(format!("the data key does not open `{}`", one.name));
+        Target::open(self.view.vault, one).ok_or_else(why)
+    }
+
+    fn integration_of_wire(
+        &mut self,
+        (id, application_id): (Id, Id),
+        one: wire::Integration,
+    ) -> Result<Integration, ApiError> {
+        let target = Target {
+            kind: match one.kind {
+                IntegrationKind::Http => target::Kind::Http,
+                IntegrationKind::InfluxDb => target::Kind::InfluxDb,
+            },
+            url: one.url.trim().to_owned(),
+            headers: one.headers,
+            signing_secret: one.signing_secret.trim().to_owned(),
+            events: one.events.iter().map(|kind| kind.trim().to_lowercase()).collect(),
+        };
+        target.check().map_err(|(field, why)| ApiError::invalid(field, why))?;
+        let nonce = self.random_bytes();
+        Ok(Integration {
+            id,
+            application_id,
+            name: checked_name("name", &one.name)?,
+            target: target.seal(self.view.vault, id, nonce),
+            is_trusted: self.caller.is_writing_admin(),
+            is_paused: one.is_paused,
+            updated_at: WallTime::UNIX_EPOCH,
+            progress: Progress::default(),
+        })
+    }
+
+    pub(super) fn integration_to_wire(
+        &self,
+        one: &Integration,
+    ) -> Result<wire::IntegrationDetails, ApiError> {
+        let mut target = self.target(one)?;
+        if !self.may_change_integration(one) {
+            let scheme = |is_tls| if is_tls { "https" } else { "http" };
+            let url = target.origin().map(|it| format!("{}://{}", scheme(it.is_tls), it.authority));
+            target.url = url.unwrap_or_default();
+            (target.headers, target.signing_secret) = Default::default();
+        }
+        let integration = wire::Integration {
+            id: one.id.to_string(),
+            application_id: one.application_id.to_string(),
+            name: one.name.clone(),
+            kind: match target.kind {
+                target::Kind::Http => IntegrationKind::Http,
+                target::Kind::InfluxDb => IntegrationKind::InfluxDb,
+            },
+            url: target.url,
+            headers: target.headers,
+            signing_secret: target.signing_secret,
+            events: target.events,
+            is_paused: one.is_paused,
+        };
+        let Progress { owner, next, waiting_since, delivered, skipped, lost, .. } = one.progress;
+        let named = one.progress.latest_skipped.iter().cloned();
+        Ok(wire::IntegrationDetails {
+            integration,
+            updated_at: Some(one.updated_at),
+            served_by: owner.map(|node| self.view.state.member_name(node)).unwrap_or_default(),
+            position: next,
+            lag_seconds: waiting_since.map_or(0, |at| self.view.now.wall.since(at).as_secs()),
+            last_error: one.progress.error.clone(),
+            delivered,
+            skipped,
+            lost,
+            latest_skipped: named
+                .map(|(sequence, reason)| wire::SkippedEvent { sequence, reason })
+                .collect(),
+        })
+    }
+}

@@ -1,0 +1,143 @@
+//! The API's data types for integrations.
+
+use clock::WallTime;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::schema::{Time, needs};
+
+/// What the target of an integration understands.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum IntegrationKind {
+    /// One POST with the JSON of each event.
+    #[default]
+    Http,
+    /// InfluxDB's line protocol, for the events `up` and `status`.
+    InfluxDb,
+}
+
+/// Delivers the events of an application to another server.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(transform = needs("name"))]
+pub struct Integration {
+    /// ID of the integration.
+    pub id: String,
+    /// The application. It never changes.
+    pub application_id: String,
+    /// A name that no other integration of the application has.
+    pub name: String,
+    /// What the target understands.
+    pub kind: IntegrationKind,
+    /// Where events are posted. A caller who may not change it sees only scheme and host.
+    pub url: String,
+    /// Further headers of each request. A caller who may not change them sees none.
+    pub headers: super::Tags,
+    /// The key that signs requests as Standard Webhooks, like `whsec_` and base64. Empty for none,
+    /// and for a caller who may not change it.
+    pub signing_secret: String,
+    /// The kinds of event to deliver, like `up`. Empty for all.
+    pub events: Vec<String>,
+    /// Whether events wait in the event log.
+    pub is_paused: bool,
+}
+
+impl core::fmt::Debug for Integration {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Integration({:?})", self.name)
+    }
+}
+
+/// One integration, and how far it has come. The figures are about a second old.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct IntegrationDetails {
+    /// Its settings.
+    pub integration: Integration,
+    /// When they were last changed.
+    #[schemars(with = "Option<Time>")]
+    pub updated_at: Option<WallTime>,
+    /// The node that delivers; empty while none has begun.
+    pub served_by: String,
+    /// The sequence number of the first event that is not done.
+    pub position: u64,
+    /// The age of the oldest event that waits, in seconds.
+    pub lag_seconds: u64,
+    /// Why the last try has failed; empty if it has not.
+    pub last_error: String,
+    /// Number of events that the target has taken.
+    pub delivered: u64,
+    /// Number of events that the target has refused, or that were skipped on request.
+    pub skipped: u64,
+    /// Number of events, of any application, that the event log dropped before they were read.
+    pub lost: u64,
+    /// The latest 20 skipped events, oldest first.
+    pub latest_skipped: Vec<SkippedEvent>,
+}
+
+/// An event that an integration has not delivered.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SkippedEvent {
+    /// Its sequence number in the event log.
+    pub sequence: u64,
+    /// Why it was skipped.
+    pub reason: String,
+}
+
+/// Asks an integration to deliver events again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(transform = needs("since"))]
+pub struct Replay {
+    /// The time of the first event. The event log must still have it.
+    #[schemars(with = "Option<Time>")]
+    pub since: Option<WallTime>,
+}
+
+/// Asks an integration to give up on the event that it is stuck at.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(transform = needs("position"))]
+pub struct Skip {
+    /// The `position` that you have read.
+    pub position: u64,
+}
+
+/// The integration named `http`, in the form of ChirpStack.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HttpIntegration {
+    /// ID of the application.
+    pub application_id: String,
+    /// Further headers of each request. A caller who may not change them sees none.
+    pub headers: super::Tags,
+    /// Always `JSON`.
+    #[serde(deserialize_with = "super::names::encoding")]
+    pub encoding: String,
+    /// Where events are posted: one URL.
+    pub event_endpoint_url: String,
+}
+
+impl core::fmt::Debug for HttpIntegration {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "HttpIntegration({:?})", self.application_id)
+    }
+}
+
+/// An application's HTTP integration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HttpIntegrationDetails {
+    /// Its settings.
+    pub integration: HttpIntegration,
+}
+
+/// A kind of integration that an application has, in the form of ChirpStack.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct IntegrationListItem {
+    /// `MQTT_GLOBAL`, which every application has, or `HTTP`.
+    pub kind: String,
+}

@@ -1,0 +1,163 @@
+//! `tern integration`: delivers the events of an application to another server.
+
+use clap::{Args, Subcommand};
+use client::{CliError, Client, part};
+use serde_json::{Value, json};
+
+use super::delete::Confirmation;
+use super::network::{ListArgs, change, id, set, text};
+use super::print::Printer;
+
+const INTEGRATIONS: &str = "/api/v1/integrations";
+const COLUMNS: [(&str, &str); 8] = [
+    ("ID", "/integration/id"),
+    ("NAME", "/integration/name"),
+    ("KIND", "/integration/kind"),
+    ("PAUSED", "/integration/isPaused"),
+    ("DELIVERED", "/delivered"),
+    ("SKIPPED", "/skipped"),
+    ("LAG (s)", "/lagSeconds"),
+    ("ERROR", "/lastError"),
+];
+
+#[derive(Debug, Args)]
+pub(super) struct TargetArgs {
+    /// A header of each request, like 'Authorization: Bearer abc'; an empty value removes it.
+    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = header)]
+    headers: Vec<(String, String)>,
+    /// The key that signs requests as Standard Webhooks; "" for none.
+    #[arg(long, value_name = "SECRET")]
+    signing_secret: Option<String>,
+    /// The kinds of event, like up,join; "" for all.
+    #[arg(long, value_name = "KINDS")]
+    events: Option<String>,
+}
+
+fn header(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once([':', '=']).ok_or("write 'NAME: VALUE'")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
+}
+
+impl TargetArgs {
+    fn put_into(self, one: &mut Value) {
+        let mut headers = one["headers"].as_object().cloned().unwrap_or_default();
+        for (name, value) in self.headers {
+            headers.retain(|other, _| !other.eq_ignore_ascii_case(&name));
+            headers.extend((!value.is_empty()).then(|| (name, value.into())));
+        }
+        let kinds = |text: String| text.split([',', ' ']).filter(|it| !it.is_empty()).collect();
+        let fields = [
+            ("headers", Some(headers.into())),
+            ("signingSecret", text(self.signing_secret.as_ref())),
+            ("events", self.events.map(kinds)),
+        ];
+        set(one, &fields);
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum IntegrationCommand {
+    /// List integrations with their lag and their last error.
+    List {
+        #[command(flatten)]
+        list: ListArgs,
+        #[arg(long)]
+        application: Option<String>,
+    },
+    /// Show an integration, and the latest events that it has skipped.
+    Get { name: String },
+    /// Add an integration. It begins with the next event.
+    #[command(visible_alias = "create")]
+    Add {
+        name: String,
+        #[arg(long)]
+        application: String,
+        /// Where events are posted.
+        #[arg(long, value_name = "URL")]
+        endpoint: String,
+        /// The URL is the write endpoint of an InfluxDB.
+        #[arg(long)]
+        influxdb: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Change an integration. It keeps its position.
+    Update {
+        name: String,
+        /// Where events are posted.
+        #[arg(long, value_name = "URL")]
+        endpoint: Option<String>,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Let the events wait in the event log.
+    Pause { name: String },
+    /// Go on where a pause began.
+    Resume { name: String },
+    /// Deliver the events since a time again.
+    Replay {
+        name: String,
+        /// A time like 2026-11-20T12:00:00Z.
+        #[arg(long, value_name = "TIME")]
+        since: String,
+    },
+    /// Give up on the event at which an integration fails.
+    Skip { name: String },
+    /// Delete an integration.
+    Delete {
+        name: String,
+        #[command(flatten)]
+        sure: Confirmation,
+    },
+}
+
+pub(super) fn run(
+    command: IntegrationCommand,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
+    use IntegrationCommand as C;
+    let one = |name: &str| format!("{INTEGRATIONS}/{}", part(name));
+    let pause = |name: &str, is_paused: bool| {
+        change(client, &one(name), "integration", |it| it["isPaused"] = is_paused.into())
+    };
+    match command {
+        C::List { list, application } => {
+            let query = list.query(&[("applicationId", application)]);
+            out.list(&client.get(&format!("{INTEGRATIONS}{query}"))?, &COLUMNS)
+        }
+        C::Get { name } => out.object(&client.get(&one(&name))?),
+        C::Add { name, application, endpoint, influxdb, target } => {
+            let kind = if influxdb { "INFLUX_DB" } else { "HTTP" };
+            let mut new = json!({"name": name, "applicationId": application, "url": endpoint});
+            new["kind"] = kind.into();
+            target.put_into(&mut new);
+            let response = client.post(INTEGRATIONS, &json!({"integration": new}))?;
+            out.done(&format!("integration {name}: {}", id(&response)), &response)
+        }
+        C::Update { name, endpoint, target } => {
+            let response = change(client, &one(&name), "integration", |it| {
+                set(it, &[("url", text(endpoint.as_ref()))]);
+                target.put_into(it);
+            })?;
+            out.done(&format!("integration {name} changed"), &response)
+        }
+        C::Pause { name } => out.done(&format!("integration {name} paused"), &pause(&name, true)?),
+        C::Resume { name } => {
+            out.done(&format!("integration {name} resumed"), &pause(&name, false)?)
+        }
+        C::Replay { name, since } => {
+            let response = client.post(&(one(&name) + "/replay"), &json!({"since": since}))?;
+            out.done(&format!("integration {name} delivers again since {since}"), &response)
+        }
+        C::Skip { name } => {
+            let position = client.get(&one(&name))?["position"].take();
+            let response = client.post(&(one(&name) + "/skip"), &json!({"position": position}))?;
+            out.done(&format!("integration {name} skips event {position}"), &response)
+        }
+        C::Delete { name, sure } => {
+            sure.confirm(out, &format!("integration {name}"), || Ok(vec![]))?;
+            out.done(&format!("integration {name} deleted"), &client.delete(&one(&name))?)
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The numbers of a decoded object, for graphs.
+
+use serde_json::Value;
+
+/// Maximum number of values that the history keeps of one uplink.
+const NUMBERS_MAX: usize = 32;
+/// Maximum length of a path in bytes.
+const PATH_BYTES_MAX: usize = 64;
+
+/// Returns the first numbers of a JSON object by their path, whose parts are joined by `_` as in
+/// ChirpStack. `true` is 1, and a text like `"21.50"` counts, because scripts call `toFixed`.
+#[must_use]
+pub fn numbers(json: &str) -> Vec<(String, f64)> {
+    let mut found = Vec::new();
+    collect(&serde_json::from_str(json).unwrap_or_default(), "", &mut found);
+    found
+}
+
+fn collect(value: &Value, path: &str, found: &mut Vec<(String, f64)>) {
+    if found.len() >= NUMBERS_MAX || path.len() > PATH_BYTES_MAX {
+        return;
+    }
+    let mut enter = |name: &str, inner| match path {
+        "" => collect(inner, name, found),
+        _ => collect(inner, &format!("{path}_{name}"), found),
+    };
+    let number = match value {
+        Value::Object(fields) => return fields.iter().for_each(|(name, one)| enter(name, one)),
+        Value::Array(items) => {
+            return items.iter().enumerate().for_each(|(at, one)| enter(&at.to_string(), one));
+        }
+        Value::Number(number) => number.as_f64(),
+        Value::Bool(is_on) => Some(f64::from(*is_on)),
+        Value::String(text) if text.contains('.') => text.parse().ok(),
+        Value::String(_) | Value::Null => None,
+    };
+    let number = number.filter(|number: &f64| number.is_finite() && !path.is_empty());
+    found.extend(number.map(|number| (path.to_owned(), number)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_switches_and_decimal_texts_are_found_by_their_path() {
+        let json = r#"{"a": {"b": [1, null, -2.5]}, "id": "0012", "on": true, "t": "21.50"}"#;
+        let expected = [("a_b_0", 1.0), ("a_b_2", -2.5), ("on", 1.0), ("t", 21.5)];
+        assert_eq!(numbers(json), expected.map(|(path, number)| (path.to_owned(), number)));
+    }
+
+    #[test]
+    fn long_paths_and_further_numbers_are_left_out() {
+        let json = serde_json::json!({"a".repeat(65): 1, "b": vec![0; 100]}).to_string();
+        let found = numbers(&json);
+        assert_eq!((found.len(), found[0].0.as_str()), (NUMBERS_MAX, "b_0"));
+    }
+}

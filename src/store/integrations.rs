@@ -1,0 +1,206 @@
+//! Integrations: readers of the event log that deliver an application's events to another server.
+//! Each has its position here, so that any node can go on from it.
+
+use std::sync::Arc;
+
+use clock::WallTime;
+use mac::Sealed;
+use minicbor::{Decode, Encode};
+
+use crate::apply::{ApplyResult, check_put};
+use crate::{Id, NodeId, Put, Refusal, Reply, State};
+
+/// Maximum number of integrations in a cluster. Each reads the whole event log.
+pub const INTEGRATIONS_MAX: usize = 256;
+/// Maximum number of integrations of one application.
+pub const OF_APPLICATION_MAX: usize = 8;
+/// How many of the latest skipped events an integration names.
+pub const SKIPPED_KEPT: usize = 20;
+
+/// One integration.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Integration {
+    /// Its identifier.
+    #[n(0)]
+    pub id: Id,
+    /// The application whose events it delivers.
+    #[n(1)]
+    pub application_id: Id,
+    /// Its name, which no other integration of the application has.
+    #[n(2)]
+    pub name: String,
+    /// The JSON of its `integration::target::Target`.
+    #[n(3)]
+    pub target: Sealed,
+    /// Whether a global administrator has named the target, which may then be a private address.
+    #[n(4)]
+    pub is_trusted: bool,
+    /// Whether events wait in the log.
+    #[n(5)]
+    pub is_paused: bool,
+    /// When its settings were last changed.
+    #[n(6)]
+    pub updated_at: WallTime,
+    /// How far it has come. [`crate::Command::PutIntegration`] ignores this.
+    #[n(7)]
+    pub progress: Progress,
+}
+
+/// How far an integration has come.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Progress {
+    /// The fencing token. It rises with each new owner, and when an operator moves the position.
+    #[n(0)]
+    pub fence: u64,
+    /// The node that delivers.
+    #[n(1)]
+    pub owner: Option<NodeId>,
+    /// The first event of the log that is not done.
+    #[n(2)]
+    pub next: u64,
+    /// The time of that event, if it waits for the target.
+    #[n(3)]
+    pub waiting_since: Option<WallTime>,
+    /// Number of events that the target has taken.
+    #[n(4)]
+    pub delivered: u64,
+    /// Number of events that were skipped.
+    #[n(5)]
+    pub skipped: u64,
+    /// Number of events, of any application, that the log dropped before they were read.
+    #[n(6)]
+    pub lost: u64,
+    /// Why the last try has failed; empty if it has not.
+    #[n(7)]
+    pub error: String,
+    /// The latest skipped events with their reasons, oldest first.
+    #[n(8)]
+    pub latest_skipped: Vec<(u64, String)>,
+    /// A replay leaves out the events below this number that are older than this time.
+    #[n(9)]
+    pub replay: Option<(u64, WallTime)>,
+}
+
+impl Progress {
+    /// Counts an event as skipped.
+    pub fn skip(&mut self, sequence: u64, why: String) {
+        self.skipped += 1;
+        if self.latest_skipped.len() >= SKIPPED_KEPT {
+            self.latest_skipped.remove(0);
+        }
+        self.latest_skipped.push((sequence, why));
+    }
+}
+
+/// A change of an integration's position or owner.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum DeliveryStep {
+    /// A node becomes the owner with this fencing token, if it is the next one.
+    #[n(0)]
+    Claim(#[n(0)] NodeId, #[n(1)] u64),
+    /// The owner tells how far it has come.
+    #[n(1)]
+    Record(#[n(0)] Box<Progress>),
+    /// Deliver the events from this time on again.
+    #[n(2)]
+    Replay(#[n(0)] WallTime),
+    /// Give up on this event, which is the next one.
+    #[n(3)]
+    Skip(#[n(0)] u64),
+}
+
+impl State {
+    /// Finds an integration.
+    pub fn integration(&self, id: Id) -> Option<&Integration> {
+        self.integrations.get(&id).map(AsRef::as_ref)
+    }
+
+    /// Returns all integrations.
+    pub fn integrations(&self) -> impl Iterator<Item = &Integration> {
+        self.integrations.values().map(AsRef::as_ref)
+    }
+
+    /// Returns whether an event has used up half of the age or the room that the log gives it.
+    pub fn will_drop_event(&self, sequence: u64) -> bool {
+        self.events.is_half_gone(sequence, self.time())
+    }
+
+    pub(crate) fn put_integration(&mut self, put: &Put<Integration>) -> ApplyResult {
+        let Put { must_exist, value } = put;
+        let old = self.integration(value.id);
+        check_put(*must_exist, old.is_some(), || format!("integration {}", value.id))?;
+        if self.application(value.application_id).is_none() {
+            return Err(Refusal::NotFound(format!("application {}", value.application_id)));
+        }
+        let others = self.integrations().filter(|one| one.id != value.id);
+        let siblings: Vec<_> =
+            others.filter(|one| one.application_id == value.application_id).collect();
+        if siblings.iter().any(|one| one.name == value.name) {
+            return Err(Refusal::AlreadyExists(format!("an integration named {}", value.name)));
+        }
+        let is_full = old.is_none() && self.integrations.len() >= INTEGRATIONS_MAX;
+        if is_full || siblings.len() >= OF_APPLICATION_MAX {
+            return Err(Refusal::LimitReached(format!(
+                "an application has up to {OF_APPLICATION_MAX} integrations, and a cluster \
+                 {INTEGRATIONS_MAX}"
+            )));
+        }
+        let new = || Progress { next: self.next_event(), ..Progress::default() };
+        let progress = old.map_or_else(new, |old| old.progress.clone());
+        let updated_at = self.next_updated_at(old.map(|old| old.updated_at));
+        let value = Integration { updated_at, progress, ..value.clone() };
+        self.integrations.insert(value.id, Arc::new(value));
+        Ok(Reply::Done)
+    }
+
+    pub(crate) fn delete_integration(&mut self, id: Id) -> ApplyResult {
+        self.integrations.remove(&id).map(|_| Reply::Done).ok_or_else(|| not_found(id))
+    }
+
+    pub(crate) fn remove_integrations_of(&mut self, application: Id) {
+        let own = self.integrations().filter(|one| one.application_id == application);
+        for id in own.map(|one| one.id).collect::<Vec<_>>() {
+            self.integrations.remove(&id);
+        }
+    }
+
+    pub(crate) fn step_delivery(&mut self, id: Id, step: &DeliveryStep) -> ApplyResult {
+        let mut one = self.integration(id).ok_or_else(|| not_found(id))?.clone();
+        let progress = &mut one.progress;
+        match step {
+            DeliveryStep::Claim(node, fence) if *fence == progress.fence + 1 => {
+                (progress.owner, progress.fence) = (Some(*node), *fence);
+            }
+            DeliveryStep::Record(new)
+                if new.fence == progress.fence && new.next >= progress.next =>
+            {
+                progress.clone_from(new);
+            }
+            DeliveryStep::Replay(since) => {
+                // An unfinished replay keeps what it has not delivered yet.
+                let earlier = progress.replay.filter(|(end, _)| *end > progress.next);
+                progress.replay = Some(match earlier {
+                    Some((end, before)) => (end, before.min(*since)),
+                    None => (progress.next, *since),
+                });
+                progress.next = progress.next.min(self.events.first_since(*since));
+                (progress.owner, progress.fence) = (None, progress.fence + 1);
+            }
+            DeliveryStep::Skip(sequence) if *sequence == progress.next => {
+                let why = format!("skipped on request: {}", core::mem::take(&mut progress.error));
+                progress.skip(*sequence, why);
+                (progress.next, progress.waiting_since) = (sequence + 1, None);
+                (progress.owner, progress.fence) = (None, progress.fence + 1);
+            }
+            DeliveryStep::Claim(..) | DeliveryStep::Record(_) | DeliveryStep::Skip(_) => {
+                return Err(Refusal::InUse("the integration has moved on meanwhile".into()));
+            }
+        }
+        self.integrations.insert(id, Arc::new(one));
+        Ok(Reply::Done)
+    }
+}
+
+fn not_found(id: Id) -> Refusal {
+    Refusal::NotFound(format!("integration {id}"))
+}

@@ -1,0 +1,88 @@
+//! Tests of the position of an integration, and of who may move it.
+
+use super::snapshots::restore;
+use super::*;
+use crate::integrations::{DeliveryStep, Integration, Progress};
+use crate::limits::FEATURE_LEVEL;
+
+const HOOK: Id = Id([40; 16]);
+
+pub(super) fn put_hook() -> Command {
+    Command::PutIntegration(Box::new(Put {
+        must_exist: None,
+        value: Integration {
+            id: HOOK,
+            application_id: APPLICATION,
+            name: "hook".into(),
+            target: sealed(1),
+            is_trusted: false,
+            is_paused: false,
+            updated_at: WallTime::UNIX_EPOCH,
+            progress: Progress::default(),
+        },
+    }))
+}
+
+pub(super) fn record(fence: u64, next: u64) -> Command {
+    let progress = Progress { fence, next, ..Progress::default() };
+    Command::StepDelivery(HOOK, DeliveryStep::Record(Box::new(progress)))
+}
+
+fn claim(node: u64, fence: u64) -> Command {
+    Command::StepDelivery(HOOK, DeliveryStep::Claim(NodeId(node), fence))
+}
+
+/// The integration begins behind the first of three events.
+fn log() -> Log {
+    let mut log = Log::with_session();
+    log.state.core.feature_level = FEATURE_LEVEL;
+    log.propose(accept(uplink(8)));
+    log.done(put_hook());
+    log.propose(accept(uplink(9)));
+    log.propose(accept(uplink(10)));
+    log
+}
+
+fn next(state: &State) -> u64 {
+    state.integration(HOOK).unwrap().progress.next
+}
+
+#[test]
+fn only_the_latest_owner_moves_the_position_and_only_forward() {
+    let mut log = log();
+    let start = next(&log.state);
+    assert_eq!(start, log.state.next_event() - 2);
+    log.done(claim(1, 1));
+    log.refused(claim(2, 1));
+    log.done(claim(2, 2));
+    log.refused(record(1, start + 2));
+    log.done(record(2, start + 1));
+    log.refused(record(2, start));
+    log.done(put_hook());
+    assert_eq!(next(&restore(&log.state)), start + 1);
+    log.done(Command::DeleteApplication(APPLICATION));
+    assert_eq!(log.state.integrations().count(), 0);
+}
+
+#[test]
+fn a_replay_and_a_skip_fence_the_owner_and_a_skip_counts_once() {
+    let mut log = log();
+    log.done(claim(1, 1));
+    log.done(Command::StepDelivery(HOOK, DeliveryStep::Replay(WallTime::UNIX_EPOCH)));
+    log.refused(record(1, log.state.next_event()));
+    assert_eq!(next(&log.state), 1);
+    let skip = Command::StepDelivery(HOOK, DeliveryStep::Skip(1));
+    log.done(skip.clone());
+    log.refused(skip);
+    assert_eq!((next(&log.state), log.state.integration(HOOK).unwrap().progress.skipped), (2, 1));
+}
+
+#[test]
+fn an_event_is_in_danger_after_half_of_its_time() {
+    let mut log = log();
+    let waiting = next(&log.state);
+    assert!(!log.state.will_drop_event(waiting));
+    log.pass(4 * 24 * 3_600);
+    assert!(log.state.will_drop_event(waiting));
+    assert!(!log.state.will_drop_event(log.state.next_event()));
+}

@@ -1,0 +1,163 @@
+//! Events reach a web hook across outages of either side.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::UdpSocket;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tests::traffic::{self, TrafficConfig};
+use tests::webhook::Webhook;
+use tests::{Tern, eventually};
+
+use super::disks::leader;
+use super::{SOON, cluster_of, prepared, refused};
+
+const GATEWAY: &str = "0016c001ff10a235";
+
+fn provision(node: &Tern, devices: u32) {
+    let (every, rx2_dr) = (Duration::ZERO, 0);
+    let config =
+        TrafficConfig { devices, joiners: 0, every, confirmed_each: 0, join_each: 0, rx2_dr };
+    traffic::provision(node, &[GATEWAY.to_owned()], config);
+}
+
+fn add(node: &Tern, name: &str, url: &str, more: &[&str]) {
+    let add = ["integration", "add", name, "--application", "load", "--endpoint", url];
+    node.ok(&[&add[..], &["--events", "up"], more].concat());
+}
+
+/// Sends an uplink of each device, and waits until the log has them.
+fn send(node: &Tern, devices: u32, f_cnt: u32) {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for device in 0..devices {
+        let frame = traffic::data(device, f_cnt, false);
+        socket.send_to(&traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame), node.udp()).unwrap();
+    }
+    eventually("the uplinks are in the log", SOON, || {
+        let (_, page) = node.call("GET", "/api/v1/events?newestFirst=true&event=up&limit=50", "");
+        let events = page["events"].as_array()?.iter();
+        (events.filter(|one| one["body"]["fCnt"] == f_cnt).count() == devices as usize)
+            .then_some(())
+    });
+}
+
+fn status_when(node: &Tern, name: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+    let path = format!("/api/v1/integrations/{name}");
+    eventually("the integration's status", SOON, || {
+        Some(node.call("GET", &path, "").1).filter(&is_so)
+    })
+}
+
+fn has_error(text: &'static str) -> impl Fn(&Value) -> bool {
+    move |status| status["lastError"].as_str().is_some_and(|error| error.contains(text))
+}
+
+fn counters(hook: &Webhook) -> Vec<Value> {
+    hook.endpoint().taken.iter().map(|post| post.body["fCnt"].clone()).collect()
+}
+
+#[test]
+fn no_event_is_missing_or_out_of_order_after_an_outage_and_the_loss_of_the_serving_node() {
+    let mut nodes = cluster_of::<3>();
+    let serving = eventually("a leader", SOON, || leader(&nodes[0]));
+    let other = (serving + 1) % 3;
+    provision(&nodes[other], 20);
+    let (hook, silent) =
+        (Webhook::start(|_| 200), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    add(&nodes[other], "hangs", &format!("http://{}", silent.local_addr().unwrap()), &[]);
+    add(&nodes[other], "hook", &hook.url(), &[]);
+    (1..=3).for_each(|f_cnt| send(&nodes[other], 20, f_cnt));
+    status_when(&nodes[other], "hook", |status| status["delivered"] == 60);
+    hook.endpoint().rule = |_| 503;
+    (4..=6).for_each(|f_cnt| send(&nodes[other], 20, f_cnt));
+    status_when(&nodes[other], "hook", has_error("503"));
+    nodes[serving].kill();
+    hook.endpoint().rule = |_| 200;
+    eventually("another leader", SOON, || leader(&nodes[other]).filter(|one| *one != serving));
+    send(&nodes[other], 20, 7);
+    status_when(&nodes[other], "hook", |status| status["delivered"].as_u64() >= Some(140));
+
+    let (mut ids, mut first_seen) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
+    let taken = hook.endpoint().taken.clone();
+    for post in taken.iter().filter(|post| ids.insert(&post.headers["webhook-id"])) {
+        let device = post.body["deviceInfo"]["devEui"].to_string();
+        first_seen.entry(device).or_default().push(post.body["fCnt"].as_u64().unwrap());
+    }
+    assert_eq!(first_seen.into_values().collect::<Vec<_>>(), [[1, 2, 3, 4, 5, 6, 7]; 20]);
+}
+
+fn single() -> Tern {
+    let mut node = prepared(1);
+    node.set("alerts.delay", "1s");
+    node.start_again();
+    provision(&node, 1);
+    node
+}
+
+#[test]
+fn an_operator_pauses_skips_and_replays() {
+    let node = single();
+    let hook = Webhook::start(|event| match event["fCnt"].as_u64() {
+        Some(2) => 400,
+        Some(3) => 500,
+        _ => 200,
+    });
+    let secret = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+    add(&node, "hook", &hook.url(), &["--header", "X-Site: north", "--signing-secret", secret]);
+    refused(&node, &["integration", "skip", "hook"]);
+    node.ok(&["integration", "pause", "hook"]);
+    (1..=4).for_each(|f_cnt| send(&node, 1, f_cnt));
+    status_when(&node, "hook", |status| status["lagSeconds"].as_u64() > Some(0));
+    assert_eq!(hook.endpoint().requests, 0);
+    node.ok(&["integration", "resume", "hook"]);
+    let stuck = status_when(&node, "hook", has_error("500"));
+    assert_eq!((&stuck["skipped"], counters(&hook)), (&json!(1), vec![json!(1)]));
+    eventually("an alert", SOON, || {
+        node.call("GET", "/api/v1/alerts?limit=9", "")
+            .1
+            .to_string()
+            .contains("integration_behind")
+            .then_some(())
+    });
+    node.ok(&["integration", "skip", "hook"]);
+    status_when(&node, "hook", |status| status["delivered"] == 2 && status["skipped"] == 2);
+    let last = hook.endpoint().taken[1].clone();
+    assert_eq!(last.line, "POST /in?key=1&event=up HTTP/1.1");
+    assert!(
+        last.headers["x-site"] == "north" && last.headers["webhook-signature"].starts_with("v1,")
+    );
+
+    hook.endpoint().rule = |_| 200;
+    let second = node.call("GET", "/api/v1/events?after=0&event=up", "").1["events"][1].take();
+    node.ok(&[
+        "integration",
+        "replay",
+        "hook",
+        "--since",
+        second["body"]["time"].as_str().unwrap(),
+    ]);
+    status_when(&node, "hook", |status| status["delivered"] == 5);
+    assert_eq!(counters(&hook), [1, 4, 2, 3, 4]);
+}
+
+#[test]
+fn a_tenant_reaches_no_private_address_unless_it_is_allowed_and_no_redirect_is_followed() {
+    let (mut node, hook) = (single(), Webhook::start(|_| 307));
+    let token = node.json(&["api-key", "add", "own"])["token"].take();
+    let added = tests::process::plain(env!("CARGO_BIN_EXE_tern-under-test").as_ref())
+        .args(["integration", "add", "hook", "--application", "load", "--events", "up"])
+        .args(["--endpoint", &format!("http://localhost:{}", hook.port)])
+        .env("TERN_URL", format!("http://{}", node.http()))
+        .env("TERN_TOKEN", token.as_str().unwrap())
+        .output();
+    assert!(added.as_ref().unwrap().status.success(), "{added:?}");
+    send(&node, 1, 1);
+    status_when(&node, "hook", has_error("private"));
+    assert_eq!(hook.endpoint().requests, 0);
+    node.stop();
+    node.set("integrations.private_targets", "on");
+    node.start_again();
+    status_when(&node, "hook", has_error("redirects are not followed"));
+    hook.endpoint().rule = |_| 200;
+    status_when(&node, "hook", |status| status["delivered"] == 1 && status["lastError"] == "");
+}
