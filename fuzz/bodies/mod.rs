@@ -13,6 +13,7 @@ pub mod config_file;
 pub mod device_file;
 pub mod mac_commands;
 pub mod mqtt_packet;
+pub mod payloads;
 pub mod peer_frames;
 pub mod peer_messages;
 pub mod phy_payload;
@@ -24,13 +25,14 @@ pub mod semtech_udp;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 11] = [
+pub const TARGETS: [Target; 12] = [
     ("beacon", beacon::run),
     ("commands", commands::run),
     ("config_file", config_file::run),
     ("device_file", device_file::run),
     ("mac_commands", mac_commands::run),
     ("mqtt_packet", mqtt_packet::run),
+    ("payloads", payloads::run),
     ("peer_frames", peer_frames::run),
     ("peer_messages", peer_messages::run),
     ("phy_payload", phy_payload::run),

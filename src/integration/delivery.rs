@@ -115,6 +115,10 @@ impl Delivery {
         let Some(progress) = &mut self.progress else { return Step::Wait };
         progress.lost += state.first_event().saturating_sub(self.read_to);
         self.read_to = self.read_to.max(state.first_event());
+        // Another filter can leave out the event that has failed.
+        if self.pending.is_empty() && self.read_to == state.next_event() {
+            progress.error.clear();
+        }
         let first = self.pending.values().next();
         progress.next = first.map_or(self.read_to, |record| record.sequence);
         // Events that are under way for the first time do not wait.

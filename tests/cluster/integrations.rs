@@ -160,4 +160,9 @@ fn a_tenant_reaches_no_private_address_unless_it_is_allowed_and_no_redirect_is_f
     status_when(&node, "hook", has_error("redirects are not followed"));
     hook.endpoint().rule = |_| 200;
     status_when(&node, "hook", |status| status["delivered"] == 1 && status["lastError"] == "");
+    hook.endpoint().rule = |_| 503;
+    send(&node, 1, 2);
+    status_when(&node, "hook", has_error("503"));
+    node.ok(&["integration", "update", "hook", "--events", "join"]);
+    status_when(&node, "hook", |status| status["lastError"] == "");
 }

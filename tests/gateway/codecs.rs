@@ -158,7 +158,7 @@ fn a_checkout_becomes_profiles_once_and_a_broken_model_stops_no_other() {
         )
     };
     for (path, text) in [
-        ("vendor.toml", "[vendor]\nname = 'Acme'\ndevices = ['bad.toml', 't1.toml']".to_owned()),
+        ("vendor.toml", "[vendor]\nname = 'Acme'".to_owned()),
         ("devices/bad.toml", device("Bad", "../../../private.js")),
         ("devices/t1.toml", device("T1", "t1.js")),
         ("profiles/eu.toml", profile("EU868")),

@@ -37,7 +37,6 @@ pub(crate) struct ImportArgs {
 #[derive(Deserialize)]
 struct Vendor {
     name: String,
-    devices: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -128,19 +127,22 @@ pub(super) fn run(args: &ImportArgs, client: &Client, out: &Printer) -> Result<(
 
 fn find(args: &ImportArgs, region: &Region) -> Result<Vec<Found>, CliError> {
     let vendors = args.checkout.join("vendors");
-    let listed = std::fs::read_dir(&vendors).map_err(|error| {
+    let mut folders = entries(&vendors).map_err(|error| {
         let path = vendors.display();
         CliError::Usage(format!("{path}: {error}; name a checkout of chirpstack-device-profiles"))
     })?;
-    let mut folders: Vec<_> = listed.flatten().map(|entry| entry.path()).collect();
+
     folders.retain(|folder| folder.is_dir() && !folder.ends_with("example-vendor"));
-    folders.sort();
+
     let has = |name: &str, part: &str| name.to_lowercase().contains(&part.to_lowercase());
     let mut all = Vec::new();
     for folder in folders {
         let vendor = table::<Vendor>(&folder.join("vendor.toml"), "vendor");
         let Ok(vendor) = vendor.map_err(|why| all.push(Err(why))) else { continue };
-        for file in vendor.devices.iter().filter(|_| has(&vendor.name, &args.vendor)) {
+        // Only some makers list their models in `vendor.toml`.
+        let files = entries(&folder.join("devices")).unwrap_or_default();
+        let files = files.iter().filter_map(|path| path.file_name()?.to_str());
+        for file in files.filter(|file| has(file, ".toml") && has(&vendor.name, &args.vendor)) {
             match within(&folder, "devices", file).and_then(|path| table::<Device>(&path, "device"))
             {
                 Ok(device) if has(&device.name, &args.model) => {
@@ -151,6 +153,12 @@ fn find(args: &ImportArgs, region: &Region) -> Result<Vec<Found>, CliError> {
             }
         }
     }
+    Ok(all)
+}
+
+fn entries(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let mut all: Vec<_> = std::fs::read_dir(folder)?.flatten().map(|one| one.path()).collect();
+    all.sort();
     Ok(all)
 }
 
