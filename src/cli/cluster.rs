@@ -20,6 +20,8 @@ use super::upgrade::{self, UpgradeCommand};
 
 /// How long a command waits for a node to restart.
 const RESTART_MAX: Duration = Duration::from_secs(30);
+/// How long a node that has just joined may answer that it has no quorum.
+const LEADER_KNOWN_WITHIN: Duration = Duration::from_secs(3);
 /// The command stops waiting for a node to join the cluster if the join makes no progress for this
 /// long.
 const JOIN_MAX: Duration = Duration::from_secs(120);
@@ -246,6 +248,10 @@ fn with_retries(mut request: impl FnMut() -> Result<Value, CliError>) -> Result<
                 // Keep retrying on any 503 from now on, because a node that has just booted needs a
                 // moment to reach a quorum.
                 starts = true;
+                std::thread::sleep(CHECK_EVERY);
+            }
+            // The restart can be over before the first request, and the leader not known yet.
+            Err(CliError::Refused { status: 503, .. }) if since.elapsed() < LEADER_KNOWN_WITHIN => {
                 std::thread::sleep(CHECK_EVERY);
             }
             other => return other,
