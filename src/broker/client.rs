@@ -112,6 +112,8 @@ pub(crate) struct Client {
     pub(crate) qos2: Uncommitted,
     /// Whether the client is on the broker's list of connections that have output to flush.
     pub(crate) unflushed: bool,
+    /// How many small QoS 1 messages may be in flight beyond the session's limit.
+    pub(crate) extra_inflight: u8,
     /// Number of messages that were dropped because the client read too slowly.
     pub(crate) dropped: u64,
     /// Position of the next message that the broker loads from the session's replicated queue.
@@ -180,6 +182,7 @@ impl Client {
             unacknowledged_qos2: Unacknowledged::default(),
             qos2: Uncommitted::default(),
             unflushed: false,
+            extra_inflight: 0,
             dropped: 0,
             next_position: 0,
             events_from: 0,

@@ -21,6 +21,10 @@ use super::{
 const LOADED_MAX: usize = 64;
 /// Maximum number of payload bytes buffered in memory for one client.
 const WAITING_BYTES_MAX: usize = 8 << 20;
+/// A smaller payload counts as small, in bytes.
+const SMALL_BYTES: usize = 4_096;
+/// While so many messages wait for a client, each acknowledgement allows one more in flight.
+const BACKLOG_MIN: usize = 64;
 
 /// The parts of a subscription that are needed to route a message.
 #[derive(Clone, Copy, Debug)]
@@ -169,7 +173,7 @@ impl Broker {
         let (queued, limit) = (client.session.state().queue.len(), self.config.session.max_queue);
         // Adding up a long queue for each message would make a slow client slower still.
         let skips_sum = queued < limit && queued > 16 && queued % 16 != 0;
-        let is_small = message.payload.len() < 4_096;
+        let is_small = message.payload.len() < SMALL_BYTES;
         let full = !(skips_sum && is_small) && is_full(&client.session, limit);
         let (unread, too_slow) = if qos == Qos::AtMostOnce {
             let too_slow = full || !client.connection.is_writable();
@@ -245,6 +249,10 @@ impl Broker {
             return false;
         }
         while client.connection.is_writable() {
+            let is_small = client.session.state().queue.front().is_some_and(|next| {
+                next.qos == Qos::AtLeastOnce && next.message.message.payload.len() < SMALL_BYTES
+            });
+            client.session.extend_window(if is_small { client.extra_inflight } else { 0 });
             let Some(outgoing) = client.session.poll_outgoing_as(QueuedMessage::stable_packet_id)
             else {
                 break;
@@ -374,6 +382,10 @@ impl Broker {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         if let Some(queued) = release(&mut client.session) {
             mark_acked(client, queued.position, view.now.instant);
+            // With a fixed window, a long round trip would make a quick client lose messages.
+            if client.fence.is_none() && client.session.state().queue.len() >= BACKLOG_MIN {
+                client.extra_inflight = client.extra_inflight.saturating_add(1);
+            }
         }
         if client.acked.len() >= DEQUEUE_MAX {
             self.propose_dequeue(view, stream);

@@ -146,6 +146,8 @@ pub struct Session<M> {
     /// Maximum number of messages in flight on the current connection. `None` while there is no
     /// connection.
     window: Option<usize>,
+    /// The receive maximum of the current connection.
+    receive_maximum: u16,
     /// Packet ids of the messages that the session must resend on the current connection.
     resend: VecDeque<PacketId>,
     /// Packet ids that a client uses for SUBSCRIBE and UNSUBSCRIBE on the current connection.
@@ -176,7 +178,7 @@ impl<M: Clone> Session<M> {
 
     fn unconnected(limits: SessionLimits, state: SessionState<M>) -> Self {
         let (resend, reserved) = (VecDeque::new(), BTreeSet::new());
-        Self { limits, state, window: None, resend, reserved, recovers: false }
+        Self { limits, state, window: None, receive_maximum: 0, resend, reserved, recovers: false }
     }
 
     /// Returns the part of the session that must be persisted.
@@ -202,11 +204,19 @@ impl<M: Clone> Session<M> {
     /// * `receive_maximum`: the receive maximum of the client, from
     ///   [`crate::Connection::receive_maximum`].
     pub fn connected(&mut self, receive_maximum: u16) {
+        self.receive_maximum = receive_maximum;
         self.window = Some(usize::from(self.limits.max_inflight.min(receive_maximum)));
         self.resend = self.state.inflight.iter().map(|inflight| inflight.packet_id).collect();
         if sabotage::planted(Bug::NotSentAgain) {
             self.resend.clear();
         }
+    }
+
+    /// Allows `extra` messages in flight beyond [`SessionLimits::max_inflight`], as far as the
+    /// receive maximum does. It holds until the connection ends.
+    pub fn extend_window(&mut self, extra: u8) {
+        let window = self.limits.max_inflight.saturating_add(extra.into());
+        self.window = self.window.and(Some(window.min(self.receive_maximum).into()));
     }
 
     /// Records that the other end of the connection has resumed its session from an earlier
@@ -224,7 +234,7 @@ impl<M: Clone> Session<M> {
 
     /// Informs the session that its connection has ended.
     pub fn disconnected(&mut self) {
-        self.window = None;
+        (self.window, self.receive_maximum) = (None, 0);
         self.recovers = false;
         self.resend.clear();
         self.reserved.clear();

@@ -147,3 +147,22 @@ fn a_client_that_outruns_the_log_is_not_read_until_the_log_has_caught_up() {
     bench.commit();
     assert!(!is_paused(&bench, 1));
 }
+
+#[test]
+fn a_client_that_acknowledges_keeps_up_with_a_hundred_messages_a_round_trip() {
+    let (mut bench, stream) = (Fixture::serving(), StreamId(1));
+    bench.connect(1, config(Version::V5, "reader"));
+    bench.subscribe(1, "plant/#");
+    for _ in 0..50 {
+        let view = BrokerView { now: bench.now(), state: &bench.state };
+        let peer = bench.peers.get_mut(&stream).unwrap();
+        (0..100).for_each(|_| bench.broker.handle_notice(view, "plant/a", b"on".to_vec()));
+        while let Some(Effect::Write { bytes, .. }) = bench.broker.poll_effect() {
+            peer.handle_bytes(view.now.instant, &bytes);
+            bench.broker.handle_drained(view, stream, bytes.len());
+        }
+        bench.broker.handle_bytes(view, stream, &peer.poll_transmit().unwrap());
+    }
+    bench.settle();
+    assert_eq!(bench.received(1).len(), 5_000);
+}
