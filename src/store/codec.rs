@@ -84,7 +84,9 @@ pub(crate) fn read<T: Encode<()> + for<'b> Decode<'b, ()>>(bytes: &[u8]) -> Resu
 }
 
 fn versioned<T: Encode<()>>(value: &T) -> Vec<u8> {
-    let mut out = vec![VERSION];
+    // Room for an ordinary uplink, so that the vector does not grow five times.
+    let mut out = Vec::with_capacity(256);
+    out.push(VERSION);
     write(value, &mut out);
     out
 }
