@@ -120,6 +120,15 @@ impl Datagrams for UdpSocketBound {
     fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
+
+    /// Source: proc_net(5). Of a line's columns, the tenth is the inode and the last the drops.
+    fn dropped(&self) -> Option<u64> {
+        let inode = rustix::fs::fstat(&self.socket).ok()?.st_ino.to_string();
+        let table = if self.local_addr().ok()?.is_ipv4() { "udp" } else { "udp6" };
+        let table = std::fs::read_to_string(format!("/proc/self/net/{table}")).ok()?;
+        let own = table.lines().find(|line| line.split_whitespace().nth(9) == Some(&inode))?;
+        own.split_whitespace().last()?.parse().ok()
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -182,6 +191,16 @@ mod tests {
         lock(&server.local_addresses).insert(to, Ipv4Addr::BROADCAST.into());
         server.try_send(to, b"ack").unwrap();
         assert_eq!(client.recv(&mut [0; 8]).await.unwrap(), (3, server.local_addr().unwrap()));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn what_the_kernel_drops_is_counted() {
+        let (server, client) = (bound("127.0.0.1:0"), bound("127.0.0.1:0"));
+        sockopt::set_socket_recv_buffer_size(&server.socket, 4_096).unwrap();
+        (0..50).for_each(|_| client.try_send(server.local_addr().unwrap(), &[0; 1_000]).unwrap());
+        let dropped = (0..100).find_map(|_| server.dropped().filter(|count| *count > 40));
+        assert!(dropped.is_some_and(|count| count < 50), "{dropped:?}");
     }
 
     #[test]

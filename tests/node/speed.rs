@@ -60,7 +60,10 @@ fn a_killed_node_needs_its_write_ahead_log_and_a_stopped_one_has_none() {
 
 #[test]
 fn the_flood_of_one_gateway_is_dropped_and_told_while_the_others_are_served() {
-    let (tern, fleet) = with_fleet();
+    let (mut tern, fleet) = with_fleet();
+    tern.stop();
+    tern.set("alerts.delay", "1s");
+    tern.start_again();
     // An uplink from an unknown address, 200 times in a datagram.
     let one = tests::loopback::push_data(&[0x40, 9, 9, 9, 9, 0, 0, 0, 1, 2, 3, 4], 1);
     let Ok(Upstream::PushData(header, mut push)) = parse_upstream(&one) else { panic!() };
@@ -79,6 +82,10 @@ fn the_flood_of_one_gateway_is_dropped_and_told_while_the_others_are_served() {
             let (status, body) = tern.get("/health/ready")?;
             let health: Value = serde_json::from_str(&body).ok()?;
             (status == 200 && health["overloaded"] == json!(true)).then_some(())
+        });
+        eventually("the alert", SOON, || {
+            let (_, alerts) = tern.call("GET", "/api/v1/alerts?limit=9", "");
+            alerts.to_string().contains("overloaded").then_some(())
         });
         // The kernel can drop any datagram, if the machine is busy with other tests.
         let report = bench(&tern, &fleet, &[]);

@@ -101,6 +101,8 @@ metrics! {
         "Proposals of this node that are not committed yet.";
     MESSAGES_WAITING: Gauge<0> = "tern_messages_waiting" []
         "Messages from other nodes that this node has not handled yet.";
+    UDP_RECEIVE_DROPS: Counter<0> = "tern_udp_receive_drops_total" []
+        "Datagrams of gateways that the kernel dropped because the socket's buffer was full.";
     DISK_FULL: Gauge<1> = "tern_disk_full" ["name"]
         "1 if this member's disk is full, so that space must be freed there, else 0.";
     LOG_LAG_ENTRIES: Gauge<1> = "tern_log_lag_entries" ["member"]

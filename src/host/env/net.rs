@@ -33,6 +33,11 @@ pub trait Datagrams: Send + Sync + 'static {
 
     /// Returns the address to which the socket is bound, with the actual port number.
     fn local_addr(&self) -> io::Result<SocketAddr>;
+
+    /// Returns how many datagrams the operating system has dropped, if it tells.
+    fn dropped(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// A bound TCP listener.

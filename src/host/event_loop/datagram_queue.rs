@@ -4,7 +4,7 @@
 //! |---|---|---|---|
 //! | normal | the queue is empty | arrival | nothing |
 //! | backlog | many have waited 50 ms | gateways in turn; urgent ones first | nothing |
-//! | overload | one has waited 1 s, and the queue grows | the same | what has waited too long |
+//! | overload | one has waited 1 s, and the queue grows | the same; newest first | what has waited too long |
 //!
 //! So a burst or a stall loses nothing, and under lasting overload the rest is served in time.
 //! Source: Shreedhar and Varghese, "Efficient fair queuing using deficit round robin".
@@ -33,6 +33,8 @@ const BYTES_MAX: usize = 32 << 20;
 const QUANTUM: usize = 1_024;
 /// Memory that a waiting datagram needs beside its content, in bytes.
 const OVERHEAD: usize = 128;
+/// The index in [`GatewayQueue::classes`].
+const NOT_URGENT: usize = 1;
 
 /// A datagram as it has arrived.
 #[derive(Clone, Debug)]
@@ -91,6 +93,11 @@ impl DatagramQueue {
         self.arrived.is_empty() && !self.has_backlog()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        let backlog = self.gateways.values().flat_map(|queue| &queue.classes);
+        self.arrived.len() + backlog.map(VecDeque::len).sum::<usize>()
+    }
+
     pub(crate) fn has_backlog(&self) -> bool {
         !self.round.is_empty()
     }
@@ -143,13 +150,20 @@ impl DatagramQueue {
     fn pop_backlog(&mut self, now: Instant) -> Option<Datagram> {
         while let Some(&key) = self.round.front() {
             self.drop_late(now, key);
+            let is_overloaded = self.is_overloaded(now);
             let queue = self.gateways.get_mut(&key)?;
-            let Some(class) = queue.classes.iter_mut().find(|class| !class.is_empty()) else {
+            let Some(class) = queue.classes.iter().position(|class| !class.is_empty()) else {
                 self.gateways.remove(&key);
                 self.round.pop_front();
                 continue;
             };
-            if let Some((datagram, _)) = class.pop_front_if(|(it, _)| it.cost() <= queue.deficit) {
+            let fits = |(it, _): &mut (Datagram, usize)| it.cost() <= queue.deficit;
+            // When some will be dropped anyway, the others gain nothing by waiting.
+            let next = match is_overloaded && class == NOT_URGENT {
+                true => queue.classes[class].pop_back_if(fits),
+                false => queue.classes[class].pop_front_if(fits),
+            };
+            if let Some((datagram, _)) = next {
                 queue.deficit -= datagram.cost();
                 queue.bytes -= datagram.cost();
                 return Some(datagram);
@@ -160,9 +174,12 @@ impl DatagramQueue {
         None
     }
 
+    fn is_overloaded(&self, now: Instant) -> bool {
+        self.dropped_at.is_some_and(|at| now.since(at) < PERIOD)
+    }
+
     fn drop_late(&mut self, now: Instant, key: Option<GatewayEui>) {
-        let is_overloaded = self.dropped_at.is_some_and(|at| now.since(at) < PERIOD);
-        let limits = match (is_overloaded, self.is_growing) {
+        let limits = match (self.is_overloaded(now), self.is_growing) {
             (true, _) => [WAIT_MAX, WAIT_TARGET],
             (false, true) => [WAIT_MAX; 2],
             (false, false) => return,
@@ -232,7 +249,7 @@ mod tests {
         let served: usize = waits.values().map(Vec::len).sum();
         assert!(served >= 80_000 && served as u64 + dropped == 320_000, "{served} + {dropped}");
         assert_eq!(waits[&(1, true)].len(), 8_000);
-        assert!(waits[&(3, false)][2_500..].iter().all(|wait| *wait <= 50));
+        assert!(waits[&(3, false)][2_500..].iter().all(|wait| *wait <= 5));
     }
 
     #[test]

@@ -3,8 +3,8 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use api::wire::Health;
 use api::{ApiError, CallId, Credentials, Operation, Outcome, Unavailable};
@@ -16,6 +16,7 @@ use zeroize::Zeroizing;
 
 use crate::env::disk::Disk as _;
 use crate::env::mailbox::Mailbox;
+use crate::env::net::Datagrams as _;
 use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, once};
 use crate::env::world::World;
 use crate::event_loop::api_queue::{ApiSender, Caller};
@@ -164,6 +165,7 @@ pub struct Handle<W: World> {
     pub(crate) peers: Peers<W>,
     pub(crate) consensus: ConsensusOf<W>,
     pub(crate) addresses: Arc<Addresses>,
+    pub(crate) sockets: Vec<Weak<W::Datagrams>>,
     pub(crate) load: Arc<Load>,
     pub(crate) world: W,
 }
@@ -178,6 +180,7 @@ impl<W: World> Clone for Handle<W> {
             context: Arc::clone(&self.context),
             peers: self.peers.clone(),
             addresses: Arc::clone(&self.addresses),
+            sockets: self.sockets.clone(),
             load: Arc::clone(&self.load),
             world: self.world.clone(),
         }
@@ -223,6 +226,7 @@ impl<W: World> Handle<W> {
             history: history.status(),
             history_health: history.is_on().then(|| history.health()),
             load: self.load.percent(self.world.now().instant),
+            udp_drops: self.sockets.iter().map(|socket| socket.upgrade()?.dropped()).sum(),
             free_bytes: self.context.disk.free_bytes(),
             full: DiskStatus::collect::<W>(&self.consensus, &self.peers).full,
             messages: self.context.queued_messages.load(Ordering::Relaxed),

@@ -58,6 +58,8 @@ pub struct Stats {
     pub(crate) load: u32,
     /// Free disk space for new data, in bytes. `None` if the free disk space is unknown.
     pub(crate) free_bytes: Option<u64>,
+    /// Datagrams that the kernel has dropped, if it tells.
+    pub(crate) udp_drops: Option<u64>,
     /// Whether each member's disk is full, keyed by member name.
     pub(crate) full: BTreeMap<String, bool>,
     /// Number of messages from other nodes that this node's main loop has not handled yet.
@@ -88,6 +90,7 @@ impl Stats {
         let mut metrics = vec![
             catalog::LOAD_RATIO.single(f64::from(self.load) / 100.0),
             catalog::DISK_FREE_BYTES.export(self.free_bytes.map(|bytes| ([], number(bytes)))),
+            catalog::UDP_RECEIVE_DROPS.export(self.udp_drops.map(|drops| ([], drops))),
             catalog::DISK_FULL.export(full),
             catalog::LOG_LAG_ENTRIES.export(lags),
             catalog::CLOCK_OFFSET_SECONDS.export(clocks),

@@ -202,6 +202,7 @@ impl<W: World> EventLoop<W> {
                 Local::BufferFrames(done) => self.buffer_frames(done),
                 Local::Replayed => self.history.start(self.node.state()),
                 Local::Stop => {
+                    self.report_unread();
                     self.node.flush_history(self.world.now());
                     self.do_effects();
                     return false;
@@ -229,6 +230,16 @@ impl<W: World> EventLoop<W> {
         }
         if !self.datagrams.queue.is_empty() {
             self.take_datagrams();
+        }
+    }
+
+    fn report_unread(&self) {
+        let datagrams = self.datagrams.queue.len();
+        if datagrams > 0 {
+            tracing::warn!(
+                datagrams,
+                "the node ends before it has read these; none got a PUSH_ACK"
+            );
         }
     }
 

@@ -431,8 +431,20 @@ impl<W: World> Member<W> {
         spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
         Fetcher::new(peers.clone(), Arc::clone(&context), backfill).spawn(missing_events);
         resume_leaving(&world, rpc, next.as_ref());
+        let sockets = listeners.sockets.iter().map(Arc::downgrade).collect();
         let addresses = listeners.open(events_in, &peers);
-        Ok(Handle { local, callers, fatal, consensus, context, peers, addresses, load, world })
+        Ok(Handle {
+            local,
+            callers,
+            fatal,
+            consensus,
+            context,
+            peers,
+            addresses,
+            sockets,
+            load,
+            world,
+        })
     }
 }
 
