@@ -53,8 +53,8 @@ pub fn explained(error: &ServeError, config: &Config) -> String {
             StorageError::TooNew { .. } => format!("{file}: {error}"),
             StorageError::Wal { .. } => format!(
                 "data folder {data}: {error}. Put back the tern.wal that lay beside this \
-                 tern.redb. If it is lost, copy the folder with `cp -a` and start on the copy, \
-                 which does without those commits"
+                 tern.redb at the crash, not an earlier copy. If it is lost, copy the folder \
+                 with `cp -a` and start on the copy, which does without those commits"
             ),
             StorageError::Full => format!("{file}: {error}. Free some space on that disk"),
             StorageError::Sync { .. }

@@ -28,7 +28,7 @@ use crate::runtime::{Once, OnceReceiver, OnceSender, locked};
 
 const WAL: &str = host::storage::WAL_FILE;
 /// Small, so that short runs have many checkpoints.
-const WAL_BYTES: usize = 32 * 1024;
+const WAL_BYTES: usize = 128 * 1024;
 
 /// Returns the name of a database file while it is being created.
 fn temporary(disk: &Disk) -> String {

@@ -230,8 +230,13 @@ impl Database {
             let moved = self.medium.set_wal_aside();
             moved.map_err(|error| StorageError::io("moving another write-ahead log", error))
         };
-        let Some(id) = self.read(|view| view.wal())? else { return set_aside() };
+        let named = self.read(|view| view.wal())?;
         let writer = &mut *lock(&self.writer);
+        let Some(id) = named else {
+            let is_obsolete =
+                wal::is_obsolete(&*self.medium, self.stamp()?, writer.position.serial);
+            return if is_obsolete { Ok(()) } else { set_aside() };
+        };
         let is_copy =
             self.stamp()?.zip(id.file).is_some_and(|(now, then)| now.is_other_than(&then));
         let commits = match wal::replay(&*self.medium, id, writer.position.serial) {

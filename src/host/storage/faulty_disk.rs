@@ -262,7 +262,7 @@ impl Medium for TornDisk {
     }
 
     fn wal_bytes(&self) -> usize {
-        16 * 1024
+        64 * 1024
     }
 
     fn create_wal(&self) -> io::Result<Box<dyn StorageBackend>> {

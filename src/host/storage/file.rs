@@ -152,8 +152,8 @@ impl Medium for Folder {
 
     fn set_wal_aside(&self) -> io::Result<()> {
         if self.path.join(WAL_FILE).try_exists()? {
-            tracing::warn!("this tern.redb cannot use tern.wal: that is kept as tern.wal.other-N");
-            set_aside(&self.path, WAL_FILE)?;
+            let name = set_aside(&self.path, WAL_FILE)?;
+            tracing::warn!("this tern.redb cannot use tern.wal: that is kept as {name}");
         }
         Ok(())
     }
@@ -208,7 +208,7 @@ impl HistoryMedium for HistoryFolder {
     }
 
     fn set_aside(&self) -> io::Result<()> {
-        set_aside(&self.0, HISTORY_FILE)
+        set_aside(&self.0, HISTORY_FILE).map(drop)
     }
 
     fn disk_bytes(&self) -> Option<u64> {
@@ -241,10 +241,11 @@ fn remove_file(path: &Path) -> io::Result<()> {
     }
 }
 
-fn set_aside(folder: &Path, file: &str) -> io::Result<()> {
+/// Returns the file's new name.
+fn set_aside(folder: &Path, file: &str) -> io::Result<String> {
     let mut names = (1..).map(|number: u32| format!("{file}.other-{number}"));
     let free = names.find(|name| !folder.join(name).exists()).unwrap_or_default();
-    rename_durably(folder, file, &free)
+    rename_durably(folder, file, &free).map(|()| free)
 }
 
 fn rename_durably(folder: &Path, from: &str, to: &str) -> io::Result<()> {

@@ -10,8 +10,8 @@
 //! | 4 | number of the sector in the file |
 //! | 8 | serial number of the commit that the sector belongs to |
 //!
-//! Sector 0 holds the [`WalId`]. A commit begins in a new sector, so a torn write cannot reach an
-//! earlier one. Its bytes are their length, their CRC-32C and the operations (see [`codec`]).
+//! Sector 0 holds the [`WalId`]. A commit begins in a new page, because a torn write can destroy
+//! all of one. Its bytes are their length, their CRC-32C and the operations (see [`codec`]).
 //!
 //! A commit is written only when the one before it is durable. So only the last one can be torn,
 //! and a later one behind an unreadable one proves that the file is damaged.
@@ -27,8 +27,10 @@ use redb::StorageBackend as _;
 use super::medium::Watched;
 use super::{Batch, FileStamp, Medium, StorageError};
 
-/// Size of the file, in bytes. It bounds the work of a checkpoint, for which commits wait.
-pub(super) const WAL_BYTES: usize = 1024 * 1024;
+/// Size of the file, in bytes.
+pub(super) const WAL_BYTES: usize = 4 << 20;
+/// The most bytes of commits in the file. It bounds the work of a checkpoint, which commits await.
+const USED_BYTES_MAX: usize = 1 << 20;
 const SECTOR_BYTES: usize = 512;
 const HEADER_BYTES: usize = 16;
 const CONTENT_BYTES: usize = SECTOR_BYTES - HEADER_BYTES;
@@ -37,6 +39,7 @@ const PREFIX_BYTES: usize = 8;
 /// The file is filled page by page. After larger writes Linux keeps it in larger units, and writes
 /// a whole unit for each commit.
 const PAGE_BYTES: usize = 4_096;
+const PAGE_SECTORS: usize = PAGE_BYTES / SECTOR_BYTES;
 
 /// Ties a write-ahead log to its storage file. Both hold it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -62,6 +65,7 @@ pub(super) struct Wal {
     sectors: usize,
     /// The sector in which the next commit begins.
     next: usize,
+    used_bytes: usize,
 }
 
 impl Wal {
@@ -78,17 +82,19 @@ impl Wal {
         file.checked(doing, file.write(0, &sectors_of(0, 0, &id.encode())))?;
         file.checked(doing, file.sync_data())?;
         let sectors = bytes / SECTOR_BYTES;
-        Ok(Self { id, file, sectors, next: sectors })
+        Ok(Self { id, file, sectors, next: sectors, used_bytes: 0 })
     }
 
     /// Frees the whole file, after a checkpoint.
     pub(super) const fn rewind(&mut self) {
-        self.next = 1;
+        self.next = PAGE_SECTORS;
+        self.used_bytes = 0;
     }
 
     /// Returns whether a commit of so many bytes fits.
     pub(super) const fn has_room(&self, bytes: usize) -> bool {
         self.next + (PREFIX_BYTES + bytes).div_ceil(CONTENT_BYTES) <= self.sectors
+            && self.used_bytes + bytes <= USED_BYTES_MAX
     }
 
     /// Makes a commit durable. After [`StorageError::Full`] the next one takes its place.
@@ -97,7 +103,8 @@ impl Wal {
         let bytes = sectors_of(self.next, serial, commit);
         self.file.checked(doing, self.file.write((self.next * SECTOR_BYTES) as u64, &bytes))?;
         self.file.checked(doing, self.file.sync_data())?;
-        self.next += bytes.len() / SECTOR_BYTES;
+        self.next += (bytes.len() / SECTOR_BYTES).next_multiple_of(PAGE_SECTORS);
+        self.used_bytes += commit.len();
         Ok(())
     }
 }
@@ -110,16 +117,36 @@ pub(super) fn replay(
     id: WalId,
     serial: u64,
 ) -> Result<Vec<Batch>, StorageError> {
+    let bytes = read(medium)?;
+    if bytes.len() != medium.wal_bytes() {
+        return Err(StorageError::Wal { fault: "has the wrong length" });
+    }
+    commits_in(&bytes, id, serial).map_err(|fault| StorageError::Wal { fault })
+}
+
+/// Returns whether the file has no commit that the storage file lacks, which is `own` and has the
+/// commit `serial`. A crash just before or after the storage file names a log leaves such a file.
+pub(super) fn is_obsolete(medium: &dyn Medium, own: Option<FileStamp>, serial: u64) -> bool {
+    let Ok(bytes) = read(medium) else { return false };
+    let sectors: Vec<Option<Sector<'_>>> = bytes.as_chunks().0.iter().map(Sector::read).collect();
+    let id = commit_at(&sectors, 0, 0).and_then(|(id, _)| minicbor::decode::<WalId>(&id).ok());
+    let is_own =
+        id.and_then(|id| id.file).zip(own).is_some_and(|(it, own)| !own.is_other_than(&it));
+    (is_own && sectors.iter().flatten().all(|sector| sector.serial <= serial))
+        || bytes.iter().skip(SECTOR_BYTES).all(|byte| *byte == 0)
+}
+
+fn read(medium: &dyn Medium) -> Result<Vec<u8>, StorageError> {
     let doing = "reading the write-ahead log";
     let file = medium.open_wal().map_err(|error| StorageError::io(doing, error))?;
     let (file, _) = Watched::new(file.ok_or(StorageError::Wal { fault: "is missing" })?);
-    let len = file.checked(doing, file.len())?;
-    if len != medium.wal_bytes() as u64 {
+    let len = usize::try_from(file.checked(doing, file.len())?).unwrap_or(usize::MAX);
+    if len > medium.wal_bytes() {
         return Err(StorageError::Wal { fault: "has the wrong length" });
     }
-    let mut bytes = vec![0; medium.wal_bytes()];
+    let mut bytes = vec![0; len];
     file.checked(doing, file.read(0, &mut bytes))?;
-    commits_in(&bytes, id, serial).map_err(|fault| StorageError::Wal { fault })
+    Ok(bytes)
 }
 
 fn commits_in(file: &[u8], id: WalId, mut serial: u64) -> Result<Vec<Batch>, &'static str> {
@@ -127,10 +154,10 @@ fn commits_in(file: &[u8], id: WalId, mut serial: u64) -> Result<Vec<Batch>, &'s
     if commit_at(&sectors, 0, 0).is_none_or(|(found, _)| found != id.encode()) {
         return Err("belongs to another tern.redb, or is damaged");
     }
-    let (mut commits, mut next) = (Vec::new(), 1);
+    let (mut commits, mut next) = (Vec::new(), PAGE_SECTORS);
     while let Some((commit, behind)) = commit_at(&sectors, next, serial + 1) {
         commits.push(codec::decode(commit).ok_or("has a commit that this version cannot read")?);
-        (serial, next) = (serial + 1, behind);
+        (serial, next) = (serial + 1, behind.next_multiple_of(PAGE_SECTORS));
     }
     let proves_loss = |(number, sector): (usize, &Option<Sector<'_>>)| {
         sector

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::SECTOR_BYTES;
+use super::PAGE_BYTES;
 use crate::storage::faulty_disk::{Rng, TornDisk};
 use crate::storage::{Batch, Database, Meta, Op, StorageError, WAL_FILE};
 
@@ -34,15 +34,13 @@ fn last_entry(path: &Path) -> Result<u64, StorageError> {
 
 #[test]
 fn a_torn_last_commit_is_dropped_and_other_damage_is_refused() {
-    // The first commit is a checkpoint, and each of the others has two sectors.
-    for (sector, expected) in
-        [(0, None), (1, None), (6, None), (7, Some(3)), (8, Some(3)), (9, Some(4))]
-    {
+    // The first commit is a checkpoint, and each of the others has a page.
+    for (page, expected) in [(0, None), (1, None), (3, None), (4, Some(3)), (5, Some(4))] {
         let path = killed("damage");
         let mut bytes = fs::read(path.join(WAL_FILE)).unwrap();
-        bytes[sector * SECTOR_BYTES + 100] ^= 1;
+        bytes[page * PAGE_BYTES..][..PAGE_BYTES].iter_mut().step_by(100).for_each(|it| *it ^= 1);
         fs::write(path.join(WAL_FILE), &bytes).unwrap();
-        assert_eq!(last_entry(&path).ok(), expected, "sector {sector}");
+        assert_eq!(last_entry(&path).ok(), expected, "page {page}");
         assert!(expected.is_some() || fs::read(path.join(WAL_FILE)).unwrap() == bytes);
         fs::remove_dir_all(path).unwrap();
     }
@@ -77,6 +75,18 @@ fn only_a_copy_starts_without_its_log_and_no_log_is_overwritten() {
     fs::rename(&aside, path.join("tern.redb")).unwrap();
     assert_eq!(last_entry(&path), Ok(4));
     [path, other].iter().for_each(|path| fs::remove_dir_all(path).unwrap());
+}
+
+#[test]
+fn a_log_without_further_commits_is_not_kept() {
+    let path = killed("obsolete");
+    for bytes in [fs::read(path.join(WAL_FILE)).unwrap(), vec![0; 3 * PAGE_BYTES]] {
+        assert_eq!(last_entry(&path), Ok(4));
+        fs::write(path.join(WAL_FILE), bytes).unwrap();
+        assert_eq!(last_entry(&path), Ok(4));
+        assert!(!path.join("tern.wal.other-1").exists());
+    }
+    fs::remove_dir_all(path).unwrap();
 }
 
 fn random_batch(rng: &mut Rng, next_log: &mut u64) -> Batch {
