@@ -265,6 +265,33 @@ fn a_survivor_shows_what_it_knows_and_goes_on_alone() {
     assert_eq!(survivor.json(&["cluster", "status"])["clusterId"], after["clusterId"]);
 }
 
+fn replace_by_copy(data: &Path) {
+    let copy = data.with_file_name("copy");
+    assert!(Command::new("cp").arg("-a").arg(data).arg(&copy).status().unwrap().success());
+    std::fs::remove_dir_all(data).unwrap();
+    std::fs::rename(copy, data).unwrap();
+}
+
+#[test]
+fn a_survivor_that_once_moved_to_another_disk_can_go_on_alone() {
+    let mut nodes = [1, 2].map(prepared);
+    let cookie = "aWm4Qz81LpYx7Kc2vTn0Rj5sEd9Hb3Gf6UoX1ZqMtW0";
+    nodes.iter_mut().for_each(|node| node.set("cluster.cookie", cookie));
+    let [mut survivor, mut lost] = nodes;
+    survivor.start_again();
+    provision(&survivor);
+    survivor.stop();
+    replace_by_copy(&survivor.data());
+    survivor.start_again();
+    lost.set("cluster.join", &survivor.peers().to_string());
+    lost.start_again();
+    all_vote(&survivor, 2);
+    lost.kill();
+    survivor.ok(&["cluster", "recover", "--accept-data-loss"]);
+    survivor.wait_ready();
+    assert_eq!(survivor.json(&["device", "list"])["totalCount"], json!(2));
+}
+
 /// Both machines of a two-node cluster are lost, and only a copy of one node's data folder remains.
 #[test]
 fn a_survivor_on_a_copied_folder_can_go_on_alone() {
@@ -279,11 +306,7 @@ fn a_survivor_on_a_copied_folder_can_go_on_alone() {
     all_vote(&survivor, 2);
     lost.kill();
     survivor.kill();
-    let copy = survivor.data().with_file_name("copy");
-    let copied = Command::new("cp").arg("-a").arg(survivor.data()).arg(&copy).status();
-    assert!(copied.unwrap().success());
-    std::fs::remove_dir_all(survivor.data()).unwrap();
-    std::fs::rename(copy, survivor.data()).unwrap();
+    replace_by_copy(&survivor.data());
     survivor.spawn();
     eventually("it says what it waits for", SOON, || {
         let (_, health) = survivor.get("/health/ready")?;

@@ -67,11 +67,11 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         let Some(raft) = self.inner.raft() else { return Some(not_ready) };
         let failed =
             |error: &dyn core::fmt::Display| Response::No(Rejection::Because(error.to_string()));
+        let floor = self.inner.settings.floor;
         Some(match request {
-            Request::Vote(form) | Request::PreVote(form)
-                if !form.reaches(self.inner.settings.floor) =>
-            {
-                Response::No(Rejection::Because(SHORTER_LOG.to_owned()))
+            Request::Vote(form) if !form.reaches(floor) => failed(&SHORTER_LOG),
+            Request::PreVote(form) if !form.reaches(floor) && !form.is_about_log() => {
+                failed(&SHORTER_LOG)
             }
             Request::Append(form) => match form.build::<R>() {
                 Ok(request) => match raft.append_entries(request).await {

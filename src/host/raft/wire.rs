@@ -122,6 +122,11 @@ impl WireVoteRequest {
         Self { ballot: WireVote::in_term(term, node), last: None, transfer: false }
     }
 
+    /// Returns whether this is a request of [`Self::about_log`]. No voter with a log grants it.
+    pub(crate) const fn is_about_log(&self) -> bool {
+        self.last.is_none()
+    }
+
     pub(crate) fn of<R: AsyncRuntime>(request: &VoteRequest<TypeConfig<R>>) -> Self {
         Self {
             ballot: WireVote::of(&request.vote),
