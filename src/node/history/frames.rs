@@ -96,6 +96,11 @@ impl Frames {
         }
     }
 
+    #[cfg(test)]
+    pub(super) fn awaited(&self) -> usize {
+        self.awaiting.len()
+    }
+
     pub(super) fn forget_old(&mut self, now: Instant) {
         self.awaiting.retain(|_, (at, _)| now.since(*at) < TRACE_WITHIN);
     }

@@ -20,7 +20,7 @@ use self::counts::Counters;
 use self::frames::Frames;
 pub use self::input::HistoryInput;
 use crate::effect::Effect;
-use crate::machine::Node;
+use crate::machine::{Node, Phase};
 use crate::metrics::drops::DropReason;
 
 /// Longest time between two reports of counts.
@@ -139,7 +139,10 @@ impl Node {
         self.history.applied_at = Some(now.instant);
         let logged: Vec<_> =
             events.iter().filter_map(|event| self.history.registry.logged(event)).collect();
-        self.history.frames.await_traces(now.instant, self.node, entry, &logged);
+        // The log that is replayed at a start has frames whose traces will never come.
+        if self.phase != Phase::Starting {
+            self.history.frames.await_traces(now.instant, self.node, entry, &logged);
+        }
         let (index, time, end) =
             (self.state.applied_index(), self.state.now(), self.state.next_event());
         let events = events.first().map_or(end, |first| first.sequence)..end;

@@ -96,6 +96,7 @@ struct Bench {
     /// The index and the time of the last log entry.
     applied: (u64, Instant),
     told: Vec<HistoryInput>,
+    log: Vec<Entry>,
 }
 
 impl Bench {
@@ -105,7 +106,7 @@ impl Bench {
 
     fn of(config: Config) -> Self {
         let (node, at) = (Node::new(config, 1, [3; 32]), Instant::from_secs(1));
-        let mut bench = Self { node, at, applied: (0, at), told: Vec::new() };
+        let mut bench = Self { node, at, applied: (0, at), told: Vec::new(), log: Vec::new() };
         bench.handle(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         let (name, dev_eui, key) = (|| "one".to_owned(), DEVICE.to_string(), "05".repeat(16));
         bench
@@ -168,6 +169,7 @@ impl Bench {
         self.applied = (self.applied.0 + 1, self.at);
         let entry = Entry { wall: self.now().wall, elapsed_micros, proposals: vec![proposal] };
         self.node.apply(self.now(), self.applied.0, &entry).unwrap();
+        self.log.push(entry);
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the bench has no clients and no peers")]
@@ -321,6 +323,19 @@ fn the_trace_of_an_uplink_replaces_the_row_of_its_event_and_adds_only_itself() {
     assert!(field::DOWNLINKS_BY_DR.of(&best).eq([(5, 1)]));
     assert!(field::DOWNLINKS_BY_100_HZ.of(&best).eq([(8_681_000, 1)]));
     assert!(!bench.take_kinds().contains(&"registry"), "frames do not change it");
+}
+
+#[test]
+fn the_uplinks_of_an_earlier_start_take_no_room_from_new_traces() {
+    let mut bench = Bench::new();
+    bench.hear(1, &uplink(ADDRESS, 1, false));
+    bench.wait(10);
+    let mut node = Node::new(config(Some(HistoryConfig::default())), 2, [4; 32]);
+    for (index, entry) in (1..).zip(&bench.log) {
+        node.apply(bench.now(), index, entry).unwrap();
+    }
+    assert!(node.history.has_begun() && node.state().next_event() > 0);
+    assert_eq!(node.history.frames.awaited(), 0);
 }
 
 #[test]
