@@ -419,6 +419,21 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         failed.or_else(|| run.marks.rise(&metrics, flushed).err())
     }
 
+    /// Stops openraft's 50 ticks a second while this node leads and has no other member. A tick
+    /// only starts elections and heartbeats.
+    fn tick_if_needed(&self, run: &Run<R>, ticks: &mut bool) {
+        let metrics = run.metrics.borrow_watched();
+        let has_others = metrics.membership_config.nodes().any(|(id, _)| *id != metrics.id);
+        let is_needed = has_others || !metrics.state.is_leader();
+        drop(metrics);
+        if is_needed != *ticks
+            && let Some(raft) = self.raft()
+        {
+            raft.runtime_config().tick(is_needed);
+            *ticks = is_needed;
+        }
+    }
+
     /// Requests a snapshot when the log has grown by [`Settings::snapshot_bytes`].
     async fn bound_the_log(&self) {
         let growth = &self.shared.growth;
@@ -509,10 +524,11 @@ async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
     ending: &mut WatchRx<R, bool>,
 ) -> RaftExit {
     let mut next_check = Box::pin(R::sleep(CHECK_INTERVAL));
-    let (mut is_maybe_stale, mut elects) = (false, false);
+    let (mut is_maybe_stale, mut elects, mut ticks) = (false, false, true);
     loop {
         inner.allow_election(&mut elects);
         let failed = inner.observe(&mut run);
+        inner.tick_if_needed(&run, &mut ticks);
         if *ending.borrow_watched() {
             return RaftExit::Shutdown;
         }
