@@ -26,8 +26,9 @@ pub(super) fn run(command: &BenchCommand, common: &Common, out: &Printer) -> Res
                 let text = if out.json { json!(report).to_string() } else { report.to_string() };
                 text.lines().try_for_each(|line| out.line(line))?;
                 if report.is_empty() {
-                    let why =
-                        "no event has come: are --udp and --mqtt those of the fleet's server?";
+                    let why = "no event has come. Either --udp and --mqtt are not those of the \
+                               fleet's server, or it refuses the uplinks: `tern watch` and `tern \
+                               doctor` tell why";
                     return Err(CliError::Serve(why.to_owned()));
                 }
             }

@@ -32,6 +32,10 @@ fn a_benchmark_counts_every_uplink_and_leaves_nothing_behind() {
     assert_eq!([&first["delivered"], &first["lost"], &first["duplicates"]], [40, 0, 0]);
     assert!(first["eventLatency"]["medianMs"].as_f64() >= Some(200.0), "{first}");
     assert!(first["peakMemoryMib"].as_f64() > Some(1.0), "{first}");
+    let (_, metrics) = tern.get("/metrics").unwrap();
+    let sent =
+        metrics.lines().find(|line| line.starts_with("tern_downlinks_total{reason=\"sent\""));
+    assert!(sent.is_none_or(|line| line.ends_with(" 0")), "no MAC requests: {sent:?}");
     let second = bench(&tern, &fleet, &["--confirmed", "100"]);
     assert_eq!([&second["delivered"], &second["confirmed"]], [40, 40]);
     assert!(second["acknowledged"].as_u64() > Some(0), "{second}");

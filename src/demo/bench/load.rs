@@ -1,9 +1,10 @@
 //! One run of a benchmark. A thread sends the uplinks when they are due, and tasks play the
 //! gateways' side of Semtech's protocol and read the events.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicU32, Ordering};
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,8 @@ use gateway::semtech::{
     Downstream, Header, PushData, Rxpk, TxReply, Version, encode_pull_data, parse_downstream,
 };
 use lorawan::{
-    CrcStatus, DataMessage, Direction, EU868, FCtrl, Key, MicContext, SessionCiphers, SessionKeys,
+    CrcStatus, DataMessage, Direction, EU868, FCtrl, GatewayEui, Key, MicContext, SessionCiphers,
+    SessionKeys,
 };
 use mqtt::ClientConfig;
 use tokio::runtime::Runtime;
@@ -45,13 +47,15 @@ pub(super) struct Tally {
     /// By device: its last confirmed uplink that has no acknowledgement yet.
     awaited: Vec<Option<u32>>,
     start: Option<Instant>,
+    /// The gateways that have got a PULL_ACK.
+    connected: BTreeSet<GatewayEui>,
 }
 
 struct Shared {
     rate: u32,
     /// The first frame counter of the run, which tells its payloads from those of earlier runs.
     f_cnt: u32,
-    pull_acks: AtomicU32,
+
     tally: Mutex<Tally>,
 }
 
@@ -87,7 +91,7 @@ impl<'a> Load<'a> {
         let runtime = builder.worker_threads(1).enable_all().build().map_err(io)?;
         let (events, awaited) = (vec![None; uplinks as usize], vec![None; fleet.devices as usize]);
         let tally = Mutex::new(Tally { events, awaited, ..Tally::default() });
-        let shared = Arc::new(Shared { rate, f_cnt: fleet.f_cnt, pull_acks: 0.into(), tally });
+        let shared = Arc::new(Shared { rate, f_cnt: fleet.f_cnt, tally });
         let client = runtime.block_on(subscribe(args.mqtt, fleet))?;
         runtime.spawn(read_events(client, Arc::clone(&shared)));
         let mut gateways = Vec::new();
@@ -98,9 +102,11 @@ impl<'a> Load<'a> {
             gateways.push((header, socket(*server).map_err(io)?));
         }
         let begun = Instant::now();
-        while shared.pull_acks.load(Ordering::Relaxed) < fleet.gateways {
+        let is_silent = |header: &Header| !shared.tally().connected.contains(&header.gateway);
+        while let Some((_, socket)) = gateways.iter().find(|(header, _)| is_silent(header)) {
             if begun.elapsed() > CONNECT_MAX {
-                let text = format!("--udp {:?}: not every gateway has got a PULL_ACK", args.udp);
+                let text =
+                    format!("--udp {}: no PULL_ACK has come", socket.peer_addr().map_err(io)?);
                 return Err(DemoError::Failed(text));
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -198,7 +204,13 @@ async fn subscribe(broker: SocketAddr, fleet: &Fleet) -> Result<MqttClient, Demo
     let opened =
         tokio::time::timeout(CONNECT_MAX, MqttClient::open(broker, config, &filters)).await;
     let opened = opened.unwrap_or_else(|late| Err(late.into()));
-    opened.map_err(|error| DemoError::Failed(format!("--mqtt {broker}: {error}")))
+    opened.map_err(|error| {
+        let advice = match error.kind() == io::ErrorKind::PermissionDenied {
+            true => "has `tern bench setup` finished on this server?",
+            false => "is that the server's MQTT port?",
+        };
+        DemoError::Failed(format!("--mqtt {broker}: {error}; {advice}"))
+    })
 }
 
 async fn read_events(mut client: MqttClient, shared: Arc<Shared>) {
@@ -232,7 +244,7 @@ async fn pull(header: Header, socket: UdpSocket, shared: Arc<Shared>) -> io::Res
     socket.set_nonblocking(true)?;
     let socket = tokio::net::UdpSocket::from_std(socket)?;
     let (mut every, mut buffer) = (tokio::time::interval(PULL_EVERY), [0; 2_048]);
-    let mut is_first = true;
+
     loop {
         let len = tokio::select! {
             _ = every.tick() => {
@@ -242,14 +254,14 @@ async fn pull(header: Header, socket: UdpSocket, shared: Arc<Shared>) -> io::Res
             len = socket.recv(&mut buffer) => len.unwrap_or(0),
         };
         match parse_downstream(&buffer[..len]) {
-            Ok(Downstream::PullAck { .. }) if core::mem::take(&mut is_first) => {
-                shared.pull_acks.fetch_add(1, Ordering::Relaxed);
+            Ok(Downstream::PullAck { .. }) => {
+                shared.tally().connected.insert(header.gateway);
             }
             Ok(Downstream::PullResp { token, txpk }) => {
                 note_ack(&txpk.phy_payload, &shared);
                 socket.send(&TxReply::OK.encode(Header { token, ..header })).await.ok();
             }
-            Ok(Downstream::PullAck { .. } | Downstream::PushAck { .. }) | Err(_) => {}
+            Ok(Downstream::PushAck { .. }) | Err(_) => {}
         }
     }
 }

@@ -84,9 +84,9 @@ pub struct RunArgs {
     /// The MQTT broker that has the events.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:1883", value_parser = address)]
     mqtt: SocketAddr,
-    /// A process of the server on this machine, for CPU time, bytes written and memory; several
-    /// are added up.
-    #[arg(long, value_name = "PID", value_delimiter = ',')]
+    /// A process of the server on this machine, for CPU time, bytes written and memory; several,
+    /// separated by commas or spaces, are added up.
+    #[arg(long, value_name = "PID", value_delimiter = ',', num_args = 1..)]
     pid: Vec<u32>,
 }
 
@@ -100,9 +100,10 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 ///
 /// * Errors: the fleet's file is unusable, the server does not answer, or a process is not found.
 pub fn run(args: &RunArgs, rate: u32) -> Result<Report, DemoError> {
-    let uplinks = f64::from(rate) * args.duration.as_secs_f64();
-    if !(1.0..=UPLINKS_MAX).contains(&uplinks) {
-        let text = format!("--rate and --for give {uplinks:.0} uplinks: 1 to {UPLINKS_MAX} can be");
+    let mut counts = args.rate.iter().map(|rate| f64::from(*rate) * args.duration.as_secs_f64());
+    if let Some(count) = counts.find(|count| !(1.0..=UPLINKS_MAX).contains(count)) {
+        let text =
+            format!("--rate and --for give {count:.0} uplinks; a run has 1 to {UPLINKS_MAX}");
         return Err(DemoError::Failed(text));
     }
     let uplinks = args.duration.as_micros() * u128::from(rate) / 1_000_000;
@@ -119,5 +120,7 @@ pub fn run(args: &RunArgs, rate: u32) -> Result<Report, DemoError> {
     Fleet { f_cnt, ..fleet.clone() }.write(&args.file.path)?;
     let before = Usage::of(&args.pid)?;
     let tally = load.run()?;
-    Ok(Report::new(rate, &tally, before.zip(Usage::of(&args.pid)?)))
+    let after =
+        Usage::of(&args.pid).inspect_err(|_| eprintln!("tern: a --pid has ended meanwhile"));
+    Ok(Report::new(rate, &tally, before.zip(after.unwrap_or_default())))
 }

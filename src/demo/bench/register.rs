@@ -12,6 +12,7 @@ use crate::DemoError;
 
 /// How many devices are registered at a time.
 const CLIENTS: u32 = 8;
+const BY_HAND: &str = "Delete the file, and the tenant bench-… with `tern tenant delete`";
 
 fn failed(error: CliError) -> DemoError {
     DemoError::Failed(error.to_string())
@@ -43,7 +44,7 @@ pub fn register(args: &SetupArgs, client: &Client) -> Result<String, DemoError> 
     let profile = json!({
         "name": name, "tenantId": fleet.tenant_id, "region": "EU868", "adrAlgorithmId": "default",
         "macVersion": "LORAWAN_1_0_4", "regParamsRevision": "RP002_1_0_3", "uplinkInterval": 86_400,
-        "abpRx1Delay": 1, "abpRx2Freq": 869_525_000, "extraChannels": [],
+        "abpRx1Delay": 1, "abpRx2Freq": 869_525_000, "channelPlan": "",
     });
     let profile = create("/api/device-profiles", json!({"deviceProfile": profile}))?;
     for number in 0..*gateways {
@@ -104,7 +105,17 @@ fn add_device(client: &Client, fleet: &Fleet, profile: &str, number: u32) -> Res
 ///
 /// * Errors: the file is unusable, or the server refuses. The file then stays.
 pub fn unregister(file: &FleetFile, client: &Client) -> Result<String, DemoError> {
-    delete_tenant(&Fleet::read(&file.path)?, client).map_err(failed)?;
+    let fleet = Fleet::read(&file.path).map_err(|error| match file.path.exists() {
+        true => DemoError::Failed(format!("{error}. {BY_HAND}")),
+        false => error,
+    })?;
+    delete_tenant(&fleet, client).map_err(|error| {
+        if matches!(error, CliError::Refused { status: 404, .. }) {
+            let advice = "If this is the fleet's server, delete the file";
+            return DemoError::Failed(format!("{error}. {advice} {}", file.path.display()));
+        }
+        failed(error)
+    })?;
     std::fs::remove_file(&file.path).map_err(|source| DemoError::Io { what: "--fleet", source })?;
     Ok(format!("the benchmark's tenant and {} are deleted", file.path.display()))
 }

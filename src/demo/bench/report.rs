@@ -1,5 +1,6 @@
 //! The figures of one run of a benchmark. Source: proc_pid_stat(5), proc_pid_io(5).
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ impl Usage {
     /// Returns `None` for no processes.
     pub(super) fn of(pids: &[u32]) -> Result<Option<Self>, DemoError> {
         let mut sum = Self::default();
-        for pid in pids {
+        for pid in BTreeSet::from_iter(pids) {
             let read = |name| {
                 let path = format!("/proc/{pid}/{name}");
                 let advice = "it must be a process of this user, on Linux";
@@ -149,6 +150,9 @@ impl fmt::Display for Report {
         {
             write!(f, "\n  server     {cpu:.3} ms of CPU and {bytes} bytes written an uplink")?;
             write!(f, ", {memory} MiB at most")?;
+        }
+        if self.sent_per_second < 0.9 * f64::from(*rate) {
+            write!(f, "\n  The generator fell behind this rate, and the times include its delay.")?;
         }
         Ok(())
     }
