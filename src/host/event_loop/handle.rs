@@ -164,8 +164,7 @@ pub struct Handle<W: World> {
     pub(crate) context: Arc<MemberContext<W>>,
     pub(crate) peers: Peers<W>,
     pub(crate) consensus: ConsensusOf<W>,
-    pub(crate) addresses: Arc<Addresses>,
-    pub(crate) sockets: Vec<Weak<W::Datagrams>>,
+    pub(crate) bound: Arc<Bound<W>>,
     pub(crate) load: Arc<Load>,
     pub(crate) world: W,
 }
@@ -179,12 +178,17 @@ impl<W: World> Clone for Handle<W> {
             consensus: self.consensus.clone(),
             context: Arc::clone(&self.context),
             peers: self.peers.clone(),
-            addresses: Arc::clone(&self.addresses),
-            sockets: self.sockets.clone(),
+            bound: Arc::clone(&self.bound),
             load: Arc::clone(&self.load),
             world: self.world.clone(),
         }
     }
+}
+
+/// The sockets that a node has bound. They close with the node, not with its last handle.
+pub(crate) struct Bound<W: World> {
+    pub(crate) addresses: Addresses,
+    pub(crate) udp: Vec<Weak<W::Datagrams>>,
 }
 
 /// The addresses on which a node listens, with the actual port numbers.
@@ -226,7 +230,7 @@ impl<W: World> Handle<W> {
             history: history.status(),
             history_health: history.is_on().then(|| history.health()),
             load: self.load.percent(self.world.now().instant),
-            udp_drops: self.sockets.iter().map(|socket| socket.upgrade()?.dropped()).sum(),
+            udp_drops: self.bound.udp.iter().map(|socket| socket.upgrade()?.dropped()).sum(),
             free_bytes: self.context.disk.free_bytes(),
             full: DiskStatus::collect::<W>(&self.consensus, &self.peers).full,
             messages: self.context.queued_messages.load(Ordering::Relaxed),
@@ -284,7 +288,7 @@ impl<W: World> Handle<W> {
 
     /// Returns the addresses on which the node listens.
     pub fn addresses(&self) -> &Addresses {
-        &self.addresses
+        &self.bound.addresses
     }
 
     /// Waits until the node stops without being asked to, and returns the reason.

@@ -27,7 +27,7 @@ use crate::event_loop::api_queue::ApiSender;
 use crate::event_loop::datagram_queue::DatagramInputs;
 use crate::event_loop::driver::EventLoop;
 use crate::event_loop::handle::{
-    Addresses, Handle, Membership, PeerSettings, Settings, StartError,
+    Addresses, Bound, Handle, Membership, PeerSettings, Settings, StartError,
 };
 use crate::event_loop::load::Load;
 use crate::event_loop::message::{Event, Fatal};
@@ -431,20 +431,8 @@ impl<W: World> Member<W> {
         spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
         Fetcher::new(peers.clone(), Arc::clone(&context), backfill).spawn(missing_events);
         resume_leaving(&world, rpc, next.as_ref());
-        let sockets = listeners.sockets.iter().map(Arc::downgrade).collect();
-        let addresses = listeners.open(events_in, &peers);
-        Ok(Handle {
-            local,
-            callers,
-            fatal,
-            consensus,
-            context,
-            peers,
-            addresses,
-            sockets,
-            load,
-            world,
-        })
+        let bound = listeners.open(events_in, &peers);
+        Ok(Handle { local, callers, fatal, consensus, context, peers, bound, load, world })
     }
 }
 
@@ -473,7 +461,8 @@ fn of_member(
 }
 
 impl<W: World> Listeners<W> {
-    fn open(self, events: Tx<W::Runtime, Event<W::Runtime>>, peers: &Peers<W>) -> Arc<Addresses> {
+    fn open(self, events: Tx<W::Runtime, Event<W::Runtime>>, peers: &Peers<W>) -> Arc<Bound<W>> {
+        let udp = self.sockets.iter().map(Arc::downgrade).collect();
         let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
         for (number, socket) in self.sockets.into_iter().enumerate() {
             let listener = u8::try_from(number).unwrap_or(u8::MAX);
@@ -488,7 +477,7 @@ impl<W: World> Listeners<W> {
                 open(Arc::clone(&connections).serve(listener, socket).boxed());
             }
         }
-        Arc::new(self.addresses)
+        Arc::new(Bound { addresses: self.addresses, udp })
     }
 }
 
