@@ -54,13 +54,14 @@ pub(crate) struct Findings {
 ///   node's own log. In a multi-node cluster, a node's log can end with entries that were never
 ///   committed. The check therefore stops reading the disk at the first entry that differs from the
 ///   expected log.
-/// * `shown`: the events that the node's API returned earlier in the run.
+/// * `shown`: the events that the API returned earlier in the run. `None` for a node that still has
+///   a fault: it may lack the events that it knows it has to fetch.
 /// * Errors: the function fails if it cannot read the disk image or replay `log`.
 pub(crate) fn audit(
     image: &Image,
     seed: Seed,
     (log, is_common): (&LogCopy, bool),
-    shown: &[EventItem],
+    shown: Option<&[EventItem]>,
 ) -> Result<Findings, String> {
     let database = open(image, seed)?;
     let mut remains = DiskContent::read(&database, is_common.then_some(log))?;
@@ -71,8 +72,13 @@ pub(crate) fn audit(
         wrong.push(format!("snapshot and log give another state than the whole log up to {last}"));
     }
     let first = replay.first_event;
+    let missing = inspect::missing_events_of(&database).map_err(|error| error.to_string())?;
+    let missing = missing.filter(|_| shown.is_none()).unwrap_or_default();
+    for event in replay.events.iter().filter(|event| missing.contains(&event.sequence)) {
+        remains.events.entry(event.sequence).or_insert_with(|| store::encode_event_record(event));
+    }
     wrong.extend(compare_events(&remains.events.split_off(&first), &replay.events));
-    let shown = shown.iter().filter(|item| item.sequence >= first);
+    let shown = shown.into_iter().flatten().filter(|item| item.sequence >= first);
     wrong.extend(compare_shown(&replay.events, shown));
     wrong.extend(forgotten(&replay));
     Ok(Findings { permits: replay.permits, through: remains.last, wrong })

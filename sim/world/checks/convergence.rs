@@ -119,7 +119,7 @@ impl World {
         };
         for machine in self.machines.iter().filter(|one| !one.is_in_ram()) {
             let name = machine.name();
-            let shown = if core.iter().any(|one| one == name) { shown } else { &[] };
+            let shown = core.iter().any(|one| one == name).then_some(shown);
             let (image, common) = (machine.disk().image(), reference_log.common);
             match audit(&image, self.seed, (&reference_log.log, common), shown) {
                 Ok(findings) => self.report_findings(name, findings, reference_log.source == name),

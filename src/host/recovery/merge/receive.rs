@@ -71,7 +71,7 @@ impl<W: World> MemberContext<W> {
     fn fingerprints(&self, state: &State, from: u64) -> Result<Response, Rejection> {
         let unreadable = |error: StorageError| Rejection::Because(error.to_string());
         let database = self.disk.database();
-        if backfill::is_fetching(database).map_err(unreadable)? {
+        if backfill::missing_events_of(database).map_err(unreadable)?.is_some() {
             return Err(Rejection::Because(
                 "it still fetches events from other members".to_owned(),
             ));

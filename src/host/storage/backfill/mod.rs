@@ -13,6 +13,7 @@
 //! events. The restarted node then fetches everything after its last stored event.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -110,15 +111,15 @@ pub(crate) fn note_whole() -> Op {
     MissingEvents::default().note()
 }
 
-/// Returns whether this node still has events to fetch from other members.
+/// Returns the range of the events that this node has yet to fetch from other members, if any.
 ///
 /// * Errors: the disk cannot be read.
-pub(crate) fn is_fetching(database: &Database) -> Result<bool, StorageError> {
+pub fn missing_events_of(database: &Database) -> Result<Option<Range<u64>>, StorageError> {
     let noted = database
         .meta(Meta::MissingEvents)?
         .map(|bytes| MissingEvents::decode(&bytes))
         .transpose()?;
-    Ok(noted.is_some_and(|missing| missing.cover().is_some()))
+    Ok(noted.and_then(|missing| missing.cover()).map(|(from, to)| from..to))
 }
 
 /// Returns the lowest sequence number `n` such that event `n` and all later events are on this
