@@ -21,10 +21,9 @@ const STATIONS: Ipv4Addr = Ipv4Addr::new(127, 0, 77, 1);
 
 /// Settings for all tests: the server listens only on the loopback interface, and reserves little
 /// disk space.
-const LOOPBACK: [&str; 5] = [
+const LOOPBACK: [&str; 4] = [
     "listen.gateways=127.0.0.1:1700, 127.0.0.1:1680",
     "listen.mqtt=127.0.0.1:1883",
-    "listen.station=",
     "listen.http=127.0.0.1:8080",
     "storage.reserve=1MiB",
 ];
@@ -81,6 +80,11 @@ impl Tern {
     /// away. A running server keeps using the old binary until it is restarted.
     pub fn use_binary(&mut self, binary: &Path) {
         binary.clone_into(&mut self.binary);
+    }
+
+    /// Returns whether the selected binary is a released version, which `TERN_OLD` names.
+    pub fn is_released(&self) -> bool {
+        std::env::var_os("TERN_OLD").is_some_and(|old| self.binary == old)
     }
 
     /// Sets the wall clock that the server will use the next time it starts.
@@ -164,12 +168,14 @@ impl Tern {
     pub fn spawn(&mut self) {
         let log = self.folder.path().join("stderr.log");
         let log = std::fs::File::options().create(true).append(true).open(log).expect("a log file");
+        // The released versions have no listener for stations, and refuse its setting.
+        let stations = (!self.is_released()).then_some("listen.station=");
         let child = plain(&self.binary)
             .arg("serve")
             .arg("--data")
             .arg(self.data())
             .args(["--port-offset", &self.offset.to_string()])
-            .args(LOOPBACK.iter().flat_map(|set| ["--set", set]))
+            .args(LOOPBACK.into_iter().chain(stations).flat_map(|set| ["--set", set]))
             .args(&self.arguments)
             .envs(self.environment.iter().cloned())
             .stdin(Stdio::null())

@@ -21,7 +21,7 @@ impl Inline {
         Self(Arc::new(Database::open(torn.clone()).unwrap()))
     }
 
-    fn put(&self, records: std::ops::Range<u64>) {
+    fn put(&self, records: Range<u64>) {
         let put = |sequence| Op::PutEvent { sequence, record: Bytes::from_static(b"row") };
         self.0.commit_one(records.map(put).collect::<Batch>().lazily()).unwrap();
     }
@@ -47,7 +47,7 @@ fn backfill(disk: &Inline) -> OnDisk {
     OnDisk::load(disk.clone()).unwrap().0
 }
 
-fn records(range: std::ops::Range<u64>) -> Vec<EventRecord> {
+fn records(range: Range<u64>) -> Vec<EventRecord> {
     range.map(|sequence| EventRecord { sequence, record: b"row".to_vec() }).collect()
 }
 
