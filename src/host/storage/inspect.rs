@@ -9,7 +9,7 @@ use store::{SnapshotBuilder, State};
 
 use crate::raft::codec::{decode_entry, decode_snapshot, decode_vote};
 use crate::raft::types::Payload;
-pub use crate::storage::backfill::missing_events_of;
+pub use crate::storage::missing_events::missing_events_of;
 use crate::storage::{Database, Meta, StorageError};
 
 /// The replicated state as of a particular log entry.

@@ -37,6 +37,7 @@ pub(crate) mod log_state;
 mod medium;
 mod memory;
 mod memtable;
+pub(crate) mod missing_events;
 mod panic_guard;
 mod read;
 mod record;

@@ -12,7 +12,7 @@ use crate::peer::Peers;
 use crate::peer::message::merge::{Fingerprint, FingerprintPage, MergeRequest};
 use crate::peer::message::{Rejection, Response};
 use crate::peer::rpc::MemberContext;
-use crate::storage::backfill;
+use crate::storage::missing_events::missing_events_of;
 use crate::storage::{StorageError, read_records};
 
 /// Maximum number of fingerprints in one response.
@@ -71,7 +71,7 @@ impl<W: World> MemberContext<W> {
     fn fingerprints(&self, state: &State, from: u64) -> Result<Response, Rejection> {
         let unreadable = |error: StorageError| Rejection::Because(error.to_string());
         let database = self.disk.database();
-        if backfill::missing_events_of(database).map_err(unreadable)?.is_some() {
+        if missing_events_of(database).map_err(unreadable)?.is_some() {
             return Err(Rejection::Because(
                 "it still fetches events from other members".to_owned(),
             ));

@@ -13,10 +13,8 @@
 //! events. The restarted node then fetches everything after its last stored event.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
 use clock::{Duration, Instant};
 use futures_util::FutureExt as _;
 use store::State;
@@ -29,6 +27,7 @@ use crate::event_loop::message::Local;
 use crate::peer::Peers;
 use crate::peer::message::{EventRecord, Request, Response};
 use crate::peer::rpc::MemberContext;
+use crate::storage::missing_events::MissingEvents;
 use crate::storage::{Batch, Database, Meta, Op, StorageError};
 
 /// Timeout for a member to send one chunk of the event log.
@@ -46,80 +45,11 @@ const LOST_AFTER: Duration = Duration::from_secs(60);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of events to read from the local disk at a time.
 const SCAN_EVENTS: usize = 512;
-/// Encoding version of the [`Meta::MissingEvents`] record.
-const VERSION: u8 = 1;
-
-/// The gaps in this node's event log, in the order in which they will be filled. Each gap is a
-/// half-open range of sequence numbers: the start is inclusive and the end is exclusive.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct MissingEvents(Vec<(u64, u64)>);
-
-impl MissingEvents {
-    /// Records that the events with sequence numbers `from..to` are missing. The most recent range
-    /// of missing events is fetched first, because connected MQTT clients are waiting for those
-    /// events.
-    fn add(&mut self, from: u64, to: u64) {
-        match self.0.first_mut() {
-            Some((_, end)) if *end == from => *end = to,
-            Some(_) | None => self.0.insert(0, (from, to)),
-        }
-    }
-
-    /// Records that the events with sequence numbers `from..to` no longer need to be fetched.
-    fn remove(&mut self, from: u64, to: u64) {
-        let rest = |(begin, end): (u64, u64)| {
-            [(begin, end.min(from.max(begin))), (begin.max(to.min(end)), end)]
-        };
-        let rests = core::mem::take(&mut self.0).into_iter().flat_map(rest);
-        self.0 = rests.filter(|(begin, end)| begin < end).collect();
-    }
-
-    fn cover(&self) -> Option<(u64, u64)> {
-        let first = self.0.iter().map(|(from, _)| *from).min();
-        first.zip(self.0.iter().map(|(_, to)| *to).max())
-    }
-
-    fn encode(&self) -> Bytes {
-        let (from, to) = self.cover().unwrap_or((0, 0));
-        let mut bytes = vec![VERSION];
-        bytes.extend_from_slice(&from.to_le_bytes());
-        bytes.extend_from_slice(&to.to_le_bytes());
-        bytes.into()
-    }
-
-    fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let unreadable = || StorageError::Unreadable {
-            table: "meta",
-            key: "rows".to_owned(),
-            text: "of another version: upgrade this node".to_owned(),
-        };
-        let (head, rest) = bytes.split_first_chunk::<9>().ok_or_else(unreadable)?;
-        let number = |bytes: &[u8]| Some(u64::from_le_bytes(bytes.try_into().ok()?));
-        let range = number(&head[1..]).zip(number(rest)).filter(|_| head[0] == VERSION);
-        let (from, to) = range.ok_or_else(unreadable)?;
-        Ok(Self(if from < to { vec![(from, to)] } else { Vec::new() }))
-    }
-
-    fn note(&self) -> Op {
-        Op::PutMeta { key: Meta::MissingEvents, value: self.encode() }
-    }
-}
 
 /// Returns a write operation that saves an empty list of missing events, meaning that this node's
 /// event log is complete.
 pub(crate) fn note_whole() -> Op {
     MissingEvents::default().note()
-}
-
-/// Returns the range of the events that this node has yet to fetch from other members, if any.
-///
-/// * Errors: the disk cannot be read.
-pub fn missing_events_of(database: &Database) -> Result<Option<Range<u64>>, StorageError> {
-    let noted = database
-        .meta(Meta::MissingEvents)?
-        .map(|bytes| MissingEvents::decode(&bytes))
-        .transpose()?;
-    Ok(noted.and_then(|missing| missing.cover()).map(|(from, to)| from..to))
 }
 
 /// Returns the lowest sequence number `n` such that event `n` and all later events are on this

@@ -4,6 +4,7 @@
 use std::future::{Ready, ready};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
 use openraft_rt_tokio::TokioRuntime;
 
@@ -21,7 +22,7 @@ impl Inline {
         Self(Arc::new(Database::open(torn.clone()).unwrap()))
     }
 
-    fn put(&self, records: Range<u64>) {
+    fn put(&self, records: std::ops::Range<u64>) {
         let put = |sequence| Op::PutEvent { sequence, record: Bytes::from_static(b"row") };
         self.0.commit_one(records.map(put).collect::<Batch>().lazily()).unwrap();
     }
@@ -47,7 +48,7 @@ fn backfill(disk: &Inline) -> OnDisk {
     OnDisk::load(disk.clone()).unwrap().0
 }
 
-fn records(range: Range<u64>) -> Vec<EventRecord> {
+fn records(range: std::ops::Range<u64>) -> Vec<EventRecord> {
     range.map(|sequence| EventRecord { sequence, record: b"row".to_vec() }).collect()
 }
 
