@@ -47,7 +47,9 @@ fn topic_event_of(delivery: &Delivery) -> (TopicEvent, Value) {
 /// no gateway could send a downlink. Such a notice is not stored in the event log.
 fn is_notice(body: &Value) -> bool {
     let codes = ["UPLINK_MIC", "UPLINK_F_CNT_RETRANSMISSION", "OTAA", "DOWNLINK_GATEWAY"];
-    body["code"].as_str().is_some_and(|code| codes.contains(&code))
+    // In a backlog, the confirmed frames of these fast devices overtake their others too far.
+    let is_overtaken = body["description"].as_str().is_some_and(|text| text.contains(" is below "));
+    is_overtaken || body["code"].as_str().is_some_and(|code| codes.contains(&code))
 }
 
 /// Returns all events in the event log of the server.
