@@ -297,6 +297,7 @@ pub(super) fn accept_join(nonce: u16, heard: u8) -> Command {
         rx1_delay_s: 1,
         rx1_dr_offset: 0,
         rx2_dr: 0,
+        rejoin: None,
         extra_channels_hz: Vec::new(),
         owner: NodeId(1),
         dr: 5,

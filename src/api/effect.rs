@@ -17,6 +17,7 @@ pub struct Token(pub u64);
 
 /// One piece of work, from [`crate::Api::poll_effect`].
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "proposals are frequent, and short-lived")]
 pub enum Effect {
     /// Run a script, and pass its report to [`crate::Api::handle_script_ran`].
     RunScript {

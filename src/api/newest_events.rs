@@ -102,6 +102,7 @@ mod tests {
             tags: crate::wire::Tags::new(),
             region: "eu868".into(),
             is_class_c: None,
+            is_class_b: None,
         };
         let event = Event::Join { dev_addr: DevAddr::default() };
         let (id, time) = (Id([4; 16]), WallTime::UNIX_EPOCH);

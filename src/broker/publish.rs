@@ -322,6 +322,7 @@ pub(super) const fn reason_of(reply: &Reply) -> ReasonCode {
         | Reply::Plan(_)
         | Reply::Done
         | Reply::ClientSession { .. }
+        | Reply::FCnt(_)
         | Reply::Admitted(_) => ReasonCode::Success,
     }
 }

@@ -148,6 +148,7 @@ impl Broker {
             Reply::Uplink(_)
             | Reply::Join(_)
             | Reply::Plan(_)
+            | Reply::FCnt(_)
             | Reply::Admitted(_)
             | Reply::ClientSession { .. } => {}
         }

@@ -4,6 +4,7 @@
 //! types. This crate uses no socket, clock or random numbers, and keeps no state.
 
 mod airtime;
+pub mod app_layer;
 mod channel_mask;
 mod command;
 mod counter;
@@ -17,6 +18,7 @@ mod freq;
 mod ids;
 mod join;
 mod keys;
+mod ping_slot;
 mod radio;
 mod region;
 mod rejoin;
@@ -51,6 +53,7 @@ pub use join::{
     JoinAccept, JoinAcceptError, JoinContext, JoinReqType, JoinRequest,
 };
 pub use keys::Key;
+pub use ping_slot::{PingSlot, next_ping_slot};
 pub use radio::{
     CONTEXT_LEN_MAX, CodeRate, CrcStatus, Downlink, DownlinkTiming, LrFhssCodeRate, Modulation,
     SecondWindow, TxAck, TxStatus, Uplink,

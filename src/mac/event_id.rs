@@ -62,6 +62,8 @@ pub enum EventSource {
         /// DevNonce of the join-request.
         dev_nonce: DevNonce,
     },
+    /// The rejoin-request that has begun this session. Its RJcount0 is not unique.
+    Rejoin(SessionEpoch),
     /// The event is about a downlink.
     Downlink {
         /// Identifies the device session that the downlink belongs to.
@@ -115,6 +117,10 @@ pub fn event_id(
             hash.update(session_epoch.0.to_be_bytes());
             hash.update(f_cnt_down.to_be_bytes());
             hash.update(downlink_id.to_be_bytes());
+        }
+        EventSource::Rejoin(session_epoch) => {
+            hash.update([5]);
+            hash.update(session_epoch.0.to_be_bytes());
         }
         EventSource::QueueItem(id) => {
             hash.update([3]);

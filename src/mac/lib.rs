@@ -1,6 +1,5 @@
 //! The frame-handling logic of a LoRaWAN network server: device activation, deduplication, uplinks
-//! and downlinks. This crate supports LoRaWAN 1.0.x and class A. The crate's types also have the
-//! fields that LoRaWAN 1.1 needs (four keys, two downlink counters).
+//! and downlinks. This crate supports LoRaWAN 1.0.x and 1.1, classes A to C, and multicast.
 //!
 //! The crate has three parts:
 //!
@@ -21,12 +20,14 @@
 pub mod cbor_bytes;
 mod cbor_flag;
 mod channels;
+mod coverage;
 mod event_id;
 #[cfg(test)]
 mod fixtures;
 mod keys;
 mod link;
 mod machine;
+pub mod multicast;
 mod plans;
 mod profile;
 mod proposal;
@@ -37,26 +38,30 @@ mod session;
 pub mod transition;
 mod version;
 
+pub use coverage::{HeardBy, heard_by};
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
 pub use link::{
-    AdrDecision, AdrOutcome, AdrSample, AdrState, ClassCState, LinkSettings, LinkState,
+    AdrDecision, AdrOutcome, AdrSample, AdrState, ClassBState, ClassCState, DeviceClass,
+    ForceRejoin, LinkSettings, LinkState, RejoinState,
 };
 pub use machine::{
     AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats,
     BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect,
     FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT,
     GatewayAccess, GatewayView, JoinView, LinkView, LogCode, LogEvent, LogLevel, Mac, MacConfig,
-    Milestone, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView, UplinkContent,
-    UplinkError, WrongPlan,
+    Milestone, MulticastRequest, MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace,
+    SessionView, UplinkContent, UplinkError, WrongPlan,
 };
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;
 pub use proposal::{
     AcceptJoin, AcceptUplink, AssignedItem, Decoded, JoinReply, MissingMetadata, PlanDownlink,
-    PlanReply, Reception, RecordTxAck, RequestId, UplinkReply,
+    PlanReply, Reception, RecordTxAck, Rejoin, RequestId, UplinkReply,
 };
-pub use radio_settings::{AdrBackOff, AdrSettings, PlanName, RadioSettings, TxParams};
+pub use radio_settings::{
+    AdrBackOff, AdrSettings, ClassBSettings, PlanName, RadioSettings, RejoinParams, TxParams,
+};
 pub use region::{DYNAMIC_CHANNELS_MAX, EXTRA_CHANNELS_MAX};
 pub use sealed::Sealed;
 pub use session::{

@@ -7,7 +7,7 @@ use clock::WallTime;
 use lorawan::GatewayEui;
 use minicbor::{Decode, Encode};
 
-use crate::{AdrBackOff, DeviceSession, TxParams};
+use crate::{AdrBackOff, DeviceSession, RejoinParams, TxParams};
 
 /// The radio state of a session whose profile has [`crate::RadioSettings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -24,7 +24,7 @@ pub struct LinkState {
     /// Adaptive data rate.
     #[n(3)]
     pub adr: AdrState,
-    /// `None` unless the profile had class C at the last uplink.
+    /// `None` unless the last uplink left the device reachable in class B or C.
     #[n(4)]
     pub class_c: Option<ClassCState>,
     /// The ADRParamSetupReq that the device has answered last.
@@ -34,6 +34,15 @@ pub struct LinkState {
     #[n(6)]
     #[cbor(default)]
     pub masks_ignored: u8,
+    /// `None` until the device sends PingSlotInfoReq or the ClassB bit.
+    #[n(7)]
+    pub class_b: Option<ClassBState>,
+    /// The class in the last DeviceModeInd.
+    #[n(8)]
+    pub device_mode: Option<DeviceClass>,
+    /// `None` until something concerns rejoins.
+    #[n(9)]
+    pub rejoin: Option<RejoinState>,
 }
 
 /// What the server needs to send to a device without an uplink.
@@ -58,11 +67,99 @@ pub struct ClassCState {
 }
 
 impl DeviceSession {
-    /// The state of class C, which begins with an uplink.
+    /// The class that the device was in at its last uplink.
+    #[must_use]
+    pub fn class(&self) -> DeviceClass {
+        match self.class_c() {
+            _ if self.class_b().is_some_and(|state| state.is_active) => DeviceClass::B,
+            Some(_) => DeviceClass::C,
+            None => DeviceClass::A,
+        }
+    }
+
+    /// What the device has said of class B.
+    #[must_use]
+    pub fn class_b(&self) -> Option<&ClassBState> {
+        self.link.as_ref()?.class_b.as_ref()
+    }
+
+    /// The state of rejoins.
+    #[must_use]
+    pub fn rejoin(&self) -> RejoinState {
+        self.link.as_ref().and_then(|link| link.rejoin).unwrap_or_default()
+    }
+
+    /// The state of downlinks in class B or C, which begins with an uplink.
     #[must_use]
     pub fn class_c(&self) -> Option<&ClassCState> {
         self.link.as_ref()?.class_c.as_ref()
     }
+}
+
+/// When a device listens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum DeviceClass {
+    /// After its uplinks.
+    #[n(0)]
+    A,
+    /// Also in ping slots.
+    #[n(1)]
+    B,
+    /// Whenever it does not send.
+    #[n(2)]
+    C,
+}
+
+/// The ping slots of a device.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ClassBState {
+    /// Whether the last uplink had the ClassB bit.
+    #[n(0)]
+    pub is_active: bool,
+    /// From the last PingSlotInfoReq; `None` for the profile's.
+    #[n(1)]
+    pub periodicity: Option<u8>,
+    /// The data rate that the device has accepted; `None` for the region's.
+    #[n(2)]
+    pub dr: Option<u8>,
+    /// The frequency that the device has accepted; 0 for the region's.
+    #[n(3)]
+    pub frequency_hz: u32,
+    /// Whether the uplink before the last had the ClassB bit.
+    #[n(4)]
+    pub was_active: bool,
+}
+
+/// What a LoRaWAN 1.1 session remembers of rejoins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RejoinState {
+    /// Of the last accepted rejoin-request of type 0 or 2.
+    #[n(0)]
+    pub rj_count0: Option<u16>,
+    /// The RejoinParamSetupReq that the device has answered last.
+    #[n(1)]
+    pub params: Option<RejoinParams>,
+    /// It has no answer, so it goes with the downlinks until the session ends.
+    #[n(2)]
+    pub force: Option<ForceRejoin>,
+}
+
+/// The content of a ForceRejoinReq (LoRaWAN 1.1 §5.13).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ForceRejoin {
+    /// 0 or 2.
+    #[n(0)]
+    pub rejoin_type: u8,
+    /// Data rate of the rejoin-requests.
+    #[n(1)]
+    pub dr: u8,
+    /// They are 32 s × 2^n apart, 0..=7.
+    #[n(2)]
+    pub period: u8,
+    /// Their number after the first, 0..=7.
+    #[n(3)]
+    pub max_retries: u8,
 }
 
 /// What ADR knows of a device.

@@ -338,6 +338,23 @@ pub struct AcceptJoin {
     /// Wall-clock time at which the cluster first received the join-request.
     #[n(16)]
     pub received_at: WallTime,
+    /// Set for a rejoin-request. `dev_nonce` is then its RJcount.
+    #[n(17)]
+    pub rejoin: Option<Rejoin>,
+}
+
+/// The type of a rejoin-request, with the session that has signed it (LoRaWAN 1.1 §6.2.4).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Rejoin {
+    /// New keys, and default radio parameters.
+    #[n(0)]
+    Type0(#[n(0)] SessionEpoch),
+    /// Like a join-request. It restores a session that the server has lost.
+    #[n(1)]
+    Type1,
+    /// New keys alone.
+    #[n(2)]
+    Type2(#[n(0)] SessionEpoch),
 }
 
 /// The replicated state machine's reply to an [`AcceptJoin`].

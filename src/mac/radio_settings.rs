@@ -29,6 +29,12 @@ pub struct RadioSettings {
     /// Seconds that a class C device has to acknowledge a downlink; `None` for class A.
     #[n(6)]
     pub class_c_timeout_s: Option<u32>,
+    /// `None` if the devices have no class B.
+    #[n(7)]
+    pub class_b: Option<ClassBSettings>,
+    /// What RejoinParamSetupReq asks of LoRaWAN 1.1 devices.
+    #[n(8)]
+    pub rejoin: Option<RejoinParams>,
 }
 
 /// Names a channel plan.
@@ -117,4 +123,35 @@ impl Default for AdrSettings {
             back_off: None,
         }
     }
+}
+
+/// The class B settings of a profile.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ClassBSettings {
+    /// Seconds that a device has to acknowledge a downlink.
+    #[n(0)]
+    pub timeout_s: u32,
+    /// 0..=7. It holds until the device sends PingSlotInfoReq.
+    #[n(1)]
+    pub periodicity: u8,
+    /// The data rate that PingSlotChannelReq asks for.
+    #[n(2)]
+    pub dr: u8,
+    /// The frequency that PingSlotChannelReq asks for; 0 for the region's.
+    #[n(3)]
+    pub frequency_hz: u32,
+    /// Whether queue items go in ping slots alone, and never with the answer to an uplink.
+    #[n(4)]
+    pub downlink_only: bool,
+}
+
+/// How often a device sends a rejoin-request of type 0 (LoRaWAN 1.1 §5.14).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RejoinParams {
+    /// Every 2^(n + 10) seconds, 0..=15.
+    #[n(0)]
+    pub max_time_n: u8,
+    /// Every 2^(n + 4) uplinks, 0..=15.
+    #[n(1)]
+    pub max_count_n: u8,
 }

@@ -29,6 +29,12 @@ impl MacProfile {
         Some(clock::Duration::from_secs(self.radio.as_ref()?.class_c_timeout_s?.into()))
     }
 
+    /// The settings of class B, if the devices have it.
+    #[must_use]
+    pub fn class_b(&self) -> Option<crate::ClassBSettings> {
+        self.radio.as_ref()?.class_b
+    }
+
     /// The channel plan that the profile follows.
     #[must_use]
     pub fn plan(&self) -> Option<&PlanName> {

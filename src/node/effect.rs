@@ -18,6 +18,7 @@ use crate::peers::PeerMessage;
 /// An action that the node asks the I/O layer to perform, such as sending a datagram or writing to
 /// disk.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "proposals are frequent, and short-lived")]
 pub enum Effect {
     /// Send a datagram to a gateway. If the datagram cannot be sent, drop it.
     SendDatagram {

@@ -5,6 +5,7 @@ pub mod alerts;
 mod config;
 mod effect;
 mod frames;
+mod fuota;
 mod history;
 mod input;
 pub mod integrations;

@@ -87,6 +87,8 @@ pub struct Node {
     pub(crate) stations: StationConfig,
     pub(crate) unregistered_frames: u64,
     pub(crate) mac: Mac,
+    pub(crate) multicast: crate::frames::multicast::Senders,
+    pub(crate) fuota: crate::fuota::Fuota,
     pub(crate) broker: Broker,
     pub(crate) api: Api,
     pub(crate) bootstrap: Option<Box<BootstrapConfig>>,
@@ -157,6 +159,8 @@ impl Node {
             stations,
             unregistered_frames: 0,
             mac,
+            multicast: Default::default(),
+            fuota: Default::default(),
             broker,
             api,
             bootstrap: config.bootstrap.map(Box::new),
@@ -215,7 +219,12 @@ impl Node {
         let broker = self.broker.poll_timeout();
         let parts =
             [gateways, mac, broker, housekeeping, paths, others, drain, quorum_loss, leader_checks];
-        let timers = [self.records.calls.poll_timeout(), self.history.poll_timeout()];
+        let timers = [
+            self.records.calls.poll_timeout(),
+            self.history.poll_timeout(),
+            self.multicast.poll_timeout(),
+            self.fuota.poll_timeout(),
+        ];
         parts.into_iter().chain(timers).flatten().min()
     }
 
@@ -234,6 +243,8 @@ impl Node {
         self.handle_quorum_timeout(now);
         self.run_leader_checks(now);
         self.handle_history_timeout(now);
+        self.handle_multicast_timeout(now);
+        self.handle_fuota_timeout(now);
         self.settle(now);
     }
 
@@ -322,13 +333,23 @@ impl Node {
         index: u64,
         entry: &Entry,
     ) -> Result<AppliedEvents, ApplyError> {
-        let Applied { replies, events, drop_below, changes, retained, dropped, deleted } =
-            self.state.apply(index, entry)?;
+        let Applied {
+            replies,
+            events,
+            drop_below,
+            changes,
+            retained,
+            dropped,
+            deleted,
+            multicast_groups,
+        } = self.state.apply(index, entry)?;
         self.report_applied(now, entry, &events, deleted);
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.count_applied_drops(now, &dropped, &events);
         self.alerts_applied(now, &events, &changes);
         self.wake_class_c(now, entry, &changes);
+        self.multicast.wake(now.instant, multicast_groups);
+        self.fuota_applied(now, entry);
         self.review_connections(now, entry);
         let view = BrokerView { now, state: &self.state };
         self.broker.handle_events(view, &events);
@@ -354,7 +375,7 @@ impl Node {
             if matches!(proposal.command, Command::AcceptUplink(_)) {
                 self.quorum_loss.note_frame(now.instant, index);
             }
-            self.metrics.count_planned(self.node, &proposal.command, reply);
+            self.metrics.count_planned(self.node, &self.state, &proposal.command, reply);
             self.handle_others_frame(now, &proposal.command, reply);
             self.handle_reply(now, *request, reply.clone());
         }
@@ -370,6 +391,7 @@ impl Node {
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.alerts_restored(now);
         self.wake_all_class_c(now);
+        self.multicast.wake(now.instant, self.state.multicast_groups().map(|group| group.id));
         self.members_restored(now);
         self.members_changed(now);
         self.broker.handle_restored(BrokerView { now, state: &self.state }, before);
@@ -466,7 +488,12 @@ impl Node {
             }
             Reply::Join(reply) => self.mac.handle_join_reply(now, &devices, request, reply),
             Reply::Plan(reply) => self.mac.handle_plan_reply(now, &devices, request, reply),
-            Reply::Done | Reply::ClientSession { .. } | Reply::Admitted(_) | Reply::Refused(_) => {
+            Reply::Done
+            | Reply::ClientSession { .. }
+            | Reply::FCnt(_)
+            | Reply::Admitted(_)
+            | Reply::Refused(_) => {
+                self.handle_multicast_reply(now, request, reply == Reply::Done);
                 self.mac.handle_recorded(request);
                 let view = BrokerView { now, state: &self.state };
                 let taken = self.broker.handle_reply(view, request, &reply)
@@ -482,6 +509,7 @@ impl Node {
         self.metrics.proposals_failed.count(why.reason());
         let retry = why != ProposalError::TooLarge;
         self.mac.handle_proposal_failed(now, request, retry);
+        self.handle_multicast_reply(now, request, false);
         let view = BrokerView { now, state: &self.state };
         let taken = self.broker.handle_proposal_failed(view, request, why)
             || self.api.handle_proposal_failed(request, why);

@@ -67,6 +67,10 @@ impl<'a> StateView<'a> {
 }
 
 impl Devices for StateView<'_> {
+    fn supports_1_1(&self) -> bool {
+        self.state.supports(store::Feature::LoRaWan1_1)
+    }
+
     fn current_session(&self, dev_eui: DevEui) -> Option<SessionView<'_>> {
         let device = self.state.device(dev_eui)?;
         self.view(device, device.session.as_ref()?)
@@ -107,6 +111,12 @@ impl Devices for StateView<'_> {
             is_disabled: device.is_disabled,
             join_eui: device.join_eui,
             nwk_key: keys.and_then(|keys| open(&keys.nwk_key)),
+            // ChirpStack's clients send zeros for a key that is not set.
+            app_key: keys
+                .and_then(|keys| open(keys.app_key.as_ref()?))
+                .filter(|key| *key.expose() != [0; 16]),
+            last_join_eui: device.last_join_eui,
+            rj_count1: keys.and_then(|keys| keys.rj_count1),
             next_join_nonce: keys.map(|keys| keys.next_join_nonce).unwrap_or_default(),
         })
     }

@@ -177,6 +177,14 @@ bugs! {
     DwellTimeIgnored: "dwell-time-ignored", ["S20"], "dwell_time";
     /// A confirmed class C downlink is repeated until it is acknowledged, however often.
     ClassCWithoutEnd: "class-c-without-end", ["S8"], "class_c";
+    /// A LoRaWAN 1.1 downlink with an application's item takes NFCntDown.
+    ItemUnderNetworkCounter: "item-under-network-counter", ["S33"], "lorawan_1_1";
+    /// Ping slots are computed from UTC, without the leap seconds.
+    PingSlotFromUtc: "ping-slot-from-utc", ["S34"], "class_b";
+    /// The frame counter of a multicast group is deleted with the group.
+    MulticastCounterForgotten: "multicast-counter-forgotten", ["S35"], "multicast";
+    /// Parity fragments are computed from the wrong row of the matrix.
+    FuotaWrongParity: "fuota-wrong-parity", ["S36"], "fuota";
     /// A node keeps the air time of its gateways to itself, so that a failover loses it.
     AirtimeNotShared: "airtime-not-shared", ["S20"], "duty_cycle_failover";
     /// A node does not read the air time of its gateways from its disk when it starts.

@@ -7,4 +7,4 @@ mod vault;
 
 pub use password_hash::KnownHash;
 pub use secret::Secret;
-pub use vault::{Vault, aad_gateway, aad_root, aad_session};
+pub use vault::{Vault, aad_fuota, aad_gateway, aad_multicast, aad_root, aad_session};

@@ -109,6 +109,16 @@ pub fn aad_gateway(gateway: GatewayEui) -> [u8; 13] {
     aad(b"cups:", DevEui::from_be_bytes(gateway.to_be_bytes()))
 }
 
+/// The associated data for the session keys of a multicast group.
+pub fn aad_multicast(group: [u8; 16]) -> Vec<u8> {
+    [&b"mcgr:"[..], &group].concat()
+}
+
+/// The associated data for the McKey of a firmware deployment.
+pub fn aad_fuota(deployment: [u8; 16]) -> Vec<u8> {
+    [&b"fuot:"[..], &deployment].concat()
+}
+
 fn aad(purpose: &[u8; 5], dev_eui: DevEui) -> [u8; 13] {
     let mut aad = [0; 13];
     aad[..5].copy_from_slice(purpose);

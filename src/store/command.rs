@@ -175,6 +175,9 @@ pub enum Command {
         /// The AppKey of LoRaWAN 1.1.
         #[n(3)]
         app_key: Option<Sealed>,
+        /// The root of the multicast keys in LoRaWAN 1.0.x. Needs [`crate::Feature::Fuota`].
+        #[n(4)]
+        gen_app_key: Option<Sealed>,
     },
     /// Remove a device's root keys.
     #[n(23)]
@@ -541,4 +544,13 @@ pub enum Command {
     /// Give, replace or end the credentials of a gateway.
     #[n(106)]
     SetGatewayCredentials(#[n(0)] GatewayEui, #[n(1)] Box<crate::model::CredentialChange>),
+    /// Change a multicast group or its queue.
+    #[n(107)]
+    Multicast(#[n(0)] Box<crate::multicast::MulticastCommand>),
+    /// Change or advance a firmware deployment.
+    #[n(108)]
+    Fuota(#[n(0)] Box<crate::fuota::FuotaCommand>),
+    /// Ask a LoRaWAN 1.1 device for a rejoin-request, with its next downlinks.
+    #[n(109)]
+    ForceRejoin(#[n(0)] DevEui, #[n(1)] mac::ForceRejoin),
 }

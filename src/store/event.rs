@@ -53,6 +53,9 @@ pub struct DeviceInfo {
     /// `Some(true)` if the device is served as class C.
     #[n(10)]
     pub is_class_c: Option<bool>,
+    /// `Some(true)` if its last uplink had the ClassB bit.
+    #[n(11)]
+    pub is_class_b: Option<bool>,
 }
 
 /// One record of the event log.

@@ -37,6 +37,7 @@ pub(crate) struct Index {
     /// Number of devices with each profile.
     pub(crate) profile_uses: OrdMap<Id, u32>,
     pub(crate) gateways_of: OrdSet<(Id, GatewayEui)>,
+    pub(crate) multicast_groups_of: OrdSet<(DevEui, Id)>,
     pub(crate) tenant_names: OrdSet<(String, Id)>,
     pub(crate) application_names: OrdSet<(Id, String, Id)>,
     pub(crate) profile_names: OrdSet<(Option<Id>, String, Id)>,
@@ -198,6 +199,7 @@ impl Index {
             device_counts: OrdMap::new(),
             profile_uses: OrdMap::new(),
             gateways_of: OrdSet::new(),
+            multicast_groups_of: state.multicast_members.keys().map(|key| (key.1, key.0)).collect(),
             tenant_names: OrdSet::new(),
             application_names: OrdSet::new(),
             profile_names: OrdSet::new(),

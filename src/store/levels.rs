@@ -136,6 +136,14 @@ features! {
         GatewayCredentials: "tokens and certificates of gateways",
         /// [`State::mqtt_allows`] lets a rule allow them.
         OtherEventTopics: "publishing on topics under event/ that are not the server's",
+        /// Joins with OptNeg, rejoins, and the command `ForceRejoin`.
+        LoRaWan1_1: "sessions of LoRaWAN 1.1",
+        /// [`mac::ClassBSettings`].
+        ClassB: "class B",
+        /// The command `Multicast`. A device remembers the gateways of its last uplink.
+        Multicast: "multicast groups",
+        /// The command `Fuota`, GenAppKey, and [`crate::model::AppLayerParams`].
+        Fuota: "firmware updates and clock synchronisation",
     }
 }
 

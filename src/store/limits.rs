@@ -36,6 +36,21 @@ pub const MEMBERS_MAX: usize = 9;
 pub const REVOKED_MAX: usize = 1_000;
 /// Maximum number of channel plans that users have made.
 pub const CHANNEL_PLANS_MAX: usize = 256;
+/// Maximum number of multicast groups.
+pub const MULTICAST_GROUPS_MAX: usize = 10_000;
+
+/// Maximum number of devices in one multicast group.
+pub const MULTICAST_MEMBERS_MAX: usize = 10_000;
+
+/// Maximum number of gateways that one multicast group names.
+pub const MULTICAST_GATEWAYS_MAX: usize = 1_000;
+
+/// Maximum number of downlinks queued for one multicast group. A restore skips as many counters.
+pub const MULTICAST_QUEUE_MAX: u32 = 4_096;
+
+/// Maximum number of downlinks queued for all multicast groups.
+pub const MULTICAST_ITEMS_MAX: usize = 200_000;
+
 /// Maximum number of downlinks queued for one device.
 pub const DEVICE_QUEUE_MAX: usize = 256;
 /// Maximum number of devices that a single command can import. A command of the maximum size takes

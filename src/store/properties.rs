@@ -60,6 +60,7 @@ impl Command {
             Self::UpdateLayout(_) => (Write, Some(F::History), Single),
             Self::MergeDevices(_) | Self::MergeEvents { .. } => (Write, Some(F::Merge), Single),
 
+            Self::SetDeviceKeys { gen_app_key: Some(_), .. } => (Write, Some(F::Fuota), Single),
             Self::PutTenant(_)
             | Self::SetTenantUser { .. }
             | Self::PutUser(_)
@@ -90,6 +91,11 @@ impl Command {
             Self::DeleteChannelPlan(_) => (Maintenance, Some(F::ChannelPlans), Single),
             Self::PutIntegration(_) => (Write, Some(F::Integrations), Single),
             Self::SetGatewayCredentials(..) => (Maintenance, Some(F::GatewayCredentials), Single),
+            Self::Multicast(command) => {
+                (if command.makes_room() { Maintenance } else { Write }, Some(F::Multicast), Single)
+            }
+            Self::Fuota(_) => (Write, Some(F::Fuota), Single),
+            Self::ForceRejoin(..) => (Write, Some(F::LoRaWan1_1), Single),
             Self::PutWithEqualName(_) => (Write, Some(F::EqualNames), Single),
             Self::DeleteIntegration(_) | Self::StepDelivery(..) => {
                 (Maintenance, Some(F::Integrations), Single)

@@ -33,6 +33,9 @@ pub enum Reply {
     /// The reply to [`crate::Command::AdmitMember`], which contains the raft id of the new member.
     #[n(6)]
     Admitted(#[n(0)] NodeId),
+    /// The frame counter of a queued multicast item.
+    #[n(7)]
+    FCnt(#[n(0)] u32),
     /// The state machine rejected the command, and the state is unchanged.
     #[n(5)]
     Refused(#[n(0)] Refusal),

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use clock::WallTime;
 use imbl::OrdMap;
 use lorawan::{DevAddr, DevEui, GatewayEui, JoinNonce};
+use mac::multicast::KeyFingerprint;
 use mac::{ChannelPlan, NodeId, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
 use crate::client_session::{ClientSession, Retained, StoredMessage};
 use crate::event_log::EventLog;
+use crate::fuota::{Deployment, DeploymentDevice};
 use crate::history_layout::HistoryLayout;
 use crate::history_registry::Registered;
 use crate::index::Index;
@@ -21,6 +23,7 @@ use crate::member::{ClusterSettings, Member, NodeIdentity};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
+use crate::multicast::{MulticastGroup, MulticastItem};
 use crate::snapshot::format::{Format as _, Pairs, Replies, Sessions, SharedPairs, Values};
 use crate::table::Contents::{Counted, CountedUnless, Nothing, Uncounted};
 use crate::table::Restore::{Adjust, Clear, Keep};
@@ -164,6 +167,14 @@ pub struct State {
     /// The plans that users have made, by name.
     pub(crate) channel_plans: OrdMap<String, Arc<ChannelPlan>>,
     pub(crate) integrations: OrdMap<Id, Arc<Integration>>,
+    pub(crate) multicast_groups: OrdMap<Id, Arc<MulticastGroup>>,
+    pub(crate) multicast_members: OrdMap<(Id, DevEui), ()>,
+    /// By group and frame counter.
+    pub(crate) multicast_items: OrdMap<(Id, u32), MulticastItem>,
+    /// The next frame counter of keys that no group has any more.
+    pub(crate) multicast_retired: OrdMap<KeyFingerprint, u32>,
+    pub(crate) fuota_deployments: OrdMap<Id, Arc<Deployment>>,
+    pub(crate) fuota_devices: OrdMap<(Id, DevEui), DeploymentDevice>,
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
     /// The serial numbers of devices and gateways, as far as they are not 0.
@@ -194,6 +205,12 @@ tables! {
     device_profiles: 8, Values(|one: &DeviceProfile| one.id), Counted("device profile"), Keep;
     channel_plans: 19, Values(|one: &ChannelPlan| one.name.clone()), Counted("channel plan"), Keep;
     integrations: 33, Values(|one: &Integration| one.id), Counted("integration"), Keep;
+    multicast_groups: 34, Values(|one: &MulticastGroup| one.id), Counted("multicast group"), Adjust;
+    multicast_members: 35, Pairs, Nothing, Keep;
+    multicast_items: 36, Pairs, Counted("queued multicast downlink"), Keep;
+    multicast_retired: 37, Pairs, Uncounted("frame counters of deleted multicast groups"), Adjust;
+    fuota_deployments: 38, Values(|one: &Deployment| one.id), Counted("firmware update"), Adjust;
+    fuota_devices: 39, Pairs, Nothing, Keep;
     tenants: 2, Values(|one: &Tenant| one.id),
         CountedUnless("tenant", Self::has_only_first_tenant), Keep;
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;

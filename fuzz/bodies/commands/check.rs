@@ -319,6 +319,7 @@ fn identity(device: &Device) -> impl PartialEq {
         last_reply: None,
         last_owner: None,
         last_join_eui: None,
+        heard_by: None,
         ended_sessions: None,
         earlier_replies: None,
         ..device.clone()

@@ -235,6 +235,7 @@ fn changes_nothing(reply: &Reply) -> bool {
         Reply::Join(verdict) => !matches!(verdict, J::Accepted { .. }),
         Reply::Plan(P::Planned { .. })
         | Reply::Done
+        | Reply::FCnt(_)
         | Reply::Admitted(_)
         | Reply::ClientSession { .. } => false,
     }

@@ -184,7 +184,7 @@ impl RequestContext<'_> {
         let app = app.filter(|key| version.is_1_1() || key.expose() != &[0; 16]);
         let nwk_key = self.seal_root(dev_eui, &nwk);
         let app_key = app.map(|key| self.seal_root(dev_eui, &key));
-        Ok(Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key })
+        Ok(Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key, gen_app_key: None })
     }
 
     fn seal_root(&mut self, dev_eui: DevEui, key: &Key) -> Sealed {

@@ -277,6 +277,7 @@ impl RequestContext<'_> {
             updated_at: WallTime::UNIX_EPOCH,
             unused,
             codec,
+            app_layer: None,
         })
     }
 

@@ -177,6 +177,7 @@ impl RequestContext<'_> {
             earlier_replies: None,
             last_owner: None,
             last_join_eui: None,
+            heard_by: None,
             ended_sessions: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,

@@ -218,7 +218,7 @@ impl RequestContext<'_> {
         let Command::SetDeviceKeys { nwk_key, app_key, .. } = command else {
             unreachable!("keys are set by one command alone")
         };
-        Ok(ImportedKeys { nwk_key, app_key, join_nonce: None })
+        Ok(ImportedKeys { nwk_key, app_key, join_nonce: None, gen_app_key: None })
     }
 
     fn imported_session(

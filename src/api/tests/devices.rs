@@ -128,6 +128,7 @@ fn join_request(world: &Fixture, join_eui: &str) -> store::Command {
         rx1_delay_s: 1,
         rx1_dr_offset: 0,
         rx2_dr: 0,
+        rejoin: None,
         extra_channels_hz: vec![],
         owner: NodeId(1),
         dr: 5,

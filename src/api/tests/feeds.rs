@@ -26,6 +26,7 @@ fn record(sequence: u64, dev_eui: &str, tenant: u8) -> EventRecord {
             tags: wire::Tags::new(),
             region: "eu868".into(),
             is_class_c: None,
+            is_class_b: None,
         }),
         event: Event::Join { dev_addr: lorawan::DevAddr::default() },
         history: None,

@@ -56,6 +56,7 @@ fn registry() -> Vec<Command> {
         updated_at: WallTime::UNIX_EPOCH,
         unused: None,
         codec: None,
+        app_layer: None,
     };
     let sensor = Device {
         dev_eui: device(),
@@ -79,6 +80,7 @@ fn registry() -> Vec<Command> {
         earlier_replies: None,
         last_owner: None,
         last_join_eui: None,
+        heard_by: None,
         ended_sessions: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,

@@ -354,6 +354,8 @@ impl DeviceInfoJson {
             dev_eui: device.dev_eui.to_string(),
             device_class_enabled: if device.is_class_c == Some(true) {
                 "CLASS_C"
+            } else if device.is_class_b == Some(true) {
+                "CLASS_B"
             } else {
                 "CLASS_A"
             },

@@ -24,6 +24,7 @@ fn device() -> Arc<DeviceInfo> {
         tags: Tags::from([("room".to_owned(), "5".to_owned())]),
         region: "eu868".into(),
         is_class_c: None,
+        is_class_b: None,
     })
 }
 

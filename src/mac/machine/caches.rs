@@ -9,6 +9,7 @@ use bytes::Bytes;
 use clock::{Duration, Instant};
 use lorawan::DevEui;
 
+use super::effect::CounterKind;
 use super::error::{LogCode, UplinkError};
 use crate::transition::CONFIRMED_REPEATS;
 use crate::{Digest, RecordTxAck, RequestId, SessionEpoch};
@@ -61,6 +62,7 @@ pub(super) struct CachedDownlink {
     /// range that contains `f_cnt_down`. The ranges are numbered in increasing order, so a higher
     /// number means a more recent range.
     pub(super) owner_epoch: u32,
+    pub(super) kind: CounterKind,
     pub(super) f_cnt_down: u32,
     pub(super) item_id: Option<[u8; 16]>,
     /// Whether a gateway has reported that it sent this downlink.
@@ -89,9 +91,13 @@ impl RepeatAction {
     /// received one of them. The device would then reject the cached downlink because its counter
     /// is too low. If a stale downlink carries an application's payload, the application has
     /// already been told that the payload was not sent.
-    pub(super) const fn is_overtaken(&self, newest: u32) -> bool {
+    pub(super) const fn is_overtaken(&self, session: &crate::DeviceSession) -> bool {
         let Self::Resend(downlink) = self else { return false };
-        !downlink.sent && downlink.owner_epoch < newest
+        let counter = match downlink.kind {
+            CounterKind::Network => &session.n_f_cnt_down,
+            CounterKind::Application => &session.a_f_cnt_down,
+        };
+        !downlink.sent && downlink.owner_epoch < counter.owner_epoch
     }
 }
 

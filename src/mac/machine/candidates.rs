@@ -9,10 +9,10 @@ use clock::{Duration, Instant};
 use lorawan::{CounterSample, DevEui, Downlink, DownlinkTiming, DutyCycle, GatewayEui, TxStatus};
 
 use super::downlink::Window;
-use super::effect::NotSent;
+use super::effect::{CounterKind, NotSent};
 use super::flow::RxInfo;
+use super::outgoing::FCntDown;
 use super::trace::AttemptTrace;
-use super::transmit::{FCntDown, Outgoing};
 use super::tx_schedule::Slot;
 use super::views::{Devices, LinkView};
 use crate::RecordTxAck;
@@ -65,13 +65,15 @@ pub(super) enum Timing {
     Booked,
     /// Class C: by the gateway, because this node does not know its counter.
     Immediately,
+    /// Class B: at this GPS time.
+    PingSlot(clock::GpsTime),
 }
 
 impl Candidate {
     pub(super) fn class_c(
         devices: &impl Devices,
         gateway: GatewayEui,
-        window: Window,
+        (window, ping_slot): (Window, Option<clock::GpsTime>),
         latest: Instant,
     ) -> Self {
         let uplink = CounterSample { tmst: 0, at: Instant::ZERO };
@@ -84,7 +86,11 @@ impl Candidate {
             latest,
             window,
             // A gateway with a connection takes a time only with the context of an uplink.
-            timing: if link.is_some() { Timing::Immediately } else { Timing::Booked },
+            timing: match (ping_slot, link) {
+                (Some(at), _) => Timing::PingSlot(at),
+                (None, Some(_)) => Timing::Immediately,
+                (None, None) => Timing::Booked,
+            },
             keeps_duty_cycle: keeps_duty_cycle(devices, gateway),
             link,
             blocked_until: devices.blocked_until(gateway, window.frequency_hz),
@@ -158,27 +164,29 @@ impl Candidate {
     pub(super) fn downlink(
         &self,
         downlink_id: u32,
-        frame: &Outgoing,
+        (bytes, dev_addr): (&Bytes, Option<lorawan::DevAddr>),
         duty_cycle: Option<DutyCycle>,
     ) -> Downlink {
         Downlink {
             downlink_id,
             gateway: self.gateway,
-            phy_payload: frame.bytes.clone(),
+            phy_payload: bytes.clone(),
             timing: match self.timing {
                 Timing::Window | Timing::Booked => {
                     DownlinkTiming::Delay { tmst: self.uplink.tmst, delay: self.window.delay }
                 }
                 Timing::Immediately => DownlinkTiming::Immediately,
+                Timing::PingSlot(at) => DownlinkTiming::Gps(at),
             },
             frequency_hz: self.window.frequency_hz,
             modulation: self.window.modulation,
             eirp_dbm: self.window.eirp_dbm,
             rf_chain: TX_CHAIN,
             antenna: self.antenna,
-            dev_addr: frame.dev_addr,
+            dev_addr,
             context: self.context.clone(),
-            uplink_at: (self.timing != Timing::Immediately).then_some(self.uplink.at),
+            uplink_at: matches!(self.timing, Timing::Window | Timing::Booked)
+                .then_some(self.uplink.at),
             duty_cycle,
             second_window: None,
         }
@@ -197,7 +205,7 @@ impl Candidate {
             dev_eui,
             session_epoch: counter.epoch,
             f_cnt_down: counter.f_cnt_down,
-            a_counter: false,
+            a_counter: counter.kind == CounterKind::Application,
             item_id: counter.item_id,
             status,
             gateway: self.gateway,

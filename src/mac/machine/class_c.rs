@@ -1,4 +1,4 @@
-//! Sends the queue items of class C devices without waiting for an uplink.
+//! Sends the queue items of class B and C devices without waiting for an uplink.
 //!
 //! Every node keeps a timer for each such device whose queue is not empty. The device's owner
 //! proposes the downlink, and `apply` lets only one at a time through. So another node takes over
@@ -14,13 +14,15 @@ use super::candidates::Candidate;
 use super::downlink::{DownlinkContent, Window, build, class_c_window};
 use super::effect::{Effect, NotSent};
 use super::forward::Owner;
-use super::transmit::{FCntDown, Outgoing};
+use super::outgoing::Outgoing;
+use super::ping_slots::{TimedSlot, device_slot};
 use super::views::{Devices, GatewayAccess, SessionView};
 use super::{Mac, PROPOSAL_TIMEOUT};
+use crate::multicast::PING_SLOT_LEAD;
 use crate::transition::{
     ClassCStep, OVERHEAD_LEN, class_c_airtime, class_c_step, downlink_dwell_time,
 };
-use crate::{AssignedItem, PlanDownlink, PlanReply, RecordTxAck, RequestId};
+use crate::{AssignedItem, DeviceClass, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 
 /// How often a node looks at a device that it cannot serve. It looks at 1,000 a second at most.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -41,11 +43,38 @@ const BATCH_MAX: usize = 64;
 pub(super) struct ClassCScheduler {
     devices: BTreeMap<DevEui, Entry>,
     deadlines: BTreeSet<(Instant, DevEui)>,
-    proposals: BTreeMap<RequestId, (Instant, PlanDownlink)>,
+    proposals: BTreeMap<RequestId, (Instant, PlanDownlink, NextWindow)>,
     /// The earliest time of the next class C downlink of each gateway.
     next_turn: BTreeMap<GatewayEui, Instant>,
     /// The concentrator's counter at the latest uplink of each gateway.
     counters: BTreeMap<GatewayEui, CounterSample>,
+}
+
+/// Where a device listens, and in class B when.
+#[derive(Clone, Copy, Debug)]
+struct NextWindow {
+    window: Window,
+    ping_slot: Option<TimedSlot>,
+}
+
+impl NextWindow {
+    fn next(now: Now, view: &SessionView<'_>, len: usize) -> Option<Self> {
+        if view.session.class() == DeviceClass::B {
+            return device_slot(now, view, len)
+                .map(|(window, slot)| Self { window, ping_slot: Some(slot) });
+        }
+        let window = class_c_window(view.profile.region_table().ok()?, view.session, view.profile)?;
+        Some(Self { window, ping_slot: None })
+    }
+
+    fn candidate(self, devices: &impl Devices, gateway: GatewayEui, latest: Instant) -> Candidate {
+        Candidate::class_c(
+            devices,
+            gateway,
+            (self.window, self.ping_slot.map(|one| one.slot.at)),
+            latest,
+        )
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -90,7 +119,7 @@ impl ClassCScheduler {
     /// A proposal is repeated only after it has failed. To repeat one that is outstanding would
     /// extend its timeout, and with it those of all proposals behind it.
     pub(super) fn proposal_failed(&mut self, now: Instant, request: RequestId) {
-        if let Some((_, plan)) = self.proposals.get(&request) {
+        if let Some((_, plan, _)) = self.proposals.get(&request) {
             self.set(plan.dev_eui, self.look_again_at(now), Stage::Proposed(request));
         }
     }
@@ -177,20 +206,24 @@ impl Mac {
             return Some((now + SOON, Stage::Waiting));
         }
         let region = view.profile.region_table().ok()?;
-        let window = class_c_window(region, session, view.profile)?;
-        let max_payload = window.payload_max;
+        let item = queue.first()?;
+        let len = item.data.len();
+        let next = NextWindow::next(time, &view, len)?;
+        let max_payload = next.window.payload_max;
         if step == ClassCStep::Send {
-            let item = queue.first()?;
-            let len = item.data.len();
+            let may_use_rx1 = next.ping_slot.is_some()
+                && view.profile.class_b().is_some_and(|one| !one.downlink_only);
             // The answer to the TxParamSetupReq may make room, and its uplink wakes the device.
-            if len > max_payload.into() && downlink_dwell_time(session, region).is_none() {
+            if len > max_payload.into()
+                && (may_use_rx1 || downlink_dwell_time(session, region).is_none())
+            {
                 return None;
             }
             // An item that is to be discarded needs no gateway.
             let is_lost =
                 len > max_payload.into() || item.expires_at.is_some_and(|at| at <= time.wall);
             if !is_lost
-                && let Some(next) = self.await_turn(time, devices, &view, (window, len), stage)
+                && let Some(next) = self.await_turn(time, devices, &view, (next, len), stage)
             {
                 return Some(next);
             }
@@ -209,7 +242,7 @@ impl Mac {
             class_c: true,
         };
         let request = self.draw_request();
-        self.class_c.proposals.insert(request, (now, plan));
+        self.class_c.proposals.insert(request, (now, plan, next));
         self.propose_class_c(now, request)
     }
 
@@ -219,17 +252,22 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         view: &SessionView<'_>,
-        (window, len): (Window, usize),
+        (next, len): (NextWindow, usize),
         stage: Stage,
     ) -> Option<(Instant, Stage)> {
+        let due = next.ping_slot.map(|one| one.opens_at.saturating_sub(PING_SLOT_LEAD));
+        if let Some(due) = due.filter(|due| *due > now.instant) {
+            return Some((due, Stage::Waiting));
+        }
         let (later, gateways) = (self.class_c.look_again_at(now.instant), gateways(devices, view));
         let is_unreachable = gateways.is_empty();
-        let blocks = gateways.iter().map(|one| devices.blocked_until(*one, window.frequency_hz));
+        let blocks =
+            gateways.iter().map(|one| devices.blocked_until(*one, next.window.frequency_hz));
         if let Some(until) = blocks.min().flatten().filter(|until| *until > now.instant) {
             return Some((until, Stage::Waiting));
         }
         let has_airtime = |gateway: &GatewayEui| {
-            let candidate = Candidate::class_c(devices, *gateway, window, now.instant);
+            let candidate = next.candidate(devices, *gateway, now.instant);
             self.has_airtime(now.instant, &candidate, len + OVERHEAD_LEN, Priority::Other)
         };
         let Some(gateway) = gateways.into_iter().find(has_airtime) else {
@@ -242,7 +280,7 @@ impl Mac {
             }
             return Some((at, Stage::Deferred { is_unreachable }));
         };
-        if stage == Stage::HasTurn {
+        if stage == Stage::HasTurn || next.ping_slot.is_some() {
             return None;
         }
         let airtime = class_c_airtime(view.session, view.profile, len);
@@ -251,7 +289,7 @@ impl Mac {
     }
 
     fn propose_class_c(&mut self, now: Instant, request: RequestId) -> Option<(Instant, Stage)> {
-        let (_, plan) = self.class_c.proposals.get(&request)?;
+        let (_, plan, _) = self.class_c.proposals.get(&request)?;
         self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
         Some((now + PROPOSAL_TIMEOUT, Stage::Proposed(request)))
     }
@@ -264,33 +302,35 @@ impl Mac {
         request: RequestId,
         reply: &PlanReply,
     ) {
-        let Some((since, plan)) = self.class_c.proposals.remove(&request) else { return };
+        let Some((since, plan, next)) = self.class_c.proposals.remove(&request) else { return };
         let (dev_eui, epoch) = (plan.dev_eui, plan.session_epoch);
         self.class_c.set(dev_eui, now.instant + SOON, Stage::Waiting);
-        let PlanReply::Planned { item, f_pending, range: Some(range), .. } = reply else { return };
-        self.f_cnts.adopt(dev_eui, epoch, plan.next_f_cnt, epoch, *range);
+        let PlanReply::Planned { item, f_pending, range, a_range, .. } = reply else { return };
+        if let Some(range) = range {
+            self.f_cnts.adopt(dev_eui, epoch, plan.next_f_cnt, epoch, *range);
+        }
+        let Some(range) = a_range.or(*range) else { return };
         let (Some(item), Some(view)) = (item, devices.session(dev_eui, epoch)) else { return };
-        let region = view.profile.region_table().ok();
-        let window = region.and_then(|region| class_c_window(region, view.session, view.profile));
-        let Some(window) = window else { return };
-        let (latest, gateways) = (since + SEND_WITHIN, gateways(devices, &view));
+        let slot_closes = |one: TimedSlot| one.opens_at.saturating_sub(self.config.gateway_delay);
+        let latest = next.ping_slot.map_or(since + SEND_WITHIN, slot_closes);
+        let gateways = gateways(devices, &view);
         let is_overtaken =
             view.session.uplink.last != Some(plan.uplink_f_cnt) || self.flows.has_device(dev_eui);
         if now.instant > latest || is_overtaken || gateways.is_empty() {
             let gateway = view.session.class_c().and_then(|state| state.gateways.first());
-            if let Some(gateway) = gateway {
-                self.report(now, unsent(&plan, (item, range.lo), *gateway, &window));
-            }
-            return;
+            let report =
+                unsent(&plan, (item, range.lo), gateway.copied().unwrap_or_default(), &next.window);
+            return self.report(now, RecordTxAck { a_counter: a_range.is_some(), ..report });
         }
         let content = DownlinkContent {
             item: Some(item.clone()),
             f_pending: *f_pending,
+            a_range: *a_range,
             ..Default::default()
         };
         match self.compose_class_c(devices, &view, &content) {
             Ok(mut frame) => {
-                let candidate = |gateway| Candidate::class_c(devices, gateway, window, latest);
+                let candidate = |gateway| next.candidate(devices, gateway, latest);
                 frame.candidates = gateways.into_iter().map(candidate).collect();
                 // The answer to a repeated uplink needs a counter above this one.
                 self.downlinks.forget(dev_eui);
@@ -308,18 +348,9 @@ impl Mac {
     ) -> Result<Outgoing, NotSent> {
         let SessionView { dev_eui, session, .. } = *view;
         let keys = devices.keys(dev_eui, session).ok_or(NotSent::NoKey)?;
-        let (f_cnt_down, range) =
-            self.f_cnts.allocate(dev_eui, session.epoch).ok_or(NotSent::FCntExhausted)?;
-        let bytes = build(&keys, session, f_cnt_down, content)?;
-        let counter = FCntDown {
-            epoch: session.epoch,
-            owner_epoch: range.owner_epoch,
-            f_cnt_down,
-            item_id: content.item.as_ref().map(|item| item.item_id),
-            requeue_for: session.uplink.last,
-            is_repeat: false,
-            reported: false,
-        };
+        let counter = self.take_f_cnt(dev_eui, session, content, session.uplink.last);
+        let counter = counter.ok_or(NotSent::FCntExhausted)?;
+        let bytes = build(&keys, session, counter.f_cnt_down, content)?;
         let (dev_addr, counter) = (Some(session.dev_addr), Some(counter));
         let priority = Priority::Other;
         Ok(Outgoing { dev_eui, dev_addr, bytes, counter, priority, candidates: [].into() })

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use clock::{Duration, GpsTime};
 use lorawan::{
-    DataMessage, DevAddr, Direction, DownlinkMacCommand, DutyCycle, EncodeError, FCtrl,
+    DataMessage, DevAddr, DeviceMode, Direction, DownlinkMacCommand, DutyCycle, EncodeError, FCtrl,
     JOIN_ACCEPT_DELAY1, MacCommand as _, MicContext, Modulation, RX2_AFTER_RX1, Region,
     UplinkMacCommand, apply_payload_cipher,
 };
@@ -25,7 +25,7 @@ const MHDR_AND_MIC_LEN: usize = 5;
 /// One receive window of a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
-    /// Which receive window this is: 1 for RX1 or 2 for RX2.
+    /// Which receive window this is: 1 for RX1, 2 for RX2, 0 for a ping slot.
     pub(super) number: u8,
     /// Time from the end of the uplink to the start of the receive window.
     pub(super) delay: Duration,
@@ -41,7 +41,7 @@ pub(super) struct Window {
 }
 
 impl Window {
-    fn new(
+    pub(super) fn new(
         region: &Region,
         number: u8,
         delay: Duration,
@@ -108,9 +108,17 @@ pub(super) fn class_c_window(
     session: &DeviceSession,
     profile: &MacProfile,
 ) -> Option<Window> {
-    let is_limited = downlink_dwell_time(session, region) != Some(false)
-        || profile.tx_params().downlink_dwell_time;
-    Window::new(region, 2, Duration::ZERO, (session.rx2_frequency_hz, session.rx2_dr), is_limited)
+    let at = (session.rx2_frequency_hz, session.rx2_dr);
+    Window::new(region, 2, Duration::ZERO, at, has_dwell_time(region, session, profile))
+}
+
+/// Returns whether a downlink must keep to 400 ms, or might have to.
+pub(super) fn has_dwell_time(
+    region: &Region,
+    session: &DeviceSession,
+    profile: &MacProfile,
+) -> bool {
+    downlink_dwell_time(session, region) != Some(false) || profile.tx_params().downlink_dwell_time
 }
 
 /// The data rate of RX1; `None` if it depends on a dwell time that is not known.
@@ -147,6 +155,7 @@ pub(super) struct MacAnswers {
 ///
 /// * `end_of_uplink`: when the uplink ended, in GPS time.
 pub(super) fn answers(
+    (session, profile): (&DeviceSession, &MacProfile),
     mac_commands: &[u8],
     copies: &[RxInfo],
     modulation: Modulation,
@@ -159,16 +168,45 @@ pub(super) fn answers(
             link_check(copies, modulation)
         } else if command == UplinkMacCommand::DeviceTimeReq {
             device_time(end_of_uplink)
+        } else if let Some(answer) = confirmation(session, profile, command) {
+            // The device acts on it, so the log must have its request.
+            answers.sticky |= !matches!(command, UplinkMacCommand::RekeyInd { .. });
+            answer
         } else {
             answers.sticky |= is_sticky(command);
             continue;
         };
-        if !commands.contains(&answer) {
+        let bytes = DownlinkMacCommand::encode_all(core::slice::from_ref(&answer));
+        if !commands.contains(&answer)
+            && answers.bytes.len() + bytes.len() <= lorawan::F_OPTS_LEN_MAX
+        {
             commands.push(answer);
+            answers.bytes.extend(bytes);
         }
     }
-    answers.bytes = DownlinkMacCommand::encode_all(&commands);
+
     answers
+}
+
+/// Answers the requests of class B and the indications of LoRaWAN 1.1 (§5.1, §5.10, §18.1).
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other commands get no such answer")]
+fn confirmation(
+    session: &DeviceSession,
+    profile: &MacProfile,
+    command: UplinkMacCommand,
+) -> Option<DownlinkMacCommand> {
+    use {DownlinkMacCommand as Down, UplinkMacCommand as Up};
+    match command {
+        Up::PingSlotInfoReq { .. } => profile.class_b().map(|_| Down::PingSlotInfoAns),
+        _ if !session.mac_version.is_1_1() => None,
+        Up::RekeyInd { minor: 1.. } => Some(Down::RekeyConf { minor: 1 }),
+        Up::ResetInd { minor: 1.. } if session.abp => Some(Down::ResetConf { minor: 1 }),
+        Up::DeviceModeInd { mode: mode @ DeviceMode::ClassC } => {
+            Some(Down::DeviceModeConf { mode })
+        }
+        Up::DeviceModeInd { .. } => Some(Down::DeviceModeConf { mode: DeviceMode::ClassA }),
+        _ => None,
+    }
 }
 
 const fn is_sticky(command: UplinkMacCommand) -> bool {
@@ -177,6 +215,7 @@ const fn is_sticky(command: UplinkMacCommand) -> bool {
         UplinkMacCommand::RxParamSetupAns { .. }
             | UplinkMacCommand::RxTimingSetupAns
             | UplinkMacCommand::DlChannelAns { .. }
+            | UplinkMacCommand::PingSlotChannelAns { .. }
     )
 }
 
@@ -215,8 +254,10 @@ pub(super) struct DownlinkContent {
     pub(super) mac_commands: Vec<u8>,
     pub(super) item: Option<AssignedItem>,
     pub(super) f_pending: bool,
-    /// Whether the downlink acknowledges the uplink.
-    pub(super) ack: bool,
+    /// FCntUp of the uplink that the downlink acknowledges.
+    pub(super) ack: Option<u32>,
+    /// The AFCntDown that the cluster has reserved for `item` (LoRaWAN 1.1).
+    pub(super) a_range: Option<crate::FCntRange>,
 }
 
 /// The reasons why a data downlink cannot be built.
@@ -268,7 +309,7 @@ pub(super) fn build(
         // rate. Tern always sets the ADR bit of a downlink.
         fctrl: FCtrl {
             adr: true,
-            ack: content.ack,
+            ack: content.ack.is_some(),
             f_pending: content.f_pending,
             ..FCtrl::default()
         },
@@ -278,7 +319,8 @@ pub(super) fn build(
         payload: &payload,
     };
     let ciphers = keys.ciphers(session.mac_version);
-    Ok(ciphers.seal(&message, MicContext::default())?.into())
+    let conf_fcnt = content.ack.map_or(0, super::mic_1_1::low_half);
+    Ok(ciphers.seal(&message, MicContext { conf_fcnt, ..MicContext::default() })?.into())
 }
 
 /// Returns a queue item's payload in the form that the frame encoder expects. The frame encoder

@@ -281,9 +281,9 @@ pub enum FrameOutcome {
     #[error("{0}")]
     WrongPlan(WrongPlan),
     /// A gateway has accepted a downlink.
-    #[error("downlink sent in RX{window}")]
+    #[error("downlink sent in {}", window_text(*window))]
     Sent {
-        /// The receive window: 1 for RX1 or 2 for RX2.
+        /// The receive window: 1 for RX1, 2 for RX2, 0 for a ping slot.
         window: u8,
         /// Frame counter of the downlink; `None` for a join-accept.
         f_cnt_down: Option<u32>,
@@ -291,7 +291,7 @@ pub enum FrameOutcome {
     /// A gateway rejected a downlink or did not respond to the transmit request.
     #[error("gateway {}", refusal_text(*status))]
     GatewayRefused {
-        /// The receive window: 1 for RX1 or 2 for RX2.
+        /// The receive window: 1 for RX1, 2 for RX2, 0 for a ping slot.
         window: u8,
         /// The error that the gateway reported; `None` if the gateway did not respond.
         status: Option<TxStatus>,
@@ -405,6 +405,10 @@ fn payload_text(f_port: Option<u8>, data: &[u8]) -> String {
     let shown = hex::encode(&data[..data.len().min(PAYLOAD_SHOWN_MAX)]);
     let more = if data.len() > PAYLOAD_SHOWN_MAX { ".." } else { "" };
     format!(" on port {f_port}: {shown}{more}")
+}
+
+fn window_text(window: u8) -> String {
+    if window == 0 { "a ping slot".into() } else { format!("RX{window}") }
 }
 
 const fn reset_text(reset: bool) -> &'static str {

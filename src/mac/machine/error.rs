@@ -74,14 +74,34 @@ pub enum UplinkError {
         /// The device with this address; `None` if several devices share it.
         dev_eui: Option<DevEui>,
     },
+    /// Only the half of a LoRaWAN 1.1 MIC is right that FNwkSIntKey gives.
+    #[error("MIC of device {dev_eui} fits its FNwkSIntKey, but not this channel, rate or ConfFCnt")]
+    MicContext {
+        /// The device that sent the frame.
+        dev_eui: DevEui,
+    },
+    /// A rejoin-request is not signed with the keys of a LoRaWAN 1.1 device.
+    #[error("rejoin from {dev_eui}: MIC fits no LoRaWAN 1.1 keys in use")]
+    RejoinMic {
+        /// The device that sent the frame.
+        dev_eui: DevEui,
+    },
+    /// The counter of a rejoin-request has not risen.
+    #[error("rejoin from {dev_eui}: RJcount {rj_count} was used before")]
+    RejoinReplayed {
+        /// The device that sent the frame.
+        dev_eui: DevEui,
+        /// RJcount0 or RJcount1.
+        rj_count: u16,
+    },
     /// The device that sent the frame is disabled.
     #[error("device {dev_eui} is disabled")]
     Disabled {
         /// DevEUI of the disabled device.
         dev_eui: DevEui,
     },
-    /// The session uses a LoRaWAN version that this version of Tern does not support.
-    #[error("device {dev_eui} speaks LoRaWAN 1.1, which is not served yet")]
+    /// The session uses a LoRaWAN version that the feature level does not have.
+    #[error("device {dev_eui} speaks LoRaWAN 1.1, which needs a finished upgrade")]
     Version {
         /// The device that sent the rejected frame.
         dev_eui: DevEui,
@@ -249,6 +269,9 @@ impl UplinkError {
             Self::PrivateGateway { .. } => "private_gateway",
             Self::UnknownDevAddr { .. } => "unknown_dev_addr",
             Self::Mic { .. } => "mic",
+            Self::MicContext { .. } => "mic_context",
+            Self::RejoinMic { .. } => "rejoin_mic",
+            Self::RejoinReplayed { .. } => "rejoin_replayed",
             Self::Disabled { .. } => "disabled",
             Self::Version { .. } => "version",
             Self::Gone { .. } => "gone",
@@ -278,6 +301,7 @@ impl UplinkError {
         matches!(
             self,
             Self::DataRate { .. }
+                | Self::MicContext { .. }
                 | Self::PrivateGateway { .. }
                 | Self::JoinOutOfBand { .. }
                 | Self::LateCopy { .. }
@@ -294,7 +318,10 @@ impl UplinkError {
             Self::UnknownGateway { gateway } => format!("tern gateway add {gateway}"),
             Self::UnknownDevAddr { ours: false, .. }
             | Self::PrivateGateway { .. }
+            | Self::RejoinReplayed { .. }
             | Self::LateCopy { .. } => return None,
+            Self::MicContext { .. } => "an echo on another channel; else check SNwkSIntKey".into(),
+            Self::RejoinMic { .. } => "check the version of the profile, NwkKey and AppKey".into(),
             Self::UnknownDevAddr { .. } => {
                 "its session is gone: let it join again, or activate it (ABP)".into()
             }
@@ -304,7 +331,7 @@ impl UplinkError {
                     .into()
             }
             Self::Disabled { dev_eui } => format!("tern device update {dev_eui} --disabled false"),
-            Self::Version { .. } => "set the device to LoRaWAN 1.0.x".into(),
+            Self::Version { .. } => "tern cluster upgrade finish".into(),
             Self::KeysUnavailable { .. } => {
                 "this node lacks the key file of the data folder".into()
             }
@@ -346,6 +373,9 @@ impl UplinkError {
             Self::Mic { dev_eui, .. } => *dev_eui,
             Self::Disabled { dev_eui }
             | Self::Version { dev_eui }
+            | Self::MicContext { dev_eui }
+            | Self::RejoinMic { dev_eui }
+            | Self::RejoinReplayed { dev_eui, .. }
             | Self::Gone { dev_eui }
             | Self::KeysUnavailable { dev_eui }
             | Self::FCntTooLow { dev_eui, .. }
@@ -388,6 +418,7 @@ impl UplinkError {
             | Self::PrivateGateway { .. }
             | Self::Disabled { .. }
             | Self::Version { .. }
+            | Self::MicContext { .. }
             | Self::Gone { .. }
             | Self::KeysUnavailable { .. }
             | Self::FCntTooLow { .. }
@@ -401,6 +432,8 @@ impl UplinkError {
             | Self::JoinNotAllowed { .. }
             | Self::NoRootKey { .. }
             | Self::JoinMic { .. }
+            | Self::RejoinMic { .. }
+            | Self::RejoinReplayed { .. }
             | Self::DevNonceUsed { .. }
             | Self::JoinNonceExhausted { .. }
             | Self::JoinOutOfBand { .. }
@@ -420,7 +453,7 @@ impl UplinkError {
             Self::JoinEui { .. }
             | Self::JoinNotAllowed { .. }
             | Self::NoRootKey { .. }
-            | Self::JoinMic { .. }
+            | Self::JoinMic { .. } | Self::RejoinMic { .. } | Self::RejoinReplayed { .. }
             | Self::DevNonceUsed { .. }
             | Self::JoinOutOfBand { .. }
             | Self::JoinNonceExhausted { .. } => Some(LogCode::Otaa),
@@ -434,6 +467,7 @@ impl UplinkError {
             | Self::Mic { .. }
             | Self::Disabled { .. }
             | Self::Version { .. }
+            | Self::MicContext { .. }
             | Self::Gone { .. }
             | Self::KeysUnavailable { .. }
             | Self::DataRate { .. }

@@ -32,6 +32,8 @@ const DEVICES_MAX: usize = 131_072;
 #[derive(Debug, Default)]
 pub(super) struct FCntAllocator {
     by_device: BTreeMap<DevEui, LocalRange>,
+    /// The highest AFCntDown that this node has sent to each device.
+    last_a_sent: BTreeMap<DevEui, (SessionEpoch, u32)>,
     /// Records, for each device, how far this node had advanced the downlink frame counter before
     /// it restarted. Consulted only for devices that are missing from `by_device`. `None` if the
     /// node does not have this information.
@@ -206,6 +208,16 @@ impl FCntAllocator {
         }
         local.last_sent = local.last_sent.max(Some(f_cnt));
         true
+    }
+
+    /// Like [`Self::may_send`], for AFCntDown.
+    pub(super) fn may_send_a(&mut self, dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32) -> bool {
+        if self.last_a_sent.len() >= DEVICES_MAX {
+            self.last_a_sent.pop_first();
+        }
+        let last = self.last_a_sent.entry(dev_eui).or_default();
+        *last = (epoch, f_cnt).max(*last);
+        *last == (epoch, f_cnt)
     }
 
     /// Returns the next unused downlink frame counter, and marks it as used. No two calls return

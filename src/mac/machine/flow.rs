@@ -16,8 +16,8 @@ use super::obstacles::Withheld;
 use super::trace::FlowTrace;
 use super::transmit::TransmissionId;
 use crate::{
-    AcceptJoin, AcceptUplink, Digest, FCntRange, NodeId, PlanDownlink, Reception, RequestId,
-    SessionEpoch,
+    AcceptJoin, AcceptUplink, Digest, FCntRange, NodeId, PlanDownlink, Reception, Rejoin,
+    RequestId, SessionEpoch,
 };
 
 /// Maximum number of frames that a node can process concurrently. While a node is at this limit, it
@@ -32,7 +32,7 @@ pub(super) type FlowId = u64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FlowKey {
     Data { dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32, digest: Digest },
-    Join { dev_eui: DevEui, join_eui: JoinEui, dev_nonce: DevNonce },
+    Join { dev_eui: DevEui, join_eui: JoinEui, dev_nonce: DevNonce, rejoin: Option<Rejoin> },
 }
 
 impl FlowKey {

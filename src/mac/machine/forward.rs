@@ -140,6 +140,9 @@ impl Mac {
         let AcceptUplink { dev_eui, f_cnt, digest, owner, .. } = *accept;
         let key = FlowKey::Data { dev_eui, epoch: accept.session_epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
+        if !accept.late {
+            accept.receptions.iter().for_each(|one| self.gps.note(now.instant, one));
+        }
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
         if let (Stage::Forwarded { .. }, Body::Data(body)) = (&flow.stage, &mut flow.body) {
             body.accept.session_epoch = epoch;
@@ -156,8 +159,8 @@ impl Mac {
 
     /// Call this when the cluster has accepted a join-request that another node proposed.
     pub fn handle_joined_elsewhere(&mut self, now: Now, join: &AcceptJoin) {
-        let AcceptJoin { dev_eui, join_eui, dev_nonce, .. } = *join;
-        let key = FlowKey::Join { dev_eui, join_eui, dev_nonce };
+        let AcceptJoin { dev_eui, join_eui, dev_nonce, rejoin, .. } = *join;
+        let key = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin };
         self.recent.note_logged(now, &key, join.received_at, &join.receptions);
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
         if let Stage::Forwarded { .. } = flow.stage {

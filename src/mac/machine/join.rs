@@ -2,12 +2,13 @@
 //! proposes the activation to the Raft log. The node sends the join-accept only after the cluster
 //! has committed the activation.
 //!
-//! Source: LoRaWAN 1.0.4 §6.2.
+//! Source: LoRaWAN 1.0.4 §6.2, 1.1 §6.2.
 
 use bytes::Bytes;
 use clock::Now;
 use lorawan::{
-    DevAddr, JOIN_ACCEPT_DELAY1, JoinAccept, JoinNonce, NetId, RX2_AFTER_RX1, derive_session_1_0,
+    DevAddr, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinNonce, JoinReqType, Key, NetId,
+    RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0, derive_session_1_1,
 };
 use rand_chacha::rand_core::Rng as _;
 use sabotage::Bug;
@@ -15,16 +16,16 @@ use sabotage::Bug;
 use super::Mac;
 use super::airtime::Priority;
 use super::candidates::candidates;
-use super::downlink::join_windows;
+use super::downlink::{data_windows, join_windows};
 use super::effect::{Effect, FrameOutcome};
 use super::error::UplinkError;
 use super::flow::{Body, Flow, FlowKey, Pending, Stage};
-use super::transmit::Outgoing;
+use super::outgoing::Outgoing;
 use super::verify::region_of;
 use super::views::{Devices, JoinView};
 use crate::{
-    AcceptJoin, EXTRA_CHANNELS_MAX, JoinReply, MacProfile, MacVersion, RECEPTIONS_MAX, RequestId,
-    SessionKeys,
+    AcceptJoin, EXTRA_CHANNELS_MAX, JoinReply, MacProfile, MacVersion, RECEPTIONS_MAX, Rejoin,
+    RequestId, RxWindows, SessionKeys,
 };
 
 /// The highest possible JoinNonce. JoinNonce is a 24-bit field.
@@ -70,14 +71,13 @@ impl Mac {
         flow: &Flow,
         nonce: Option<JoinNonce>,
     ) -> Result<(AcceptJoin, Bytes), UplinkError> {
-        let FlowKey::Join { dev_eui, join_eui, dev_nonce } = flow.key else {
-            return Err(UplinkError::Unserved { mtype: lorawan::MType::RejoinRequest });
-        };
-        let Body::Join(body) = &flow.body else {
+        let (FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin }, Body::Join(body)) =
+            (flow.key, &flow.body)
+        else {
             return Err(UplinkError::Unserved { mtype: lorawan::MType::RejoinRequest });
         };
         let gone = UplinkError::Gone { dev_eui };
-        let JoinView { profile, nwk_key, next_join_nonce, .. } =
+        let JoinView { profile, nwk_key, app_key, next_join_nonce, .. } =
             devices.join(dev_eui).ok_or(gone)?;
         let nwk_key = nwk_key.ok_or(UplinkError::NoRootKey { dev_eui })?;
         if sabotage::planted(Bug::SecretInLog) {
@@ -91,7 +91,13 @@ impl Mac {
         let region = region_of(dev_eui, profile)?;
         let dev_addr = self.draw_dev_addr(devices);
         let net_id = self.config.net_id;
-        let keys: SessionKeys = derive_session_1_0(&nwk_key, next, net_id, dev_nonce).into();
+        let app_key = app_key.filter(|_| profile.mac_version.is_1_1() && devices.supports_1_1());
+        let keys = SessionKeys::from(match &app_key {
+            Some(app_key) => derive_session_1_1(&nwk_key, app_key, next, join_eui, dev_nonce),
+            None if rejoin.is_some() => return Err(UplinkError::NoRootKey { dev_eui }),
+            None => derive_session_1_0(&nwk_key, next, net_id, dev_nonce),
+        });
+        let windows = offered_windows(devices, dev_eui, rejoin, (profile, region));
         let mut seal_nonce = [0; 24];
         self.rng.fill_bytes(&mut seal_nonce);
         let keys = devices.seal(dev_eui, &keys, seal_nonce);
@@ -101,12 +107,13 @@ impl Mac {
             dev_nonce,
             expected_join_nonce: next,
             dev_addr,
-            mac_version: session_version(profile.mac_version),
+            mac_version: session_version(profile.mac_version, app_key.is_some()),
             keys: keys.ok_or(UplinkError::KeysUnavailable { dev_eui })?,
-            rx1_delay_s: profile.rx1_delay_s.clamp(1, 15),
-            rx1_dr_offset: profile.rx1_dr_offset,
-            rx2_dr: profile.rx2_dr.unwrap_or(region.rx2_dr),
-            extra_channels_hz: extra_channels(profile, region),
+            rx1_delay_s: windows.rx1_delay_s,
+            rx1_dr_offset: windows.rx1_dr_offset,
+            rx2_dr: windows.rx2_dr,
+            extra_channels_hz: extra_channels(profile, region, rejoin),
+            rejoin,
             owner: self.config.owner,
             dr: body.dr,
             frequency_hz: flow.frequency_hz,
@@ -117,7 +124,7 @@ impl Mac {
             },
             received_at: flow.received_wall,
         };
-        let join_accept = join_accept_of(&join, profile, region, net_id).encode_1_0(&nwk_key);
+        let join_accept = encode(&join_accept_of(&join, profile, region, net_id), &join, &nwk_key);
         Ok((join, join_accept.into()))
     }
 
@@ -150,7 +157,7 @@ impl Mac {
         let committing =
             matches!(flow.stage, Stage::Committing { request: pending, .. } if pending == request);
         if let (Body::Join(body), true) = (&mut flow.body, committing) {
-            let FlowKey::Join { dev_eui, dev_nonce, .. } = flow.key else {
+            let FlowKey::Join { dev_eui, dev_nonce, rejoin, .. } = flow.key else {
                 return self.flows.put(id, flow);
             };
             match reply {
@@ -160,6 +167,10 @@ impl Mac {
                     self.propose_join(now, devices, &mut flow, Some(next));
                 }
                 JoinReply::JoinNonceMoved { .. } => self.give_up(now, &mut flow),
+                JoinReply::DevNonceUsed if rejoin.is_some() => {
+                    let replayed = UplinkError::RejoinReplayed { dev_eui, rj_count: dev_nonce.0 };
+                    self.refuse(now, &mut flow, replayed);
+                }
                 JoinReply::DevNonceUsed => {
                     self.refuse(now, &mut flow, UplinkError::DevNonceUsed { dev_eui, dev_nonce });
                 }
@@ -175,11 +186,22 @@ impl Mac {
         let Some(join) = &body.join else { return };
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let joined = FrameOutcome::Joined { dev_addr: join.dev_addr };
-        let windows = devices
-            .join(dev_eui)
-            .and_then(|view| view.profile.region_table().ok())
-            .map(|region| join_windows(region, flow.frequency_hz, body.dr))
-            .unwrap_or_default();
+        let windows = match devices.current_session(dev_eui).filter(|_| join.rejoin.is_some()) {
+            // The device is still in its session. Only the delays are those of a join.
+            Some(view) => {
+                let mut all = data_windows(
+                    flow.region,
+                    (view.session, view.profile),
+                    flow.frequency_hz,
+                    body.dr,
+                );
+                for one in &mut all {
+                    one.delay = JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1 * u32::from(one.number - 1);
+                }
+                all
+            }
+            None => join_windows(flow.region, flow.frequency_hz, body.dr),
+        };
         let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
         let outgoing =
             candidates(devices, &flow.copies, &windows, delay, bytes.len()).map(|candidates| {
@@ -202,15 +224,19 @@ impl Mac {
 
 /// The LoRaWAN version of a new session. If the join-accept does not set OptNeg, a LoRaWAN 1.1
 /// device behaves like a 1.0.x device for that session (LoRaWAN 1.1 §6.1.1).
-fn session_version(version: MacVersion) -> MacVersion {
-    if version.is_1_1() { MacVersion::V1_0_3 } else { version }
+fn session_version(version: MacVersion, opt_neg: bool) -> MacVersion {
+    if version.is_1_1() && !opt_neg { MacVersion::V1_0_3 } else { version }
 }
 
-fn extra_channels(profile: &MacProfile, region: &lorawan::Region) -> Vec<u32> {
+fn extra_channels(
+    profile: &MacProfile,
+    region: &lorawan::Region,
+    rejoin: Option<Rejoin>,
+) -> Vec<u32> {
     // With a CFList, a join-accept at SF10 lasts longer than the dwell time.
     let is_limited =
         profile.tx_params().downlink_dwell_time && !sabotage::planted(Bug::DwellTimeIgnored);
-    if region.is_fixed_plan() || is_limited {
+    if region.is_fixed_plan() || is_limited || rejoin.is_some() {
         return Vec::new();
     }
     profile.extra_channels_hz.iter().copied().take(EXTRA_CHANNELS_MAX).collect()
@@ -232,10 +258,42 @@ fn join_accept_of(
         join_nonce: join.expected_join_nonce,
         net_id,
         dev_addr: join.dev_addr,
-        opt_neg: false,
+        opt_neg: join.mac_version.is_1_1(),
         rx1_dr_offset: join.rx1_dr_offset,
         rx2_dr: join.rx2_dr,
         rx_delay: join.rx1_delay_s,
-        cf_list: region.cf_list(&join.extra_channels_hz, enabled),
+        cf_list: region.cf_list(&join.extra_channels_hz, enabled).filter(|_| join.rejoin.is_none()),
     }
+}
+
+/// The receive windows of the new session. After a rejoin of type 0 or 1, LoRaMac-node returns to
+/// the defaults whatever the join-accept says. So it says the defaults, and MAC commands follow.
+fn offered_windows(
+    devices: &impl Devices,
+    dev_eui: lorawan::DevEui,
+    rejoin: Option<Rejoin>,
+    (profile, region): (&MacProfile, &lorawan::Region),
+) -> RxWindows {
+    match (rejoin, devices.current_session(dev_eui)) {
+        (None, _) => profile.windows(region),
+        (Some(Rejoin::Type2(_)), Some(view)) => view.session.windows(),
+        (Some(_), _) => profile.boot_windows(region),
+    }
+}
+
+/// Signs and encrypts a join-accept.
+fn encode(accept: &JoinAccept, join: &AcceptJoin, nwk_key: &Key) -> Vec<u8> {
+    if !accept.opt_neg {
+        return accept.encode_1_0(nwk_key);
+    }
+    let join_req_type = match join.rejoin {
+        None => JoinReqType::Join,
+        Some(Rejoin::Type0(_)) => JoinReqType::Rejoin0,
+        Some(Rejoin::Type1) => JoinReqType::Rejoin1,
+        Some(Rejoin::Type2(_)) => JoinReqType::Rejoin2,
+    };
+    let context = JoinContext { join_req_type, join_eui: join.join_eui, dev_nonce: join.dev_nonce };
+    let js_enc_key = join.rejoin.map(|_| derive_js_enc_key(nwk_key, join.dev_eui));
+    let js_int_key = derive_js_int_key(nwk_key, join.dev_eui);
+    accept.encode_1_1(&js_int_key, js_enc_key.as_ref().unwrap_or(nwk_key), &context)
 }

@@ -146,8 +146,12 @@ impl RecentFrames {
         rx: &Uplink,
         error: UplinkError,
     ) -> UplinkError {
-        let UplinkError::DevNonceUsed { dev_eui, dev_nonce } = error else { return error };
-        let key = Key::Join(dev_eui, dev_nonce);
+        let (UplinkError::DevNonceUsed { dev_eui, dev_nonce: DevNonce(nonce) }
+        | UplinkError::RejoinReplayed { dev_eui, rj_count: nonce }) = error
+        else {
+            return error;
+        };
+        let key = Key::Join(dev_eui, DevNonce(nonce));
         self.late_copy(now, key, (rx.gateway, rx.tmst), LATE_MAX).unwrap_or(error)
     }
 

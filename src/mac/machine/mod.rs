@@ -1,4 +1,4 @@
-//! The state machine that processes frames from class A devices. Processing starts when a gateway
+//! The state machine that processes frames from devices. Processing starts when a gateway
 //! reports an uplink, and ends with the final TX_ACK for the response.
 //!
 //! ```text
@@ -14,6 +14,7 @@
 //! the path of a frame through the whole cluster.
 
 mod airtime;
+mod booking;
 mod buffering;
 mod caches;
 mod candidates;
@@ -31,9 +32,14 @@ mod flow;
 mod forward;
 mod join;
 mod late_copies;
+mod mic_1_1;
 mod mic_budget;
+mod multicast;
 mod obstacles;
+mod outgoing;
 mod overtaken;
+mod ping_slots;
+mod rejoin;
 mod repeats;
 mod requeue;
 mod respond;
@@ -49,7 +55,7 @@ mod views;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use clock::{Duration, Instant, Now};
 use lorawan::{DevEui, GatewayEui, NetId};
@@ -65,6 +71,7 @@ pub use effect::{
 pub use error::{LogCode, UplinkError, WrongPlan};
 pub use f_cnt_allocator::PersistedFCnt;
 pub use forward::Owner;
+pub use multicast::{MulticastRequest, MulticastTurn};
 pub use trace::{AnswerTrace, AttemptTrace, FrameTrace, ReceptionTrace, UplinkContent};
 pub use uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use views::{Devices, GatewayAccess, GatewayView, JoinView, LinkView, SessionView};
@@ -172,6 +179,9 @@ pub struct Mac {
     schedule: TxSchedule,
     airtime: AirtimeLedger,
     class_c: ClassCScheduler,
+    gps: ping_slots::GpsReferences,
+    /// The multicast frames under way, at most one for each group, with their answers.
+    multicast_acks: BTreeMap<(GatewayEui, u32), (candidates::Timing, Option<lorawan::TxStatus>)>,
     log_time: LogTime,
     next_downlink_id: u32,
     effects: VecDeque<Effect>,
@@ -206,6 +216,8 @@ impl Mac {
             log_limit: LogLimit::default(),
             schedule: TxSchedule::default(),
             class_c: ClassCScheduler::default(),
+            gps: ping_slots::GpsReferences::default(),
+            multicast_acks: BTreeMap::new(),
             log_time: LogTime::default(),
             airtime: AirtimeLedger::new(next_downlink_id),
             next_downlink_id,

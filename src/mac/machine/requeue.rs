@@ -59,9 +59,14 @@ pub(super) fn unsent_report(flow: &Flow) -> Option<RecordTxAck> {
 
 /// Completes a report with the item that `reply` brings. Returns `None` if it brings none.
 pub(super) fn with_item(report: RecordTxAck, reply: &PlanReply) -> Option<RecordTxAck> {
-    let PlanReply::Planned { item: Some(item), range, .. } = reply else { return None };
-    let f_cnt_down = range.map_or(0, |range| range.lo);
-    Some(RecordTxAck { item_id: Some(item.item_id), f_cnt_down, ..report })
+    let PlanReply::Planned { item: Some(item), range, a_range, .. } = reply else { return None };
+    let f_cnt_down = a_range.or(*range).map_or(0, |range| range.lo);
+    Some(RecordTxAck {
+        item_id: Some(item.item_id),
+        f_cnt_down,
+        a_counter: a_range.is_some(),
+        ..report
+    })
 }
 
 impl Mac {

@@ -26,16 +26,16 @@ use super::effect::{Effect, FrameOutcome, LogLevel, NotSent};
 use super::error::LogCode;
 use super::flow::{Body, DataBody, Flow, FlowKey, Pending, RxInfo, Stage};
 use super::obstacles::Withheld;
+use super::outgoing::{FCntDown, Outgoing};
 use super::requeue::{unsent_report, with_item};
 use super::trace::AnswerTrace;
-use super::transmit::{FCntDown, Outgoing, Progress, TransmissionId};
+use super::transmit::{Progress, TransmissionId};
 use super::uplink_buffer::FrameId;
 use super::views::{Devices, SessionView};
 use crate::transition::{ItemState, Plan, QueueItem, plan};
-use crate::{AssignedItem, DeviceSession, PlanDownlink, PlanReply, RequestId};
+use crate::{DeviceSession, PlanDownlink, PlanReply, RequestId};
 
-/// Maximum length of the MAC answers in a downlink, in bytes. A LinkCheckAns and a DeviceTimeAns
-/// together need 9 bytes.
+/// Maximum length of the MAC answers in a downlink, in bytes.
 const ANSWERS_LEN_MAX: usize = lorawan::F_OPTS_LEN_MAX;
 
 /// A duplicate that arrives within this time after a frame was accepted is treated as a delayed
@@ -106,7 +106,8 @@ impl Mac {
                 mac_commands: context.answers.bytes.clone(),
                 item: None,
                 f_pending: planned.f_pending,
-                ack: body.accept.confirmed,
+                ack: body.accept.confirmed.then_some(body.accept.f_cnt),
+                a_range: None,
             };
             let is_newest = self.owns_newest_range(&proposal, &context);
             if is_newest && self.compose(now, devices, flow, &context, &content) {
@@ -126,11 +127,11 @@ impl Mac {
         let accept = &body.accept;
         let (dev_eui, f_cnt, name) = (accept.dev_eui, accept.f_cnt, FrameId::of(accept));
         let is_accepted = context.view.session.uplink.digest == Some(accept.digest);
-        let newest = context.view.session.n_f_cnt_down.owner_epoch;
+
         let repeat = self
             .downlinks
             .repeat(now.instant, dev_eui, accept.session_epoch, f_cnt, accept.digest)
-            .filter(|repeat| !repeat.is_overtaken(newest));
+            .filter(|repeat| !repeat.is_overtaken(context.session()));
         let responded = match repeat {
             Some(RepeatAction::Resend(_)) => true,
             Some(RepeatAction::TooOften) => false,
@@ -196,6 +197,7 @@ impl Mac {
         let counter = FCntDown {
             epoch: cached.epoch,
             owner_epoch: cached.owner_epoch,
+            kind: cached.kind,
             f_cnt_down: cached.f_cnt_down,
             item_id: cached.item_id,
             requeue_for: None,
@@ -241,13 +243,16 @@ impl Mac {
         if let Some(next_f_cnt) = proposed {
             let unsent = unsent_report(&flow).and_then(|report| with_item(report, &reply));
             match reply {
-                PlanReply::Planned { requests, item, f_pending, range, .. } => {
+                PlanReply::Planned { requests, item, f_pending, range, a_range } => {
                     if let (Body::Data(body), Some(range)) = (&flow.body, range) {
                         let epoch = body.accept.session_epoch;
                         let dev_eui = body.accept.dev_eui;
                         self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, epoch, range);
                     }
-                    self.planned(now, devices, &mut flow, &requests, item, f_pending);
+                    let mac_commands = requests.into();
+                    let content =
+                        DownlinkContent { mac_commands, item, f_pending, ack: None, a_range };
+                    self.planned(now, devices, &mut flow, content);
                 }
                 PlanReply::Gone => self.done(now, &mut flow),
             }
@@ -264,21 +269,17 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         flow: &mut Flow,
-        requests: &[u8],
-        item: Option<AssignedItem>,
-        f_pending: bool,
+        mut content: DownlinkContent,
     ) {
         let Some(context) = self.downlink_context(devices, flow) else {
             return self.done(now, flow);
         };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
-        if requests.is_empty() && item.is_none() && !context.due {
+        if content.mac_commands.is_empty() && content.item.is_none() && !context.due {
             return self.done(now, flow);
         }
-        let mut mac_commands = context.answers.bytes.clone();
-        mac_commands.extend_from_slice(requests);
-        let ack = body.accept.confirmed;
-        let content = DownlinkContent { mac_commands, item, f_pending, ack };
+        content.mac_commands.splice(..0, context.answers.bytes.iter().copied());
+        content.ack = body.accept.confirmed.then_some(body.accept.f_cnt);
         if !self.compose(now, devices, flow, &context, &content) {
             self.leave_unanswered(now, flow, NotSent::FCntExhausted);
         }
@@ -297,30 +298,25 @@ impl Mac {
         content: &DownlinkContent,
     ) -> bool {
         let Body::Data(body) = &flow.body else { return false };
-        let (dev_eui, epoch) = (body.accept.dev_eui, body.accept.session_epoch);
+        let dev_eui = body.accept.dev_eui;
         let session = context.view.session;
         let Some(keys) = devices.keys(dev_eui, session) else {
             self.leave_unanswered(now, flow, NotSent::NoKey);
             return true;
         };
-        let Some((f_cnt_down, range)) = self.f_cnts.allocate(dev_eui, epoch) else { return false };
+        let counter = self.take_f_cnt(dev_eui, session, content, Some(body.accept.f_cnt));
+        let Some(counter) = counter else { return false };
         // FPending would call for an uplink at once, which finds no more air time.
         let is_short = body.withheld.is_some_and(|one| one.why == NotSent::DutyCycle);
         let content =
             &DownlinkContent { f_pending: content.f_pending && !is_short, ..content.clone() };
-        let bytes = match build(&keys, session, f_cnt_down, content) {
+        let bytes = match build(&keys, session, counter.f_cnt_down, content) {
             Ok(bytes) => bytes,
             Err(error) => {
                 self.leave_unanswered(now, flow, error.into());
                 return true;
             }
         };
-        let item_id = content.item.as_ref().map(|item| item.item_id);
-        let owner_epoch = range.owner_epoch;
-        let (is_repeat, reported) = (false, false);
-        let requeue_for = item_id.map(|_| body.accept.f_cnt);
-        let counter =
-            FCntDown { epoch, owner_epoch, f_cnt_down, item_id, requeue_for, is_repeat, reported };
         self.cache_downlink(now, &flow.key, &bytes, &counter);
         if session.nb_trans > 1 {
             self.repeats.note_answer(dev_eui, body.accept.f_cnt);
@@ -422,8 +418,9 @@ impl Mac {
     /// the node resends the cached bytes.
     fn cache_downlink(&mut self, now: Now, key: &FlowKey, bytes: &Bytes, counter: &FCntDown) {
         let FlowKey::Data { dev_eui, epoch, f_cnt, digest } = *key else { return };
-        let FCntDown { owner_epoch, f_cnt_down, item_id, .. } = *counter;
+        let FCntDown { owner_epoch, kind, f_cnt_down, item_id, .. } = *counter;
         let answer = CachedDownlink {
+            kind,
             epoch,
             owner_epoch,
             f_cnt,
@@ -474,7 +471,13 @@ impl Mac {
         let windows =
             data_windows(region, (view.session, view.profile), accept.frequency_hz, accept.dr);
         let end = end_of_uplink(&flow.copies, flow.received_wall);
-        let answers = answers(&accept.mac_commands, &flow.copies, accept.modulation, end);
+        let answers = answers(
+            (view.session, view.profile),
+            &accept.mac_commands,
+            &flow.copies,
+            accept.modulation,
+            end,
+        );
         let due =
             accept.confirmed || accept.adr_ack_req || answers.sticky || !answers.bytes.is_empty();
         let latest = latest(&flow.copies, &windows, self.config.gateway_delay);
@@ -547,7 +550,8 @@ pub(super) fn bare(
         mac_commands: context.answers.bytes.clone(),
         item: None,
         f_pending: devices.queue(body.accept.dev_eui).iter().any(is_queued),
-        ack: body.accept.confirmed,
+        ack: body.accept.confirmed.then_some(body.accept.f_cnt),
+        a_range: None,
     }
 }
 
@@ -558,8 +562,9 @@ fn end_of_uplink(copies: &[RxInfo], received: WallTime) -> clock::GpsTime {
     // believed, because a node without a battery starts in the past.
     let is_plausible = |gps: &clock::GpsTime| received.since(gps.to_wall()).as_secs() < 86_400;
     let reported = copies.iter().filter_map(|copy| copy.reception.gps_micros);
-    reported
-        .map(clock::GpsTime::from_micros)
+    let agreeing = copies.iter().filter_map(|copy| copy.reception.true_gps_time());
+    agreeing
+        .chain(reported.map(clock::GpsTime::from_micros))
         .find(is_plausible)
         .unwrap_or_else(|| received.to_gps())
 }

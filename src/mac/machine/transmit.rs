@@ -7,78 +7,21 @@
 //! another. The node stops trying when a gateway accepts the downlink, or when it is too late to
 //! send.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use clock::{Duration, Instant, Now};
-use lorawan::{
-    CounterSample, DevAddr, DevEui, Downlink, DownlinkTiming, GatewayEui, SecondWindow, TxAck,
-    TxStatus,
-};
+use lorawan::{DevEui, GatewayEui, SecondWindow, TxAck, TxStatus};
 use sabotage::Bug;
 
 use super::Mac;
-use super::airtime::Priority;
 use super::candidates::{Candidate, Timing};
 use super::effect::{CounterKind, Effect, FCntWrite, FrameOutcome, LogLevel, Milestone, NotSent};
 use super::error::LogCode;
+use super::outgoing::{FCntDown, Outgoing};
 use super::trace::AnswerTrace;
-use super::tx_schedule::Slot;
-use crate::SessionEpoch;
-
-/// The node has a deadline for passing each downlink to a gateway. This is the maximum delay
-/// between that deadline and the start of the radio transmission. This time must be longer than
-/// [`super::MacConfig::gateway_delay`].
-const TX_START_MAX: Duration = Duration::from_secs(1);
-/// A class C downlink is booked at most half a second ahead, so that it begins before RX1 of an
-/// uplink that the server has not seen yet.
-const CLASS_C_STEP: Duration = Duration::from_millis(50);
-const CLASS_C_STEPS: u32 = 10;
 
 /// Identifies the transmission of one frame. A [`Mac`] never reuses an identifier.
 pub(super) type TransmissionId = u64;
-
-/// Identifies a data downlink by its session and frame counter, so that its outcome can be recorded
-/// in the Raft log.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct FCntDown {
-    pub(super) epoch: SessionEpoch,
-    /// The cluster reserves downlink frame counters for a node in ranges. This field identifies the
-    /// range that contains `f_cnt_down`.
-    pub(super) owner_epoch: u32,
-    pub(super) f_cnt_down: u32,
-    pub(super) item_id: Option<[u8; 16]>,
-    /// See [`crate::RecordTxAck::requeue_for`]. `None` without an item, and for a resend, whose
-    /// item might have left before.
-    pub(super) requeue_for: Option<u32>,
-    /// Whether this downlink is a resend of one that this node sent earlier. A resent downlink
-    /// needs no disk write, because its frame counter was recorded the first time.
-    pub(super) is_repeat: bool,
-    /// Whether the successful transmission of this downlink has already been reported to the
-    /// cluster.
-    pub(super) reported: bool,
-}
-
-/// A frame that is ready to be sent. The bytes of the frame never change.
-#[derive(Debug)]
-pub(super) struct Outgoing {
-    pub(super) dev_eui: DevEui,
-    /// The device address in the frame; `None` for a join-accept.
-    pub(super) dev_addr: Option<DevAddr>,
-    pub(super) bytes: Bytes,
-    /// The downlink's frame counter and related details; `None` for a join-accept.
-    pub(super) counter: Option<FCntDown>,
-    pub(super) priority: Priority,
-    /// The gateways and receive windows that can carry the frame, best first.
-    pub(super) candidates: VecDeque<Candidate>,
-}
-
-impl Outgoing {
-    /// The latest time at which this node can ask any gateway to send the downlink.
-    pub(super) fn latest(&self) -> Instant {
-        self.candidates.iter().map(|one| one.latest).max().unwrap_or_default()
-    }
-}
 
 /// What [`Mac::send`] has done with a frame.
 #[derive(Debug)]
@@ -111,6 +54,23 @@ impl Transmission {
     /// Only a node refuses a frame for the duty cycle, and before it goes to the gateway.
     fn has_reached_no_gateway(&self) -> bool {
         self.trace.attempts.iter().all(|one| one.status == Some(TxStatus::DutyCycleOverflow))
+    }
+
+    /// Returns whether every gateway has refused a ping slot for a cause that passes.
+    fn has_missed_ping_slot(&self) -> bool {
+        use TxStatus as S;
+        const PASSING: [S; 7] = [
+            S::CollisionPacket,
+            S::CollisionBeacon,
+            S::QueueFull,
+            S::DutyCycleOverflow,
+            S::GpsUnlocked,
+            S::TooLate,
+            S::TooEarly,
+        ];
+        self.trace.attempts.iter().all(|one| {
+            one.window == 0 && one.status.is_some_and(|status| PASSING.contains(&status))
+        })
     }
 
     /// Makes the window that was taken along the last attempt. Returns whether there was one.
@@ -175,37 +135,6 @@ impl Transmissions {
 }
 
 impl Mac {
-    /// Returns whether the gateway is free for the frame. For class C, chooses when it begins.
-    fn find_time(&self, now: Instant, next: &mut Candidate, frame: &[u8]) -> bool {
-        let is_free = |next: &Candidate| {
-            self.schedule.is_free(now, next.gateway, next.slot(frame.len()), frame)
-        };
-        match (next.timing, self.class_c.counter(now, next.gateway)) {
-            (Timing::Window, _) => is_free(next),
-            (Timing::Booked, Some(counter)) => (1..=CLASS_C_STEPS).any(|step| {
-                next.begin_after(counter, self.config.gateway_delay + CLASS_C_STEP * step);
-                is_free(next)
-            }),
-            (Timing::Booked | Timing::Immediately, _) => {
-                next.timing = Timing::Immediately;
-                true
-            }
-        }
-    }
-
-    /// Gives a request its identifier, and reserves its time at the gateway.
-    fn reserve(&mut self, now: Instant, next: &Candidate, frame: &Bytes) -> u32 {
-        let downlink_id = self.next_downlink_id;
-        self.next_downlink_id = downlink_id.wrapping_add(1);
-        if next.timing != Timing::Immediately {
-            let slot = next.slot(frame.len());
-            let round_trip = next.link.map_or(Duration::ZERO, |link| link.round_trip);
-            let ends_at = next.latest + round_trip + TX_START_MAX + slot.airtime();
-            self.schedule.reserve(now, ends_at, next.gateway, downlink_id, (frame, slot));
-        }
-        downlink_id
-    }
-
     fn release(&mut self, (downlink_id, unused): &(u32, Candidate)) {
         self.schedule.cancel(unused.gateway, *downlink_id);
         self.transmissions.by_request.remove(&(unused.gateway, *downlink_id));
@@ -235,7 +164,9 @@ impl Mac {
         self.transmissions.last_id += 1;
         let id = self.transmissions.last_id;
         let deadline = frame.latest().max(now.instant);
-        let write = frame.counter.filter(|counter| !counter.is_repeat).map(|counter| {
+        // An AFCntDown is in the log already.
+        let is_new = |one: &FCntDown| !one.is_repeat && one.kind == CounterKind::Network;
+        let write = frame.counter.filter(is_new).map(|counter| {
             Effect::PersistFCnt(FCntWrite {
                 dev_eui: frame.dev_eui,
                 session_epoch: counter.epoch,
@@ -282,6 +213,7 @@ impl Mac {
     /// Handles a gateway's response (TX_ACK) to a downlink request. A TX_ACK that matches no
     /// transmission in progress is ignored.
     pub fn handle_tx_ack(&mut self, now: Now, ack: TxAck) {
+        self.handle_multicast_ack(ack);
         let request = (ack.gateway, ack.downlink_id);
         let Some(id) = self.transmissions.by_request.get(&request).copied() else { return };
         let Some(mut sending) = self.transmissions.take(id) else { return };
@@ -373,9 +305,7 @@ impl Mac {
     ) -> Option<AnswerTrace> {
         let (mut missed, mut busy, mut exhausted) = (None, None, None);
         let frame = &mut sending.frame;
-        if let Some(FCntDown { epoch, f_cnt_down, .. }) = frame.counter
-            && !self.f_cnts.may_send(frame.dev_eui, epoch, f_cnt_down)
-        {
+        if frame.counter.is_some_and(|counter| !self.is_in_order(frame.dev_eui, counter)) {
             // This node has already sent a downlink with a higher frame counter, so the device
             // would reject this downlink.
             missed = frame.candidates.pop_front();
@@ -395,7 +325,11 @@ impl Mac {
                 continue;
             }
             let downlink_id = self.reserve(now.instant, &next, &frame.bytes);
-            let mut downlink = next.downlink(downlink_id, frame, self.duty_cycle_of(&next));
+            let mut downlink = next.downlink(
+                downlink_id,
+                (&frame.bytes, frame.dev_addr),
+                self.duty_cycle_of(&next),
+            );
             sending.second = self.take_second(now.instant, &next, frame);
             downlink.second_window =
                 sending.second.as_ref().map(|(downlink_id, second)| SecondWindow {
@@ -472,7 +406,7 @@ impl Mac {
     ) -> Option<AnswerTrace> {
         self.transmissions.close(&sending);
         sending.second.iter().for_each(|second| self.release(second));
-        let is_unsent = sending.has_reached_no_gateway();
+        let is_unsent = sending.has_reached_no_gateway() || sending.has_missed_ping_slot();
         let Outgoing { dev_eui, counter, .. } = sending.frame;
         if let Some((downlink_id, candidate)) = last {
             if status == Some(TxStatus::Ok) {
@@ -511,44 +445,5 @@ impl Mac {
         };
         self.log(now, dev_eui, LogLevel::Error, code, why.to_string());
         self.report_frame(now, dev_eui, None, FrameOutcome::NotSent(why));
-    }
-
-    /// Handles another node's request to send a downlink through a gateway that is connected to
-    /// this node.
-    ///
-    /// * Returns false if the gateway already has another downlink scheduled at that time. If the
-    ///   gateway is busy, the caller must not forward the request to the gateway. A gateway might
-    ///   accept two overlapping downlinks even though it can transmit only one of them.
-    pub fn handle_peer_downlink(&mut self, now: Now, downlink: &Downlink) -> bool {
-        let DownlinkTiming::Delay { tmst, delay } = downlink.timing else { return true };
-        let airtime = downlink.airtime();
-        // The downlink is scheduled relative to an uplink, but the peer does not tell this node
-        // when that uplink was received. Use the current time as an approximation, because the
-        // uplink can only be a few seconds old.
-        let slot = Slot::new(CounterSample { tmst, at: now.instant }, delay, airtime);
-        if !self.schedule.is_free(now.instant, downlink.gateway, slot, &downlink.phy_payload) {
-            return false;
-        }
-        let ends_at = now.instant + delay + TX_START_MAX + airtime;
-        let frame_slot = (&downlink.phy_payload, slot);
-        self.schedule.reserve(
-            now.instant,
-            ends_at,
-            downlink.gateway,
-            downlink.downlink_id,
-            frame_slot,
-        );
-        true
-    }
-
-    /// Call this when a gateway has connected, because its counter can have begun anew.
-    pub fn forget_gateway_schedule(&mut self, gateway: GatewayEui) {
-        self.schedule.clear(gateway);
-    }
-
-    /// Call this when a gateway has rejected a downlink that this node forwarded on behalf of
-    /// another node.
-    pub fn handle_peer_downlink_refused(&mut self, gateway: GatewayEui, downlink_id: u32) {
-        self.schedule.cancel(gateway, downlink_id);
     }
 }

@@ -70,7 +70,9 @@ impl Mac {
     pub(super) fn save_unverified(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
         let may_be_new = matches!(
             error,
-            UplinkError::UnknownDevAddr { ours: true, .. } | UplinkError::Mic { .. }
+            UplinkError::UnknownDevAddr { ours: true, .. }
+                | UplinkError::Mic { .. }
+                | UplinkError::MicContext { .. }
         );
         // After a network partition heals, the node can take a few seconds to learn about device
         // sessions that were created in the meantime.

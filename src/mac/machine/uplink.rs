@@ -16,6 +16,7 @@ use super::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, Milestone};
 use super::error::UplinkError;
 use super::flow::{Body, DataBody, FLOWS_MAX, Flow, FlowKey, JoinBody, Pending, RxInfo, Stage};
+use super::rejoin::verify_rejoin;
 use super::trace::FlowTrace;
 use super::uplink_buffer::FrameId;
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, check_gateway, verify_join};
@@ -72,6 +73,7 @@ impl Mac {
             return Err(UplinkError::UnknownGateway { gateway: rx.gateway });
         }
         let copy = self.rx_info(now, &rx, via);
+        self.gps.note(copy.received_at, &copy.reception);
         if rx.tmst.is_some() {
             self.class_c.note_counter(rx.gateway, copy.counter());
         }
@@ -141,7 +143,13 @@ impl Mac {
                 let body = JoinBody { dr, join: None, join_accept: Bytes::new(), rebuilt: 0 };
                 (join_key(signed), region, frequency_hz, Body::Join(Box::new(body)))
             }
-            Frame::Data(_) | Frame::JoinAccept(_) | Frame::Rejoin(_) | Frame::Proprietary(_) => {
+            Frame::Rejoin(signed) => {
+                let (key, (region, dr, frequency_hz)) = verify_rejoin(devices, signed, rx)
+                    .map_err(|error| self.recent.explain_join(now.instant, rx, error))?;
+                let body = JoinBody { dr, join: None, join_accept: Bytes::new(), rebuilt: 0 };
+                (key, region, frequency_hz, Body::Join(Box::new(body)))
+            }
+            Frame::Data(_) | Frame::JoinAccept(_) | Frame::Proprietary(_) => {
                 return Err(UplinkError::Unserved { mtype: frame.mtype() });
             }
         };
@@ -256,7 +264,7 @@ impl Mac {
             confirmed: frame.confirmed,
             adr: frame.fctrl.adr,
             adr_ack_req: frame.fctrl.adr_ack_req,
-            ack: frame.fctrl.ack,
+            ack: verified.ack,
             class_b: frame.fctrl.class_b,
             f_port: frame.f_port.filter(|port| *port != 0),
             data: verified.data,
@@ -490,5 +498,5 @@ impl Flow {
 
 fn join_key(signed: &Signed<'_, lorawan::JoinRequest>) -> FlowKey {
     let lorawan::JoinRequest { join_eui, dev_eui, dev_nonce } = signed.fields;
-    FlowKey::Join { dev_eui, join_eui, dev_nonce }
+    FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin: None }
 }

@@ -6,7 +6,8 @@
 
 use bytes::Bytes;
 use lorawan::{
-    DataFrame, DevEui, Direction, GatewayEui, MicContext, Region, Signed, Uplink, fcnt_candidates,
+    DataFrame, DevEui, Direction, GatewayEui, MicContext, Region, SessionCiphers, Signed, Uplink,
+    fcnt_candidates,
 };
 use sabotage::Bug;
 
@@ -33,6 +34,8 @@ pub(super) struct VerifiedUplink {
     pub(super) resets: bool,
     /// Whether the device is allowed to restart its frame counter.
     pub(super) may_reset: bool,
+    /// The ACK bit, unless ConfFCnt shows that it means an earlier downlink.
+    pub(super) ack: bool,
     /// Application payload, decrypted if this node has the AppSKey.
     pub(super) data: Bytes,
     /// Decrypted MAC commands of the frame.
@@ -67,10 +70,10 @@ pub(super) fn authenticate(
     }
     let mut closed = None;
     for view in &sessions {
-        match verify_with(devices, view, frame) {
-            Ok(Some((f_cnt, mac_commands, data))) => {
+        match verify_with(devices, view, frame, rx) {
+            Ok(Some(opened)) => {
                 check_gateway(devices, rx.gateway, view.dev_eui)?;
-                return check_f_cnt(view, frame, rx, (f_cnt, counters), mac_commands, data);
+                return check_f_cnt(view, frame, rx, counters, opened);
             }
             Ok(None) => {}
             Err(error) => closed = Some(error),
@@ -81,36 +84,58 @@ pub(super) fn authenticate(
     Err(closed.unwrap_or(UplinkError::Mic { dev_addr, dev_eui }))
 }
 
+/// The content of a frame whose MIC is valid.
+struct Opened {
+    f_cnt: u32,
+    ack: bool,
+    mac_commands: Bytes,
+    data: Bytes,
+}
+
 /// Returns the frame's counter, MAC commands and payload, if the MIC is valid for this session.
 fn verify_with(
     devices: &impl Devices,
     view: &SessionView<'_>,
     frame: &DataFrame<'_>,
-) -> Result<Option<(u32, Bytes, Bytes)>, UplinkError> {
+    rx: &Uplink,
+) -> Result<Option<Opened>, UplinkError> {
     let (dev_eui, session) = (view.dev_eui, view.session);
-    if session.mac_version.is_1_1() {
+    if session.mac_version.is_1_1() && !devices.supports_1_1() {
         return Err(UplinkError::Version { dev_eui });
     }
     let keys = devices.keys(dev_eui, session).ok_or(UplinkError::KeysUnavailable { dev_eui })?;
     let ciphers = keys.ciphers(session.mac_version);
     let context = MicContext::default();
     let candidates = candidates(session.uplink.last, frame.fcnt);
-    let mut verified = candidates.iter().copied().find(|f| ciphers.verify(frame, *f, context));
+    let mut verified = match &ciphers {
+        SessionCiphers::V1_1(keys) => {
+            super::mic_1_1::verify(devices, view, keys, (frame, rx), &candidates)?
+        }
+        SessionCiphers::V1_0 { .. } => candidates
+            .iter()
+            .find(|f| ciphers.verify(frame, **f, context))
+            .map(|f_cnt| (*f_cnt, frame.fctrl.ack)),
+    };
     if sabotage::planted(Bug::MicUnchecked) {
-        verified = verified.or(candidates.first().copied());
+        verified = verified.or(candidates.first().map(|f_cnt| (*f_cnt, frame.fctrl.ack)));
     }
-    let Some(f_cnt) = verified else {
+    let Some((f_cnt, ack)) = verified else {
         return Ok(None);
     };
     let opened = ciphers.open(frame, f_cnt);
     if frame.f_port == Some(0) {
-        return Ok(Some((f_cnt, opened.payload.into(), Bytes::new())));
+        return Ok(Some(Opened {
+            f_cnt,
+            ack,
+            mac_commands: opened.payload.into(),
+            data: Bytes::new(),
+        }));
     }
     let data = match keys.app_s {
         Some(_) => opened.payload.into(),
         None => Bytes::copy_from_slice(frame.frm_payload),
     };
-    Ok(Some((f_cnt, opened.f_opts.into(), data)))
+    Ok(Some(Opened { f_cnt, ack, mac_commands: opened.f_opts.into(), data }))
 }
 
 /// Returns the possible 32-bit values of the 16-bit frame counter, most likely first. A frame
@@ -138,9 +163,8 @@ fn check_f_cnt(
     view: &SessionView<'_>,
     frame: &DataFrame<'_>,
     rx: &Uplink,
-    (f_cnt, counters): (u32, FCntPolicy),
-    mac_commands: Bytes,
-    data: Bytes,
+    counters: FCntPolicy,
+    Opened { f_cnt, ack, mac_commands, data }: Opened,
 ) -> Result<VerifiedUplink, UplinkError> {
     let (dev_eui, session) = (view.dev_eui, view.session);
     if view.is_disabled {
@@ -181,6 +205,7 @@ fn check_f_cnt(
         repeat,
         resets,
         may_reset: view.skip_f_cnt_check,
+        ack,
         data,
         mac_commands,
     })
@@ -232,11 +257,24 @@ pub(super) fn verify_join(
             UplinkError::UnknownDevEui { dev_eui, join_eui }
         });
     };
-    let JoinView { profile, is_disabled, join_eui: wanted, nwk_key, .. } = view;
-    let nwk_key = nwk_key.ok_or(UplinkError::NoRootKey { dev_eui })?;
-    if !signed.verify(&(&nwk_key).into()) {
+    let nwk_key = view.nwk_key.as_ref().ok_or(UplinkError::NoRootKey { dev_eui })?;
+    if !signed.verify(&nwk_key.into()) {
         return Err(UplinkError::JoinMic { dev_eui });
     }
+    let is_used = devices.is_nonce_used(dev_eui, join_eui, dev_nonce);
+    let replay = is_used.then_some(UplinkError::DevNonceUsed { dev_eui, dev_nonce });
+    admit_join(devices, &view, (dev_eui, join_eui), replay, rx)
+}
+
+/// The checks of [`verify_join`] that follow the MIC. Rejoin-requests pass them, too.
+pub(super) fn admit_join(
+    devices: &impl Devices,
+    view: &JoinView<'_>,
+    (dev_eui, join_eui): (DevEui, lorawan::JoinEui),
+    replay: Option<UplinkError>,
+    rx: &Uplink,
+) -> Result<(&'static Region, u8, u32), UplinkError> {
+    let JoinView { profile, is_disabled, join_eui: wanted, .. } = *view;
     check_gateway(devices, rx.gateway, dev_eui)?;
     if is_disabled {
         return Err(UplinkError::Disabled { dev_eui });
@@ -247,9 +285,7 @@ pub(super) fn verify_join(
     if let Some(registered) = wanted.filter(|wanted| *wanted != join_eui) {
         return Err(UplinkError::JoinEui { dev_eui, seen: join_eui, registered });
     }
-    if devices.is_nonce_used(dev_eui, join_eui, dev_nonce) {
-        return Err(UplinkError::DevNonceUsed { dev_eui, dev_nonce });
-    }
+    replay.map_or(Ok(()), Err)?;
     let region = region_of(dev_eui, profile)?;
     if !region.is_in_band(rx.frequency_hz) {
         let (gateway, frequency_hz) = (rx.gateway, rx.frequency_hz);

@@ -37,6 +37,12 @@ pub struct JoinView<'a> {
     /// Decrypted root key of the device: AppKey up to LoRaWAN 1.0.4, NwkKey from 1.1 on. `None` if
     /// no root key is set, or if this node cannot decrypt it.
     pub nwk_key: Option<Key>,
+    /// The AppKey of LoRaWAN 1.1. Without it, such a device gets a 1.0 session.
+    pub app_key: Option<Key>,
+    /// The JoinEUI of its last join-request. Rejoin-requests of types 0 and 2 carry none.
+    pub last_join_eui: Option<JoinEui>,
+    /// Of the last accepted rejoin-request of type 1.
+    pub rj_count1: Option<u16>,
     /// The JoinNonce for the device's next join-accept.
     pub next_join_nonce: JoinNonce,
 }
@@ -78,7 +84,12 @@ pub enum GatewayAccess {
 /// Gives the MAC layer read access to the replicated state. The trait also has methods that encrypt
 /// and decrypt device keys.
 pub trait Devices {
-    /// The session of a device's last uplink. Only class C needs it.
+    /// Returns whether the cluster's feature level has LoRaWAN 1.1.
+    fn supports_1_1(&self) -> bool {
+        true
+    }
+
+    /// The session of a device's last uplink. Only rejoins and classes B and C need it.
     fn current_session(&self, dev_eui: DevEui) -> Option<SessionView<'_>> {
         let _ = dev_eui;
         None

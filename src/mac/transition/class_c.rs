@@ -1,14 +1,15 @@
-//! Decides when a class C device is due a downlink. The node that proposes it and `apply` run the
+//! Decides when a device of class B or C is due a downlink. The proposer and `apply` run the
 //! same function. All times are the log's ticks, in microseconds, which no clock change moves.
 //!
 //! Source: LoRaWAN 1.0.4 §15.
 
 use clock::Duration;
-use lorawan::{DownlinkMacCommand, MacCommand as _};
+use lorawan::{DeviceMode, DownlinkMacCommand, GatewayEui, MacCommand as _, UplinkMacCommand};
 
+use super::class_b::CID_PING_SLOT_CHANNEL;
 use super::plan::{ItemState, QueueItem};
 use super::requests::TRIES_MAX;
-use crate::{AcceptUplink, AssignedItem, ClassCState, DeviceSession, MacProfile};
+use crate::{AcceptUplink, AssignedItem, ClassCState, DeviceClass, DeviceSession, MacProfile};
 
 /// Number of frame counters under which a confirmed item is sent before it counts as lost.
 pub const CLASS_C_TRIES_MAX: u8 = 3;
@@ -42,7 +43,11 @@ pub fn class_c_step(
     queue: &[QueueItem<'_>],
     ticks: u64,
 ) -> ClassCStep {
-    let (Some(timeout), Some(state)) = (profile.class_c_timeout(), session.class_c()) else {
+    let timeout = match session.class() {
+        DeviceClass::B => profile.class_b().map(|one| Duration::from_secs(one.timeout_s.into())),
+        DeviceClass::A | DeviceClass::C => profile.class_c_timeout(),
+    };
+    let (Some(timeout), Some(state)) = (timeout, session.class_c()) else {
         return ClassCStep::Idle;
     };
     if queue.is_empty() || state.gateways.is_empty() {
@@ -61,9 +66,13 @@ pub fn class_c_step(
 }
 
 /// A device moves RX2 as soon as it hears RXParamSetupReq, and only its next uplink says so.
+/// In class B the same holds for PingSlotChannelReq.
 #[must_use]
 pub fn is_rx2_in_doubt(session: &DeviceSession) -> bool {
-    let asked = session.pending.iter().filter(|request| request.tries < TRIES_MAX);
+    let mut asked = session.pending.iter().filter(|request| request.tries < TRIES_MAX);
+    if session.class() == DeviceClass::B {
+        return asked.any(|request| request.cid == CID_PING_SLOT_CHANNEL);
+    }
     asked.flat_map(|request| DownlinkMacCommand::walk(&request.bytes)).any(|command| {
         matches!(command, Ok(DownlinkMacCommand::RxParamSetupReq { rx2_dr, freq_hz, .. })
             if (rx2_dr, freq_hz) != (session.rx2_dr, session.rx2_frequency_hz))
@@ -76,18 +85,47 @@ fn after(ticks: u64, time: Duration) -> u64 {
 
 /// Remembers the gateways of an accepted uplink, the best first.
 pub fn note_gateways(session: &mut DeviceSession, profile: &MacProfile, uplink: &AcceptUplink) {
-    if profile.class_c_timeout().is_none() {
+    let is_class_b = session.class() == DeviceClass::B;
+    let usable =
+        uplink.receptions.iter().filter(|one| !is_class_b || one.true_gps_time().is_some());
+    let is_reachable =
+        if is_class_b { usable.clone().next().is_some() } else { is_class_c(session, profile) };
+    if !is_reachable {
         session.link.iter_mut().for_each(|link| link.class_c = None);
         return;
     }
     let gateways =
         &mut session.link.get_or_insert_default().class_c.get_or_insert_default().gateways;
     gateways.clear();
-    for reception in &uplink.receptions {
+    for reception in usable {
         if gateways.len() < GATEWAYS_MAX && !gateways.contains(&reception.gateway) {
             gateways.push(reception.gateway);
         }
     }
+}
+
+/// A LoRaWAN 1.1 device joins in class A, and announces class C (LoRaWAN 1.1 §18.1).
+fn is_class_c(session: &DeviceSession, profile: &MacProfile) -> bool {
+    let mode = session.link.as_ref().and_then(|link| link.device_mode);
+    let by_default = session.abp || !session.mac_version.is_1_1();
+    profile.class_c_timeout().is_some() && mode.map_or(by_default, |mode| mode == DeviceClass::C)
+}
+
+/// Records the DeviceModeInd of an accepted uplink.
+pub fn note_device_mode(session: &mut DeviceSession, commands: &[UplinkMacCommand]) {
+    for command in commands {
+        let UplinkMacCommand::DeviceModeInd { mode } = command else { continue };
+        let class = if *mode == DeviceMode::ClassC { DeviceClass::C } else { DeviceClass::A };
+        session.link.get_or_insert_default().device_mode = Some(class);
+    }
+}
+
+/// Stops using a gateway that could not keep the time of a ping slot, until the next uplink.
+/// Returns whether it was the last one.
+pub fn note_gps_lost(session: &mut DeviceSession, gateway: GatewayEui) -> bool {
+    let Some(link) = &mut session.link else { return false };
+    link.class_c.iter_mut().for_each(|state| state.gateways.retain(|one| *one != gateway));
+    link.class_c.take_if(|state| state.gateways.is_empty()).is_some()
 }
 
 /// A device that has asked to join no longer listens in this session, until an uplink shows it.
@@ -125,13 +163,16 @@ pub fn stop_repeats(session: &mut DeviceSession) {
     state_of(session).into_iter().for_each(|state| state.timeouts = CLASS_C_TRIES_MAX);
 }
 
-/// Time on air of a payload with the parameters of RX2.
+/// Time on air of a payload in a ping slot, or with the parameters of RX2.
 pub(crate) fn class_c_airtime(
     session: &DeviceSession,
     profile: &MacProfile,
     len: usize,
 ) -> Duration {
-    let modulation = profile.region_table().ok().and_then(|one| one.modulation(session.rx2_dr));
+    let class_b = session.class_b().filter(|state| state.is_active);
+    let modulation = profile.region_table().ok().and_then(|region| {
+        region.modulation(class_b.map_or(session.rx2_dr, |state| state.dr_in(region)))
+    });
     let len = u8::try_from(len + OVERHEAD_LEN).unwrap_or(u8::MAX);
     modulation.map_or(Duration::ZERO, |modulation| lorawan::airtime(modulation, len, false))
 }

@@ -9,7 +9,9 @@ use lorawan::{
 };
 
 use super::channel_plan::after;
+use super::class_b::{CID_PING_SLOT_CHANNEL, settle_ping_slot_channel};
 use super::link_adr::{learn, outcome_of};
+use super::rejoin::{CID_REJOIN_PARAM_SETUP, settle_rejoin_params};
 use super::requests::{
     CID_ADR_PARAM_SETUP, CID_DL_CHANNEL, CID_DUTY_CYCLE, CID_LINK_ADR, CID_NEW_CHANNEL,
     CID_RX_PARAM_SETUP, CID_RX_TIMING_SETUP, CID_TX_PARAM_SETUP,
@@ -88,7 +90,7 @@ pub fn apply_mac_answers(
     if profile.radio.is_some() && !session.pending.is_empty() {
         session.link.get_or_insert_default();
     }
-    let settlers: [(u8, AnswerHandler); 8] = [
+    let settlers: [(u8, AnswerHandler); 10] = [
         (CID_LINK_ADR, settle_link_adr),
         (CID_RX_PARAM_SETUP, settle_rx_param),
         (CID_NEW_CHANNEL, settle_new_channels),
@@ -97,6 +99,8 @@ pub fn apply_mac_answers(
         (CID_DL_CHANNEL, settle_dl_channels),
         (CID_DUTY_CYCLE, settle_duty_cycle),
         (CID_ADR_PARAM_SETUP, settle_adr_param),
+        (CID_PING_SLOT_CHANNEL, settle_ping_slot_channel),
+        (CID_REJOIN_PARAM_SETUP, settle_rejoin_params),
     ];
     for (cid, settle) in settlers {
         let Some(at) = session.pending.iter().position(|pending| pending.cid == cid) else {

@@ -15,6 +15,7 @@
 mod activate;
 mod adr;
 mod channel_plan;
+mod class_b;
 mod class_c;
 mod confirm;
 mod f_cnt_range;
@@ -22,6 +23,7 @@ mod gaps;
 mod link_adr;
 mod mac_answers;
 mod plan;
+mod rejoin;
 mod requests;
 mod restart;
 mod uplink;
@@ -34,9 +36,10 @@ mod tests;
 pub use activate::{AbpActivation, activate_abp, activate_join, install};
 pub(crate) use adr::required_snr_ddb;
 pub use adr::{ADR_HISTORY_MAX, ADR_NOT_APPLIED_MAX, note_for_adr, steer};
+pub use class_b::note_class_b;
 pub use class_c::{
     CLASS_C_TRIES_MAX, ClassCStep, class_c_step, forget_gateways, is_rx2_in_doubt, note_assigned,
-    note_gateways, note_timeout, stop_repeats,
+    note_device_mode, note_gateways, note_gps_lost, note_timeout, stop_repeats,
 };
 pub(crate) use class_c::{OVERHEAD_LEN, class_c_airtime};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
@@ -44,6 +47,7 @@ pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{fill_gap, note_gap};
 pub use mac_answers::{DeviceStatus, MacOutcome, apply_mac_answers};
 pub use plan::{DiscardReason, ItemState, Plan, QueueItem, assign, plan};
+pub use rejoin::{force_rejoin, note_rejoin};
 pub(crate) use requests::downlink_dwell_time;
 pub use restart::{follow_restart, is_overtaken};
 pub(crate) use uplink::CONFIRMED_REPEATS;

@@ -11,6 +11,7 @@
 use bytes::Bytes;
 use clock::WallTime;
 
+use super::class_b::awaits_ping_slot;
 use super::f_cnt_range::{own_part, raise_next, reserve_range, reserve_with_plan, skip};
 use super::requests::{CID_NEW_CHANNEL, CID_TX_PARAM_SETUP, wanted};
 use crate::{
@@ -166,6 +167,9 @@ pub fn plan(
     });
     let has_one = !proposal.class_c && session.item_for == Some(proposal.uplink_f_cnt);
     for item in queue.iter().filter(|item| item.state == ItemState::Queued) {
+        if !proposal.class_c && awaits_ping_slot(session, profile, item.data.len(), max_payload) {
+            break;
+        }
         if proposal.f_cnt_only || in_flight || has_one || plan.item.is_some() {
             plan.f_pending = true;
             break;
@@ -217,7 +221,9 @@ pub fn assign(
     if plan.item.is_some() {
         session.item_for = Some(proposal.uplink_f_cnt);
     }
-    let counts_apart = session.mac_version.is_1_1() && plan.item.is_some();
+    let counts_apart = session.mac_version.is_1_1()
+        && plan.item.is_some()
+        && !sabotage::planted(sabotage::Bug::ItemUnderNetworkCounter);
     let (counter, mut next_f_cnt) = if counts_apart {
         (&mut session.a_f_cnt_down, proposal.next_a_f_cnt)
     } else {

@@ -12,6 +12,10 @@ use lorawan::{
 };
 
 use super::channel_plan;
+use super::class_b::{CID_PING_SLOT_CHANNEL, ping_slot_channel};
+use super::rejoin::{
+    CID_FORCE_REJOIN, CID_REJOIN_PARAM_SETUP, force_rejoin_request, rejoin_param_setup,
+};
 use crate::region::{default_channels, extra_channels};
 use crate::{
     AdrBackOff, ChannelSet, DYNAMIC_CHANNELS_MAX, DeviceSession, EXTRA_CHANNELS_MAX, ExtraChannel,
@@ -51,7 +55,7 @@ pub(super) fn wanted(
     let Ok(region) = profile.region_table() else { return Vec::new() };
     let mut left = space;
     let mut requests = Vec::new();
-    let kinds: [(u8, Builder); 9] = [
+    let kinds: [(u8, Builder); 12] = [
         (CID_TX_PARAM_SETUP, tx_param_setup),
         (CID_LINK_ADR, link_adr),
         (CID_NEW_CHANNEL, new_channels),
@@ -60,6 +64,11 @@ pub(super) fn wanted(
         (CID_DL_CHANNEL, dl_channels),
         (CID_DUTY_CYCLE, duty_cycle),
         (CID_DEV_STATUS, dev_status),
+        (CID_PING_SLOT_CHANNEL, |of| {
+            Vec::from_iter(ping_slot_channel(of.session, of.profile, of.region))
+        }),
+        (CID_REJOIN_PARAM_SETUP, |of| Vec::from_iter(rejoin_param_setup(of.session, of.profile))),
+        (CID_FORCE_REJOIN, |of| Vec::from_iter(force_rejoin_request(of.session))),
         // Last, because a device that does not know a command skips those behind it.
         (CID_ADR_PARAM_SETUP, adr_param_setup),
     ];

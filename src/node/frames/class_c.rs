@@ -1,4 +1,4 @@
-//! Tells the MAC layer which class C devices may be due a downlink.
+//! Tells the MAC layer which devices of class B or C may be due a downlink.
 
 use clock::Now;
 use store::model::Device;
@@ -45,5 +45,7 @@ fn changes_profile(command: &Command) -> bool {
 
 fn has_class_c_items(state: &State, device: &Device) -> bool {
     let profile = || state.device_profile(device.device_profile_id);
-    !device.queue.is_empty() && profile().is_some_and(|one| one.mac.class_c_timeout().is_some())
+    !device.queue.is_empty()
+        && profile()
+            .is_some_and(|one| one.mac.class_c_timeout().is_some() || one.mac.class_b().is_some())
 }

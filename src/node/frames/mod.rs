@@ -5,5 +5,6 @@ mod class_c;
 mod codecs;
 pub(crate) mod connections;
 mod mac_dispatch;
+pub(crate) mod multicast;
 pub(crate) mod no_quorum;
 mod provisional;

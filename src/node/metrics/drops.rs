@@ -26,6 +26,7 @@ pub(crate) enum DropReason {
     UplinkOverload,
     UplinkDeviceGone,
     DownlinkDiscarded,
+    MulticastMissed,
     DatagramNotSent,
     SessionQueueFull,
     SessionExpired,
@@ -64,6 +65,11 @@ impl DropReason {
                 "downlink_discarded",
                 "queued downlinks that ended in a `log` event",
                 "read these events for the cause, and queue the downlinks again",
+            ),
+            Self::MulticastMissed => (
+                "multicast_missed",
+                "multicast downlinks that did not go out to all members",
+                "`tern multicast status` names the cause and the members",
             ),
             Self::DatagramNotSent => (
                 "datagram_not_sent",
@@ -212,6 +218,7 @@ impl Node {
                 Dropped::SessionExpired { client_id, messages } => {
                     (DropReason::SessionExpired, *messages, client_id)
                 }
+                Dropped::MulticastItem { group } => (DropReason::MulticastMissed, 1, group),
                 Dropped::NotRetained { topic } => (DropReason::RetainedFull, 1, topic),
                 Dropped::Will { client_id } => (DropReason::WillNotStored, 1, client_id),
             };

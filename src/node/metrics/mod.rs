@@ -83,7 +83,13 @@ impl Metrics {
     }
 
     /// Counts what the cluster has planned for a downlink of the node `own`.
-    pub(crate) fn count_planned(&mut self, own: NodeId, command: &Command, reply: &Reply) {
+    pub(crate) fn count_planned(
+        &mut self,
+        own: NodeId,
+        state: &store::State,
+        command: &Command,
+        reply: &Reply,
+    ) {
         if let Command::PlanDownlink(plan) = command
             && let Reply::Plan(PlanReply::Planned { requests, item, .. }) = reply
             && plan.owner == own
@@ -92,7 +98,8 @@ impl Metrics {
                 self.mac_requests.count(request.name());
             }
             if plan.class_c && item.is_some() {
-                self.downlinks.count("class_c");
+                let is_class_c = state.device(plan.dev_eui).is_none_or(|one| state.is_class_c(one));
+                self.downlinks.count(if is_class_c { "class_c" } else { "class_b" });
             }
         }
     }

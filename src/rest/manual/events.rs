@@ -41,6 +41,7 @@ fn device() -> DeviceInfo {
         tags: Tags::from([("floor".to_owned(), "2".to_owned())]),
         region: "eu868".into(),
         is_class_c: None,
+        is_class_b: None,
     }
 }
 

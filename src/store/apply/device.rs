@@ -56,6 +56,10 @@ impl State {
         let now = self.time();
         let device = match old {
             Some(old) => {
+                if old.application_id != value.application_id {
+                    self.leave_multicast_groups(dev_eui);
+                    self.remove_fuota_device(dev_eui, applied);
+                }
                 let old = old.as_ref().clone();
                 Device {
                     created_at: old.created_at,
@@ -131,20 +135,26 @@ impl State {
         &mut self,
         dev_eui: DevEui,
         must_exist: Option<bool>,
-        nwk_key: &Sealed,
-        app_key: Option<&Sealed>,
+        (nwk_key, app_key, gen_app_key): (&Sealed, Option<&Sealed>, Option<&Sealed>),
         applied: &mut Applied,
     ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         check_put(must_exist, device.keys.is_some(), || format!("keys of device {dev_eui}"))?;
         let floor = self.core.join_nonce_floor.max(FIRST_JOIN_NONCE);
         self.change_device(dev_eui, |device| {
-            let (next_join_nonce, dev_nonces) = match device.keys.take() {
-                Some(keys) => (keys.next_join_nonce, keys.dev_nonces),
-                None => (floor, Vec::new()),
+            let (next_join_nonce, dev_nonces, rj_count1) = match device.keys.take() {
+                Some(keys) => (keys.next_join_nonce, keys.dev_nonces, keys.rj_count1),
+                None => (floor, Vec::new(), None),
             };
             let (nwk_key, app_key) = (nwk_key.clone(), app_key.cloned());
-            device.keys = Some(DeviceKeys { nwk_key, app_key, next_join_nonce, dev_nonces });
+            device.keys = Some(DeviceKeys {
+                nwk_key,
+                app_key,
+                next_join_nonce,
+                dev_nonces,
+                gen_app_key: gen_app_key.cloned(),
+                rj_count1,
+            });
         });
         applied.changes.push(Change::Device(dev_eui));
         Ok(Reply::Done)
@@ -172,6 +182,7 @@ impl State {
         self.change_device(dev_eui, |device| {
             if let Some(keys) = &mut device.keys {
                 keys.dev_nonces.clear();
+                keys.rj_count1 = None;
             }
         });
         Ok(Reply::Done)
@@ -326,6 +337,8 @@ impl State {
 
     pub(super) fn remove_device(&mut self, dev_eui: DevEui, applied: &mut Applied) {
         self.retire_sessions(dev_eui);
+        self.leave_multicast_groups(dev_eui);
+        self.remove_fuota_device(dev_eui, applied);
         let Some(device) = self.devices.remove(&dev_eui) else { return };
         self.index.device_changed(dev_eui, Some(IndexedFields::of(&device)), None);
         self.index.device_named(Some(&device), None);
@@ -371,6 +384,7 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
         earlier_replies: None,
         last_owner: None,
         last_join_eui: None,
+        heard_by: None,
         ended_sessions: None,
         ..value.clone()
     }

@@ -14,7 +14,7 @@ use mac::{EventSource, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 use sabotage::Bug;
 
 use super::event_writer::EventWriter;
-use super::uplink::has_single_f_cnt_ranges;
+use super::uplink::{NO_GPS_TIME, has_single_f_cnt_ranges};
 use super::{Applied, Change};
 use crate::model::{Device, ItemState, QueueItem, Tags};
 use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, TxAckEvent};
@@ -139,8 +139,10 @@ impl State {
             return reply;
         }
         let reports_all = self.supports(Feature::ItemOutcomes);
+        let mut lacks_gps = false;
         let outcome = self.change_device(record.dev_eui, |device| {
             if reports_all && requeue(device, record) {
+                lacks_gps = note_missed_slot(device, record);
                 return TxAckOutcome { sent: false, failed: None, queue_changed: true };
             }
             let mut outcome = settle(device, record);
@@ -154,6 +156,9 @@ impl State {
             applied.changes.push(Change::DeviceQueue(record.dev_eui));
         }
         let mut events = EventWriter::of(self, applied, &device);
+        if lacks_gps {
+            events.log(LogLevel::Warning, LogCode::Unknown, NO_GPS_TIME, Tags::new());
+        }
         if let (true, Some(item_id)) = (outcome.sent, record.item_id) {
             write_sent(&mut events, record, Id(item_id));
         }
@@ -229,6 +234,18 @@ fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
     let item = device.queue.iter_mut().find(|item| Some(item.id.0) == record.item_id);
     let item = item.filter(|_| is_latest && record.requeue_for.is_some());
     item.map(|item| item.state = ItemState::Queued).is_some()
+}
+
+/// Gives up a gateway that has refused the time of a ping slot. Returns whether none is left.
+fn note_missed_slot(device: &mut Device, record: &RecordTxAck) -> bool {
+    let is_mistimed = matches!(
+        record.status,
+        Some(TxStatus::GpsUnlocked | TxStatus::TooLate | TxStatus::TooEarly)
+    );
+    let session = device.session.as_mut().filter(|one| one.class() == mac::DeviceClass::B);
+    is_mistimed
+        && record.downlink_id != 0
+        && session.is_some_and(|one| transition::note_gps_lost(one, record.gateway))
 }
 
 /// Updates a device's session and queue according to the gateway's TX_ACK report for a downlink. If

@@ -76,6 +76,9 @@ pub struct ImportedKeys {
     /// The lowest JoinNonce of the next join-accept. Needs [`Feature::ImportedJoinNonce`].
     #[n(2)]
     pub join_nonce: Option<u32>,
+    /// The root of the multicast keys in LoRaWAN 1.0.x. Needs [`crate::Feature::Fuota`].
+    #[n(3)]
+    pub gen_app_key: Option<Sealed>,
 }
 
 impl ImportedDevice {
@@ -87,8 +90,14 @@ impl ImportedDevice {
     pub fn commands(self, flush: bool) -> Vec<Command> {
         let dev_eui = self.put.value.dev_eui;
         let mut commands = vec![Command::PutDevice(Box::new(self.put))];
-        if let Some(ImportedKeys { nwk_key, app_key, .. }) = self.keys {
-            commands.push(Command::SetDeviceKeys { dev_eui, must_exist: None, nwk_key, app_key });
+        if let Some(ImportedKeys { nwk_key, app_key, gen_app_key, .. }) = self.keys {
+            commands.push(Command::SetDeviceKeys {
+                dev_eui,
+                must_exist: None,
+                nwk_key,
+                app_key,
+                gen_app_key,
+            });
         }
         commands.extend(self.session.map(|session| Command::Activate { dev_eui, session }));
         if flush {
@@ -121,8 +130,9 @@ impl State {
         for one in devices {
             let dev_eui = one.put.value.dev_eui;
             self.put_device(&one.put, applied)?;
-            if let Some(ImportedKeys { nwk_key, app_key, join_nonce }) = &one.keys {
-                self.set_device_keys(dev_eui, None, nwk_key, app_key.as_ref(), applied)?;
+            if let Some(ImportedKeys { nwk_key, app_key, join_nonce, gen_app_key }) = &one.keys {
+                let keys = (nwk_key, app_key.as_ref(), gen_app_key.as_ref());
+                self.set_device_keys(dev_eui, None, keys, applied)?;
                 if let Some(lowest) = join_nonce.map(JoinNonce) {
                     self.change_device(dev_eui, |device| {
                         device

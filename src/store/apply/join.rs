@@ -5,13 +5,15 @@
 
 use clock::WallTime;
 use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
-use mac::{AcceptJoin, EventSource, JoinReply, RequestId, SessionEpoch, transition};
+use mac::{
+    AcceptJoin, EventSource, ForceRejoin, JoinReply, Rejoin, RequestId, SessionEpoch, transition,
+};
 use sabotage::Bug;
 
 use super::event_writer::EventWriter;
-use super::{Applied, Change};
+use super::{Applied, ApplyResult, Change};
 use crate::model::{Device, DeviceProfile, EndedSession, ItemState};
-use crate::{Event, Feature, Reply, State};
+use crate::{Event, Feature, Refusal, Reply, State};
 
 /// The highest value of the 24-bit JoinNonce. After a device has used the highest JoinNonce, it can
 /// no longer join.
@@ -34,7 +36,8 @@ impl State {
         };
         let now = self.time();
         let is_new = self.supports(Feature::FlushAtJoin);
-        let (flushes, mut queue_changed) = (is_new && profile.flush_queue_on_activate, false);
+        let (flushes, mut queue_changed) =
+            (is_new && profile.flush_queue_on_activate && join.rejoin.is_none(), false);
         let (horizon, queue) = (self.gap_horizon(), self.queue_of(join.dev_eui));
         let reply = self.change_device(join.dev_eui, |device| {
             let unused = device.pending_session.as_ref().zip(horizon);
@@ -55,7 +58,7 @@ impl State {
             reply
         });
         let reply = reply.unwrap_or(gone);
-        if let Reply::Join(JoinReply::Accepted { .. }) = reply
+        if let Reply::Join(JoinReply::Accepted { session_epoch }) = reply
             && let Some(device) = self.devices.get(&join.dev_eui).cloned()
         {
             applied.changes.push(Change::Device(join.dev_eui));
@@ -64,7 +67,10 @@ impl State {
                 self.log_dropped_items(join.dev_eui, &queue, applied);
             }
             let (join_eui, dev_nonce) = (join.join_eui, join.dev_nonce);
-            let source = EventSource::Join { join_eui, dev_nonce };
+            let source = match join.rejoin {
+                Some(_) => EventSource::Rejoin(session_epoch),
+                None => EventSource::Join { join_eui, dev_nonce },
+            };
             let mut events = EventWriter::of(self, applied, &device);
             events.write(&source, join.received_at, Event::Join { dev_addr: join.dev_addr });
         }
@@ -86,9 +92,16 @@ fn accept(
     }
     let Some(keys) = &mut device.keys else { return JoinReply::Gone };
     let version = profile.mac.mac_version;
-    if keys.is_nonce_used(version, join.join_eui, join.dev_nonce)
-        && !sabotage::planted(Bug::DevNonceOutsideApply)
-    {
+    let rj_count = join.dev_nonce.0;
+    let is_used = match (join.rejoin, &device.session) {
+        (None, _) => keys.is_nonce_used(version, join.join_eui, join.dev_nonce),
+        (Some(Rejoin::Type1), _) => keys.rj_count1 >= Some(rj_count),
+        (Some(Rejoin::Type0(epoch) | Rejoin::Type2(epoch)), Some(old)) if old.epoch == epoch => {
+            old.rejoin().rj_count0 >= Some(rj_count)
+        }
+        (Some(_), _) => return JoinReply::Gone,
+    };
+    if is_used && !sabotage::planted(Bug::DevNonceOutsideApply) {
         return JoinReply::DevNonceUsed;
     }
     let next = keys.next_join_nonce;
@@ -99,10 +112,17 @@ fn accept(
         return JoinReply::Gone;
     }
     let session_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
-    let Ok(session) = transition::activate_join(join, &profile.mac, session_epoch) else {
+    let Ok(mut session) = transition::activate_join(join, &profile.mac, session_epoch) else {
         return JoinReply::Gone;
     };
-    keys.use_nonce(version, join.join_eui, join.dev_nonce);
+    match join.rejoin {
+        None => keys.use_nonce(version, join.join_eui, join.dev_nonce),
+        Some(Rejoin::Type1) => keys.rj_count1 = Some(rj_count),
+        Some(Rejoin::Type0(_) | Rejoin::Type2(_)) => {}
+    }
+    if let (Some(rejoin), Some(old)) = (join.rejoin, &mut device.session) {
+        transition::note_rejoin(old, &mut session, rejoin, rj_count);
+    }
     if !sabotage::planted(Bug::JoinNonceRepeats) {
         keys.next_join_nonce = JoinNonce(next.0 + 1);
     }
@@ -114,6 +134,20 @@ fn accept(
 }
 
 impl State {
+    pub(super) fn force_rejoin(&mut self, dev_eui: DevEui, request: ForceRejoin) -> ApplyResult {
+        let device = self.need_device(dev_eui)?;
+        let is_1_1 = device.session.as_ref().is_some_and(|session| session.mac_version.is_1_1());
+        if !is_1_1 || device.keys.as_ref().is_none_or(|keys| keys.app_key.is_none()) {
+            let text =
+                "a rejoin needs a LoRaWAN 1.1 session that has had an uplink, NwkKey and AppKey";
+            return Err(Refusal::Invalid(text.into()));
+        }
+        self.change_device(dev_eui, |device| {
+            device.session.iter_mut().for_each(|one| transition::force_rejoin(one, request));
+        });
+        Ok(Reply::Done)
+    }
+
     /// Returns whether this DevNonce counts as already used, so that a join-request containing it
     /// would be rejected. Source: LoRaWAN 1.0.4 §6.2.5.
     pub fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool {

@@ -227,6 +227,7 @@ impl DeviceKeys {
         if self.nwk_key != theirs.nwk_key {
             return false;
         }
+        self.rj_count1 = self.rj_count1.max(theirs.rj_count1);
         for used in &theirs.dev_nonces {
             for nonce in &used.nonces {
                 if !self.is_nonce_used(version, used.join_eui, *nonce) {

@@ -79,15 +79,22 @@ pub struct Applied {
     /// contains every will and every QoS 2 message of a persistent session, retained or not. Every
     /// node delivers the messages in this list to its own MQTT clients.
     pub retained: Vec<(RequestId, Arc<MqttMessage>)>,
-    /// The MQTT data that this log entry dropped.
+    /// The data that this log entry dropped.
     pub dropped: Vec<Dropped>,
     /// The devices and gateways that this log entry deleted. Their history must be deleted, too.
     pub deleted: Vec<::history::Owner>,
+    /// The multicast groups that this log entry has changed, deleted or queued an item for.
+    pub multicast_groups: Vec<crate::Id>,
 }
 
-/// MQTT data that the replicated state has dropped without being asked to.
+/// Data that the replicated state has dropped without being asked to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Dropped {
+    /// An item has missed some or all members of its multicast group.
+    MulticastItem {
+        /// Name of the group.
+        group: String,
+    },
     /// One message or event was pushed out of a session's queue.
     QueueFull {
         /// Name of the session.
@@ -314,6 +321,9 @@ impl State {
             C::PutIntegration(put) => self.put_integration(put),
             C::DeleteIntegration(id) => self.delete_integration(*id),
             C::StepDelivery(id, step) => self.step_delivery(*id, step),
+            C::Multicast(command) => self.apply_multicast(command, applied),
+            C::Fuota(command) => self.apply_fuota(command, applied),
+            C::ForceRejoin(dev_eui, request) => self.force_rejoin(*dev_eui, *request),
             C::PutGateway(put) => self.put_gateway(put),
             C::SetGatewayCredentials(id, change) => self.set_gateway_credentials(*id, change),
             C::DeleteGateway(id) => self.delete_gateway(*id, applied),
@@ -329,8 +339,9 @@ impl State {
                 self.move_devices(devices, *application_id, *device_profile_id, applied)
             }
             C::DeleteDeviceBatch(devices) => self.delete_device_batch(devices, applied),
-            C::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key } => {
-                self.set_device_keys(*dev_eui, *must_exist, nwk_key, app_key.as_ref(), applied)
+            C::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key, gen_app_key } => {
+                let keys = (nwk_key, app_key.as_ref(), gen_app_key.as_ref());
+                self.set_device_keys(*dev_eui, *must_exist, keys, applied)
             }
             C::DeleteDeviceKeys(dev_eui) => self.delete_device_keys(*dev_eui, applied),
             C::FlushDevNonces(dev_eui) => self.flush_dev_nonces(*dev_eui),

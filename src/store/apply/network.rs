@@ -59,6 +59,8 @@ impl State {
     /// Removes an application, its devices, and the MQTT accounts that can see only this
     /// application.
     pub(super) fn remove_application(&mut self, id: Id, applied: &mut Applied) {
+        self.remove_fuota_of(id, applied);
+        self.remove_multicast_groups_of(id, applied);
         for dev_eui in self.devices_of(id).map(|device| device.dev_eui).collect::<Vec<_>>() {
             self.remove_device(dev_eui, applied);
         }
@@ -170,6 +172,8 @@ impl State {
     pub(super) fn remove_gateway(&mut self, id: GatewayEui, applied: &mut Applied) {
         if let Some(gateway) = self.gateways.remove(&id) {
             self.index.gateway_removed(&gateway);
+            self.remove_multicast_gateway(id);
+            self.remove_fuota_gateway(id);
             self.retire_serial(Registered::Gateway(id), applied);
         }
     }

@@ -11,7 +11,7 @@ use crate::model::{ItemState, QueueItem};
 use crate::{Id, Refusal, Reply, State};
 
 impl State {
-    pub(super) fn enqueue(
+    pub(crate) fn enqueue(
         &mut self,
         dev_eui: DevEui,
         item: &QueueItem,

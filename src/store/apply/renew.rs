@@ -172,6 +172,8 @@ impl State {
             self.renew_device(dev_eui, renewal, &mut renewed, &mut applied);
         }
         self.renew_retired(renewal.end_sessions);
+        self.skip_multicast_f_cnts(renewal.elapsed, renewal.end_sessions);
+        self.renew_fuota(&mut applied);
         self.core.join_nonce_floor = later(self.core.join_nonce_floor, renewal.elapsed);
         renewed.events = applied.events;
         Some(renewed)
@@ -223,6 +225,7 @@ impl State {
             self.change_device(dev_eui, |device| device.skip_f_cnts(0, elapsed, false));
         }
         self.renew_retired(false);
+        self.skip_multicast_f_cnts(elapsed, false);
         self.core.join_nonce_floor = later(self.core.join_nonce_floor, elapsed);
         Ok(Reply::Done)
     }

@@ -31,6 +31,11 @@ const IGNORES_MASK: &str =
 const IGNORES_ADR: &str =
     "ADR stopped for this session: the device accepts a data rate, but does not use it";
 
+const NO_REKEY: &str =
+    "the LoRaWAN 1.1 device has sent no RekeyInd: its uplinks are accepted all the same";
+pub(super) const NO_GPS_TIME: &str = "class B downlinks wait for an uplink: no gateway of the device has a GPS time that agrees \
+     with the server's clock";
+
 /// The changes that an accepted uplink made to the device's state.
 pub(super) struct Accepted {
     session_epoch: SessionEpoch,
@@ -44,8 +49,8 @@ pub(super) struct Accepted {
     became_single_f_cnt: bool,
     /// See [`crate::EventHistory::lost`].
     lost: i32,
-    /// Why this uplink made the server give up on a device that does not use what it accepts.
-    given_up: Option<&'static str>,
+    /// What the application must know about its device since this uplink.
+    warning: Option<&'static str>,
 }
 
 impl Accepted {
@@ -65,7 +70,7 @@ impl Accepted {
             session_changed: false,
             became_single_f_cnt: false,
             lost,
-            given_up: None,
+            warning: None,
         }
     }
 }
@@ -102,11 +107,18 @@ impl State {
             eager_ranges: self.supports(Feature::EagerFCntRanges),
             flushes_at_join: self.supports(Feature::FlushAtJoin),
             follows_restarts: self.supports(Feature::AbpRestart),
+            serves_1_1: self.supports(Feature::LoRaWan1_1),
         };
         let queue = self.queue_of(uplink.dev_eui);
+        let may_send =
+            |gateway| self.gateway_access(gateway, uplink.dev_eui) == mac::GatewayAccess::Both;
+        let heard_by = self.supports(Feature::Multicast).then(|| mac::heard_by(uplink, may_send));
         let result = self.change_device(uplink.dev_eui, |device| {
             let (reply, accepted) = apply_uplink(device, &profile, uplink, &time);
             let reply = Reply::Uplink(reply);
+            if accepted.is_some() && (!uplink.late || device.heard_by.is_none()) {
+                device.heard_by = heard_by;
+            }
             let final_word = accepted.is_some() || reply == Reply::Uplink(UplinkReply::Conflict);
             if final_word {
                 device.cache_reply(request, &reply);
@@ -120,6 +132,7 @@ impl State {
                     self.log_dropped_items(uplink.dev_eui, &queue, applied);
                 }
                 self.write_uplink(uplink, &accepted, applied);
+                self.app_layer_uplink(uplink, applied);
             }
             None if reply == Reply::Uplink(UplinkReply::Conflict) => {
                 self.write_conflict(uplink, applied);
@@ -144,7 +157,7 @@ impl State {
         if accepted.became_single_f_cnt {
             events.warn_single_f_cnt_ranges();
         }
-        if let Some(why) = accepted.given_up {
+        if let Some(why) = accepted.warning {
             events.log(LogLevel::Warning, LogCode::Unknown, why, Tags::new());
         }
         if let Some(status) = accepted.status {
@@ -224,6 +237,8 @@ struct FrameTime {
     flushes_at_join: bool,
     /// See [`Feature::AbpRestart`].
     follows_restarts: bool,
+    /// See [`Feature::LoRaWan1_1`].
+    serves_1_1: bool,
 }
 
 /// Accepts or rejects a data uplink, and updates the device's state if the uplink is accepted.
@@ -283,12 +298,11 @@ fn accept(
     }
     let ignores_mask =
         ticks.is_some() && transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
-    if time.follows_restarts {
-        transition::follow_restart(session, &profile.mac, was_reset && !is_overtaken);
-    }
+
     let (session_epoch, dev_addr) = (session.epoch, session.dev_addr);
     let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
-    let (outcome, ignores_adr) = follow_link(session, &profile.mac, uplink, dr_before, now);
+    let history = History { dr_before, has_restarted: was_reset && !is_overtaken, activates };
+    let (outcome, warning) = follow_link(session, &profile.mac, uplink, history, time);
     let items_before = device.queue.len();
     let mut settled = if activates {
         let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
@@ -318,21 +332,41 @@ fn accept(
         session_changed: activates || was_reset,
         became_single_f_cnt,
         lost: if was_reset { 0 } else { skipped },
-        given_up: ignores_adr.then_some(IGNORES_ADR).or(ignores_mask.then_some(IGNORES_MASK)),
+        warning: warning.or(ignores_mask.then_some(IGNORES_MASK)),
     };
     (UplinkReply::Accepted { session_epoch, range }, Some(accepted))
 }
 
-/// Applies the uplink's MAC answers and runs ADR. Also returns whether ADR has given up.
+/// How an uplink relates to the one before it.
+struct History {
+    dr_before: u8,
+    has_restarted: bool,
+    /// Whether it is the first of its session.
+    activates: bool,
+}
+
+/// Applies the uplink's MAC commands and runs ADR. Also returns a warning for the application.
 fn follow_link(
     session: &mut mac::DeviceSession,
     profile: &mac::MacProfile,
     uplink: &AcceptUplink,
-    dr_before: u8,
-    now: WallTime,
-) -> (transition::MacOutcome, bool) {
+    History { dr_before, has_restarted, activates }: History,
+    time: &FrameTime,
+) -> (transition::MacOutcome, Option<&'static str>) {
     let commands: Vec<_> =
         UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
+    let (now, is_1_1) = (time.now, time.serves_1_1 && session.mac_version.is_1_1());
+    if time.follows_restarts {
+        let says_so = commands.iter().any(|one| matches!(one, UplinkMacCommand::ResetInd { .. }));
+        transition::follow_restart(session, profile, has_restarted || is_1_1 && says_so);
+    }
+    let lacks_gps =
+        |one: &mac::DeviceSession| one.class() == mac::DeviceClass::B && one.class_c().is_none();
+    let lacked_gps = lacks_gps(session);
+    transition::note_class_b(session, profile, uplink.class_b, &commands);
+    if is_1_1 {
+        transition::note_device_mode(session, &commands);
+    }
     let outcome = transition::apply_mac_answers(session, profile, &commands, now);
     transition::note_for_adr(session, profile, uplink, (dr_before, outcome.accepts_link_adr()));
     transition::steer(session, profile, now);
@@ -340,7 +374,13 @@ fn follow_link(
     let not_applied = session.link.as_ref().map_or(0, |link| link.adr.not_applied);
     let gives_up = outcome.adr == Some(mac::AdrOutcome::NotApplied)
         && not_applied == transition::ADR_NOT_APPLIED_MAX;
-    (outcome, gives_up)
+    let rekeys = commands.iter().any(|one| matches!(one, UplinkMacCommand::RekeyInd { .. }));
+    let warnings = [
+        (gives_up, IGNORES_ADR),
+        (is_1_1 && activates && !rekeys, NO_REKEY),
+        (lacks_gps(session) && !lacked_gps, NO_GPS_TIME),
+    ];
+    (outcome, warnings.into_iter().find_map(|(holds, text)| holds.then_some(text)))
 }
 
 /// Returns how many frame counters lie between the session's last uplink and `f_cnt`. What a device

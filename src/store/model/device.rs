@@ -91,6 +91,9 @@ pub struct Device {
     /// The device's last few past sessions, oldest first; `None` if there are none.
     #[n(23)]
     pub ended_sessions: Option<Vec<EndedSession>>,
+    /// The gateways of the last uplink. Needs [`crate::Feature::Multicast`].
+    #[n(24)]
+    pub heard_by: Option<Vec<mac::HeardBy>>,
 }
 
 /// A device's root keys, and the nonces that have been used with these keys.
@@ -110,6 +113,12 @@ pub struct DeviceKeys {
     /// JoinEUI, so the vector usually has a single element.
     #[n(3)]
     pub dev_nonces: Vec<UsedNonces>,
+    /// The root of the multicast keys in LoRaWAN 1.0.x. Needs [`crate::Feature::Fuota`].
+    #[n(4)]
+    pub gen_app_key: Option<Sealed>,
+    /// Of the last accepted rejoin-request of type 1.
+    #[n(5)]
+    pub rj_count1: Option<u16>,
 }
 
 /// The DevNonces that were used with one JoinEUI.

@@ -24,7 +24,9 @@ pub use gateway::{Gateway, GatewayPlan, Location};
 pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,
 };
-pub use profile::{DeviceModel, DeviceProfile, PayloadCodec, UnusedSettings};
+pub use profile::{
+    AppLayerParams, DeviceModel, DeviceProfile, Package, PayloadCodec, UnusedSettings,
+};
 pub use tenant::{Tenant, TenantUser};
 
 /// Key-value pairs that users attach to an object.

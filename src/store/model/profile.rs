@@ -55,6 +55,9 @@ pub struct DeviceProfile {
     /// The payload codec. Needs [`crate::Feature::Codecs`].
     #[n(12)]
     pub codec: Option<PayloadCodec>,
+    /// The devices' packages. Needs [`crate::Feature::Fuota`].
+    #[n(13)]
+    pub app_layer: Option<AppLayerParams>,
 }
 
 /// Turns the payloads of a profile's devices into values, and commands into payloads.
@@ -118,4 +121,29 @@ pub struct DeviceModel {
     /// The maker's VendorID of the LoRa Alliance; 0 for none.
     #[n(5)]
     pub vendor_number: u32,
+}
+
+/// The application layer packages that a profile's devices implement.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct AppLayerParams {
+    /// Clock synchronisation.
+    #[n(0)]
+    pub ts003: Option<Package>,
+    /// Fragmented data block transport.
+    #[n(1)]
+    pub ts004: Option<Package>,
+    /// Remote multicast set-up.
+    #[n(2)]
+    pub ts005: Option<Package>,
+}
+
+/// One application layer package.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Package {
+    /// 1 or 2.
+    #[n(0)]
+    pub version: u8,
+    /// Its FPort.
+    #[n(1)]
+    pub f_port: u8,
 }

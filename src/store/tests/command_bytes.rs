@@ -15,7 +15,8 @@ use crate::{
 /// At least one command of each kind.
 #[expect(clippy::too_many_lines, reason = "a table with one entry for each command")]
 pub(super) fn samples() -> Vec<Command> {
-    let keys = ImportedKeys { nwk_key: sealed(1), app_key: None, join_nonce: None };
+    let keys =
+        ImportedKeys { nwk_key: sealed(1), app_key: None, join_nonce: None, gen_app_key: None };
     let identity = NodeIdentity { key: [2; 32], name: "n2".into(), address: "b:1".into() };
     let mut log = Log::with_session();
     let recorded = log.propose(accept(uplink(8))).1.events;

@@ -55,7 +55,13 @@ fn whatever_a_person_has_made_counts() {
 fn the_events_of_a_deleted_device_count() {
     let mut log = Log::with_device();
     let (nwk_key, app_key) = (sealed(9), None);
-    log.done(Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: None, nwk_key, app_key });
+    log.done(Command::SetDeviceKeys {
+        dev_eui: DEVICE,
+        must_exist: None,
+        nwk_key,
+        app_key,
+        gen_app_key: None,
+    });
     log.propose(Command::AcceptJoin(Box::new(join(1, 1))));
     log.done(Command::DeleteApplication(APPLICATION));
     log.done(Command::DeleteDeviceProfile(PROFILE));

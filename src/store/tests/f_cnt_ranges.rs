@@ -70,7 +70,13 @@ fn a_join_is_answered_again_after_an_uplink_of_the_old_session() {
     let mut log = Log::with_session();
     let (nwk_key, app_key) = (sealed(9), None);
     let must_exist = Some(false);
-    log.done(Command::SetDeviceKeys { dev_eui: DEVICE, must_exist, nwk_key, app_key });
+    log.done(Command::SetDeviceKeys {
+        dev_eui: DEVICE,
+        must_exist,
+        nwk_key,
+        app_key,
+        gen_app_key: None,
+    });
     log.propose(accept(uplink(8)));
     let request = log.request();
     let requested = || {

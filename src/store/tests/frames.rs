@@ -18,7 +18,13 @@ fn verdict(reply: &Reply) -> &UplinkReply {
 
 pub(super) fn keys() -> Command {
     let (nwk_key, app_key) = (sealed(9), None);
-    Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: Some(false), nwk_key, app_key }
+    Command::SetDeviceKeys {
+        dev_eui: DEVICE,
+        must_exist: Some(false),
+        nwk_key,
+        app_key,
+        gen_app_key: None,
+    }
 }
 
 fn joined(reply: Reply) -> JoinReply {

@@ -11,7 +11,12 @@ fn eui(number: u16) -> DevEui {
 }
 
 fn with_keys(put: Put<Device>) -> ImportedDevice {
-    let keys = Some(ImportedKeys { nwk_key: sealed(7), app_key: None, join_nonce: None });
+    let keys = Some(ImportedKeys {
+        nwk_key: sealed(7),
+        app_key: None,
+        join_nonce: None,
+        gen_app_key: None,
+    });
     ImportedDevice { put, keys, session: None, queue: Vec::new(), guard: None, updated_at: None }
 }
 
@@ -145,8 +150,12 @@ fn an_older_log_does_not_know_the_version_of_an_imported_device() {
 fn imported_keys_raise_the_join_nonce_and_never_lower_it() {
     let mut log = Log::with_session();
     for given in [500_000, 7] {
-        let keys =
-            Some(ImportedKeys { nwk_key: sealed(7), app_key: None, join_nonce: Some(given) });
+        let keys = Some(ImportedKeys {
+            nwk_key: sealed(7),
+            app_key: None,
+            join_nonce: Some(given),
+            gen_app_key: None,
+        });
         let (put, queue) = (change(device(DEVICE)), Vec::new());
         log.done(Command::ImportDevices(vec![ImportedDevice {
             put,

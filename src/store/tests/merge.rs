@@ -10,7 +10,13 @@ use crate::{Event, EventRecord, Renewal, SKIPPED_MIN};
 fn forked(end_sessions: bool) -> (Log, Log) {
     let mut old = Log::with_session();
     let (nwk_key, app_key) = (sealed(9), None);
-    old.done(Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: None, nwk_key, app_key });
+    old.done(Command::SetDeviceKeys {
+        dev_eui: DEVICE,
+        must_exist: None,
+        nwk_key,
+        app_key,
+        gen_app_key: None,
+    });
     old.propose(accept(AcceptUplink { confirmed: true, ..uplink(8) }));
     let mut new = old.clone();
     new.state.renew(&Renewal { cluster: id(77), end_sessions, ..Renewal::default() }).unwrap();

@@ -276,6 +276,7 @@ fn profile(id: Id, tenant_id: Option<Id>, name: &str) -> DeviceProfile {
         updated_at: WallTime::UNIX_EPOCH,
         unused: None,
         codec: None,
+        app_layer: None,
     }
 }
 
@@ -302,6 +303,7 @@ fn device(dev_eui: DevEui) -> Device {
         earlier_replies: None,
         last_owner: None,
         last_join_eui: None,
+        heard_by: None,
         ended_sessions: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
@@ -383,6 +385,7 @@ fn join(dev_nonce: u16, expected_join_nonce: u32) -> AcceptJoin {
         rx1_delay_s: 1,
         rx1_dr_offset: 0,
         rx2_dr: 0,
+        rejoin: None,
         extra_channels_hz: vec![],
         owner: NODE,
         dr: 5,

@@ -161,6 +161,7 @@ fn command(step: &Step) -> Option<Command> {
             must_exist: None,
             nwk_key: sealed(number),
             app_key: None,
+            gen_app_key: None,
         },
         Step::Activate(number, next) => activation(number, next),
         Step::Deactivate(number) => Command::Deactivate(eui(number)),

@@ -134,7 +134,13 @@ impl Replay {
             return;
         }
         let (must_exist, nwk_key) = (Some(false), sealed(9));
-        self.propose(Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key: None });
+        self.propose(Command::SetDeviceKeys {
+            dev_eui,
+            must_exist,
+            nwk_key,
+            app_key: None,
+            gen_app_key: None,
+        });
         let keys = self.log.state.device(dev_eui).unwrap().keys.as_ref().unwrap();
         let next = keys.next_join_nonce.0;
         let dev_nonce = if self.one_in(3) { 20 } else { self.log.index.try_into().unwrap() };

@@ -52,7 +52,13 @@ impl Ledger {
 
 fn with_keys(log: &mut Log) {
     let (nwk_key, app_key) = (sealed(9), None);
-    log.done(Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: None, nwk_key, app_key });
+    log.done(Command::SetDeviceKeys {
+        dev_eui: DEVICE,
+        must_exist: None,
+        nwk_key,
+        app_key,
+        gen_app_key: None,
+    });
 }
 
 /// Creates a new cluster from a saved state.

@@ -28,6 +28,8 @@ fn fleet(count: u64) -> Log {
             nwk_key: sealed(9),
             app_key: None,
             next_join_nonce: JoinNonce(1),
+            gen_app_key: None,
+            rj_count1: None,
             dev_nonces: vec![],
         });
         let dev_addr = DevAddr::from_u32(u32::try_from(number).unwrap());

@@ -21,7 +21,7 @@ impl Model {
                 self.remove_device(*dev_eui);
                 DONE
             }
-            Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key } => {
+            Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key, .. } => {
                 self.set_keys(*dev_eui, *must_exist, nwk_key, app_key.as_ref())
             }
             Command::DeleteDeviceKeys(dev_eui) => {
@@ -70,6 +70,8 @@ impl Model {
             nwk_key: nwk_key.clone(),
             app_key: None,
             next_join_nonce: first,
+            gen_app_key: None,
+            rj_count1: None,
             dev_nonces: Vec::new(),
         });
         (keys.nwk_key, keys.app_key) = (nwk_key.clone(), app_key.cloned());

@@ -385,6 +385,7 @@ impl Model {
             tags,
             region: profile.mac.region.to_lowercase(),
             is_class_c: None,
+            is_class_b: None,
         }
     }
 }

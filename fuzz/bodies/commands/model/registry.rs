@@ -117,6 +117,7 @@ impl Model {
                     last_reply: old.last_reply.clone(),
                     last_owner: old.last_owner,
                     last_join_eui: old.last_join_eui,
+                    heard_by: None,
                     earlier_replies: None,
                     created_at: old.created_at,
                     updated_at: self.version_after(Some(old.updated_at)),
@@ -161,6 +162,7 @@ fn blank(value: &Device) -> Device {
         last_reply: None,
         last_owner: None,
         last_join_eui: None,
+        heard_by: None,
         ended_sessions: None,
         earlier_replies: None,
         ..value.clone()

@@ -190,6 +190,7 @@ impl Script<'_> {
             rx1_delay_s: 1,
             rx1_dr_offset: 0,
             rx2_dr: 0,
+            rejoin: None,
             extra_channels_hz: vec![],
             owner: node(u8::from(bit(flags, 5))),
             dr: 5,
@@ -348,6 +349,7 @@ impl Script<'_> {
                     must_exist: super::registry::must_exist(flags),
                     nwk_key: sealed(flags),
                     app_key: bit(flags, 2).then(|| sealed(9)),
+                    gen_app_key: None,
                 }
             }
             op::DELETE_KEYS => Command::DeleteDeviceKeys(dev_eui),

@@ -112,6 +112,7 @@ impl Script<'_> {
                 updated_at: WallTime::UNIX_EPOCH,
                 unused: None,
                 codec: None,
+                app_layer: None,
             },
         ))
     }
@@ -212,6 +213,8 @@ impl Script<'_> {
             nwk_key: sealed(flags),
             app_key: None,
             next_join_nonce: JoinNonce([0, 5, 7, 0xFF_FFFF][usize::from(two(flags, 6))]),
+            gen_app_key: None,
+            rj_count1: None,
             dev_nonces: vec![],
         };
         let value = Device {
@@ -235,6 +238,7 @@ impl Script<'_> {
             last_reply: None,
             last_owner: None,
             last_join_eui: None,
+            heard_by: None,
             ended_sessions: None,
             earlier_replies: None,
             created_at: WallTime::UNIX_EPOCH,

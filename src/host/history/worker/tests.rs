@@ -90,6 +90,7 @@ fn event(sequence: u64) -> EventRecord {
         tags: Default::default(),
         region: String::new(),
         is_class_c: None,
+        is_class_b: None,
     };
     EventRecord {
         sequence,

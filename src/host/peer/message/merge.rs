@@ -36,6 +36,9 @@ pub(crate) enum MergeRequest {
         #[n(2)]
         records: Vec<EventRecord>,
     },
+    /// Asks the cluster to merge the frame counters of multicast groups.
+    #[n(3)]
+    MulticastFCnts(#[n(0)] Vec<(store::multicast::KeyFingerprint, u32)>),
 }
 
 /// The key that opens the sender's sealed keys.

@@ -77,6 +77,7 @@ mod tests {
             tags: store::model::Tags::new(),
             region: String::new(),
             is_class_c: None,
+            is_class_b: None,
         };
         let up = UpEvent {
             dev_addr: lorawan::DevAddr::from_u32(1),

@@ -239,6 +239,12 @@ impl<W: World> Merge<'_, W> {
     }
 
     async fn send_devices(&self, other: &Dialled<W>) -> Result<(), Interrupted> {
+        for some in self.state.multicast_f_cnts_to_merge().chunks(MERGE_ITEMS_MAX) {
+            let step = MergeRequest::MulticastFCnts(some.to_vec());
+            if request(other, self.to, step).await? != Response::Yes {
+                return Err(unexpected());
+            }
+        }
         let mut all = self.state.devices_to_merge().peekable();
         let mut sent = 0;
         while all.peek().is_some() {

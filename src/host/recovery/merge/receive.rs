@@ -49,6 +49,10 @@ impl<W: World> MemberContext<W> {
                 }
                 (Command::MergeDevices(devices), Response::Yes)
             }
+            MergeRequest::MulticastFCnts(all) => {
+                let merge = store::multicast::MulticastCommand::MergeFCnts(all);
+                (Command::Multicast(Box::new(merge)), Response::Yes)
+            }
             MergeRequest::Events { merges, is_related, mut records } => {
                 records
                     .retain(|record| is_related || state.device(record.device.dev_eui).is_some());
@@ -101,7 +105,7 @@ impl<W: World> Resealer<'_, W> {
         if let Some(keys) = &mut device.keys {
             let root = known.and_then(|known| Some(&known.keys.as_ref()?.nwk_key));
             keys.nwk_key = self.reseal(&aad_root(dev_eui), &keys.nwk_key, root)?;
-            keys.app_key = None;
+            (keys.app_key, keys.gen_app_key) = (None, None);
         }
         for session in device.session.iter_mut().chain(&mut device.pending_session) {
             let all =

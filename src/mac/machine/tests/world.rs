@@ -97,6 +97,9 @@ impl Devices for State {
 
     fn join(&self, dev_eui: DevEui) -> Option<JoinView<'_>> {
         self.devices.get(&dev_eui).map(|device| JoinView {
+            app_key: None,
+            last_join_eui: None,
+            rj_count1: None,
             profile: &device.profile,
             is_disabled: device.is_disabled,
             join_eui: device.join_eui,

@@ -1,0 +1,1 @@
+//! The application layer packages TS003, TS004 and TS005.

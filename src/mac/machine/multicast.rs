@@ -1,0 +1,134 @@
+//! Sends a multicast frame through one gateway, within its duty cycle and its schedule. The caller
+//! decides whose turn it is.
+
+use bytes::Bytes;
+use clock::{Duration, Instant, Now};
+use lorawan::{DevAddr, GatewayEui, TxAck, TxStatus};
+
+use super::Mac;
+use super::airtime::Priority;
+use super::candidates::{Candidate, Timing};
+use super::downlink::Window;
+use super::effect::{Effect, NotSent};
+use super::ping_slots::{avoids_beacon, next_slot};
+use super::views::Devices;
+use crate::multicast::{MulticastChannel, PING_SLOT_LEAD, TURN_BEGINS_WITHIN};
+use crate::transition::OVERHEAD_LEN;
+
+/// A class C turn is given up if its commit takes longer.
+const SEND_WITHIN: Duration = Duration::from_millis(1_500);
+
+/// An SX1301 forwarder begins a second after the request, and a station tries for as long.
+const BEGINS_WITHIN: Duration = Duration::from_millis(1_400);
+
+/// A gateway's chance to send a frame of a group.
+#[derive(Clone, Debug)]
+pub struct MulticastTurn {
+    /// The turn must not be proposed earlier. Plan it again at that time.
+    pub due: Instant,
+    mc_addr: DevAddr,
+    candidate: Candidate,
+}
+
+/// A frame that a gateway has been asked to send.
+#[derive(Debug)]
+pub struct MulticastRequest {
+    /// By then the frame is over, and the gateway has answered.
+    pub ends_at: Instant,
+    id: (GatewayEui, u32),
+}
+
+impl Mac {
+    /// Plans a gateway's turn for a payload of `len` bytes.
+    ///
+    /// * Errors: [`NotSent`] if the gateway has no path or no air time.
+    pub fn plan_multicast(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        gateway: GatewayEui,
+        (mc_addr, channel): (DevAddr, &MulticastChannel),
+        len: usize,
+    ) -> Result<MulticastTurn, NotSent> {
+        if !devices.gateway(gateway).is_some_and(|one| one.has_path) {
+            let pull_age_s = devices.pull_age(gateway).map(|age| age.as_secs());
+            return Err(NotSent::NoGatewayPath { pull_age_s });
+        }
+        let airtime = channel.airtime(len);
+        let next = channel.ping_slot_periodicity.map(|n| next_slot(now, mc_addr, n, airtime));
+        let frequency_hz =
+            channel.frequency_at(mc_addr, next.map_or(0, |one| one.slot.beacon_time));
+        let window = channel.region_table().zip(frequency_hz).and_then(|(region, hz)| {
+            Window::new(region, next.map_or(2, |_| 0), Duration::ZERO, (hz, channel.dr), false)
+        });
+        // A forwarder would put the frame off until after its beacon, into the next turn.
+        let meets_beacon = self.gps.knows(gateway)
+            && !avoids_beacon(now.wall.to_gps(), TURN_BEGINS_WITHIN + airtime);
+        let (due, latest) = match next.map(|one| one.opens_at) {
+            Some(at) => {
+                (at.saturating_sub(PING_SLOT_LEAD), at.saturating_sub(self.config.gateway_delay))
+            }
+            None if meets_beacon => (now.instant + Duration::from_millis(500), now.instant),
+            None => (now.instant, now.instant + SEND_WITHIN),
+        };
+        let window = (window.ok_or(NotSent::NoWindow)?, next.map(|one| one.slot.at));
+        let candidate = Candidate::class_c(devices, gateway, window, latest);
+        let due = due.max(candidate.blocked_until.unwrap_or(due));
+        if !self.has_airtime(due.max(now.instant), &candidate, len + OVERHEAD_LEN, Priority::Other)
+        {
+            return Err(NotSent::DutyCycle);
+        }
+        Ok(MulticastTurn { due, mc_addr, candidate })
+    }
+
+    /// Sends a frame whose turn is committed. Pass the result to [`Self::end_multicast`].
+    ///
+    /// * Errors: [`NotSent`] if the turn is over, or the gateway sends other frames.
+    pub fn send_multicast(
+        &mut self,
+        now: Instant,
+        turn: MulticastTurn,
+        frame: &Bytes,
+    ) -> Result<MulticastRequest, NotSent> {
+        let MulticastTurn { mc_addr, mut candidate, .. } = turn;
+        if now > candidate.latest {
+            return Err(NotSent::TooLate);
+        }
+        if !self.find_time(now, &mut candidate, frame) {
+            return Err(NotSent::Busy);
+        }
+        let id = (candidate.gateway, self.reserve(now, &candidate, frame));
+        let downlink =
+            candidate.downlink(id.1, (frame, Some(mc_addr)), self.duty_cycle_of(&candidate));
+        let ends_at = candidate.ack_deadline(now).max(now + BEGINS_WITHIN) + downlink.airtime();
+        self.effects.push_back(Effect::Send(downlink));
+        self.multicast_acks.insert(id, (candidate.timing, None));
+        Ok(MulticastRequest { ends_at, id })
+    }
+
+    /// Returns the gateway's answer; `None` if there was none.
+    pub fn end_multicast(&mut self, request: MulticastRequest) -> Option<TxStatus> {
+        self.multicast_acks.remove(&request.id)?.1
+    }
+
+    pub(super) fn handle_multicast_ack(&mut self, TxAck { gateway, downlink_id, status }: TxAck) {
+        let Some((timing, known)) = self.multicast_acks.get_mut(&(gateway, downlink_id)) else {
+            return;
+        };
+        // A duplicated request collides with itself.
+        if *known.get_or_insert(status) == TxStatus::Ok || status == TxStatus::Ok {
+            *known = Some(TxStatus::Ok);
+            return;
+        }
+        self.schedule.cancel(gateway, downlink_id);
+        if *timing == Timing::Booked && matches!(status, TxStatus::TooLate | TxStatus::TooEarly) {
+            self.class_c.forget_counter(gateway);
+        }
+    }
+
+    /// Returns how long it is until the log's ticks reach `ticks`.
+    #[must_use]
+    pub fn time_until(&self, now: Instant, ticks: u64) -> Duration {
+        Duration::from_micros(ticks.saturating_sub(self.log_time.ticks(now).unwrap_or(ticks)))
+    }
+}

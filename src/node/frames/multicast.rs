@@ -1,0 +1,280 @@
+//! Sends the queues of multicast groups: one item at a time, through one gateway after the other.
+//!
+//! The leader does it. It commits a [`Step`] before each turn, so the next leader goes on where it
+//! has stopped, and repeats at most the last turn.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clock::{Duration, Instant, Now};
+use lorawan::{GatewayEui, TxStatus};
+use mac::multicast::MulticastKeys;
+use mac::{MulticastRequest, MulticastTurn, NotSent};
+use rand_chacha::rand_core::Rng as _;
+use store::multicast::{Coverage, ItemEnd, MulticastCommand, MulticastGroup, NextStep, Step};
+use store::{Command, Id, Proposal, RequestId};
+
+use crate::effect::Effect;
+use crate::machine::{Node, Phase, state_view};
+
+/// How often a node looks at a group that it cannot serve.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+
+/// Pause after a step that was not committed.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// A reply is lost if the node skips its entry by a snapshot.
+const REPLY_WITHIN: Duration = Duration::from_secs(10);
+
+/// How long a failing gateway holds the queue back. By then it has found another node, or its path
+/// has expired. After that it gets one try for each item.
+const GRACE: Duration = Duration::from_secs(75);
+
+/// Pause between two tries of a failing gateway.
+const TRY_AGAIN: Duration = Duration::from_secs(5);
+
+/// The members are looked at anew for each item, and after this time.
+const COVERAGE_AGE_MAX: Duration = Duration::from_secs(5);
+
+/// Number of groups that one timeout looks at, so that frames go first.
+const BATCH_MAX: usize = 4;
+
+/// The progress of each group that has had items.
+#[derive(Debug, Default)]
+pub(crate) struct Senders {
+    groups: BTreeMap<Id, Sender>,
+    deadlines: BTreeSet<(Instant, Id)>,
+    requests: BTreeMap<RequestId, Id>,
+}
+
+#[derive(Debug, Default)]
+struct Sender {
+    deadline: Option<Instant>,
+    stage: Stage,
+    item: ItemProgress,
+    /// Since when each gateway has sent nothing that it should have.
+    failing_since: BTreeMap<GatewayEui, Instant>,
+}
+
+#[derive(Debug, Default)]
+enum Stage {
+    #[default]
+    Waiting,
+    Proposed(RequestId, Option<(GatewayEui, Box<MulticastTurn>)>),
+    Sending(GatewayEui, MulticastRequest),
+}
+
+/// What only this node knows about the first item.
+#[derive(Debug, Default)]
+struct ItemProgress {
+    f_cnt: u32,
+    /// The step that follows this node's last. Another one shows that the queue was changed.
+    step: u64,
+    coverage: Option<(Instant, Coverage)>,
+    /// The gateway that has sent it since the last step.
+    sent_by: Option<GatewayEui>,
+    /// The last failed try of each gateway, with its answer.
+    failures: BTreeMap<GatewayEui, (Instant, Option<TxStatus>)>,
+}
+
+enum Choice {
+    Turn(GatewayEui, Box<MulticastTurn>),
+    Wait(Instant),
+    End(ItemEnd),
+}
+
+impl Senders {
+    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        self.deadlines.first().map(|(at, _)| (*at, "multicast"))
+    }
+
+    /// Call this for groups that have changed.
+    pub(crate) fn wake(&mut self, now: Instant, groups: impl IntoIterator<Item = Id>) {
+        for id in groups {
+            let sender = self.take(id);
+            let at =
+                if matches!(sender.stage, Stage::Waiting) { Some(now) } else { sender.deadline };
+            self.put(id, sender, at);
+        }
+    }
+
+    fn take(&mut self, id: Id) -> Sender {
+        let sender = self.groups.remove(&id).unwrap_or_default();
+        if let Some(at) = sender.deadline {
+            self.deadlines.remove(&(at, id));
+        }
+        sender
+    }
+
+    fn put(&mut self, id: Id, sender: Sender, deadline: Option<Instant>) {
+        self.deadlines.extend(deadline.map(|at| (at, id)));
+        self.groups.insert(id, Sender { deadline, ..sender });
+    }
+}
+
+impl Node {
+    pub(crate) fn handle_multicast_timeout(&mut self, now: Now) {
+        for _ in 0..BATCH_MAX {
+            let due = self.multicast.deadlines.first().filter(|(at, _)| *at <= now.instant);
+            let Some(&(_, id)) = due else { return };
+            let mut sender = self.multicast.take(id);
+            match core::mem::take(&mut sender.stage) {
+                Stage::Waiting => {}
+                Stage::Proposed(request, _) => {
+                    self.multicast.requests.remove(&request);
+                }
+                Stage::Sending(gateway, request) => {
+                    self.end_turn(now.instant, &mut sender, gateway, request)
+                }
+            }
+            if self.state.multicast_group(id).is_some() {
+                let deadline = self.serve_group(now, id, &mut sender);
+                self.multicast.put(id, sender, deadline);
+            }
+        }
+    }
+
+    fn end_turn(
+        &mut self,
+        now: Instant,
+        sender: &mut Sender,
+        gateway: GatewayEui,
+        request: MulticastRequest,
+    ) {
+        let status = self.mac.end_multicast(request);
+        let is_sent = status == Some(TxStatus::Ok);
+        self.metrics.downlinks.count(if is_sent { "multicast_sent" } else { "multicast_failed" });
+        if is_sent {
+            sender.item.sent_by = Some(gateway);
+            sender.failing_since.remove(&gateway);
+        } else if !matches!(
+            status,
+            Some(
+                TxStatus::CollisionPacket | TxStatus::CollisionBeacon | TxStatus::DutyCycleOverflow
+            )
+        ) {
+            sender.item.failures.insert(gateway, (now, status));
+            sender.failing_since.entry(gateway).or_insert(now);
+        }
+    }
+
+    /// Proposes the step that is due. Returns when to look at the group again.
+    fn serve_group(&mut self, now: Now, id: Id, sender: &mut Sender) -> Option<Instant> {
+        let group = self.state.multicast_group(id)?;
+        let (f_cnt, item) = self.state.multicast_queue(id).next()?;
+        if self.leader != Some(self.node) || self.phase == Phase::Starting || self.halted {
+            *sender = Sender::default();
+            return Some(now.instant + LOOK_AGAIN);
+        }
+        let after = group.queue.step;
+        if (sender.item.f_cnt, sender.item.step) != (f_cnt, after) {
+            sender.item = ItemProgress { f_cnt, step: after, ..ItemProgress::default() };
+        }
+        let is_expired = item.expires_at.is_some_and(|at| at <= now.wall);
+        let (next, turn) = match self.choose(now, group, item.data.len(), sender) {
+            Choice::End(end) => (NextStep::End(end), None),
+            Choice::Turn(..) | Choice::Wait(_) if is_expired => {
+                (NextStep::End(ItemEnd::Missed("it has expired".into())), None)
+            }
+            Choice::Turn(gateway, turn) => (NextStep::Turn, Some((gateway, turn))),
+            Choice::Wait(until)
+                if sender.item.sent_by.is_none() || until < now.instant + LOOK_AGAIN =>
+            {
+                return Some(until);
+            }
+            Choice::Wait(_) => (NextStep::Wait, None),
+        };
+        let step = Step { after, f_cnt, sent_by: sender.item.sent_by, next };
+        let mut request = RequestId([0; 16]);
+        self.rng.fill_bytes(&mut request.0);
+        let command = Command::Multicast(Box::new(MulticastCommand::Step(id, step)));
+        self.effects.push_back(Effect::Propose(Proposal { request, command }));
+        self.multicast.requests.insert(request, id);
+        sender.stage = Stage::Proposed(request, turn);
+        Some(now.instant + REPLY_WITHIN)
+    }
+
+    /// Chooses the gateway that sends the first item next.
+    fn choose(&self, time: Now, group: &MulticastGroup, len: usize, sender: &mut Sender) -> Choice {
+        let (now, Sender { item, failing_since, .. }) = (time.instant, sender);
+        let devices = state_view(time, &self.state, &self.vault, &self.gateways, &self.peers);
+        item.coverage.take_if(|(at, _)| now.since(*at) >= COVERAGE_AGE_MAX);
+        let (_, coverage) =
+            item.coverage.get_or_insert_with(|| (now, self.state.multicast_coverage(group)));
+        let sent_by: BTreeSet<_> =
+            group.queue.sent_by.iter().copied().chain(item.sent_by).collect();
+        let mut candidates = coverage.candidates(&sent_by);
+        candidates.sort_by_key(|(gateway, _)| item.failures.contains_key(gateway));
+        let free_at = now + self.mac.time_until(now, group.queue.busy_until);
+        let mut missed =
+            coverage.unreached.first().map(|(one, why)| format!("device {one}: {why}"));
+        let (mut waits, mut is_tried) = (false, !sent_by.is_empty());
+        let mut soonest: Option<Instant> = None;
+        for (gateway, _) in candidates {
+            let plan = self.mac.plan_multicast(
+                time,
+                &devices,
+                gateway,
+                (group.mc_addr, &group.channel),
+                len,
+            );
+            if plan.as_ref().is_err_and(|why| *why != NotSent::DutyCycle) {
+                failing_since.entry(gateway).or_insert(now);
+            }
+            let given_up_at = failing_since.get(&gateway).map_or(now, |since| *since) + GRACE;
+            match (plan, item.failures.get(&gateway)) {
+                (Err(why), _) if why == NotSent::DutyCycle || now < given_up_at => waits = true,
+                (Err(why), _) => missed = Some(format!("gateway {gateway}: {why}")),
+                (Ok(_), Some(&(at, status))) if at >= given_up_at => {
+                    let why = mac::FrameOutcome::GatewayRefused { window: 2, status };
+                    (missed, is_tried) = (Some(format!("{gateway}: {why}")), true);
+                }
+                (Ok(turn), failure) => {
+                    let due =
+                        turn.due.max(free_at).max(failure.map_or(now, |(at, _)| *at + TRY_AGAIN));
+                    if due <= now {
+                        return Choice::Turn(gateway, Box::new(turn));
+                    }
+                    soonest = Some(soonest.map_or(due, |other| other.min(due)));
+                    // A short wait is better than a gateway that the cover does not need.
+                    if failure.is_none() && due < now + GRACE {
+                        break;
+                    }
+                }
+            }
+        }
+        match soonest {
+            Some(due) => Choice::Wait(due),
+            None if waits || !is_tried => Choice::Wait(now + LOOK_AGAIN),
+            None => Choice::End(missed.map_or(ItemEnd::Sent, ItemEnd::Missed)),
+        }
+    }
+
+    /// Sends the frame, if `request` was a turn of this node and `is_done`.
+    pub(crate) fn handle_multicast_reply(&mut self, now: Now, request: RequestId, is_done: bool) {
+        let Some(id) = self.multicast.requests.remove(&request) else { return };
+        let mut sender = self.multicast.take(id);
+        let mut deadline = now.instant + RETRY_AFTER;
+        if let (Stage::Proposed(_, turn), true) = (core::mem::take(&mut sender.stage), is_done) {
+            (deadline, sender.item.sent_by) = (now.instant, None);
+            sender.item.step += 1;
+            if let Some((gateway, turn)) = turn {
+                let frame = self.multicast_frame(id, sender.item.f_cnt).ok_or(NotSent::NoKey);
+                match frame.and_then(|frame| self.mac.send_multicast(now.instant, *turn, &frame)) {
+                    Ok(request) => {
+                        (deadline, sender.stage) =
+                            (request.ends_at, Stage::Sending(gateway, request))
+                    }
+                    Err(_) => self.metrics.downlinks.count("multicast_failed"),
+                }
+            }
+        }
+        self.multicast.put(id, sender, Some(deadline));
+    }
+
+    fn multicast_frame(&self, id: Id, f_cnt: u32) -> Option<bytes::Bytes> {
+        let group = self.state.multicast_group(id)?;
+        let (_, item) = self.state.multicast_queue(id).next().filter(|first| first.0 == f_cnt)?;
+        let keys = self.vault.open(&secrets::aad_multicast(id.0), &group.keys)?;
+        MulticastKeys::from_bytes(&keys)?.frame(group.mc_addr, f_cnt, item.f_port, &item.data).ok()
+    }
+}
