@@ -12,7 +12,7 @@ FUZZ_SECONDS ?= 600
 SECONDS ?= 600
 FILE ?= tests/data/cases/network_server_cases.json
 FUZZ_TARGETS := phy_payload mac_commands semtech_udp gateway_connections mqtt_packet commands device_file scenario \
-  peer_frames peer_messages beacon config_file payloads
+  peer_frames peer_messages beacon config_file payloads app_layer
 # `sim-test` builds this program. `cargo sim` would compile its largest crate once more.
 SIM := target/madsim/sim/sim
 

@@ -7,6 +7,7 @@
 //! Cargo.toml. Finally, create a folder under `corpus/` with the same name as the fuzz target, and
 //! add that name to `FUZZ_TARGETS` in the Makefile.
 
+pub mod app_layer;
 pub mod beacon;
 pub mod commands;
 pub mod config_file;
@@ -26,7 +27,8 @@ pub mod semtech_udp;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 13] = [
+pub const TARGETS: [Target; 14] = [
+    ("app_layer", app_layer::run),
     ("beacon", beacon::run),
     ("commands", commands::run),
     ("config_file", config_file::run),

@@ -14,7 +14,7 @@ use crate::{DevEui, DevNonce, JoinEui, JoinNonce, Key, NetId};
 /// Derives one key by encrypting an AES block that consists of `tag`, `parts` and zero padding.
 ///
 /// * `parts`: the nonces and identifiers to concatenate, at most 15 bytes in total.
-fn derive(root: &Aes, tag: u8, parts: &[&[u8]]) -> Key {
+pub(crate) fn derive(root: &Aes, tag: u8, parts: &[&[u8]]) -> Key {
     let mut block = [0; 16];
     block[0] = tag;
     let mut rest = &mut block[1..];

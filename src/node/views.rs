@@ -302,6 +302,7 @@ impl NodeView for LocalView<'_> {
         metrics.push(datagrams(self.gateways));
         metrics.extend(self.gauges());
         metrics.extend(self.alerts.metrics(self.replicated));
+        metrics.extend(crate::fuota::metrics::export(self.replicated));
         metrics.push(crate::integrations::lag_metric(self.replicated, self.now.wall));
         metrics.extend(self.metrics.export_times());
         metrics

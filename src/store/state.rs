@@ -14,7 +14,7 @@ use minicbor::{Decode, Encode};
 use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
 use crate::client_session::{ClientSession, Retained, StoredMessage};
 use crate::event_log::EventLog;
-use crate::fuota::{Deployment, DeploymentDevice};
+use crate::fuota::{Deployment, DeploymentDevice, Target};
 use crate::history_layout::HistoryLayout;
 use crate::history_registry::Registered;
 use crate::index::Index;
@@ -175,6 +175,7 @@ pub struct State {
     pub(crate) multicast_retired: OrdMap<KeyFingerprint, u32>,
     pub(crate) fuota_deployments: OrdMap<Id, Arc<Deployment>>,
     pub(crate) fuota_devices: OrdMap<(Id, DevEui), DeploymentDevice>,
+    pub(crate) fuota_targets: OrdMap<DevEui, Target>,
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
     /// The serial numbers of devices and gateways, as far as they are not 0.
@@ -211,6 +212,7 @@ tables! {
     multicast_retired: 37, Pairs, Uncounted("frame counters of deleted multicast groups"), Adjust;
     fuota_deployments: 38, Values(|one: &Deployment| one.id), Counted("firmware update"), Adjust;
     fuota_devices: 39, Pairs, Nothing, Keep;
+    fuota_targets: 40, Pairs, Nothing, Keep;
     tenants: 2, Values(|one: &Tenant| one.id),
         CountedUnless("tenant", Self::has_only_first_tenant), Keep;
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;

@@ -23,6 +23,10 @@ metrics! {
          Downlinks from other brokers: downlink_queued or downlink_refused.";
     INTEGRATION_LAG: Gauge<1> = "tern_integration_lag_seconds" ["integration"]
         "Age of the oldest event that waits for an integration, by the integration's id.";
+    FUOTA_DEVICES: Gauge<1> = "tern_fuota_devices" ["state"]
+        "Devices of the running firmware updates, by state.";
+    FUOTA_FRAGMENTS_LEFT: Gauge<1> = "tern_fuota_fragments_left" ["deployment"]
+        "Fragments that a running firmware update has yet to send in this round, by its id.";
     GATEWAY_REFUSED: Counter<1> = "tern_gateway_refused_total" ["reason"]
         "Messages and connections of gateways that were refused, or have failed.";
     MQTT_CLOSED: Counter<1> = "tern_mqtt_closed_total" ["reason"]

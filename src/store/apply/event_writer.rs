@@ -102,6 +102,18 @@ impl<'a> EventWriter<'a> {
 }
 
 impl State {
+    /// Writes a `log` event about a device.
+    pub(crate) fn warn_of_device(
+        &mut self,
+        dev_eui: lorawan::DevEui,
+        text: &str,
+        applied: &mut Applied,
+    ) {
+        let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
+        let mut events = EventWriter::of(self, applied, &device);
+        events.log(LogLevel::Warning, LogCode::Unknown, text, Tags::new());
+    }
+
     /// Returns a device's current names and tags, along with its application and tenant.
     pub fn device_info(&self, device: &Device) -> DeviceInfo {
         let application = self.application(device.application_id);

@@ -1,31 +1,30 @@
-//! Firmware deployments.
+//! Firmware updates over the air.
+//!
+//! A deployment runs in rounds of set-up, transfer and status, each by a timetable that is fixed
+//! when the round begins. Two things move it on, and both pass the log: the uplinks of its devices,
+//! and the [`Step`]s that the leader proposes when [`State::fuota_due`](crate::State::fuota_due)
+//! names one. No node remembers anything else.
 
-use lorawan::{DevEui, GatewayEui};
-use minicbor::{Decode, Encode};
+mod answers;
+mod checks;
+mod clock_sync;
+mod command;
+mod due;
+mod edit;
+mod jobs;
+mod model;
+mod progress;
+mod requests;
+mod rounds;
+mod run;
+mod steps;
+mod timetable;
+mod uplink;
 
-use crate::apply::ApplyResult;
-use crate::{Applied, Id, Refusal, State};
-
-/// A deployment.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Deployment {
-    /// Its identifier.
-    #[n(0)]
-    pub id: Id,
-}
-
-/// A device of a deployment.
-pub type DeploymentDevice = ();
-/// A change to a deployment.
-pub type FuotaCommand = ();
-
-impl State {
-    pub(crate) fn apply_fuota(&mut self, _: &FuotaCommand, _: &mut Applied) -> ApplyResult {
-        Err(Refusal::NotFound("the deployment".into()))
-    }
-    pub(crate) fn app_layer_uplink(&mut self, _: &mac::AcceptUplink, _: &mut Applied) {}
-    pub(crate) fn remove_fuota_device(&mut self, _: DevEui, _: &mut Applied) {}
-    pub(crate) fn remove_fuota_gateway(&mut self, _: GatewayEui) {}
-    pub(crate) fn remove_fuota_of(&mut self, _application: Id, _: &mut Applied) {}
-    pub(crate) fn renew_fuota(&mut self, _: &mut Applied) {}
-}
+pub use checks::{DEPLOYMENT_DEVICES_MAX, PAYLOAD_BYTES_MAX};
+pub use command::{FuotaCommand, Step};
+pub use due::Due;
+pub use model::{Deployment, DeploymentDevice, Job, JobKind, Settings, StatusRequest};
+pub use progress::Progress;
+pub(crate) use run::Target;
+pub use run::{DeviceState, Estimate, Exchange, GroupKeys, Phase, Run, SetupKeys};
