@@ -5,8 +5,10 @@ use minicbor::Decoder;
 use super::codec::entry;
 use super::*;
 use crate::Qos2Ack::{Pubcomp, Pubrec, Pubrel};
+use crate::fuota::{FuotaCommand, Settings, Step};
 use crate::model::TenantUser;
 use crate::model::{Credential, CredentialChange, CredentialKind};
+use crate::multicast::{MulticastCommand, MulticastItem};
 use crate::{
     ClusterSettings, EventRecord, ImportedDevice, ImportedKeys, LayoutUpdate, MemberStatus,
     MqttMessage, NodeIdentity, Update, encode_entry,
@@ -144,6 +146,17 @@ pub(super) fn samples() -> Vec<Command> {
                 created_at: WallTime::UNIX_EPOCH,
             })),
         ),
+        Command::Multicast(Box::new(MulticastCommand::Enqueue(
+            id(5),
+            MulticastItem { f_port: 1, data: Bytes::from_static(b"x"), expires_at: None },
+        ))),
+        Command::Fuota(Box::new(FuotaCommand::Create { id: id(5), settings: Settings::default() })),
+        Command::Fuota(Box::new(FuotaCommand::Step {
+            id: id(5),
+            revision: 1,
+            step: Step::EndPhase,
+        })),
+        Command::ForceRejoin(DEVICE, mac::ForceRejoin::default()),
     ]
 }
 
@@ -344,6 +357,14 @@ const BYTES: &[&str] = &[
     // SetGatewayCredentials
     "82186a82480101010101010101820181830058200707070707070707070707070707070707070707070707070707\
      07070707070700",
+    // Multicast
+    "82186b81820682500505050505050505050505050505050582014178",
+    // Fuota
+    "82186c81820082500505050505050505050505050505050593500000000000000000000000000000000050000000\
+     0000000000000000000000000060f4f4000000f600f60000000044000000000040a0",
+    "82186c81820883500505050505050505050505050505050501820480",
+    // ForceRejoin
+    "82186d824802020304050607088400000000",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

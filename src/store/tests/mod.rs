@@ -11,6 +11,7 @@ mod command_bytes;
 mod dissolve;
 mod f_cnt_ranges;
 mod frames;
+mod fuota;
 mod groups;
 mod history_layout;
 mod history_rows;

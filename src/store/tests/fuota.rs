@@ -1,0 +1,310 @@
+//! Tests firmware updates with a scripted device, and a leader that makes each step when it is due.
+
+use mac::PlanReply;
+
+use super::snapshots::restore;
+use super::*;
+use crate::fuota::{
+    DeploymentDevice, Due, FuotaCommand, GroupKeys, Phase, Progress, Settings, SetupKeys,
+    StatusRequest, Step,
+};
+use crate::model::{AppLayerParams, Package};
+use crate::multicast::{self, ItemEnd, MulticastCommand, NextStep};
+
+const UPDATE: Id = Id([50; 16]);
+const MULTICAST: u8 = 200;
+const FRAGMENTS: u8 = 201;
+const CLOCK: u8 = 202;
+
+fn fuota(command: FuotaCommand) -> Command {
+    Command::Fuota(Box::new(command))
+}
+
+/// 20 fragments, and 5 of parity.
+fn settings() -> Settings {
+    Settings {
+        application_id: APPLICATION,
+        device_profile_id: PROFILE,
+        name: "v2".into(),
+        dr: 5,
+        unicast_max_retry_count: 1,
+        fragment_size: Some(10),
+        redundancy_percent: 25,
+        status_request: StatusRequest::AfterFragmentEnqueue,
+        payload: vec![7; 200].into(),
+        on_complete_set_device_tags: [("firmware".into(), "2".into())].into(),
+        ..Settings::default()
+    }
+}
+
+struct Update {
+    log: Log,
+    f_cnt: u32,
+}
+
+impl Update {
+    fn created(version: u8) -> Self {
+        let mut log = Log::with_session();
+        log.done(Command::RaiseFeatureLevel(crate::limits::FEATURE_LEVEL));
+        let [ts003, ts004, ts005] =
+            [CLOCK, FRAGMENTS, MULTICAST].map(|f_port| Some(Package { version, f_port }));
+        let mut profile = profile(PROFILE, Some(TENANT), "profile");
+        (profile.app_layer, profile.uplink_interval_s) =
+            (Some(AppLayerParams { ts003, ts004, ts005 }), 60);
+        log.done(Command::PutDeviceProfile(change(profile)));
+        log.done(Command::SetDeviceKeys {
+            dev_eui: DEVICE,
+            must_exist: None,
+            nwk_key: sealed(1),
+            app_key: None,
+            gen_app_key: Some(sealed(2)),
+        });
+        let mut update = Self { log, f_cnt: 10 };
+        update.create(UPDATE, settings());
+        update
+    }
+
+    fn create(&mut self, id: Id, settings: Settings) {
+        self.log.done(fuota(FuotaCommand::Create { id, settings }));
+        self.log.done(fuota(FuotaCommand::AddDevices { id, dev_euis: vec![DEVICE] }));
+    }
+
+    fn started(version: u8) -> Self {
+        let mut update = Self::created(version);
+        update.log.done(fuota(FuotaCommand::Start(UPDATE)));
+        update.lead();
+        update
+    }
+
+    /// Makes the steps that are due, each twice. Returns the numbers of the fragments.
+    fn lead(&mut self) -> Vec<u16> {
+        let mut numbers = Vec::new();
+        loop {
+            let deployment = self.log.state.fuota_deployment(UPDATE).unwrap();
+            let step = match self.log.state.fuota_due(deployment, wall(self.log.now)) {
+                None => return numbers,
+                Some(Due::Group) => Step::CreateGroup(GroupKeys {
+                    mc_addr: DevAddr::from_u32(9),
+                    mc_key: sealed(3),
+                    keys: sealed(4),
+                    fingerprint: Default::default(),
+                }),
+                Some(Due::Keys { devices, .. }) => {
+                    let keys = SetupKeys {
+                        mc_key_encrypted: [5; 16],
+                        session_cnt: devices[0].2,
+                        mic: [6; 4],
+                    };
+                    Step::SetKeys(vec![(DEVICE, Some(keys))])
+                }
+                Some(Due::Request(dev_eui)) => Step::Request(dev_eui),
+                Some(Due::Fragment(number)) => {
+                    numbers.push(number);
+                    Step::Fragment(Bytes::new())
+                }
+                Some(Due::EndPhase) => Step::EndPhase,
+            };
+            let revision = deployment.run.as_ref().unwrap().revision;
+            let command = fuota(FuotaCommand::Step { id: UPDATE, revision, step });
+            self.log.done(command.clone());
+            assert!(matches!(self.log.propose(command).0, Reply::Refused(_)));
+        }
+    }
+
+    /// Lets time pass on a node that has only a snapshot, with a gateway that sends at once.
+    fn run_until(&mut self, phase: Phase) -> Vec<u16> {
+        self.log.state = restore(&self.log.state);
+        let mut numbers = Vec::new();
+        while self.progress().phase != phase {
+            self.log.now += 1;
+            assert!(self.log.now < 10_000, "{:?}", self.device());
+            numbers.extend(self.lead());
+            let Some((f_cnt, _)) = self.log.state.multicast_queue(UPDATE).next() else { continue };
+            let after = self.log.state.multicast_group(UPDATE).unwrap().queue.step;
+            let step =
+                multicast::Step { after, f_cnt, sent_by: None, next: NextStep::End(ItemEnd::Sent) };
+            self.log.done(Command::Multicast(Box::new(MulticastCommand::Step(UPDATE, step))));
+        }
+        numbers
+    }
+
+    fn progress(&self) -> Progress {
+        self.log.state.fuota_progress(self.log.state.fuota_deployment(UPDATE).unwrap())
+    }
+
+    fn device(&self) -> &DeploymentDevice {
+        self.log.state.fuota_devices(UPDATE).next().unwrap()
+    }
+
+    /// Sends an uplink, and returns FPort and payload of its downlink in one.
+    fn send(&mut self, f_port: u8, data: &[u8]) -> Vec<u8> {
+        self.f_cnt += 1;
+        let (f_port, data, received_at) = (Some(f_port), data.to_vec().into(), wall(self.log.now));
+        self.log.propose(accept(AcceptUplink { f_port, data, received_at, ..uplink(self.f_cnt) }));
+        let plan = PlanDownlink { uplink_f_cnt: self.f_cnt, max_payload: 242, ..plan_request(1) };
+        let reply = self.log.propose(Command::PlanDownlink(plan)).0;
+        let Reply::Plan(PlanReply::Planned { item, .. }) = reply else { panic!("{reply:?}") };
+        self.lead();
+        item.map_or_else(Vec::new, |item| [&[item.f_port], &item.data[..]].concat())
+    }
+
+    fn accept_group(&mut self) -> Vec<u8> {
+        assert_eq!(self.send(1, &[])[..2], [MULTICAST, 2]);
+        self.send(MULTICAST, &[2, 0])
+    }
+
+    fn accept_session(&mut self, clock_error_s: u64) -> Vec<u8> {
+        let left = self.progress().session_starts_at.unwrap().since(wall(self.log.now));
+        let [low, mid, high, ..] = (left.as_secs() + clock_error_s).to_le_bytes();
+        self.send(MULTICAST, &[4, 0, low, mid, high])
+    }
+
+    /// Goes through a round up to the status `answer`, and returns the numbers of its fragments.
+    fn round(&mut self, answer: [u8; 5]) -> Vec<u16> {
+        let request = if self.device().mc_group_setup_completed_at.is_none() {
+            assert_eq!(self.accept_group()[..2], [FRAGMENTS, 2]);
+            self.send(FRAGMENTS, &[2, 0])
+        } else {
+            self.send(1, &[])
+        };
+        assert_eq!(request[..2], [MULTICAST, 4]);
+        assert!(self.accept_session(0).is_empty());
+        let numbers = self.run_until(Phase::Status);
+        assert_eq!(self.send(1, &[]), [FRAGMENTS, 1, 1]);
+        self.send(FRAGMENTS, &answer);
+        numbers
+    }
+}
+
+#[test]
+fn an_update_keeps_its_timetable_and_cleans_up() {
+    let mut update = Update::started(2);
+    let estimate = update.log.state.fuota_estimate(UPDATE).unwrap();
+    assert!(update.round([1, 0, 22, 0, 0]).into_iter().eq(1..=25));
+    let took = wall(update.log.now).since(wall(0));
+    assert!(took.abs_diff(estimate.setup + estimate.transfer) <= estimate.fragment_interval);
+    assert_eq!(update.log.device().tags["firmware"], "2");
+    assert_eq!(update.log.state.multicast_groups().count(), 0);
+    let jobs = &update.log.state.fuota_deployment(UPDATE).unwrap().jobs;
+    assert_eq!(jobs.iter().filter(|job| job.completed_at.is_some()).count(), 10);
+}
+
+#[test]
+fn repairs_send_new_parity_and_come_to_an_end() {
+    let mut update = Update::started(2);
+    update.round([1, 0, 16, 0, 4]);
+    assert!(update.round([1, 0, 19, 0, 1]).into_iter().eq(26..=45));
+    assert!(update.round([1, 0, 21, 0, 1]).into_iter().eq(46..=59));
+    update.round([1, 0, 21, 0, 1]);
+    assert_eq!(
+        update.device().error,
+        "after 3 repair rounds the device still lacks 1 of the fragments"
+    );
+    assert!(!update.log.device().tags.contains_key("firmware"));
+}
+
+#[test]
+fn a_device_that_restarts_gets_everything_once_more() {
+    let mut update = Update::started(1);
+    update.round([1, 0, 0, 0, 0]);
+    assert!(update.round([1, 0, 0, 0, 0]).into_iter().eq((1..=20).chain(26..=42)));
+    assert!(update.device().error.contains("twice had no fragment"));
+}
+
+#[test]
+fn a_decoder_that_has_stopped_counting_has_the_image() {
+    let mut update = Update::started(1);
+    update.round([1, 23, 0, 2, 0]);
+    assert_eq!(update.progress().devices_completed, 0);
+    update.round([1, 23, 0, 2, 0]);
+    assert_eq!(update.progress().devices_completed, 1);
+}
+
+#[test]
+fn a_replayed_counter_and_a_wrong_clock_are_put_right() {
+    let mut update = Update::started(2);
+    assert_eq!(update.accept_group()[12], 0);
+    update.send(FRAGMENTS, &[2, 0x10]);
+    assert_eq!(update.send(1, &[])[12], 5);
+    update.send(FRAGMENTS, &[2, 0]);
+    assert_eq!(update.accept_session(30), [CLOCK, 3, 1]);
+    assert_eq!(update.send(CLOCK, &[1, 0, 0, 0, 0, 0])[..2], [CLOCK, 1]);
+    assert_eq!(update.send(1, &[])[..2], [MULTICAST, 4]);
+    update.accept_session(1);
+    assert_eq!(update.progress().devices_set_up, 1);
+}
+
+#[test]
+fn a_device_that_does_not_take_part_ends_with_the_reason() {
+    let mut silent = Update::started(1);
+    assert!(silent.run_until(Phase::Completed).is_empty());
+    assert_eq!(silent.device().error, "the device sent no uplink in time for McGroupSetupReq");
+    let mut deaf = Update::started(1);
+    for is_asked in [true, true, false] {
+        deaf.log.now += 60;
+        assert_eq!(deaf.send(MULTICAST, &[0xFF]).is_empty(), !is_asked);
+    }
+    assert_eq!(deaf.device().error, "no answer to McGroupSetupReq (attempts: 2)");
+    let mut small = Update::started(1);
+    small.accept_group();
+    small.send(FRAGMENTS, &[2, 2]);
+    assert!(small.device().error.contains("refuses FragSessionSetupReq: it has no memory"));
+}
+
+#[test]
+fn a_deletion_or_a_restore_frees_the_device_and_keeps_its_own_downlinks() {
+    for restores in [false, true] {
+        let mut update = Update::started(1);
+        update.create(id(51), settings());
+        let Update { mut log, .. } = update;
+        assert!(matches!(log.refused(fuota(FuotaCommand::Start(id(51)))), Refusal::InUse(_)));
+        log.done(enqueue(item(1, false, 1)));
+        log.propose(accept(uplink(20)));
+        assert_eq!(log.device().queue.len(), 2);
+        if restores {
+            log.state.renew(&crate::Renewal { cluster: id(77), ..Default::default() }).unwrap();
+        } else {
+            log.done(fuota(FuotaCommand::Delete(UPDATE)));
+        }
+        assert!(log.device().queue.iter().map(|item| item.id).eq([id(1)]));
+        assert_eq!(log.state.multicast_groups().count(), 0);
+        log.done(fuota(FuotaCommand::Start(id(51))));
+        log.done(Command::DeleteApplication(APPLICATION));
+        assert!(log.state.fuota_devices.is_empty() && log.state.fuota_targets.is_empty());
+    }
+}
+
+#[test]
+fn firmware_that_is_too_large_is_refused_with_the_size_that_fits() {
+    let Update { mut log, .. } = Update::created(1);
+    for (is_class_b, dr, limit) in [(true, 5, "16383 fragments"), (false, 0, "lasts 32768 s")] {
+        let with = |len| {
+            let settings = Settings { is_class_b, dr, payload: vec![0; len].into(), ..settings() };
+            fuota(FuotaCommand::Update { id: UPDATE, settings })
+        };
+        let text = log.refused(with(if is_class_b { 200_000 } else { 100_000 })).to_string();
+        assert!(text.contains(limit), "{text}");
+        let fits: usize =
+            text.split(' ').skip_while(|word| *word != "most").nth(1).unwrap().parse().unwrap();
+        log.refused(with(fits + 1));
+        log.done(with(fits));
+    }
+}
+
+#[test]
+fn the_time_is_answered_ahead_of_the_queue() {
+    let mut update = Update::created(1);
+    update.log.done(enqueue(item(1, false, 1)));
+    // The frame began in the second before its reception.
+    let [a, b, c, d, ..] = (wall(-8).to_gps().since_epoch().as_secs()).to_le_bytes();
+    let request = [1, a, b, c, d, 3];
+    assert_eq!(update.send(CLOCK, &request), [CLOCK, 1, 7, 0, 0, 0, 3]);
+    let (f_port, data, device_time_req) = (Some(CLOCK), request.to_vec().into(), vec![0x0D].into());
+    update.log.propose(accept(AcceptUplink {
+        f_port,
+        data,
+        mac_commands: device_time_req,
+        ..uplink(20)
+    }));
+    assert_eq!(update.log.device().queue[0].data[..], [1, 0, 0, 0, 0, 3]);
+}
