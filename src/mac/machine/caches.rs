@@ -332,6 +332,7 @@ mod tests {
 
     fn downlink(f_cnt: u32) -> CachedDownlink {
         CachedDownlink {
+            kind: CounterKind::Network,
             epoch: EPOCH,
             owner_epoch: 1,
             f_cnt,
@@ -346,14 +347,16 @@ mod tests {
 
     #[test]
     fn an_answer_that_perhaps_never_left_gives_way_under_a_newer_range() {
-        let overtaken = |downlink| RepeatAction::Resend(downlink).is_overtaken(2);
+        let mut session = crate::fixtures::session(&crate::fixtures::profile("EU868"));
+        session.n_f_cnt_down.owner_epoch = 2;
+        let overtaken = |downlink| RepeatAction::Resend(downlink).is_overtaken(&session);
         assert!(overtaken(downlink(10)));
         assert!(!overtaken(CachedDownlink { owner_epoch: 2, ..downlink(10) }));
         assert!(
             !overtaken(CachedDownlink { sent: true, ..downlink(10) }),
             "the device may have it"
         );
-        assert!(!RepeatAction::TooOften.is_overtaken(2));
+        assert!(!RepeatAction::TooOften.is_overtaken(&session));
     }
 
     #[test]

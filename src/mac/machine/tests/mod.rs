@@ -11,6 +11,7 @@ mod downlinks;
 mod duty_cycle;
 mod forward;
 mod joins;
+mod mic_1_1;
 mod missing_metadata;
 mod no_quorum;
 mod restarts;
