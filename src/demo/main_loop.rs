@@ -395,6 +395,9 @@ impl Demo {
             | DeviceEffect::JoinFailed
             | DeviceEffect::LinkCheck { .. }
             | DeviceEffect::Time { .. }
+            | DeviceEffect::Multicast { .. }
+            | DeviceEffect::Image { .. }
+            | DeviceEffect::Status(_)
             | DeviceEffect::Done { .. } => {}
         }
         Ok(())

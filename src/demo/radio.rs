@@ -151,7 +151,12 @@ fn describe(event: FleetEvent) -> Option<Value> {
         DeviceEffect::Done { fcnt, acked, .. } => {
             json!({"event": "done", "fCnt": fcnt, "acked": acked})
         }
-        DeviceEffect::Judged(_) | DeviceEffect::LinkCheck { .. } | DeviceEffect::Time { .. } => {
+        DeviceEffect::Judged(_)
+        | DeviceEffect::LinkCheck { .. }
+        | DeviceEffect::Time { .. }
+        | DeviceEffect::Multicast { .. }
+        | DeviceEffect::Image { .. }
+        | DeviceEffect::Status(_) => {
             return None;
         }
     };

@@ -1,5 +1,5 @@
-//! A simulated class A end device, which activates itself, sends uplinks, opens receive windows and
-//! answers MAC commands.
+//! A simulated end device, which activates itself, sends uplinks, opens receive windows and answers
+//! MAC commands.
 //!
 //! [`Device::join`] and [`Device::send`] each start an *exchange*, which is the complete process of
 //! sending one frame and listening for a reply. Call [`Device::handle_frame`] when a downlink
@@ -7,6 +7,9 @@
 //! [`Device::poll_timeout`]. After calling any of the device's methods, drain its output with
 //! [`Device::poll_effect`]. If a downlink begins at the same instant as a timer expires, call
 //! [`Device::handle_frame`] before `handle_timeout`.
+//!
+//! The device starts no exchange by itself. For LoRaWAN 1.1, class B and firmware updates, call
+//! [`Device::send_own_uplink`] at the time returned by [`Device::own_uplink_due`].
 //!
 //! A device must finish sending one frame before it can start on the next. An exchange covers every
 //! transmission of one frame, the receive windows after each transmission, and the delays between
@@ -16,20 +19,23 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use clock::{Duration, Instant};
+use clock::{Duration, GpsTime, Instant};
 use lorawan::{
-    Aes, DataMessage, DevAddr, DevEui, DevNonce, Direction, FCtrl, JOIN_ACCEPT_DELAY1, JoinNonce,
-    JoinRequest, MicContext, RX2_AFTER_RX1, SessionKeys, UplinkMacCommand,
+    DataMessage, DevAddr, DevEui, Direction, FCtrl, JOIN_ACCEPT_DELAY1, JoinNonce, MicContext,
+    RX2_AFTER_RX1, SessionKeys, UplinkMacCommand,
 };
 
 use crate::air::{OnAir, Signal, airtime};
+use crate::app_layer::AppLayer;
+use crate::beacon_timing::BeaconState;
 use crate::channel_plan::{ChannelPlan, TxChannel};
-use crate::config::{Activation, AppUplink, DeviceConfig, DeviceVersion, SendError};
-use crate::effect::{DeviceEffect, Missed, Sent};
+use crate::config::{AppUplink, DeviceConfig, MulticastGroup, SendError};
+use crate::effect::{DeviceClass, DeviceEffect, DeviceStatus, Missed, Sent};
 use crate::exchange::{Exchange, Message, PendingFrame, Phase, Reception, Window};
-use crate::receive::RxSlot;
+use crate::gps_clock::GpsClock;
+use crate::multicast::Groups;
 use crate::rng::Rng;
-use crate::session::{BackOff, Session, SessionStart};
+use crate::session::{BackOff, Session};
 
 /// The overhead of a data frame's MACPayload in bytes: 7 for the FHDR (without FOpts) plus 1 for
 /// FPort.
@@ -45,13 +51,26 @@ pub struct Device {
     pub(crate) exchange: Option<Exchange>,
     pub(crate) last_join_nonce: Option<JoinNonce>,
     pub(crate) effects: VecDeque<DeviceEffect>,
-    pub(crate) class_c_reception: Option<Reception>,
+    /// The class B or C downlink that the device is receiving.
+    pub(crate) between_windows: Option<Reception>,
     /// The next DevNonce, for a device that uses a counter as its DevNonce. `None` if the counter
     /// is exhausted.
-    next_dev_nonce: Option<u16>,
+    pub(crate) next_dev_nonce: Option<u16>,
+    /// The last RJcount1 that was sent; the first is 1.
+    pub(crate) rj_count1: u16,
     /// The device must not transmit before this time, because of the duty cycle limit that the
     /// network has set.
-    silent_until: Instant,
+    pub(crate) silent_until: Instant,
+    pub(crate) clock: GpsClock,
+    pub(crate) beacon: BeaconState,
+    pub(crate) groups: Groups,
+    pub(crate) app_layer: AppLayer,
+    /// The class that the caller knows of.
+    pub(crate) reported_class: DeviceClass,
+    /// When an empty uplink is due, unless another uplink comes first.
+    pub(crate) empty_uplink_at: Option<Instant>,
+    /// [`Self::own_uplink_due`] is not before this time.
+    pub(crate) own_uplinks_from: Instant,
 }
 
 impl Device {
@@ -65,61 +84,43 @@ impl Device {
             exchange: None,
             last_join_nonce: None,
             effects: VecDeque::new(),
-            class_c_reception: None,
+            between_windows: None,
             next_dev_nonce: Some(0),
             silent_until: Instant::ZERO,
+            rj_count1: 0,
+            clock: GpsClock::default(),
+            beacon: BeaconState::Idle,
+            groups: Groups::default(),
+            app_layer: AppLayer::default(),
+            reported_class: if config.class_c { DeviceClass::C } else { DeviceClass::A },
+            empty_uplink_at: None,
+            own_uplinks_from: Instant::ZERO,
             config,
         };
         device.personalise();
+        for (id, group) in (0..).zip(&device.config.multicast) {
+            device.groups.provision(id, Some(group.clone()));
+        }
+        device.update_class(Instant::ZERO);
         device
     }
 
-    /// Turns the device off and on again. An OTAA device always loses its session when it restarts.
-    ///
-    /// * `memory_lost`: whether the device forgets which DevNonces it has used. An ABP device that
-    ///   loses its memory also restarts its frame counters. If `memory_lost` is false, an ABP
-    ///   device continues its existing session after rebooting.
-    pub fn reboot(&mut self, memory_lost: bool) {
-        self.class_c_reception = None;
-        self.exchange = None;
-        match (&self.config.activation, memory_lost) {
-            (Activation::Abp { .. }, false) => {}
-            (Activation::Abp { .. } | Activation::Otaa { .. }, _) => {
-                self.session = None;
-                self.plan = ChannelPlan::new(self.config.region, self.config.channels.as_deref());
-            }
-        }
-        if memory_lost {
-            self.next_dev_nonce = Some(0);
-            self.last_join_nonce = None;
-        }
-        if self.session.is_none() {
-            self.personalise();
-        }
-    }
-
-    /// Begins an over-the-air activation.
-    pub fn join(&mut self, now: Instant) -> Result<(), SendError> {
-        if self.exchange.is_some() {
-            return Err(SendError::Busy);
-        }
-        if !matches!(self.config.activation, Activation::Otaa { .. }) {
-            return Err(SendError::Activation);
-        }
-        let dev_nonce = self.draw_nonce()?;
-        self.plan = ChannelPlan::new(self.config.region, self.config.channels.as_deref());
-        self.begin(now, PendingFrame::Join { dev_nonce }, 1)
+    /// Provisions, replaces or removes a multicast group. Panics if `id` is above 3.
+    pub fn set_multicast_group(&mut self, id: u8, group: Option<MulticastGroup>) {
+        self.groups.provision(id, group);
+        self.update_class(Instant::ZERO);
     }
 
     /// Starts sending an uplink.
     pub fn send(&mut self, now: Instant, uplink: AppUplink) -> Result<(), SendError> {
-        if self.exchange.is_some() {
-            return Err(SendError::Busy);
+        self.check_free(now)?;
+        let composed = self.compose(&uplink);
+        // These MAC commands would take the payload's room until they are answered.
+        if matches!(composed, Err(SendError::TooLong { .. })) && self.repeats_requests() {
+            self.schedule_empty_uplink(now);
         }
-        if now < self.silent_until {
-            return Err(SendError::DutyCycle { until: self.silent_until });
-        }
-        let message = self.compose(&uplink)?;
+        let message = composed?;
+        self.empty_uplink_at = None;
         let session = self.session.as_mut().ok_or(SendError::Activation)?;
         let attempts_max = if uplink.confirmed {
             session.nb_trans.max(self.config.confirmed_tries)
@@ -129,6 +130,7 @@ impl Device {
         session.next_fcnt_up = message.fcnt.checked_add(1);
         session.ack_due = None;
         session.answers.clear();
+        session.rejoins.count_uplink(now);
         match self.config.adr.then(|| session.count_uplink()) {
             Some(BackOff::Power) => session.tx_power = 0,
             Some(BackOff::DataRate) => self.back_off(),
@@ -139,15 +141,16 @@ impl Device {
 
     /// Starts receiving a downlink. The frame's start time ([`OnAir::starts_at`]), not the time of
     /// this call, determines whether the frame hits a receive window. The device therefore receives
-    /// the downlink even if this method is called slightly late.
+    /// the downlink even if this method is called slightly late. A beacon takes effect at once.
     ///
     /// * Errors: the reason why the device misses the frame. An error leaves the device unchanged.
     pub fn handle_frame(&mut self, frame: &OnAir, signal: Signal) -> Result<(), Missed> {
+        if !frame.inverted_polarity && self.tracks_beacons() {
+            return self.receive_beacon(frame);
+        }
         let exchange = self.exchange.as_mut().ok_or(Missed::NotListening);
         match exchange.and_then(|exchange| exchange.begin_reception(frame, signal)) {
-            Err(Missed::NotListening) if self.config.class_c => {
-                self.begin_class_c_reception(frame, signal)
-            }
+            Err(Missed::NotListening) => self.begin_reception_between_windows(frame, signal),
             other => other,
         }
     }
@@ -158,16 +161,28 @@ impl Device {
     }
 
     /// Returns the time at which to call [`Self::handle_timeout`] next, together with the name of
-    /// that deadline.
+    /// that deadline. With a beacon or a multicast session, a device that is not busy has one, too.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let class_c = self.class_c_reception.iter().map(|one| (one.frame.ends_at(), "reception"));
-        class_c.chain(self.exchange.as_ref().map(Exchange::due)).min()
+        let deadlines = [
+            self.between_windows.as_ref().map(|one| (one.frame.ends_at(), "reception")),
+            self.exchange.as_ref().map(Exchange::due),
+            self.beacon_deadline().map(|at| (at, "beacon")),
+            self.groups.poll_timeout().map(|at| (at, "multicast session")),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Advances the device's state if its timer has expired, for example by closing a receive
     /// window or retransmitting a frame.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.end_class_c_reception(now);
+        self.end_reception_between_windows(now);
+        self.advance_exchange(now);
+        self.groups.handle_timeout(now, &mut self.effects);
+        self.update_beacon(now);
+        self.update_class(now);
+    }
+
+    fn advance_exchange(&mut self, now: Instant) {
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.due().0 <= now)
         else {
             return;
@@ -182,7 +197,7 @@ impl Device {
             }
             Phase::Listening { reception, .. } => match reception.take() {
                 Some(reception) => {
-                    let received = self.receive(reception, RxSlot::Window);
+                    let received = self.receive(&reception);
                     let over =
                         self.exchange.as_ref().is_none_or(|exchange| exchange.due().0 <= now);
                     // RX2 still opens if the frame received in RX1 was meant for another device.
@@ -234,9 +249,19 @@ impl Device {
         self.session.as_ref().and_then(|session| session.next_fcnt_up)
     }
 
-    /// The highest frame counter of a downlink that the device has accepted.
+    /// The highest frame counter of a downlink that the device has accepted; NFCntDown in 1.1.
     pub fn last_fcnt_down(&self) -> Option<u32> {
         self.session.as_ref().and_then(|session| session.last_fcnt_down)
+    }
+
+    /// The highest AFCntDown that the device has accepted in a LoRaWAN 1.1 session.
+    pub fn last_a_fcnt_down(&self) -> Option<u32> {
+        self.session.as_ref().and_then(|session| session.last_a_fcnt_down)
+    }
+
+    /// What the device's clock shows: a time in 1980 until the network sets it.
+    pub fn gps_time(&self, now: Instant) -> GpsTime {
+        self.clock.time(now)
     }
 
     /// Data rate index, TXPower index and NbTrans of the device's uplinks.
@@ -256,28 +281,35 @@ impl Device {
         })
     }
 
-    fn personalise(&mut self) {
-        if let Activation::Abp { dev_addr, keys } = &self.config.activation {
-            self.session = Some(Session::new(SessionStart {
-                dev_addr: *dev_addr,
-                keys: keys.clone(),
-                first_fcnt: self.config.first_fcnt,
-                rx1_dr_offset: 0,
-                rx2_dr: self.config.region.rx2_dr,
-                rx2_hz: self.config.region.rx2_frequency_hz,
-                rx_delay: 1,
-                data_rate: self.config.data_rate,
-            }));
-        }
+    pub(crate) fn report(&mut self, status: DeviceStatus) {
+        self.effects.push_back(DeviceEffect::Status(status));
     }
 
-    fn draw_nonce(&mut self) -> Result<DevNonce, SendError> {
-        if self.config.version < DeviceVersion::V1_0_4 {
-            return Ok(DevNonce(self.rng.u16()));
+    pub(crate) fn reset_channels(&mut self) {
+        self.plan = ChannelPlan::new(self.config.region, self.config.channels.as_deref());
+    }
+
+    pub(crate) fn check_free(&self, now: Instant) -> Result<(), SendError> {
+        if self.exchange.is_some() {
+            return Err(SendError::Busy);
         }
-        let nonce = self.next_dev_nonce.ok_or(SendError::DevNonceExhausted)?;
-        self.next_dev_nonce = nonce.checked_add(1);
-        Ok(DevNonce(nonce))
+        if now < self.silent_until {
+            return Err(SendError::DutyCycle { until: self.silent_until });
+        }
+        Ok(())
+    }
+
+    /// The room for FOpts and the payload at the session's data rate, in bytes.
+    pub(crate) fn payload_len_max(&self) -> usize {
+        let Some(session) = &self.session else { return 0 };
+        let room = self.config.region.max_payload(session.data_rate, self.uplink_dwell_time());
+        room.map_or(0, |room| usize::from(room.frm_payload))
+    }
+
+    fn repeats_requests(&self) -> bool {
+        self.needs_time()
+            || self.ping_slot_info_req().is_some()
+            || self.session.as_ref().is_some_and(|session| !session.indications.is_empty())
     }
 
     /// Builds the data frame for `uplink`, without changing the device.
@@ -288,15 +320,15 @@ impl Device {
         }
         let requests: Vec<UplinkMacCommand> = [
             (uplink.link_check, UplinkMacCommand::LinkCheckReq),
-            (uplink.device_time, UplinkMacCommand::DeviceTimeReq),
+            (uplink.device_time || self.needs_time(), UplinkMacCommand::DeviceTimeReq),
         ]
         .into_iter()
         .filter_map(|(wanted, request)| wanted.then_some(request))
+        .chain(self.ping_slot_info_req())
         .collect();
         let f_opts = session.f_opts(&requests);
         let len = uplink.payload.len();
-        let room = self.config.region.max_payload(session.data_rate, self.uplink_dwell_time());
-        let max = room.map_or(0, |room| usize::from(room.frm_payload)).saturating_sub(f_opts.len());
+        let max = self.payload_len_max().saturating_sub(f_opts.len());
         if len > max {
             return Err(SendError::TooLong { len, max });
         }
@@ -306,6 +338,7 @@ impl Device {
                 adr: self.config.adr,
                 adr_ack_req: self.config.adr && session.adr_ack_req(),
                 ack: session.ack_due.is_some(),
+                class_b: self.class_b_bit(),
                 ..FCtrl::default()
             },
             fcnt: session.next_fcnt_up.ok_or(SendError::FCntExhausted)?,
@@ -318,7 +351,7 @@ impl Device {
 
     /// Sets up the state for sending a new join-request or data frame, then transmits the frame for
     /// the first time.
-    fn begin(
+    pub(crate) fn begin(
         &mut self,
         now: Instant,
         pending: PendingFrame,
@@ -342,7 +375,11 @@ impl Device {
         let joining = matches!(exchange.pending, PendingFrame::Join { .. });
         let attempt = exchange.attempts.saturating_add(1);
         let session = self.session.as_ref().filter(|_| !joining);
-        let data_rate = session.map_or(self.config.data_rate, |session| session.data_rate);
+        let data_rate = match (&exchange.pending, session) {
+            (PendingFrame::Rejoin { data_rate, .. }, _) => *data_rate,
+            (_, Some(session)) => session.data_rate,
+            (_, None) => self.config.data_rate,
+        };
         let tx_power = session.map_or(0, |session| session.tx_power);
         let (region, params) = (self.config.region, session.and_then(|one| one.tx_params));
         let max_eirp_dbm = params.map_or(region.max_eirp_dbm, |one| one.max_eirp_dbm);
@@ -350,6 +387,10 @@ impl Device {
         let (sent, phy_payload) = match &exchange.pending {
             PendingFrame::Join { dev_nonce } => {
                 (Sent::Join { dev_nonce: *dev_nonce }, self.join_request(*dev_nonce))
+            }
+            PendingFrame::Rejoin { rejoin_type, rj_count, phy_payload, .. } => {
+                let sent = Sent::Rejoin { rejoin_type: *rejoin_type, rj_count: *rj_count };
+                (sent, phy_payload.clone())
             }
             PendingFrame::Data(message) => {
                 (Sent::Data { fcnt: message.fcnt, attempt }, self.seal(message, choice)?)
@@ -366,10 +407,10 @@ impl Device {
             starts_at: now,
             airtime: airtime(choice.modulation, len, true),
         };
-        self.class_c_reception = None;
+        self.between_windows = None;
         let ended = frame.ends_at();
         self.keep_duty_cycle(ended, frame.airtime);
-        let windows = self.windows(ended, choice, joining);
+        let windows = self.windows(ended, choice, sent);
         if let Some(exchange) = self.exchange.as_mut() {
             exchange.attempts = attempt;
             exchange.sent_at = ended;
@@ -377,12 +418,6 @@ impl Device {
         }
         self.effects.push_back(DeviceEffect::Transmit { frame, sent });
         Ok(())
-    }
-
-    fn join_request(&self, dev_nonce: DevNonce) -> Bytes {
-        let Activation::Otaa { app_key } = &self.config.activation else { return Bytes::new() };
-        let (join_eui, dev_eui) = (self.config.join_eui, self.config.dev_eui);
-        JoinRequest { join_eui, dev_eui, dev_nonce }.encode(&Aes::new(app_key)).into()
     }
 
     fn seal(&self, message: &Message, choice: TxChannel) -> Result<Bytes, SendError> {
@@ -408,8 +443,10 @@ impl Device {
     }
 
     /// Computes the two receive windows that follow a transmission. The `ended` argument is the
-    /// time at which the transmission ends.
-    fn windows(&self, ended: Instant, choice: TxChannel, joining: bool) -> [Option<Window>; 2] {
+    /// time at which the transmission ends. After a rejoin-request, the windows have the delay of a
+    /// join and the session's other settings.
+    fn windows(&self, ended: Instant, choice: TxChannel, sent: Sent) -> [Option<Window>; 2] {
+        let joining = matches!(sent, Sent::Join { .. });
         let region = self.config.region;
         let (delay, offset, rx2_hz, rx2_dr) = match self.session.as_ref().filter(|_| !joining) {
             Some(session) => (
@@ -420,6 +457,7 @@ impl Device {
             ),
             None => (JOIN_ACCEPT_DELAY1, 0, region.rx2_frequency_hz, region.rx2_dr),
         };
+        let delay = if matches!(sent, Sent::Rejoin { .. }) { JOIN_ACCEPT_DELAY1 } else { delay };
         let params = self.session.as_ref().filter(|_| !joining).and_then(|one| one.tx_params);
         let rx1 = self.plan.rx1(choice, offset, params.is_some_and(|one| one.downlink_dwell_time));
         let rx2 = self.plan.rx2(rx2_hz, rx2_dr);
@@ -443,8 +481,10 @@ impl Device {
         let PendingFrame::Data(message) = &exchange.pending else {
             // A successful join needs no event here, because the device emitted `Joined` when it
             // processed the join-accept.
-            if !received {
-                self.effects.push_back(DeviceEffect::JoinFailed);
+            match (received, exchange.pending) {
+                (true, _) => {}
+                (false, PendingFrame::Rejoin { .. }) => self.report(DeviceStatus::RejoinUnanswered),
+                (false, _) => self.effects.push_back(DeviceEffect::JoinFailed),
             }
             return;
         };
@@ -453,6 +493,9 @@ impl Device {
         if satisfied || exchange.attempts >= exchange.attempts_max {
             let (fcnt, acked, received) = (message.fcnt, exchange.acked, exchange.got_downlink);
             self.effects.push_back(DeviceEffect::Done { fcnt, acked, got_downlink: received });
+            if self.session.take_if(Session::count_unanswered_rekey).is_some() {
+                self.report(DeviceStatus::SessionAbandoned);
+            }
             return;
         }
         // RETRANSMIT_TIMEOUT is 1 to 3 s. An unconfirmed frame can be retransmitted without any

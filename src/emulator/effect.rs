@@ -6,6 +6,7 @@ use clock::{GpsTime, Instant};
 use lorawan::{DevAddr, DevNonce, JoinNonce, ParseError};
 
 use crate::air::OnAir;
+use crate::config::RejoinType;
 
 /// The reason why a device did not receive a frame. Missing a frame is normal, because most frames
 /// are meant for other devices.
@@ -29,6 +30,9 @@ pub enum Missed {
     /// The frame has the polarity of an uplink, so a device cannot receive it.
     #[error("the polarity is an uplink's")]
     Polarity,
+    /// The device expects a beacon, and the length or the CRC of the frame is wrong.
+    #[error("not a valid beacon")]
+    NotABeacon,
 }
 
 /// The device's decision about a frame that it received in a receive window.
@@ -76,6 +80,15 @@ pub enum Verdict {
     /// A join-accept contains settings that the region does not allow. The device ignores the whole
     /// join-accept.
     JoinSettings,
+    /// A multicast frame has the counter of the one before it, as the copy from another gateway
+    /// does.
+    MulticastRepeated {
+        /// Frame counter of the frame.
+        fcnt: u32,
+    },
+    /// A multicast frame is confirmed, has an ACK or MAC commands, or its counter is outside the
+    /// group's range.
+    MulticastRefused,
 }
 
 /// A payload that the device passes to its application.
@@ -102,6 +115,13 @@ pub enum Sent {
     Join {
         /// DevNonce of the join-request.
         dev_nonce: DevNonce,
+    },
+    /// A rejoin-request. It ends in [`DeviceEffect::Joined`] or [`DeviceStatus::RejoinUnanswered`].
+    Rejoin {
+        /// The type of the request.
+        rejoin_type: RejoinType,
+        /// RJcount1 for type 1, otherwise RJcount0.
+        rj_count: u16,
     },
     /// A data frame.
     Data {
@@ -136,6 +156,22 @@ pub enum DeviceEffect {
     JoinFailed,
     /// The device has received a payload for its application.
     Delivered(AppDownlink),
+    /// The device has received a payload of one of its multicast groups.
+    Multicast {
+        /// McAddr of the group.
+        mc_addr: DevAddr,
+        /// The payload, with the group's frame counter.
+        downlink: AppDownlink,
+    },
+    /// The device has put a firmware image together.
+    Image {
+        /// Descriptor of the FragSessionSetupReq.
+        descriptor: [u8; 4],
+        /// The image without padding.
+        data: Bytes,
+    },
+    /// The state of the device has changed.
+    Status(DeviceStatus),
     /// The device has received a LinkCheckAns.
     LinkCheck {
         /// Margin of the uplink above the demodulation floor, in decibels.
@@ -162,4 +198,63 @@ pub enum DeviceEffect {
         /// retransmissions.
         got_downlink: bool,
     },
+}
+
+/// When a device listens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeviceClass {
+    /// Only after its uplinks.
+    A,
+    /// Also in ping slots.
+    B,
+    /// Whenever it can.
+    C,
+}
+
+/// A change in the state of a device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeviceStatus {
+    /// RekeyConf has arrived.
+    RekeyConfirmed,
+    /// ResetConf has arrived.
+    ResetConfirmed,
+    /// No RekeyConf has arrived within ADR_ACK_LIMIT uplinks. The device must join again.
+    SessionAbandoned,
+    /// No join-accept has followed a rejoin-request. The session goes on.
+    RejoinUnanswered,
+    /// The device has found the beacon.
+    BeaconLocked,
+    /// No beacon came when the device's clock said so. The next uplink asks for the time again.
+    BeaconNotFound,
+    /// The beacon-less time is over.
+    BeaconLost,
+    /// The device has entered this class.
+    Class(DeviceClass),
+    /// The device has applied an AppTimeAns.
+    ClockCorrected {
+        /// TimeCorrection.
+        seconds: i32,
+    },
+    /// The device has accepted a McGroupSetupReq.
+    MulticastGroupSetUp {
+        /// McAddr of the group.
+        mc_addr: DevAddr,
+    },
+    /// A multicast session has started by the device's clock.
+    MulticastSessionStarted {
+        /// McAddr of the group.
+        mc_addr: DevAddr,
+    },
+    /// A multicast session has timed out.
+    MulticastSessionEnded {
+        /// McAddr of the group.
+        mc_addr: DevAddr,
+    },
+    /// The device has accepted a FragSessionSetupReq.
+    FragSessionSetUp {
+        /// The number of uncoded fragments.
+        nb_frag: u16,
+    },
+    /// The device has put an image together and discarded it, because its MIC is wrong.
+    ImageMicWrong,
 }

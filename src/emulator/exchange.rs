@@ -3,11 +3,13 @@
 //!
 //! Source: LoRaWAN 1.0.4 §3.3 for the windows, RP002-1.0.4 §3.1 for RETRANSMIT_TIMEOUT.
 
+use bytes::Bytes;
 use clock::{Duration, Instant};
 use lorawan::{DevNonce, FCtrl};
 
 use crate::air::{OnAir, Signal};
 use crate::channel_plan::Tuning;
+use crate::config::RejoinType;
 use crate::effect::Missed;
 
 /// A device receives a downlink only if the transmission starts within ±20 ms of the receive
@@ -33,10 +35,11 @@ pub(crate) struct Message {
     pub(crate) conf_fcnt: u16,
 }
 
-/// The frame that a device is sending: a join-request or a data frame.
+/// The frame that a device is sending.
 #[derive(Clone, Debug)]
 pub(crate) enum PendingFrame {
     Join { dev_nonce: DevNonce },
+    Rejoin { rejoin_type: RejoinType, rj_count: u16, data_rate: u8, phy_payload: Bytes },
     Data(Message),
 }
 
@@ -53,11 +56,21 @@ impl Window {
     }
 }
 
+/// When a device has received a frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RxSlot {
+    /// In RX1 or RX2.
+    Window,
+    PingSlot,
+    ClassC,
+}
+
 /// A downlink that the device is currently receiving.
 #[derive(Clone, Debug)]
 pub(crate) struct Reception {
     pub(crate) frame: OnAir,
     pub(crate) signal: Signal,
+    pub(crate) slot: RxSlot,
 }
 
 /// Whether the device is listening for a reply to its frame, or waiting to retransmit the frame.
@@ -146,7 +159,7 @@ impl Exchange {
             return Err(Missed::Busy);
         }
         tuning.check(frame)?;
-        *reception = Some(Reception { frame: frame.clone(), signal });
+        *reception = Some(Reception { frame: frame.clone(), signal, slot: RxSlot::Window });
         Ok(())
     }
 }

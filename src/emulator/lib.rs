@@ -4,7 +4,7 @@
 //!
 //! * [`Device`] activates itself, sends uplinks and opens receive windows. For each frame in its
 //!   receive windows, the device reports whether it has accepted the frame, or why not
-//!   ([`Verdict`]).
+//!   ([`Verdict`]). It has LoRaWAN 1.0.2 to 1.1, all three classes, multicast and firmware updates.
 //! * [`Forwarder`] mimics Semtech's packet forwarder, including the limits of the downlink queue.
 //!   The forwarder sends uplinks to the server as datagrams, and transmits the downlinks that it
 //!   receives from the server.
@@ -14,9 +14,13 @@
 //!   has *finished* transmitting. Pass a downlink to the device as soon as the gateway *begins*
 //!   transmitting.
 
+mod activation;
 mod air;
+mod app_layer;
+mod beacon_timing;
 mod channel_plan;
-mod class_c;
+mod class;
+mod class_b;
 mod client;
 mod config;
 mod device;
@@ -25,9 +29,14 @@ mod exchange;
 mod faults;
 mod forwarder;
 mod global_conf;
+mod gps_clock;
 mod jit_queue;
 mod mac_commands;
+mod multicast;
+mod own_uplink;
+mod reboot;
 mod receive;
+mod rejoin_schedule;
 mod rng;
 mod session;
 
@@ -36,9 +45,12 @@ mod tests;
 
 pub use air::{OnAir, Signal, airtime};
 pub use client::{ClientEffect, GatewayClient, Protocol};
-pub use config::{Activation, AppUplink, DeviceConfig, DeviceVersion, SendError};
+pub use config::{
+    Activation, AppLayerConfig, AppUplink, ClassBConfig, DeviceConfig, DeviceVersion,
+    MulticastChannel, MulticastClass, MulticastGroup, PackageVersion, RejoinType, SendError,
+};
 pub use device::Device;
-pub use effect::{AppDownlink, DeviceEffect, Missed, Sent, Verdict};
+pub use effect::{AppDownlink, DeviceClass, DeviceEffect, DeviceStatus, Missed, Sent, Verdict};
 pub use exchange::WINDOW_TOLERANCE;
 pub use faults::Faults;
 pub use forwarder::{Forwarder, ForwarderConfig, ForwarderCounts, ForwarderEffect, Socket};

@@ -392,7 +392,11 @@ impl SimDevice {
                     self.record.note(&self.name, &text);
                     self.plan_next(now);
                 }
-                other @ (DeviceEffect::LinkCheck { .. } | DeviceEffect::Time { .. }) => {
+                other @ (DeviceEffect::LinkCheck { .. }
+                | DeviceEffect::Time { .. }
+                | DeviceEffect::Multicast { .. }
+                | DeviceEffect::Image { .. }
+                | DeviceEffect::Status(_)) => {
                     self.record.note(&self.name, &format!("{other:?}"));
                 }
             }
@@ -410,6 +414,8 @@ impl SimDevice {
             | Verdict::Mic
             | Verdict::JoinMic
             | Verdict::JoinNonce { .. }
+            | Verdict::MulticastRepeated { .. }
+            | Verdict::MulticastRefused
             | Verdict::JoinSettings => Judgement::Other,
         };
         let phy_payload = self.receiving.take().unwrap_or_default();
@@ -422,6 +428,7 @@ impl SimDevice {
             Sent::Join { dev_nonce } => {
                 Some(FrameContent::Join { dev_eui: self.device.dev_eui(), dev_nonce })
             }
+            Sent::Rejoin { .. } => None,
             Sent::Data { fcnt, .. } => {
                 let uplink = self.sending.as_ref()?;
                 let reading = Reading {
@@ -438,7 +445,7 @@ impl SimDevice {
 
     fn report_sent(&self, sent: Sent, carried: &FrameContent, airtime: Duration) {
         let attempt = match sent {
-            Sent::Join { .. } => 1,
+            Sent::Join { .. } | Sent::Rejoin { .. } => 1,
             Sent::Data { attempt, .. } => attempt,
         };
         match carried {

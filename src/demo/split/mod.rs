@@ -373,6 +373,9 @@ impl SplitDemo {
             | DeviceEffect::Delivered(_)
             | DeviceEffect::LinkCheck { .. }
             | DeviceEffect::Time { .. }
+            | DeviceEffect::Multicast { .. }
+            | DeviceEffect::Image { .. }
+            | DeviceEffect::Status(_)
             | DeviceEffect::Done { .. } => {}
         }
     }
