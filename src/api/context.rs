@@ -79,6 +79,11 @@ impl<'a> RequestContext<'a> {
         Err(denied("a global administrator"))
     }
 
+    /// Returns an error until the cluster has switched a feature on.
+    pub(super) fn need_feature(&self, feature: Feature) -> Result<(), ApiError> {
+        if self.view.state.supports(feature) { Ok(()) } else { Err(unfinished_upgrade()) }
+    }
+
     /// Generates random bytes.
     pub(super) fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
         let mut bytes = [0; N];
@@ -229,7 +234,7 @@ impl<'a> RequestContext<'a> {
 /// equal to `text`.
 ///
 /// * Errors: no object has this name, or several objects have it.
-fn only<'a, T>(
+pub(super) fn only<'a, T>(
     kind: &str,
     text: &str,
     mut found: impl Iterator<Item = &'a T>,
@@ -265,6 +270,29 @@ pub(super) fn denied(role: &str) -> ApiError {
 /// that run an older Tern version could not decode the resulting Raft log entry.
 pub(super) fn unfinished_upgrade() -> ApiError {
     ApiError::Conflict(format!("this is switched off until an upgrade is finished: {FINISH_FIRST}"))
+}
+
+/// Refuses a change of an object that was changed after the caller had `read` it.
+pub(super) fn check_unchanged(
+    kind: &str,
+    stored: WallTime,
+    read: Option<WallTime>,
+) -> Result<(), ApiError> {
+    if read.is_none_or(|read| read == stored) {
+        return Ok(());
+    }
+    Err(ApiError::Conflict(format!("the {kind} was changed at {stored}: read it again")))
+}
+
+/// Checks that a number is at most `max`.
+pub(super) fn small(field: &str, value: u32, max: u8) -> Result<u8, ApiError> {
+    let small = u8::try_from(value).ok().filter(|value| *value <= max);
+    small.ok_or_else(|| ApiError::invalid(field, format!("at most {max}, not {value}")))
+}
+
+/// Converts a number of objects for a response.
+pub(super) fn counted(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 /// Parses an EUI. An empty string is an error.

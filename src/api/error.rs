@@ -4,6 +4,8 @@
 //! needs the HTTP status 409, so it uses the gRPC code ABORTED, which maps to 409. `UnknownOutcome`
 //! has the gRPC code UNKNOWN, but the HTTP status 503.
 
+use store::Refusal;
+
 /// The reason why a call of the API has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApiError {
@@ -135,5 +137,20 @@ impl ApiError {
             Self::Unavailable(_) => "unavailable",
             Self::UnknownOutcome => "unknown_outcome",
         }
+    }
+}
+
+/// Converts the replicated state machine's rejection of a command into an API error.
+pub(crate) fn refused(refusal: &Refusal, done: usize) -> ApiError {
+    let mut text = refusal.to_string();
+    if done > 0 {
+        text = format!("{text} (steps of this call that are done already: {done})");
+    }
+    match refusal {
+        Refusal::NotFound(_) => ApiError::NotFound(text),
+        Refusal::AlreadyExists(_) => ApiError::AlreadyExists(text),
+        Refusal::InUse(_) | Refusal::Fenced => ApiError::Conflict(text),
+        Refusal::LimitReached(_) => ApiError::ResourceExhausted(text),
+        Refusal::Invalid(_) => ApiError::invalid("request", text),
     }
 }

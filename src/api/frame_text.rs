@@ -35,6 +35,13 @@ pub fn fields(frame: &lorawan::Frame<'_>, plaintext: Option<&[u8]>) -> FrameFiel
         fields.join_eui = Some(request.fields.join_eui.to_string());
         fields.dev_nonce = Some(request.fields.dev_nonce.0);
     }
+    if let lorawan::Frame::Rejoin(request) = frame {
+        fields.rejoin_type = Some(request.fields.kind());
+        fields.rj_count = Some(request.fields.rj_count());
+        if let lorawan::RejoinRequest::Type1 { join_eui, .. } = request.fields {
+            fields.join_eui = Some(join_eui.to_string());
+        }
+    }
     let Some(data) = data_of(frame) else { return fields };
     let flags = [
         ("ADR", data.fctrl.adr),

@@ -39,6 +39,16 @@ pub fn radio_plan(
     })
 }
 
+/// Returns whether gateways of a region should send beacons: a profile or a multicast group there
+/// has class B.
+pub fn uses_class_b(state: &State, region: &Region) -> bool {
+    let own = state.tenants().flat_map(|tenant| state.profiles_of(tenant.id));
+    let mut profiles = own.chain(state.global_profiles()).map(|one| &one.mac);
+    let mut channels = state.multicast_groups().map(|one| &one.channel);
+    profiles.any(|one| one.region == region.name && one.class_b().is_some())
+        || channels.any(|one| one.region == region.name && one.ping_slot_periodicity.is_some())
+}
+
 /// Returns the certificate that stations must trust, as DER. `None` if they have no way to TLS.
 pub fn station_trust(settings: &ApiSettings, vault: &Vault) -> Option<Vec<u8>> {
     let own = || Authority::new(vault.authority_secret()).certificate().to_vec();

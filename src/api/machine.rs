@@ -12,7 +12,7 @@ use sabotage::Bug;
 use secrets::{Secret, Vault};
 use store::model::PasswordHash;
 use store::{
-    Command, EventRecord, MissingEvents, Proposal, ProposalError, Refusal, Reply, RequestId, State,
+    Command, EventRecord, MissingEvents, Proposal, ProposalError, Reply, RequestId, State,
 };
 
 use super::action::{Action, Task, WithHash, WithReport};
@@ -20,7 +20,7 @@ use super::auth::{Principal, identify};
 use super::call::Credentials;
 use super::context::{RequestContext, unfinished_upgrade};
 use super::endpoint::{Access, Kind};
-use super::error::{ApiError, Unavailable};
+use super::error::{ApiError, Unavailable, refused};
 use super::feed::{EventReader, Feeds};
 use super::gather::{Question, Selection, Slice, TenantScope};
 use super::list_query::{ListRequest, execute};
@@ -354,6 +354,9 @@ impl Api {
             self.reply(work.call, Err(error));
             return true;
         }
+        if let (Reply::FCnt(f_cnt), Outcome::MulticastEnqueued(item)) = (reply, &mut work.outcome) {
+            item.f_cnt = *f_cnt;
+        }
         work.done += 1;
         self.advance(work);
         true
@@ -525,21 +528,6 @@ impl Api {
         let mut bytes = [0; N];
         self.rng.fill_bytes(&mut bytes);
         bytes
-    }
-}
-
-/// Converts the replicated state machine's rejection of a command into an API error.
-fn refused(refusal: &Refusal, done: usize) -> ApiError {
-    let mut text = refusal.to_string();
-    if done > 0 {
-        text = format!("{text} (steps of this call that are done already: {done})");
-    }
-    match refusal {
-        Refusal::NotFound(_) => ApiError::NotFound(text),
-        Refusal::AlreadyExists(_) => ApiError::AlreadyExists(text),
-        Refusal::InUse(_) | Refusal::Fenced => ApiError::Conflict(text),
-        Refusal::LimitReached(_) => ApiError::ResourceExhausted(text),
-        Refusal::Invalid(_) => ApiError::invalid("request", text),
     }
 }
 

@@ -3,6 +3,7 @@
 use lorawan::Region;
 use mac::{MacProfile, RxWindows};
 
+use super::context::small;
 use super::error::ApiError;
 use super::wire::ImportedSession;
 
@@ -26,14 +27,45 @@ pub(super) fn check(
     } else if region.rx1_dr(0, rx1_dr_offset, false).is_none() {
         let allowed = listed(|offset| region.rx1_dr(0, offset, false).is_some());
         (offset, format!("{name} has no RX1 data rate offset {rx1_dr_offset}, only {allowed}"))
-    } else if !is_downlink_dr(region, rx2_dr) {
-        let allowed = listed(|dr| is_downlink_dr(region, dr));
-        (dr, format!("DR{rx2_dr} is no data rate for downlinks in {name}, only {allowed}"))
-    } else if !region.allows_downlink(rx2_frequency_hz, rx2_dr) {
-        (frequency, format!("{name} allows no downlink at {rx2_frequency_hz} Hz: {}", band(region)))
     } else {
-        return Ok(());
+        check_dr(region, dr, rx2_dr)?;
+        return check_frequency(region, frequency, rx2_frequency_hz, rx2_dr);
     };
+    Err(ApiError::invalid(field, why))
+}
+
+/// Checks the channel of ping slots or of a multicast group, and returns its data rate. Each value
+/// comes with the name of its field. The frequency 0 is the region's default.
+pub(super) fn check_channel(
+    region: &Region,
+    (dr_field, dr): (&str, u32),
+    (frequency_field, frequency_hz): (&str, u32),
+) -> Result<u8, ApiError> {
+    let dr = small(dr_field, dr, 15)?;
+    check_dr(region, dr_field, dr)?;
+    if !frequency_hz.is_multiple_of(100) {
+        return Err(ApiError::invalid(frequency_field, band(region)));
+    }
+    if frequency_hz != 0 {
+        check_frequency(region, frequency_field, frequency_hz, dr)?;
+    }
+    Ok(dr)
+}
+
+fn check_dr(region: &Region, field: &str, dr: u8) -> Result<(), ApiError> {
+    if is_downlink_dr(region, dr) {
+        return Ok(());
+    }
+    let (name, allowed) = (region.name, listed(|dr| is_downlink_dr(region, dr)));
+    let why = format!("DR{dr} is no data rate for downlinks in {name}, only {allowed}");
+    Err(ApiError::invalid(field, why))
+}
+
+fn check_frequency(region: &Region, field: &str, hz: u32, dr: u8) -> Result<(), ApiError> {
+    if region.allows_downlink(hz, dr) {
+        return Ok(());
+    }
+    let why = format!("{} allows no downlink at {hz} Hz: {}", region.name, band(region));
     Err(ApiError::invalid(field, why))
 }
 

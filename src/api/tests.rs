@@ -18,8 +18,11 @@ mod channel_plans;
 mod devices;
 mod feeds;
 mod fleet;
+mod fuota;
 mod import;
 mod integrations;
+mod lorawan_1_1;
+mod multicast;
 mod past;
 mod roles;
 mod rx_windows;
@@ -74,6 +77,10 @@ const ADMIN_PASSWORD: &str = "first password";
 
 impl Fixture {
     fn new() -> Self {
+        Self::at_level(store::limits::FEATURE_LEVEL)
+    }
+
+    fn at_level(level: u32) -> Self {
         let settings = ApiSettings {
             stations: gateway::station::StationSettings::default(),
             region: "EU868".into(),
@@ -119,7 +126,7 @@ impl Fixture {
                 admin,
                 tenant,
                 initial_members: Vec::new(),
-                feature_level: Some(store::limits::FEATURE_LEVEL),
+                feature_level: Some(level),
             },
         });
         world
@@ -226,6 +233,13 @@ impl Fixture {
         self.call(credentials, operation).expect_err("this call is refused")
     }
 
+    /// Asserts that a call fails with an error that contains `text`.
+    #[track_caller]
+    fn refuses(&mut self, operation: impl Into<Operation>, text: &str) {
+        let error = self.error(&Credentials::Local, operation).to_string();
+        assert!(error.contains(text), "{error}");
+    }
+
     fn login(&mut self, email: &str, password: &str) -> Result<Credentials, ApiError> {
         self.login_from(&Credentials::Anonymous, email, password)
     }
@@ -281,6 +295,15 @@ impl Fixture {
 
 fn json(result: Result<Outcome, ApiError>) -> serde_json::Value {
     serde_json::to_value(result.expect("this call succeeds")).unwrap()
+}
+
+/// Reads a type of the API from `base`, with the fields of `changes` in place of its own.
+fn merged<T: serde::de::DeserializeOwned>(
+    mut base: serde_json::Value,
+    changes: serde_json::Value,
+) -> T {
+    base.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    serde_json::from_value(base).unwrap()
 }
 
 fn all() -> ListQuery {

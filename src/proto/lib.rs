@@ -19,13 +19,15 @@ macro_rules! files {
     };
 }
 
-const FILES: [(&str, &str); 11] = files!(
+const FILES: [(&str, &str); 13] = files!(
     "applications",
     "common",
     "devices",
     "events",
+    "fuota",
     "gateways",
     "internal",
+    "multicast",
     "profiles",
     "radio",
     "reflection",

@@ -10,9 +10,7 @@ pub const STREAMS: [&str; 3] = [
 ];
 
 /// Parts of the names of methods that are not served, with the reason. The first that fits counts.
-const REASONS: [(&[&str], &str); 12] = [
-    (&["Multicast"], "this server has no multicast groups"),
-    (&["Fuota"], "this server has no firmware updates"),
+const REASONS: [(&[&str], &str); 10] = [
     (&["Relay"], "this server has no relays and no gateway mesh"),
     (&["Certificate"], "this server issues no certificates"),
     (

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use api::http::{HttpMethod, Params, ResponseFormat, Route};
-use api::wire::STALE_HEADER;
+use api::wire::{ListQuery, STALE_HEADER};
 use api::{ApiError, Credentials, Operation, Outcome, ops};
 use axum::Router;
 use axum::body::{Body, to_bytes};
@@ -31,6 +31,8 @@ use crate::node_handle::{CallResult, NodeHandle};
 
 /// Maximum size of a request body, in bytes.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
+/// The same for a body with a firmware image, which base64 makes a third longer.
+const FIRMWARE_BODY_BYTES_MAX: usize = 3 << 20;
 /// Timeout for an API call to the node. If a write request times out, it is unknown whether the
 /// change was applied.
 pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(30);
@@ -194,8 +196,9 @@ async fn translate(
     }
     if route.verb.has_body() {
         params.body = {
-            let bytes = read_body(body, &parts.headers, app.body_time_max).await?;
-            parse_body(&bytes, BODY_BYTES_MAX)?
+            let bytes_max = body_bytes_max(app, route, &credentials).await?;
+            let bytes = read_body(body, &parts.headers, bytes_max, app.body_time_max).await?;
+            parse_body(&bytes, bytes_max)?
         };
     }
     let accepts = parts.headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
@@ -225,17 +228,32 @@ async fn translate(
     Ok(ApiRequest { credentials, operation, is_sse, cookies, upgrade })
 }
 
+/// Returns how long the body of a request may be. Only a known caller gets room for firmware.
+pub(super) async fn body_bytes_max(
+    app: &App,
+    route: &Route,
+    credentials: &Credentials,
+) -> Result<usize, ApiError> {
+    if !route.has_firmware {
+        return Ok(BODY_BYTES_MAX);
+    }
+    let count = ops::ListFuotaDeployments(ListQuery::default());
+    stale::call(app, credentials.clone(), count.into()).await.0?;
+    Ok(FIRMWARE_BODY_BYTES_MAX)
+}
+
 async fn read_body(
     body: Body,
     headers: &HeaderMap,
+    bytes_max: usize,
     time_max: Duration,
 ) -> Result<bytes::Bytes, Refused> {
     let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
     let length = length.and_then(|length| length.parse::<usize>().ok());
-    if length.is_some_and(|length| length > BODY_BYTES_MAX) {
+    if length.is_some_and(|length| length > bytes_max) {
         return Err(Refused::Web(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large"));
     }
-    match tokio::time::timeout(time_max, to_bytes(body, BODY_BYTES_MAX)).await {
+    match tokio::time::timeout(time_max, to_bytes(body, bytes_max)).await {
         Ok(Ok(bytes)) => Ok(bytes),
         Ok(Err(_)) => Err(Refused::Web(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large")),
         Err(_) => Err(Refused::Web(StatusCode::REQUEST_TIMEOUT, "body_too_slow")),

@@ -57,6 +57,8 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     ("tenantId", QueryType::Text, "Only what belongs to this tenant."),
     ("applicationId", QueryType::Text, "Only what belongs to this application."),
     ("deviceProfileId", QueryType::Text, "Only devices with this profile."),
+    ("multicastGroupId", QueryType::Text, "Only the devices or gateways added to this group."),
+    ("withoutPayload", QueryType::Bool, "`true`: without the firmware image."),
     ("deviceId", QueryType::Text, "Only the profiles for this model."),
     ("vendorId", QueryType::Text, "Only the models of this maker."),
     (
@@ -72,7 +74,8 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
         "ifUpdatedAt",
         QueryType::Text,
         "The `updatedAt` that you have read. If the object has been changed since, the answer is \
-         409. Until an upgrade is finished, two changes at the same moment can both succeed.",
+         409. Two changes at the same moment can both succeed for a multicast group, for a \
+         deployment, and until an upgrade is finished.",
     ),
     ("userId", QueryType::Text, "Only tenants of this user."),
     (
@@ -159,7 +162,7 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     ("event", QueryType::Text, "Only events of this kind, like `up`."),
     ("newestFirst", QueryType::Bool, "`true`: begin with the newest event, and go back."),
     ("before", QueryType::Int64, "With `newestFirst`: only what has a lower `sequence`."),
-    ("devEui", QueryType::Text, "Only this device, by DevEUI or name."),
+    ("devEui", QueryType::Text, "Only this device, or its groups; by DevEUI or name."),
     ("gatewayId", QueryType::Text, "Only this gateway, by its EUI."),
 ];
 

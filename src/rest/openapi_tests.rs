@@ -196,14 +196,17 @@ fn schemas_say_what_is_sent() {
 }
 
 /// Requests that populate a fresh node with test objects, as (path, body) pairs. The requests must
-/// be sent in the order listed. A collection that is not listed gets the example of its route.
-const FILLING: [(&str, &str); 19] = [
+/// be sent in the order listed. An empty body, and a collection that is not listed, get the example
+/// of the route.
+const FILLING: [(&str, &str); 27] = [
     ("/api/applications", r#"{"application": {"name": "office", "tags": {"a": "b"}}}"#),
     (
         "/api/device-profiles",
         r#"{"deviceProfile": {"name": "room-sensor", "region": "EU868", "supportsOtaa": true,
         "deviceId": "00000000-0000-4000-8000-000000000001", "model": {"name": "room-sensor",
         "vendor": {"id": "00000000-0000-4000-8000-000000000002", "name": "room-sensor"}},
+        "appLayerParams": {"ts004Version": "TS004_V100", "ts005Version": "TS005_V100"},
+        "uplinkInterval": 600,
         "measurements": {"t": {"name": "Temperature", "kind": "GAUGE"}}}}"#,
     ),
     (
@@ -213,7 +216,8 @@ const FILLING: [(&str, &str); 19] = [
     ),
     (
         "/api/devices/{devEui}/keys",
-        r#"{"deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff"}}"#,
+        r#"{"deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff",
+        "genAppKey": "ffeeddccbbaa99887766554433221100"}}"#,
     ),
     (
         "/api/devices/{devEui}/activate",
@@ -253,6 +257,14 @@ const FILLING: [(&str, &str); 19] = [
     ),
     ("/api/v1/integrations/{id}/test", "{}"),
     ("/api/v1/mqtt-users", r#"{"mqttUser": {"name": "dashboard", "all": true}}"#),
+    ("/api/multicast-groups", ""),
+    ("/api/multicast-groups/{id}/devices", ""),
+    ("/api/multicast-groups/{id}/gateways", ""),
+    ("/api/multicast-groups/{id}/queue", ""),
+    ("/api/fuota-deployments", ""),
+    ("/api/fuota-deployments/{id}/devices", ""),
+    ("/api/fuota-deployments/{id}/gateways", ""),
+    ("/api/fuota-deployments/{id}/start", "{}"),
 ];
 
 /// Makes the API call that an HTTP route maps to, and validates the node's response against the
@@ -327,6 +339,7 @@ async fn responses_of_a_node_fit_their_schemas() {
     let mut ids = BTreeMap::new();
     for (path, body) in FILLING {
         let route = routes.iter().find(|one| (one.verb, one.path) == (HttpMethod::Post, path));
+        let body = if body.is_empty() { route.unwrap().body_example().unwrap() } else { body };
         call_route(&node, &described, &mut ids, route.unwrap(), body).await;
     }
     let is_collection = |path: &str| {

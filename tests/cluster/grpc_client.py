@@ -87,11 +87,67 @@ for tag, count in (("5", 1), ("6", 0)):
 missing = error_of(lambda: call(devices.Get, api.GetDeviceRequest(dev_eui="ü%")))
 assert missing == ("NOT_FOUND", "there is no device `ü%`"), missing
 assert error_of(lambda: devices.Get(api.GetDeviceRequest(dev_eui=eui)))[0] == "UNAUTHENTICATED"
-groups = api.MulticastGroupServiceStub(channel)
-code, reason = error_of(lambda: call(groups.List, api.ListMulticastGroupsRequest()))
-assert code == "UNIMPLEMENTED" and "multicast" in reason
+relays = api.RelayServiceStub(channel)
+code, reason = error_of(lambda: call(relays.List, api.ListRelaysRequest()))
+assert code == "UNIMPLEMENTED" and "relays" in reason
 huge = api.GetDeviceRequest(dev_eui="0" * 2**21)
 assert error_of(lambda: call(devices.Get, huge))[0] == "RESOURCE_EXHAUSTED"
+
+groups = api.MulticastGroupServiceStub(channel)
+secrets = {"mc_addr": "01ffff01", "mc_nwk_s_key": "22" * 16, "mc_app_s_key": "33" * 16}
+group = api.MulticastGroup(name="m", application_id=application, f_cnt=7, **secrets)
+group.id = call(groups.Create, api.CreateMulticastGroupRequest(multicast_group=group)).id
+group.group_type, group.class_b_ping_slot_periodicity = api.CLASS_B, 7
+call(groups.Update, api.UpdateMulticastGroupRequest(multicast_group=group))
+assert call(groups.Get, api.GetMulticastGroupRequest(id=group.id)).multicast_group == group
+of_group = {"multicast_group_id": group.id}
+member, by = {"dev_eui": eui, **of_group}, {"gateway_id": gateway.gateway_id, **of_group}
+call(groups.AddDevice, api.AddDeviceToMulticastGroupRequest(**member))
+call(groups.AddGateway, api.AddGatewayToMulticastGroupRequest(**by))
+assert call(groups.List, api.ListMulticastGroupsRequest(limit=9, dev_eui=eui)).result[0].name == "m"
+assert call(gateways.List, api.ListGatewaysRequest(**of_group)).total_count == 1
+item = api.MulticastGroupQueueItem(f_port=2, data=b"on", **of_group)
+assert call(groups.Enqueue, api.EnqueueMulticastGroupQueueItemRequest(queue_item=item)).f_cnt == 7
+assert call(groups.ListQueue, api.ListMulticastGroupQueueRequest(**of_group)).items[0].data == b"on"
+call(groups.FlushQueue, api.FlushMulticastGroupQueueRequest(**of_group))
+call(groups.RemoveGateway, api.RemoveGatewayFromMulticastGroupRequest(**by))
+call(groups.RemoveDevice, api.RemoveDeviceFromMulticastGroupRequest(**member))
+assert call(devices.List, api.ListDevicesRequest(**of_group)).total_count == 0
+call(groups.Delete, api.DeleteMulticastGroupRequest(id=group.id))
+
+profile.app_layer_params.MergeFrom(api.AppLayerParams(ts004_version=2, ts005_version=2))
+profile.app_layer_params.ts003_version, profile.uplink_interval = 2, 600
+call(profiles.Update, api.UpdateDeviceProfileRequest(device_profile=profile))
+assert call(profiles.Get, api.GetDeviceProfileRequest(id=profile.id)).device_profile == profile
+keys.gen_app_key = "44" * 16
+call(devices.UpdateKeys, api.UpdateDeviceKeysRequest(device_keys=keys))
+session = {"dev_addr": "010000bb", "nwk_s_enc_key": "55" * 16, "app_s_key": "66" * 16}
+call(devices.Activate, api.ActivateDeviceRequest(device_activation={"dev_eui": eui, **session}))
+
+# The image is longer than other messages and bodies may be.
+fuota, image = api.FuotaServiceStub(channel), bytes(range(256)) * 4200
+update = api.FuotaDeployment(name="v2", multicast_dr=5, payload=image, **place)
+update.id = call(fuota.CreateDeployment, api.CreateFuotaDeploymentRequest(deployment=update)).id
+update.on_complete_set_device_tags["fw_version"], update.payload = "2", b""
+call(fuota.UpdateDeployment, api.UpdateFuotaDeploymentRequest(deployment=update))
+path = "/api/fuota-deployments/" + update.id
+rest("PUT", path, rest("GET", path))
+stored = call(fuota.GetDeployment, api.GetFuotaDeploymentRequest(id=update.id)).deployment
+assert stored.payload == image and stored.on_complete_set_device_tags == {"fw_version": "2"}
+of_update = {"fuota_deployment_id": update.id}
+members, by = {"dev_euis": [eui], **of_update}, {"gateway_ids": [gateway.gateway_id], **of_update}
+call(fuota.AddGateways, api.AddGatewaysToFuotaDeploymentRequest(**by))
+assert call(fuota.ListGateways, api.ListFuotaDeploymentGatewaysRequest(limit=9, **of_update)).result
+call(fuota.RemoveGateways, api.RemoveGatewaysFromFuotaDeploymentRequest(**by))
+call(fuota.RemoveDevices, api.RemoveDevicesFromFuotaDeploymentRequest(**members))
+call(fuota.AddDevices, api.AddDevicesToFuotaDeploymentRequest(**members))
+assert call(fuota.ListDevices, api.ListFuotaDeploymentDevicesRequest(limit=9, **of_update)).result
+call(fuota.StartDeployment, api.StartFuotaDeploymentRequest(id=update.id))
+jobs = call(fuota.ListJobs, api.ListFuotaDeploymentJobsRequest(**of_update)).jobs
+assert jobs[0].job == "CREATE_MC_GROUP"
+listed = call(fuota.ListDeployments, api.ListFuotaDeploymentsRequest(limit=9, tenant_id=tenant))
+assert listed.result[0].HasField("started_at")
+call(fuota.DeleteDeployment, api.DeleteFuotaDeploymentRequest(id=update.id))
 
 posts = queue.Queue()
 

@@ -77,6 +77,7 @@ impl<E: Endpoint> Binding<E> {
             query: &[],
             request,
             example: None,
+            has_firmware: false,
             response,
             form: ResponseFormat::Json,
             is_public: E::ACCESS == Access::Public,
@@ -94,6 +95,12 @@ impl<E: Endpoint> Binding<E> {
     /// Sets the request body that the manual shows (see [`Route::body_example`]).
     pub(crate) fn example(mut self, json: Text) -> Self {
         self.0.example = Some(json);
+        self
+    }
+
+    /// Lets the body be large enough for a firmware image.
+    pub(crate) fn with_firmware(mut self) -> Self {
+        self.0.has_firmware = true;
         self
     }
 
@@ -118,6 +125,11 @@ pub(crate) fn wrapped<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema 
     let mut letters = of_type.chars();
     let first = letters.next().map(|letter| letter.to_ascii_lowercase());
     let name: String = first.into_iter().chain(letters).collect();
+    wrapped_as::<T>(generator, &name)
+}
+
+/// Like [`wrapped`], for a field with another name than its type.
+pub(crate) fn wrapped_as<T: JsonSchema>(generator: &mut SchemaGenerator, name: &str) -> Schema {
     let inner = schema::<T>(generator);
     json_schema!({"type": "object", "required": [name], "properties": {name: inner}})
 }

@@ -8,8 +8,16 @@ use crate::error::ApiError;
 
 /// Fields that contain a map. Users choose the keys of these maps, so the keys must not be
 /// converted to camel case.
-const MAPS: [&str; 7] =
-    ["headers", "tags", "variables", "metadata", "properties", "object", "measurements"];
+const MAPS: [&str; 8] = [
+    "headers",
+    "tags",
+    "variables",
+    "metadata",
+    "properties",
+    "object",
+    "measurements",
+    "onCompleteSetDeviceTags",
+];
 
 /// Converts the field names of an object to camel case.
 pub fn camel_object(object: Map<String, Value>) -> Result<Map<String, Value>, ApiError> {

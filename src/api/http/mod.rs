@@ -11,7 +11,7 @@ mod camel;
 mod params;
 mod route;
 
-pub(crate) use binding::{Binding, PAGE, delete, get, metrics, post, put, wrapped};
+pub(crate) use binding::{Binding, PAGE, delete, get, metrics, post, put, wrapped, wrapped_as};
 pub use camel::camel_object;
 pub use params::{Params, camel_name};
 pub use route::{HttpMethod, ResponseFormat, Route, SchemaFn, schema};

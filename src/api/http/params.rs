@@ -124,12 +124,6 @@ impl Params {
     /// `limit`, the response contains only the total count, which is the behavior that ChirpStack
     /// clients expect.
     pub(crate) fn list(&self) -> Result<ListQuery, ApiError> {
-        // Reject the unsupported `multicastGroupId` filter. If the server ignored the filter, the
-        // client would receive all devices instead of only the multicast group's devices.
-        if !self.text("multicastGroupId").trim().is_empty() {
-            let why = "multicast groups are not supported: leave this out to get all";
-            return Err(ApiError::invalid("multicastGroupId", why));
-        }
         Ok(ListQuery {
             limit: self.small("limit", 0)?,
             offset: self.small("offset", 0)?,
@@ -138,7 +132,7 @@ impl Params {
             application_id: self.text("applicationId"),
             device_profile_id: self.text("deviceProfileId"),
             user_id: self.text("userId"),
-
+            multicast_group_id: self.text("multicastGroupId"),
             order_by: self.order_by(),
             order_by_desc: self.flag("orderByDesc")?,
             is_admin: self.flag("isAdmin")?,
@@ -204,6 +198,11 @@ impl Params {
             return Err(ApiError::invalid(name, why));
         }
         self.part(name)
+    }
+
+    /// Deserializes a required list of EUIs or names.
+    pub(crate) fn names(&self, name: &str) -> Result<Vec<String>, ApiError> {
+        self.part::<Option<_>>(name)?.ok_or_else(|| ApiError::invalid(name, "a list is needed"))
     }
 
     /// Deserializes the required field `part` of the body, and gives it the path parameter `name`

@@ -100,6 +100,8 @@ pub struct Route {
     pub request: Option<SchemaFn>,
     /// A request body with the fields that clients usually set, for the manual and for tests.
     pub(super) example: Option<&'static str>,
+    /// Whether the body holds a firmware image, and so can be larger than others.
+    pub has_firmware: bool,
     /// Schema of the operation's response. Some formats convert the response into another body.
     pub response: SchemaFn,
     /// The format of the response.

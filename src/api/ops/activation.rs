@@ -2,10 +2,10 @@
 
 use lorawan::{DevAddr, DevEui, Key, ParseIdError};
 use mac::transition::AbpActivation;
-use mac::{DeviceSession, MacProfile, Sealed, SessionKeys};
+use mac::{DeviceSession, MacProfile, MacVersion, Sealed, SessionKeys};
 use secrets::aad_session;
-use store::Command;
 use store::model::{Device, DeviceProfile};
+use store::{Command, Feature};
 
 use super::device_keys::parse_key;
 use crate::action::Action;
@@ -58,9 +58,12 @@ impl Endpoint for ActivateDevice {
         )?;
         let mac = &profile.mac;
         let abp = !mac.supports_otaa;
+        let texts = [&given.f_nwk_s_int_key, &given.s_nwk_s_int_key, &given.nwk_s_enc_key];
+        let mac_version = session_version(mac, &keys, texts);
+        cx.check_session_version(mac_version, &keys, texts)?;
         let activation = AbpActivation {
             dev_addr: parse_dev_addr(&given.dev_addr)?,
-            mac_version: mac.mac_version,
+            mac_version,
             keys: cx.seal_session(device, &keys),
             f_cnt_up: given.f_cnt_up,
             n_f_cnt_down: given.n_f_cnt_down,
@@ -189,6 +192,26 @@ impl<'a> RequestContext<'a> {
         profile.ok_or_else(|| missing("device profile", &device.device_profile_id.to_string()))
     }
 
+    /// Refuses a LoRaWAN 1.1 session that could not work. `texts` are the network keys as given.
+    pub(super) fn check_session_version(
+        &self,
+        version: MacVersion,
+        keys: &SessionKeys,
+        texts: [&String; 3],
+    ) -> Result<(), ApiError> {
+        if !version.is_1_1() {
+            return Ok(());
+        }
+        let mut fields = ["fNwkSIntKey", "sNwkSIntKey", "nwkSEncKey"].into_iter().zip(texts);
+        if let Some((field, _)) = fields.find(|(_, text)| text.is_empty() && !keys.is_v1_0()) {
+            return Err(ApiError::invalid(
+                field,
+                "a session of LoRaWAN 1.1 has three network keys",
+            ));
+        }
+        self.need_feature(Feature::LoRaWan1_1)
+    }
+
     /// Encrypts the session keys of a device. If the device already uses the same session keys,
     /// returns their existing ciphertext instead of encrypting them again. Encrypting the same
     /// plaintext twice gives two different ciphertexts, because each encryption uses a new nonce.
@@ -240,6 +263,22 @@ impl<'a> RequestContext<'a> {
 /// queue its first downlink.
 pub(super) fn newest_session(device: &Device) -> Option<&DeviceSession> {
     device.pending_session.as_ref().or(device.session.as_ref())
+}
+
+/// Returns the version of a session that names none. A 1.1 device with one network key has fallen
+/// back to 1.0. Only by personalisation can it have three keys that are equal.
+pub(super) fn session_version(
+    profile: &MacProfile,
+    keys: &SessionKeys,
+    texts: [&String; 3],
+) -> MacVersion {
+    let has_one_key =
+        keys.is_v1_0() && (profile.supports_otaa || texts.iter().any(|text| text.is_empty()));
+    if profile.mac_version.is_1_1() && has_one_key {
+        MacVersion::V1_0_3
+    } else {
+        profile.mac_version
+    }
 }
 
 /// Creates a session for activation by personalisation (ABP).

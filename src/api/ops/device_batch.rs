@@ -6,9 +6,8 @@ use store::limits::DEVICE_BATCH_MAX;
 use store::model::{Application, Device, DeviceProfile};
 use store::{Command, Feature, Id, State};
 
-use super::device_status::counted;
 use crate::action::Action;
-use crate::context::{RequestContext, denied, unfinished_upgrade};
+use crate::context::{RequestContext, counted, denied, unfinished_upgrade};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, post, schema};

@@ -3,8 +3,8 @@
 use lorawan::{DevEui, Key, ParseIdError};
 use mac::{MacVersion, Sealed};
 use secrets::aad_root;
-use store::Command;
 use store::model::Device;
+use store::{Command, Feature};
 
 use crate::action::Action;
 use crate::context::RequestContext;
@@ -68,6 +68,7 @@ impl Endpoint for GetDeviceKeys {
                 dev_eui: dev_eui.to_string(),
                 nwk_key: open(&keys.nwk_key),
                 app_key: keys.app_key.as_ref().map_or_else(String::new, open),
+                gen_app_key: keys.gen_app_key.as_ref().map_or_else(String::new, open),
             },
             created_at: Some(device.created_at),
             updated_at: Some(device.updated_at),
@@ -184,7 +185,22 @@ impl RequestContext<'_> {
         let app = app.filter(|key| version.is_1_1() || key.expose() != &[0; 16]);
         let nwk_key = self.seal_root(dev_eui, &nwk);
         let app_key = app.map(|key| self.seal_root(dev_eui, &key));
-        Ok(Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key, gen_app_key: None })
+        let gen_app_key = self.gen_app_key(dev_eui, &keys.gen_app_key)?;
+        Ok(Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key, gen_app_key })
+    }
+
+    /// Clients that do not know the GenAppKey leave it out, which must not delete it.
+    fn gen_app_key(&mut self, dev_eui: DevEui, text: &str) -> Result<Option<Sealed>, ApiError> {
+        if text.is_empty() {
+            let stored = self.view.state.device(dev_eui).and_then(|one| one.keys.as_ref());
+            return Ok(stored.and_then(|keys| keys.gen_app_key.clone()));
+        }
+        let key = parse_key("genAppKey", text)?;
+        if key.expose() == &[0; 16] {
+            return Ok(None);
+        }
+        self.need_feature(Feature::Fuota)?;
+        Ok(Some(self.seal_root(dev_eui, &key)))
     }
 
     fn seal_root(&mut self, dev_eui: DevEui, key: &Key) -> Sealed {

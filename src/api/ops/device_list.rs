@@ -35,6 +35,7 @@ impl Endpoint for ListDevices {
             "applicationId",
             "deviceProfileId",
             "tenantId",
+            "multicastGroupId",
             "orderBy",
             "orderByDesc",
             "tags[name]",
@@ -89,10 +90,12 @@ impl RequestContext<'_> {
             let all = tenants.flat_map(|one| state.applications_of(one.id)).map(|one| one.id);
             all.filter(|id| application.is_none_or(|of| of.id == *id)).collect()
         });
+        let group = self.wanted_group(query)?;
         let search = Search::new(&query.search);
         Ok(DeviceFilter {
             applications,
             profile,
+            members: group.map(|group| state.multicast_members(group.id).collect()),
             tags: &query.tags,
             search,
             addressed: BTreeSet::new(),
@@ -106,6 +109,8 @@ pub(super) struct DeviceFilter<'q> {
     /// Only devices in these applications are listed. `None` means all applications.
     applications: Option<BTreeSet<Id>>,
     profile: Option<Id>,
+    /// Only these members of a multicast group are listed.
+    members: Option<BTreeSet<DevEui>>,
     tags: &'q Tags,
     search: Search,
     /// The devices that the search finds by their DevAddr.
@@ -146,7 +151,7 @@ impl DeviceFilter<'_> {
     /// the state maintains, and does not scan the devices. Returns `None` if the query filters by
     /// anything but applications, because such a query requires a scan.
     fn count(&self, state: &State) -> Option<u32> {
-        if !self.search.is_empty() || self.needs_records() {
+        if !self.search.is_empty() || self.members.is_some() || self.needs_records() {
             return None;
         }
         let count = match &self.applications {
@@ -166,6 +171,7 @@ impl DeviceFilter<'_> {
     /// Checks the criteria that the index of names can answer.
     fn covers_name(&self, (name, dev_eui, application): NamedDevice<'_>) -> bool {
         self.applications.as_ref().is_none_or(|ids| ids.contains(&application))
+            && self.members.as_ref().is_none_or(|all| all.contains(&dev_eui))
             && (self.search.finds(name, dev_eui.to_be_bytes()) || self.addressed.contains(&dev_eui))
     }
 

@@ -1,5 +1,5 @@
 //! Converts device profiles between ChirpStack's API format and Tern's internal format. The server
-//! rejects a profile that requires an unsupported feature, such as class B. The server ignores
+//! rejects a profile that requires an unsupported feature, such as relays. The server ignores
 //! settings that are not in [`wire::DeviceProfile`].
 
 use clock::WallTime;
@@ -10,9 +10,12 @@ use store::{Command, Feature, Id, Put, Update};
 
 use super::codecs::{codec_of_wire, codec_to_wire};
 use super::device_models::{id_text, model_of, vendor_of};
+use super::profile_packages::{packages_of_wire, packages_to_wire};
 use super::profile_radio::revision_text;
 use crate::action::Action;
-use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
+use crate::context::{
+    RequestContext, check_text, checked_name, contains, created, denied, page, small,
+};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
@@ -126,7 +129,7 @@ impl Endpoint for ListDeviceProfiles {
             mac_version: one.mac.mac_version.api_name().to_owned(),
             reg_params_revision: one.reg_params_revision.clone(),
             supports_otaa: one.mac.supports_otaa,
-            supports_class_b: false,
+            supports_class_b: one.mac.class_b().is_some(),
             supports_class_c: one.mac.class_c_timeout().is_some(),
             vendor_id: id_text(model.vendor_id),
             vendor_name: model.vendor_name,
@@ -258,6 +261,13 @@ impl RequestContext<'_> {
         } else {
             None
         };
+        let app_layer = match &one.app_layer_params {
+            Some(given) => packages_of_wire(given)?,
+            None => old.and_then(|old| old.app_layer),
+        };
+        if app_layer.is_some() {
+            self.need_feature(Feature::Fuota)?;
+        }
         let revision = revision_text(&one, &mac).to_owned();
         if !REVISIONS.contains(&revision.as_str()) {
             let why = format!("one of {}", REVISIONS.join(", "));
@@ -277,7 +287,7 @@ impl RequestContext<'_> {
             updated_at: WallTime::UNIX_EPOCH,
             unused,
             codec,
-            app_layer: None,
+            app_layer,
         })
     }
 
@@ -285,10 +295,17 @@ impl RequestContext<'_> {
         &self,
         one: &wire::DeviceProfile,
     ) -> Result<&'static Region, ApiError> {
-        let region = if one.region.is_empty() { &self.settings.region } else { &one.region };
+        self.region_named(&one.region, "profile")
+    }
+
+    /// Finds the region of an object of the kind `of`. An empty name means the server's region.
+    pub(super) fn region_named(&self, name: &str, of: &str) -> Result<&'static Region, ApiError> {
+        let region = if name.is_empty() { &self.settings.region } else { name };
         if region.is_empty() {
-            let why = "which region, like EU868? This server has no default one: name it for the \
-                       profile, or start the server with --region";
+            let why = format!(
+                "which region, like EU868? This server has no default one: name it for the \
+                 {of}, or start the server with --region"
+            );
             return Err(ApiError::invalid("region", why));
         }
         Region::from_name(region).map_err(|error| ApiError::invalid("region", error.to_string()))
@@ -470,15 +487,9 @@ pub(super) fn check_extra_channels(
     Err(ApiError::invalid("extraChannels", why))
 }
 
-fn small(field: &str, value: u32, max: u8) -> Result<u8, ApiError> {
-    let small = u8::try_from(value).ok().filter(|value| *value <= max);
-    small.ok_or_else(|| ApiError::invalid(field, format!("at most {max}, not {value}")))
-}
-
 fn refuse_unsupported(one: &wire::DeviceProfile) -> Result<(), ApiError> {
     let adr = one.adr_algorithm_id.as_str();
     for (field, requested, what) in [
-        ("supportsClassB", one.supports_class_b, "class B"),
         ("isRelay", one.is_relay, "relays"),
         ("isRelayEd", one.is_relay_ed, "devices behind relays"),
         ("adrAlgorithmId", !matches!(adr, "" | "default"), "ADR plug-ins"),
@@ -499,6 +510,7 @@ pub(super) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         measurements.map(|(key, (name, kind))| (key, wire::Measurement { name, kind }));
     let (runtime, script) = codec_to_wire(one.codec.as_ref());
     let abp = !mac.supports_otaa;
+    let class_b = radio.class_b.unwrap_or_default();
     wire::DeviceProfile {
         id: one.id.to_string(),
         tenant_id: one.tenant_id.map_or_else(String::new, |id| id.to_string()),
@@ -529,6 +541,17 @@ pub(super) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         channel_plan: Some(mac.plan().map_or_else(String::new, |plan| plan.name.clone())),
         adr: Some(radio.adr.into()),
         max_duty_cycle: Some(radio.max_duty_cycle),
+        supports_class_b: radio.class_b.is_some(),
+        class_b_timeout: class_b.timeout_s,
+        class_b_ping_slot_periodicity: class_b.periodicity.into(),
+        class_b_ping_slot_dr: class_b.dr.into(),
+        class_b_ping_slot_freq: class_b.frequency_hz,
+        class_b_downlink_only: class_b.downlink_only,
+        app_layer_params: Some(packages_to_wire(one.app_layer.unwrap_or_default())),
+        rejoin: Some(wire::RejoinSettings {
+            max_time_n: radio.rejoin.map(|it| it.max_time_n),
+            max_count_n: radio.rejoin.map(|it| it.max_count_n),
+        }),
         supports_class_c: radio.class_c_timeout_s.is_some(),
         class_c_timeout: radio.class_c_timeout_s.unwrap_or(0),
         confirmed_timeout: mac.confirmed_timeout_s,

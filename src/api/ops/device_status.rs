@@ -8,10 +8,11 @@ use mac::{DeviceSession, MacProfile};
 use store::model::{Device, DeviceProfile};
 use store::{Id, State};
 
+use super::device_class::{class_name, class_status, ping_slots, queue_status};
 use super::devices::status_to_wire;
-use super::link_state::{adr_decisions, adr_status, class_status, tx_params};
+use super::link_state::{adr_decisions, adr_status, rejoin_status, tx_params};
 use crate::action::Action;
-use crate::context::RequestContext;
+use crate::context::{RequestContext, counted};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, get};
@@ -63,6 +64,7 @@ impl Endpoint for FindDevices {
                 "applicationId",
                 "deviceProfileId",
                 "tenantId",
+                "multicastGroupId",
                 "orderBy",
                 "orderByDesc",
                 "tags[name]",
@@ -136,6 +138,7 @@ impl Endpoint for GetDeviceState {
                 .pending_session
                 .as_ref()
                 .map(|session| mac_state(state, session, mac)),
+            queue_status: mac.map(|profile| queue_status(one, profile)).unwrap_or_default(),
             can_change: rights.devices,
         }))
     }
@@ -223,11 +226,6 @@ fn battery_rank(device: &Device) -> u16 {
     }
 }
 
-/// Converts a number of objects for a response.
-pub(super) fn counted(count: usize) -> u32 {
-    u32::try_from(count).unwrap_or(u32::MAX)
-}
-
 fn summary_of(state: &State, one: &Device, device_state: DeviceState) -> wire::DeviceSummary {
     let application = state.application(one.application_id);
     let profile = state.device_profile(one.device_profile_id);
@@ -260,6 +258,9 @@ fn mac_state(
         adr_status: profile.map(|one| adr_status(session, one)).unwrap_or_default(),
         adr_decisions: adr_decisions(session),
         class_status: profile.map(|one| class_status(session, one)).unwrap_or_default(),
+        class_enabled: profile.map(|one| class_name(Some(session), one)).unwrap_or_default(),
+        ping_slots: profile.and_then(|one| ping_slots(session, one)),
+        rejoin_status: rejoin_status(session),
         tx_params: profile.map(|one| tx_params(session, one)).unwrap_or_default(),
         dev_addr: session.dev_addr.to_string(),
         mac_version: session.mac_version.api_name().to_owned(),
@@ -285,7 +286,7 @@ fn mac_state(
     }
 }
 
-/// Source: LoRaWAN 1.0.4 §5 (MAC commands).
+/// Source: LoRaWAN 1.1 §5 and §14 (MAC commands).
 fn request(cid: u8, count: u8) -> wire::MacRequestCount {
     let name = match cid {
         0x03 => "LinkADRReq",
@@ -296,6 +297,10 @@ fn request(cid: u8, count: u8) -> wire::MacRequestCount {
         0x08 => "RXTimingSetupReq",
         0x09 => "TxParamSetupReq",
         0x0A => "DlChannelReq",
+        0x0C => "ADRParamSetupReq",
+        0x0E => "ForceRejoinReq",
+        0x0F => "RejoinParamSetupReq",
+        0x11 => "PingSlotChannelReq",
         _ => return wire::MacRequestCount { name: format!("CID 0x{cid:02X}"), count },
     };
     wire::MacRequestCount { name: name.to_owned(), count }

@@ -5,6 +5,7 @@ use lorawan::{DevEui, JoinEui};
 use store::model::{Device, DeviceStatus};
 use store::{Command, Put, Update};
 
+use super::device_class::class_name;
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, denied, parse_eui};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
@@ -60,7 +61,7 @@ impl Endpoint for GetDevice {
 
     fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
         let (one, _) = cx.device(&id)?;
-        let is_class_c = cx.view.state.is_class_c(one);
+        let profile = &cx.profile_of(one)?.mac;
         Ok(Action::Respond(wire::DeviceDetails {
             device: wire::Device {
                 dev_eui: one.dev_eui.to_string(),
@@ -78,7 +79,7 @@ impl Endpoint for GetDevice {
             updated_at: Some(one.updated_at),
             last_seen_at: one.last_seen_at,
             device_status: one.status.map(status_to_wire),
-            class_enabled: if is_class_c { "CLASS_C" } else { "CLASS_A" }.to_owned(),
+            class_enabled: class_name(one.session.as_ref(), profile),
         }))
     }
 }

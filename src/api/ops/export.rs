@@ -134,6 +134,7 @@ impl RequestContext<'_> {
             dev_eui: one.dev_eui.to_string(),
             nwk_key: open(&keys.nwk_key),
             app_key: app_key.map_or_else(String::new, open),
+            gen_app_key: keys.gen_app_key.as_ref().map_or_else(String::new, open),
         })
     }
 

@@ -91,6 +91,7 @@ impl Endpoint for ListGateways {
             "offset",
             "search",
             "tenantId",
+            "multicastGroupId",
             "orderBy",
             "orderByDesc",
             "tags[name]",
@@ -102,10 +103,12 @@ impl Endpoint for ListGateways {
             "" => None,
             tenant => Some(cx.tenant(tenant)?.id),
         };
+        let group = cx.wanted_group(&query)?;
         let search = Search::new(&query.search);
         let visible = |one: &&Gateway| {
             of.is_none_or(|of| of == one.tenant_id)
                 && cx.rights(one.tenant_id).read
+                && group.is_none_or(|group| group.gateways.contains(&one.gateway_id))
                 && search.finds(&one.name, one.gateway_id.to_be_bytes())
                 && has_tags(&one.tags, &query.tags)
         };

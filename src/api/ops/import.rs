@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use clock::WallTime;
-use lorawan::DevEui;
+use lorawan::{DevEui, Key};
 use mac::transition::AbpActivation;
 use mac::{DeviceSession, MacProfile};
 use secrets::aad_root;
@@ -17,7 +17,7 @@ use store::limits::IMPORT_DEVICES_MAX;
 use store::model::{Device, ItemState, QueueItem};
 use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
 
-use super::activation::{activated, parse_dev_addr, session_keys};
+use super::activation::{activated, parse_dev_addr, session_keys, session_version};
 use super::device_batch::{check_region, is_activated};
 use super::device_profiles::parse_channels;
 use crate::action::Action;
@@ -215,10 +215,10 @@ impl RequestContext<'_> {
         keys: &wire::DeviceKeys,
     ) -> Result<ImportedKeys, ApiError> {
         let command = self.keys_command(dev_eui, profile.mac_version, keys, None)?;
-        let Command::SetDeviceKeys { nwk_key, app_key, .. } = command else {
+        let Command::SetDeviceKeys { nwk_key, app_key, gen_app_key, .. } = command else {
             unreachable!("keys are set by one command alone")
         };
-        Ok(ImportedKeys { nwk_key, app_key, join_nonce: None, gen_app_key: None })
+        Ok(ImportedKeys { nwk_key, app_key, join_nonce: None, gen_app_key })
     }
 
     fn imported_session(
@@ -234,12 +234,18 @@ impl RequestContext<'_> {
             &given.nwk_s_enc_key,
             &given.app_s_key,
         )?;
+        let texts = [&given.f_nwk_s_int_key, &given.s_nwk_s_int_key, &given.nwk_s_enc_key];
+        let distinct = BTreeSet::from(
+            [&keys.f_nwk_s_int, &keys.s_nwk_s_int, &keys.nwk_s_enc].map(Key::expose),
+        );
         let mac_version = match given.mac_version.as_str() {
-            "" => profile.mac_version,
+            "" if distinct.len() == 3 => mac::MacVersion::V1_1_0,
+            "" => session_version(profile, &keys, texts),
             text => text.parse().map_err(|error: mac::ParseVersionError| {
                 ApiError::invalid("session.macVersion", error.to_string())
             })?,
         };
+        self.check_session_version(mac_version, &keys, texts)?;
         let region = profile
             .region_table()
             .map_err(|error| ApiError::invalid("deviceProfileId", error.to_string()))?;
@@ -428,11 +434,11 @@ impl RequestContext<'_> {
         options: &DevicesImport,
     ) -> Vec<String> {
         let mut kept = Vec::new();
-        one.keys = one.keys.take().filter(|keys| !self.has_keys(old, keys));
+        let replaces_a_key = self.retain_new_keys(old, &mut one.keys);
         // Until a device is activated, other keys are most likely the correction of a mistake.
         let is_in_use =
             old.keys.as_ref().is_some_and(|keys| is_activated(old) || !keys.dev_nonces.is_empty());
-        if is_in_use && !options.replace_keys && one.keys.take().is_some() {
+        if is_in_use && replaces_a_key && !options.replace_keys && one.keys.take().is_some() {
             kept.push("keys");
         }
         let same = one.session.as_deref().and_then(|given| same_session(old, given));
@@ -462,6 +468,26 @@ impl RequestContext<'_> {
             one.guard = Some(ImportGuard::of(old));
         }
         kept.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Drops root keys that the device has already. Returns whether one of its keys would change: a
+    /// first GenAppKey changes none.
+    fn retain_new_keys(&self, old: &Device, keys: &mut Option<ImportedKeys>) -> bool {
+        let (Some(ours), Some(given)) = (&old.keys, keys.as_mut()) else { return false };
+        let open = |sealed: &mac::Sealed| self.view.vault.open(&aad_root(old.dev_eui), sealed);
+        let differ = |a: &Option<_>, b: &Option<_>| a.as_ref().map(open) != b.as_ref().map(open);
+        given.gen_app_key = given.gen_app_key.take().or_else(|| ours.gen_app_key.clone());
+        if open(&ours.nwk_key) != open(&given.nwk_key)
+            || (given.app_key.is_some() && differ(&ours.app_key, &given.app_key))
+        {
+            return true;
+        }
+        if !differ(&ours.gen_app_key, &given.gen_app_key) {
+            *keys = None;
+            return false;
+        }
+        given.app_key.clone_from(&ours.app_key);
+        ours.gen_app_key.is_some()
     }
 
     /// Lists the changes that the import would make to an existing device.
@@ -508,16 +534,6 @@ impl RequestContext<'_> {
         mark("queue", !one.queue.is_empty());
         changes
     }
-
-    /// Returns whether the device already has the given root keys.
-    fn has_keys(&self, old: &Device, given: &ImportedKeys) -> bool {
-        let aad = aad_root(old.dev_eui);
-        let open = |sealed| self.view.vault.open(&aad, sealed);
-        let Some(keys) = &old.keys else { return false };
-        open(&keys.nwk_key) == open(&given.nwk_key)
-            && (given.app_key.is_none()
-                || keys.app_key.as_ref().map(open) == given.app_key.as_ref().map(open))
-    }
 }
 
 /// Returns whether two queues would send the same. An import without ids draws new ones each time.
@@ -544,5 +560,5 @@ fn is_ahead(given: &DeviceSession, ours: &DeviceSession) -> bool {
 }
 
 fn is_blank(keys: &wire::DeviceKeys) -> bool {
-    keys.nwk_key.is_empty() && keys.app_key.is_empty()
+    keys.nwk_key.is_empty() && keys.app_key.is_empty() && keys.gen_app_key.is_empty()
 }

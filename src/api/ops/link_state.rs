@@ -1,4 +1,4 @@
-//! Describes for people what ADR and TxParamSetupReq have done in a session.
+//! Describes for people what ADR, TxParamSetupReq and rejoins have done in a session.
 
 use mac::transition::ADR_NOT_APPLIED_MAX;
 use mac::{AdrDecision, AdrOutcome, DeviceSession, MacProfile};
@@ -62,19 +62,6 @@ fn decision_to_wire(one: &AdrDecision) -> wire::AdrDecision {
     }
 }
 
-pub(super) fn class_status(session: &DeviceSession, profile: &MacProfile) -> String {
-    let gateways = session.class_c().into_iter().flat_map(|state| &state.gateways);
-    let gateways: Vec<String> = gateways.map(ToString::to_string).collect();
-    match profile.class_c_timeout() {
-        None => "A: downlinks wait for an uplink".into(),
-        Some(_) if gateways.is_empty() => "C from its next uplink on".into(),
-        Some(_) if mac::transition::is_rx2_in_doubt(session) => {
-            "C again when an uplink confirms the new RX2".into()
-        }
-        Some(_) => format!("C, over {}", gateways.join(" or ")),
-    }
-}
-
 pub(super) fn tx_params(session: &DeviceSession, profile: &MacProfile) -> String {
     if !profile.region_table().is_ok_and(|region| region.tx_param_setup) {
         return String::new();
@@ -86,4 +73,18 @@ pub(super) fn tx_params(session: &DeviceSession, profile: &MacProfile) -> String
     let (up, down) = (limit(params.uplink_dwell_time), limit(params.downlink_dwell_time));
     let eirp_dbm = params.max_eirp_dbm.unwrap_or_default();
     format!("Dwell time up: {up}, down: {down}; at most {eirp_dbm} dBm EIRP")
+}
+
+pub(super) fn rejoin_status(session: &DeviceSession) -> String {
+    if !session.mac_version.is_1_1() {
+        return String::new();
+    }
+    match (session.rejoin().force, session.rejoin().params) {
+        (Some(force), _) => format!("Asked for a rejoin-request of type {}", force.rejoin_type),
+        (None, Some(params)) => {
+            let seconds = 1_024_u32 << params.max_time_n.min(15);
+            format!("Every {seconds} s or {} uplinks", 16_u32 << params.max_count_n.min(15))
+        }
+        (None, None) => "None asked for".into(),
+    }
 }

@@ -13,6 +13,7 @@ mod cluster_status;
 mod codecs;
 mod db;
 mod device_batch;
+mod device_class;
 mod device_keys;
 mod device_list;
 mod device_models;
@@ -23,6 +24,10 @@ mod eliasdb;
 mod events;
 mod export;
 mod frames;
+mod fuota_deployments;
+mod fuota_members;
+mod fuota_progress;
+mod fuota_settings;
 mod gateway_credentials;
 mod gateways;
 mod history;
@@ -37,11 +42,16 @@ mod members;
 mod membership;
 mod mqtt_clients;
 mod mqtt_users;
+mod multicast_groups;
+mod multicast_members;
+mod multicast_queue;
 pub(crate) mod node;
 mod notes;
 mod object_import;
+mod profile_packages;
 mod profile_radio;
 mod queue;
+mod rejoin;
 mod servers;
 mod summary;
 mod tenant_users;
@@ -92,6 +102,7 @@ operations! {
     device_keys: CreateDeviceKeys, GetDeviceKeys, UpdateDeviceKeys, DeleteDeviceKeys,
         FlushDevNonces;
     activation: ActivateDevice, GetActivation, DeactivateDevice, GetRandomDevAddr, GetNextFCntDown;
+    rejoin: ForceRejoin;
     queue: Enqueue, GetQueue, FlushQueue, CancelItem;
     import: ImportDevice, ImportDevices;
     import_file: ImportFile;
@@ -100,6 +111,16 @@ operations! {
     gateways: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
         ListUnknownGateways;
     gateway_credentials: GetGatewayConfig, CreateGatewayCredentials, RevokeGatewayCredentials;
+    multicast_groups: CreateMulticastGroup, ListMulticastGroups, GetMulticastGroup,
+        UpdateMulticastGroup, DeleteMulticastGroup;
+    multicast_members: AddMulticastDevices, RemoveMulticastDevices, AddMulticastGateway,
+        RemoveMulticastGateway, GetMulticastStatus;
+    multicast_queue: EnqueueMulticast, GetMulticastQueue, FlushMulticastQueue;
+    fuota_deployments: CreateFuotaDeployment, ListFuotaDeployments, GetFuotaDeployment,
+        UpdateFuotaDeployment, DeleteFuotaDeployment, StartFuotaDeployment;
+    fuota_members: AddFuotaDevices, RemoveFuotaDevices, ListFuotaDevices, AddFuotaGateways,
+        RemoveFuotaGateways, ListFuotaGateways;
+    fuota_progress: GetFuotaEstimate, ListFuotaJobs;
     events: ReadEvents, WatchMembers, Watch, NoteRefusals;
     frames: WatchCluster, ListFrames, GetFrame, GetTraffic, ListUnknownDevices,
         ListUnknownGatewaysOfCluster, GetGatewayStats;
@@ -167,6 +188,14 @@ outcomes! {
         DevAddr(wire::RandomDevAddr),
         NextFCntDown(wire::NextFCntDown),
         Queue(wire::QueueItems),
+        MulticastGroups(List<wire::MulticastGroupListItem>),
+        MulticastEnqueued(wire::MulticastEnqueued),
+        MulticastQueue(wire::MulticastQueue),
+        FuotaDeployments(List<wire::FuotaDeploymentListItem>),
+        FuotaDevices(List<wire::FuotaDevice>),
+        FuotaGateways(List<wire::FuotaGateway>),
+        FuotaJobs(wire::FuotaJobs),
+        FuotaEstimate(wire::FuotaEstimate),
         Gateways(List<wire::GatewayListItem>),
         UnknownGateways(List<wire::UnknownGateway>),
         MqttUserCreated(wire::MqttUserCreated),
@@ -210,6 +239,9 @@ outcomes! {
         InfluxDbIntegration(wire::InfluxDbIntegrationDetails),
         Device(wire::DeviceDetails),
         DeviceState(wire::DeviceStateDetails),
+        MulticastGroup(wire::MulticastGroupDetails),
+        MulticastStatus(wire::MulticastStatus),
+        FuotaDeployment(wire::FuotaDeploymentDetails),
         Gateway(wire::GatewayDetails),
         GatewayConfig(wire::GatewayConfig),
         Frame(wire::Frame),

@@ -1,12 +1,14 @@
-//! Takes over a tenant, an application, a device profile or a gateway from another server. The
-//! object keeps its ID, so that MQTT topics and programs stay as they are.
+//! Takes over a tenant, an application, a device profile, a gateway or a multicast group from
+//! another server. The object keeps its ID, so that MQTT topics and programs stay as they are.
 
 use clock::WallTime;
 use store::model::{Application, DeviceProfile, Gateway, Tenant};
+use store::multicast::MulticastGroup;
 use store::{Feature, Id, Put, Update};
 
 use super::device_profiles::{profile_to_wire, reconcile_channels};
 use super::gateways::new_gateway;
+use super::multicast_groups::put_group;
 use super::tenants::tenant_of_wire;
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, checked_name, unfinished_upgrade};
@@ -28,7 +30,8 @@ impl Endpoint for ImportObject {
     const ACCESS: Access = Access::Admin;
 
     fn routes() -> Vec<Binding<Self>> {
-        let summary = "Take over a tenant, application, device profile or gateway with its ID.";
+        let summary =
+            "Take over a tenant, application, profile, gateway or multicast group with its ID.";
         vec![
             post("/api/v1/objects/import", summary, schema::<ObjectImport>, |p| {
                 Ok(Self(Box::new(p.whole()?)))
@@ -44,23 +47,29 @@ impl Endpoint for ImportObject {
         if !cx.view.state.supports(Feature::EqualNames) {
             return Err(unfinished_upgrade());
         }
-        let ObjectImport { tenant, application, device_profile, gateway, updated_at, dry_run } =
-            *import;
-        let (update, old) = match (tenant, application, device_profile, gateway) {
-            (Some(one), None, None, None) => cx.compare_tenant(one),
-            (None, Some(one), None, None) => cx.compare_application(one),
-            (None, None, Some(one), None) => cx.compare_profile(one),
-            (None, None, None, Some(one)) => cx.compare_gateway(one),
-            _ => {
-                Err(ApiError::invalid("body", "one tenant, application, deviceProfile or gateway"))
+        let ObjectImport {
+            tenant,
+            application,
+            device_profile,
+            gateway,
+            multicast_group,
+            updated_at,
+            dry_run,
+        } = *import;
+        let (update, old) = match (tenant, application, device_profile, gateway, multicast_group) {
+            (Some(one), None, None, None, None) => cx.compare_tenant(one),
+            (None, Some(one), None, None, None) => cx.compare_application(one),
+            (None, None, Some(one), None, None) => cx.compare_profile(one),
+            (None, None, None, Some(one), None) => cx.compare_gateway(one),
+            (None, None, None, None, Some(one)) => {
+                return cx.import_group(&one, updated_at, dry_run);
             }
+            _ => Err(ApiError::invalid(
+                "body",
+                "one tenant, application, deviceProfile, gateway or multicastGroup",
+            )),
         }?;
-        let action = match old {
-            None => ImportAction::Created,
-            Some((_, true)) => ImportAction::Unchanged,
-            Some((here, _)) if updated_at.is_some_and(|there| there < here) => ImportAction::Kept,
-            Some(_) => ImportAction::Changed,
-        };
+        let action = action_of(old, updated_at);
         if dry_run || matches!(action, ImportAction::Unchanged | ImportAction::Kept) {
             return Ok(Action::Respond(ObjectVerdict { action }));
         }
@@ -68,6 +77,15 @@ impl Endpoint for ImportObject {
             vec![update.into_command(None).allowing_equal_name()],
             ObjectVerdict { action },
         )
+    }
+}
+
+fn action_of(old: Option<(WallTime, bool)>, updated_at: Option<WallTime>) -> ImportAction {
+    match old {
+        None => ImportAction::Created,
+        Some((_, true)) => ImportAction::Unchanged,
+        Some((here, _)) if updated_at.is_some_and(|there| there < here) => ImportAction::Kept,
+        Some(_) => ImportAction::Changed,
     }
 }
 
@@ -88,6 +106,32 @@ macro_rules! compared {
 }
 
 impl RequestContext<'_> {
+    fn import_group(
+        &mut self,
+        one: &wire::MulticastGroup,
+        updated_at: Option<WallTime>,
+        dry_run: bool,
+    ) -> Handled<ImportObject> {
+        let (id, application) =
+            (id_of("id", &one.id)?, id_of("applicationId", &one.application_id)?);
+        let (old, new) =
+            (self.view.state.multicast_group(id), self.group_of_wire(id, application, one)?);
+        let is_same =
+            |old: &MulticastGroup| *old == MulticastGroup { f_cnt: old.f_cnt, ..new.clone() };
+        let mut action = action_of(old.map(|old| (old.updated_at, is_same(old))), updated_at);
+        // The members refuse every counter that the other server has used.
+        let behind = old.filter(|old| old.fingerprint == new.fingerprint && old.f_cnt < new.f_cnt);
+        if action == ImportAction::Unchanged && behind.is_some() {
+            action = ImportAction::Changed;
+        }
+        let value = match matches!(action, ImportAction::Unchanged | ImportAction::Kept) {
+            true => behind.map(|old| MulticastGroup { f_cnt: new.f_cnt, ..old.clone() }),
+            false => Some(new),
+        };
+        let command = value.filter(|_| !dry_run).map(|value| put_group(value, old.is_some()));
+        Action::done(command.into_iter().collect(), ObjectVerdict { action })
+    }
+
     fn compare_tenant(&self, one: wire::Tenant) -> Compared {
         let id = id_of("id", &one.id)?;
         compared!(Tenant, self.view.state.tenant(id), tenant_of_wire(id, one)?, Update::Tenant)

@@ -1,16 +1,20 @@
-//! Gives a device profile its channel plan, its regional revision and its settings for ADR.
+//! Gives a device profile its channel plan, its regional revision, its classes, ADR and rejoins.
 //!
 //! Clients write back the whole profile that they have read, and those made for ChirpStack leave
 //! out Tern's fields. A field therefore counts as the caller's wish only if it differs from what
 //! is stored.
 
 use lorawan::{Region, Revision};
-use mac::{AdrBackOff, AdrSettings, ChannelPlan, MacProfile, MacVersion, PlanName};
+use mac::{
+    AdrBackOff, AdrSettings, ChannelPlan, ClassBSettings, MacProfile, MacVersion, PlanName,
+    RejoinParams,
+};
 use store::Feature;
 use store::model::DeviceProfile;
 
-use crate::context::{RequestContext, unfinished_upgrade};
+use crate::context::{RequestContext, small, unfinished_upgrade};
 use crate::error::ApiError;
+use crate::rx_windows::{check_channel, is_downlink_dr};
 use crate::wire;
 
 /// Why a profile gets a plan.
@@ -33,6 +37,12 @@ impl RequestContext<'_> {
         one: &wire::DeviceProfile,
         old: Option<&DeviceProfile>,
     ) -> Result<MacProfile, ApiError> {
+        if one.supports_class_b {
+            self.need_feature(Feature::ClassB)?;
+        }
+        if one.rejoin.is_some_and(|rejoin| rejoin != wire::RejoinSettings::default()) {
+            self.need_feature(Feature::LoRaWan1_1)?;
+        }
         if !self.view.state.supports(Feature::ChannelPlans) {
             let has_plan = one.channel_plan.as_ref().is_some_and(|name| !name.is_empty());
             let has_adr = one.adr.is_some_and(|adr| adr.enabled);
@@ -57,13 +67,10 @@ impl RequestContext<'_> {
             Some(before) if is_same_table => before.revision,
             Some(_) | None => Some(revision_of(text, mac.mac_version)),
         };
-        radio.class_c_timeout_s = match one.class_c_timeout {
-            _ if !one.supports_class_c => None,
-            // CLASS_C_RESP_TIMEOUT (RP002-1.0.4 §2.3).
-            0 => Some(8),
-            seconds @ 1..=3600 => Some(seconds),
-            _ => return Err(ApiError::invalid("classCTimeout", "at most 3600 seconds")),
-        };
+        let timeout = || timeout_of_wire("classCTimeout", one.class_c_timeout);
+        radio.class_c_timeout_s = one.supports_class_c.then(timeout).transpose()?;
+        let rejoin = before.as_ref().and_then(|radio| radio.rejoin);
+        radio.rejoin = rejoin_of_wire(one.rejoin, rejoin, mac.mac_version)?;
         let kept = before.as_ref().map_or(0, |radio| radio.max_duty_cycle);
         radio.max_duty_cycle = one.max_duty_cycle.unwrap_or(kept);
         if radio.max_duty_cycle > 15 {
@@ -72,6 +79,7 @@ impl RequestContext<'_> {
         let adr = one.adr.or(before.map(|radio| radio.adr.into())).unwrap_or_default();
         let region =
             mac.region_table().map_err(|why| ApiError::invalid("region", why.to_string()))?;
+        mac.radio.get_or_insert_default().class_b = class_b_of_wire(one, region)?;
         let back_off = back_off_of_wire(adr, mac.mac_version)?;
         mac.radio.get_or_insert_default().adr =
             AdrSettings { back_off, ..adr_of_wire(adr, region)? };
@@ -211,6 +219,56 @@ fn revision_of(text: &str, version: MacVersion) -> Revision {
         "RP002_1_0_0" => Revision::Rp002V1_0_0,
         _ => Revision::Rp002V1_0_1,
     }
+}
+
+fn timeout_of_wire(field: &str, seconds: u32) -> Result<u32, ApiError> {
+    match seconds {
+        // CLASS_B_RESP_TIMEOUT and CLASS_C_RESP_TIMEOUT (RP002-1.0.4 §2.3).
+        0 => Ok(8),
+        1..=3600 => Ok(seconds),
+        _ => Err(ApiError::invalid(field, "at most 3600 seconds")),
+    }
+}
+
+fn class_b_of_wire(
+    one: &wire::DeviceProfile,
+    region: &Region,
+) -> Result<Option<ClassBSettings>, ApiError> {
+    if !one.supports_class_b {
+        return Ok(None);
+    }
+    let dr = match one.class_b_ping_slot_dr {
+        0 if !is_downlink_dr(region, 0) => region.class_b.data_rate.into(),
+        given => given,
+    };
+    let frequency_hz = one.class_b_ping_slot_freq;
+    Ok(Some(ClassBSettings {
+        timeout_s: timeout_of_wire("classBTimeout", one.class_b_timeout)?,
+        periodicity: small("classBPingSlotPeriodicity", one.class_b_ping_slot_periodicity, 7)?,
+        dr: check_channel(region, ("classBPingSlotDr", dr), ("classBPingSlotFreq", frequency_hz))?,
+        frequency_hz,
+        downlink_only: one.class_b_downlink_only,
+    }))
+}
+
+fn rejoin_of_wire(
+    given: Option<wire::RejoinSettings>,
+    stored: Option<RejoinParams>,
+    version: MacVersion,
+) -> Result<Option<RejoinParams>, ApiError> {
+    let limit = |field, n: Option<u8>| small(field, n.unwrap_or(15).into(), 15);
+    let params = match given {
+        None => stored,
+        Some(wire::RejoinSettings { max_time_n: None, max_count_n: None }) => None,
+        Some(given) => Some(RejoinParams {
+            max_time_n: limit("rejoin.maxTimeN", given.max_time_n)?,
+            max_count_n: limit("rejoin.maxCountN", given.max_count_n)?,
+        }),
+    };
+    if params.is_some() && params != stored && !version.is_1_1() {
+        return Err(ApiError::invalid("rejoin", "only LoRaWAN 1.1 has rejoin-requests"));
+    }
+    Ok(params.filter(|_| version.is_1_1()))
 }
 
 fn adr_of_wire(one: wire::AdrSettings, region: &Region) -> Result<AdrSettings, ApiError> {

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use store::Id;
 use store::model::Device;
 
-use super::device_status::{Activity, battery_of, counted};
+use super::device_status::{Activity, battery_of};
 use crate::action::Action;
-use crate::context::RequestContext;
+use crate::context::{RequestContext, counted};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::http::{Binding, get};
 use crate::wire::{BatteryState, DeviceState, GatewayState, Summary};

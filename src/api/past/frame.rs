@@ -6,11 +6,13 @@ use base64::engine::general_purpose::STANDARD;
 use history::{Answer, Attempt, Entry, Owner, Reception, Record, Registry as _, Trace};
 use lorawan::TxStatus;
 use mac::FrameOutcome;
+use secrets::Vault;
 use store::{Id, State};
 
 use super::coverage::member_name;
 use super::frames::key_text;
 use super::remedy;
+use crate::f_opts::decrypt_f_opts;
 use crate::frame_text::{airtime_ms, data_rate, fields, tx_ack};
 use crate::gather::TenantScope;
 use crate::wire::{
@@ -19,7 +21,12 @@ use crate::wire::{
 
 /// Describes a record. Returns `None` if it is no frame, or if the caller may not see it by this
 /// node's state: the member that has found the row may be behind in the log.
-pub(super) fn describe(state: &State, scope: &TenantScope, record: &Record) -> Option<Frame> {
+pub(super) fn describe(
+    state: &State,
+    vault: &Vault,
+    scope: &TenantScope,
+    record: &Record,
+) -> Option<Frame> {
     let Entry::Frame(frame) = &record.entry else { return None };
     let place = state.place(record.owner);
     if !scope.covers(place.map(|place| Id(place.tenant))) || state.is_gone(record.owner) {
@@ -31,6 +38,10 @@ pub(super) fn describe(state: &State, scope: &TenantScope, record: &Record) -> O
     let parsed = lorawan::Frame::parse(&trace.phy_payload).ok();
     let join = match &parsed {
         Some(lorawan::Frame::JoinRequest(request)) => Some(&request.fields),
+        Some(_) | None => None,
+    };
+    let rejoining = match &parsed {
+        Some(lorawan::Frame::Rejoin(request)) => Some(request.fields.dev_eui()),
         Some(_) | None => None,
     };
     let (device, of_gateway) = match record.owner {
@@ -55,7 +66,7 @@ pub(super) fn describe(state: &State, scope: &TenantScope, record: &Record) -> O
         verdict,
         remedy: None,
         decided_after_ms: trace.decided_after_ms,
-        dev_eui: join.map(|join| join.dev_eui).or(device),
+        dev_eui: join.map(|join| join.dev_eui).or(rejoining).or(device),
         device_name: device.and_then(|id| state.device(id)).map(|one| one.name.clone()),
         application_id: place.and_then(|place| place.application).map(|id| Id(id).to_string()),
         dev_addr: frame.dev_addr,
@@ -71,7 +82,7 @@ pub(super) fn describe(state: &State, scope: &TenantScope, record: &Record) -> O
         node,
     };
     let remedy = remedy::of_frame(&described, device, join.map(|join| join.join_eui));
-    Some(Frame { remedy, ..described })
+    Some(decrypt_f_opts(state, vault, Frame { remedy, ..described }))
 }
 
 /// Returns reason and verdict. They are not stored for a frame that was accepted as usual.

@@ -31,6 +31,7 @@ struct Search {
     gaps: Gaps,
     scope: TenantScope,
     state: State,
+    vault: secrets::Vault,
 }
 
 impl RequestContext<'_> {
@@ -72,7 +73,16 @@ impl RequestContext<'_> {
             query.span.to = query.span.to.min(to);
         }
         let (unseen, frames, gaps) = (query.span.to, Vec::new(), Gaps::default());
-        let search = Search { query, reads: 0, frames, unseen, gaps, scope, state: state.clone() };
+        let search = Search {
+            query,
+            vault: self.view.vault.clone(),
+            reads: 0,
+            frames,
+            unseen,
+            gaps,
+            scope,
+            state: state.clone(),
+        };
         // With `last`, the start of the range can pass a cursor.
         let is_past_start = search.query.span.to < search.query.span.from;
         Ok(if is_past_start { search.finish(None) } else { search.step() })
@@ -94,11 +104,12 @@ impl RequestContext<'_> {
             filter: history::FrameFilter::default(),
             limit: 1,
         };
+        let vault = self.view.vault.clone();
         let span = Span { from: key, to: key };
         let query = Query { subject: Some(key.subject), span, ..search.query() };
         Ok(HistoryStep::read(query, move |answer| {
             let record = answer.rows.first().and_then(Record::from_row);
-            match record.and_then(|record| describe(&state, &scope, &record)) {
+            match record.and_then(|record| describe(&state, &vault, &scope, &record)) {
                 Some(frame) => HistoryStep::respond(frame),
                 None => {
                     let warning = Gaps::of_read(&answer).coverage(&state).warning;
@@ -131,7 +142,9 @@ impl Search {
         self.gaps.add(answer);
         self.query.limit = self.query.limit.saturating_sub(answer.rows.len());
         let records = answer.rows.iter().filter_map(Record::from_row);
-        self.frames.extend(records.filter_map(|one| describe(&self.state, &self.scope, &one)));
+        self.frames.extend(
+            records.filter_map(|one| describe(&self.state, &self.vault, &self.scope, &one)),
+        );
         if let Some(below) = answer.rows.last().and_then(|oldest| oldest.key.previous()) {
             self.unseen = below;
         }

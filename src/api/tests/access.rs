@@ -29,6 +29,8 @@ fn operation(route: &Route, ids: &Ids) -> Operation {
     // The example is a global profile, which all tenants can see.
     if let Some(profile) = params.body.get_mut("deviceProfile") {
         profile["tenantId"] = "acme".into();
+        profile["uplinkInterval"] = 600.into();
+        profile["appLayerParams"] = serde_json::json!({"ts004Version": 1, "ts005Version": 1});
         profile["deviceId"] = MODEL.into();
         profile["model"] = serde_json::json!({"name": "a", "vendor": {"id": MODEL, "name": "b"}});
     }
@@ -41,7 +43,7 @@ fn filled() -> (Fixture, Ids) {
     let routes = ops::routes();
     for route in routes.iter().filter(|route| route.verb == HttpMethod::Post) {
         let creates = format!("{:?}", operation(route, &ids)).starts_with("Create");
-        if creates || route.path.ends_with("/queue") {
+        if creates || route.path.ends_with("{devEui}/queue") {
             let created = world.ok(operation(route, &ids));
             let id = created["id"].as_str().unwrap_or_default();
             ids.insert(route.path.rsplit('/').next().unwrap(), id.to_owned());

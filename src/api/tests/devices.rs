@@ -76,6 +76,7 @@ fn root_keys_come_back_to_whom_may_change_the_device() {
         dev_eui: EUI.into(),
         nwk_key: nwk.into(),
         app_key: app.into(),
+        ..Default::default()
     };
     let wrong = ops::CreateDeviceKeys(keys("", KEY));
     let error = world.error(&Credentials::Local, wrong);
@@ -144,7 +145,7 @@ fn a_join_is_seen_before_the_first_uplink() {
     let mut world = Fixture::new();
     world.network();
     world.device(EUI, "otaa");
-    let keys = wire::DeviceKeys { dev_eui: EUI.into(), nwk_key: KEY.into(), app_key: "".into() };
+    let keys = wire::DeviceKeys { dev_eui: EUI.into(), nwk_key: KEY.into(), ..Default::default() };
     world.ok(ops::CreateDeviceKeys(keys));
     let join_eui = "70b3d57ed0fffff1";
     let command = join_request(&world, join_eui);
@@ -246,7 +247,7 @@ fn a_profile_refuses_what_the_server_cannot_do_and_names_sub_bands() {
     };
     for wrong in [
         json!({"supportsClassC": true, "classCTimeout": 3601}),
-        json!({"supportsClassB": true}),
+        json!({"supportsClassB": true, "classBPingSlotPeriodicity": 8}),
         json!({"payloadCodecRuntime": "JS"}),
         json!({"region": "EU999"}),
         json!({"region": "EU868", "channels": "8-15+65"}),

@@ -128,7 +128,7 @@ fn fleet() -> Fixture {
     for (number, battery) in [(2, 51), (3, 0), (7, 255)] {
         world.uplink(number, battery);
     }
-    let keys = wire::DeviceKeys { dev_eui: eui(7), nwk_key: KEY.into(), app_key: String::new() };
+    let keys = wire::DeviceKeys { dev_eui: eui(7), nwk_key: KEY.into(), ..Default::default() };
     world.ok(ops::CreateDeviceKeys(keys));
     world.commit(Command::Deactivate(eui(7).parse().unwrap()));
     world.seconds += 60;

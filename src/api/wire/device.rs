@@ -97,7 +97,7 @@ pub struct DeviceDetails {
     pub last_seen_at: Option<WallTime>,
     /// The latest status that the device has reported.
     pub device_status: Option<DeviceStatus>,
-    /// `CLASS_C` from the first uplink with a class C profile on; otherwise `CLASS_A`.
+    /// The class in which the device gets downlinks now: `CLASS_A`, `CLASS_B` or `CLASS_C`.
     pub class_enabled: String,
 }
 
@@ -109,8 +109,11 @@ pub struct DeviceKeys {
     pub dev_eui: String,
     /// The AppKey for LoRaWAN 1.0.x, or the NwkKey for LoRaWAN 1.1.
     pub nwk_key: String,
-    /// The AppKey for LoRaWAN 1.1.
+    /// The AppKey for LoRaWAN 1.1. Without it, a 1.1 device gets a session of LoRaWAN 1.0.
     pub app_key: String,
+    /// The GenAppKey, which a LoRaWAN 1.0.x device needs for firmware updates. An update without it
+    /// keeps it, and zeros remove it.
+    pub gen_app_key: String,
 }
 
 impl core::fmt::Debug for DeviceKeys {
@@ -173,6 +176,20 @@ impl core::fmt::Debug for DeviceActivation {
 pub struct ActivationDetails {
     /// The activation of the device, or null if the device is not activated.
     pub device_activation: Option<DeviceActivation>,
+}
+
+/// Asks a LoRaWAN 1.1 device to rejoin (ForceRejoinReq). ChirpStack's API does not have it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RejoinRequest {
+    /// 0 renews the keys and resets the radio settings; 2 renews the keys and keeps the settings.
+    pub rejoin_type: u8,
+    /// Data rate index of the rejoin-requests. Without it, that of the last uplink is used.
+    pub dr: Option<u8>,
+    /// The device waits 32 s times 2^n between its attempts, with n up to 7.
+    pub period: u8,
+    /// How often the device repeats the request, up to 7.
+    pub max_retries: u8,
 }
 
 /// A random device address that is not in use.

@@ -102,6 +102,8 @@ pub struct DeviceStateDetails {
     pub session: Option<MacState>,
     /// The session of the last join, until its first uplink arrives.
     pub pending_session: Option<MacState>,
+    /// What the first queued downlink waits for, as a sentence; empty if the queue is empty.
+    pub queue_status: String,
     /// Whether the caller can change the device, queue downlinks for it and read its keys.
     pub can_change: bool,
 }
@@ -156,6 +158,12 @@ pub struct MacState {
     pub rejected_requests: Vec<MacRequestCount>,
     /// The class in which the device gets downlinks, as a sentence.
     pub class_status: String,
+    /// That class: `CLASS_A`, `CLASS_B` or `CLASS_C`.
+    pub class_enabled: String,
+    /// The ping slots of a device in class B: `periodicity`, `dr` and `frequency`.
+    pub ping_slots: Option<PingSlots>,
+    /// When the device rejoins, as a sentence; empty before LoRaWAN 1.1.
+    pub rejoin_status: String,
     /// What ADR is doing, as a sentence.
     pub adr_status: String,
     /// The latest changes that ADR has asked for, newest first.
@@ -163,6 +171,18 @@ pub struct MacState {
     /// The dwell times and the power that the device has accepted, as a sentence; empty in a
     /// region without TxParamSetupReq.
     pub tx_params: String,
+}
+
+/// When and where a class B device listens.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PingSlots {
+    /// The device has a ping slot about every 2^n seconds.
+    pub periodicity: u8,
+    /// Data rate index of the ping slots.
+    pub dr: u8,
+    /// Frequency in hertz; 0 for the region's default.
+    pub frequency: u32,
 }
 
 /// A MAC request with a count.

@@ -14,7 +14,7 @@ use super::schema::Time;
 pub enum FrameKind {
     /// A data uplink.
     Uplink,
-    /// A join-request.
+    /// A join-request or a rejoin-request.
     Join,
     /// Any other bytes, and the frames of a gateway that is not registered.
     #[default]
@@ -103,13 +103,17 @@ pub struct Frame {
 pub struct FrameFields {
     /// The message type, like `JoinRequest` or `ConfirmedDataUp`.
     pub m_type: String,
-    /// JoinEUI of a join-request.
+    /// JoinEUI of a join-request, or of a rejoin-request of type 1.
     pub join_eui: Option<String>,
     /// DevNonce of a join-request.
     pub dev_nonce: Option<u16>,
+    /// Type of a rejoin-request: 0, 1 or 2.
+    pub rejoin_type: Option<u8>,
+    /// RJcount of a rejoin-request.
+    pub rj_count: Option<u16>,
     /// The flags of FCtrl that are set: `ADR`, `ADRACKReq`, `ACK`, `ClassB`, `FPending`.
     pub flags: Vec<String>,
-    /// The MAC commands, each with its name and fields. Those on FPort 0 need the right MIC.
+    /// The MAC commands, each with its name and fields. Encrypted ones need the right MIC.
     pub mac_commands: Vec<String>,
 }
 
@@ -164,7 +168,7 @@ pub struct FrameAttempt {
     /// The gateway.
     #[schemars(with = "String")]
     pub gateway_id: GatewayEui,
-    /// The receive window: 1 or 2.
+    /// The receive window: 1 or 2, or 0 for a ping slot.
     pub window: u8,
     /// Frequency in hertz.
     pub frequency: u32,

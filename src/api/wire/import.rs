@@ -43,8 +43,8 @@ pub struct DeviceImport {
 pub struct ImportedSession {
     /// Device address (DevAddr), 8 hexadecimal digits.
     pub dev_addr: String,
-    /// LoRaWAN version, like `LORAWAN_1_0_3`. If this field is empty, the device profile's LoRaWAN
-    /// version is used.
+    /// LoRaWAN version, like `LORAWAN_1_0_3`. If this field is empty, three different network keys
+    /// mean 1.1, one network key means 1.0, and otherwise the device profile decides.
     #[schemars(extend("enum" = names::listed(names::MAC_VERSIONS)))]
     pub mac_version: String,
     /// The application session key (AppSKey). Without the AppSKey, applications receive the

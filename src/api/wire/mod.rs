@@ -21,6 +21,7 @@ mod discovery;
 mod eliasdb;
 mod event;
 mod frame;
+mod fuota;
 mod gateway;
 mod gateway_setup;
 mod history;
@@ -30,6 +31,7 @@ mod integration;
 mod link_metrics;
 mod member;
 mod member_report;
+mod multicast;
 mod names;
 mod node;
 mod object_import;
@@ -79,10 +81,12 @@ pub use db::{
 pub use device::{
     ActivationDetails, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
     DeviceListItem, DeviceStatus, NextFCntDown, QueueItem, QueueItems, RandomDevAddr,
+    RejoinRequest,
 };
 pub use device_batch::{BatchReport, DevicesDelete, DevicesMove, RefusedDevice};
 pub use device_status::{
     BatteryState, DeviceState, DeviceStateDetails, DeviceSummary, MacRequestCount, MacState,
+    PingSlots,
 };
 pub use discovery::{DiscoveryAttempt, DiscoveryInfo};
 pub use eliasdb::{
@@ -92,6 +96,10 @@ pub use event::{EventItem, EventPage, WatchItem, WatchLevel, WatchLine, WatchPag
 pub use frame::{
     ClusterWatchItem, ClusterWatchPage, Frame, FrameAnswer, FrameAttempt, FrameFields, FrameKind,
     FramePage, FrameReception, FrameResult,
+};
+pub use fuota::{
+    FuotaDeployment, FuotaDeploymentDetails, FuotaDeploymentListItem, FuotaDevice, FuotaEstimate,
+    FuotaGateway, FuotaJob, FuotaJobs, FuotaProgress,
 };
 pub use gateway::{
     Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, SubBandUse, UnknownGateway,
@@ -114,8 +122,16 @@ pub use member_report::{
     ActionPreview, ClusterMembers, DiskUsage, MemberAlert, MemberContact, MemberDetails, MemberLog,
     MemberLogLine, MemberPreview, MemberReport, MemoryUsage, PerformanceMinute, PingResult,
 };
+pub use multicast::{
+    DeviceRef, DeviceRefs, GatewayRef, GatewayRefs, MulticastEnqueued, MulticastGateway,
+    MulticastGroup, MulticastGroupDetails, MulticastGroupListItem, MulticastQueue,
+    MulticastQueueItem, MulticastStatus,
+};
 pub use node::{DropInfo, Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};
-pub use profile::{DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement};
+pub use profile::{
+    AppLayerParams, DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement,
+    RejoinSettings,
+};
 pub use summary::{BatteryCounts, DeviceCounts, GatewayCounts, SilenceCounts, Summary};
 pub use tenant::{
     Tenant, TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,
@@ -180,7 +196,9 @@ pub struct ListQuery {
     pub device_profile_id: String,
     /// Restricts a tenant list to the tenants of one user, identified by id or e-mail address.
     pub user_id: String,
-
+    /// Restricts a list of devices or gateways to those of the multicast group with this id or
+    /// name.
+    pub multicast_group_id: String,
     /// The value by which the list is sorted: `NAME`, `DEV_EUI`, `GATEWAY_ID`, `LAST_SEEN_AT` or
     /// `DEVICE_PROFILE_NAME`.
     pub order_by: String,

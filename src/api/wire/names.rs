@@ -81,6 +81,46 @@ pub(super) fn measurement_kind<'de, D: Deserializer<'de>>(value: D) -> Result<St
     value.deserialize_any(NameVisitor(MEASUREMENT_KINDS))
 }
 
+pub(super) fn group_type<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(&[("CLASS_C", 0), ("CLASS_B", 1)]))
+}
+
+pub(super) fn scheduling_type<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(&[("DELAY", 0), ("GPS_TIME", 1)]))
+}
+
+pub(super) fn status_request<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(&[
+        ("NO_REQUEST", 0),
+        ("AFTER_FRAGMENT_ENQUEUE", 1),
+        ("AFTER_SESSION_TIMEOUT", 2),
+    ]))
+}
+
+pub(super) fn ts003<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(&[
+        ("TS003_NOT_IMPLEMENTED", 0),
+        ("TS003_V100", 1),
+        ("TS003_v200", 2),
+    ]))
+}
+
+pub(super) fn ts004<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(&[
+        ("TS004_NOT_IMPLEMENTED", 0),
+        ("TS004_V100", 1),
+        ("TS004_V200", 2),
+    ]))
+}
+
+pub(super) fn ts005<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(&[
+        ("TS005_NOT_IMPLEMENTED", 0),
+        ("TS005_V100", 1),
+        ("TS005_V200", 2),
+    ]))
+}
+
 struct NameVisitor(&'static EnumValues);
 
 /// Normalizes a name by keeping only its letters and digits, and converting them to upper case. For

@@ -5,9 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::Time;
-use super::{Application, DeviceProfile, Gateway, ImportAction, Tenant};
+use super::{Application, DeviceProfile, Gateway, ImportAction, MulticastGroup, Tenant};
 
-/// One object of another server: exactly one of the first four fields.
+/// One object of another server: exactly one of the first five fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct ObjectImport {
@@ -19,6 +19,8 @@ pub struct ObjectImport {
     pub device_profile: Option<DeviceProfile>,
     /// A gateway.
     pub gateway: Option<Gateway>,
+    /// A multicast group. Its `fCnt` rises even if the group is kept.
+    pub multicast_group: Option<MulticastGroup>,
     /// When the other server has last changed it. An object that was changed here since then is
     /// kept. Without this field it is replaced.
     #[schemars(with = "Option<Time>")]

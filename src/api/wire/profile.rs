@@ -10,7 +10,7 @@ use super::schema::{Time, needs};
 use super::{AdrSettings, Tags, names};
 
 /// A device profile. Most fields come from ChirpStack's API, and Tern either uses them or just
-/// stores them. The server rejects a profile that requires an unsupported feature, such as class B.
+/// stores them. The server rejects a profile that requires an unsupported feature, such as relays.
 /// Any ChirpStack setting that is not listed here is ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -56,9 +56,19 @@ pub struct DeviceProfile {
     pub device_status_req_interval: u32,
     /// Whether the device supports over-the-air activation.
     pub supports_otaa: bool,
-    /// Whether the device supports class B. The server rejects `true`, because class B is not
-    /// supported yet.
+    /// Whether the device can listen in ping slots (class B).
     pub supports_class_b: bool,
+    /// Seconds that a class B device has to acknowledge a downlink, up to 3600; 0 means 8.
+    pub class_b_timeout: u32,
+    /// A ping slot about every 2^n seconds, with n up to 7, until the device names its own n.
+    pub class_b_ping_slot_periodicity: u32,
+    /// Data rate index of the ping slots. Where downlinks have no DR0, 0 means the region's
+    /// default.
+    pub class_b_ping_slot_dr: u32,
+    /// Frequency of the ping slots in hertz. The value 0 selects the region's default.
+    pub class_b_ping_slot_freq: u32,
+    /// Whether a device in class B gets its queued items only in ping slots, never after uplinks.
+    pub class_b_downlink_only: bool,
     /// Whether the device listens all the time (class C), so that downlinks need no uplink.
     pub supports_class_c: bool,
     /// Seconds that a class C device has to acknowledge a downlink, up to 3600; 0 means 8.
@@ -126,6 +136,16 @@ pub struct DeviceProfile {
     /// value 0 means that the device must acknowledge a confirmed downlink in its very next uplink,
     /// or the downlink is considered lost. ChirpStack's API does not have this field.
     pub confirmed_timeout: u32,
+    /// The application layer packages of the devices. If it is left out, a stored profile keeps
+    /// them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "AppLayerParams", !skip_serializing_if)]
+    pub app_layer_params: Option<AppLayerParams>,
+    /// Periodic rejoin-requests of LoRaWAN 1.1. If it is left out, a stored profile keeps them.
+    /// ChirpStack does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "RejoinSettings", !skip_serializing_if)]
+    pub rejoin: Option<RejoinSettings>,
     /// ID of the maker's model that the profile is for; empty for none.
     pub device_id: String,
     /// The version of that model's firmware.
@@ -134,6 +154,40 @@ pub struct DeviceProfile {
     /// field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub model: Option<super::ProfileModel>,
+}
+
+/// The application layer packages that a device implements.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AppLayerParams {
+    /// Clock synchronisation: `TS003_NOT_IMPLEMENTED`, `TS003_V100` or `TS003_v200`.
+    #[serde(deserialize_with = "names::ts003")]
+    pub ts003_version: String,
+    /// FPort of TS003; 0 means 202.
+    pub ts003_f_port: u32,
+    /// Fragmentation: `TS004_NOT_IMPLEMENTED`, `TS004_V100` or `TS004_V200`.
+    #[serde(deserialize_with = "names::ts004")]
+    pub ts004_version: String,
+    /// FPort of TS004; 0 means 201.
+    pub ts004_f_port: u32,
+    /// Multicast setup: `TS005_NOT_IMPLEMENTED`, `TS005_V100` or `TS005_V200`.
+    #[serde(deserialize_with = "names::ts005")]
+    pub ts005_version: String,
+    /// FPort of TS005; 0 means 200.
+    pub ts005_f_port: u32,
+}
+
+/// When a device sends a rejoin-request of type 0 (RejoinParamSetupReq). Without either limit, the
+/// server asks for none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RejoinSettings {
+    /// At least every 2^(n + 10) seconds, with n up to 15. With both limits null, none is asked
+    /// for.
+    pub max_time_n: Option<u8>,
+    /// At least every 2^(n + 4) uplinks, with n up to 15. If only one limit is given, the other is
+    /// 15.
+    pub max_count_n: Option<u8>,
 }
 
 /// Describes one measurement in a device's decoded payloads.

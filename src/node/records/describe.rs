@@ -22,7 +22,7 @@ impl Node {
         let on_air = parsed.as_ref().and_then(data_of);
         let content = trace.content.as_ref();
         let airtime = |best: &ReceptionTrace| airtime_ms(best.modulation, &trace.phy_payload);
-        Frame {
+        let frame = Frame {
             id: Position { boot: self.boot, sequence }.id(self.node.0),
             time: trace.received_at,
             node: self.identity.name.clone(),
@@ -48,7 +48,8 @@ impl Node {
             airtime_ms: trace.receptions.first().and_then(airtime),
             receptions: trace.receptions.iter().map(|one| self.reception(scope, one)).collect(),
             answer: trace.answer.as_deref().map(answer),
-        }
+        };
+        api::decrypt_f_opts(&self.state, &self.vault, frame)
     }
 
     fn reception(&self, scope: &TenantScope, one: &ReceptionTrace) -> FrameReception {

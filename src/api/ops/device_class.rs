@@ -1,0 +1,95 @@
+//! Describes for people in which class a device gets downlinks, and what its queue waits for.
+
+use mac::transition::is_rx2_in_doubt;
+use mac::{DeviceClass, DeviceSession, MacProfile};
+use store::model::{Device, ItemState};
+
+use crate::wire;
+
+const NO_GPS_TIME: &str = "no gateway with true GPS time has heard its last uplink";
+
+/// A class that is taken from the profile ends at once, not at the next uplink.
+fn class_of(session: &DeviceSession, profile: &MacProfile) -> DeviceClass {
+    match session.class() {
+        DeviceClass::B if profile.class_b().is_some() => DeviceClass::B,
+        DeviceClass::C if profile.class_c_timeout().is_some() => DeviceClass::C,
+        DeviceClass::A | DeviceClass::B | DeviceClass::C => DeviceClass::A,
+    }
+}
+
+pub(super) fn class_name(session: Option<&DeviceSession>, profile: &MacProfile) -> String {
+    match session.map(|session| class_of(session, profile)) {
+        Some(DeviceClass::A) | None => "CLASS_A".into(),
+        Some(DeviceClass::B) => "CLASS_B".into(),
+        Some(DeviceClass::C) => "CLASS_C".into(),
+    }
+}
+
+fn gateways_of(session: &DeviceSession) -> Vec<String> {
+    session.class_c().iter().flat_map(|state| &state.gateways).map(ToString::to_string).collect()
+}
+
+pub(super) fn class_status(session: &DeviceSession, profile: &MacProfile) -> String {
+    let gateways = gateways_of(session).join(" or ");
+    let mode = session.link.as_ref().and_then(|link| link.device_mode);
+    let must_announce =
+        mode.map_or(session.mac_version.is_1_1() && !session.abp, |mode| mode != DeviceClass::C);
+    let has_class_c = profile.class_c_timeout().is_some();
+    match class_of(session, profile) {
+        DeviceClass::B if gateways.is_empty() => format!("B, but {NO_GPS_TIME}"),
+        DeviceClass::B if is_rx2_in_doubt(session) => {
+            "B again when an uplink confirms the new channel of the ping slots".into()
+        }
+        DeviceClass::B => format!("B, over {gateways}"),
+        DeviceClass::A if has_class_c && must_announce => {
+            "C when the device says so with DeviceModeInd".into()
+        }
+        DeviceClass::A if !has_class_c && profile.class_b().is_some() => {
+            "B when the device has found a beacon and sets the ClassB bit".into()
+        }
+        DeviceClass::A if !has_class_c => "A: downlinks wait for an uplink".into(),
+        DeviceClass::C if !gateways.is_empty() && is_rx2_in_doubt(session) => {
+            "C again when an uplink confirms the new RX2".into()
+        }
+        DeviceClass::C if !gateways.is_empty() => format!("C, over {gateways}"),
+        DeviceClass::A | DeviceClass::C => "C from its next uplink on".into(),
+    }
+}
+
+pub(super) fn ping_slots(session: &DeviceSession, profile: &MacProfile) -> Option<wire::PingSlots> {
+    let state = session.class_b().filter(|state| state.is_active)?;
+    Some(wire::PingSlots {
+        periodicity: state.periodicity.unwrap_or(profile.class_b()?.periodicity),
+        dr: state.dr_in(profile.region_table().ok()?),
+        frequency: state.frequency_hz,
+    })
+}
+
+pub(super) fn queue_status(device: &Device, profile: &MacProfile) -> String {
+    let Some(first) = device.queue.first() else { return String::new() };
+    let what = match (&device.session, first.state) {
+        _ if device.is_disabled => "the device to be enabled".into(),
+        (None, _) => "the first uplink of a session".into(),
+        (_, ItemState::Assigned) => "a gateway to send it".into(),
+        (_, ItemState::AwaitsAck { .. }) => "the device's acknowledgement".into(),
+        (Some(session), ItemState::Queued) => next_window(session, profile),
+    };
+    format!("Waits for {what}")
+}
+
+fn next_window(session: &DeviceSession, profile: &MacProfile) -> String {
+    let has_gateway = !gateways_of(session).is_empty();
+    let needs_slot = profile.class_b().is_some_and(|settings| settings.downlink_only);
+    match class_of(session, profile) {
+        DeviceClass::B if !has_gateway && needs_slot => format!("a ping slot: {NO_GPS_TIME}"),
+        DeviceClass::B if !has_gateway => format!("an uplink: {NO_GPS_TIME}"),
+        DeviceClass::B if is_rx2_in_doubt(session) => {
+            "an uplink that confirms the new channel of the ping slots".into()
+        }
+        DeviceClass::B => "the next ping slot".into(),
+        DeviceClass::C if has_gateway && !is_rx2_in_doubt(session) => {
+            "a gateway that is connected and has air time".into()
+        }
+        DeviceClass::A | DeviceClass::C => "an uplink".into(),
+    }
+}

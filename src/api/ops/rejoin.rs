@@ -1,0 +1,61 @@
+//! Asks a device to rejoin.
+//!
+//! Source: LoRaWAN 1.1 §5.13 (ForceRejoinReq).
+
+use store::Command;
+
+use crate::action::Action;
+use crate::context::{RequestContext, small};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::error::ApiError;
+use crate::http::{Binding, post, schema};
+use crate::wire::{self, Empty};
+
+/// Ask a LoRaWAN 1.1 device for a rejoin-request, with its next downlinks.
+#[derive(Clone, Debug)]
+pub struct ForceRejoin {
+    /// DevEUI or name of the device.
+    pub device: String,
+    /// What the device is asked for.
+    pub request: wire::RejoinRequest,
+}
+
+impl Endpoint for ForceRejoin {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/v1/devices/{devEui}/rejoin",
+                "Ask a LoRaWAN 1.1 device to rejoin, which renews its session keys.",
+                schema::<wire::RejoinRequest>,
+                |p| Ok(Self { device: p.path("devEui"), request: p.whole()? }),
+            )
+            .example(r#"{"rejoinType": 2, "maxRetries": 3}"#),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self { device, request }: Self) -> Handled<Self> {
+        let device = cx.device_to_change(&device)?;
+        let (dev_eui, rejoin_type) = (device.dev_eui, request.rejoin_type);
+        if ![0, 2].contains(&rejoin_type) {
+            return Err(ApiError::invalid("rejoinType", format!("0 or 2, not {rejoin_type}")));
+        }
+        let session = device.session.as_ref().filter(|one| one.mac_version.is_1_1());
+        let session = session.ok_or_else(|| {
+            ApiError::Conflict(format!("device {dev_eui} has no session of LoRaWAN 1.1"))
+        })?;
+        let dr = request.dr.unwrap_or(session.dr);
+        let region = cx.region_named(&cx.profile_of(device)?.mac.region, "profile")?;
+        if !region.data_rate(dr).is_some_and(|rate| rate.up) {
+            let why = format!("DR{dr} is no data rate for uplinks in {}", region.name);
+            return Err(ApiError::invalid("dr", why));
+        }
+        let period = small("period", request.period.into(), 7)?;
+        let max_retries = small("maxRetries", request.max_retries.into(), 7)?;
+        let force = mac::ForceRejoin { rejoin_type, dr, period, max_retries };
+        Action::one(Command::ForceRejoin(dev_eui, force))
+    }
+}
