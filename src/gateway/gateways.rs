@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use clock::Instant;
-use lorawan::{Downlink, GatewayEui, TxAck};
+use lorawan::{Downlink, DownlinkTiming, GatewayEui, TxAck, TxStatus};
 
 use crate::connections::Connections;
 use crate::semtech::schedule::JitSchedule;
@@ -104,6 +104,10 @@ impl Gateways {
             return self.connections.send(now, downlink, settings);
         }
         let Downlink { gateway, downlink_id, .. } = *downlink;
+        // Version 1 has no `tmms`, and no TX_ACK to say so.
+        if matches!(downlink.timing, DownlinkTiming::Gps(_)) && self.lacks_queue(now, gateway) {
+            return Err(SendError::Dropped(TxStatus::GpsUnlocked));
+        }
         let Some(start) = downlink.starts_at().filter(|_| self.lacks_queue(now, gateway)) else {
             return self.send_now(now, downlink, settings);
         };
@@ -280,7 +284,7 @@ fn output_of(listener: u8, output: semtech::Output) -> Output {
 #[cfg(test)]
 mod tests {
     use clock::Duration;
-    use lorawan::{CodeRate, DownlinkTiming, Modulation};
+    use lorawan::{CodeRate, Modulation};
 
     use super::*;
     use crate::semtech::{Header, Version, encode_pull_data};

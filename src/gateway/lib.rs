@@ -10,10 +10,12 @@ pub mod mqtt;
 pub mod semtech;
 pub mod station;
 
+mod beacon;
 mod connections;
 mod gateways;
 mod values;
 
+pub use beacon::BeaconPlan;
 pub use connections::{
     Admission, Blocked, Connections, Failed, Failure, Link, Proof, Protocol, RadioPlan, Registry,
 };

@@ -13,6 +13,8 @@ use crate::{GatewaySettings, Output, SendError, mqtt};
 
 /// How long after its last window a downlink waits for its acknowledgement.
 const ACK_WITHIN: Duration = Duration::from_secs(2);
+/// A downlink at a GPS time is handed over at most this long before.
+const GPS_LEAD_MAX: Duration = Duration::from_secs(3);
 const HALF_SECOND_US: u32 = 500_000;
 
 /// A downlink that waits for its acknowledgement.
@@ -32,7 +34,7 @@ impl Connections {
         let context = &downlink.context;
         station::is_own(context)
             || mqtt::is_own(context)
-            || downlink.timing == DownlinkTiming::Immediately
+            || !matches!(downlink.timing, DownlinkTiming::Delay { .. })
                 && self.stream_of(downlink.gateway).is_some()
     }
 
@@ -69,9 +71,7 @@ impl Connections {
             Dialect::Station(station) => {
                 let json = dnmsg::encode(id, downlink, station.region(), station.session);
                 let json = json.map_err(SendError::Dropped)?;
-                if !station.bands.book(now, id, downlink) {
-                    return Err(SendError::Dropped(TxStatus::DutyCycleOverflow));
-                }
+                station.book(now, id, downlink).map_err(SendError::Dropped)?;
                 let limits = station.bands.limits();
                 self.outputs.extend(limits.then_some(Output::LinkChanged { gateway }));
                 self.output(stream, Line::encode(&json))
@@ -83,6 +83,8 @@ impl Connections {
             }
         };
         let last = downlink.second().map_or(downlink.starts_at(), |second| second.starts_at());
+        let last =
+            last.or(matches!(downlink.timing, DownlinkTiming::Gps(_)).then(|| now + GPS_LEAD_MAX));
         let deadline = last.unwrap_or(now).max(now) + ACK_WITHIN;
         self.timers.insert((deadline, Timer::Flight(gateway, id)));
         let flight =

@@ -8,6 +8,8 @@ mod failure;
 mod forwarders;
 mod registry;
 mod stations;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -18,6 +20,7 @@ use lorawan::GatewayEui;
 use self::downlinks::Flight;
 pub use self::failure::{Failed, Failure};
 use self::forwarders::Forwarder;
+use self::registry::ClassBRegions;
 pub use self::registry::{Admission, Proof, RadioPlan, Registry};
 use self::stations::{Station, Stream};
 use crate::semtech::power::TxPowers;
@@ -106,6 +109,7 @@ enum Timer {
 pub struct Connections {
     settings: StationSettings,
     takes_stations: bool,
+    class_b: ClassBRegions,
     streams: BTreeMap<u64, Stream>,
     gateways: BTreeMap<GatewayEui, Entry>,
     /// The paths by their stream. A Gateway Bridge has many.

@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 
-use clock::{Duration, Instant, Now, WallTime};
-use lorawan::{GatewayEui, Region};
+use clock::{Duration, GpsTime, Instant, Now, WallTime};
+use lorawan::{Downlink, DownlinkTiming, GatewayEui, Region, TxStatus};
 
 use super::{Admission, Blocked, Connections, Dialect, Failure, Proof, Registry, Timer};
-use crate::Output;
 use crate::station::bands::Bands;
 use crate::station::upstream::{self, Upstream};
 use crate::station::{Line, MESSAGE_BYTES_MAX, Request, cups, discovery, router_config};
+use crate::{BeaconPlan, Output};
 
 /// Time for the request and the first message.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -45,6 +45,11 @@ pub(super) struct Station {
     software: String,
     revision: Option<[Option<WallTime>; 2]>,
     plan: super::RadioPlan,
+    beacons: Option<BeaconPlan>,
+    /// Whether its latest uplink had a GPS time, or it has asked for the time since.
+    has_gps: bool,
+    /// Relates the node's two clocks, for downlinks at a GPS time.
+    reviewed_at: Now,
     configured_at: Instant,
     /// The session byte of its latest uplink.
     pub(super) session: Option<u8>,
@@ -57,6 +62,31 @@ pub(super) struct Station {
 impl Station {
     pub(super) const fn region(&self) -> &'static Region {
         self.plan.region
+    }
+
+    /// Books the band of a downlink, or returns why it must not go to the station.
+    pub(super) fn book(
+        &mut self,
+        now: Instant,
+        flight: u16,
+        downlink: &Downlink,
+    ) -> Result<(), TxStatus> {
+        let Now { instant, wall } = self.reviewed_at;
+        let gps_time = |at: Instant| GpsTime::from_wall(wall.saturating_add(at.since(instant)));
+        let start = if let DownlinkTiming::Gps(at) = downlink.timing {
+            let lead = at.since_epoch().checked_sub(gps_time(now).since_epoch());
+            now + lead.ok_or(TxStatus::TooLate)?
+        } else {
+            downlink.starts_at().unwrap_or(now)
+        };
+        let beacons = self.beacons.filter(|_| self.has_gps);
+        if beacons.is_some_and(|it| self.bands.meets_beacon(it, downlink, gps_time(start))) {
+            Err(TxStatus::CollisionBeacon)
+        } else if self.bands.book(now, flight, downlink, start) {
+            Ok(())
+        } else {
+            Err(TxStatus::DutyCycleOverflow)
+        }
     }
 }
 
@@ -211,7 +241,8 @@ impl Connections {
     ) -> Result<(), Failure> {
         let admission = registry.admit(gateway, &proof)?;
         let plan = registry.radio_plan(gateway).map_err(Failure::Plan)?;
-        let config = router_config::encode(&plan, now.wall).map_err(Failure::Plan)?;
+        let beacons = self.class_b.beacons(now.instant, plan.region, registry);
+        let config = router_config::encode(&plan, beacons, now.wall).map_err(Failure::Plan)?;
         let Some(own) = self.streams.get_mut(&stream) else { return Ok(()) };
         own.stage = Stage::Frames(gateway);
         let (from, silent_at) = (own.from, own.silent_at);
@@ -221,6 +252,9 @@ impl Connections {
             revision: registry.revision(gateway),
             bands: Bands::of(router_config::region_name(&plan)),
             plan,
+            beacons,
+            has_gps: false,
+            reviewed_at: now,
             configured_at: now.instant,
             session: None,
             pinged_at: None,
@@ -236,7 +270,7 @@ impl Connections {
         Ok(())
     }
 
-    /// Checks the credentials again, and sends a plan that has changed.
+    /// Checks the credentials again, and sends a plan or beacons that have changed.
     pub(super) fn review_station(
         &mut self,
         now: Now,
@@ -250,12 +284,19 @@ impl Connections {
             self.outputs.push_back(Output::NextCredentialUsed { gateway });
         }
         let revision = registry.revision(gateway);
-        if std::mem::replace(&mut station.revision, revision) == revision {
-            return Ok(());
-        }
-        let plan = registry.radio_plan(gateway).map_err(Failure::Plan)?;
-        if plan != station.plan {
-            let config = router_config::encode(&plan, now.wall).map_err(Failure::Plan)?;
+        station.reviewed_at = now;
+        let plan = if std::mem::replace(&mut station.revision, revision) == revision {
+            station.plan.clone()
+        } else {
+            registry.radio_plan(gateway).map_err(Failure::Plan)?
+        };
+        let beacons = self.class_b.beacons(now.instant, plan.region, registry);
+        if station.has_gps && station.beacons.is_some() && beacons.is_none() {
+            // No `router_config` ends a station's beacons; only the end of its connection does.
+            self.end_path(now.instant, gateway, None);
+        } else if plan != station.plan || (beacons.is_some() && beacons != station.beacons) {
+            let config = router_config::encode(&plan, beacons, now.wall).map_err(Failure::Plan)?;
+            station.beacons = beacons.or(station.beacons);
             station.bands = Bands::of(router_config::region_name(&plan));
             (station.plan, station.configured_at) = (plan, now.instant);
             entry.earlier_session = station.session.take();
@@ -279,6 +320,7 @@ impl Connections {
         match &Upstream::parse(json)? {
             Upstream::Frame(frame) => {
                 let mut uplink = frame.uplink(now.instant, gateway, station.region())?;
+                station.has_gps = uplink.gps_time.is_some();
                 let session = upstream::session_of(frame.xtime());
                 let is_starting = now.instant.since(station.configured_at) < RADIO_STARTS;
                 if is_starting && Some(session) == earlier {
@@ -292,6 +334,7 @@ impl Connections {
                 self.handle_dntxed(now.instant, gateway, *diid, *xtime)
             }
             Upstream::TimeSync(txtime) => {
+                station.has_gps = true;
                 self.write(stream, Line::encode(&upstream::time_sync(txtime, now.wall)));
             }
             Upstream::Version(_) | Upstream::Other => {}

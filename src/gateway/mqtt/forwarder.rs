@@ -1,10 +1,11 @@
 //! The gateway's side: what the MQTT Forwarder makes of the packets of a UDP forwarder.
 
+use clock::GpsTime;
 use lorawan::{GatewayEui, TxStatus};
 
 use super::messages::{
     ConnState, DownlinkFrame, DownlinkFrameItem, DownlinkTxAck, DownlinkTxAckItem, GatewayStats,
-    UplinkFrame, UplinkRxInfo, UplinkTxInfo,
+    Time, Timing, UplinkFrame, UplinkRxInfo, UplinkTxInfo,
 };
 use super::{Encoding, decode, radio};
 use crate::semtech::{Rxpk, Stat, TxTiming, Txpk};
@@ -19,6 +20,7 @@ pub fn encode_uplink(gateway: GatewayEui, rxpk: &Rxpk, encoding: Encoding) -> Ve
         tx_info: Some(UplinkTxInfo { frequency: rxpk.frequency_hz, modulation }),
         rx_info: Some(UplinkRxInfo {
             gateway_id: gateway.to_string(),
+            time_since_gps_epoch: rxpk.gps_time.map(|time| Time::of_micros(time.as_micros())),
             rssi: rxpk.rssi_dbm.unwrap_or_default().into(),
             snr: f32::from(rxpk.snr_ddb.unwrap_or_default()) / 10.0,
             channel: rxpk.channel.into(),
@@ -74,12 +76,15 @@ pub fn parse_downlink(
 
 fn txpk(item: DownlinkFrameItem) -> Option<Txpk> {
     let info = item.tx_info?;
-    let timing = match info.timing?.delay {
-        Some(delay) => {
+    let timing = match info.timing? {
+        Timing { delay: Some(delay), .. } => {
             let tmst = u32::from_be_bytes(info.context.try_into().ok()?);
             TxTiming::Counter(tmst.wrapping_add(u32::try_from(delay.delay?.micros()?).ok()?))
         }
-        None => TxTiming::Immediately,
+        Timing { gps_epoch: Some(epoch), .. } => {
+            TxTiming::Gps(GpsTime::from_micros(epoch.time_since_gps_epoch?.micros()?))
+        }
+        Timing { .. } => TxTiming::Immediately,
     };
     let modulation = info.modulation?;
     Some(Txpk {

@@ -192,6 +192,16 @@ pub(super) struct Timing {
     #[prost(message, optional, tag = "2")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) delay: Option<Delay>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) gps_epoch: Option<GpsEpoch>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct GpsEpoch {
+    #[prost(message, optional, tag = "1")]
+    pub(super) time_since_gps_epoch: Option<Time>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize)]

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 use self::messages::{
     ConnState, Delay, DownlinkFrame, DownlinkFrameItem, DownlinkTxAck, DownlinkTxInfo,
-    GatewayStats, Immediately, Time, Timing, UplinkFrame,
+    GatewayStats, GpsEpoch, Immediately, Time, Timing, UplinkFrame,
 };
 use crate::semtech::power::TxPowers;
 use crate::semtech::radio::rounded;
@@ -220,16 +220,24 @@ pub(crate) fn encode_downlink(
     encoding: Encoding,
 ) -> Option<Vec<u8>> {
     let item = |(one, &power_dbm): (&Downlink, &i8)| {
-        let (timing, (board, context)) = match one.timing {
+        let of_uplink =
+            one.context.strip_prefix(&[CONTEXT_TAG]).and_then(<[u8]>::split_first_chunk);
+        let (mut timing, none) = (Timing::default(), (&[0; 4], &[][..]));
+        let (board, context) = match one.timing {
             DownlinkTiming::Immediately => {
-                (Timing { immediately: Some(Immediately {}), delay: None }, (&[0; 4], &[][..]))
+                timing.immediately = Some(Immediately {});
+                none
             }
             DownlinkTiming::Delay { delay, .. } => {
                 let delay = Some(Time::of_micros(u64::try_from(delay.as_micros()).ok()?));
-                let context = one.context.strip_prefix(&[CONTEXT_TAG])?.split_first_chunk()?;
-                (Timing { immediately: None, delay: Some(Delay { delay }) }, context)
+                timing.delay = Some(Delay { delay });
+                of_uplink?
             }
-            DownlinkTiming::Gps(_) => return None,
+            DownlinkTiming::Gps(at) => {
+                let time_since_gps_epoch = Some(Time::of_micros(at.as_micros()));
+                timing.gps_epoch = Some(GpsEpoch { time_since_gps_epoch });
+                of_uplink.unwrap_or(none)
+            }
         };
         let info = DownlinkTxInfo {
             frequency: one.frequency_hz,

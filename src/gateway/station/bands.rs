@@ -1,10 +1,11 @@
 //! Mirrors how a station blocks a band after each frame, for a multiple of its air time. It drops
-//! a downlink into a blocked band without a word. Source: `update_DC` in `s2e.c`.
+//! a downlink or a beacon in a blocked band without a word. Source: `update_DC` in `s2e.c`.
 
-use clock::{Duration, Instant};
-use lorawan::Downlink;
+use clock::{Duration, GpsTime, Instant};
+use lorawan::{Downlink, DownlinkTiming};
 
 use crate::Blocked;
+use crate::beacon::{BEACON_PERIOD, BeaconPlan};
 
 /// Allows for the jitter of the link, by which the two clocks differ.
 const MARGIN: Duration = Duration::from_millis(30);
@@ -83,17 +84,44 @@ impl Bands {
     }
 
     /// Books the first window of a downlink, unless it meets a block or would block a later frame.
-    pub(crate) fn book(&mut self, now: Instant, flight: u16, downlink: &Downlink) -> bool {
+    pub(crate) fn book(
+        &mut self,
+        now: Instant,
+        flight: u16,
+        downlink: &Downlink,
+        start: Instant,
+    ) -> bool {
         if !self.limits() {
             return true;
         }
         self.bookings.retain(|one| one.until > now);
-        let new = self.booking(flight, downlink, downlink.starts_at().unwrap_or(now));
+        let new = self.booking(flight, downlink, start);
         let meets =
             |one: &Booking| one.band == new.band && one.from < new.until && new.from < one.until;
         let is_free = !self.bookings.iter().any(meets);
         self.bookings.extend(is_free.then_some(new));
         is_free
+    }
+
+    /// Returns whether a frame falls into the pause after a beacon, or is in a ping slot and would
+    /// block the next beacon. Frames of classes A and C go before a beacon.
+    pub(crate) fn meets_beacon(
+        &self,
+        beacons: BeaconPlan,
+        downlink: &Downlink,
+        start: GpsTime,
+    ) -> bool {
+        let (band, factor) = self.band(downlink.frequency_hz);
+        let shares_band = |hz: &u32| self.band(*hz).0 == band;
+        if !self.limits() || !beacons.region.class_b.beacon_hz.iter().any(shares_band) {
+            return false;
+        }
+        let offset =
+            Duration::from_micros(start.as_micros() % (BEACON_PERIOD.as_secs() * 1_000_000));
+        let pause = downlink.airtime() * factor + MARGIN;
+        // With a longer pause, a frame would find few slots or none.
+        let yields = matches!(downlink.timing, DownlinkTiming::Gps(_)) && pause < BEACON_PERIOD / 2;
+        offset < beacons.airtime * factor + MARGIN || (yields && offset + pause > BEACON_PERIOD)
     }
 
     /// Replaces a booking by what has just gone on the air.

@@ -21,7 +21,7 @@ pub(crate) fn encode(
     let mut message =
         json!({"msgtype": "dnmsg", "DevEui": DEV_EUI, "diid": diid, "pdu": pdu, "priority": 0});
     let (class, delay_s, window) = match downlink.timing {
-        DownlinkTiming::Immediately => (2, 1, "RX2"),
+        DownlinkTiming::Immediately => (2, Some(1), "RX2"),
         DownlinkTiming::Delay { delay, .. } => {
             let [rctx, xtime] = times_of(&downlink.context).ok_or(TxStatus::TooLate)?;
             if session != Some(session_of(xtime)) {
@@ -29,11 +29,20 @@ pub(crate) fn encode(
             }
             (message["rctx"], message["xtime"]) = (rctx.into(), xtime.into());
             let delay_s = delay.as_secs();
-            if delay_s > RX_DELAY_S_MAX { (0, RX_DELAY_S_MAX, "RX2") } else { (0, delay_s, "RX1") }
+            let window = if delay_s > RX_DELAY_S_MAX { "RX2" } else { "RX1" };
+            (0, Some(delay_s.min(RX_DELAY_S_MAX)), window)
         }
-        DownlinkTiming::Gps(_) => return Err(TxStatus::GpsUnlocked),
+        // Also for multicast, because `dnsched` is never acknowledged.
+        DownlinkTiming::Gps(at) => {
+            let rctx = times_of(&downlink.context).map_or(0, |[rctx, _]| rctx);
+            (message["rctx"], message["gpstime"]) = (rctx.into(), at.as_micros().into());
+            (1, None, "")
+        }
     };
-    (message["dC"], message["RxDelay"]) = (class.into(), delay_s.into());
+    message["dC"] = class.into();
+    if let Some(delay_s) = delay_s {
+        message["RxDelay"] = delay_s.into();
+    }
     let second = downlink.second();
     for (name, one) in [(window, downlink)].into_iter().chain(second.iter().map(|it| ("RX2", it))) {
         let dr = region.dr_of(one.modulation, Direction::Down);

@@ -4,7 +4,7 @@ use clock::WallTime;
 use lorawan::{DataRate, EU868, Modulation};
 use serde_json::{Value, json};
 
-use crate::RadioPlan;
+use crate::{BeaconPlan, RadioPlan};
 
 /// Greatest distance of a channel from the centre of its radio: of 125 kHz, and of a wider one.
 const REACH_HZ: u32 = 400_000;
@@ -29,10 +29,14 @@ pub(crate) fn region_name(plan: &RadioPlan) -> &str {
 
 /// Returns why a station cannot be given a plan.
 pub fn check_plan(plan: &RadioPlan) -> Result<(), String> {
-    encode(plan, WallTime::UNIX_EPOCH).map(drop)
+    encode(plan, None, WallTime::UNIX_EPOCH).map(drop)
 }
 
-pub(crate) fn encode(plan: &RadioPlan, now: WallTime) -> Result<String, String> {
+pub(crate) fn encode(
+    plan: &RadioPlan,
+    beacons: Option<BeaconPlan>,
+    now: WallTime,
+) -> Result<String, String> {
     let (region, name) = (plan.region, region_name(plan));
     if !NAMES.contains(&name) {
         return Err(format!("the tag station_region must be one of {}", NAMES.join(", ")));
@@ -55,6 +59,9 @@ pub(crate) fn encode(plan: &RadioPlan, now: WallTime) -> Result<String, String> 
     let limits = is_substitute.then_some(region.downlink_eirp_dbm).into_iter();
     if let Some(limit) = limits.chain(plan.max_eirp_dbm).min() {
         config["max_eirp"] = limit.into();
+    }
+    if let Some(beacons) = beacons {
+        config["bcning"] = beacons.bcning();
     }
     Ok(config.to_string())
 }
