@@ -80,11 +80,11 @@ pub enum FleetEvent {
         /// The reason why the device cannot carry out the request.
         why: SendError,
     },
-    /// A gateway has started to transmit a downlink.
+    /// A gateway has started to transmit a downlink or a beacon.
     Transmitted {
         /// EUI of the gateway.
         gateway: GatewayEui,
-        /// The downlink that the gateway transmits.
+        /// The frame. That of a beacon has no inverted polarity.
         frame: OnAir,
     },
     /// A gateway has accepted or refused a downlink.

@@ -107,6 +107,7 @@ impl Gateway {
                     ClientEffect::Datagram(socket, bytes) => {
                         self.forwarder.handle_datagram(now, socket, &bytes)
                     }
+                    ClientEffect::Beacons(beacons) => self.forwarder.set_beacons(now, beacons),
                     ClientEffect::Dropped(why) => {
                         return Some(FleetEvent::Dropped { gateway, why });
                     }
@@ -123,6 +124,11 @@ impl Gateway {
                 (ForwarderEffect::Transmit(frame), client) => {
                     client.iter_mut().for_each(|client| client.handle_transmit(&frame));
                     return Some(FleetEvent::Transmitted { gateway, frame });
+                }
+                (ForwarderEffect::Beacon(frame), client) => {
+                    if client.as_mut().is_none_or(|client| client.handle_beacon(&frame)) {
+                        return Some(FleetEvent::Transmitted { gateway, frame });
+                    }
                 }
                 (ForwarderEffect::Scheduled { status, .. }, _) => {
                     return Some(FleetEvent::Decided { gateway, status });

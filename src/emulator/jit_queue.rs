@@ -22,6 +22,10 @@ const MARGIN_US: u32 = 1_000;
 /// How far in advance a frame can be queued, in microseconds. The limit equals four class B beacon
 /// periods.
 const LEAD_MAX_US: u32 = 512_000_000;
+/// In microseconds: the time between two beacons, and that kept free before and after the start.
+const BEACON_PERIOD_US: u32 = 128_000_000;
+const BEACON_GUARD_US: u32 = 3_000_000;
+const BEACON_RESERVED_US: u32 = 2_120_000;
 
 impl Concentrator {
     /// The forwarder hands a frame to the radio this many microseconds before the frame is due to
@@ -68,6 +72,46 @@ impl Concentrator {
     }
 }
 
+/// When a frame is to begin, on the concentrator's counter.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Start {
+    Immediately,
+    /// Such a frame may reach into the guard before a beacon.
+    Counter(u32),
+    PingSlot(u32),
+}
+
+/// The times that are kept free for beacons.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BeaconSlots {
+    /// The counter at the next beacon.
+    next: u32,
+    guard_us: u32,
+    reserved_us: u32,
+}
+
+impl BeaconSlots {
+    /// Those of a packet forwarder.
+    pub(crate) const fn guarded(next: u32, concentrator: Concentrator) -> Self {
+        let guard_us = BEACON_GUARD_US + concentrator.look_ahead_us();
+        Self { next, guard_us, reserved_us: BEACON_RESERVED_US }
+    }
+
+    /// Those of a station, which keeps only the beacon's air time free.
+    pub(crate) fn unguarded(next: u32, beacon: &OnAir) -> Self {
+        let reserved_us = u32::try_from(beacon.airtime.as_micros()).unwrap_or(BEACON_RESERVED_US);
+        Self { next, guard_us: 0, reserved_us }
+    }
+
+    /// A beacon that has been sent has left the queue, and reserves nothing.
+    const fn collides(self, tmst: u32, airtime_us: u32, gap_us: u32) -> bool {
+        let since_latest = tmst.wrapping_sub(self.next).wrapping_add(BEACON_PERIOD_US);
+        let offset = since_latest % BEACON_PERIOD_US;
+        (since_latest >= BEACON_PERIOD_US && offset <= self.reserved_us + gap_us)
+            || BEACON_PERIOD_US - offset <= airtime_us + self.guard_us + START_US + MARGIN_US
+    }
+}
+
 /// A queued downlink that has not been transmitted yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Queued {
@@ -90,8 +134,7 @@ impl JitQueue {
         Self { concentrator, entries: Vec::new() }
     }
 
-    /// Adds a frame that is to be sent at the counter value `tmst`. If `tmst` is `None`, the frame
-    /// is sent as soon as possible.
+    /// Adds a frame.
     ///
     /// * `counter`: the current value of the concentrator's counter.
     /// * Returns the frame's scheduled transmission time, as a value of the concentrator's counter.
@@ -99,16 +142,21 @@ impl JitQueue {
     pub(crate) fn enqueue(
         &mut self,
         counter: u32,
-        tmst: Option<u32>,
+        start: Start,
         frame: OnAir,
+        beacons: Option<BeaconSlots>,
     ) -> Result<u32, TxStatus> {
         if self.entries.len() >= QUEUE_LEN_MAX {
             // Semtech's forwarder also returns COLLISION_PACKET when its queue is full.
             return Err(TxStatus::CollisionPacket);
         }
         let airtime_us = self.concentrator.airtime_us(&frame);
-        let tmst = match tmst {
-            Some(tmst) => {
+        let beacons = match start {
+            Start::Counter(_) => beacons.map(|slots| BeaconSlots { guard_us: 0, ..slots }),
+            Start::Immediately | Start::PingSlot(_) => beacons,
+        };
+        let tmst = match start {
+            Start::Counter(tmst) | Start::PingSlot(tmst) => {
                 let lead = tmst.wrapping_sub(counter);
                 if lead <= self.concentrator.gap_us() {
                     return Err(TxStatus::TooLate);
@@ -119,9 +167,13 @@ impl JitQueue {
                 if self.collides(tmst, airtime_us) {
                     return Err(TxStatus::CollisionPacket);
                 }
+                let gap_us = self.concentrator.gap_us();
+                if beacons.is_some_and(|slots| slots.collides(tmst, airtime_us, gap_us)) {
+                    return Err(TxStatus::CollisionBeacon);
+                }
                 tmst
             }
-            None => self.first_gap(counter, airtime_us)?,
+            Start::Immediately => self.first_gap(counter, airtime_us, beacons)?,
         };
         self.entries.push(Queued { tmst, airtime_us, frame });
         Ok(tmst)
@@ -164,16 +216,26 @@ impl JitQueue {
     /// Finds the earliest free time slot for a frame that has no scheduled transmission time.
     /// Returns the start of the free slot as a concentrator timestamp (`tmst`). The slot begins at
     /// least `immediate_us` microseconds from now, and does not overlap any queued frame.
-    fn first_gap(&self, counter: u32, airtime_us: u32) -> Result<u32, TxStatus> {
+    fn first_gap(
+        &self,
+        counter: u32,
+        airtime_us: u32,
+        beacons: Option<BeaconSlots>,
+    ) -> Result<u32, TxStatus> {
         let soon = counter.wrapping_add(self.concentrator.immediate_us());
         let after_others = self.entries.iter().map(|entry| {
             entry.tmst.wrapping_add(entry.airtime_us + self.concentrator.gap_us() + 1)
         });
+        let gap_us = self.concentrator.gap_us();
+        let after_beacon =
+            beacons.map(|slots| slots.next.wrapping_add(slots.reserved_us + gap_us + 1));
         [soon]
             .into_iter()
             .chain(after_others)
+            .chain(after_beacon)
             .filter(|tmst| tmst.wrapping_sub(soon) <= LEAD_MAX_US)
             .filter(|tmst| !self.collides(*tmst, airtime_us))
+            .filter(|tmst| beacons.is_none_or(|slots| !slots.collides(*tmst, airtime_us, gap_us)))
             .min_by_key(|tmst| tmst.wrapping_sub(soon))
             .ok_or(TxStatus::CollisionPacket)
     }

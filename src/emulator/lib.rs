@@ -53,5 +53,7 @@ pub use device::Device;
 pub use effect::{AppDownlink, DeviceClass, DeviceEffect, DeviceStatus, Missed, Sent, Verdict};
 pub use exchange::WINDOW_TOLERANCE;
 pub use faults::Faults;
-pub use forwarder::{Forwarder, ForwarderConfig, ForwarderCounts, ForwarderEffect, Socket};
+pub use forwarder::{
+    BeaconConf, Forwarder, ForwarderConfig, ForwarderCounts, ForwarderEffect, GpsConfig, Socket,
+};
 pub use global_conf::{Concentrator, FskConf, GlobalConf, LoraStdConf, MultiSfConf, RadioConf};

@@ -12,7 +12,7 @@ use gateway::semtech::{AckKind, Txpk, Upstream, Version, encode_ack, parse_upstr
 
 use self::mqtt::MqttForwarder;
 use self::station::Station;
-use crate::{ForwarderConfig, OnAir, Socket};
+use crate::{BeaconConf, ForwarderConfig, OnAir, Socket};
 
 /// How a gateway reaches the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +47,8 @@ pub enum ClientEffect {
     Close,
     /// Pass this datagram to the forwarder.
     Datagram(Socket, Vec<u8>),
+    /// Pass this to [`crate::Forwarder::set_beacons`].
+    Beacons(Option<BeaconConf>),
     /// A downlink is dropped without a word to the server.
     Dropped(&'static str),
 }
@@ -121,7 +123,7 @@ impl GatewayClient {
     /// Call this when the connection has ended, or could not be established.
     pub fn handle_closed(&mut self, now: Instant) {
         let pause = match &mut self.program {
-            Program::Station(station) => station.handle_closed(),
+            Program::Station(station) => station.handle_closed(&mut self.outbox),
             Program::Mqtt(forwarder) => forwarder.handle_closed(),
         };
         self.connect_at = Some(now + pause);
@@ -152,6 +154,15 @@ impl GatewayClient {
     pub fn handle_transmit(&mut self, frame: &OnAir) {
         if let Program::Station(station) = &mut self.program {
             station.handle_transmit(frame, &mut self.outbox);
+        }
+    }
+
+    /// Returns whether a beacon of the forwarder goes on the air. A station drops one that falls
+    /// into the pause after a frame.
+    pub fn handle_beacon(&mut self, beacon: &OnAir) -> bool {
+        match &mut self.program {
+            Program::Station(station) => station.handle_beacon(beacon),
+            Program::Mqtt(_) => true,
         }
     }
 

@@ -1,22 +1,24 @@
 //! Simulates a Basics Station, which tells the server nothing when a downlink fails.
 //!
 //! It shares no code with the server's side, and knows the region only from `router_config`.
+//! Its GPS time is that of its radio; a real one has the whole seconds from `timesync`.
 //! Source: lorabasics/basicstation 2.0.6, `src/s2e.c`, `src/lora.c` and `src/tc.c`.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use clock::{Duration, Instant};
+use clock::{Duration, GpsTime, Instant};
 use gateway::semtech::{Rxpk, TxTiming, Txpk, Upstream};
 use gateway::station::{Line, Request};
 use lorawan::{CodeRate, GatewayEui, Modulation, TxStatus};
 use serde_json::{Value, json};
 
 use super::{ClientEffect, Outbox};
-use crate::{ForwarderConfig, OnAir};
+use crate::{BeaconConf, ForwarderConfig, OnAir};
 
 const DISCOVER_AFTER: Duration = Duration::from_secs(10);
 /// Number of pauses, from 1 s and doubling, before it asks for the address again.
 const RETRIES_MAX: u32 = 5;
+const REJOIN_REQUEST: u8 = 6;
 const JOBS_MAX: usize = 128;
 const REGIONS: [(&str, i8); 6] =
     [("EU863", 16), ("US902", 26), ("AU915", 30), ("AS923JP", 13), ("KR920", 23), ("IL915", 14)];
@@ -43,6 +45,9 @@ pub(super) struct Station {
     session: u8,
     /// The counter at its latest uplink, and when that came.
     counter: (u32, Instant),
+    /// The GPS time that it has last seen, and when.
+    gps: Option<(GpsTime, Instant)>,
+    is_beaconing: bool,
     /// Until when each band of EU863 is blocked, by its factor.
     blocked: BTreeMap<u32, Instant>,
     jobs: BTreeMap<u16, Job>,
@@ -61,7 +66,7 @@ const fn band_factor(frequency_hz: u32) -> u32 {
 }
 
 impl Station {
-    pub(super) const fn new(config: &ForwarderConfig, token: Option<String>) -> Self {
+    pub(super) fn new(config: &ForwarderConfig, token: Option<String>) -> Self {
         Self {
             gateway: config.gateway,
             token,
@@ -74,6 +79,8 @@ impl Station {
             config: None,
             session: config.seed[0] % 64,
             counter: (0, Instant::ZERO),
+            gps: config.gps.as_ref().map(|gps| (gps.at_zero, Instant::ZERO)),
+            is_beaconing: false,
             blocked: BTreeMap::new(),
             jobs: BTreeMap::new(),
         }
@@ -99,8 +106,9 @@ impl Station {
             .iter()
             .map(|it| format!("{:x}", u16::from_be_bytes(*it)))
             .collect();
+        let features = if self.gps.is_some() { "prod gps" } else { "prod" };
         let version = json!({"msgtype": "version", "station": "2.0.6(simulated)", "firmware": null,
-            "package": null, "model": "linux", "protocol": 2, "features": "prod"});
+            "package": null, "model": "linux", "protocol": 2, "features": features});
         write(
             outbox,
             &if self.is_discovering { json!({"router": groups.join(":")}) } else { version },
@@ -108,7 +116,10 @@ impl Station {
     }
 
     /// Returns the pause before the next connection.
-    pub(super) fn handle_closed(&mut self) -> Duration {
+    pub(super) fn handle_closed(&mut self, outbox: &mut Outbox) -> Duration {
+        if std::mem::take(&mut self.is_beaconing) {
+            outbox.effects.push_back(ClientEffect::Beacons(None));
+        }
         let was_connected = std::mem::take(&mut self.is_connected);
         (self.config, self.rest) = (None, Vec::new());
         self.jobs.clear();
@@ -138,6 +149,11 @@ impl Station {
             } else if message["msgtype"] == "router_config" {
                 (self.config, self.session) = (Some((now, message)), 64 + (self.session + 1) % 64);
                 self.blocked.clear();
+                // Without `bcning`, earlier beacons go on.
+                if let Some(beacons) = self.beacons() {
+                    self.is_beaconing = true;
+                    outbox.effects.push_back(ClientEffect::Beacons(Some(beacons)));
+                }
             } else if message["msgtype"] == "dnmsg" {
                 match self.job(&message) {
                     Ok(job) => self.try_next(now, job, outbox),
@@ -160,6 +176,13 @@ impl Station {
                 Modulation::Lora { spreading_factor, bandwidth_hz, code_rate: CodeRate::Cr45 }
             }
         })
+    }
+
+    fn beacons(&self) -> Option<BeaconConf> {
+        let bcning = self.setting("bcning");
+        let fields = json!([bcning["DR"], bcning["freqs"], bcning["layout"]]);
+        let (dr, frequencies_hz, layout) = serde_json::from_value(fields).ok()?;
+        BeaconConf::new(self.modulation(dr)?, frequencies_hz, layout)
     }
 
     fn txpk(&self, message: &Value, window: &str, timing: TxTiming) -> Option<Txpk> {
@@ -199,6 +222,9 @@ impl Station {
         let mut windows = VecDeque::new();
         if message["dC"] == 2 {
             windows.extend(self.txpk(message, "RX2", TxTiming::Immediately).map(|txpk| (txpk, 0)));
+        } else if message["dC"] == 1 {
+            let time = message["gpstime"].as_u64().map(GpsTime::from_micros).ok_or("fields")?;
+            windows.extend(self.txpk(message, "", TxTiming::Gps(time)).map(|txpk| (txpk, 0)));
         } else {
             let xtime = message["xtime"]
                 .as_i64()
@@ -228,10 +254,12 @@ impl Station {
                 TxTiming::Counter(start) => {
                     at + Duration::from_micros(start.wrapping_sub(tmst).into())
                 }
-                TxTiming::Immediately | TxTiming::Gps(_) => now,
+                TxTiming::Gps(start) => self.gps.map_or(now, |(time, at)| {
+                    at + start.since_epoch().saturating_sub(time.since_epoch())
+                }),
+                TxTiming::Immediately => now,
             };
-            if self.blocked.get(&band_factor(txpk.frequency_hz)).is_none_or(|until| *until <= start)
-            {
+            if self.is_free(txpk.frequency_hz, start) {
                 if self.jobs.len() >= JOBS_MAX {
                     self.jobs.pop_first();
                 }
@@ -244,11 +272,27 @@ impl Station {
         outbox.effects.push_back(ClientEffect::Dropped(why));
     }
 
-    pub(super) fn handle_transmit(&mut self, frame: &OnAir, outbox: &mut Outbox) {
+    fn is_free(&self, frequency_hz: u32, at: Instant) -> bool {
+        self.blocked.get(&band_factor(frequency_hz)).is_none_or(|until| *until <= at)
+    }
+
+    fn block(&mut self, frame: &OnAir) {
         if self.setting("region") == "EU863" {
             let factor = band_factor(frame.frequency_hz);
             self.blocked.insert(factor, frame.starts_at + frame.airtime * factor);
         }
+    }
+
+    pub(super) fn handle_beacon(&mut self, beacon: &OnAir) -> bool {
+        let is_free = self.is_free(beacon.frequency_hz, beacon.starts_at);
+        if is_free {
+            self.block(beacon);
+        }
+        is_free
+    }
+
+    pub(super) fn handle_transmit(&mut self, frame: &OnAir, outbox: &mut Outbox) {
+        self.block(frame);
         let is_it = |job: &mut Job| {
             job.windows.front().is_some_and(|(txpk, _)| {
                 (&txpk.phy_payload, txpk.frequency_hz) == (&frame.phy_payload, frame.frequency_hz)
@@ -267,6 +311,7 @@ impl Station {
             Upstream::PushData(_, push) => {
                 for rxpk in &push.rxpks {
                     self.counter = (rxpk.tmst.unwrap_or_default(), now);
+                    self.gps = rxpk.gps_time.map(|time| (time, now)).or(self.gps);
                     self.uplink(rxpk).iter().for_each(|message| write(outbox, message));
                 }
             }
@@ -289,6 +334,10 @@ impl Station {
         let dr = (0..16).find(is_its)?;
         let ((header, body), signed) = (rxpk.phy_payload.split_first()?, i32::from_le_bytes);
         let (body, mic) = body.split_last_chunk()?;
+        // It passes a rejoin-request only with the length of a join-request, which none has.
+        if header >> 5 == REJOIN_REQUEST {
+            return None;
+        }
         let mut message = if header >> 5 == 0 {
             let eui = |bytes: &[u8]| {
                 bytes.iter().rev().map(|it| format!("{it:02X}")).collect::<Vec<_>>().join("-")
@@ -309,7 +358,8 @@ impl Station {
         (message["MHdr"], message["MIC"]) = ((*header).into(), signed(*mic).into());
         (message["DR"], message["Freq"]) = (dr.into(), rxpk.frequency_hz.into());
         let xtime = i64::from(self.session) << 48 | i64::from(rxpk.tmst?);
-        message["upinfo"] = json!({"rctx": 0, "xtime": xtime, "gpstime": 0, "fts": -1,
+        let gpstime = rxpk.gps_time.map_or(0, GpsTime::as_micros);
+        message["upinfo"] = json!({"rctx": 0, "xtime": xtime, "gpstime": gpstime, "fts": -1,
             "rssi": rxpk.rssi_dbm?, "snr": f64::from(rxpk.snr_ddb?) / 10.0});
         Some(message)
     }

@@ -1,6 +1,8 @@
 //! Tests the simulated forwarder against the measured behaviour of Semtech's forwarder, and against
 //! Tern's own server code.
 
+mod class_b;
+
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -162,6 +164,7 @@ fn report(forwarder: &mut Forwarder, seconds: u64) -> Stat {
         ForwarderEffect::Send { socket: Socket::Up, bytes } => parse_upstream(&bytes).ok(),
         ForwarderEffect::Send { .. }
         | ForwarderEffect::Transmit(_)
+        | ForwarderEffect::Beacon(_)
         | ForwarderEffect::Scheduled { .. }
         | ForwarderEffect::Dropped { .. } => None,
     });

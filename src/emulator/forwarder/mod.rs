@@ -1,5 +1,6 @@
 //! A simulated packet forwarder that behaves like Semtech's. It has two UDP sockets, a 32-bit
-//! microsecond counter, a downlink queue, and a radio that is configured by a [`GlobalConf`].
+//! microsecond counter, a downlink queue, and a radio that is configured by a
+//! [`crate::GlobalConf`]. With a [`GpsConfig`] it also serves class B.
 //!
 //! Call [`Forwarder::start`] first. Then call [`Forwarder::handle_frame`] when an uplink
 //! transmission *ends*, and [`Forwarder::handle_datagram`] for each datagram from the server. Call
@@ -11,20 +12,28 @@
 //! Source: PROTOCOL.TXT §2-§6, and lora_pkt_fwd.c of Lora-net/packet_forwarder 4.0.1 and of
 //! Lora-net/sx1302_hal 2.1.0.
 
+mod beacon;
+mod config;
+mod gps;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use clock::{Duration, Instant};
+use clock::{Duration, GpsTime, Instant};
 use gateway::semtech::{
     Downstream, Header, PushData, Rxpk, Stat, TxReply, TxTiming, Txpk, Version, encode_pull_data,
     parse_downstream,
 };
 use lorawan::{CrcStatus, GatewayEui, TxStatus};
 
+pub use self::beacon::BeaconConf;
+pub use self::config::ForwarderConfig;
+pub use self::gps::GpsConfig;
+use self::gps::{BEACON_DELAY, Gps};
 use crate::air::{OnAir, Signal, airtime};
 use crate::faults::{FaultInjector, Faults};
-use crate::global_conf::{Concentrator, GlobalConf, RxChannel};
-use crate::jit_queue::JitQueue;
+use crate::global_conf::{Concentrator, RxChannel};
+use crate::jit_queue::{BeaconSlots, JitQueue, Start};
 use crate::rng::Rng;
 
 /// Maximum number of frames in one PUSH_DATA.
@@ -50,41 +59,6 @@ pub enum Socket {
     Down,
 }
 
-/// The settings of one simulated gateway.
-#[derive(Clone, Debug)]
-pub struct ForwarderConfig {
-    /// Gateway EUI.
-    pub gateway: GatewayEui,
-    /// Time between two PULL_DATA messages.
-    pub keepalive: Duration,
-    /// Time between two `stat` messages.
-    pub stat_interval: Duration,
-    /// The value of the concentrator's counter at [`Instant::ZERO`], in microseconds.
-    pub counter_at_zero: u32,
-    /// The radio configuration, which determines which frames the gateway can receive and transmit.
-    pub conf: GlobalConf,
-    /// The random seed that the forwarder uses to generate datagram tokens and to inject faults.
-    pub seed: [u8; 32],
-    /// How the gateway reaches the server. Unless by UDP, it needs a [`crate::GatewayClient`].
-    pub protocol: crate::Protocol,
-}
-
-impl ForwarderConfig {
-    /// Creates gateway settings that use the keepalive and `stat` intervals of Semtech's reference
-    /// configuration.
-    pub fn new(gateway: GatewayEui, conf: GlobalConf, seed: [u8; 32]) -> Self {
-        Self {
-            gateway,
-            keepalive: Duration::from_secs(10),
-            stat_interval: Duration::from_secs(30),
-            counter_at_zero: 0,
-            conf,
-            seed,
-            protocol: crate::Protocol::Udp,
-        }
-    }
-}
-
 /// An output of the simulated forwarder: an action for the caller to perform, or an event to
 /// report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,6 +73,8 @@ pub enum ForwarderEffect {
     /// Sends a frame over the air. [`OnAir::starts_at`] is the scheduled start of the transmission.
     /// The start time is in the past if [`Forwarder::handle_timeout`] was called late.
     Transmit(OnAir),
+    /// Sends a class B beacon over the air, if [`crate::GatewayClient::handle_beacon`] agrees.
+    Beacon(OnAir),
     /// The forwarder has accepted or refused a PULL_RESP.
     Scheduled {
         /// The token of the PULL_RESP.
@@ -145,6 +121,8 @@ pub struct Forwarder {
     /// The value of `counts` at the latest `stat` message.
     reported: ForwarderCounts,
     queue: JitQueue,
+    gps: Gps,
+    next_beacon: Option<OnAir>,
     /// The time at which the forwarder's latest transmission ends.
     sends_until: Instant,
     received: Vec<Rxpk>,
@@ -169,7 +147,11 @@ pub struct Forwarder {
 impl Forwarder {
     /// Creates a forwarder, which stays off until [`Self::start`] is called.
     pub fn new(config: ForwarderConfig) -> Self {
+        let gps = config.gps.as_ref();
+        let beacons = gps.filter(|_| !config.is_station()).and_then(|gps| gps.beacons.clone());
         Self {
+            gps: Gps { at_zero: gps.map(|gps| gps.at_zero), beacons },
+            next_beacon: None,
             rng: Rng::new(config.seed),
             faults: FaultInjector::new(config.seed),
             queue: JitQueue::new(config.conf.concentrator),
@@ -197,11 +179,14 @@ impl Forwarder {
     pub fn start(&mut self, now: Instant) {
         self.next_stat = Some(now + self.config.stat_interval);
         self.pull(now);
+        self.plan_beacon(now);
     }
 
     /// Turns the forwarder off. All frames and datagrams that are queued in the forwarder are lost.
     pub fn stop(&mut self) {
         self.queue.clear();
+        self.next_beacon = None;
+        self.gps.beacons.take_if(|_| self.config.is_station());
         self.received.clear();
         self.delayed.clear();
         self.again.clear();
@@ -231,6 +216,48 @@ impl Forwarder {
     /// Sets the fault rates for all further downlinks.
     pub fn set_faults(&mut self, faults: Faults) {
         self.faults.faults = faults;
+    }
+
+    /// Sets what the GPS receiver says at [`Instant::ZERO`]. With `None`, it loses its fix.
+    pub fn set_gps(&mut self, now: Instant, at_zero: Option<GpsTime>) {
+        self.gps.at_zero = at_zero;
+        self.plan_beacon(now);
+    }
+
+    /// Returns what the GPS receiver says; `None` without a fix.
+    pub fn gps_time(&self, now: Instant) -> Option<GpsTime> {
+        self.gps.time(now)
+    }
+
+    /// Sets the beacons that it sends while it has GPS time.
+    pub fn set_beacons(&mut self, now: Instant, beacons: Option<BeaconConf>) {
+        self.gps.beacons = beacons;
+        self.plan_beacon(now);
+    }
+
+    fn plan_beacon(&mut self, now: Instant) {
+        self.next_beacon = self.gps.next_beacon(now).filter(|_| self.is_on());
+    }
+
+    /// Sends the beacon if it is due.
+    fn send_beacon(&mut self, now: Instant) {
+        let Some(beacon) = self.next_beacon.take_if(|it| it.starts_at <= now) else { return };
+        self.plan_beacon(now);
+        // A frame can be in the way if it was queued before the receiver had its fix.
+        if self.sends_until <= beacon.starts_at {
+            self.sends_until = beacon.ends_at();
+            self.effects.push_back(ForwarderEffect::Beacon(beacon));
+        }
+    }
+
+    fn beacon_slots(&self) -> Option<BeaconSlots> {
+        let beacon = self.next_beacon.as_ref()?;
+        let next = self.counter(beacon.starts_at.saturating_sub(BEACON_DELAY));
+        Some(if self.config.is_station() {
+            BeaconSlots::unguarded(next, beacon)
+        } else {
+            BeaconSlots::guarded(next, self.config.conf.concentrator)
+        })
     }
 
     /// Simulates a concentrator restart: sets the concentrator's counter to `counter`, and clears
@@ -348,6 +375,7 @@ impl Forwarder {
         let again = self.again.keys().next().map(|(at, _)| *at);
         [
             (transmission, "transmission"),
+            (self.next_beacon.as_ref().map(|beacon| beacon.starts_at), "beacon"),
             (delayed, "tx_ack"),
             (self.next_fetch, "fetch"),
             (again, "second forwarding"),
@@ -365,6 +393,7 @@ impl Forwarder {
             // The transmission begins at its scheduled time, even if this function is called late.
             let late_us = self.counter(now).wrapping_sub(queued.tmst);
             let starts_at = now.saturating_sub(Duration::from_micros(u64::from(late_us)));
+            self.send_beacon(starts_at);
             let silent_us = self.config.conf.concentrator.silent_before_us();
             if starts_at < self.sends_until + Duration::from_micros(silent_us.into()) {
                 // The reference forwarder drops a frame if the radio is still transmitting the
@@ -377,6 +406,7 @@ impl Forwarder {
             self.sends_until = frame.ends_at();
             self.effects.push_back(ForwarderEffect::Transmit(frame));
         }
+        self.send_beacon(now);
         while let Some(position) = self.delayed.iter().position(|(at, _)| *at <= now) {
             let bytes = self.delayed.remove(position).map(|(_, bytes)| bytes).unwrap_or_default();
             self.send(Socket::Down, bytes);
@@ -411,10 +441,11 @@ impl Forwarder {
     /// of the gateway's channels can receive the frame.
     fn rxpk(&self, frame: &OnAir, signal: Signal) -> Option<Rxpk> {
         let RxChannel { channel, rf_chain } = self.rx_channel(frame)?;
+        let gps_time = self.gps.time(frame.ends_at());
         Some(Rxpk {
             phy_payload: frame.phy_payload.clone(),
-            gateway_time: None,
-            gps_time: None,
+            gateway_time: gps_time.map(GpsTime::to_wall),
+            gps_time,
             frequency_hz: frame.frequency_hz,
             modulation: frame.modulation,
             rssi_dbm: Some(signal.rssi_dbm),
@@ -506,10 +537,13 @@ impl Forwarder {
     ///
     /// * Returns the transmit power in dBm, if it differs from the requested power.
     fn schedule(&mut self, now: Instant, txpk: &Txpk) -> Result<Option<i8>, TxStatus> {
-        let tmst = match txpk.timing {
-            TxTiming::Immediately => None,
-            TxTiming::Counter(tmst) => Some(tmst),
-            TxTiming::Gps(_) => return Err(TxStatus::GpsUnlocked),
+        let start = match txpk.timing {
+            TxTiming::Immediately => Start::Immediately,
+            TxTiming::Counter(tmst) => Start::Counter(tmst),
+            TxTiming::Gps(time) => {
+                let lead_us = self.gps.lead_us(now, time).ok_or(TxStatus::GpsUnlocked)?;
+                Start::PingSlot(self.counter(now).wrapping_add(lead_us))
+            }
         };
         let conf = &self.config.conf;
         // If the RF chain cannot send, the status is TX_FREQ.
@@ -529,7 +563,7 @@ impl Forwarder {
             starts_at: now,
             airtime: airtime(txpk.modulation, len, !txpk.no_crc),
         };
-        self.queue.enqueue(self.counter(now), tmst, frame)?;
+        self.queue.enqueue(self.counter(now), start, frame, self.beacon_slots())?;
         Ok((power_dbm != wanted_dbm).then_some(power_dbm))
     }
 }
