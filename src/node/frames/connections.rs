@@ -4,7 +4,7 @@ use api::ApiSettings;
 use broker::{BrokerView, GatewayInput, GatewayNews, StreamId};
 use clock::{Now, WallTime};
 use gateway::{Admission, Connections, Failure, Proof, RadioPlan, Registry};
-use lorawan::GatewayEui;
+use lorawan::{GatewayEui, Region};
 use rand_chacha::rand_core::Rng as _;
 use secrets::Vault;
 use store::model::{CredentialChange, CredentialCheck};
@@ -62,6 +62,10 @@ impl Registry for Registered<'_> {
         let gateway =
             self.state.gateway(gateway).ok_or_else(|| Failure::Unregistered.to_string())?;
         api::radio_plan(self.state, &self.config.settings, gateway)
+    }
+
+    fn uses_class_b(&self, region: &Region) -> bool {
+        api::uses_class_b(self.state, region)
     }
 
     fn trust(&self) -> Option<Vec<u8>> {
