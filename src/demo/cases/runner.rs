@@ -203,6 +203,7 @@ fn import_of(
             dev_eui: keys.dev_eui.clone(),
             nwk_key: keys.nwk_key.clone(),
             app_key: keys.app_key.clone(),
+            ..DeviceKeys::default()
         }),
         session: session.map(|session| session_of(device, session)).transpose()?,
         ..DeviceImport::default()

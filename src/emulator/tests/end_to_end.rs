@@ -118,7 +118,7 @@ impl Chain {
             ForwarderEffect::Send { socket, bytes } => {
                 self.server.handle_datagram(self.now, address(socket), &bytes, |_| true);
             }
-            ForwarderEffect::Transmit(frame) => {
+            ForwarderEffect::Transmit(frame) | ForwarderEffect::Beacon(frame) => {
                 let received = self.device.handle_frame(&frame, SIGNAL);
                 assert_eq!(received, Ok(()), "{frame:?}");
             }
