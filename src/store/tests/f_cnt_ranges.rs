@@ -100,7 +100,7 @@ fn what_older_binaries_wrote_is_read() {
     session.traffic = None;
     session.n_f_cnt_down.skipped = None;
     device.session = Some(session);
-    device.earlier_replies = None;
+    (device.earlier_replies, device.heard_by) = (None, None);
     let mut bytes = Vec::new();
     codec::write(&device, &mut bytes);
     // Older versions of Tern encode a device as an array of 21 fields.

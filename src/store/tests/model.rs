@@ -148,6 +148,15 @@ fn tx_ack() -> RecordTxAck {
         requeue_for: None,
     }
 }
+fn set_keys(number: u8) -> Command {
+    Command::SetDeviceKeys {
+        dev_eui: eui(number),
+        must_exist: None,
+        nwk_key: sealed(number),
+        app_key: None,
+        gen_app_key: None,
+    }
+}
 
 fn command(step: &Step) -> Option<Command> {
     Some(match *step {
@@ -156,13 +165,7 @@ fn command(step: &Step) -> Option<Command> {
             Command::PutDevice(Box::new(create(put)))
         }
         Step::Delete(number) => Command::DeleteDevice(eui(number)),
-        Step::SetKeys(number) => Command::SetDeviceKeys {
-            dev_eui: eui(number),
-            must_exist: None,
-            nwk_key: sealed(number),
-            app_key: None,
-            gen_app_key: None,
-        },
+        Step::SetKeys(number) => set_keys(number),
         Step::Activate(number, next) => activation(number, next),
         Step::Deactivate(number) => Command::Deactivate(eui(number)),
         Step::Uplink { device, epoch, f_cnt, bytes, ack, owner, next_f_cnt, received_by } => {

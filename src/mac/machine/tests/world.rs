@@ -74,9 +74,14 @@ pub(super) struct State {
     pub(super) is_in_memory: bool,
     pub(super) keeps_duty_cycle: bool,
     pub(super) has_codec: bool,
+    pub(super) supports_1_1: bool,
 }
 
 impl Devices for State {
+    fn supports_1_1(&self) -> bool {
+        self.supports_1_1
+    }
+
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
         let all = self.devices.iter().filter_map(|(dev_eui, device)| device.view(*dev_eui));
         all.filter(|view| view.session.dev_addr == dev_addr).collect()
@@ -255,6 +260,7 @@ impl World {
                 is_in_memory: false,
                 keeps_duty_cycle: false,
                 has_codec: false,
+                supports_1_1: true,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
