@@ -138,6 +138,10 @@ impl Model {
         device.status = reported.or(device.status);
         device.last_seen_at = device.last_seen_at.max(Some(uplink.received_at.min(now)));
         device.last_owner = Some(uplink.owner);
+        if Feature::Multicast.is_in(level) && (!uplink.late || device.heard_by.is_none()) {
+            // No script has private gateways or channel plans.
+            device.heard_by = Some(mac::heard_by(uplink, |_| true));
+        }
         self.emit_dropped(dev_eui, &queue);
         self.emit_single_f_cnt_warning(dev_eui, was_single);
         if let Some((battery, margin_db)) = status {
