@@ -122,7 +122,7 @@ test('keys are read only when asked for, and an edit overwrites nothing', async 
     [],
   );
   assert.ok(!(await page.content()).includes(device.appKey));
-  await button(page, 'Show root key').click();
+  await button(page, 'Show root keys').click();
   await page.getByText(device.appKey).waitFor();
   await button(page, 'Show session keys').click();
   await page.getByText('22'.repeat(16)).waitFor();

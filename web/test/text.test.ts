@@ -4,7 +4,15 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { commandOf, option, tagOptions } from '../src/manage/commands.ts';
 import { curl, quote, tern } from '../src/text/command.ts';
-import { count, dateAndTime, duration, number, sentence, size } from '../src/text/format.ts';
+import {
+  count,
+  dateAndTime,
+  duration,
+  number,
+  sentence,
+  size,
+  timeSpan,
+} from '../src/text/format.ts';
 import { asText, base64OfHex, hexOfBase64, parseHex, parsePayload } from '../src/text/hex.ts';
 import { changedFields, merge } from '../src/text/merge.ts';
 
@@ -44,6 +52,17 @@ test('a command has its options, and no name or value turns into one', () => {
   const line = tern('tenant update', ['--help me'], { rename: '-x y', gain: -3 });
   const expected = ['tenant', 'update', '--rename=-x y', '--gain=-3', '--', '--help me'];
   assert.deepEqual(argumentsOf(line), expected);
+});
+
+test('a time span keeps its second unit', () => {
+  assert.deepEqual([-1, 59.6, 128, 3_659, 7_199, 2 ** 19].map(timeSpan), [
+    '0 s',
+    '1 min',
+    '2 min 8 s',
+    '1 h',
+    '1 h 59 min',
+    '6 days 1 h',
+  ]);
 });
 
 test('a curl line keeps the sub-path, the token and the body', () => {

@@ -7,10 +7,12 @@ import { routes as cluster } from '../cluster/routes.tsx';
 import { routes as addDevice } from '../devices/add/routes.tsx';
 import { routes as devices } from '../devices/routes.tsx';
 import { routes as frames } from '../frames/routes.tsx';
+import { routes as fuota } from '../fuota/routes.tsx';
 import { routes as gateways } from '../gateways/routes.tsx';
 import { routes as files } from '../import/routes.tsx';
 import { routes as manage } from '../manage/routes.tsx';
 import { routes as mqtt } from '../mqtt/routes.tsx';
+import { routes as multicast } from '../multicast/routes.tsx';
 import { routes as overview } from '../overview/routes.tsx';
 import { Button, Empty, Page, Toasts } from '../ui/index.ts';
 import { LoginDialog, LoginPage, Waiting } from './Login.tsx';
@@ -27,6 +29,8 @@ const ROUTES = [
   files,
   devices,
   gateways,
+  multicast,
+  fuota,
   cluster,
   manage,
   mqtt,

@@ -10,7 +10,9 @@ import { devicePanels } from '../history/panels.ts';
 import { deviceSource } from '../history/sources.ts';
 import { tern } from '../text/command.ts';
 import { count } from '../text/format.ts';
+import { className } from '../text/radio.ts';
 import {
+  Badge,
   Button,
   Card,
   ConfirmDialog,
@@ -99,7 +101,12 @@ function Found({ details, isStale, onEvent }: Props) {
     <Page
       title={device.name}
       parent={PARENT}
-      status={<StateBadge state={device.state} />}
+      status={
+        <>
+          <StateBadge state={device.state} />
+          {details.session && <Badge>{className(details.session.classEnabled)}</Badge>}
+        </>
+      }
       subtitle={
         <>
           <Hex value={device.devEui} /> in <Name value={device.applicationName} />

@@ -103,9 +103,15 @@ function QueueForm({ devEui }: { devEui: string }) {
   );
 }
 
+const isClassA = ({ session }: Details) => !session || session.classEnabled === 'CLASS_A';
+
 function Row({ delivery, details }: { delivery: Delivery; details: Details }) {
   const { id, stage, time, problem } = delivery;
-  const [label, tone, meaning] = STAGES[stage];
+  const [label, tone, usual] = STAGES[stage];
+  const waitsInBOrC = stage === 'waiting' && !isClassA(details);
+  const meaning = waitsInBOrC
+    ? details.queueStatus && sentence(`The queue ${details.queueStatus.replace(/^W/, 'w')}`)
+    : usual;
   const content = contents.get(id);
   const params = { path: { devEui: details.device.devEui, id } };
   const cancel = useAction(() =>
@@ -196,7 +202,9 @@ export function Downlinks({ details, events }: { details: Details; events: Event
           {() =>
             all.length === 0 ? (
               <Empty icon={Send} title="No downlinks">
-                A queued downlink is sent after the next uplink of the device.
+                {isClassA(details)
+                  ? 'A queued downlink is sent after the next uplink of the device.'
+                  : 'A queued downlink is sent as soon as the device listens.'}
               </Empty>
             ) : (
               <ul class="list" aria-label="Downlinks" aria-live="polite">

@@ -1,33 +1,35 @@
 // The keys and the activation of a device. The page reads a key only when it is asked to show it.
-import { Eye, EyeOff } from 'lucide-preact';
 import { useState } from 'preact/hooks';
-import { api, call } from '../api/client.ts';
+import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
+import { useProfile } from '../manage/queries.ts';
 import { tern } from '../text/command.ts';
 import { number } from '../text/format.ts';
-import { Button, Card, ConfirmDialog, CopyButton, Facts, Hex, Loaded, toast } from '../ui/index.ts';
-import { ActivateDialog, RootKeysDialog } from './keyForms.tsx';
+import {
+  Button,
+  Card,
+  ConfirmDialog,
+  Facts,
+  Hex,
+  keyFact,
+  Loaded,
+  Reveal,
+  toast,
+} from '../ui/index.ts';
+import { ActivateDialog } from './ActivateDialog.tsx';
+import { type SessionKeys, sessionKeysOf } from './activate.ts';
+import { RejoinDialog } from './RejoinDialog.tsx';
+import { RootKeysDialog } from './RootKeysDialog.tsx';
 import type { Details } from './state.tsx';
 
 const ONCE = Number.POSITIVE_INFINITY;
 
-function keyFact(name: string, value: string | undefined) {
-  const shown = (
-    <span class="secret">
-      <Hex value={value ?? '•'.repeat(16)} />
-      {value && <CopyButton text={value} what={`the ${name}`} />}
-    </span>
-  );
-  return [name, value !== '' && shown] as const;
-}
+const isVersion11 = (of: { macVersion: string } | null) => of?.macVersion === 'LORAWAN_1_1_0';
 
-function Reveal(props: { what: string; isShown: boolean; onChange: (isShown: boolean) => void }) {
-  const { what, isShown, onChange } = props;
-  return (
-    <Button isSmall icon={isShown ? EyeOff : Eye} onClick={() => onChange(!isShown)}>
-      {`${isShown ? 'Hide' : 'Show'} ${what}`}
-    </Button>
-  );
+interface Props {
+  details: Details;
+  /** Whether the device's profile has LoRaWAN 1.1. Its session can still be of 1.0. */
+  is11: boolean;
 }
 
 function ForgetNonces({ devEui, onClose }: { devEui: string; onClose: () => void }) {
@@ -51,7 +53,7 @@ function ForgetNonces({ devEui, onClose }: { devEui: string; onClose: () => void
   );
 }
 
-function RootKeys({ details }: { details: Details }) {
+function RootKeys({ details, is11 }: Props) {
   const { hasRootKeys, devNonces } = details;
   const { devEui } = details.device;
   const [isShown, setShown] = useState(false);
@@ -62,23 +64,25 @@ function RootKeys({ details }: { details: Details }) {
     [devEui],
     { isEnabled: isShown && hasRootKeys, everyMs: ONCE },
   );
-  const facts = ({ nwkKey, appKey }: { nwkKey?: string; appKey?: string }) => (
+  const facts = ({ nwkKey, appKey, genAppKey = '' }: Partial<Schema<'DeviceKeys'>>) => (
     <Facts
       facts={[
-        ...(appKey
+        ...(is11 || appKey
           ? [keyFact('NwkKey', nwkKey), keyFact('AppKey', appKey)]
           : [keyFact('AppKey', nwkKey)]),
+        keyFact('GenAppKey', genAppKey),
+        ['Joins with', is11 && appKey?.match(/^0*$/) && 'LoRaWAN 1.0, because it has no AppKey'],
         ['Used DevNonces', devNonces > 0 && number(devNonces)],
       ]}
     />
   );
   return (
     <Card
-      title="Root key"
-      actions={hasRootKeys && <Reveal what="root key" isShown={isShown} onChange={setShown} />}
+      title="Root keys"
+      actions={hasRootKeys && <Reveal what="root keys" isShown={isShown} onChange={setShown} />}
     >
       {!hasRootKeys && (
-        <p class="muted">The device has no AppKey, so it cannot join over the air.</p>
+        <p class="muted">The device has no root key, so it cannot join over the air.</p>
       )}
       {hasRootKeys &&
         (isShown ? <Loaded query={keys}>{(read) => facts(read.deviceKeys)}</Loaded> : facts({}))}
@@ -87,11 +91,11 @@ function RootKeys({ details }: { details: Details }) {
           kind={!hasRootKeys && details.supportsOtaa ? 'primary' : 'plain'}
           onClick={() => setDialog('keys')}
         >
-          {hasRootKeys ? 'Replace AppKey' : 'Set AppKey'}
+          {hasRootKeys ? 'Replace keys' : 'Set keys'}
         </Button>
         {devNonces > 0 && <Button onClick={() => setDialog('nonces')}>Forget DevNonces</Button>}
       </div>
-      {dialog === 'keys' && <RootKeysDialog details={details} onClose={close} />}
+      {dialog === 'keys' && <RootKeysDialog details={details} is11={is11} onClose={close} />}
       {dialog === 'nonces' && <ForgetNonces devEui={devEui} onClose={close} />}
     </Card>
   );
@@ -121,12 +125,14 @@ function Deactivate({ details, onClose }: { details: Details; onClose: () => voi
   );
 }
 
-function Activation({ details }: { details: Details }) {
+function Activation({ details, is11 }: Props) {
   const { devEui } = details.device;
   // Like the API, this shows the session of the last join if there is one.
-  const devAddr = (details.pendingSession ?? details.session)?.devAddr;
+  const newest = details.pendingSession ?? details.session;
+  const devAddr = newest?.devAddr;
+  const canRejoin = details.hasRootKeys && isVersion11(details.session);
   const [isShown, setShown] = useState(false);
-  const [dialog, setDialog] = useState<'activate' | 'end'>();
+  const [dialog, setDialog] = useState<'activate' | 'rejoin' | 'end'>();
   const close = () => setDialog(undefined);
   const activation = useQuery(
     (signal) =>
@@ -134,12 +140,11 @@ function Activation({ details }: { details: Details }) {
     [devEui, devAddr],
     { isEnabled: isShown && devAddr !== undefined },
   );
-  const facts = (keys?: { nwkSEncKey: string; appSKey: string } | null) => (
+  const facts = (keys?: SessionKeys | null) => (
     <Facts
       facts={[
         ['DevAddr', <Hex key="address" value={devAddr ?? ''} />],
-        keyFact('NwkSKey', keys?.nwkSEncKey),
-        keyFact('AppSKey', keys?.appSKey),
+        ...sessionKeysOf(isVersion11(newest)).map(([name, label]) => keyFact(label, keys?.[name])),
       ]}
     />
   );
@@ -162,19 +167,29 @@ function Activation({ details }: { details: Details }) {
         >
           Activate with session keys
         </Button>
+        {canRejoin && <Button onClick={() => setDialog('rejoin')}>Force a rejoin</Button>}
         {devAddr && <Button onClick={() => setDialog('end')}>End session</Button>}
       </div>
-      {dialog === 'activate' && <ActivateDialog details={details} onClose={close} />}
+      {dialog === 'activate' && <ActivateDialog details={details} is11={is11} onClose={close} />}
+      {dialog === 'rejoin' && (
+        <RejoinDialog devEui={devEui} lastDr={details.session?.dr ?? 0} onClose={close} />
+      )}
       {dialog === 'end' && <Deactivate details={details} onClose={close} />}
     </Card>
   );
 }
 
 export function Keys({ details }: { details: Details }) {
+  const profile = useProfile(details.device.deviceProfileId);
+  const props = { details, is11: isVersion11(profile.data?.deviceProfile ?? null) };
   return (
-    <div class="columns">
-      {(details.supportsOtaa || details.hasRootKeys) && <RootKeys details={details} />}
-      <Activation details={details} />
-    </div>
+    <Loaded query={profile}>
+      {() => (
+        <div class="columns">
+          {(details.supportsOtaa || details.hasRootKeys) && <RootKeys {...props} />}
+          <Activation {...props} />
+        </div>
+      )}
+    </Loaded>
   );
 }

@@ -5,6 +5,7 @@ import { link } from '../app/router.ts';
 import { SignalChart } from '../frames/SignalChart.tsx';
 import { measure } from '../frames/words.ts';
 import { Note } from '../history/Note.tsx';
+import { NameLink } from '../manage/parts.tsx';
 import { dateAndTime, duration, number } from '../text/format.ts';
 import { Ago, Button, Card, Facts, Hex, Loaded, Name, Notice, Stat, Tags } from '../ui/index.ts';
 import { EventTable } from './EventList.tsx';
@@ -13,6 +14,7 @@ import { batteryText, type Details } from './state.tsx';
 import { Values } from './Values.tsx';
 
 const EVENTS_SHOWN = 5;
+const GROUPS_SHOWN = 100;
 
 interface Props {
   details: Details;
@@ -121,7 +123,7 @@ function Figures({ details, events }: Omit<Props, 'onEdit'>) {
       <Stat
         label="Queued downlinks"
         value={number(device.queued)}
-        note={device.queued > 0 && 'One goes with each uplink'}
+        note={details.queueStatus}
         href={link(['devices', device.devEui], { tab: 'downlinks' })}
       />
     </div>
@@ -131,6 +133,18 @@ function Figures({ details, events }: Omit<Props, 'onEdit'>) {
 function Registration({ details: { device: summary, region } }: { details: Details }) {
   const params = { path: { devEui: summary.devEui } };
   const read = useQuery((signal) => api.GET('/api/devices/{devEui}', { params, signal }), [params]);
+  const query = {
+    limit: GROUPS_SHOWN,
+    applicationId: summary.applicationId,
+    devEui: summary.devEui,
+  };
+  const groups = useQuery(
+    (signal) => api.GET('/api/multicast-groups', { params: { query }, signal }),
+    [query],
+  );
+  const groupLinks = (groups.data?.result ?? []).map(({ id, name }) => (
+    <NameLink key={id} name={name} href={link(['multicast', id])} />
+  ));
   const among = (filter: Record<string, string>, name: string) => (
     <a href={link(['devices'], filter)}>
       <Name value={name} />
@@ -154,6 +168,7 @@ function Registration({ details: { device: summary, region } }: { details: Detai
               among({ deviceProfileId: summary.deviceProfileId }, summary.deviceProfileName),
             ],
             ['Region', region],
+            ['Multicast groups', groupLinks.length > 0 && <span class="row">{groupLinks}</span>],
             ['Tags', Object.keys(device.tags).length > 0 && <Tags key="tags" tags={device.tags} />],
             ['Registered', createdAt && dateAndTime(createdAt)],
           ]}

@@ -2,6 +2,7 @@
 import { Unplug } from 'lucide-preact';
 import type { Schema } from '../api/client.ts';
 import { count, number } from '../text/format.ts';
+import { channelText, pingSlotText } from '../text/radio.ts';
 import { Ago, Card, type Column, Empty, Facts, Hex, Name, Notice, Table } from '../ui/index.ts';
 import type { Details } from './state.tsx';
 
@@ -24,20 +25,22 @@ function requests(all: MacState['pendingRequests'], verb: string): string {
 
 function Counters({ session }: { session: MacState }) {
   const version = session.macVersion.replace('LORAWAN_', '').replaceAll('_', '.');
+  const counter = version === '1.1.0' ? 'NFCntDown' : 'FCntDown';
   return (
     <Facts
       facts={[
         ['DevAddr', <Hex key="address" value={session.devAddr} />],
         ['Activation', session.isAbp ? 'By personalisation (ABP)' : 'Over the air (OTAA)'],
         ['LoRaWAN', version],
+        ['Rejoin', session.rejoinStatus],
         ['Last uplink', <Ago key="last" time={session.lastUplinkAt} never="none yet" />],
         ['Next FCntUp', number(session.fCntUp)],
         [
-          'FCntDown, sent up to',
+          `${counter}, sent up to`,
           session.nFCntDown > 0 ? number(session.nFCntDown - 1) : 'none yet',
         ],
         ['AFCntDown, sent up to', session.aFCntDown > 0 && number(session.aFCntDown - 1)],
-        ['First unreserved FCntDown', number(session.fCntDownReserved)],
+        [`First unreserved ${counter}`, number(session.fCntDownReserved)],
         ['Counters reserved for', session.owner && <Name key="owner" value={session.owner} />],
       ]}
     />
@@ -45,6 +48,7 @@ function Counters({ session }: { session: MacState }) {
 }
 
 function Radio({ session, region }: { session: MacState; region: string }) {
+  const slots = session.pingSlots;
   const power =
     session.txPowerIndex === 0 ? 'Highest' : `${2 * session.txPowerIndex} dB below the highest`;
   return (
@@ -52,6 +56,10 @@ function Radio({ session, region }: { session: MacState; region: string }) {
       facts={[
         ['Region', region],
         ['Class', session.classStatus],
+        [
+          'Ping slots',
+          slots && `${pingSlotText(slots.periodicity)}, ${channelText(slots.dr, slots.frequency)}`,
+        ],
         ['Data rate', session.lastUplinkAt && `DR${session.dr}`],
         ['ADR bit', session.lastUplinkAt && (session.adr ? 'Set' : 'Not set')],
         ['ADR', session.adrStatus],

@@ -10,11 +10,11 @@ import { Badge, Button, Command, Dialog, Empty, Name, Notice } from '../ui/index
 import { registerButton } from './Register.tsx';
 import { Story } from './Story.tsx';
 import type { Frame, Frames } from './useFrames.ts';
-import { badgeOf, measure, senderOf, summaryOf, titleOf } from './words.ts';
+import { badgeOf, measure, senderOf, summaryOf, titleOf, windowName } from './words.ts';
 
 function answerOf({ answer }: Frame): string {
   const accepted = answer?.attempts.find((attempt) => attempt.txAck === 'OK');
-  return accepted ? `RX${accepted.window}` : '';
+  return accepted ? windowName(accepted.window) : '';
 }
 
 function Row({ frame, onOpen }: { frame: Frame; onOpen: (frame: Frame) => void }) {

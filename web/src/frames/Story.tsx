@@ -9,7 +9,7 @@ import { Badge, Code, type Column, Hex, Name, Notice, Table } from '../ui/index.
 import { type Field, fieldsOf } from './layout.ts';
 import { registerButton } from './Register.tsx';
 import type { Frame } from './useFrames.ts';
-import { badgeOf, measure, megahertz } from './words.ts';
+import { badgeOf, measure, megahertz, windowName } from './words.ts';
 
 function Step(props: { title: string; note?: ComponentChildren; children?: ComponentChildren }) {
   return (
@@ -87,7 +87,7 @@ function Receptions({ frame }: { frame: Frame }) {
 function Answer({ frame, answer }: { frame: Frame; answer: Schema<'FrameAnswer'> }) {
   const columns: Column<Schema<'FrameAttempt'>>[] = [
     { title: 'Gateway', cell: (one) => <Gateway frame={frame} id={one.gatewayId} /> },
-    { title: 'Window', cell: (one) => `RX${one.window}` },
+    { title: 'Window', cell: (one) => windowName(one.window) },
     { title: 'Channel', cell: channel },
     { title: 'Power', kind: 'number', isMinor: true, cell: (one) => measure(one.power, 'dBm') },
     { title: 'To spare', kind: 'number', cell: (one) => measure(one.spareMs, 'ms') },

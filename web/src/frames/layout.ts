@@ -1,4 +1,5 @@
-// Cuts a PHYPayload into its fields. Source: LoRaWAN 1.0.4 §4 (data frames) and §6.2 (join).
+// Cuts a PHYPayload into its fields. Source: LoRaWAN 1.0.4 §4 (data frames) and §6.2 (join),
+// and LoRaWAN 1.1 §6.2.4 (rejoin).
 import type { Schema } from '../api/client.ts';
 
 export interface Field {
@@ -39,7 +40,7 @@ function dataLayout(hex: string, fields: Schema<'FrameFields'>, known: Known): L
     ['FOpts', optionBytes, () => commands],
     ['FPort', Math.min(rest, 1), (bytes) => String(numberOf(bytes))],
     ['FRMPayload', Math.max(rest - 1, 0), payload],
-    ['MIC', MIC_BYTES, () => 'Made with the NwkSKey'],
+    ['MIC', MIC_BYTES, () => 'Made with the NwkSKey, or in 1.1 with both integrity keys'],
   ];
 }
 
@@ -50,10 +51,20 @@ function layoutOf(hex: string, fields: Schema<'FrameFields'>, known: Known): Lay
       ['JoinEUI', 8, reversed],
       ['DevEUI', 8, reversed],
       ['DevNonce', 2, (bytes) => String(numberOf(bytes))],
-      ['MIC', MIC_BYTES, () => 'Made with the AppKey'],
+      ['MIC', MIC_BYTES, () => 'Made with the AppKey, or in 1.1 with the NwkKey'],
     ];
   }
-  const meaning = fields.mType === 'JoinAccept' ? 'Encrypted with the AppKey' : 'Not decoded';
+  if (typeof fields.rejoinType === 'number') {
+    const isType1 = fields.rejoinType === 1;
+    return [
+      ['RejoinType', 1, () => String(fields.rejoinType)],
+      isType1 ? ['JoinEUI', 8, reversed] : ['NetID', 3, reversed],
+      ['DevEUI', 8, reversed],
+      ['RJcount', 2, (bytes) => String(numberOf(bytes))],
+      ['MIC', MIC_BYTES, () => `Made with the ${isType1 ? 'JSIntKey' : 'SNwkSIntKey'}`],
+    ];
+  }
+  const meaning = fields.mType === 'JoinAccept' ? 'Encrypted for the device' : 'Not decoded';
   return [['Payload', hex.length / 2 - 1, () => meaning]];
 }
 

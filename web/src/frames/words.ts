@@ -29,7 +29,8 @@ export function senderOf(frame: Frame): string {
 }
 
 export function titleOf(frame: Frame): string {
-  const kind = { uplink: 'Uplink', join: 'Join-request', other: 'Frame' }[frame.kind];
+  const join = frame.fields?.mType === 'RejoinRequest' ? 'Rejoin-request' : 'Join-request';
+  const kind = { uplink: 'Uplink', join, other: 'Frame' }[frame.kind];
   const sender = frame.deviceName ?? frame.devEui ?? frame.devAddr;
   return sender ? `${kind} from ${sender}` : kind;
 }
@@ -42,6 +43,8 @@ export function summaryOf(frame: Frame): string {
   const payload = data ? `port ${fPort}: ${hexOfBase64(data)}${asText(data)}` : 'no payload';
   return `FCnt ${frame.fCnt}, ${payload}`;
 }
+
+export const windowName = (window: number) => (window === 0 ? 'Ping slot' : `RX${window}`);
 
 /** 868100000 is "868.1 MHz". */
 export function megahertz(hertz: number): string {

@@ -11,6 +11,7 @@ const FIELDS: Options = [
   ['join_eui', 'JoinEUI (AppEUI)'],
   ['app_key', 'AppKey'],
   ['nwk_key', 'NwkKey'],
+  ['gen_app_key', 'GenAppKey'],
   ['name', 'Name'],
   ['serial_number', 'Serial number (names a new device)'],
   ['description', 'Description'],

@@ -41,12 +41,31 @@ async function accountsWhere(goes: (account: Schema<'MqttUser'>) => boolean): Pr
   return { total, kind: 'MQTT account', isPartial: isPartial || !isAdmin.peek() };
 }
 
+async function groupsAndUpdates(owner: {
+  tenantId?: string;
+  applicationId?: string;
+}): Promise<Loss[]> {
+  const params = { query: { limit: 1, ...owner } };
+  const [groups, updates] = await Promise.all([
+    call(api.GET('/api/multicast-groups', { params })),
+    call(api.GET('/api/fuota-deployments', { params })),
+  ]);
+  return [
+    { total: groups.totalCount, kind: 'multicast group' },
+    { total: updates.totalCount, kind: 'firmware update' },
+  ];
+}
+
 async function lossesOfApplication(applicationId: string): Promise<Loss[]> {
   const [devices, accounts] = await Promise.all([
     call(api.GET('/api/devices', { params: { query: { limit: 1, applicationId } } })),
     accountsWhere((account) => account.applicationId === applicationId),
   ]);
-  return [{ total: devices.totalCount, kind: 'device', note: DEVICES_NOTE }, accounts];
+  return [
+    { total: devices.totalCount, kind: 'device', note: DEVICES_NOTE },
+    ...(await groupsAndUpdates({ applicationId })),
+    accounts,
+  ];
 }
 
 async function lossesOfTenant(tenantId: string): Promise<Loss[]> {
@@ -67,6 +86,7 @@ async function lossesOfTenant(tenantId: string): Promise<Loss[]> {
   return [
     { total: ids.size, kind: 'application', isPartial: applications.isPartial },
     { total: devices.totalCount, kind: 'device', note: DEVICES_NOTE },
+    ...(await groupsAndUpdates({ tenantId })),
     { total: profiles.totalCount, kind: 'device profile' },
     { total: gateways.totalCount, kind: 'gateway' },
     { total: keys.totalCount, kind: 'API key' },

@@ -3,6 +3,7 @@ import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { go, link } from '../app/router.ts';
 import { isAdmin, tenantId, tenants } from '../app/session.ts';
+import { usualDr } from '../text/radio.ts';
 import {
   CheckField,
   Dialog,
@@ -18,6 +19,8 @@ import {
   useValues,
 } from '../ui/index.ts';
 import { asOperand, commandOf, option } from './commands.ts';
+import { ClassFields, fieldsOf, PackageFields, RejoinFields } from './FeatureFields.tsx';
+import { packagesText } from './packages.ts';
 import { Fold, tenantName } from './parts.tsx';
 import { PlanField } from './plans.tsx';
 import {
@@ -32,8 +35,10 @@ import {
   hertzOf,
   LABELS,
   NO_CHANNELS,
+  NO_REJOIN,
   REGIONS,
   REVISIONS,
+  rejoinText,
   spellingsOf,
   VERSIONS,
 } from './profile.ts';
@@ -43,10 +48,6 @@ type Props = { form: ReturnType<typeof useValues<Draft>>; base: Draft };
 
 const entries = <K extends string>(names: Record<K, string>) =>
   Object.entries(names) as [K, string][];
-
-function fieldsOf({ bind }: Props['form']) {
-  return <K extends keyof typeof LABELS>(name: K) => ({ label: LABELS[name], ...bind(name) });
-}
 
 const hasBadChannel = (draft: Draft) => !hertzOf(draft.extraChannels).every(Number.isFinite);
 
@@ -140,15 +141,33 @@ function AdrFields({ form: { values, set } }: Pick<Props, 'form'>) {
   );
 }
 
+/** The settings that hold in one region only are reset, or restored for the region of `base`. */
+function inRegion(region: Draft['region'], values: Draft, base: Draft): Partial<Draft> {
+  const isBase = region === base.region;
+  const { channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq } = isBase
+    ? base
+    : NO_CHANNELS;
+  const channelPlan = isBase ? base.channelPlan : undefined;
+  const radio = {
+    region,
+    channelPlan,
+    channels,
+    extraChannels,
+    regionConfigId,
+    abpRx2Dr,
+    abpRx2Freq,
+  };
+  if (!values.supportsClassB) return radio;
+  const usual = { classBPingSlotDr: usualDr(region, 'CLASS_B'), classBPingSlotFreq: 0 };
+  const { classBPingSlotDr, classBPingSlotFreq } = isBase && base.supportsClassB ? base : usual;
+  return { ...radio, classBPingSlotDr, classBPingSlotFreq };
+}
+
 function ProfileFields({ form, base }: Props) {
   const { values, set } = form;
   const field = fieldsOf(form);
-  const setRegion = (region: Draft['region']) => {
-    const { channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq } =
-      region === base.region ? base : NO_CHANNELS;
-    const channelPlan = region === base.region ? base.channelPlan : undefined;
-    set({ region, channelPlan, channels, extraChannels, regionConfigId, abpRx2Dr, abpRx2Freq });
-  };
+  const setVersion = (macVersion: Draft['macVersion']) =>
+    set({ macVersion, rejoin: macVersion === 'LORAWAN_1_1_0' ? base.rejoin : NO_REJOIN });
   return (
     <>
       <TextField isRequired {...field('name')} />
@@ -156,9 +175,9 @@ function ProfileFields({ form, base }: Props) {
         <SelectField
           options={REGIONS.map((region) => [region, region] as const)}
           {...field('region')}
-          onChange={setRegion}
+          onChange={(region) => set(inRegion(region, values, base))}
         />
-        <SelectField options={entries(VERSIONS)} {...field('macVersion')} />
+        <SelectField options={entries(VERSIONS)} {...field('macVersion')} onChange={setVersion} />
       </div>
       <div class="field-row">
         <SelectField
@@ -180,6 +199,17 @@ function ProfileFields({ form, base }: Props) {
       <Fold title="Adaptive data rate">
         <AdrFields form={form} />
       </Fold>
+      <Fold title="Classes B and C">
+        <ClassFields form={form} base={base} />
+      </Fold>
+      <Fold title="Firmware updates">
+        <PackageFields form={form} />
+      </Fold>
+      {values.macVersion === 'LORAWAN_1_1_0' && (
+        <Fold title={LABELS.rejoin}>
+          <RejoinFields form={form} />
+        </Fold>
+      )}
       <Fold title="Battery, downlinks, description and tags">
         <div class="field-row">
           <NumberField
@@ -189,15 +219,6 @@ function ProfileFields({ form, base }: Props) {
           />
           <NumberField min={0} hint="0: until the next uplink" {...field('confirmedTimeout')} />
         </div>
-        <CheckField {...field('supportsClassC')} />
-        {form.values.supportsClassC && (
-          <NumberField
-            min={0}
-            max={3600}
-            hint="For the acknowledgement of a downlink. 0: 8 s."
-            {...field('classCTimeout')}
-          />
-        )}
         <CheckField {...field('flushQueueOnActivate')} />
         <TextField rows={2} {...field('description')} />
         <TagsField hint="Every event of its devices carries them." {...field('tags')} />
@@ -256,6 +277,8 @@ function versionOf({ deviceProfile, updatedAt }: Details) {
 
 function valueName(name: keyof Draft, draft: Draft): string | undefined {
   if (name === 'supportsOtaa') return activationName(draft.supportsOtaa);
+  if (name === 'appLayerParams') return packagesText(draft.appLayerParams);
+  if (name === 'rejoin') return rejoinText(draft.rejoin);
   if (name === 'adr') return draft.adr && adrText(draft.adr);
   return name === 'macVersion' ? VERSIONS[draft.macVersion] : undefined;
 }

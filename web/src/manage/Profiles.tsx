@@ -6,6 +6,7 @@ import { go, link } from '../app/router.ts';
 import { isAdmin, may, tenantId } from '../app/session.ts';
 import { tern } from '../text/command.ts';
 import { count, number } from '../text/format.ts';
+import { channelText, pingSlotText } from '../text/radio.ts';
 import {
   Ago,
   Button,
@@ -25,6 +26,7 @@ import {
 } from '../ui/index.ts';
 import { CodecEditor, runtimeName } from './Codec.tsx';
 import { AddProfile, EditProfile } from './ProfileForms.tsx';
+import { packagesText } from './packages.ts';
 import {
   chosenTenantName,
   ListCard,
@@ -42,8 +44,10 @@ import {
   LABELS,
   REGIONS,
   REVISIONS,
+  rejoinText,
   VERSIONS,
 } from './profile.ts';
+import { useProfile } from './queries.ts';
 
 type Profile = Schema<'DeviceProfile'>;
 type Details = Schema<'DeviceProfileDetails'>;
@@ -165,6 +169,19 @@ function About({
   );
 }
 
+function classesText(profile: Profile): string {
+  const classes = [
+    profile.supportsClassB && `B, with a timeout of ${profile.classBTimeout} s`,
+    profile.supportsClassC && `C, with a timeout of ${profile.classCTimeout} s`,
+  ];
+  return classes.filter(Boolean).join('; ') || 'A';
+}
+
+function pingSlotsText(profile: Profile): string {
+  const channel = channelText(profile.classBPingSlotDr, profile.classBPingSlotFreq);
+  return `${pingSlotText(profile.classBPingSlotPeriodicity)}, ${channel}`;
+}
+
 function Settings({ profile }: { profile: Profile }) {
   const isAbp = !profile.supportsOtaa;
   const or = (value: number, zero: string) => (value === 0 ? zero : number(value));
@@ -179,10 +196,11 @@ function Settings({ profile }: { profile: Profile }) {
           [LABELS.uplinkInterval, or(profile.uplinkInterval, 'not given')],
           [LABELS.channelPlan, profile.channelPlan && <PlanLink name={profile.channelPlan} />],
           [LABELS.adr, adrText(profile.adr)],
-          [
-            'Class',
-            profile.supportsClassC ? `C, with a timeout of ${profile.classCTimeout} s` : 'A',
-          ],
+          ['Class', classesText(profile)],
+          [LABELS.classBPingSlotPeriodicity, profile.supportsClassB && pingSlotsText(profile)],
+          [LABELS.classBDownlinkOnly, profile.classBDownlinkOnly && 'yes'],
+          [LABELS.appLayerParams, packagesText(profile.appLayerParams)],
+          [LABELS.rejoin, rejoinText(profile.rejoin)],
           [LABELS.maxDutyCycle, profile.maxDutyCycle > 0 && `1 / ${2 ** profile.maxDutyCycle}`],
           [LABELS.channels, profile.channels],
           [LABELS.extraChannels, draftOf(profile).extraChannels],
@@ -222,10 +240,7 @@ function Actions({ details, open }: { details: Details; open: Open }) {
 
 export function ProfilePage({ id }: { id: string }) {
   const [dialog, open] = useDialog();
-  const query = useQuery(
-    (signal) => api.GET('/api/device-profiles/{id}', { params: { path: { id } }, signal }),
-    [id],
-  );
+  const query = useProfile(id);
   const profile = query.data?.deviceProfile;
   return (
     <Page

@@ -32,6 +32,7 @@ interface Change<T> {
   /** Like `tenant update`. */
   command: string;
   operand: string;
+  moreOperands?: string[];
   /** What the object holds if no option is given. */
   from: T;
   to: T;
@@ -40,10 +41,14 @@ interface Change<T> {
 }
 
 export function commandOf<T extends object>(change: Change<T>): string {
-  const { from, to, spellings } = change;
+  const { from, to, spellings, moreOperands = [] } = change;
   const options = changedFields(from, to).map((name) => spellings[name]?.(to[name], from[name]));
   if (options.includes(undefined)) return curl(...change.request);
-  return tern(change.command, [change.operand || 'NAME'], Object.assign({}, ...options));
+  return tern(
+    change.command,
+    [change.operand || 'NAME', ...moreOperands],
+    Object.assign({}, ...options),
+  );
 }
 
 /** The spelling of a field that is the command's operand. */

@@ -1,6 +1,9 @@
 // A device profile as its form holds it, and the names of its fields and values.
 import type { Schema } from '../api/client.ts';
+import { count } from '../text/format.ts';
+import { rejoinCount, rejoinTime } from '../text/radio.ts';
 import { option, type Spellings, tagOptions } from './commands.ts';
+import { NO_PACKAGES, packageOptions } from './packages.ts';
 
 type Profile = Schema<'DeviceProfile'>;
 
@@ -36,6 +39,13 @@ export function adrText(adr: Profile['adr']): string {
   return `${adr.margin} dB margin, ${rates}, ${adr.minNbTrans} to ${adr.maxNbTrans} transmissions`;
 }
 
+export const NO_REJOIN: Profile['rejoin'] = { maxTimeN: null, maxCountN: null };
+
+export function rejoinText({ maxTimeN, maxCountN }: Profile['rejoin']): string {
+  if (maxTimeN === null || maxCountN === null) return '';
+  return `every ${rejoinTime(maxTimeN)}, or after ${count(rejoinCount(maxCountN), 'uplink')}`;
+}
+
 export const LABELS = {
   name: 'Name',
   description: 'Description',
@@ -47,6 +57,12 @@ export const LABELS = {
   channelPlan: 'Channel plan',
   adr: 'ADR',
   maxDutyCycle: 'Duty cycle limit',
+  supportsClassB: 'Class B',
+  classBTimeout: 'Class B timeout (s)',
+  classBPingSlotPeriodicity: 'Ping slots',
+  classBPingSlotDr: 'Ping slot data rate',
+  classBPingSlotFreq: 'Ping slot frequency (Hz)',
+  classBDownlinkOnly: 'Downlinks only in ping slots',
   supportsClassC: 'Class C',
   classCTimeout: 'Class C timeout (s)',
   channels: 'Channels',
@@ -60,6 +76,8 @@ export const LABELS = {
   abpRx1DrOffset: 'RX1 data rate offset',
   abpRx2Dr: 'RX2 data rate',
   abpRx2Freq: 'RX2 frequency (Hz)',
+  appLayerParams: 'Packages',
+  rejoin: 'Periodic rejoins',
   tags: 'Tags',
 } as const;
 
@@ -114,9 +132,19 @@ export const NO_CHANNELS = {
   abpRx2Freq: 0,
 };
 
+export const NO_CLASS_B = {
+  supportsClassB: false,
+  classBTimeout: 0,
+  classBPingSlotPeriodicity: 0,
+  classBPingSlotDr: 0,
+  classBPingSlotFreq: 0,
+  classBDownlinkOnly: false,
+};
+
 /** What `tern profile add` makes without options, but for the region. */
 export const BLANK: Omit<Draft, 'region'> = {
   ...NO_CHANNELS,
+  ...NO_CLASS_B,
   tenantId: '',
   name: '',
   description: '',
@@ -131,6 +159,8 @@ export const BLANK: Omit<Draft, 'region'> = {
   flushQueueOnActivate: false,
   abpRx1Delay: 0,
   abpRx1DrOffset: 0,
+  appLayerParams: NO_PACKAGES,
+  rejoin: NO_REJOIN,
   tags: {},
 };
 
@@ -143,6 +173,23 @@ export function spellingsOf(draft: Draft): Spellings<Draft> {
     channelPlan: (plan) => (plan ? { 'channel-plan': plan } : undefined),
     regParamsRevision: (revision) => ({ revision }),
     maxDutyCycle: (exponent) => ({ 'max-duty-cycle': exponent }),
+    uplinkInterval: option('uplink-interval'),
+    // Given alone, `--class-b` takes the region's data rate, and not DR0.
+    supportsClassB: (isOn) => ({
+      'class-b': String(isOn),
+      'ping-slot-dr': isOn && draft.classBPingSlotDr,
+    }),
+    classBTimeout: option('class-b-timeout'),
+    classBPingSlotPeriodicity: option('ping-slot-periodicity'),
+    classBPingSlotDr: option('ping-slot-dr'),
+    classBPingSlotFreq: option('ping-slot-frequency'),
+    classBDownlinkOnly: (isOn) => ({ 'class-b-downlink-only': String(isOn) }),
+    appLayerParams: packageOptions,
+    rejoin: ({ maxTimeN, maxCountN }) => ({
+      'rejoin-max-time': maxTimeN,
+      'rejoin-max-count': maxCountN,
+      'no-rejoin': maxTimeN === null,
+    }),
     supportsClassC: (isOn) => ({ 'class-c': String(isOn) }),
     classCTimeout: option('class-c-timeout'),
     adr: (adr = ADR_DEFAULTS, old = ADR_DEFAULTS) =>

@@ -18,6 +18,11 @@ export function count(value: number, one: string, many = `${one}s`): string {
   return `${number(value)} ${value === 1 ? one : many}`;
 }
 
+/** "3 of 1,200". */
+export function share(part: number, all: number): string {
+  return `${number(part)} of ${number(all)}`;
+}
+
 export function size(bytes: number): string {
   const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   const power = Math.min(Math.floor(Math.log10(Math.max(bytes, 1)) / 3), units.length - 1);
@@ -30,6 +35,15 @@ export function duration(seconds: number): string {
   if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
   if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} h`;
   return `${Math.floor(seconds / 86_400)} days`;
+}
+
+/** In its two largest units, for a time that people plan by: "1 h 59 min". */
+export function timeSpan(seconds: number): string {
+  const whole = Math.max(Math.round(seconds), 0);
+  if (whole < 60) return duration(whole);
+  const [unit, smaller] = whole < 3_600 ? [60, 1] : whole < 172_800 ? [3_600, 60] : [86_400, 3_600];
+  const rest = whole % unit;
+  return rest < smaller ? duration(whole) : `${duration(whole)} ${duration(rest)}`;
 }
 
 const two = (value: number) => String(value).padStart(2, '0');

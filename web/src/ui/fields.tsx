@@ -235,3 +235,35 @@ export function TagsField({ label, hint, value, onChange }: FieldProps<Record<st
     </fieldset>
   );
 }
+
+/** Chooses a number from 0 to `max` by what it means, like the exponent of a period. */
+export function IndexField(
+  props: FieldProps<number> & { max: number; text: (index: number) => string },
+) {
+  const options = Array.from(
+    { length: props.max + 1 },
+    (_, at) => [`${at}`, props.text(at)] as const,
+  );
+  const onChange = (index: string) => props.onChange(Number(index));
+  return <SelectField {...props} options={options} value={`${props.value}`} onChange={onChange} />;
+}
+
+export function FileField(props: FieldProps<File | undefined>) {
+  const { input, frame } = useField(props);
+  // A field that is made anew must show the file that its form still holds.
+  const restore = (element: HTMLInputElement | null) => {
+    if (!element || !props.value || element.files?.length) return;
+    const chosen = new DataTransfer();
+    chosen.items.add(props.value);
+    element.files = chosen.files;
+  };
+  return frame(
+    <input
+      {...input}
+      ref={restore}
+      class="input"
+      type="file"
+      onChange={(event) => props.onChange(event.currentTarget.files?.[0])}
+    />,
+  );
+}

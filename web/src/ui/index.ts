@@ -9,6 +9,8 @@ export { Form, useValues } from './Form.tsx';
 export { Badge, Empty, Loaded, Meter, Notice, type Tone } from './feedback.tsx';
 export {
   CheckField,
+  FileField,
+  IndexField,
   NumberField,
   type Options,
   SearchBox,
@@ -17,6 +19,7 @@ export {
   TagsField,
   TextField,
 } from './fields.tsx';
+export { digits, keyFact, Reveal } from './keys.tsx';
 export { Card, Facts, Page, Stat, Tabs, tabsOf } from './layout.tsx';
 export { ApplicationField, ProfileField, TenantField } from './pickers.tsx';
 export type { Colour, Series } from './plot.ts';

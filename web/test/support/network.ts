@@ -1,7 +1,7 @@
 // A small network at work, with a few problems, so that every view has something to show.
 import type { Schema } from '../../src/api/client.ts';
 import { until } from './env.ts';
-import { type Device, newDevice, newGateway } from './site.ts';
+import { type Device, newDevice, newGateway, type Site, UPDATABLE } from './site.ts';
 import type { Subjects } from './views.ts';
 import type { World } from './world.ts';
 
@@ -13,6 +13,34 @@ const GATEWAYS = [
 ];
 const DEVICES = ['room-temp-1', 'room-temp-2', 'front-door', 'water-meter', 'soil-1', 'soil-2'];
 
+async function addGroup(site: Site, name: string, members: readonly Device[]): Promise<string> {
+  const session = {
+    mcAddr: site.tenantId.slice(-8),
+    mcNwkSKey: '5a'.repeat(16),
+    mcAppSKey: 'c3'.repeat(16),
+  };
+  const multicastGroup = { name, applicationId: site.applicationId, ...session };
+  const id = await site.post('/api/multicast-groups', { multicastGroup });
+  const devEuis = members.map((one) => one.devEui);
+  await site.post(`/api/v1/multicast-groups/${id}/devices`, { devEuis });
+  return id;
+}
+
+async function addUpdate(site: Site, rename: (name: string) => string): Promise<string> {
+  const deviceProfileId = await site.profile(UPDATABLE);
+  const { devEui } = await site.device({ name: rename('lamp-1'), deviceProfileId });
+  const payload = Buffer.alloc(20_000).toString('base64');
+  const deployment = {
+    name: rename('lamps 2.1'),
+    applicationId: site.applicationId,
+    deviceProfileId,
+    payload,
+  };
+  const id = await site.post('/api/fuota-deployments', { deployment });
+  await site.post(`/api/fuota-deployments/${id}/devices`, { devEuis: [devEui] });
+  return id;
+}
+
 /** `rename` may change every name. Each device sends `rounds` uplinks, in two seconds each. */
 export async function fillNetwork(world: World, rounds: number, rename = (name: string) => name) {
   const { node, cluster } = world;
@@ -23,7 +51,7 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
   );
   const devices: Device[] = [];
   for (const name of DEVICES) devices.push(await site.activeDevice({ name: rename(name) }));
-  await site.device({ name: rename('spare-sensor') });
+  const spare = await site.device({ name: rename('spare-sensor') });
   const { applicationId, tenantId } = site;
   await node.call('POST', '/api/v1/mqtt-users', { mqttUser: { name: 'dashboard', applicationId } });
   const apiKey = { name: rename('importer'), tenantId };
@@ -56,7 +84,9 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
     cluster: cluster.nodes[1].name,
     devices: devEui,
     frames: frame.id,
+    fuota: await addUpdate(site, rename),
     gateways: gateways[0]?.gatewayId ?? '',
+    multicast: await addGroup(site, rename('all rooms'), [...devices, spare]),
     profiles: site.deviceProfileId,
     tenants: tenantId,
     users: user.email,

@@ -7,6 +7,17 @@ import type { TernNode } from './node.ts';
 /** A name with markup, quotes and right-to-left text. If it becomes an element, the test fails. */
 export const HOSTILE_NAME = '<b data-injected>"it\'s"</b> &amp; שלום';
 
+/** A profile whose devices take firmware updates. */
+export const UPDATABLE = {
+  name: 'street lamp',
+  uplinkInterval: 600,
+  appLayerParams: {
+    ts003Version: 'TS003_V100',
+    ts004Version: 'TS004_V100',
+    ts005Version: 'TS005_V100',
+  },
+} as const;
+
 export interface Gateway {
   gatewayId: string;
   name: string;
@@ -78,6 +89,12 @@ export class Site {
     return { email, password: made.password ?? '' };
   }
 
+  /** Makes another device profile, and returns its id. */
+  profile(fields: Partial<Schema<'DeviceProfileInput'>>): Promise<string> {
+    const deviceProfile = { tenantId: this.tenantId, supportsOtaa: true, ...fields };
+    return this.post('/api/device-profiles', { deviceProfile });
+  }
+
   async gateway(fields: Partial<Schema<'GatewayInput'>> = {}): Promise<Gateway> {
     const gateway = { ...newGateway(), tenantId: this.tenantId, ...fields };
     await this.post('/api/gateways', { gateway });
@@ -114,7 +131,8 @@ export class Site {
     }
   }
 
-  private async post(path: string, body: unknown): Promise<string> {
+  /** Returns the id of what the call has made. */
+  async post(path: string, body: unknown): Promise<string> {
     return (await this.node.call<{ id: string }>('POST', path, body)).id;
   }
 }

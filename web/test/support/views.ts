@@ -56,7 +56,7 @@ export async function visitViews(
 
 /** Buttons that open a dialog, and change nothing before it is confirmed. */
 const OPENERS =
-  /^(Ac[kt]|Add|Backup|Change the|Delete|Disconnect|Drain|Edit|End|Forwarder|Give|Re[mpsw])/;
+  /^(Ac[kt]|Add|Backup|Change the|Delete|Disconnect|Drain|Edit|End|Forwarder|Give|Re[mpsw]|Start$)/;
 
 /** Opens each dialog of the present view, and calls `visit` with the first word of its button. */
 export async function visitDialogs(page: Page, visit: (name: string) => Promise<void>) {

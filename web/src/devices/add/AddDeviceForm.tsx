@@ -25,6 +25,9 @@ const BLANK: NewDevice = {
   nwkKey: '',
   devAddr: '',
   nwkSKey: '',
+  fNwkSIntKey: '',
+  sNwkSIntKey: '',
+  nwkSEncKey: '',
   appSKey: '',
 };
 
@@ -47,8 +50,8 @@ function LabelField({ form: { values, set }, hasFocus }: { form: Values; hasFocu
   const onChange = (text: string) => {
     const next = parseLabel(text);
     const cleared = Object.fromEntries(Object.keys(label.values).map((field) => [field, '']));
-    const { appKey, nwkSKey } = next.values;
-    const activation = appKey ? 'otaa' : nwkSKey ? 'abp' : values.activation;
+    const { appKey, nwkSKey, nwkSEncKey } = next.values;
+    const activation = appKey ? 'otaa' : nwkSKey || nwkSEncKey ? 'abp' : values.activation;
     set({ ...cleared, ...next.values, activation });
     setPasted({ text, label: next });
   };
@@ -123,7 +126,7 @@ export function AddDeviceForm(props: Props) {
   const [begun] = useState(() => new Set<string>());
   const isOtaa = values.activation === 'otaa';
   const placement = usePlacement({ isOtaa, applicationId });
-  const fields = fieldsOf(values, placement.hasTwoRootKeys);
+  const fields = fieldsOf(values, placement.is11);
   const input = (field: HexField) => <HexInput key={field} form={form} field={field} />;
   const onSubmit = async () => {
     const device = checked(values, fields);

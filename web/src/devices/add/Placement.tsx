@@ -178,7 +178,8 @@ export function usePlacement({ isOtaa, applicationId = '' }: Options = {}) {
       (word) => word !== false,
     ),
     isKnown: application.isKnown && profile.isKnown,
-    hasTwoRootKeys: profile.found?.macVersion.startsWith('LORAWAN_1_1') ?? false,
+    /** Whether the profile has LoRaWAN 1.1. */
+    is11: profile.found?.macVersion.startsWith('LORAWAN_1_1') ?? false,
     /** Makes what is missing. */
     ensure: async (): Promise<Place> => {
       if (!application.isKnown) throw new ApiError(503, 'the applications could not be read yet');

@@ -13,6 +13,9 @@ export const BYTES = {
   nwkKey: 16,
   devAddr: 4,
   nwkSKey: 16,
+  fNwkSIntKey: 16,
+  sNwkSIntKey: 16,
+  nwkSEncKey: 16,
   appSKey: 16,
 } as const;
 
@@ -25,6 +28,9 @@ export const TITLES: Record<HexField | 'name', string> = {
   nwkKey: 'NwkKey',
   devAddr: 'DevAddr',
   nwkSKey: 'NwkSKey',
+  fNwkSIntKey: 'FNwkSIntKey',
+  sNwkSIntKey: 'SNwkSIntKey',
+  nwkSEncKey: 'NwkSEncKey',
   appSKey: 'AppSKey',
   name: 'serial number',
 };
@@ -47,6 +53,9 @@ const NAMES: readonly (readonly [HexField | 'name' | 'other', string])[] = [
   ['joinEui', '(?:join|app(?:lication)?) eui'],
   ['devEui', '(?:d(?:ev(?:ice)?)? )?eui'],
   ['appSKey', 'app(?:lication)? s(?:ession)? key'],
+  ['fNwkSIntKey', 'f nwk s int key'],
+  ['sNwkSIntKey', 's nwk s int key'],
+  ['nwkSEncKey', 'nwk s enc key'],
   ['nwkSKey', '(?:nwk|net(?:work)?) s(?:ession)? key'],
   ['nwkKey', '(?:nwk|network) key'],
   ['appKey', '(?:app(?:lication)? )?key'],

@@ -2,7 +2,7 @@
 import { ApiError, api, call } from '../../api/client.ts';
 import { tern } from '../../text/command.ts';
 import { parseHex } from '../../text/hex.ts';
-import { readSession } from '../activate.ts';
+import { keyOptions, readSession } from '../activate.ts';
 import { BYTES, type HexField, hexProblem, TITLES } from './label.ts';
 import type { Place } from './Placement.tsx';
 
@@ -13,9 +13,10 @@ export interface NewDevice extends Record<HexField, string> {
 }
 
 /** The fields that a kind of activation has. All but the JoinEUI are required. */
-export function fieldsOf(device: NewDevice, hasTwoRootKeys: boolean): HexField[] {
-  if (device.activation === 'abp') return ['devEui', 'devAddr', 'nwkSKey', 'appSKey'];
-  return ['devEui', 'joinEui', 'appKey', ...(hasTwoRootKeys ? (['nwkKey'] as const) : [])];
+export function fieldsOf(device: NewDevice, is11: boolean): HexField[] {
+  const network: HexField[] = is11 ? ['fNwkSIntKey', 'sNwkSIntKey', 'nwkSEncKey'] : ['nwkSKey'];
+  if (device.activation === 'abp') return ['devEui', 'devAddr', ...network, 'appSKey'];
+  return ['devEui', 'joinEui', 'appKey', ...(is11 ? (['nwkKey'] as const) : [])];
 }
 
 /** Returns the device with plain digits in `fields` and nothing in the others, or throws. */
@@ -64,8 +65,9 @@ export async function register(device: NewDevice, place: Place, begun: Set<strin
     if ((await send({ dryRun: false, newOnly: true })).kept > 0) throw taken();
   }
   if (!isAbp) return;
-  const { devAddr, nwkSKey: nwkSEncKey, appSKey } = device;
-  const deviceActivation = { devAddr, nwkSEncKey, appSKey };
+  const { devAddr, nwkSKey, fNwkSIntKey, sNwkSIntKey, nwkSEncKey, appSKey } = device;
+  const network = nwkSKey ? { nwkSEncKey: nwkSKey } : { fNwkSIntKey, sNwkSIntKey, nwkSEncKey };
+  const deviceActivation = { devAddr, ...network, appSKey };
   const session = exists ? await readSession(devEui, deviceActivation) : undefined;
   if (session?.isSame) return;
   if (session) throw taken();
@@ -89,6 +91,9 @@ export function commandOf(
   const address = parseHex(device.devAddr, 4) ?? 'ADDRESS';
   return [
     tern('device add', [eui], { ...shared, 'skip-fcnt-check': device.skipFcntCheck }),
-    tern('device activate', [eui], { 'dev-addr': address, 'nwk-s-key': 'KEY', 'app-s-key': 'KEY' }),
+    tern('device activate', [eui], {
+      'dev-addr': address,
+      ...keyOptions(fields.includes('nwkSEncKey')),
+    }),
   ].join('\n');
 }
