@@ -9,8 +9,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use client::{CliError, Client, query};
 use serde_json::{Value, json};
 
-use super::device::from_hex;
 use super::print::{Printer, clean};
+use super::queue::from_hex;
 
 pub(super) const HELP: &str = "\
 Examples:

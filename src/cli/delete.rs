@@ -73,7 +73,23 @@ pub(super) fn with_application(client: &Client, name: &str) -> Result<Vec<String
     let id = text(&one["application"], "id");
     let devices = count_devices(client, ("applicationId", &id))?;
     let accounts = accounts(client, |row| row["applicationId"] == id.as_str())?;
-    Ok(lines(&[devices, of("MQTT account", accounts)]))
+    let [groups, deployments] = groups_and_deployments(client, ("applicationId", &id))?;
+    Ok(lines(&[devices, groups, deployments, of("MQTT account", accounts)]))
+}
+
+fn groups_and_deployments(
+    client: &Client,
+    owner: (&str, &str),
+) -> Result<[ObjectGroup<'static>; 2], CliError> {
+    let names = |path| match rows(client, path, owner) {
+        // A server of an earlier version has neither.
+        Err(CliError::Refused { status: 404 | 501, .. }) => Ok(Vec::new()),
+        rows => rows.map(|rows| rows.iter().map(|row| text(row, "name")).collect()),
+    };
+    Ok([
+        of("multicast group", names("/api/multicast-groups")?),
+        of("firmware deployment", names("/api/fuota-deployments")?),
+    ])
 }
 
 /// Lists what is deleted together with a tenant.
@@ -88,9 +104,12 @@ pub(super) fn with_tenant(client: &Client, name: &str) -> Result<Vec<String>, Cl
             |one: &Value| row["applicationId"].is_string() && row["applicationId"] == one["id"];
         row["tenantId"] == id.as_str() || applications.iter().any(within)
     })?;
+    let [groups, deployments] = groups_and_deployments(client, ("tenantId", &id))?;
     Ok(lines(&[
         of("application", names(&applications)),
         count_devices(client, ("tenantId", &id))?,
+        groups,
+        deployments,
         of("device profile", names(&own("/api/device-profiles")?)),
         of("gateway", names(&own("/api/gateways")?)),
         of("API key", names(&own("/api/internal/api-keys")?)),

@@ -1,8 +1,6 @@
-//! Runs the commands `tern device` and `tern queue`.
+//! `tern device`: registration, root keys and activation.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, value_parser};
 use client::{CliError, Client, part};
 use serde_json::{Value, json};
 
@@ -11,7 +9,7 @@ use super::examples;
 use super::fleet;
 use super::history::{self, Of};
 use super::import;
-use super::network::{TagArgs, VariableArgs, change, id, set, text};
+use super::network::{TagArgs, VariableArgs, change, set, text};
 use super::parents::Parent;
 use super::print::Printer;
 use super::traffic;
@@ -25,7 +23,8 @@ pub(super) enum DeviceCommand {
         #[arg(long)]
         tenant: Option<String>,
     },
-    /// Show a device.
+    /// Show a device, and the class in which it listens now.
+    #[command(visible_alias = "show")]
     Get { device: String },
     /// Show what a device is doing: its state, MAC state and counters, without keys.
     State { device: String },
@@ -83,7 +82,7 @@ pub(super) enum DeviceCommand {
         #[command(flatten)]
         sure: Confirmation,
     },
-    /// Show the root keys of a device, or set them.
+    /// Show the root keys of a device, or set them. A key that is not named stays.
     Keys {
         device: String,
         #[command(flatten)]
@@ -92,7 +91,11 @@ pub(super) enum DeviceCommand {
     /// Show the current activation of a device.
     Activation { device: String },
     /// Activate a device by personalisation (ABP).
+    #[command(after_help = examples::DEVICE_ACTIVATE)]
     Activate(ActivateArgs),
+    /// Ask a LoRaWAN 1.1 device to rejoin, which gives it new session keys.
+    #[command(after_help = examples::DEVICE_REJOIN)]
+    Rejoin(RejoinArgs),
     /// End the activation of a device.
     Deactivate { device: String },
     /// Clear a device's DevNonce history, so that the device can join again after it has been
@@ -117,6 +120,9 @@ pub(super) struct KeyArgs {
     /// NwkKey of LoRaWAN 1.1.
     #[arg(long, value_name = "KEY")]
     nwk_key: Option<String>,
+    /// GenAppKey, which a LoRaWAN 1.0.x device needs for firmware updates; zeros remove it.
+    #[arg(long, value_name = "KEY")]
+    gen_app_key: Option<String>,
 }
 
 impl KeyArgs {
@@ -124,7 +130,11 @@ impl KeyArgs {
     ///
     /// * Errors: a malformed key.
     fn check(&self) -> Result<(), CliError> {
-        for (name, key) in [("--app-key", &self.app_key), ("--nwk-key", &self.nwk_key)] {
+        for (name, key) in [
+            ("--app-key", &self.app_key),
+            ("--nwk-key", &self.nwk_key),
+            ("--gen-app-key", &self.gen_app_key),
+        ] {
             if let Some(Err(error)) = key.as_ref().map(|key| key.parse::<lorawan::Key>()) {
                 return Err(CliError::Usage(format!("{name}: {error}")));
             }
@@ -132,12 +142,26 @@ impl KeyArgs {
         Ok(())
     }
 
-    fn body(&self) -> Option<Value> {
-        match (&self.nwk_key, &self.app_key) {
-            (None, None) => None,
-            (None, Some(only)) => Some(json!({"deviceKeys": {"nwkKey": only}})),
-            (Some(nwk), app) => Some(json!({"deviceKeys": {"nwkKey": nwk, "appKey": app}})),
+    const fn is_empty(&self) -> bool {
+        self.app_key.is_none() && self.nwk_key.is_none() && self.gen_app_key.is_none()
+    }
+
+    /// Returns the request that changes the `stored` keys, which are null if there are none.
+    ///
+    /// * `has_both`: whether the device uses a NwkKey and an AppKey. Otherwise an AppKey that is
+    ///   given alone is its only root key.
+    fn body(&self, mut stored: Value, has_both: bool) -> Result<Value, CliError> {
+        let app_field = if has_both || self.nwk_key.is_some() { "appKey" } else { "nwkKey" };
+        let fields = [
+            ("nwkKey", text(self.nwk_key.as_ref())),
+            (app_field, text(self.app_key.as_ref())),
+            ("genAppKey", text(self.gen_app_key.as_ref())),
+        ];
+        set(&mut stored, &fields);
+        if stored["nwkKey"].is_null() {
+            return Err(CliError::Usage("the device has no root key yet: add --app-key".into()));
         }
+        Ok(json!({"deviceKeys": stored}))
     }
 }
 
@@ -176,16 +200,56 @@ pub(super) struct ActivateArgs {
     /// DevAddr; by default a random one, or the present one if the NwkSKey stays the same.
     #[arg(long)]
     dev_addr: Option<String>,
-    #[arg(long, value_name = "KEY")]
-    nwk_s_key: String,
+    #[arg(long, value_name = "KEY", required_unless_present = "Session11Args")]
+    #[arg(conflicts_with = "Session11Args")]
+    nwk_s_key: Option<String>,
     #[arg(long, value_name = "KEY")]
     app_s_key: String,
     /// Next uplink frame counter that the server expects.
     #[arg(long, default_value_t = 0)]
     fcnt_up: u32,
-    /// First unused downlink frame counter.
+    /// First unused downlink frame counter; in LoRaWAN 1.1 the NFCntDown.
     #[arg(long, default_value_t = 0)]
     fcnt_down: u32,
+    #[command(flatten)]
+    v1_1: Session11Args,
+}
+
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "LoRaWAN 1.1, instead of --nwk-s-key")]
+#[group(requires_all = ["f_nwk_s_int_key", "s_nwk_s_int_key", "nwk_s_enc_key"])]
+struct Session11Args {
+    /// FNwkSIntKey.
+    #[arg(long, value_name = "KEY")]
+    f_nwk_s_int_key: Option<String>,
+    /// SNwkSIntKey.
+    #[arg(long, value_name = "KEY")]
+    s_nwk_s_int_key: Option<String>,
+    /// NwkSEncKey.
+    #[arg(long, value_name = "KEY")]
+    nwk_s_enc_key: Option<String>,
+    /// First unused AFCntDown; by default the same as --fcnt-down.
+    #[arg(long, value_name = "N")]
+    a_fcnt_down: Option<u32>,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(super) struct RejoinArgs {
+    device: String,
+    /// Type 2 keeps the device's radio settings, and type 0 resets them.
+    #[arg(long = "type", value_name = "0|2", default_value_t = 2)]
+    rejoin_type: u8,
+    /// Data rate of the rejoin-requests; by default that of the last uplink.
+    #[arg(long)]
+    dr: Option<u8>,
+    /// The device waits 32 * 2^N seconds between its attempts.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = value_parser!(u8).range(..=7))]
+    period: u8,
+    /// How often the device repeats a request that is not answered.
+    #[arg(long, value_name = "N", default_value_t = 2)]
+    #[arg(value_parser = value_parser!(u8).range(..=7))]
+    retries: u8,
 }
 
 fn one(device: &str) -> String {
@@ -247,6 +311,7 @@ pub(super) fn device(
         C::Keys { device, keys } => self::keys(&device, &keys, client, out),
         C::Activation { device } => activation(&device, client, out),
         C::Activate(args) => activate(&args, client, out),
+        C::Rejoin(args) => rejoin(&args, client, out),
         C::Deactivate { device } => {
             let response = client.delete(&format!("{}/activation", one(&device)))?;
             out.done(&format!("device {device} is no longer activated"), &response)
@@ -292,13 +357,14 @@ fn parents(args: &AddArgs, client: &Client) -> Result<(String, String), CliError
 
 fn add(args: &AddArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     args.keys.check()?;
+    let keys = (!args.keys.is_empty()).then(|| args.keys.body(Value::Null, false)).transpose()?;
     let (application, profile) = parents(args, client)?;
     let mut object = json!({"devEui": args.dev_eui, "name": args.name,
         "applicationId": application, "deviceProfileId": profile, "joinEui": args.join_eui,
         "description": args.description, "skipFcntCheck": args.skip_fcnt_check});
     args.tags.add_to(&mut object);
     args.variables.add_to(&mut object);
-    let Some(keys) = args.keys.body() else {
+    let Some(keys) = keys else {
         // Fetch the profile before creating the device. If the device were created first and
         // fetching its profile then failed, the command would report an error although the device
         // exists.
@@ -323,21 +389,50 @@ fn add(args: &AddArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
 
 fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let path = format!("{}/keys", one(device));
-    let Some(body) = keys.body() else {
+    if keys.is_empty() {
         return out.object(&client.get(&path)?);
-    };
-    let response = match client.post(&path, &body) {
-        Err(CliError::Refused { status: 409, .. }) => client.put(&path, &body)?,
-        other => other?,
+    }
+    keys.check()?;
+    let is_1_1 = is_1_1(device, client)?;
+    let response = match client.get(&path) {
+        Err(CliError::Refused { status: 404, .. }) => {
+            client.post(&path, &keys.body(Value::Null, false)?)?
+        }
+        stored => {
+            let stored = stored?["deviceKeys"].take();
+            let has_app_key =
+                stored["appKey"].as_str().is_some_and(|key| key.contains(|it| it != '0'));
+            client.put(&path, &keys.body(stored, is_1_1 && has_app_key)?)?
+        }
     };
     out.done(&format!("keys of device {device} set; it may join"), &response)
 }
 
+/// Returns whether the profile of a device says LoRaWAN 1.1.
+fn is_1_1(device: &str, client: &Client) -> Result<bool, CliError> {
+    let device = client.get(&one(device))?;
+    let profile = device["device"]["deviceProfileId"].as_str().unwrap_or_default();
+    let profile = client.get(&format!("/api/device-profiles/{}", part(profile)))?;
+    Ok(profile["deviceProfile"]["macVersion"] == "LORAWAN_1_1_0")
+}
+
+fn rejoin(args: &RejoinArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
+    let RejoinArgs { device, rejoin_type, dr, period, retries } = args;
+    let body =
+        json!({"rejoinType": rejoin_type, "dr": dr, "period": period, "maxRetries": retries});
+    let response = client.post(&format!("/api/v1/devices/{}/rejoin", part(device)), &body)?;
+    out.done(&format!("device {device} is asked to rejoin after its next uplink"), &response)
+}
+
 fn activate(args: &ActivateArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
+    let v1_1 = &args.v1_1;
+    let [forwarding, serving, encryption] =
+        [&v1_1.f_nwk_s_int_key, &v1_1.s_nwk_s_int_key, &v1_1.nwk_s_enc_key]
+            .map(|key| key.as_deref().or(args.nwk_s_key.as_deref()));
     let before =
         client.get(&format!("{}/activation", one(&args.device)))?["deviceActivation"].take();
     let bytes = |key: &str| key.parse::<lorawan::Key>().ok().map(|key| *key.expose());
-    let has_same_key = before["nwkSEncKey"].as_str().and_then(bytes) == bytes(&args.nwk_s_key);
+    let has_same_key = before["nwkSEncKey"].as_str().and_then(bytes) == encryption.and_then(bytes);
     let dev_addr = match (&args.dev_addr, before["devAddr"].as_str()) {
         (Some(given), _) => given.clone(),
         // The command is repeated, and the device has been set up with the first address.
@@ -348,10 +443,10 @@ fn activate(args: &ActivateArgs, client: &Client, out: &Printer) -> Result<(), C
             drawn["devAddr"].as_str().unwrap_or_default().to_owned()
         }
     };
-    let key = &args.nwk_s_key;
-    let body = json!({"deviceActivation": {"devAddr": dev_addr, "nwkSEncKey": key,
-        "sNwkSIntKey": key, "fNwkSIntKey": key, "appSKey": args.app_s_key,
-        "fCntUp": args.fcnt_up, "nFCntDown": args.fcnt_down}});
+    let a_fcnt_down = v1_1.a_fcnt_down.unwrap_or(args.fcnt_down);
+    let body = json!({"deviceActivation": {"devAddr": dev_addr, "nwkSEncKey": encryption,
+        "sNwkSIntKey": serving, "fNwkSIntKey": forwarding, "appSKey": args.app_s_key,
+        "fCntUp": args.fcnt_up, "nFCntDown": args.fcnt_down, "aFCntDown": a_fcnt_down}});
     let response = client.post(&format!("{}/activate", one(&args.device)), &body)?;
     if let Some(address) = before["devAddr"].as_str() {
         eprintln!(
@@ -360,109 +455,4 @@ fn activate(args: &ActivateArgs, client: &Client, out: &Printer) -> Result<(), C
         );
     }
     out.done(&format!("device {} is activated as {dev_addr}", args.device), &response)
-}
-
-#[derive(Debug, Subcommand)]
-pub(super) enum QueueCommand {
-    /// Show the downlinks that are queued for a device.
-    #[command(visible_alias = "get")]
-    List { device: String },
-    /// Queue a downlink.
-    #[command(visible_aliases = ["add", "create"], after_help = examples::QUEUE_PUSH)]
-    Push(PushArgs),
-    /// Remove a downlink from the queue, unless it is already being sent.
-    Delete { device: String, item: String },
-    /// Discard all downlinks that are queued for a device.
-    Flush { device: String },
-}
-
-#[derive(Clone, Debug, Args)]
-pub(super) struct PushArgs {
-    device: String,
-    /// FPort, 1 to 223. With --object, the codec can choose it.
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=223))]
-    #[arg(required_unless_present = "object")]
-    fport: Option<u32>,
-    /// JSON object, which the device's payload codec encodes.
-    #[arg(long, value_name = "JSON", conflicts_with_all = ["hex", "base64"])]
-    #[arg(value_parser = super::codec::object)]
-    object: Option<Value>,
-    /// Payload in hexadecimal, like 0102 or 01-02.
-    #[arg(long, conflicts_with = "base64")]
-    hex: Option<String>,
-    /// Payload in base64, like AQI=.
-    #[arg(long)]
-    base64: Option<String>,
-    /// The device must acknowledge the downlink.
-    #[arg(long)]
-    confirmed: bool,
-    /// Discard the downlink if it has not been sent by this time, such as 2026-11-20T18:00:00Z.
-    #[arg(long, value_name = "TIME")]
-    expires_at: Option<String>,
-    /// Discard the device's queued downlinks before adding the new one.
-    #[arg(long)]
-    flush: bool,
-}
-
-pub(super) fn queue(command: QueueCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
-    use QueueCommand as C;
-    let path = |device: &str| format!("{}/queue", one(device));
-    match command {
-        C::List { device } => out.list(
-            &client.get(&path(&device))?,
-            &[
-                ("ID", "/id"),
-                ("PORT", "/fPort"),
-                ("DATA", "/data"),
-                ("CONFIRMED", "/confirmed"),
-                ("PENDING", "/isPending"),
-                ("EXPIRES", "/expiresAt"),
-            ],
-        ),
-        C::Push(args) => {
-            let data = match (&args.hex, &args.base64) {
-                (Some(hex), _) => STANDARD.encode(from_hex(hex)?),
-                (None, Some(base64)) => base64.clone(),
-                (None, None) => String::new(),
-            };
-            let body = json!({"queueItem": {"fPort": args.fport, "data": data,
-                "confirmed": args.confirmed, "expiresAt": args.expires_at, "object": args.object},
-                "flushQueue": args.flush});
-            let response = client.post(&path(&args.device), &body)?;
-            let text = format!("queued for {}: {}", args.device, id(&response));
-            out.done(&text, &response)
-        }
-        C::Delete { device, item } => {
-            let path = format!("/api/v1/devices/{}/queue/{}", part(&device), part(&item));
-            let response = client.delete(&path)?;
-            out.done(&format!("downlink {item} is removed from the queue"), &response)
-        }
-        C::Flush { device } => {
-            let response = client.delete(&path(&device))?;
-            out.done(
-                &format!(
-                    "all downlinks that waited for {device} are dropped, except one under way"
-                ),
-                &response,
-            )
-        }
-    }
-}
-
-/// Reads bytes from hexadecimal digits; ignores dashes, colons and spaces.
-pub(super) fn from_hex(text: &str) -> Result<Vec<u8>, CliError> {
-    hex::decode(text.replace(['-', ':', ' '], ""))
-        .map_err(|_| CliError::Usage(format!("`{text}` is not hexadecimal, like 0102")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn hex_is_read() {
-        assert_eq!(from_hex("01-0A ff").unwrap(), [1, 10, 255]);
-        assert!(from_hex("010").is_err() && from_hex("0x").is_err() && from_hex("ü1").is_err());
-        assert!(from_hex("").unwrap().is_empty());
-    }
 }

@@ -89,6 +89,16 @@ LoRaWAN 1.0.x: give the key on the device's label with --app-key. (The REST API 
 nwkKey.) LoRaWAN 1.1: give both --nwk-key and --app-key. If there is only one application or
 profile, its option can be left out. If there is none yet, it is made.";
 
+pub(super) const DEVICE_ACTIVATE: &str = "\
+  tern device activate meter --dev-addr 01020304 --nwk-s-key KEY --app-s-key KEY
+LoRaWAN 1.1 has three network session keys instead of the NwkSKey, and needs a profile with
+--mac-version 1.1.0.";
+
+pub(super) const DEVICE_REJOIN: &str = "\
+  tern device rejoin meter              new session keys
+  tern device rejoin meter --type 0     also resets the radio settings
+The old session holds until the device uses the new one.";
+
 pub(super) const DEVICE_IMPORT: &str = "\
   tern device import keys.csv --dry-run                      shows what would be done
   tern device import keys.csv --application office --profile room-sensor

@@ -10,7 +10,7 @@ use super::delete::Confirmation;
 use super::network::ListArgs;
 use super::print::{Printer, clean};
 
-/// Devices on one page, when the command reads all of an application.
+/// Rows on one page, when the command reads a whole list.
 const PAGE: usize = 1_000;
 
 #[derive(Clone, Debug, Args)]
@@ -88,7 +88,7 @@ pub(super) struct MoveArgs {
 
 pub(super) fn move_devices(args: MoveArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let devices = match &args.from {
-        Some(application) => devices_of(application, client)?,
+        Some(application) => devices_of(application, None, client)?,
         None => args.devices,
     };
     let body = json!({"applicationId": args.application, "deviceProfileId": args.profile,
@@ -115,24 +115,70 @@ pub(super) fn delete_devices(
     run(dry_run)?.print("deleted", out)
 }
 
-/// Returns the DevEUIs of an application.
-fn devices_of(application: &str, client: &Client) -> Result<Vec<String>, CliError> {
-    let mut all: Vec<String> = Vec::new();
+/// Returns the DevEUIs of an application, or of its devices with one profile.
+pub(super) fn devices_of(
+    application: &str,
+    profile: Option<&str>,
+    client: &Client,
+) -> Result<Vec<String>, CliError> {
+    let filter = [
+        ("applicationId", Some(application.to_owned())),
+        ("deviceProfileId", profile.map(str::to_owned)),
+        ("orderBy", Some("DEV_EUI".to_owned())),
+    ];
+    let mut all = Vec::new();
+    each_row(client, "/api/devices", &filter, |row| {
+        all.extend(row["devEui"].as_str().map(str::to_owned))
+    })?;
+    Ok(all)
+}
+
+/// Returns the rows of all pages of a list.
+pub(super) fn all_rows(
+    client: &Client,
+    path: &str,
+    filter: &[(&str, Option<String>)],
+) -> Result<Vec<Value>, CliError> {
+    let mut all = Vec::new();
+    each_row(client, path, filter, |row| all.push(row.clone()))?;
+    Ok(all)
+}
+
+fn each_row(
+    client: &Client,
+    path: &str,
+    filter: &[(&str, Option<String>)],
+    mut visit: impl FnMut(&Value),
+) -> Result<(), CliError> {
+    let mut offset = 0;
     loop {
-        let params = query(&[
-            ("applicationId", Some(application.to_owned())),
-            ("orderBy", Some("DEV_EUI".to_owned())),
-            ("limit", Some(PAGE.to_string())),
-            ("offset", Some(all.len().to_string())),
-        ]);
-        let page = client.get(&format!("/api/devices{params}"))?;
-        let before = all.len();
-        let rows = page["result"].as_array().into_iter().flatten();
-        all.extend(rows.filter_map(|row| row["devEui"].as_str()).map(str::to_owned));
-        if all.len() - before < PAGE {
-            return Ok(all);
+        let paging = [("limit", Some(PAGE.to_string())), ("offset", Some(offset.to_string()))];
+        let page = client.get(&format!("{path}{}", query(&[filter, &paging].concat())))?;
+        let rows = page["result"].as_array().map_or(&[][..], Vec::as_slice);
+        rows.iter().for_each(&mut visit);
+        if rows.len() < PAGE {
+            return Ok(());
         }
+        offset += PAGE;
     }
+}
+
+/// Posts devices in batches, each of which the server takes whole or not at all.
+pub(super) fn post_devices(
+    client: &Client,
+    path: &str,
+    devices: &[String],
+) -> Result<(), CliError> {
+    let mut done = 0;
+    for batch in devices.chunks(DEVICE_BATCH_MAX) {
+        client.post(path, &json!({"devEuis": batch})).inspect_err(|_| {
+            if done > 0 {
+                eprintln!("note: done before this error: {done} of {}", devices.len());
+            }
+        })?;
+        done += batch.len();
+    }
+    Ok(())
 }
 
 /// The sum of the server's reports about all batches.

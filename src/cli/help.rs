@@ -19,11 +19,12 @@ const SECOND_COLUMN_MAX: usize = 56;
 /// Default `--help` descriptions for command-line arguments, as pairs of argument name and
 /// description. A default description is only used for an argument that has no help text of its
 /// own.
-const ARGUMENTS: [(&str, &str); 22] = [
+const ARGUMENTS: [(&str, &str); 24] = [
     ("active", "Whether the user may log in"),
     ("admin", "Full rights"),
     ("app_s_key", "AppSKey, 32 hexadecimal digits"),
     ("application", "Application, by name or identifier"),
+    ("deployment", "Deployment, by name or identifier"),
     ("description", "Free text for people"),
     ("device", "Device, by name or DevEUI"),
     ("device_admin", "May change devices"),
@@ -32,6 +33,7 @@ const ARGUMENTS: [(&str, &str); 22] = [
     ("gateway", "Gateway, by name or EUI"),
     ("gateway_admin", "May change gateways"),
     ("gateway_id", "EUI of the gateway, 16 hexadecimal digits"),
+    ("group", "Multicast group, by name or identifier"),
     ("id", "Identifier"),
     ("item", "Identifier of the downlink, as `tern queue list` shows it"),
     ("name", "Name"),

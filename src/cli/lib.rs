@@ -21,6 +21,7 @@ mod events;
 mod examples;
 mod fleet;
 pub mod frame;
+mod fuota;
 mod gateway_setup;
 mod help;
 mod history;
@@ -33,11 +34,14 @@ mod members;
 mod migrate;
 mod mqtt;
 mod mqtt_limits;
+mod multicast;
 mod netsplit;
 mod network;
 mod parents;
 mod print;
 mod profile;
+mod queue;
+mod radio;
 mod serve;
 mod signals;
 mod traffic;
@@ -178,7 +182,13 @@ enum Command {
     Gateway(network::GatewayCommand),
     /// Manage the downlink queue of a device.
     #[command(subcommand)]
-    Queue(device::QueueCommand),
+    Queue(queue::QueueCommand),
+    /// Manage multicast groups, and send one downlink to all their devices.
+    #[command(subcommand, after_help = multicast::HELP)]
+    Multicast(multicast::MulticastCommand),
+    /// Update the firmware of devices over the air.
+    #[command(subcommand, after_help = fuota::HELP)]
+    Fuota(fuota::FuotaCommand),
     /// Manage the users that can log in.
     #[command(subcommand)]
     User(account::UserCommand),
@@ -303,6 +313,8 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Device(_)
         | Command::Gateway(_)
         | Command::Queue(_)
+        | Command::Multicast(_)
+        | Command::Fuota(_)
         | Command::User(_)
         | Command::ApiKey(_)
         | Command::MqttUser(_)
@@ -351,7 +363,9 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Codec(command) => return codec::run(command, &client, &out),
         Command::Device(command) => device::device(command, &client, &out),
         Command::Gateway(command) => network::gateway(command, &client, &out),
-        Command::Queue(command) => device::queue(command, &client, &out),
+        Command::Queue(command) => queue::run(command, &client, &out),
+        Command::Multicast(command) => multicast::run(command, &client, &out),
+        Command::Fuota(command) => fuota::run(command, &client, &out),
         Command::User(command) => account::user(command, &client, &out),
         Command::ApiKey(command) => account::api_key(command, &client, &out),
         Command::MqttUser(command) => account::mqtt_user(command, &client, &out),

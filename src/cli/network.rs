@@ -69,7 +69,7 @@ impl VariableArgs {
     }
 }
 
-fn pair(text: &str) -> Result<(String, String), String> {
+pub(super) fn pair(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
@@ -96,10 +96,23 @@ pub(super) fn change(
     wrapper: &str,
     alter: impl FnOnce(&mut Value),
 ) -> Result<Value, CliError> {
+    try_change(client, path, wrapper, |object| {
+        alter(object);
+        Ok(())
+    })
+}
+
+/// Like [`change`], but changes nothing if `alter` fails.
+pub(super) fn try_change(
+    client: &Client,
+    path: &str,
+    wrapper: &str,
+    alter: impl FnOnce(&mut Value) -> Result<(), CliError>,
+) -> Result<Value, CliError> {
     let mut read = client.get(path)?;
     let version = query(&[("ifUpdatedAt", read["updatedAt"].as_str().map(str::to_owned))]);
     let mut object = read[wrapper].take();
-    alter(&mut object);
+    alter(&mut object)?;
     let mut body = Map::new();
     body.insert(wrapper.to_owned(), object);
     client.put(&format!("{path}{version}"), &Value::Object(body))

@@ -64,6 +64,18 @@ impl Parent {
         }
     }
 
+    /// Returns the one that the user named, or else the only one.
+    pub(super) fn existing(
+        self,
+        client: &Client,
+        given: Option<&String>,
+    ) -> Result<String, CliError> {
+        match self.choose(client, given)? {
+            (name, false) => Ok(name),
+            (_, true) => Err(CliError::Usage(format!("there is no {} yet: add one", self.word()))),
+        }
+    }
+
     /// Makes one with the settings of `tern application add` or `tern profile add`, and says so.
     pub(super) fn make(self, client: &Client, name: &str) -> Result<(), CliError> {
         let word = self.word();

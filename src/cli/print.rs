@@ -1,9 +1,11 @@
 //! Prints results: aligned tables for people, and JSON for programs. Colours are used only on a
 //! terminal. Everything that is printed here is escaped (see `crate::terminal`).
 
+use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use terminal::{escape, escape_lines};
 
 use super::CliError;
@@ -97,6 +99,11 @@ impl Printer {
         Ok(())
     }
 
+    /// Prints an array that is part of a response as a table.
+    pub(super) fn rows(&self, rows: &Value, columns: &[(&str, &str)]) -> Result<(), CliError> {
+        self.list(&json!({"result": rows}), columns)
+    }
+
     /// Prints one object as JSON, or as a list of its fields.
     pub(super) fn object(&self, response: &Value) -> Result<(), CliError> {
         if self.json {
@@ -160,6 +167,24 @@ pub(super) fn clean(text: &str) -> String {
     escape(text).into_owned()
 }
 
+/// Returns a number with its noun, like `1 device` or `2 devices`.
+pub(super) fn counted(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
+}
+
+/// Returns how a suggested command names an object: by its id if a shell would alter its name.
+pub(super) fn argument<'a>(name: &'a str, id: &'a str) -> &'a str {
+    let is_plain = name.chars().all(|letter| letter.is_alphanumeric() || "-_.".contains(letter));
+    if is_plain && !name.starts_with('-') { name } else { id }
+}
+
+/// Reads a response as its type of the API, for output that is more than a table.
+pub(super) fn typed<T: DeserializeOwned>(response: &Value) -> Result<T, CliError> {
+    T::deserialize(response)
+        .map_err(|error| CliError::Serve(format!("the server's answer cannot be read: {error}")))
+}
+
 /// Flattens a server response into pairs of field name and value. The server wraps the requested
 /// object in an outer field such as `device`. That prefix is dropped, so `device.name` becomes
 /// `name`.
@@ -177,6 +202,8 @@ fn fields_of(response: &Value) -> Vec<(String, String)> {
                 | "deviceKeys"
                 | "deviceActivation"
                 | "gateway"
+                | "multicastGroup"
+                | "deployment"
         );
         flatten(if is_wrapper { "" } else { name }, value, &mut rows);
     }
@@ -211,8 +238,6 @@ fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

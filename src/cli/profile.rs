@@ -1,5 +1,6 @@
 //! `tern profile`: the settings that devices of one kind share.
 
+mod features;
 mod import;
 
 use clap::{Args, Subcommand};
@@ -7,7 +8,7 @@ use client::{CliError, Client, part};
 use serde_json::{Value, json};
 
 use super::delete::{Confirmation, in_use, with_profile};
-use super::network::{ListArgs, TagArgs, change, id, set, text};
+use super::network::{ListArgs, TagArgs, id, set, text, try_change};
 use super::print::Printer;
 
 /// Options for the LoRaWAN settings of a device profile.
@@ -16,7 +17,7 @@ pub(super) struct ProfileArgs {
     /// Region, such as AS923; a new profile defaults to the server's region.
     #[arg(long)]
     region: Option<String>,
-    /// LoRaWAN version, 1.0.0 to 1.0.4.
+    /// LoRaWAN version, 1.0.0 to 1.0.4, or 1.1.0.
     #[arg(long, value_name = "VERSION")]
     mac_version: Option<String>,
     /// The uplink channels to use in a region with a fixed channel plan. For example, 8-15+65
@@ -49,6 +50,9 @@ pub(super) struct ProfileArgs {
     /// The RECEIVE_DELAY1 with which ABP devices start, if it differs from --rx1-delay.
     #[arg(long, value_name = "SECONDS")]
     abp_rx1_delay: Option<u32>,
+    /// The time between two uplinks of a device. Firmware updates are planned by it.
+    #[arg(long, value_name = "SECONDS")]
+    uplink_interval: Option<u32>,
     /// How many times per day the server asks a device for its battery level and link margin.
     #[arg(long, value_name = "A_DAY")]
     status_requests: Option<u32>,
@@ -56,6 +60,12 @@ pub(super) struct ProfileArgs {
     description: Option<String>,
     #[command(flatten)]
     tags: TagArgs,
+    #[command(flatten)]
+    class_b: features::ClassBArgs,
+    #[command(flatten)]
+    packages: features::PackageArgs,
+    #[command(flatten)]
+    rejoin: features::RejoinArgs,
 }
 
 impl ProfileArgs {
@@ -63,7 +73,7 @@ impl ProfileArgs {
         self.codec.as_deref().map_or(Ok(Vec::new()), super::codec::fields)
     }
 
-    fn add_to(&self, object: &mut Value) {
+    fn add_to(&self, object: &mut Value, client: &Client) -> Result<(), CliError> {
         // The two delays change together, until somebody sets them apart.
         let together = self.rx1_delay.filter(|_| object["abpRx1Delay"] == object["rx1Delay"]);
         set(
@@ -79,12 +89,16 @@ impl ProfileArgs {
                 ("classCTimeout", self.class_c_timeout.map(Value::from)),
                 ("rx1Delay", self.rx1_delay.map(|delay| json!(delay))),
                 ("abpRx1Delay", self.abp_rx1_delay.or(together).map(|delay| json!(delay))),
+                ("uplinkInterval", self.uplink_interval.map(Value::from)),
                 ("deviceStatusReqInterval", self.status_requests.map(|count| json!(count))),
                 ("description", text(self.description.as_ref())),
             ],
         );
         self.adr.add_to(object);
         self.tags.add_to(object);
+        self.packages.add_to(object);
+        self.rejoin.add_to(object);
+        self.class_b.add_to(object, client)
     }
 }
 
@@ -203,7 +217,7 @@ pub(super) fn profile(
         C::Add { name, tenant, abp, mac } => {
             let codec = mac.codec_fields()?;
             let mut object = json!({"name": name, "tenantId": tenant, "supportsOtaa": !abp});
-            mac.add_to(&mut object);
+            mac.add_to(&mut object, client)?;
             set(&mut object, &codec);
             let response =
                 client.post("/api/device-profiles", &json!({"deviceProfile": object}))?;
@@ -212,10 +226,10 @@ pub(super) fn profile(
         C::Import(args) => import::run(&args, client, out),
         C::Update { name, rename, mac } => {
             let codec = mac.codec_fields()?;
-            let response = change(client, &one(&name), "deviceProfile", |object| {
+            let response = try_change(client, &one(&name), "deviceProfile", |object| {
                 set(object, &[("name", text(rename.as_ref()))]);
-                mac.add_to(object);
                 set(object, &codec);
+                mac.add_to(object, client)
             })?;
             out.done(&format!("device profile {name} changed"), &response)
         }

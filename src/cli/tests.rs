@@ -72,6 +72,14 @@ fn what_does_not_fit_together_is_refused() {
         "tern queue push d --hex 01",
         "tern queue push d --fport 1 --hex 01 --base64 AQ==",
         "tern device add",
+        "tern device activate d --app-s-key k",
+        "tern device activate d --app-s-key k --nwk-s-enc-key k",
+        "tern device activate d --app-s-key k --nwk-s-key k --a-fcnt-down 1",
+        "tern multicast add g --mc-app-s-key k",
+        "tern multicast add-device g",
+        "tern fuota add v2 file --device d --all-devices",
+        "tern fuota add v2 file --descriptor 0102",
+        "tern profile add p --no-rejoin --rejoin-max-time 1",
         "tern nonsense",
     ] {
         assert!(Cli::try_parse_from(line.split_whitespace()).is_err(), "{line}");

@@ -33,9 +33,9 @@ impl ColumnChoice {
     pub(super) fn new(name: &str, field: &str) -> Result<Self, String> {
         let field = if fold(field) == "none" { Some(Field::Nothing) } else { field_of(&[field]) };
         let field = field.ok_or(
-            "FIELD is one of dev_eui, join_eui, app_key, nwk_key, name, description, application, \
-             device_profile, region, dev_addr, nwk_s_key, app_s_key, f_cnt_up, f_cnt_down, \
-             tag.NAME, variable.NAME, or none",
+            "FIELD is one of dev_eui, join_eui, app_key, nwk_key, gen_app_key, name, description, \
+             application, device_profile, region, dev_addr, nwk_s_key, app_s_key, f_cnt_up, \
+             f_cnt_down, tag.NAME, variable.NAME, or none",
         )?;
         Ok(Self { name: name.trim().to_owned(), field })
     }

@@ -63,6 +63,8 @@ pub fn csv(devices: &[DeviceToImport], keys: bool, sessions: bool) -> Result<Str
 #[derive(Clone, Debug)]
 pub struct CsvColumns {
     keys: bool,
+    /// Few devices have a GenAppKey, so only their exports have its column.
+    has_gen_app_key: bool,
     session: &'static [ExportColumn<ImportedSession>],
     tags: BTreeSet<String>,
     variables: BTreeSet<String>,
@@ -72,7 +74,13 @@ impl CsvColumns {
     /// Returns the columns for devices without tags and variables.
     pub fn new(keys: bool, sessions: bool) -> Self {
         let session = if sessions { &SESSION[..] } else { &[] };
-        Self { keys, session, tags: BTreeSet::new(), variables: BTreeSet::new() }
+        Self {
+            keys,
+            has_gen_app_key: false,
+            session,
+            tags: BTreeSet::new(),
+            variables: BTreeSet::new(),
+        }
     }
 
     /// Adds the columns that these devices need, and returns whether any was new.
@@ -81,6 +89,7 @@ impl CsvColumns {
     pub fn add(&mut self, devices: &[DeviceToImport]) -> Result<bool, String> {
         let before = self.count();
         for one in devices {
+            self.has_gen_app_key |= self.keys && !gen_app_key(one).is_empty();
             self.tags.extend(one.device.tags.keys().cloned());
             self.variables.extend(one.device.variables.keys().cloned());
         }
@@ -91,7 +100,7 @@ impl CsvColumns {
     }
 
     fn count(&self) -> usize {
-        let keys = if self.keys { KEYS.len() } else { 0 };
+        let keys = if self.keys { KEYS.len() + usize::from(self.has_gen_app_key) } else { 0 };
         REGISTRATION.len() + keys + self.session.len() + self.tags.len() + self.variables.len()
     }
 
@@ -100,6 +109,7 @@ impl CsvColumns {
         let mut names: Vec<_> = REGISTRATION.iter().map(|(name, _)| (*name).to_owned()).collect();
         names.extend(KEYS.iter().filter(|_| self.keys).map(|name| (*name).to_owned()));
         names.extend(self.session.iter().map(|(name, _)| (*name).to_owned()));
+        names.extend(self.has_gen_app_key.then(|| "gen_app_key".to_owned()));
         names.extend(self.tags.iter().map(|name| format!("tag.{name}")));
         names.extend(self.variables.iter().map(|name| format!("variable.{name}")));
         line(&names)
@@ -111,6 +121,7 @@ impl CsvColumns {
             let mut cells: Vec<String> = REGISTRATION.iter().map(|(_, cell)| cell(one)).collect();
             cells.extend(root_keys(one).into_iter().filter(|_| self.keys));
             cells.extend(self.session.iter().map(|(_, cell)| text(one.session.as_ref().map(cell))));
+            cells.extend(self.has_gen_app_key.then(|| digits(gen_app_key(one))));
             cells.extend(self.tags.iter().map(|name| text(one.device.tags.get(name))));
             cells.extend(self.variables.iter().map(|name| text(one.device.variables.get(name))));
             line(&cells)
@@ -128,6 +139,10 @@ fn root_keys(one: &DeviceToImport) -> [String; 3] {
         }
         Some(keys) => [digits(&keys.app_key), digits(&keys.nwk_key), "1.1".to_owned()],
     }
+}
+
+fn gen_app_key(one: &DeviceToImport) -> &str {
+    one.device_keys.as_ref().map_or("", |keys| &keys.gen_app_key)
 }
 
 pub(super) fn text(value: Option<impl ToString>) -> String {

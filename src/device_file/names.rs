@@ -34,6 +34,7 @@ pub(super) enum Field {
     SkipFcntCheck,
     AppKey,
     NwkKey,
+    GenAppKey,
     /// The LoRaWAN version, which determines how the AppKey and NwkKey values are interpreted.
     MacVersion,
     DevAddr,
@@ -84,6 +85,7 @@ impl Field {
             self,
             Self::AppKey
                 | Self::NwkKey
+                | Self::GenAppKey
                 | Self::AppSKey
                 | Self::NwkSKey
                 | Self::SNwkSIntKey
@@ -105,6 +107,7 @@ impl Field {
             Self::SkipFcntCheck => "skip_fcnt_check",
             Self::AppKey => "app_key",
             Self::NwkKey => "nwk_key",
+            Self::GenAppKey => "gen_app_key",
             Self::MacVersion => "lorawan_version",
             Self::DevAddr => "dev_addr",
             Self::AppSKey => "app_s_key",
@@ -148,7 +151,7 @@ impl Field {
 }
 
 /// Names that are unmistakable, even among other words.
-const DISTINCT: [&str; 18] = [
+const DISTINCT: [&str; 22] = [
     "deveui",
     "deviceeui",
     "joineui",
@@ -157,6 +160,10 @@ const DISTINCT: [&str; 18] = [
     "appkey",
     "applicationkey",
     "nwkkey",
+    "genappkey",
+    "fnwksintkey",
+    "snwksintkey",
+    "nwksenckey",
     "devaddr",
     "deviceaddress",
     "appskey",
@@ -168,7 +175,7 @@ const DISTINCT: [&str; 18] = [
     "frequencyplan",
     "devicename",
 ];
-/// Words that make a column something else than its name suggests, as in `gen_app_key` or
+/// Words that make a column something else than its name suggests, as in `old_app_key` or
 /// `AppKey (LSB)`.
 const QUALIFIERS: [&str; 20] = [
     "gen",
@@ -201,7 +208,13 @@ pub(super) fn field_among_words(name: &str) -> Option<Field> {
     if name.split(|letter: char| !letter.is_ascii_hexdigit()).any(|run| run.len() >= 16) {
         return None;
     }
-    let words = words_of(name);
+    let mut words = words_of(name);
+    // As one word, `GenAppKey` holds neither the qualifier `gen` nor the name `AppKey`.
+    if let Some(at) = words.windows(2).position(|two| two[0] == "gen" && two[1].starts_with("app"))
+    {
+        let second = words.remove(at + 1);
+        words[at].push_str(&second);
+    }
     if words.len() > WORDS_MAX || words.iter().any(|word| QUALIFIERS.contains(&word.as_str())) {
         return None;
     }
@@ -334,6 +347,7 @@ fn plain(name: &str) -> Option<Field> {
         "skipfcntcheck" | "disablefcntcheck" => Field::SkipFcntCheck,
         "appkey" | "applicationkey" | "appkeyhex" | "otaakey" | "otaakeys" | "key" => Field::AppKey,
         "nwkkey" | "networkkey" => Field::NwkKey,
+        "genappkey" | "genapplicationkey" => Field::GenAppKey,
         "lorawanversion" | "macversion" => Field::MacVersion,
         "devaddr" | "deviceaddress" | "deviceaddr" => Field::DevAddr,
         "appskey" | "appsessionkey" | "applicationsessionkey" => Field::AppSKey,
@@ -404,12 +418,17 @@ mod tests {
             ("Device EUI (16 chars)", Field::DevEui),
             ("设备DevEUI", Field::DevEui),
             ("OTAA AppKey [hex]", Field::AppKey),
+            ("lora_gen_app_key", Field::GenAppKey),
+            ("GenAppKey (hex)", Field::GenAppKey),
+            ("ABP SNwkSIntKey", Field::SNwkSIntKey),
             ("ABP AppSKey", Field::AppSKey),
             ("Name (optional)", Field::Name),
         ] {
             assert_eq!(field_among_words(name), Some(field), "{name}");
         }
-        for other in ["genAppKey", "McAppSKey", "AppKey (LSB)", "Gateway EUI", "DevEUI + AppKey"] {
+        for other in
+            ["old genAppKey", "McAppSKey", "AppKey (LSB)", "Gateway EUI", "DevEUI + AppKey"]
+        {
             assert_eq!(field_among_words(other), None, "{other}");
         }
         assert_eq!(field_among_words("DevEUI 0004000000001234"), None);

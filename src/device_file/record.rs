@@ -11,6 +11,7 @@ pub(super) struct DeviceRecord {
     device: DeviceToImport,
     app_key: Option<String>,
     nwk_key: Option<String>,
+    gen_app_key: Option<String>,
     version: Option<String>,
     session: ImportedSession,
     has_address: bool,
@@ -58,6 +59,7 @@ impl DeviceRecord {
             }
             Field::AppKey => self.app_key = key_of("AppKey", text)?,
             Field::NwkKey => self.nwk_key = key_of("NwkKey", text)?,
+            Field::GenAppKey => self.gen_app_key = key_of("GenAppKey", text)?,
             Field::MacVersion => self.version = plain(),
             Field::Region => self.device.region = plain(),
             _ if given => self.set_session(field, name, text)?,
@@ -119,6 +121,11 @@ impl DeviceRecord {
             return Err("the DevEUI consists of zeros: take the one on the device's label".into());
         }
         self.device.device_keys = self.root_keys()?;
+        // Some servers write an unused key as zeros, which would remove a stored one.
+        if let Some(key) = self.gen_app_key.filter(|key| key.bytes().any(|digit| digit != b'0')) {
+            let keys = self.device.device_keys.as_mut();
+            keys.ok_or("a GenAppKey needs the device's AppKey beside it")?.gen_app_key = key;
+        }
         let session = &self.session;
         let network = [&session.f_nwk_s_int_key, &session.nwk_s_enc_key, &session.s_nwk_s_int_key];
         let has_key = network.iter().any(|key| !key.is_empty());
@@ -142,6 +149,10 @@ impl DeviceRecord {
             let digits: String = version.chars().filter(char::is_ascii_digit).collect();
             digits.starts_with("11")
         });
+        // Only LoRaWAN 1.1 has different network session keys.
+        let network = [&self.session.f_nwk_s_int_key, &self.session.s_nwk_s_int_key];
+        let is_1_1 = network[0] != network[1] && network.iter().all(|key| !key.is_empty());
+        let version = version.or(is_1_1.then_some(true));
         let (app, nwk) = (self.app_key.take(), self.nwk_key.take());
         let used = |key: &Option<String>| {
             key.as_ref().is_some_and(|key| key.bytes().any(|digit| digit != b'0'))

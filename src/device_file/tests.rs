@@ -196,6 +196,27 @@ fn two_keys_are_told_apart_or_refused() {
 }
 
 #[test]
+fn a_gen_app_key_is_read_beside_the_app_key() {
+    let other = "ff".repeat(16);
+    for (cell, wanted) in [(other.clone(), other.as_str()), ("00".repeat(16), "")] {
+        let reading = read(format!("DevEUI,GenAppKey,AppKey\n{EUI},{cell},{KEY}\n"));
+        let keys = first(&reading).device_keys.as_ref().unwrap();
+        assert_eq!([&keys.nwk_key, &keys.gen_app_key], [KEY, wanted]);
+    }
+    assert!(refusal(format!("DevEUI,GenAppKey\n{EUI},{KEY}\n"), &[]).contains("AppKey beside"));
+}
+
+#[test]
+fn a_session_of_1_1_shows_that_both_root_keys_count() {
+    let [app, serving] = ["aa", "bb"].map(|byte| byte.repeat(16));
+    let file = json!({"device": {"devEui": EUI}, "deviceKeys": {"nwkKey": KEY, "appKey": app},
+        "deviceActivation": {"devAddr": "01020304", "fNwkSIntKey": KEY, "sNwkSIntKey": serving}});
+    let reading = read(file.to_string());
+    let keys = first(&reading).device_keys.as_ref().unwrap();
+    assert_eq!([&keys.nwk_key, &keys.app_key], [KEY, &app]);
+}
+
+#[test]
 fn objects_stand_alone_in_a_list_or_below_each_other() {
     for (text, lines) in [
         ("{\"a\":1}", &[1][..]),
@@ -311,7 +332,7 @@ fn an_export_is_read_as_it_was_and_holds_no_formula() {
                 "description": format!("{text}\nmore"), "applicationId": text,
                 "deviceProfileId": "p", "isDisabled": true, "skipFcntCheck": false,
                 "tags": {"a.b, c": text, "key": "1"}, "variables": {"v": text}},
-            "deviceKeys": {"nwkKey": KEY, "appKey": other},
+            "deviceKeys": {"nwkKey": KEY, "appKey": other, "genAppKey": "34".repeat(16)},
             "session": {"devAddr": "26011e03", "macVersion": "LORAWAN_1_0_3", "appSKey": other,
                 "nwkSEncKey": KEY, "sNwkSIntKey": KEY, "fNwkSIntKey": KEY, "fCntUp": 8,
                 "nFCntDown": 5, "aFCntDown": 4, "rx1Delay": 5, "rx1DrOffset": 1, "rx2Dr": 8,

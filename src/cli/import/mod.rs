@@ -53,6 +53,10 @@ pub(super) struct ImportArgs {
     /// Let the file replace the root keys of a device that has been activated here.
     #[arg(long)]
     replace_keys: bool,
+    /// The first JoinNonce for devices whose keys are written. From LoRaWAN 1.0.4 on, a device
+    /// needs one above all that its former server has used.
+    #[arg(long, value_name = "N")]
+    join_nonce: Option<u32>,
     /// Register devices without a key, although the file has keys.
     #[arg(long)]
     allow_keyless: bool,
@@ -86,7 +90,7 @@ pub(super) fn run(args: &ImportArgs, client: &Client, out: &Printer) -> Result<(
         new_only: args.new_only,
         replace_session: args.replace_session,
         replace_keys: args.replace_keys,
-        join_nonce: None,
+        join_nonce: args.join_nonce,
         application_id: placement.application.clone(),
         device_profile_id: placement.profile.clone(),
         devices: Vec::new(),

@@ -2,6 +2,7 @@
 //! reads there. A repeated run brings what has changed, and leaves what has changed here.
 
 mod devices;
+mod multicast;
 mod objects;
 mod plans;
 mod remarks;
@@ -24,8 +25,8 @@ use crate::print::Printer;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MigrateCommand {
-    /// Copy tenants, applications, profiles, gateways, devices, sessions, queues and integrations
-    /// from a ChirpStack 4, with their ids. Repeat it until the gateways move.
+    /// Copy tenants, applications, profiles, gateways, devices, sessions, queues, multicast groups
+    /// and integrations from a ChirpStack 4, with their ids. Repeat it until the gateways move.
     Chirpstack(ChirpStackArgs),
 }
 

@@ -8,7 +8,12 @@ use super::{Migration, refusal, text};
 pub(super) const CHANGED_HERE: &str = "it was changed here later; --overwrite replaces it";
 
 /// A kind of object: its word, its field in requests, its path here, and the field of its id.
-struct Kind(&'static str, &'static str, &'static str, &'static str);
+pub(super) struct Kind(
+    pub(super) &'static str,
+    pub(super) &'static str,
+    pub(super) &'static str,
+    pub(super) &'static str,
+);
 
 const TENANT: Kind = Kind("tenant", "tenant", "/api/tenants", "id");
 const APPLICATION: Kind = Kind("application", "application", "/api/applications", "id");
@@ -53,13 +58,14 @@ impl Migration<'_> {
                 );
                 self.copy_integrations(id, name)?;
                 self.copy_devices(id)?;
+                self.copy_groups(text(&tenant["tenant"]["id"]), id)?;
             }
         }
         Ok(())
     }
 
     /// Takes the response of a `Get`. Returns whether the object is here now, or would be.
-    fn copy(
+    pub(super) fn copy(
         &mut self,
         &Kind(kind, field, path, id): &Kind,
         read: &Value,
@@ -159,11 +165,7 @@ impl Migration<'_> {
         if profile["supportsOtaa"] == false && profile["abpRx1Delay"] == 0 {
             profile["abpRx1Delay"] = 1.into();
         }
-        for (field, what) in [
-            ("supportsClassB", "class B"),
-            ("isRelay", "relaying"),
-            ("isRelayEd", "the use of relays"),
-        ] {
+        for (field, what) in [("isRelay", "relaying"), ("isRelayEd", "the use of relays")] {
             if std::mem::replace(&mut profile[field], false.into()) == true {
                 self.report.remark("profile", &name, &format!("{what} is switched off"));
             }

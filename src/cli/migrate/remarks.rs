@@ -22,10 +22,6 @@ pub(super) fn adapt(one: &mut Value) -> Vec<String> {
     if !session.is_null() && is_zero(&session["appSKey"]) {
         remarks.push("its session has no AppSKey, so its payloads cannot be read".to_owned());
     }
-    let network = ["nwkSEncKey", "fNwkSIntKey", "sNwkSIntKey"].map(|name| &session[name]);
-    if network.iter().any(|key| *key != network[0]) {
-        remarks.push("its session is one of LoRaWAN 1.1: it has to join again".to_owned());
-    }
     let description = text(&one["device"]["description"]);
     if description.len() > DESCRIPTION_BYTES_MAX {
         let kept = &description[..description.floor_char_boundary(DESCRIPTION_BYTES_MAX)];

@@ -7,8 +7,17 @@ use serde_json::{Value, json};
 
 use crate::print::{Printer, clean};
 
-const KINDS: [&str; 7] =
-    ["tenant", "application", "profile", "gateway", "device", "integration", "plan"];
+const KINDS: [&str; 9] = [
+    "tenant",
+    "application",
+    "profile",
+    "gateway",
+    "device",
+    "integration",
+    "plan",
+    "multicast group",
+    "group member",
+];
 const ACTIONS: [&str; 5] = ["created", "changed", "unchanged", "kept", "refused"];
 /// So many objects are named for each remark. JSON names all.
 const NAMED_MAX: usize = 5;

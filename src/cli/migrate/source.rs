@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::text;
 use crate::print::clean;
 
+const UNIMPLEMENTED: u8 = 12;
 const PAGE: usize = 1_000;
 /// How often a list is begun again because it has changed meanwhile.
 const LIST_TRIES: usize = 5;
@@ -39,6 +40,11 @@ impl Source {
             Err(status) if status.code == NOT_FOUND => Ok(None),
             result => result.map(Some).map_err(|status| failure(&self.url, &status)),
         }
+    }
+
+    /// An earlier version of Tern lacks some of ChirpStack's services.
+    pub(super) fn implements(&self, method: &'static str, request: &Value) -> bool {
+        !self.grpc.call(method, request).is_err_and(|status| status.code == UNIMPLEMENTED)
     }
 
     /// Returns `None` for what does not exist.

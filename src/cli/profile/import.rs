@@ -71,6 +71,7 @@ struct Profile {
     supports_class_b: bool,
     supports_class_c: bool,
     abp: Abp,
+    class_b: ClassB,
     class_c: ClassC,
 }
 
@@ -81,6 +82,17 @@ struct Abp {
     rx1_dr_offset: u32,
     rx2_dr: u32,
     rx2_freq: u32,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClassB {
+    timeout_secs: u32,
+    /// The repository's editor writes the periodicity under the name `ping_slot_nb_k`.
+    #[serde(alias = "ping_slot_nb_k")]
+    ping_slot_periodicity: u32,
+    ping_slot_dr: u32,
+    ping_slot_freq: u32,
 }
 
 #[derive(Default, Deserialize)]
@@ -176,7 +188,12 @@ fn profiles(folder: &Path, vendor: &Vendor, device: &Device, region: &Region) ->
         }
         let codec = firmware.codec.as_deref().filter(|file| !file.is_empty());
         let script = codec.map(|file| text(&within(folder, "codecs", file)?)).transpose()?;
-        let class = if profile.supports_class_c { " class C" } else { "" };
+        let class = match (profile.supports_class_b, profile.supports_class_c) {
+            (true, true) => " class B and C",
+            (true, false) => " class B",
+            (false, true) => " class C",
+            (false, false) => "",
+        };
         let abp = if profile.supports_otaa { "" } else { " ABP" };
         let maker = json!({"id": vendor.id, "name": vendor.name, "vendorId": vendor.vendor_id});
         let (vendor, model, version) = (&vendor.name, &device.name, &firmware.version);
@@ -191,6 +208,10 @@ fn profiles(folder: &Path, vendor: &Vendor, device: &Device, region: &Region) ->
             "regParamsRevision": profile.reg_params_revision,
             "supportsOtaa": profile.supports_otaa,
             "supportsClassB": profile.supports_class_b,
+            "classBTimeout": profile.class_b.timeout_secs,
+            "classBPingSlotPeriodicity": profile.class_b.ping_slot_periodicity,
+            "classBPingSlotDr": profile.class_b.ping_slot_dr,
+            "classBPingSlotFreq": profile.class_b.ping_slot_freq,
             "supportsClassC": profile.supports_class_c,
             "classCTimeout": profile.class_c.timeout_secs,
             "abpRx1Delay": profile.abp.rx1_delay,
