@@ -10,6 +10,7 @@
 mod api;
 mod cli;
 mod cluster;
+mod command_line;
 mod deploy;
 mod fuzz_replay;
 mod gateway;

@@ -5,4 +5,5 @@ mod confirmation;
 mod demo;
 mod doctor;
 mod escaping;
+mod fuota;
 mod import;

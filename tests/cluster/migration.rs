@@ -8,6 +8,7 @@ use tests::{Tern, traffic};
 
 use super::integrations::{add, provision, send};
 use super::{refused, singles};
+use crate::command_line::{json, ok};
 
 fn admin_key(node: &Tern) -> String {
     node.json(&["api-key", "add", "admin", "--admin"])["token"].as_str().unwrap().to_owned()
@@ -75,6 +76,45 @@ fn a_repeated_migration_keeps_an_activation_that_was_made_here() {
     assert_eq!(key_here(), json!(other));
     new.ok(&[&migrate[..], &["--overwrite"]].concat());
     assert_ne!(key_here(), json!(other));
+}
+
+#[test]
+fn groups_class_b_packages_and_sessions_of_1_1_come_along() {
+    let [old, new] = singles();
+    provision(&old, 1);
+    let (device, [a, b, c]) = (traffic::dev_eui(0), ["aa", "bb", "cc"].map(|it| it.repeat(16)));
+    let network = format!("--f-nwk-s-int-key {a} --s-nwk-s-int-key {b} --nwk-s-enc-key {c}");
+    for line in [
+        "profile update load --mac-version 1.1.0 --class-b yes --ts003 2 --ts005 1",
+        &format!("device keys {device} --nwk-key {a} --app-key {b} --gen-app-key {c}"),
+        &format!("device activate {device} {network} --app-s-key {a} --a-fcnt-down 9"),
+        "multicast add lamps --class b --ping-slot-periodicity 4 --fcnt 70",
+        &format!("multicast add-device lamps {device}"),
+        &format!("multicast add-gateway lamps {}", traffic::GATEWAY),
+    ] {
+        ok(&old, line);
+    }
+    let migrate = format!("migrate chirpstack http://{} --api-key {}", old.http(), admin_key(&old));
+    let groups = |more: &str| json(&new, &format!("{migrate} {more}"))["result"][7].take();
+    assert_eq!([&groups("--dry-run")["created"], &groups("")["created"]], [1, 1]);
+    for (line, pointer) in [
+        ("profile get load", "/deviceProfile/classBPingSlotDr"),
+        ("profile get load", "/deviceProfile/appLayerParams"),
+        (&format!("device keys {device}"), "/deviceKeys"),
+        (&format!("device activation {device}"), "/deviceActivation"),
+        ("multicast get lamps", "/multicastGroup"),
+        ("multicast devices lamps", "/result/0/devEui"),
+        ("multicast gateways lamps", "/result/0/gatewayId"),
+    ] {
+        let [there, here] = [&old, &new].map(|node| json(node, line).pointer(pointer).cloned());
+        assert_eq!(here, Some(there.unwrap()), "{line}");
+    }
+    assert_eq!(groups("")["unchanged"], 1);
+
+    ok(&old, "multicast send lamps --fport 1 --hex 01");
+    ok(&new, "multicast update lamps --rename renamed");
+    assert_eq!(groups("")["kept"], 1);
+    assert_eq!(json(&new, "multicast get renamed")["multicastGroup"]["fCnt"], 71);
 }
 
 #[test]

@@ -6,6 +6,8 @@ mod connections;
 mod duty_cycle;
 mod in_memory;
 mod lora_rs;
+mod lorawan_1_1;
+mod multicast;
 mod receive_windows;
 mod stock_config;
 mod virtual_address;

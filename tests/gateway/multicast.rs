@@ -1,0 +1,125 @@
+//! One frame reaches all members of a group, and the group's counter only rises.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use demo::fleet::FleetEvent;
+use emulator::{
+    Activation, AppUplink, DeviceConfig, DeviceEffect, MulticastChannel, MulticastClass,
+    MulticastGroup,
+};
+use lorawan::{EU868, SessionKeys};
+use tests::site::{Site, otaa};
+use tests::{Tern, eventually, traffic};
+
+use crate::command_line::{json, ok, refused};
+
+const KEY: &str = "00112233445566778899aabbccddeeff";
+const SOON: Duration = Duration::from_secs(30);
+
+fn prepared() -> Tern {
+    Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[])
+}
+
+/// Registers an ABP device, and gives it what `tern multicast get` shows.
+fn lamp(tern: &Tern, number: u32) -> DeviceConfig {
+    let (eui, dev_addr) = (traffic::dev_eui(number), traffic::dev_addr(number));
+    ok(tern, &format!("device add {eui} --name lamp-{number} --profile lamp"));
+    let keys = format!("--nwk-s-key {KEY} --app-s-key {KEY}");
+    ok(tern, &format!("device activate {eui} --dev-addr {dev_addr} {keys}"));
+    let shown = json(tern, "multicast get lamps");
+    let field = |name: &str| shown["multicastGroup"][name].as_str().unwrap();
+    let group = MulticastGroup {
+        mc_addr: field("mcAddr").parse().unwrap(),
+        mc_nwk_s_key: field("mcNwkSKey").parse().unwrap(),
+        mc_app_s_key: field("mcAppSKey").parse().unwrap(),
+        fcnt: 0..=u32::MAX,
+        channel: MulticastChannel {
+            frequency_hz: EU868.rx2_frequency_hz,
+            data_rate: EU868.rx2_dr,
+            class: MulticastClass::C,
+        },
+    };
+    let keys =
+        SessionKeys::V1_0 { nwk_s_key: KEY.parse().unwrap(), app_s_key: KEY.parse().unwrap() };
+    DeviceConfig {
+        activation: Activation::Abp { dev_addr, keys },
+        class_c: true,
+        multicast: vec![group],
+        ..otaa(&EU868, &eui.to_string(), KEY)
+    }
+}
+
+/// Sends one byte, and returns the counter under which both lamps have accepted it.
+fn send(tern: &Tern, site: &Site, byte: u8) -> u64 {
+    let queued = json(tern, &format!("multicast send lamps --fport 10 --hex {byte:02x}"));
+    let mut received = BTreeMap::new();
+    site.expect("the frame at both lamps", SOON, |event| {
+        if let FleetEvent::Device { dev_eui, effect: DeviceEffect::Multicast { downlink, .. } } =
+            event
+        {
+            received.insert(*dev_eui, (u64::from(downlink.fcnt), downlink.payload.to_vec()));
+        }
+        (received.len() == 2).then_some(())
+    });
+    let f_cnt = queued["fCnt"].as_u64().unwrap();
+    assert!(received.values().all(|one| *one == (f_cnt, vec![byte])), "{received:?}");
+    f_cnt
+}
+
+#[test]
+fn the_members_accept_frames_before_and_after_the_restore_of_an_older_backup() {
+    let mut old = prepared();
+    old.start_again();
+    ok(&old, &format!("gateway add {} --name roof", traffic::GATEWAY));
+    ok(&old, "application add street");
+    ok(&old, "profile add lamp --abp --class-c yes");
+    ok(&old, "multicast add lamps --fcnt 7");
+    let site = Site::start(old.udp(), traffic::GATEWAY, vec![lamp(&old, 0), lamp(&old, 1)]);
+    ok(&old, "multicast add-device lamps lamp-0 lamp-1");
+    assert!(ok(&old, "multicast status lamps").contains("no gateway can send"));
+    for number in 0..2 {
+        site.fleet.send(traffic::dev_eui(number), AppUplink::unconfirmed(2, "on")).unwrap();
+        site.done();
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let [file, phrase] = ["bak", "phrase"].map(|it| folder.path().join(it).display().to_string());
+    std::fs::write(&phrase, "correct horse battery").unwrap();
+    old.ok(&["backup", &file, "--passphrase-file", &phrase]);
+    assert_eq!(send(&old, &site, 1), 7);
+    eventually("the frame is counted", SOON, || {
+        let status = ok(&old, "multicast status lamps");
+        (status.contains("0 queued, 1 sent") && status.contains("roof")).then_some(())
+    });
+
+    let mut new = prepared();
+    new.move_ports_like(&old);
+    old.kill();
+    new.ok(&["restore", &file, "--passphrase-file", &phrase]);
+    new.start_again();
+    assert!(send(&new, &site, 2) > 7);
+}
+
+#[test]
+fn a_group_keeps_its_counter_and_its_region() {
+    let mut tern = prepared();
+    tern.start_again();
+    ok(&tern, "application add street");
+    let keys = format!("--mc-addr 01020304 --mc-nwk-s-key {KEY} --mc-app-s-key {KEY}");
+    ok(&tern, &format!("multicast add lamps {keys} --fcnt 40"));
+    ok(&tern, "multicast update lamps --fcnt 3");
+    ok(&tern, "multicast delete lamps");
+    ok(&tern, &format!("multicast add again {keys}"));
+    assert_eq!(json(&tern, "multicast get again")["multicastGroup"]["fCnt"], 40);
+
+    for (number, region) in [(0, "EU868"), (1, "US915")] {
+        ok(&tern, &format!("profile add {region} --region {region}"));
+        let eui = traffic::dev_eui(number);
+        ok(&tern, &format!("device add {eui} --name lamp-{number} --profile {region}"));
+    }
+    assert!(refused(&tern, "multicast add-device again lamp-0 lamp-1").contains("US915"));
+    assert_eq!(json(&tern, "multicast devices again")["totalCount"], 0);
+    ok(&tern, "multicast add west --region US915");
+    ok(&tern, "multicast add-device west lamp-1");
+    assert_eq!(json(&tern, "multicast get west")["multicastGroup"]["dr"], 8);
+}
