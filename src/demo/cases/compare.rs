@@ -8,8 +8,9 @@ use gateway::semtech::{TxTiming, Txpk};
 use serde_json::Value;
 
 use super::super::mqtt_client::Message;
-use super::file::{Alternative, DeviceValue, Downlink, Expect, ExpectedEvent, unhex};
-use super::runner::{Observed, UPLINK_TMST, modulation};
+use super::file::{Alternative, DeviceValue, Downlink, Expect, ExpectedEvent, Timing, unhex};
+use super::gateways::modulation;
+use super::runner::{Observed, UPLINK_TMST};
 
 /// Returns all differences between the expected and the observed behaviour. The list is empty if
 /// there is no difference.
@@ -160,8 +161,13 @@ fn transmission(window: usize, wanted: &Alternative, seen: &Txpk, found: &mut Ve
         found.push(format!("RX{window}: wanted {:?} dBm, seen {}", tx.power_dbm, seen.power_dbm));
     }
     if let Some(timing) = &tx.timing {
-        let delay = timing.delay_after_uplink.trim_end_matches('s').parse::<u32>();
-        let at = delay.map(|seconds| TxTiming::Counter(UPLINK_TMST + seconds * 1_000_000));
+        let at = match timing {
+            Timing::Immediately => Ok(TxTiming::Immediately),
+            Timing::DelayAfterUplink(delay) => {
+                let delay = delay.trim_end_matches('s').parse::<u32>();
+                delay.map(|seconds| TxTiming::Counter(UPLINK_TMST + seconds * 1_000_000))
+            }
+        };
         if at.as_ref().ok() != Some(&seen.timing) {
             found.push(format!("RX{window}: wanted {at:?}, seen {:?}", seen.timing));
         }

@@ -102,6 +102,30 @@ pub(super) struct Provision {
     pub(super) keys: Vec<Keys>,
     #[serde(default)]
     pub(super) tenants: Vec<Tenant>,
+    pub(super) multicast_group: Option<MulticastGroup>,
+    #[serde(default)]
+    pub(super) multicast_devices: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct MulticastGroup {
+    pub(super) mc_addr: String,
+    pub(super) mc_nwk_s_key: String,
+    pub(super) mc_app_s_key: String,
+    pub(super) f_cnt: u32,
+    pub(super) group_type: String,
+    pub(super) dr: u32,
+    pub(super) frequency: u32,
+    pub(super) ping_slot_periodicity: u32,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct MulticastItem {
+    pub(super) f_port: u32,
+    pub(super) data: String,
+    pub(super) expired: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -136,9 +160,19 @@ pub(super) struct Profile {
     pub(super) supports_otaa: bool,
     #[serde(default)]
     pub(super) device_status_req_interval: u32,
-    /// The test runner ignores this field, which is irrelevant to class A devices.
-    #[serde(rename = "class_b_params")]
-    _class_b_params: Option<Value>,
+    #[serde(default)]
+    pub(super) supports_class_b: bool,
+    pub(super) class_b_params: Option<ClassBParams>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ClassBParams {
+    pub(super) timeout: u32,
+    pub(super) ping_slot_periodicity: u32,
+    pub(super) ping_slot_dr: u32,
+    pub(super) ping_slot_freq: u32,
+    pub(super) class_b_downlink_only: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -176,9 +210,13 @@ pub(super) struct Keys {
 #[serde(deny_unknown_fields)]
 pub(super) struct Session {
     pub(super) mac_version: String,
+    #[serde(default)]
     pub(super) dev_addr: String,
+    #[serde(default)]
     pub(super) f_nwk_s_int_key: String,
+    #[serde(default)]
     pub(super) s_nwk_s_int_key: String,
+    #[serde(default)]
     pub(super) nwk_s_enc_key: String,
     pub(super) app_s_key: Option<AppSKey>,
     #[serde(default)]
@@ -194,6 +232,9 @@ pub(super) struct Session {
     /// This field has the same meaning as the device's field `skip_fcnt_check`.
     #[serde(default)]
     pub(super) skip_f_cnt_check: bool,
+    /// Number of earlier uplinks whose gateways the server knows.
+    #[serde(default)]
+    pub(super) gateway_rx_info_history_len: u32,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -210,6 +251,8 @@ pub(super) enum Step {
     DevicePartialUpdate(Box<DeviceUpdate>),
     DeviceProfileUpdate(Profile),
     Enqueue(Item),
+    MulticastGroupUpdate(MulticastGroup),
+    EnqueueMulticast(MulticastItem),
 }
 
 #[derive(Debug, Deserialize)]
@@ -250,6 +293,15 @@ pub(super) enum Trigger {
         tx_info: TxInfo,
         rx_info: Vec<RxInfo>,
     },
+    ServerSchedulerTick {
+        queue: Queue,
+    },
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Queue {
+    Multicast,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq)]
@@ -267,9 +319,10 @@ pub(super) struct TxInfo {
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Timing {
-    pub(super) delay_after_uplink: String,
+#[serde(rename_all = "snake_case")]
+pub(super) enum Timing {
+    Immediately,
+    DelayAfterUplink(String),
 }
 
 #[derive(Debug, Deserialize)]
@@ -368,6 +421,11 @@ pub(super) fn mac_version(text: &str) -> String {
 /// uses.
 pub(super) fn revision(text: &str) -> String {
     text.replace(['-', '.'], "_")
+}
+
+/// Makes an error the reason why a test case fails.
+pub(super) fn text(error: impl fmt::Display) -> String {
+    error.to_string()
 }
 
 /// Decodes a hexadecimal string into bytes.

@@ -5,7 +5,11 @@
 //! has no effect on its result. A test case fails if it contains an unknown field.
 
 mod compare;
+mod earlier_uplink;
 mod file;
+mod gateways;
+mod multicast;
+mod provision;
 mod runner;
 
 use std::io::{self, Write};
@@ -21,7 +25,8 @@ pub use self::file::CaseFileError;
 
 /// The optional features that this server supports in addition to LoRaWAN 1.0 class A. A test case
 /// is skipped if it needs a feature that is not listed here.
-const FEATURES: [&str; 3] = ["adr", "class_c", "private_gateways"];
+const FEATURES: [&str; 6] =
+    ["adr", "class_b", "class_c", "lorawan_1_1", "multicast", "private_gateways"];
 /// Maximum number of nodes that run at the same time. It is fine to run more nodes than there are
 /// CPUs, because the nodes are idle most of the time.
 const NODES_MAX: usize = 8;
