@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use clock::{Duration, Instant};
+use clock::{Duration, GpsTime, Instant, Now};
 use emulator::{
     AppUplink, Device, DeviceConfig, DeviceEffect, ForwarderConfig, OnAir, SendError, Signal,
     Socket,
@@ -56,7 +56,7 @@ pub struct FleetConfig {
     /// gateway to the second, and so on. If there are fewer servers than gateways, the assignment
     /// wraps around to the first server.
     pub servers: Vec<SocketAddr>,
-    /// The configurations of the gateways.
+    /// The configurations of the gateways. A GPS receiver is set to the machine's clock.
     pub gateways: Vec<ForwarderConfig>,
     /// The configurations of the devices.
     pub devices: Vec<FleetDevice>,
@@ -257,7 +257,13 @@ impl FleetLoop {
         let (tell, news) = mpsc::channel(QUEUE_MAX);
         let mut gateways = Vec::new();
         let servers = config.servers.iter().cycle();
-        for ((gateway, settings), server) in config.gateways.into_iter().enumerate().zip(servers) {
+        let Now { instant, wall } = clock.now();
+        let at_zero =
+            GpsTime::from_micros(wall.to_gps().as_micros().saturating_sub(instant.as_micros()));
+        for ((gateway, mut settings), server) in
+            config.gateways.into_iter().enumerate().zip(servers)
+        {
+            settings.gps.iter_mut().for_each(|gps| gps.at_zero = at_zero);
             gateways.push(Gateway::open((gateway, settings), *server, &arrive, &tell).await?);
         }
         let devices = config.devices.into_iter();
@@ -361,6 +367,11 @@ impl FleetLoop {
                 if device.poll_timeout().is_some_and(|(at, _)| at <= now) {
                     device.handle_timeout(now);
                 }
+                if device.own_uplink_due().is_some_and(|at| at <= now)
+                    && let Err(why) = device.send_own_uplink(now)
+                {
+                    (self.report)(FleetEvent::Refused { dev_eui: device.dev_eui(), why });
+                }
                 quiet &= !self.drain_device(number);
             }
             if quiet {
@@ -420,8 +431,9 @@ impl FleetLoop {
         let now = self.now();
         let gateways = self.gateways.iter().filter_map(|gateway| gateway.due(now));
         let devices = self.devices.iter().filter_map(|(device, _)| device.poll_timeout());
+        let own = self.devices.iter().filter_map(|(device, _)| device.own_uplink_due());
         let on_air = self.on_air.iter().map(|on_air| on_air.frame.ends_at());
-        let due = gateways.chain(devices.map(|(at, _)| at)).chain(on_air).min();
+        let due = gateways.chain(devices.map(|(at, _)| at)).chain(own).chain(on_air).min();
         due.unwrap_or(now + IDLE)
     }
 }

@@ -11,8 +11,10 @@ pub mod bench;
 pub mod cases;
 mod connection;
 pub mod embedded;
+mod firmware;
 pub mod fleet;
 mod fleet_gateway;
+mod lamps;
 mod main_loop;
 pub mod mqtt_client;
 mod outage;
@@ -20,6 +22,7 @@ mod output;
 mod processes;
 mod provision;
 mod radio;
+mod sensor;
 mod split;
 mod stats;
 
@@ -42,7 +45,7 @@ pub struct DemoArgs {
     #[arg(long, default_value = "EU868")]
     pub region: String,
     /// Number of simulated devices.
-    #[arg(long, value_name = "N", default_value_t = 6,
+    #[arg(long, value_name = "N", default_value_t = 9,
           value_parser = clap::value_parser!(u8).range(1..=100))]
     pub devices: u8,
     /// Number of nodes in the cluster; if there are several, one node is killed and restarted.

@@ -8,19 +8,22 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clock::{Instant, Now};
-use emulator::{AppUplink, DeviceEffect, ForwarderConfig, GlobalConf, Protocol, Sent};
-use lorawan::{GatewayEui, Region};
+use clock::{GpsTime, Instant, Now};
+use emulator::{AppUplink, DeviceEffect, ForwarderConfig, GlobalConf, GpsConfig, Protocol, Sent};
+use lorawan::{DevEui, GatewayEui, Region};
 use mqtt::{ClientConfig, Version};
 use runtime::SystemClock;
 use serde_json::json;
 use tokio::sync::mpsc;
 
+use super::firmware::{self, FirmwareUpdate, PACKAGE_PORTS};
+use super::lamps::Lamps;
 use super::mqtt_client::MqttClient;
 use super::outage::{Outage, OutageStep};
 use super::output::{Event, Output, readable, time_of_day};
 use super::processes::{Node, Nodes};
-use super::provision::{GATEWAYS, Provisioned, Quantity, Sensor, provision};
+use super::provision::{GATEWAYS, Provisioned, provision};
+use super::sensor::{Quantity, Sensor};
 use super::stats::Stats;
 use super::{DemoArgs, DemoError};
 use crate::fleet::{Fleet, FleetConfig, FleetEvent};
@@ -38,10 +41,12 @@ const STATS_EVERY: Duration = Duration::from_secs(5);
 const RECONNECT_EVERY: Duration = Duration::from_millis(200);
 /// Session expiry interval of the demo's MQTT subscriber, in seconds.
 const SESSION_S: u32 = 600;
+/// FPort of the readings.
+const READING_PORT: u8 = 2;
 /// The demo application queues a downlink each time a device has sent this many uplinks.
 const DOWNLINK_EVERY: u32 = 3;
-/// Interval between the uplinks of a lamp, which leaves time for class C downlinks.
-const LAMP_EVERY: Duration = Duration::from_secs(60);
+/// Interval between the uplinks of a lamp or a valve, which leaves time for downlinks.
+const ACTUATOR_EVERY: Duration = Duration::from_secs(60);
 /// Capacity of the channel that carries events from the simulated gateways and devices.
 const FLEET_EVENTS_MAX: usize = 4_096;
 
@@ -53,6 +58,8 @@ struct Demo {
     points: Vec<usize>,
     protocols: Vec<Protocol>,
     sensors: Vec<Sensor>,
+    lamps: Option<Lamps>,
+    update: FirmwareUpdate,
     application: String,
     client: ClientConfig,
     /// The MQTT connection on which events arrive; `None` while the subscriber is reconnecting.
@@ -96,12 +103,16 @@ impl Demo {
         output: Output,
         report: mpsc::Sender<FleetEvent>,
     ) -> Result<Self, DemoError> {
-        let protocols =
-            super::provision::add_connected(&nodes.all[0].admin(), region, &mut provisioned)?;
+        let admin = nodes.all[0].admin();
+        let protocols = super::provision::add_connected(&admin, region, &mut provisioned)?;
+        let lamps = Lamps::create(&admin, region, &mut provisioned)?;
+        let update = FirmwareUpdate::create(&admin, region, &provisioned)?;
+        let has_valve = provisioned.sensors.iter().any(|one| one.quantity == Quantity::Valve);
         let forwarder = |(gateway, seed): (&GatewayEui, u8)| {
             let conf = GlobalConf::mixed(region, usize::from(seed));
             let mut config = ForwarderConfig::new(*gateway, conf, [seed; 32]);
             config.protocol = protocols[usize::from(seed) - 1].clone();
+            config.gps = has_valve.then(|| GpsConfig::new(GpsTime::default(), region));
             if nodes.all.len() > 1 {
                 // Make the gateways send PULL_DATA frequently. When a gateway switches nodes, the
                 // new node needs a PULL_DATA from the gateway before it can send downlinks.
@@ -135,6 +146,8 @@ impl Demo {
             points: (0..provisioned.gateways.len()).map(|gateway| gateway % servers).collect(),
             protocols,
             sensors: provisioned.sensors,
+            lamps,
+            update,
             application: provisioned.application,
             client: client.persistent(SESSION_S),
             link: None,
@@ -209,7 +222,11 @@ impl Demo {
                         Some(until) if until <= now => return Ok(()),
                         Some(_) if self.stats.is_complete() && !outage.is_on() => return Ok(()),
                         Some(_) => {}
-                        None => self.act(now),
+                        None if outage.is_on() => self.act(now),
+                        None => {
+                            self.act(now);
+                            self.step_groups(now)?;
+                        }
                     }
                 }
                 () = &mut interrupted, if closing.is_none() => {
@@ -250,6 +267,19 @@ impl Demo {
         }
         if self.stats_at <= now {
             self.show_stats(Some(now))?;
+        }
+        Ok(())
+    }
+
+    /// Dims the lamps and follows the firmware update. The calls block, so they wait out an outage.
+    fn step_groups(&mut self, now: Instant) -> Result<(), DemoError> {
+        let admin = self.nodes.all[0].admin();
+        let lamps = self.lamps.as_mut().and_then(|lamps| lamps.step(now, &admin, &self.sensors));
+        let update = self.update.step(now, &admin, &self.sensors);
+        for (note, text) in [("multicast", lamps), ("firmware", update)] {
+            let Some(text) = text else { continue };
+            let line = format!("{}   >>>   {text}", self.time());
+            self.output.note(&line, &json!({"note": note, "text": text}))?;
         }
         Ok(())
     }
@@ -324,7 +354,7 @@ impl Demo {
     /// Sends the next join-request or sensor reading for each device whose timer has expired.
     fn act(&mut self, now: Instant) {
         for (number, sensor) in (0..).zip(&mut self.sensors) {
-            if sensor.next > now {
+            if sensor.next > now || sensor.is_updating {
                 continue;
             }
             if !sensor.joined {
@@ -336,13 +366,13 @@ impl Demo {
             }
             sensor.uplinks += 1;
             sensor.next = now + Duration::from_millis(4_500) + Duration::from_millis(370) * number;
-            if sensor.quantity == Quantity::Lamp {
-                sensor.next = now + LAMP_EVERY;
+            if matches!(sensor.quantity, Quantity::Lamp | Quantity::Valve) {
+                sensor.next = now + ACTUATOR_EVERY;
             }
             let reading = sensor.quantity.reading(sensor.uplinks);
             let uplink = match sensor.uplinks % 2 {
-                0 => AppUplink::confirmed(2, reading),
-                _ => AppUplink::unconfirmed(2, reading),
+                0 => AppUplink::confirmed(READING_PORT, reading),
+                _ => AppUplink::unconfirmed(READING_PORT, reading),
             };
             let _ = self.fleet.send(sensor.dev_eui, uplink);
         }
@@ -362,6 +392,15 @@ impl Demo {
             | FleetEvent::Decided { .. }
             | FleetEvent::Dropped { .. } => return Ok(()),
         };
+        self.watch_device(now, dev_eui, effect)
+    }
+
+    fn watch_device(
+        &mut self,
+        now: Instant,
+        dev_eui: DevEui,
+        effect: DeviceEffect,
+    ) -> Result<(), DemoError> {
         let time = self.time();
         let Some(sensor) = self.sensors.iter_mut().find(|sensor| sensor.dev_eui == dev_eui) else {
             return Ok(());
@@ -375,6 +414,7 @@ impl Demo {
                 let dev_eui = dev_eui.to_string();
                 self.stats.transmitted(frame.phy_payload, dev_eui, fcnt, attempt > 1);
             }
+            DeviceEffect::Delivered(down) if PACKAGE_PORTS.contains(&down.f_port) => {}
             DeviceEffect::Delivered(down) => {
                 self.stats.heard += 1;
                 let what = format!("#{:<4} {}", down.fcnt, readable(&down.payload));
@@ -390,14 +430,31 @@ impl Demo {
                 let what = format!("#{fcnt:<4} its uplink is acknowledged");
                 self.output.heard(&time, &sensor.name, &what)?;
             }
+            DeviceEffect::Multicast { downlink, .. } => {
+                let is_fragment = PACKAGE_PORTS.contains(&downlink.f_port);
+                let what =
+                    if is_fragment { "a fragment".into() } else { readable(&downlink.payload) };
+                let what = format!("#{:<4} {what} by multicast", downlink.fcnt);
+                self.output.heard(&time, &sensor.name, &what)?;
+            }
+            DeviceEffect::Image { data, .. } => {
+                sensor.is_updating = false;
+                let verdict = if data == firmware::image() { "as sent" } else { "NOT as sent" };
+                let what = format!("the whole image: {} bytes, {verdict}", data.len());
+                self.output.heard(&time, &sensor.name, &what)?;
+            }
+            DeviceEffect::Status(status) => {
+                if let Some(what) = sensor.follow(status) {
+                    self.output.heard(&time, &sensor.name, &what)?;
+                }
+            }
+            DeviceEffect::Time { .. } => {
+                self.output.heard(&time, &sensor.name, "the time; a beacon is due within 128 s")?;
+            }
             DeviceEffect::Transmit { .. }
             | DeviceEffect::Judged(_)
             | DeviceEffect::JoinFailed
             | DeviceEffect::LinkCheck { .. }
-            | DeviceEffect::Time { .. }
-            | DeviceEffect::Multicast { .. }
-            | DeviceEffect::Image { .. }
-            | DeviceEffect::Status(_)
             | DeviceEffect::Done { .. } => {}
         }
         Ok(())
@@ -413,7 +470,9 @@ impl Demo {
                 self.stats.joined.insert(dev_eui);
             }
             "up" if self.stats.delivered(&dev_eui, event.fcnt(), &id) => {
-                self.queue_downlink(&dev_eui)?
+                if event.body["fPort"] == READING_PORT {
+                    self.queue_downlink(&dev_eui)?;
+                }
             }
             "ack" => {
                 self.stats.acknowledged.insert(id);
@@ -424,17 +483,21 @@ impl Demo {
     }
 
     /// Queues a downlink in response to some of the uplinks, as a real application would. The
-    /// downlinks alternate between confirmed and unconfirmed. A door switches the first lamp.
+    /// downlinks alternate between confirmed and unconfirmed. A door switches the first lamp,
+    /// and a soil sensor the first valve.
     fn queue_downlink(&mut self, dev_eui: &str) -> Result<(), DemoError> {
         let find = self.sensors.iter().find(|sensor| sensor.dev_eui.to_string() == dev_eui);
         let (Some(sensor), Some(link)) = (find, &self.link) else { return Ok(()) };
-        let lamp =
-            self.sensors.iter().find(|one| one.quantity == Quantity::Lamp && one.uplinks > 0);
-        let (dev_eui, text, confirmed) = match lamp.filter(|_| sensor.quantity == Quantity::Door) {
-            Some(lamp) if sensor.uplinks.is_multiple_of(2) => {
-                (lamp.dev_eui, "off".to_owned(), false)
+        let follows = |one: &&Sensor| match sensor.quantity {
+            Quantity::Door => one.quantity == Quantity::Lamp && one.uplinks > 0,
+            Quantity::Moisture => {
+                one.is_in_class_b && sensor.uplinks.is_multiple_of(DOWNLINK_EVERY)
             }
-            Some(lamp) => (lamp.dev_eui, "on".to_owned(), false),
+            Quantity::Temperature | Quantity::Meter | Quantity::Lamp | Quantity::Valve => false,
+        };
+        let (dev_eui, text, confirmed) = match self.sensors.iter().find(follows) {
+            Some(one) if sensor.uplinks.is_multiple_of(2) => (one.dev_eui, "off".to_owned(), false),
+            Some(one) => (one.dev_eui, "on".to_owned(), false),
             None if !sensor.uplinks.is_multiple_of(DOWNLINK_EVERY) => return Ok(()),
             None => (
                 sensor.dev_eui,

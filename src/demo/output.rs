@@ -175,6 +175,11 @@ impl Event {
                 self.number("/fCntDown"),
                 self.text("/gatewayId")
             ),
+            "txack" if self.body.pointer("/txInfo/timing/gpsEpoch").is_some() => format!(
+                "#{:<4} class B downlink sent by {} in a ping slot",
+                self.number("/fCntDown"),
+                self.text("/gatewayId")
+            ),
             "txack" => format!(
                 "#{:<4} downlink sent by {} {} s after the uplink",
                 self.number("/fCntDown"),

@@ -2,16 +2,21 @@
 //! API.
 
 use api::wire::{
-    Application, ChannelPlan, Device, DeviceKeys, DeviceProfile, Gateway, Location, MqttUser,
+    AppLayerParams, Application, ChannelPlan, Device, DeviceKeys, DeviceProfile, Gateway, Location,
+    MqttUser,
 };
 use clock::Instant;
-use emulator::{DeviceConfig, Protocol, Signal};
+use emulator::{
+    Activation, AppLayerConfig, ClassBConfig, DeviceConfig, DeviceVersion, PackageVersion,
+    Protocol, Signal,
+};
 use lorawan::{DevEui, GatewayEui, JoinEui, Key, Region};
 use runtime::world::random_bytes;
 use serde_json::{Value, json};
 
 use super::DemoError;
 use super::processes::Admin;
+use super::sensor::{Quantity, Sensor};
 use crate::fleet::FleetDevice;
 
 /// EUIs and names of the simulated gateways. In a multi-node demo, each node is assigned one
@@ -36,53 +41,28 @@ const FAINT: Signal = Signal { rssi_dbm: -117, snr_ddb: -45 };
 const FIRST_DEVICE: u64 = 0x70B3_D57E_D000_0001;
 /// Name of the tenant that every new cluster has.
 const TENANT: &str = "tern";
+/// The data rate of RX2 in regions without fixed channels.
+pub(super) const FAST_RX2_DR: u8 = 5;
+/// A valve has a ping slot about every 2 s.
+const PING_SLOT_PERIODICITY: u8 = 1;
 
-/// A simulated device and its current state in the demo.
-pub(super) struct Sensor {
-    /// DevEUI of the device.
-    pub(super) dev_eui: DevEui,
-    /// Name of the device.
-    pub(super) name: String,
-    /// The physical quantity that the device measures.
-    pub(super) quantity: Quantity,
-    /// Whether the device has completed over-the-air activation.
-    pub(super) joined: bool,
-    /// Number of uplinks that the device has sent.
-    pub(super) uplinks: u32,
-    /// The scheduled time of the device's next join-request or uplink.
-    pub(super) next: Instant,
+/// The IDs of the device profiles.
+struct Profiles {
+    sensor: String,
+    sensor_1_1: String,
+    thermometer: String,
+    lamp: String,
+    valve: String,
 }
 
-/// The physical quantity that a simulated sensor measures.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Quantity {
-    Temperature,
-    Door,
-    Meter,
-    Moisture,
-    /// A class C device that follows the door.
-    Lamp,
-}
-
-impl Quantity {
-    const ALL: [(Self, &'static str); 5] = [
-        (Self::Temperature, "room-temp"),
-        (Self::Door, "front-door"),
-        (Self::Meter, "water-meter"),
-        (Self::Moisture, "soil"),
-        (Self::Lamp, "lamp"),
-    ];
-
-    /// Returns the simulated sensor reading with the given sequence number. The sensor's value
-    /// changes slightly from one reading to the next.
-    pub(super) fn reading(self, number: u32) -> String {
-        match self {
-            Self::Temperature => format!("{}.{} C", 20 + number % 3, number * 7 % 10),
-            Self::Door if number.is_multiple_of(2) => "closed".to_owned(),
-            Self::Door => "open".to_owned(),
-            Self::Meter => format!("{:.3} m3", 118.25 + f64::from(number) * 0.012),
-            Self::Moisture => format!("{} %", 41 - number % 9),
-            Self::Lamp => format!("{} Wh", 40 + number),
+impl Profiles {
+    fn of(&self, quantity: Quantity) -> &str {
+        match quantity {
+            Quantity::Temperature => &self.thermometer,
+            Quantity::Door | Quantity::Meter => &self.sensor_1_1,
+            Quantity::Moisture => &self.sensor,
+            Quantity::Lamp => &self.lamp,
+            Quantity::Valve => &self.valve,
         }
     }
 }
@@ -101,7 +81,7 @@ pub(super) struct Provisioned {
     pub(super) gateways: Vec<GatewayEui>,
 }
 
-/// Registers everything that the demo needs: an application, a device profile, gateways, devices
+/// Registers everything that the demo needs: an application, device profiles, gateways, devices
 /// and an MQTT account.
 ///
 /// * `nodes`: the number of nodes in the cluster.
@@ -116,7 +96,7 @@ pub(super) fn provision(
     let one = Application { name: "demo".to_owned(), tenant_id, ..Application::default() };
     let application = id(&node.post("/api/applications", &json!({"application": one}))?);
     let channels = region.is_fixed_plan().then(|| (8..16).chain([65]).collect::<Vec<u8>>());
-    let profiles = profiles(node, region)?;
+    let profiles = profiles(node, region, count)?;
     let mut gateways = Vec::new();
     let placed = GATEWAYS.into_iter().zip(PLACES);
     for ((eui, name), (latitude, longitude)) in placed.take(nodes.max(2)) {
@@ -147,10 +127,9 @@ pub(super) fn provision(
     Ok(Provisioned { application, password, sensors, devices, gateways })
 }
 
-/// Creates the profile of the sensors and that of the lamps, and returns their IDs.
-fn profiles(node: &Admin, region: &Region) -> Result<[String; 2], DemoError> {
+/// Creates the profiles for a number of devices.
+fn profiles(node: &Admin, region: &Region, count: u8) -> Result<Profiles, DemoError> {
     let mut profile = DeviceProfile {
-        name: "demo sensor".to_owned(),
         tenant_id: TENANT.to_owned(),
         region: region.name.to_owned(),
         supports_otaa: true,
@@ -165,19 +144,45 @@ fn profiles(node: &Admin, region: &Region) -> Result<[String; 2], DemoError> {
             description: "with a fast RX2, which saves air time".to_owned(),
             region: region.name.to_owned(),
             extra_channels: extra.filter(|_| *region == lorawan::EU868).collect(),
-            rx2_dr: Some(5),
+            rx2_dr: Some(FAST_RX2_DR),
             ..ChannelPlan::default()
         };
         node.post("/api/v1/channel-plans", &json!({"channelPlan": plan}))?;
         profile.channel_plan = Some(plan.name);
     }
-    let lamp =
-        DeviceProfile { name: "demo lamp".to_owned(), supports_class_c: true, ..profile.clone() };
-    let create = |one| node.post("/api/device-profiles", &json!({"deviceProfile": one}));
-    Ok([id(&create(profile)?), id(&create(lamp)?)])
+    let create = |name: &str, change: &dyn Fn(&mut DeviceProfile)| {
+        let mut one = DeviceProfile { name: format!("demo {name}"), ..profile.clone() };
+        change(&mut one);
+        node.post("/api/device-profiles", &json!({"deviceProfile": one})).map(|made| id(&made))
+    };
+    Ok(Profiles {
+        sensor: create("sensor", &|_| {})?,
+        sensor_1_1: create("sensor 1.1", &|one| one.mac_version = "LORAWAN_1_1_0".into())?,
+        thermometer: create("thermometer", &|one| {
+            // An update is planned with it. The last device reports least often.
+            one.uplink_interval = 6 + u32::from(count) / 2;
+            one.app_layer_params = Some(AppLayerParams {
+                ts003_version: "TS003_V100".into(),
+                ts004_version: "TS004_V100".into(),
+                ts005_version: "TS005_V100".into(),
+                ..AppLayerParams::default()
+            });
+        })?,
+        lamp: create("lamp", &|one| one.supports_class_c = true)?,
+        valve: create("valve", &|one| {
+            one.supports_class_b = true;
+            one.class_b_ping_slot_periodicity = PING_SLOT_PERIODICITY.into();
+            one.class_b_ping_slot_dr = region.class_b.data_rate.into();
+        })?,
+    })
 }
 
-fn id(response: &Value) -> String {
+pub(super) fn random_key() -> [u8; 16] {
+    random_bytes().first_chunk().copied().unwrap_or_default()
+}
+
+/// Returns the ID of what a call has created.
+pub(super) fn id(response: &Value) -> String {
     response["id"].as_str().unwrap_or_default().to_owned()
 }
 
@@ -186,32 +191,58 @@ fn register(
     region: &'static Region,
     number: u8,
     application: &str,
-    profiles: &[String; 2],
+    profiles: &Profiles,
 ) -> Result<(Sensor, DeviceConfig), DemoError> {
     let eui = FIRST_DEVICE + u64::from(number);
     let dev_eui = DevEui::from_be_bytes(eui.to_be_bytes());
     let (quantity, name) = Quantity::ALL[usize::from(number) % Quantity::ALL.len()];
-    let name = format!("{name}-{}", usize::from(number) / Quantity::ALL.len() + 1);
-    let key = random_bytes().first_chunk::<16>().copied().unwrap_or_default();
+    let earlier = Quantity::ALL.iter().cycle().take(number.into());
+    let name = format!("{name}-{}", earlier.filter(|(one, _)| *one == quantity).count() + 1);
+    let (key, second_key) = (random_key(), random_key());
     let device = Device {
         dev_eui: dev_eui.to_string(),
         name: name.clone(),
         application_id: application.to_owned(),
-        device_profile_id: profiles[usize::from(quantity == Quantity::Lamp)].clone(),
+        device_profile_id: profiles.of(quantity).to_owned(),
         ..Device::default()
     };
     node.post("/api/devices", &json!({"device": device}))?;
     let nwk_key = hex::encode(key);
-    let keys = DeviceKeys { dev_eui: dev_eui.to_string(), nwk_key, ..DeviceKeys::default() };
-    node.post(&format!("/api/devices/{dev_eui}/keys"), &json!({"deviceKeys": keys}))?;
+    let mut keys = DeviceKeys { dev_eui: dev_eui.to_string(), nwk_key, ..DeviceKeys::default() };
     let join_eui = JoinEui::from_be_bytes([0; 8]);
     let seed = random_bytes();
     let mut config = DeviceConfig::otaa(region, dev_eui, join_eui, Key::from_bytes(key), seed);
     // The soil sensors begin slower, so that ADR has a step to take.
     config.data_rate = region.adr_max_dr.min(5) - u8::from(quantity == Quantity::Moisture);
-    config.class_c = quantity == Quantity::Lamp;
-    let next = Instant::ZERO;
-    Ok((Sensor { dev_eui, name, quantity, joined: false, uplinks: 0, next }, config))
+    match quantity {
+        Quantity::Temperature => {
+            keys.gen_app_key = hex::encode(second_key);
+            config.app_layer =
+                Some(AppLayerConfig::new(PackageVersion::V1, Key::from_bytes(second_key)));
+        }
+        Quantity::Door | Quantity::Meter => {
+            keys.app_key = hex::encode(second_key);
+            let [nwk_key, app_key] = [key, second_key].map(Key::from_bytes);
+            config.version = DeviceVersion::V1_1;
+            config.activation = Activation::Otaa1_1 { nwk_key, app_key };
+        }
+        Quantity::Moisture => {}
+        Quantity::Lamp => config.class_c = true,
+        Quantity::Valve => config.class_b = Some(ClassBConfig::new(PING_SLOT_PERIODICITY)),
+    }
+    node.post(&format!("/api/devices/{dev_eui}/keys"), &json!({"deviceKeys": keys}))?;
+    let sensor = Sensor {
+        dev_eui,
+        name,
+        quantity,
+        profile: device.device_profile_id,
+        is_in_class_b: false,
+        is_updating: false,
+        joined: false,
+        uplinks: 0,
+        next: Instant::ZERO,
+    };
+    Ok((sensor, config))
 }
 
 /// Registers the gateways that have connections, and returns the protocol of each gateway. The MQTT

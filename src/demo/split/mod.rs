@@ -23,12 +23,15 @@ use self::stats::SplitStats;
 use super::main_loop::STEP;
 use super::mqtt_client::MqttClient;
 use super::output::{Event, Output, Side, time_of_day};
-use super::provision::{Provisioned, Sensor, provision};
+use super::provision::{Provisioned, provision};
+use super::sensor::Sensor;
 use super::{DemoArgs, DemoError};
 use crate::fleet::{Fleet, FleetConfig, FleetEvent};
 
 /// Index of the node that the partition isolates.
 const ALONE: usize = 2;
+/// Number of simulated devices.
+const DEVICES: u8 = 6;
 /// Duration of the network partition.
 const CUT: Duration = Duration::from_secs(20);
 /// Number of acknowledged uplinks that each device should have before the network partition begins.
@@ -99,8 +102,7 @@ pub(super) async fn run(
         () = &mut interrupted => return Ok(()),
     };
     invite(&cluster, output)?;
-    let mut provisioned =
-        provision(&cluster.all[0].admin, cluster.all.len(), region, args.devices)?;
+    let mut provisioned = provision(&cluster.all[0].admin, cluster.all.len(), region, DEVICES)?;
     for (number, device) in provisioned.devices.iter_mut().enumerate() {
         device.signals = signals(number);
     }
