@@ -1,10 +1,11 @@
 //! What a gateway must be given so that it connects: its channels, and its files.
 
 use authority::{Authority, pem};
-use gateway::RadioPlan;
+use gateway::{BeaconPlan, RadioPlan};
 use lorawan::Region;
 use mac::ChannelPlan;
 use secrets::Vault;
+use serde_json::{Map, Value, json};
 use store::State;
 use store::model::{CredentialKind, Gateway};
 
@@ -63,6 +64,7 @@ pub(crate) enum Secret {
 
 /// What the set-ups of a gateway are made from.
 pub(crate) struct Setups<'a> {
+    pub(crate) state: &'a State,
     pub(crate) gateway: &'a Gateway,
     pub(crate) settings: &'a ApiSettings,
     /// The name or address of the server, as the gateway knows it.
@@ -100,13 +102,22 @@ impl Setups<'_> {
         }
     }
 
+    /// The packet forwarder's settings for beacons, if class B is in use.
+    fn beacon(&self) -> Option<Map<String, Value>> {
+        let plan = self.plan.as_ref().ok().filter(|plan| uses_class_b(self.state, plan.region))?;
+        Some(BeaconPlan::of(plan.region)?.gateway_conf(plan.max_eirp_dbm))
+    }
+
     fn udp(&self) -> Result<(Vec<SetupItem>, Vec<SetupItem>), String> {
         if self.credential.is_some() {
             return Err("UDP cannot speak for a gateway that has credentials".into());
         }
         let (id, port) = (self.gateway.gateway_id.to_string(), self.udp_port);
-        let file = serde_json::json!({"gateway_conf": {"gateway_ID": id,
+        let mut file = json!({"gateway_conf": {"gateway_ID": id,
             "server_address": self.host, "serv_port_up": port, "serv_port_down": port}});
+        for (name, value) in self.beacon().unwrap_or_default() {
+            file["gateway_conf"][name] = value;
+        }
         let values = [
             ("Server address", self.host.to_owned()),
             ("Port up and down", port.to_string()),
@@ -186,6 +197,11 @@ impl Setups<'_> {
             ("User name", user),
             ("Password", password.to_owned()),
         ];
-        Ok((items(values), items([("chirpstack-mqtt-forwarder.toml", file)])))
+        let mut files = items([("chirpstack-mqtt-forwarder.toml", file)]);
+        if let Some(beacon) = self.beacon() {
+            let file = json!({"gateway_conf": beacon});
+            files.extend(items([("local_conf.json", format!("{file:#}\n"))]));
+        }
+        Ok((items(values), files))
     }
 }

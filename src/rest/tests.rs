@@ -101,7 +101,8 @@ async fn a_request_becomes_the_operation_it_means() {
             "/api/devices?limit=9&tags%5Broom_no%5D=5&tags[a]=",
             "",
             "ListDevices(ListQuery { limit: 9, offset: 0, search: \"\", tenant_id: \"\", \
-             application_id: \"\", device_profile_id: \"\", user_id: \"\", order_by: \"\", \
+             application_id: \"\", device_profile_id: \"\", user_id: \"\", \
+             multicast_group_id: \"\", order_by: \"\", \
              order_by_desc: false, is_admin: false, tags: {\"a\": \"\", \"room_no\": \"5\"}, \
              global_only: false",
         ),

@@ -23,7 +23,7 @@ impl Endpoint for GetFuotaEstimate {
     fn routes() -> Vec<Binding<Self>> {
         vec![get(
             "/api/fuota-deployments/{id}/estimate",
-            "How long it takes without a repair round, or why it cannot start.",
+            "How long it takes without a repair round.",
             |p| Ok(Self(p.path("id"))),
         )]
     }

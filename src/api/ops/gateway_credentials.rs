@@ -198,6 +198,7 @@ impl RequestContext<'_> {
         let token =
             if let Some(Secret::Token(token)) = &secret { token.clone() } else { String::new() };
         let setups = Setups {
+            state,
             gateway,
             settings,
             host: &host,

@@ -85,7 +85,10 @@ fn root_keys_come_back_to_whom_may_change_the_device() {
     assert_eq!(short.http_status(), 400);
     world.ok(ops::CreateDeviceKeys(keys("00-01-02-03-04-05-06-07-08-09-0A-0B-0C-0D-0E-0F", "")));
     let seen = world.ok(ops::GetDeviceKeys(EUI.into()));
-    assert_eq!(seen["deviceKeys"], json!({"devEui": EUI, "nwkKey": KEY, "appKey": ""}));
+    assert_eq!(
+        seen["deviceKeys"],
+        json!({"devEui": EUI, "nwkKey": KEY, "appKey": "", "genAppKey": ""})
+    );
     let twice = world.error(&Credentials::Local, ops::CreateDeviceKeys(keys(KEY, "")));
     assert_eq!(twice.http_status(), 409);
     let reader = world.user("reader@home", wire::UserTenant::default());

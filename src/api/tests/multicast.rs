@@ -133,8 +133,14 @@ fn a_profile_with_class_b_gets_defaults_and_asks_for_beacons_in_its_region() {
     world.ok(profile(json!({"classBTimeout": 30})));
     let seen = &world.ok(ops::GetDeviceProfile("b".into()))["deviceProfile"];
     assert_eq!([&seen["classBPingSlotDr"], &seen["classBTimeout"]], [8, 30]);
-    assert!(uses_class_b(&world.state, &lorawan::US915));
-    assert!(!uses_class_b(&world.state, &lorawan::EU868));
+    for (id, plan, files) in [(EUI, "us915_1", 2), (OTHER, "eu868", 0)] {
+        world.ok(ops::CreateGateway(merged(
+            json!({"gatewayId": id, "name": id}),
+            json!({"channelPlan": plan}),
+        )));
+        let config = world.ok(ops::GetGatewayConfig(id.into(), "localhost".into())).to_string();
+        assert_eq!(config.matches("beacon_freq_hz").count(), files, "{config}");
+    }
 }
 
 #[test]

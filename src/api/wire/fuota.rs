@@ -61,7 +61,7 @@ pub struct FuotaDeployment {
     /// the default, `AFTER_SESSION_TIMEOUT` or `NO_REQUEST`.
     #[serde(deserialize_with = "names::status_request")]
     pub request_fragmentation_session_status: String,
-    /// The image in base64. Only device administrators see it. An update without it keeps it.
+    /// The image in base64, up to 2 MiB. Only device administrators see it. Updates may omit it.
     #[schemars(extend("format" = "byte"))]
     pub payload: String,
     /// Tags for each device that completes the update.
