@@ -4,7 +4,7 @@
 use std::process::Command;
 
 #[test]
-fn every_case_passes_unless_it_names_a_feature_that_is_missing() {
+fn every_case_passes() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/data/cases/network_server_cases.json");
     let output = Command::new(env!("CARGO_BIN_EXE_tern-under-test"))
         .args(["demo", "cases", file])
@@ -13,5 +13,5 @@ fn every_case_passes_unless_it_names_a_feature_that_is_missing() {
     let text = String::from_utf8(output.stdout).unwrap();
     println!("{text}{}", String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success());
-    assert_eq!(text.lines().last(), Some("18 passed, 0 failed, 10 skipped"));
+    assert_eq!(text.lines().last(), Some("28 passed, 0 failed, 0 skipped"));
 }
