@@ -136,6 +136,7 @@ fn a_restart_with_abp_resets_the_radio_settings_but_not_the_counters() {
         assert_eq!(script.uplink().commands, [Up::ResetInd { minor: 1 }]);
         script.reply(&[Down::ResetConf { minor: 1 }, TO_DR5], None);
         assert!(matches!(script.uplink().commands[..], [Up::LinkAdrAns { .. }]));
+        script.wait(5);
         script.device.reboot(false);
         assert_eq!(script.device.link_settings(), Some((3, 0, 1)));
         assert_eq!(script.device.next_fcnt_up(), Some(2 * round));
