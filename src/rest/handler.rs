@@ -32,7 +32,7 @@ use crate::node_handle::{CallResult, NodeHandle};
 /// Maximum size of a request body, in bytes.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
 /// The same for a body with a firmware image, which base64 makes a third longer.
-const FIRMWARE_BODY_BYTES_MAX: usize = 3 << 20;
+const FIRMWARE_BODY_BYTES_MAX: usize = 2 << 20;
 /// Timeout for an API call to the node. If a write request times out, it is unknown whether the
 /// change was applied.
 pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(30);
@@ -229,7 +229,7 @@ async fn translate(
 }
 
 /// Returns how long the body of a request may be. Only a known caller gets room for firmware.
-pub(super) async fn body_bytes_max(
+async fn body_bytes_max(
     app: &App,
     route: &Route,
     credentials: &Credentials,

@@ -3,6 +3,7 @@
 use mac::multicast::MulticastChannel;
 use store::State;
 use store::fuota::{Deployment, DeploymentDevice, DeviceState, Job, StatusRequest};
+use store::model::DeviceKeys;
 
 use crate::action::Action;
 use crate::context::RequestContext;
@@ -97,6 +98,16 @@ fn warnings(state: &State, deployment: &Deployment) -> Vec<String> {
     let mut all = Vec::new();
     if let Some((dev_eui, why)) = unreached.first() {
         all.push(format!("devices out of reach: {}, such as {dev_eui}: {why}", unreached.len()));
+    }
+    let is_1_1 = profile.mac.mac_version.is_1_1();
+    let has_key = |keys: &DeviceKeys| {
+        if is_1_1 { keys.app_key.is_some() } else { keys.gen_app_key.is_some() }
+    };
+    let devices = state.fuota_devices(deployment.id).filter_map(|it| state.device(it.dev_eui));
+    let mut keyless = devices.filter(|device| !device.keys.as_ref().is_some_and(has_key));
+    if let Some(first) = keyless.next() {
+        let (key, count) = (if is_1_1 { "AppKey" } else { "GenAppKey" }, 1 + keyless.count());
+        all.push(format!("devices without {key}: {count}, such as {}", first.dev_eui));
     }
     if profile.app_layer.is_none_or(|packages| packages.ts003.is_none()) {
         all.push("the profile has no TS003: the devices must get the time in another way".into());

@@ -68,6 +68,10 @@ fn a_deployment_has_an_estimate_before_its_start_and_is_fixed_after_it() {
     let estimate = world.ok(ops::GetFuotaEstimate("v2".into()));
     assert_eq!([&estimate["fragments"], &estimate["parityFragments"]], [300, 60]);
     assert!(estimate["warnings"].to_string().contains(EUI), "{estimate}");
+    world.ok(ops::DeleteDeviceKeys(EUI.into()));
+    let warnings = world.ok(ops::GetFuotaEstimate("v2".into()))["warnings"].to_string();
+    assert!(warnings.contains("without GenAppKey: 1"), "{warnings}");
+    world.ok(import(json!({"genAppKey": "22".repeat(16)})));
     world.ok(ops::StartFuotaDeployment("v2".into()));
     assert_eq!(world.error(&Credentials::Local, update).http_status(), 409);
     assert_eq!(world.ok(ops::ListFuotaDevices("v2".into(), all()))["result"][0]["state"], "SETUP");

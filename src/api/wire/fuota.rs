@@ -61,7 +61,7 @@ pub struct FuotaDeployment {
     /// the default, `AFTER_SESSION_TIMEOUT` or `NO_REQUEST`.
     #[serde(deserialize_with = "names::status_request")]
     pub request_fragmentation_session_status: String,
-    /// The image in base64, up to 2 MiB. Only device administrators see it. Updates may omit it.
+    /// The image in base64, up to 1 MB. Only device administrators see it. Updates may omit it.
     #[schemars(extend("format" = "byte"))]
     pub payload: String,
     /// Tags for each device that completes the update.
@@ -136,7 +136,7 @@ pub struct FuotaDeploymentListItem {
 pub struct FuotaProgress {
     /// `CREATED`, `RUNNING`, `COMPLETED`, or `FAILED` if it has ended and no device has completed.
     pub state: String,
-    /// The job that runs; empty before the start and after the end.
+    /// The job that runs; empty if none does, as while the devices wait for the session.
     pub job: String,
     /// 0 for the first multicast session, 1 and more for those that repair losses.
     pub round: u32,

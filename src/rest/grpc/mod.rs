@@ -20,7 +20,7 @@ use proto::{MethodDescriptor, reflection};
 use serde_json::Value;
 
 use self::body::{Messages, Status};
-use super::handler::{App, BODY_BYTES_MAX, CALL_TIME_MAX, Origin, body_bytes_max, credentials};
+use super::handler::{App, BODY_BYTES_MAX, CALL_TIME_MAX, Origin, credentials};
 use super::stale;
 
 const REFLECTION_BYTES_MAX: usize = 4_096;
@@ -73,20 +73,16 @@ struct Call<'a> {
 impl Call<'_> {
     async fn serve(&self, binding: Option<Binding>, body: Body) -> Result<Response<Body>, Status> {
         body::check_type(self.head)?;
-        let route = binding.map(|it| self.route(it.verb, |path| it.fits(path))).transpose()?;
-        let bytes_max = match route.filter(|route| route.has_firmware) {
-            Some(route) => body_bytes_max(self.app, route, &self.credentials(route)?).await?,
-            None => BODY_BYTES_MAX,
-        };
-        let mut messages = Messages::new(body, bytes_max);
+        let mut messages = Messages::new(body, BODY_BYTES_MAX);
         let message = tokio::time::timeout(self.app.body_time_max, messages.only()).await;
         let message = message.map_err(|_| Status::invalid("the message comes too slowly"))??;
         let request = proto::decode(&self.method.input(), &message).map_err(Status::invalid)?;
-        let Some((binding, route)) = binding.zip(route) else {
+        let Some(binding) = binding else {
             let credentials =
                 self.credentials(self.route("GET", |path| path == "/api/v1/events")?)?;
             return streams::open(self.app, credentials, &self.method, &request).await;
         };
+        let route = self.route(binding.verb, |path| binding.fits(path))?;
         let mut params = params_of(binding, route, request);
         if route.verb == HttpMethod::Put {
             self.keep_own_fields(route, &mut params).await?;

@@ -20,7 +20,7 @@ const WEB: [(u16, u8, &str); 5] = [
     (404, 5, "There is no such path."),
     (405, 12, "The path has other methods."),
     (408, 8, "The body took longer than 20 s."),
-    (413, 8, "The body is longer than 1 MiB, or with firmware 3 MiB."),
+    (413, 8, "The body is longer than 1 MiB, or with firmware 2 MiB."),
     (503, 8, "All connections are in use. Only `/health` is answered."),
 ];
 
