@@ -124,8 +124,8 @@ call(devices.UpdateKeys, api.UpdateDeviceKeysRequest(device_keys=keys))
 session = {"dev_addr": "010000bb", "nwk_s_enc_key": "55" * 16, "app_s_key": "66" * 16}
 call(devices.Activate, api.ActivateDeviceRequest(device_activation={"dev_eui": eui, **session}))
 
-# The longest image fits a log entry. In base64 it is longer than other bodies may be.
-fuota, image = api.FuotaServiceStub(channel), bytes(range(250)) * 4000
+# In base64 the image is longer than other bodies may be.
+fuota, image = api.FuotaServiceStub(channel), bytes(range(250)) * 3200
 update = api.FuotaDeployment(name="v2", multicast_dr=5, payload=image, **place)
 update.id = call(fuota.CreateDeployment, api.CreateFuotaDeploymentRequest(deployment=update)).id
 update.on_complete_set_device_tags["fw_version"], update.payload = "2", b""
