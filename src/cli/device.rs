@@ -402,6 +402,11 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
             let stored = stored?["deviceKeys"].take();
             let has_app_key =
                 stored["appKey"].as_str().is_some_and(|key| key.contains(|it| it != '0'));
+            if is_1_1 && !has_app_key && keys.app_key.is_some() && keys.nwk_key.is_none() {
+                let why = "this LoRaWAN 1.1 device has only a NwkKey: replace it with --nwk-key, \
+                           or give both keys";
+                return Err(CliError::Usage(why.into()));
+            }
             client.put(&path, &keys.body(stored, is_1_1 && has_app_key)?)?
         }
     };
@@ -425,6 +430,10 @@ fn rejoin(args: &RejoinArgs, client: &Client, out: &Printer) -> Result<(), CliEr
 }
 
 fn activate(args: &ActivateArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
+    if args.nwk_s_key.is_none() && !is_1_1(&args.device, client)? {
+        let why = "the device's profile is not of LoRaWAN 1.1: change that, or give --nwk-s-key";
+        return Err(CliError::Usage(why.into()));
+    }
     let v1_1 = &args.v1_1;
     let [forwarding, serving, encryption] =
         [&v1_1.f_nwk_s_int_key, &v1_1.s_nwk_s_int_key, &v1_1.nwk_s_enc_key]

@@ -7,11 +7,9 @@ use serde_json::{Value, json};
 use store::limits::DEVICE_BATCH_MAX;
 
 use super::delete::Confirmation;
+use super::lists::each_row;
 use super::network::ListArgs;
 use super::print::{Printer, clean};
-
-/// Rows on one page, when the command reads a whole list.
-const PAGE: usize = 1_000;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct SummaryArgs {
@@ -131,36 +129,6 @@ pub(super) fn devices_of(
         all.extend(row["devEui"].as_str().map(str::to_owned))
     })?;
     Ok(all)
-}
-
-/// Returns the rows of all pages of a list.
-pub(super) fn all_rows(
-    client: &Client,
-    path: &str,
-    filter: &[(&str, Option<String>)],
-) -> Result<Vec<Value>, CliError> {
-    let mut all = Vec::new();
-    each_row(client, path, filter, |row| all.push(row.clone()))?;
-    Ok(all)
-}
-
-fn each_row(
-    client: &Client,
-    path: &str,
-    filter: &[(&str, Option<String>)],
-    mut visit: impl FnMut(&Value),
-) -> Result<(), CliError> {
-    let mut offset = 0;
-    loop {
-        let paging = [("limit", Some(PAGE.to_string())), ("offset", Some(offset.to_string()))];
-        let page = client.get(&format!("{path}{}", query(&[filter, &paging].concat())))?;
-        let rows = page["result"].as_array().map_or(&[][..], Vec::as_slice);
-        rows.iter().for_each(&mut visit);
-        if rows.len() < PAGE {
-            return Ok(());
-        }
-        offset += PAGE;
-    }
 }
 
 /// Posts devices in batches, each of which the server takes whole or not at all.

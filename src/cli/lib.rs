@@ -28,6 +28,7 @@ mod history;
 mod import;
 mod install;
 mod integration;
+mod lists;
 mod locate;
 mod login;
 mod members;

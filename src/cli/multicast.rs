@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::delete::Confirmation;
 use super::fleet::post_devices;
+use super::lists::check_name_is_free;
 use super::network::{ListArgs, change, id, set, text};
 use super::parents::Parent;
 use super::print::{Printer, argument, clean, counted, typed};
@@ -252,6 +253,7 @@ fn add(
     out: &Printer,
 ) -> Result<(), CliError> {
     let application = Parent::Application.existing(client, application)?;
+    check_name_is_free(client, GROUPS, &application, name)?;
     let region = radio::region(settings.region.as_deref(), client)?;
     let random = |bytes: usize| hex::encode(&random_bytes()[..bytes]);
     let mut group = json!({"name": name, "applicationId": application, "region": region.name,

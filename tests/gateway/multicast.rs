@@ -107,6 +107,7 @@ fn a_group_keeps_its_counter_and_its_region() {
     ok(&tern, "application add street");
     let keys = format!("--mc-addr 01020304 --mc-nwk-s-key {KEY} --mc-app-s-key {KEY}");
     ok(&tern, &format!("multicast add lamps {keys} --fcnt 40"));
+    assert!(refused(&tern, "multicast add lamps").contains("exists already"));
     ok(&tern, "multicast update lamps --fcnt 3");
     ok(&tern, "multicast delete lamps");
     ok(&tern, &format!("multicast add again {keys}"));

@@ -13,6 +13,7 @@ use self::report::Deployment;
 use self::settings::{SettingsArgs, read_image};
 use crate::delete::Confirmation;
 use crate::fleet::{devices_of, post_devices};
+use crate::lists::check_name_is_free;
 use crate::network::{ListArgs, change, id, set, text};
 use crate::parents::Parent;
 use crate::print::{Printer, argument, counted};
@@ -205,6 +206,7 @@ fn parents(args: &AddArgs, client: &Client) -> Result<(String, String), CliError
 fn add(args: &AddArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let image = read_image(&args.file)?;
     let (application, profile) = parents(args, client)?;
+    check_name_is_free(client, DEPLOYMENTS, &application, &args.name)?;
     let devices = match args.all_devices {
         true => devices_of(&application, Some(&profile), client)?,
         false => args.device.clone(),

@@ -6,7 +6,7 @@ use api::wire::{FuotaDeploymentDetails, FuotaEstimate, FuotaProgress};
 use client::{CliError, Client};
 use serde_json::{Value, json};
 
-use crate::fleet::all_rows;
+use crate::lists::all_rows;
 use crate::print::{Printer, clean, counted, typed};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -118,12 +118,15 @@ impl Deployment<'_> {
         if details.started_at.is_none() {
             return Err(CliError::Usage("it has not been started: see `tern fuota start`".into()));
         }
-        let (mut printed, mut answered_at) = (String::new(), Instant::now());
+        let (mut printed, mut answered_at) = (None, Instant::now());
         while details.completed_at.is_none() {
-            let line = progress_text(&details.progress);
-            if line != printed && !self.out.json {
-                self.out.line(&line)?;
-                printed = line;
+            let progress = &details.progress;
+            // A line for each twentieth of the fragments, of which there can be thousands.
+            let fragments_sent = progress.fragments_sent / (progress.fragments_total / 20).max(1);
+            let stage = Some(progress_text(&FuotaProgress { fragments_sent, ..progress.clone() }));
+            if stage != printed && !self.out.json {
+                self.out.line(&progress_text(progress))?;
+                printed = stage;
             }
             std::thread::sleep(POLL_INTERVAL);
             match self.details() {

@@ -70,7 +70,8 @@ pub(crate) fn run(args: &ExportArgs, client: &Client, out: &Printer) -> Result<(
     if args.keys {
         eprintln!(
             "note: the file has no DevNonces and JoinNonces. To move devices to another Tern, use \
-             `tern backup`: a device of LoRaWAN 1.0.4 may refuse a JoinNonce that begins anew"
+             `tern backup`: from LoRaWAN 1.0.4 on, a device may refuse a JoinNonce that begins \
+             anew, unless the import has --join-nonce"
         );
     }
     let done = format!("{} devices written to {}, {with}", devices.len(), path.display());

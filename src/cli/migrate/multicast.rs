@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::objects::Kind;
 use super::{Migration, refusal, text};
-use crate::fleet::all_rows;
+use crate::lists::all_rows;
 
 const GROUP: Kind = Kind("multicast group", "multicastGroup", "/api/multicast-groups", "id");
 
