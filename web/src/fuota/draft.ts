@@ -2,7 +2,7 @@
 import { ApiError, type Schema } from '../api/client.ts';
 import { option, type Spellings, tagOptions } from '../manage/commands.ts';
 import { classOption } from '../multicast/parts.tsx';
-import { size, timeSpan } from '../text/format.ts';
+import { count, size, timeSpan } from '../text/format.ts';
 import { base64OfHex, hexOfBase64, parseHex } from '../text/hex.ts';
 import { digits } from '../ui/index.ts';
 
@@ -15,7 +15,7 @@ export type Draft = Omit<
 > & { payloadSha256?: string };
 
 /** As on the server. A larger file is not even read. */
-const FILE_BYTES_MAX = 2 * 2 ** 20;
+const FILE_BYTES_MAX = 1_000_000;
 const BEACON_PERIOD_S = 128;
 
 export const LABELS = {
@@ -110,7 +110,8 @@ export function bodyOf({ payloadSha256: _, ...draft }: Draft, payload?: string) 
 }
 
 export function fileProblem(file: File): string | undefined {
-  if (file.size > FILE_BYTES_MAX) return `the file has ${size(file.size)}, and 2 MiB fit at most`;
+  if (file.size > FILE_BYTES_MAX)
+    return `the file has ${count(file.size, 'byte')}, and the limit is ${size(FILE_BYTES_MAX)}`;
   return file.size === 0 ? 'the file is empty' : undefined;
 }
 

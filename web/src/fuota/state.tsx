@@ -31,7 +31,7 @@ const JOBS: Record<string, string> = {
   CREATE_MC_GROUP: 'Make the multicast group',
   ADD_DEVS_TO_MC_GROUP: 'Add its devices',
   ADD_GWS_TO_MC_GROUP: 'Add its gateways',
-  MC_GROUP_SETUP: 'Give the devices its key',
+  MC_GROUP_SETUP: 'Send the group’s key',
   FRAG_SESSION_SETUP: 'Announce the file',
   MC_SESSION: 'Tell the devices when to listen',
   ENQUEUE: 'Send the fragments',

@@ -120,7 +120,7 @@ function GroupFields({
         <NumberField
           min={0}
           max={2 ** 32 - 1}
-          hint="It never falls under the same keys."
+          hint="With the same keys it only rises."
           {...field('fCnt')}
         />
       </div>

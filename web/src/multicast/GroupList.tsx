@@ -15,7 +15,7 @@ import { AddGroup } from './GroupForms.tsx';
 const COLUMNS: Column<Schema<'MulticastGroupListItem'>>[] = [
   { title: 'Name', cell: (row) => <NameLink name={row.name} href={link(['multicast', row.id])} /> },
   { title: 'Application', cell: (row) => <Name value={row.applicationName} /> },
-  { title: 'Type', cell: (row) => className(row.groupType) },
+  { title: 'Type', cell: (row) => <span class="nowrap">{className(row.groupType)}</span> },
   { title: 'Region', cell: (row) => row.region, isMinor: true },
   { title: 'McAddr', cell: (row) => <Hex value={row.mcAddr} />, isMinor: true },
   { title: 'Members', cell: (row) => number(row.deviceCount), kind: 'number' },

@@ -34,7 +34,7 @@ const COVER: Column<Schema<'MulticastGateway'>>[] = [
     title: 'Gateway',
     cell: (row) => (row.name ? <GatewayLink gateway={row} /> : <Hex value={row.gatewayId} />),
   },
-  { title: 'Members that it adds', cell: (row) => number(row.deviceCount), kind: 'number' },
+  { title: 'Members covered', cell: (row) => number(row.deviceCount), kind: 'number' },
 ];
 
 const UNCOVERED: Column<{ devEui: string; why: string }>[] = [
