@@ -323,6 +323,7 @@ pub(super) fn tx_ack(f_cnt_down: u32, status: Option<TxStatus>) -> Command {
         eirp_dbm: 16,
         modulation: SF7,
         delay_s: 1,
+        ping_slot: None,
         requeue_for: None,
     })
 }

@@ -423,7 +423,7 @@ pub struct PlanDownlink {
     /// flag if a device retransmits an uplink and the first response is no longer cached.
     #[n(8)]
     pub f_cnt_only: bool,
-    /// Whether the downlink follows no uplink. `uplink_f_cnt` is then that of the last one.
+    /// Whether it follows no uplink (class B or C). `uplink_f_cnt` is then that of the last one.
     #[n(9)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub class_c: bool,
@@ -526,4 +526,7 @@ pub struct RecordTxAck {
     /// value is the FCntUp of the uplink for which the item was chosen.
     #[n(12)]
     pub requeue_for: Option<u32>,
+    /// When the ping slot of a class B downlink opens.
+    #[n(13)]
+    pub ping_slot: Option<clock::GpsTime>,
 }

@@ -258,6 +258,9 @@ pub struct TxAckEvent {
     /// Seconds between the end of the uplink and the start of the downlink.
     #[n(7)]
     pub delay_s: u8,
+    /// When the ping slot of a class B downlink opens.
+    #[n(8)]
+    pub ping_slot: Option<clock::GpsTime>,
 }
 
 /// How severe a `log` event is.

@@ -246,13 +246,10 @@ enum ModulationJson {
 }
 
 #[derive(Serialize)]
-struct Timing {
-    delay: Delay,
-}
-
-#[derive(Serialize)]
-struct Delay {
-    delay: String,
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+enum Timing {
+    Delay { delay: String },
+    GpsEpoch { time_since_gps_epoch: String },
 }
 
 impl EventJson {
@@ -334,7 +331,12 @@ impl EventJson {
                 frequency: sent.frequency_hz,
                 power: sent.eirp_dbm,
                 modulation: ModulationJson::of(sent.modulation, true),
-                timing: Some(Timing { delay: Delay { delay: format!("{}s", sent.delay_s) } }),
+                timing: Some(match sent.ping_slot {
+                    Some(at) => {
+                        Timing::GpsEpoch { time_since_gps_epoch: duration_text(at.as_micros()) }
+                    }
+                    None => Timing::Delay { delay: format!("{}s", sent.delay_s) },
+                }),
             }),
             ..self
         }

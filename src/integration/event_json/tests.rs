@@ -204,6 +204,7 @@ fn a_transmission_is_reported_as_the_gateway_sent_it() {
         eirp_dbm: 14,
         modulation: LORA,
         delay_s: 1,
+        ping_slot: None,
     }));
     assert_eq!(
         body(&sent),

@@ -215,6 +215,7 @@ impl Candidate {
             modulation: self.window.modulation,
             delay_s: u8::try_from(self.window.delay.as_secs()).unwrap_or(u8::MAX),
             requeue_for: None,
+            ping_slot: if let Timing::PingSlot(at) = self.timing { Some(at) } else { None },
         }
     }
 }

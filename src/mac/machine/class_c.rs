@@ -393,6 +393,7 @@ fn unsent(
         eirp_dbm: window.eirp_dbm,
         modulation: window.modulation,
         delay_s: 0,
+        ping_slot: None,
         requeue_for: Some(plan.uplink_f_cnt),
     }
 }

@@ -53,6 +53,7 @@ pub(super) fn unsent_report(flow: &Flow) -> Option<RecordTxAck> {
         eirp_dbm: 0,
         modulation: body.accept.modulation,
         delay_s: 0,
+        ping_slot: None,
         requeue_for: Some(body.accept.f_cnt),
     })
 }

@@ -267,6 +267,7 @@ fn only_a_sent_downlink_moves_what_the_api_shows() {
         eirp_dbm: 16,
         modulation: lora(12, 125),
         delay_s: 1,
+        ping_slot: None,
         requeue_for: None,
     };
     assert!(!record_tx_ack(&mut s, &record));

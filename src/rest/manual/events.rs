@@ -94,6 +94,7 @@ fn row(kind: &str) -> EventRecord {
             eirp_dbm: 14,
             modulation: LORA,
             delay_s: 1,
+            ping_slot: None,
         }),
         "log" => Event::Log {
             level: LogLevel::Error,

@@ -184,6 +184,7 @@ fn write_sent(events: &mut EventWriter<'_>, record: &RecordTxAck, item_id: Id) {
         eirp_dbm: record.eirp_dbm,
         modulation: record.modulation,
         delay_s: record.delay_s,
+        ping_slot: record.ping_slot,
     };
     let time = events.now();
     events.write(&source, time, Event::TxAck(event));

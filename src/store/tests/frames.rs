@@ -61,6 +61,7 @@ pub(super) fn tx_ack(f_cnt_down: u32, item: u8, status: Option<TxStatus>) -> Com
         eirp_dbm: 14,
         modulation: lora(),
         delay_s: 1,
+        ping_slot: None,
         requeue_for: None,
     })
 }

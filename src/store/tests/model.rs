@@ -145,6 +145,7 @@ fn tx_ack() -> RecordTxAck {
         eirp_dbm: 14,
         modulation: lora(),
         delay_s: 1,
+        ping_slot: None,
         requeue_for: None,
     }
 }

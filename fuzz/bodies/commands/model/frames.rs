@@ -531,5 +531,6 @@ fn tx_ack_event(record: &RecordTxAck, item_id: [u8; 16]) -> TxAckEvent {
         eirp_dbm: record.eirp_dbm,
         modulation: record.modulation,
         delay_s: record.delay_s,
+        ping_slot: record.ping_slot,
     }
 }

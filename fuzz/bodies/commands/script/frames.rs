@@ -280,6 +280,7 @@ impl Script<'_> {
             eirp_dbm: 14,
             modulation: lora(),
             delay_s: 1,
+            ping_slot: None,
             requeue_for: chosen_for.filter(|_| bit(flags, 7) && two(flags, 0) == 2),
         })
     }

@@ -228,6 +228,7 @@ fn sent(f_cnt_down: u32) -> RecordTxAck {
         eirp_dbm: 16,
         modulation: lora(12, 125),
         delay_s: 1,
+        ping_slot: None,
         requeue_for: None,
     }
 }
