@@ -117,6 +117,6 @@ pub(crate) fn plan_request(max_payload: u8) -> PlanDownlink {
         answers_len: 0,
         uplink_f_cnt: 10,
         f_cnt_only: false,
-        class_c: false,
+        class_b_c: false,
     }
 }

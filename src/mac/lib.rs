@@ -42,7 +42,7 @@ pub use coverage::{HeardBy, heard_by};
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
 pub use link::{
-    AdrDecision, AdrOutcome, AdrSample, AdrState, ClassBState, ClassCState, DeviceClass,
+    AdrDecision, AdrOutcome, AdrSample, AdrState, ClassBCState, ClassBState, DeviceClass,
     ForceRejoin, LinkSettings, LinkState, RejoinState,
 };
 pub use machine::{

@@ -26,7 +26,7 @@ pub struct LinkState {
     pub adr: AdrState,
     /// `None` unless the last uplink left the device reachable in class B or C.
     #[n(4)]
-    pub class_c: Option<ClassCState>,
+    pub class_b_c: Option<ClassBCState>,
     /// The ADRParamSetupReq that the device has answered last.
     #[n(5)]
     pub adr_back_off: Option<AdrBackOff>,
@@ -47,7 +47,7 @@ pub struct LinkState {
 
 /// What the server needs to send to a device without an uplink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct ClassCState {
+pub struct ClassBCState {
     /// The gateways that heard the last uplink, the best first.
     #[n(0)]
     pub gateways: Vec<GatewayEui>,
@@ -70,7 +70,7 @@ impl DeviceSession {
     /// The class that the device was in at its last uplink.
     #[must_use]
     pub fn class(&self) -> DeviceClass {
-        match self.class_c() {
+        match self.class_b_c() {
             _ if self.class_b().is_some_and(|state| state.is_active) => DeviceClass::B,
             Some(_) => DeviceClass::C,
             None => DeviceClass::A,
@@ -91,8 +91,8 @@ impl DeviceSession {
 
     /// The state of downlinks in class B or C, which begins with an uplink.
     #[must_use]
-    pub fn class_c(&self) -> Option<&ClassCState> {
-        self.link.as_ref()?.class_c.as_ref()
+    pub fn class_b_c(&self) -> Option<&ClassBCState> {
+        self.link.as_ref()?.class_b_c.as_ref()
     }
 }
 

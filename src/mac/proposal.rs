@@ -426,7 +426,7 @@ pub struct PlanDownlink {
     /// Whether it follows no uplink (class B or C). `uplink_f_cnt` is then that of the last one.
     #[n(9)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
-    pub class_c: bool,
+    pub class_b_c: bool,
 }
 
 /// A queued downlink. The cluster has chosen one node to transmit it to the device.

@@ -29,6 +29,7 @@ pub enum Token {
 
 /// An external event, for example a datagram from a gateway.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "an input is handled at once")]
 pub enum Input {
     /// A script has run, or has been given up.
     ScriptRan {

@@ -347,7 +347,7 @@ impl Node {
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.count_applied_drops(now, &dropped, &events);
         self.alerts_applied(now, &events, &changes);
-        self.wake_class_c(now, entry, &changes);
+        self.wake_class_b_c(now, entry, &changes);
         self.multicast.wake(now.instant, multicast_groups);
         self.fuota_applied(now, entry);
         self.review_connections(now, entry);
@@ -390,7 +390,7 @@ impl Node {
         self.report_restored(now);
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.alerts_restored(now);
-        self.wake_all_class_c(now);
+        self.wake_all_class_b_c(now);
         self.multicast.wake(now.instant, self.state.multicast_groups().map(|group| group.id));
         self.members_restored(now);
         self.members_changed(now);

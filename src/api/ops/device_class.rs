@@ -1,6 +1,6 @@
 //! Describes for people in which class a device gets downlinks, and what its queue waits for.
 
-use mac::transition::is_rx2_in_doubt;
+use mac::transition::is_channel_in_doubt;
 use mac::{DeviceClass, DeviceSession, MacProfile};
 use store::model::{Device, ItemState};
 
@@ -26,7 +26,7 @@ pub(super) fn class_name(session: Option<&DeviceSession>, profile: &MacProfile) 
 }
 
 fn gateways_of(session: &DeviceSession) -> Vec<String> {
-    session.class_c().iter().flat_map(|state| &state.gateways).map(ToString::to_string).collect()
+    session.class_b_c().iter().flat_map(|state| &state.gateways).map(ToString::to_string).collect()
 }
 
 pub(super) fn class_status(session: &DeviceSession, profile: &MacProfile) -> String {
@@ -37,7 +37,7 @@ pub(super) fn class_status(session: &DeviceSession, profile: &MacProfile) -> Str
     let has_class_c = profile.class_c_timeout().is_some();
     match class_of(session, profile) {
         DeviceClass::B if gateways.is_empty() => format!("B, but {NO_GPS_TIME}"),
-        DeviceClass::B if is_rx2_in_doubt(session) => {
+        DeviceClass::B if is_channel_in_doubt(session) => {
             "B again when an uplink confirms the new channel of the ping slots".into()
         }
         DeviceClass::B => format!("B, over {gateways}"),
@@ -48,7 +48,7 @@ pub(super) fn class_status(session: &DeviceSession, profile: &MacProfile) -> Str
             "B when the device has found a beacon and sets the ClassB bit".into()
         }
         DeviceClass::A if !has_class_c => "A: downlinks wait for an uplink".into(),
-        DeviceClass::C if !gateways.is_empty() && is_rx2_in_doubt(session) => {
+        DeviceClass::C if !gateways.is_empty() && is_channel_in_doubt(session) => {
             "C again when an uplink confirms the new RX2".into()
         }
         DeviceClass::C if !gateways.is_empty() => format!("C, over {gateways}"),
@@ -83,11 +83,11 @@ fn next_window(session: &DeviceSession, profile: &MacProfile) -> String {
     match class_of(session, profile) {
         DeviceClass::B if !has_gateway && needs_slot => format!("a ping slot: {NO_GPS_TIME}"),
         DeviceClass::B if !has_gateway => format!("an uplink: {NO_GPS_TIME}"),
-        DeviceClass::B if is_rx2_in_doubt(session) => {
+        DeviceClass::B if is_channel_in_doubt(session) => {
             "an uplink that confirms the new channel of the ping slots".into()
         }
         DeviceClass::B => "the next ping slot".into(),
-        DeviceClass::C if has_gateway && !is_rx2_in_doubt(session) => {
+        DeviceClass::C if has_gateway && !is_channel_in_doubt(session) => {
             "a gateway that is connected and has air time".into()
         }
         DeviceClass::A | DeviceClass::C => "an uplink".into(),

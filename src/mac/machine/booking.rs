@@ -24,7 +24,7 @@ impl Mac {
         let is_free = |next: &Candidate| {
             self.schedule.is_free(now, next.gateway, next.slot(frame.len()), frame)
         };
-        match (next.timing, self.class_c.counter(now, next.gateway)) {
+        match (next.timing, self.class_b_c.counter(now, next.gateway)) {
             (Timing::Window, _) => is_free(next),
             (Timing::PingSlot(at), _) => {
                 self.gps.counter_at(next.gateway, at).is_none_or(|counter| {

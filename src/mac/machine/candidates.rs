@@ -70,7 +70,7 @@ pub(super) enum Timing {
 }
 
 impl Candidate {
-    pub(super) fn class_c(
+    pub(super) fn class_b_c(
         devices: &impl Devices,
         gateway: GatewayEui,
         (window, ping_slot): (Window, Option<clock::GpsTime>),

@@ -7,7 +7,7 @@ use lorawan::{Ciphers1_1, DataFrame, Direction, MicContext, Uplink, mic_1_0};
 
 use super::error::UplinkError;
 use super::views::{Devices, SessionView};
-use crate::transition::{CLASS_C_TRIES_MAX, ItemState};
+use crate::transition::{CLASS_B_C_TRIES_MAX, ItemState};
 use crate::{DYNAMIC_CHANNELS_MAX, DeviceSession};
 
 /// Returns the frame's counter among `f_cnts`, and whether it acknowledges the item in flight.
@@ -66,10 +66,11 @@ fn conf_f_cnts(devices: &impl Devices, view: &SessionView<'_>) -> Vec<(u16, bool
         Some(f_cnt_down)
     });
     let repeats =
-        view.session.class_c().map_or(0, |state| state.timeouts.min(CLASS_C_TRIES_MAX - 1));
+        view.session.class_b_c().map_or(0, |state| state.timeouts.min(CLASS_B_C_TRIES_MAX - 1));
     let first_try = awaited.unwrap_or(0).saturating_sub(repeats.into());
     // Behind: an item that has timed out. Ahead: this node's state lags, or was restored.
-    let near = |f_cnt: u32| f_cnt.saturating_sub(CLASS_C_TRIES_MAX.into())..f_cnt.saturating_add(2);
+    let near =
+        |f_cnt: u32| f_cnt.saturating_sub(CLASS_B_C_TRIES_MAX.into())..f_cnt.saturating_add(2);
     let items = awaited.into_iter().chain(near(a.next)).chain(near(a.reported));
     let items = items.map(|f_cnt| (f_cnt, f_cnt >= first_try));
     // LoRaMac-node names its last downlink, even if that came after the confirmed one.

@@ -18,7 +18,7 @@ mod booking;
 mod buffering;
 mod caches;
 mod candidates;
-mod class_c;
+mod class_b_c;
 mod decoding;
 mod dedup;
 mod dev_addr;
@@ -80,7 +80,7 @@ use crate::{NodeId, RequestId};
 use airtime::AirtimeLedger;
 use buffering::LATE_AFTER;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
-use class_c::ClassCScheduler;
+use class_b_c::ClassBCScheduler;
 use f_cnt_allocator::FCntAllocator;
 use flow::{Body, Flow, Flows, Pending, Stage};
 use late_copies::RecentFrames;
@@ -178,7 +178,7 @@ pub struct Mac {
     log_limit: LogLimit,
     schedule: TxSchedule,
     airtime: AirtimeLedger,
-    class_c: ClassCScheduler,
+    class_b_c: ClassBCScheduler,
     gps: ping_slots::GpsReferences,
     /// The multicast frames under way, at most one for each group, with their answers.
     multicast_acks: BTreeMap<(GatewayEui, u32), (candidates::Timing, Option<lorawan::TxStatus>)>,
@@ -215,7 +215,7 @@ impl Mac {
             overdue_plans: OverduePlans::default(),
             log_limit: LogLimit::default(),
             schedule: TxSchedule::default(),
-            class_c: ClassCScheduler::default(),
+            class_b_c: ClassBCScheduler::default(),
             gps: ping_slots::GpsReferences::default(),
             multicast_acks: BTreeMap::new(),
             log_time: LogTime::default(),
@@ -241,7 +241,7 @@ impl Mac {
             self.records.next_deadline(),
             self.buffer.next_scan.map(|at| (at, "buffered uplinks")),
             self.unverified.next_deadline(),
-            self.class_c.next_deadline(),
+            self.class_b_c.next_deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -292,7 +292,7 @@ impl Mac {
         self.handle_transmissions_due(now);
         self.retry_unverified(now, devices);
         self.propose_buffered(now);
-        self.handle_class_c_due(now, devices);
+        self.handle_class_b_c_due(now, devices);
         while let Some((request, record)) = self.records.take_due(now.instant) {
             self.effects.push_back(Effect::Record { request, record });
         }
@@ -303,7 +303,7 @@ impl Mac {
     /// * `retry`: whether the proposal can still succeed if it is submitted again. If `retry` is
     ///   true, the node resubmits the proposal until the proposal's deadline expires.
     pub fn handle_proposal_failed(&mut self, now: Now, request: RequestId, retry: bool) {
-        self.class_c.proposal_failed(now.instant, request);
+        self.class_b_c.proposal_failed(now.instant, request);
         let at = now.instant + RETRY_DELAY;
         if retry {
             self.records.retry(at, request);

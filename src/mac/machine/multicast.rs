@@ -72,7 +72,7 @@ impl Mac {
             None => (now.instant, now.instant + SEND_WITHIN),
         };
         let window = (window.ok_or(NotSent::NoWindow)?, next.map(|one| one.slot.at));
-        let candidate = Candidate::class_c(devices, gateway, window, latest);
+        let candidate = Candidate::class_b_c(devices, gateway, window, latest);
         let due = due.max(candidate.blocked_until.unwrap_or(due));
         if !self.has_airtime(due.max(now.instant), &candidate, len + OVERHEAD_LEN, Priority::Other)
         {
@@ -122,7 +122,7 @@ impl Mac {
         }
         self.schedule.cancel(gateway, downlink_id);
         if *timing == Timing::Booked && matches!(status, TxStatus::TooLate | TxStatus::TooEarly) {
-            self.class_c.forget_counter(gateway);
+            self.class_b_c.forget_counter(gateway);
         }
     }
 

@@ -12,7 +12,7 @@ use sabotage::Bug;
 use super::downlink::{Window, has_dwell_time};
 use super::views::SessionView;
 use crate::Reception;
-use crate::transition::class_c_airtime;
+use crate::transition::class_b_c_airtime;
 
 /// A nearer slot leaves too little time for the commit and the way to the gateway.
 const LEAD_MIN: Duration = Duration::from_millis(700);
@@ -68,7 +68,7 @@ pub(super) fn device_slot(
     let (region, state) = (profile.region_table().ok()?, session.class_b()?);
     let periodicity = state.periodicity.unwrap_or(profile.class_b()?.periodicity);
     let next =
-        next_slot(now, session.dev_addr, periodicity, class_c_airtime(session, profile, len));
+        next_slot(now, session.dev_addr, periodicity, class_b_c_airtime(session, profile, len));
     let frequency_hz = match state.frequency_hz {
         0 => region.ping_slot_frequency(session.dev_addr, next.slot.beacon_time),
         accepted => accepted,

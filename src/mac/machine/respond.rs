@@ -224,7 +224,7 @@ impl Mac {
         reply: PlanReply,
     ) {
         self.requeue_overdue(now, request, &reply);
-        self.handle_class_c_reply(now, devices, request, &reply);
+        self.handle_class_b_c_reply(now, devices, request, &reply);
         let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
         let proposed = match &flow.stage {
             Stage::Planning { request: proposed, plan, .. } if *proposed == request => {
@@ -521,7 +521,7 @@ impl Mac {
             answers_len: u8::try_from(answers_len).unwrap_or(u8::MAX),
             uplink_f_cnt: accept.f_cnt,
             f_cnt_only,
-            class_c: false,
+            class_b_c: false,
         }
     }
 }

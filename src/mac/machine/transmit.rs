@@ -244,7 +244,7 @@ impl Mac {
                     && (is_mistimed || ack.status == TxStatus::CollisionPacket)
                 {
                     if is_mistimed {
-                        self.class_c.forget_counter(ack.gateway);
+                        self.class_b_c.forget_counter(ack.gateway);
                     }
                     let mut again = attempt.clone();
                     again.timing = Timing::Immediately;

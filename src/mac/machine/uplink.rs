@@ -75,7 +75,7 @@ impl Mac {
         let copy = self.rx_info(now, &rx, via);
         self.gps.note(copy.received_at, &copy.reception);
         if rx.tmst.is_some() {
-            self.class_c.note_counter(rx.gateway, copy.counter());
+            self.class_b_c.note_counter(rx.gateway, copy.counter());
         }
         if via.is_some() {
             self.become_owner(now, &rx.phy_payload);

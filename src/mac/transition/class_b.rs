@@ -50,7 +50,7 @@ pub(super) fn awaits_ping_slot(
         return false;
     };
     let region =
-        profile.region_table().ok().filter(|_| state.is_active && session.class_c().is_some());
+        profile.region_table().ok().filter(|_| state.is_active && session.class_b_c().is_some());
     let room = region.and_then(|region| region.max_payload(state.dr_in(region), true));
     settings.downlink_only && (state.is_active || state.was_active)
         || len > max_payload && room.is_some_and(|room| len <= room.frm_payload.into())

@@ -60,14 +60,14 @@ pub fn confirm(
     // If no TX_ACK report was recorded, the cluster does not know which frame counter the downlink
     // used. Assume that the item was sent with the most recently used downlink frame counter.
     let unreported = session.n_f_cnt_down.range.map_or(session.n_f_cnt_down.next, |g| g.lo);
-    // An uplink can cross a class C downlink, so only its timeout tells that it is lost.
-    let is_class_c = session.class_c().is_some();
+    // An uplink can cross a class B or C downlink, so only its timeout tells that it is lost.
+    let is_class_b_c = session.class_b_c().is_some();
     let mut settled = Vec::new();
     for item in queue {
         let (outcome, f_cnt_down) = match item.state {
             ItemState::Queued => continue,
-            ItemState::Assigned if is_class_c && !item.confirmed => continue,
-            ItemState::AwaitsAck { .. } if is_class_c && !ack => continue,
+            ItemState::Assigned if is_class_b_c && !item.confirmed => continue,
+            ItemState::AwaitsAck { .. } if is_class_b_c && !ack => continue,
             ItemState::Assigned if !item.confirmed => (ItemOutcome::Finished, 0),
             ItemState::Assigned if ack => (ItemOutcome::Acknowledged, unreported.saturating_sub(1)),
             ItemState::Assigned => (ItemOutcome::Lost, unreported.saturating_sub(1)),

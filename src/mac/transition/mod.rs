@@ -16,7 +16,7 @@ mod activate;
 mod adr;
 mod channel_plan;
 mod class_b;
-mod class_c;
+mod class_b_c;
 mod confirm;
 mod f_cnt_range;
 mod gaps;
@@ -37,11 +37,11 @@ pub use activate::{AbpActivation, activate_abp, activate_join, install};
 pub(crate) use adr::required_snr_ddb;
 pub use adr::{ADR_HISTORY_MAX, ADR_NOT_APPLIED_MAX, note_for_adr, steer};
 pub use class_b::note_class_b;
-pub use class_c::{
-    CLASS_C_TRIES_MAX, ClassCStep, class_c_step, forget_gateways, is_rx2_in_doubt, note_assigned,
-    note_device_mode, note_gateways, note_gps_lost, note_timeout, stop_repeats,
+pub use class_b_c::{
+    CLASS_B_C_TRIES_MAX, ClassBCStep, class_b_c_step, forget_gateways, is_channel_in_doubt,
+    note_assigned, note_device_mode, note_gateways, note_gps_lost, note_timeout, stop_repeats,
 };
-pub(crate) use class_c::{OVERHEAD_LEN, class_c_airtime};
+pub(crate) use class_b_c::{OVERHEAD_LEN, class_b_c_airtime};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{fill_gap, note_gap};

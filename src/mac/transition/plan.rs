@@ -152,7 +152,7 @@ pub fn plan(
     let mut plan = Plan::default();
     let max_payload = usize::from(proposal.max_payload);
     // A class C downlink has no MAC commands (LoRaWAN 1.0.4 §15).
-    if !proposal.f_cnt_only && !proposal.class_c {
+    if !proposal.f_cnt_only && !proposal.class_b_c {
         let has_item = queue.iter().any(|item| item.state == ItemState::Queued);
         let uses_port_0 = profile.radio.is_some() && !has_item;
         let space =
@@ -165,9 +165,9 @@ pub fn plan(
         matches!(item.state, ItemState::AwaitsAck { .. })
             || item.confirmed && item.state == ItemState::Assigned
     });
-    let has_one = !proposal.class_c && session.item_for == Some(proposal.uplink_f_cnt);
+    let has_one = !proposal.class_b_c && session.item_for == Some(proposal.uplink_f_cnt);
     for item in queue.iter().filter(|item| item.state == ItemState::Queued) {
-        if !proposal.class_c && awaits_ping_slot(session, profile, item.data.len(), max_payload) {
+        if !proposal.class_b_c && awaits_ping_slot(session, profile, item.data.len(), max_payload) {
             break;
         }
         if proposal.f_cnt_only || in_flight || has_one || plan.item.is_some() {

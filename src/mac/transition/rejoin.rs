@@ -39,7 +39,7 @@ pub fn note_rejoin(
         new.tx_power = old.tx_power;
         new.pending =
             old.pending.iter().filter(|one| one.cid != CID_FORCE_REJOIN).cloned().collect();
-        LinkState { class_c: None, rejoin: None, ..before }
+        LinkState { class_b_c: None, rejoin: None, ..before }
     } else {
         let class_b =
             before.class_b.map(|state| ClassBState { dr: None, frequency_hz: 0, ..state });

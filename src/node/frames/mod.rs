@@ -1,7 +1,7 @@
 //! Carries frames between the gateways, the MAC layer and the log, with or without a quorum.
 
 mod airtime;
-mod class_c;
+mod class_b_c;
 mod codecs;
 pub(crate) mod connections;
 mod mac_dispatch;

@@ -97,7 +97,7 @@ impl Metrics {
             for request in DownlinkMacCommand::walk(requests).map_while(Result::ok) {
                 self.mac_requests.count(request.name());
             }
-            if plan.class_c && item.is_some() {
+            if plan.class_b_c && item.is_some() {
                 let is_class_c = state.device(plan.dev_eui).is_none_or(|one| state.is_class_c(one));
                 self.downlinks.count(if is_class_c { "class_c" } else { "class_b" });
             }

@@ -77,7 +77,7 @@ impl State {
         if device.is_disabled || !fits {
             return gone;
         }
-        if proposal.class_c && !self.admits_class_c(proposal, &profile.mac, applied) {
+        if proposal.class_b_c && !self.admits_class_b_c(proposal, &profile.mac, applied) {
             return gone;
         }
         let (now, ticks) = (self.time(), self.core.ticks);
@@ -229,7 +229,8 @@ fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, f_cnt: Option<u32>, now: clock:
 fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
     let is_latest = device.session.as_ref().is_some_and(|session| {
         // Several class C downlinks follow one uplink.
-        let is_last = session.class_c().is_none_or(|one| one.f_cnt_down == Some(record.f_cnt_down));
+        let is_last =
+            session.class_b_c().is_none_or(|one| one.f_cnt_down == Some(record.f_cnt_down));
         session.epoch == record.session_epoch && session.item_for == record.requeue_for && is_last
     });
     let item = device.queue.iter_mut().find(|item| Some(item.id.0) == record.item_id);
@@ -283,9 +284,9 @@ fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
         device.queue.get_mut(at).into_iter().for_each(|item| item.state = ItemState::Queued);
         return outcome;
     }
-    // Only a class C downlink has no delay. Its timeout repeats it, or reports it as lost.
-    let is_class_c = device.session.as_ref().is_some_and(|one| one.class_c().is_some());
-    if !confirmed || refused && !(is_class_c && record.delay_s == 0) {
+    // Only a class B or C downlink has no delay. Its timeout repeats it, or reports it as lost.
+    let is_class_b_c = device.session.as_ref().is_some_and(|one| one.class_b_c().is_some());
+    if !confirmed || refused && !(is_class_b_c && record.delay_s == 0) {
         let item = device.queue.remove(at);
         outcome.queue_changed = true;
         outcome.failed = (record.status != Some(TxStatus::Ok)).then_some(item);

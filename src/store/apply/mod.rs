@@ -18,7 +18,7 @@
 mod accounts;
 mod bootstrap;
 mod channel_plans;
-mod class_c;
+mod class_b_c;
 mod client_queue;
 mod clients;
 mod device;

@@ -361,7 +361,7 @@ fn follow_link(
         transition::follow_restart(session, profile, has_restarted || is_1_1 && says_so);
     }
     let lacks_gps =
-        |one: &mac::DeviceSession| one.class() == mac::DeviceClass::B && one.class_c().is_none();
+        |one: &mac::DeviceSession| one.class() == mac::DeviceClass::B && one.class_b_c().is_none();
     let lacked_gps = lacks_gps(session);
     transition::note_class_b(session, profile, uplink.class_b, &commands);
     if is_1_1 {

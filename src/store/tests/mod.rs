@@ -410,7 +410,7 @@ fn plan_request(session_epoch: u32) -> PlanDownlink {
         answers_len: 0,
         uplink_f_cnt: 0,
         f_cnt_only: false,
-        class_c: false,
+        class_b_c: false,
     }
 }
 

@@ -223,7 +223,7 @@ impl Script<'_> {
             answers_len: [0, 0, 0, 2, 15, 16, 50, 255][usize::from(space / 8 % 8)],
             uplink_f_cnt: 0,
             f_cnt_only: bit(flags, 5),
-            class_c: false,
+            class_b_c: false,
         })
     }
 

@@ -8,9 +8,9 @@ use crate::machine::Node;
 
 impl Node {
     /// Wakes the devices whose queue or session an entry has changed.
-    pub(crate) fn wake_class_c(&mut self, now: Now, entry: &Entry, changes: &[Change]) {
+    pub(crate) fn wake_class_b_c(&mut self, now: Now, entry: &Entry, changes: &[Change]) {
         if entry.proposals.iter().any(|proposal| changes_profile(&proposal.command)) {
-            return self.wake_all_class_c(now);
+            return self.wake_all_class_b_c(now);
         }
         let changed = changes.iter().filter_map(|change| {
             let (Change::Device(dev_eui) | Change::DeviceQueue(dev_eui)) = change else {
@@ -23,15 +23,16 @@ impl Node {
             Some(uplink.dev_eui)
         });
         let devices = changed.chain(heard).filter_map(|dev_eui| self.state.device(dev_eui));
-        for device in devices.filter(|device| has_class_c_items(&self.state, device)) {
-            self.mac.wake_class_c(now.instant, device.dev_eui);
+        for device in devices.filter(|device| has_class_b_c_items(&self.state, device)) {
+            self.mac.wake_class_b_c(now.instant, device.dev_eui);
         }
     }
 
     /// Wakes all devices with queue items.
-    pub(crate) fn wake_all_class_c(&mut self, now: Now) {
-        for device in self.state.devices().filter(|device| has_class_c_items(&self.state, device)) {
-            self.mac.wake_class_c(now.instant, device.dev_eui);
+    pub(crate) fn wake_all_class_b_c(&mut self, now: Now) {
+        for device in self.state.devices().filter(|device| has_class_b_c_items(&self.state, device))
+        {
+            self.mac.wake_class_b_c(now.instant, device.dev_eui);
         }
     }
 }
@@ -43,7 +44,7 @@ fn changes_profile(command: &Command) -> bool {
     matches!(command, Command::PutDeviceProfile(put) if put.must_exist != Some(false))
 }
 
-fn has_class_c_items(state: &State, device: &Device) -> bool {
+fn has_class_b_c_items(state: &State, device: &Device) -> bool {
     let profile = || state.device_profile(device.device_profile_id);
     !device.queue.is_empty()
         && profile()

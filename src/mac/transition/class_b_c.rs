@@ -9,10 +9,10 @@ use lorawan::{DeviceMode, DownlinkMacCommand, GatewayEui, MacCommand as _, Uplin
 use super::class_b::CID_PING_SLOT_CHANNEL;
 use super::plan::{ItemState, QueueItem};
 use super::requests::TRIES_MAX;
-use crate::{AcceptUplink, AssignedItem, ClassCState, DeviceClass, DeviceSession, MacProfile};
+use crate::{AcceptUplink, AssignedItem, ClassBCState, DeviceClass, DeviceSession, MacProfile};
 
 /// Number of frame counters under which a confirmed item is sent before it counts as lost.
-pub const CLASS_C_TRIES_MAX: u8 = 3;
+pub const CLASS_B_C_TRIES_MAX: u8 = 3;
 /// Number of gateways that a session remembers.
 const GATEWAYS_MAX: usize = 3;
 /// Time from RX1 until a frame in RX2 is over.
@@ -24,7 +24,7 @@ pub(crate) const OVERHEAD_LEN: usize = 13;
 
 /// What the queue of a class C device needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClassCStep {
+pub enum ClassBCStep {
     /// Nothing, until its queue or its session changes.
     Idle,
     /// Receive windows are open, or a downlink is under way.
@@ -37,38 +37,38 @@ pub enum ClassCStep {
 
 /// Returns what is due at the time `ticks`.
 #[must_use]
-pub fn class_c_step(
+pub fn class_b_c_step(
     session: &DeviceSession,
     profile: &MacProfile,
     queue: &[QueueItem<'_>],
     ticks: u64,
-) -> ClassCStep {
+) -> ClassBCStep {
     let timeout = match session.class() {
         DeviceClass::B => profile.class_b().map(|one| Duration::from_secs(one.timeout_s.into())),
         DeviceClass::A | DeviceClass::C => profile.class_c_timeout(),
     };
-    let (Some(timeout), Some(state)) = (timeout, session.class_c()) else {
-        return ClassCStep::Idle;
+    let (Some(timeout), Some(state)) = (timeout, session.class_b_c()) else {
+        return ClassBCStep::Idle;
     };
     if queue.is_empty() || state.gateways.is_empty() {
-        return ClassCStep::Idle;
+        return ClassBCStep::Idle;
     }
     let in_flight = queue.iter().find(|item| item.state != ItemState::Queued);
     let windows = Duration::from_secs(session.rx1_delay_s.max(1).into()) + WINDOWS_LAST;
     let closed_at = after(session.uplink.ticks.unwrap_or(0), windows);
     let free_at = after(state.sent_until, in_flight.map_or(Duration::ZERO, |_| timeout));
     match (closed_at.max(free_at).saturating_sub(ticks), in_flight) {
-        (0, Some(item)) => ClassCStep::TimeOut(item.id),
-        (0, None) if is_rx2_in_doubt(session) => ClassCStep::Idle,
-        (0, None) => ClassCStep::Send,
-        (left, _) => ClassCStep::Wait(Duration::from_micros(left)),
+        (0, Some(item)) => ClassBCStep::TimeOut(item.id),
+        (0, None) if is_channel_in_doubt(session) => ClassBCStep::Idle,
+        (0, None) => ClassBCStep::Send,
+        (left, _) => ClassBCStep::Wait(Duration::from_micros(left)),
     }
 }
 
 /// A device moves RX2 as soon as it hears RXParamSetupReq, and only its next uplink says so.
 /// In class B the same holds for PingSlotChannelReq.
 #[must_use]
-pub fn is_rx2_in_doubt(session: &DeviceSession) -> bool {
+pub fn is_channel_in_doubt(session: &DeviceSession) -> bool {
     let mut asked = session.pending.iter().filter(|request| request.tries < TRIES_MAX);
     if session.class() == DeviceClass::B {
         return asked.any(|request| request.cid == CID_PING_SLOT_CHANNEL);
@@ -91,11 +91,11 @@ pub fn note_gateways(session: &mut DeviceSession, profile: &MacProfile, uplink: 
     let is_reachable =
         if is_class_b { usable.clone().next().is_some() } else { is_class_c(session, profile) };
     if !is_reachable {
-        session.link.iter_mut().for_each(|link| link.class_c = None);
+        session.link.iter_mut().for_each(|link| link.class_b_c = None);
         return;
     }
     let gateways =
-        &mut session.link.get_or_insert_default().class_c.get_or_insert_default().gateways;
+        &mut session.link.get_or_insert_default().class_b_c.get_or_insert_default().gateways;
     gateways.clear();
     for reception in usable {
         if gateways.len() < GATEWAYS_MAX && !gateways.contains(&reception.gateway) {
@@ -124,8 +124,8 @@ pub fn note_device_mode(session: &mut DeviceSession, commands: &[UplinkMacComman
 /// Returns whether it was the last one.
 pub fn note_gps_lost(session: &mut DeviceSession, gateway: GatewayEui) -> bool {
     let Some(link) = &mut session.link else { return false };
-    link.class_c.iter_mut().for_each(|state| state.gateways.retain(|one| *one != gateway));
-    link.class_c.take_if(|state| state.gateways.is_empty()).is_some()
+    link.class_b_c.iter_mut().for_each(|state| state.gateways.retain(|one| *one != gateway));
+    link.class_b_c.take_if(|state| state.gateways.is_empty()).is_some()
 }
 
 /// A device that has asked to join no longer listens in this session, until an uplink shows it.
@@ -140,7 +140,7 @@ pub fn note_assigned(
     (item, f_cnt_down): (&AssignedItem, Option<u32>),
     ticks: u64,
 ) {
-    let airtime = class_c_airtime(session, profile, item.data.len());
+    let airtime = class_b_c_airtime(session, profile, item.data.len());
     if let Some(state) = state_of(session) {
         state.sent_until = after(ticks, BEGINS_WITHIN + airtime);
         state.f_cnt_down = f_cnt_down;
@@ -154,17 +154,17 @@ pub fn note_assigned(
 pub fn note_timeout(session: &mut DeviceSession) -> bool {
     state_of(session).is_some_and(|state| {
         state.timeouts = state.timeouts.saturating_add(1);
-        state.timeouts < CLASS_C_TRIES_MAX
+        state.timeouts < CLASS_B_C_TRIES_MAX
     })
 }
 
 /// Makes the try that is under way the last one.
 pub fn stop_repeats(session: &mut DeviceSession) {
-    state_of(session).into_iter().for_each(|state| state.timeouts = CLASS_C_TRIES_MAX);
+    state_of(session).into_iter().for_each(|state| state.timeouts = CLASS_B_C_TRIES_MAX);
 }
 
 /// Time on air of a payload in a ping slot, or with the parameters of RX2.
-pub(crate) fn class_c_airtime(
+pub(crate) fn class_b_c_airtime(
     session: &DeviceSession,
     profile: &MacProfile,
     len: usize,
@@ -177,6 +177,6 @@ pub(crate) fn class_c_airtime(
     modulation.map_or(Duration::ZERO, |modulation| lorawan::airtime(modulation, len, false))
 }
 
-fn state_of(session: &mut DeviceSession) -> Option<&mut ClassCState> {
-    session.link.as_mut()?.class_c.as_mut()
+fn state_of(session: &mut DeviceSession) -> Option<&mut ClassBCState> {
+    session.link.as_mut()?.class_b_c.as_mut()
 }

@@ -20,7 +20,7 @@ use super::views::{Devices, GatewayAccess, SessionView};
 use super::{Mac, PROPOSAL_TIMEOUT};
 use crate::multicast::PING_SLOT_LEAD;
 use crate::transition::{
-    ClassCStep, OVERHEAD_LEN, class_c_airtime, class_c_step, downlink_dwell_time,
+    ClassBCStep, OVERHEAD_LEN, class_b_c_airtime, class_b_c_step, downlink_dwell_time,
 };
 use crate::{AssignedItem, DeviceClass, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 
@@ -40,7 +40,7 @@ const BATCH_MAX: usize = 64;
 
 /// The timers and proposals of the class C devices that have queue items.
 #[derive(Debug, Default)]
-pub(super) struct ClassCScheduler {
+pub(super) struct ClassBCScheduler {
     devices: BTreeMap<DevEui, Entry>,
     deadlines: BTreeSet<(Instant, DevEui)>,
     proposals: BTreeMap<RequestId, (Instant, PlanDownlink, NextWindow)>,
@@ -68,7 +68,7 @@ impl NextWindow {
     }
 
     fn candidate(self, devices: &impl Devices, gateway: GatewayEui, latest: Instant) -> Candidate {
-        Candidate::class_c(
+        Candidate::class_b_c(
             devices,
             gateway,
             (self.window, self.ping_slot.map(|one| one.slot.at)),
@@ -95,7 +95,7 @@ enum Stage {
     Proposed(RequestId),
 }
 
-impl ClassCScheduler {
+impl ClassBCScheduler {
     pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
         self.deadlines.first().map(|(at, _)| (*at, "class C"))
     }
@@ -153,29 +153,29 @@ impl ClassCScheduler {
 
 impl Mac {
     /// Call this when the queue or the session of a class C device has changed.
-    pub fn wake_class_c(&mut self, now: Instant, dev_eui: DevEui) {
-        if self.class_c.devices.get(&dev_eui).is_none_or(|entry| entry.stage == Stage::Waiting) {
-            self.class_c.set(dev_eui, now, Stage::Waiting);
+    pub fn wake_class_b_c(&mut self, now: Instant, dev_eui: DevEui) {
+        if self.class_b_c.devices.get(&dev_eui).is_none_or(|entry| entry.stage == Stage::Waiting) {
+            self.class_b_c.set(dev_eui, now, Stage::Waiting);
         }
     }
 
     /// Call this when a gateway may have restarted, and with it its counter.
     pub fn forget_gateway_counter(&mut self, gateway: GatewayEui) {
-        self.class_c.forget_counter(gateway);
+        self.class_b_c.forget_counter(gateway);
     }
 
-    pub(super) fn handle_class_c_due(&mut self, now: Now, devices: &impl Devices) {
+    pub(super) fn handle_class_b_c_due(&mut self, now: Now, devices: &impl Devices) {
         for _ in 0..BATCH_MAX {
-            let Some((dev_eui, stage)) = self.class_c.take_due(now.instant) else { return };
+            let Some((dev_eui, stage)) = self.class_b_c.take_due(now.instant) else { return };
             let next = match stage {
                 // The same request again: the reply tells whether an item was assigned.
-                Stage::Proposed(request) => self.propose_class_c(now.instant, request),
+                Stage::Proposed(request) => self.propose_class_b_c(now.instant, request),
                 Stage::Waiting | Stage::HasTurn | Stage::Deferred { .. } => {
                     self.serve(now, devices, dev_eui, stage)
                 }
             };
             if let Some((at, stage)) = next {
-                self.class_c.set(dev_eui, at, stage);
+                self.class_b_c.set(dev_eui, at, stage);
             }
         }
     }
@@ -191,12 +191,12 @@ impl Mac {
         let now = time.instant;
         let view = devices.current_session(dev_eui).filter(|view| !view.is_disabled)?;
         let (session, queue) = (view.session, devices.queue(dev_eui));
-        let later = Some((self.class_c.look_again_at(now), Stage::Waiting));
-        let step = class_c_step(session, view.profile, &queue, self.log_time.ticks(now)?);
+        let later = Some((self.class_b_c.look_again_at(now), Stage::Waiting));
+        let step = class_b_c_step(session, view.profile, &queue, self.log_time.ticks(now)?);
         match step {
-            ClassCStep::Idle => return None,
-            ClassCStep::Wait(left) => return Some((now + left, Stage::Waiting)),
-            ClassCStep::Send | ClassCStep::TimeOut(_) => {}
+            ClassBCStep::Idle => return None,
+            ClassBCStep::Wait(left) => return Some((now + left, Stage::Waiting)),
+            ClassBCStep::Send | ClassBCStep::TimeOut(_) => {}
         }
         if devices.owner(dev_eui) != Owner::Local {
             return later;
@@ -210,7 +210,7 @@ impl Mac {
         let len = item.data.len();
         let next = NextWindow::next(time, &view, len)?;
         let max_payload = next.window.payload_max;
-        if step == ClassCStep::Send {
+        if step == ClassBCStep::Send {
             let may_use_rx1 = next.ping_slot.is_some()
                 && view.profile.class_b().is_some_and(|one| !one.downlink_only);
             // The answer to the TxParamSetupReq may make room, and its uplink wakes the device.
@@ -239,11 +239,11 @@ impl Mac {
             answers_len: 0,
             uplink_f_cnt: session.uplink.last?,
             f_cnt_only: false,
-            class_c: true,
+            class_b_c: true,
         };
         let request = self.draw_request();
-        self.class_c.proposals.insert(request, (now, plan, next));
-        self.propose_class_c(now, request)
+        self.class_b_c.proposals.insert(request, (now, plan, next));
+        self.propose_class_b_c(now, request)
     }
 
     /// Returns what to wait for, unless a gateway has time for a payload of `len` bytes now.
@@ -259,7 +259,8 @@ impl Mac {
         if let Some(due) = due.filter(|due| *due > now.instant) {
             return Some((due, Stage::Waiting));
         }
-        let (later, gateways) = (self.class_c.look_again_at(now.instant), gateways(devices, view));
+        let (later, gateways) =
+            (self.class_b_c.look_again_at(now.instant), gateways(devices, view));
         let is_unreachable = gateways.is_empty();
         let blocks =
             gateways.iter().map(|one| devices.blocked_until(*one, next.window.frequency_hz));
@@ -283,28 +284,28 @@ impl Mac {
         if stage == Stage::HasTurn || next.ping_slot.is_some() {
             return None;
         }
-        let airtime = class_c_airtime(view.session, view.profile, len);
-        let turn = self.class_c.book_turn(now.instant, gateway, airtime);
+        let airtime = class_b_c_airtime(view.session, view.profile, len);
+        let turn = self.class_b_c.book_turn(now.instant, gateway, airtime);
         (turn > now.instant).then_some((turn, Stage::HasTurn))
     }
 
-    fn propose_class_c(&mut self, now: Instant, request: RequestId) -> Option<(Instant, Stage)> {
-        let (_, plan, _) = self.class_c.proposals.get(&request)?;
+    fn propose_class_b_c(&mut self, now: Instant, request: RequestId) -> Option<(Instant, Stage)> {
+        let (_, plan, _) = self.class_b_c.proposals.get(&request)?;
         self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
         Some((now + PROPOSAL_TIMEOUT, Stage::Proposed(request)))
     }
 
     /// Sends the item that the cluster has assigned, if `request` is a class C proposal.
-    pub(super) fn handle_class_c_reply(
+    pub(super) fn handle_class_b_c_reply(
         &mut self,
         now: Now,
         devices: &impl Devices,
         request: RequestId,
         reply: &PlanReply,
     ) {
-        let Some((since, plan, next)) = self.class_c.proposals.remove(&request) else { return };
+        let Some((since, plan, next)) = self.class_b_c.proposals.remove(&request) else { return };
         let (dev_eui, epoch) = (plan.dev_eui, plan.session_epoch);
-        self.class_c.set(dev_eui, now.instant + SOON, Stage::Waiting);
+        self.class_b_c.set(dev_eui, now.instant + SOON, Stage::Waiting);
         let PlanReply::Planned { item, f_pending, range, a_range, .. } = reply else { return };
         if let Some(range) = range {
             self.f_cnts.adopt(dev_eui, epoch, plan.next_f_cnt, epoch, *range);
@@ -317,7 +318,7 @@ impl Mac {
         let is_overtaken =
             view.session.uplink.last != Some(plan.uplink_f_cnt) || self.flows.has_device(dev_eui);
         if now.instant > latest || is_overtaken || gateways.is_empty() {
-            let gateway = view.session.class_c().and_then(|state| state.gateways.first());
+            let gateway = view.session.class_b_c().and_then(|state| state.gateways.first());
             let report =
                 unsent(&plan, (item, range.lo), gateway.copied().unwrap_or_default(), &next.window);
             return self.report(now, RecordTxAck { a_counter: a_range.is_some(), ..report });
@@ -328,7 +329,7 @@ impl Mac {
             a_range: *a_range,
             ..Default::default()
         };
-        match self.compose_class_c(devices, &view, &content) {
+        match self.compose_class_b_c(devices, &view, &content) {
             Ok(mut frame) => {
                 let candidate = |gateway| next.candidate(devices, gateway, latest);
                 frame.candidates = gateways.into_iter().map(candidate).collect();
@@ -340,7 +341,7 @@ impl Mac {
         }
     }
 
-    fn compose_class_c(
+    fn compose_class_b_c(
         &mut self,
         devices: &impl Devices,
         view: &SessionView<'_>,
@@ -363,12 +364,12 @@ fn gateways(devices: &impl Devices, view: &SessionView<'_>) -> Vec<GatewayEui> {
         devices.gateway(*gateway).is_some_and(|one| one.has_path)
             && devices.access(*gateway, view.dev_eui) == GatewayAccess::Both
     };
-    let heard = view.session.class_c().into_iter().flat_map(|state| &state.gateways);
+    let heard = view.session.class_b_c().into_iter().flat_map(|state| &state.gateways);
     heard.copied().filter(can_send).collect()
 }
 
 fn no_path(devices: &impl Devices, view: &SessionView<'_>) -> NotSent {
-    let best = view.session.class_c().and_then(|state| state.gateways.first());
+    let best = view.session.class_b_c().and_then(|state| state.gateways.first());
     let pull_age = best.and_then(|gateway| devices.pull_age(*gateway));
     NotSent::NoGatewayPath { pull_age_s: pull_age.map(|age| age.as_secs()) }
 }

@@ -1,7 +1,7 @@
-//! Lets one class C downlink of a device through at a time, and ends those that time out.
+//! Lets one class B or C downlink of a device through at a time, and ends those that time out.
 
 use lorawan::DevEui;
-use mac::transition::{self, ClassCStep};
+use mac::transition::{self, ClassBCStep};
 use mac::{MacProfile, PlanDownlink};
 use sabotage::Bug;
 
@@ -12,7 +12,7 @@ use crate::{Event, Id, State};
 
 impl State {
     /// Returns whether a class C downlink is due. Handles a timeout, if that is what is due.
-    pub(super) fn admits_class_c(
+    pub(super) fn admits_class_b_c(
         &mut self,
         proposal: &PlanDownlink,
         profile: &MacProfile,
@@ -20,13 +20,13 @@ impl State {
     ) -> bool {
         let Some(device) = self.device(proposal.dev_eui) else { return false };
         let Some(session) = &device.session else { return false };
-        match transition::class_c_step(session, profile, &device.queue_view(), self.core.ticks) {
-            ClassCStep::Send => session.uplink.last == Some(proposal.uplink_f_cnt),
-            ClassCStep::TimeOut(item_id) => {
+        match transition::class_b_c_step(session, profile, &device.queue_view(), self.core.ticks) {
+            ClassBCStep::Send => session.uplink.last == Some(proposal.uplink_f_cnt),
+            ClassBCStep::TimeOut(item_id) => {
                 self.time_out(proposal.dev_eui, Id(item_id), applied);
                 false
             }
-            ClassCStep::Idle | ClassCStep::Wait(_) => false,
+            ClassBCStep::Idle | ClassBCStep::Wait(_) => false,
         }
     }
 
