@@ -46,7 +46,7 @@ impl Mac {
         &self,
         now: Now,
         devices: &impl Devices,
-        gateway: GatewayEui,
+        (gateway, has_gps_time): (GatewayEui, bool),
         (mc_addr, channel): (DevAddr, &MulticastChannel),
         len: usize,
     ) -> Result<MulticastTurn, NotSent> {
@@ -62,7 +62,7 @@ impl Mac {
             Window::new(region, next.map_or(2, |_| 0), Duration::ZERO, (hz, channel.dr), false)
         });
         // A forwarder would put the frame off until after its beacon, into the next turn.
-        let meets_beacon = self.gps.knows(gateway)
+        let meets_beacon = (has_gps_time || self.gps.knows(gateway))
             && !avoids_beacon(now.wall.to_gps(), TURN_BEGINS_WITHIN + airtime);
         let (due, latest) = match next.map(|one| one.opens_at) {
             Some(at) => {

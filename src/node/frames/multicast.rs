@@ -213,7 +213,7 @@ impl Node {
             let plan = self.mac.plan_multicast(
                 time,
                 &devices,
-                gateway,
+                (gateway, coverage.with_gps_time.contains(&gateway)),
                 (group.mc_addr, &group.channel),
                 len,
             );

@@ -31,6 +31,8 @@ pub struct Coverage {
     sets: BTreeMap<Vec<GatewayEui>, u32>,
     /// The members that no gateway is known to reach.
     pub unreached: Vec<(DevEui, Unreached)>,
+    /// The members' gateways that have GPS time, and so may send beacons.
+    pub with_gps_time: BTreeSet<GatewayEui>,
 }
 
 /// Gateways in the order of their turns, each with the number of members that it adds.
@@ -86,6 +88,8 @@ impl State {
         let named = gateways.iter().filter(|one| self.may_multicast(**one, application, channel));
         coverage.sets.extend(named.map(|one| (vec![*one], 0)));
         for device in members.filter_map(|one| self.device(one)).filter(|one| !one.is_disabled) {
+            let timed = device.heard_by.iter().flatten().filter(|one| one.has_gps_time);
+            coverage.with_gps_time.extend(timed.map(|one| one.gateway));
             match self.gateways_for(device, channel) {
                 Ok(set) if gateways.is_empty() => *coverage.sets.entry(set).or_default() += 1,
                 Ok(set) => {

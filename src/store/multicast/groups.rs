@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use lorawan::{DevEui, GatewayEui};
 
-use super::model::{MulticastCommand, MulticastGroup};
+use super::model::{MulticastCommand, MulticastGroup, QueueState};
 use crate::apply::{ApplyResult, check_put};
 use crate::limits::{MULTICAST_GATEWAYS_MAX, MULTICAST_GROUPS_MAX, MULTICAST_MEMBERS_MAX};
 use crate::{Applied, Id, Put, Refusal, Reply, State};
+
+/// A turn with the longest frame.
+const TURN_MICROS_MAX: u64 = 5_000_000;
 
 impl State {
     pub(crate) fn apply_multicast(
@@ -84,10 +87,14 @@ impl State {
             None => {}
         }
         let used = self.multicast_retired.remove(&value.fingerprint);
+        // The last turn of a deleted group with these keys may still be on the air.
+        let busy_until = used.map_or(0, |_| self.core.ticks.saturating_add(TURN_MICROS_MAX));
         let group = MulticastGroup {
             f_cnt: value.f_cnt.max(used.unwrap_or(0)),
             gateways: old.as_ref().map(|old| old.gateways.clone()).unwrap_or_default(),
-            queue: old.as_ref().map(|old| old.queue.clone()).unwrap_or_default(),
+            queue: old.as_ref().map_or(QueueState { busy_until, ..QueueState::default() }, |old| {
+                old.queue.clone()
+            }),
             created_at: old.as_ref().map_or(self.time(), |old| old.created_at),
             updated_at: self.next_updated_at(old.map(|old| old.updated_at)),
             ..value.clone()
