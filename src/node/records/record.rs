@@ -31,6 +31,10 @@ impl Record {
                 trace.dev_eui = Some(request.fields.dev_eui);
                 (FrameKind::Join, None)
             }
+            Ok(Frame::Rejoin(request)) => {
+                trace.dev_eui = Some(request.fields.dev_eui());
+                (FrameKind::Join, None)
+            }
             Ok(Frame::Data(data)) if data.direction == Direction::Up => {
                 (FrameKind::Uplink, Some(data.dev_addr))
             }

@@ -16,7 +16,7 @@ use crate::{Id, Refusal, State};
 /// Maximum number of devices in a deployment. The end of a phase visits each in one log entry.
 pub const DEPLOYMENT_DEVICES_MAX: usize = 2_000;
 /// Maximum length of an image, in bytes.
-pub const PAYLOAD_BYTES_MAX: usize = 2 << 20;
+pub const PAYLOAD_BYTES_MAX: usize = 1_000_000;
 /// Maximum length of all images, which every node has in memory.
 const ALL_PAYLOAD_BYTES_MAX: usize = 64 << 20;
 const DEPLOYMENTS_MAX: usize = 1_000;
