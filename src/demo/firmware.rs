@@ -96,6 +96,14 @@ impl FirmwareUpdate {
             let text = format!("{devices_completed} of {device_count} have completed. {error_msg}");
             return Some(text.trim_end().to_owned());
         }
-        (self.job.replace(job.clone())? != job).then(|| format!("job {job}"))
+        let text = match job.as_str() {
+            "MC_GROUP_SETUP" => "setting up a multicast group",
+            "FRAG_SESSION_SETUP" => "announcing the image",
+            "MC_SESSION" => "agreeing on a time",
+            "ENQUEUE" => "sending the fragments",
+            "FRAG_STATUS" => "asking who has the image",
+            _ => return None,
+        };
+        (self.job.replace(job.clone())? != job).then(|| text.to_owned())
     }
 }

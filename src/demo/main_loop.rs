@@ -449,7 +449,10 @@ impl Demo {
                 }
             }
             DeviceEffect::Time { .. } => {
-                self.output.heard(&time, &sensor.name, "the time; a beacon is due within 128 s")?;
+                let is_valve = sensor.quantity == Quantity::Valve;
+                let what =
+                    if is_valve { "the time; a beacon is due within 128 s" } else { "the time" };
+                self.output.heard(&time, &sensor.name, what)?;
             }
             DeviceEffect::Transmit { .. }
             | DeviceEffect::Judged(_)
@@ -464,15 +467,14 @@ impl Demo {
     fn take(&mut self, event: &Event) -> Result<(), DemoError> {
         let dev_eui = event.text("/deviceInfo/devEui").to_owned();
         let id = event.text("/deduplicationId").to_owned();
+        let is_reading = event.body["fPort"] == READING_PORT;
         self.output.event(event)?;
         match event.kind.as_str() {
             "join" => {
                 self.stats.joined.insert(dev_eui);
             }
-            "up" if self.stats.delivered(&dev_eui, event.fcnt(), &id) => {
-                if event.body["fPort"] == READING_PORT {
-                    self.queue_downlink(&dev_eui)?;
-                }
+            "up" if self.stats.delivered(&dev_eui, event.fcnt(), &id) && is_reading => {
+                self.queue_downlink(&dev_eui)?
             }
             "ack" => {
                 self.stats.acknowledged.insert(id);
