@@ -371,10 +371,16 @@ fn add(args: &AddArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
         let profile = client.get(&format!("/api/device-profiles/{}", part(&profile)))?;
         let response = client.post("/api/devices", &json!({"device": object}))?;
         let eui = &args.dev_eui;
+        let is_1_1 = profile["deviceProfile"]["macVersion"] == "LORAWAN_1_1_0";
         let next = if profile["deviceProfile"]["supportsOtaa"] == json!(true) {
-            format!("it cannot join yet: tern device keys {eui} --app-key KEY")
+            let nwk_key = if is_1_1 { " --nwk-key KEY" } else { "" };
+            format!("it cannot join yet: tern device keys {eui}{nwk_key} --app-key KEY")
         } else {
-            let keys = "--dev-addr ADDRESS --nwk-s-key KEY --app-s-key KEY";
+            let network = match is_1_1 {
+                true => "--f-nwk-s-int-key KEY --s-nwk-s-int-key KEY --nwk-s-enc-key KEY",
+                false => "--nwk-s-key KEY",
+            };
+            let keys = format!("--dev-addr ADDRESS {network} --app-s-key KEY");
             format!("it is not activated yet: tern device activate {eui} {keys}")
         };
         return out.done(&format!("device {eui} registered; {next}"), &response);
@@ -402,11 +408,6 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
             let stored = stored?["deviceKeys"].take();
             let has_app_key =
                 stored["appKey"].as_str().is_some_and(|key| key.contains(|it| it != '0'));
-            if is_1_1 && !has_app_key && keys.app_key.is_some() && keys.nwk_key.is_none() {
-                let why = "this LoRaWAN 1.1 device has only a NwkKey: replace it with --nwk-key, \
-                           or give both keys";
-                return Err(CliError::Usage(why.into()));
-            }
             client.put(&path, &keys.body(stored, is_1_1 && has_app_key)?)?
         }
     };

@@ -191,7 +191,8 @@ impl RequestContext<'_> {
 
     /// Clients that do not know the GenAppKey leave it out, which must not delete it.
     fn gen_app_key(&mut self, dev_eui: DevEui, text: &str) -> Result<Option<Sealed>, ApiError> {
-        if text.is_empty() {
+        // Released versions ignore the field, and their clients must work during an upgrade.
+        if text.is_empty() || !self.view.state.supports(Feature::Fuota) {
             let stored = self.view.state.device(dev_eui).and_then(|one| one.keys.as_ref());
             return Ok(stored.and_then(|keys| keys.gen_app_key.clone()));
         }
@@ -199,7 +200,7 @@ impl RequestContext<'_> {
         if key.expose() == &[0; 16] {
             return Ok(None);
         }
-        self.need_feature(Feature::Fuota)?;
+
         Ok(Some(self.seal_root(dev_eui, &key)))
     }
 

@@ -265,9 +265,8 @@ impl RequestContext<'_> {
             Some(given) => packages_of_wire(given)?,
             None => old.and_then(|old| old.app_layer),
         };
-        if app_layer.is_some() {
-            self.need_feature(Feature::Fuota)?;
-        }
+        // Released versions ignore the field, and their clients must work during an upgrade.
+        let app_layer = app_layer.filter(|_| self.view.state.supports(Feature::Fuota));
         let revision = revision_text(&one, &mac).to_owned();
         if !REVISIONS.contains(&revision.as_str()) {
             let why = format!("one of {}", REVISIONS.join(", "));

@@ -58,7 +58,7 @@ pub struct FuotaDeployment {
     #[schemars(extend("format" = "byte"))]
     pub fragmentation_descriptor: String,
     /// When the devices are asked whether they have the image: `AFTER_FRAGMENT_ENQUEUE`, which is
-    /// the default, `AFTER_SESSION_TIMEOUT` or `NO_REQUEST`.
+    /// the default in REST, `AFTER_SESSION_TIMEOUT`, or `NO_REQUEST`, the default in gRPC.
     #[serde(deserialize_with = "names::status_request")]
     pub request_fragmentation_session_status: String,
     /// The image in base64, up to 1 MB. Only device administrators see it. Updates may omit it.
