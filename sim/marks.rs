@@ -142,6 +142,24 @@ marks! {
     AlertCleared "alert-cleared": "a mail reported that a silent gateway is back";
     DeliveryFinished "delivery-finished": "all integrations had delivered the whole event log";
     PayloadDecoded "payload-decoded": "an uplink with a decoded payload reached a target";
+    RekeyConfirmed "rekey-confirmed": "a device got RekeyConf";
+    ResetConfirmed "reset-confirmed": "a device got ResetConf";
+    RejoinedType0 "rejoined-type-0": "a device got a session for a rejoin-request of type 0";
+    RejoinedType1 "rejoined-type-1": "a device got a session for a rejoin-request of type 1";
+    RejoinedType2 "rejoined-type-2": "a device got a session for a rejoin-request of type 2";
+    RejoinAsked "rejoin-asked": "a device sent a rejoin-request that the server had asked for";
+    ModeIndicated "mode-indicated": "a device got a class C downlink after its DeviceModeInd";
+    PingSlotUdp "ping-slot-udp": "a device heard a packet forwarder in a ping slot";
+    PingSlotStation "ping-slot-station": "a device heard a Basics Station in a ping slot";
+    PingSlotMqtt "ping-slot-mqtt": "a device heard an MQTT Forwarder in a ping slot";
+    ItemTakenAlong "item-taken-along": "a device in class B got an item in RX1 or RX2";
+    BeaconLost "beacon-lost": "a device left class B for lack of beacons";
+    MulticastClassB "multicast-class-b": "a member got a multicast frame in a ping slot";
+    MulticastClassC "multicast-class-c": "a member got a multicast frame in class C";
+    GroupRecreated "group-recreated": "a multicast group was made again with the same keys";
+    FuotaRepaired "fuota-repaired": "a deployment had a further session for incomplete devices";
+    RejoinReplayed "rejoin-replayed" => "tern_uplinks_refused_total" "rejoin_replayed":
+        "a rejoin-request with a used RJcount was refused";
     StoppedByRot "stopped-by-rot": "a node stopped while its disk held rotten data";
     JoinRefused "dev-nonce-refused" => "tern_uplinks_refused_total" "dev_nonce_used":
         "a join-request with a used DevNonce was refused";

@@ -9,17 +9,23 @@
 
 mod admin;
 mod delivery;
+mod device;
 mod frame;
+mod fuota;
 mod history;
 mod member;
 mod message;
+mod multicast;
 mod raft;
 mod setting;
+mod transmission;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Modulation, TxStatus};
+use lorawan::{
+    DevAddr, DevEui, DevNonce, FCntKind, GatewayEui, JoinEui, JoinNonce, Modulation, TxStatus,
+};
 use mac::FCntRange;
 use scenario::FaultKind;
 use store::Proposal;
@@ -27,11 +33,15 @@ use store::Proposal;
 pub use self::history::{Cell, DeviceLedger, HistoryFact, Look, NoteRead, NoteWrite, Trust};
 pub use admin::{AdminStep, FrameRecord, Gathered, GatheredContent, Versioned, deleted_by};
 pub use delivery::DeliveryFact;
+pub use device::{DeviceFact, Rejoin};
 pub use frame::{Acceptance, FrameStep, UplinkId};
+pub use fuota::FuotaFact;
 pub use member::{ListedMember, MemberStep};
 pub use message::Message;
+pub use multicast::{MulticastFact, MulticastFrame};
 pub use raft::RaftStep;
 pub use setting::{Permits, Setting};
+pub use transmission::{Ciphertext, FramePart, PullRespId, Transmission};
 
 /// One uplink of a simulated device, with its decrypted content.
 ///
@@ -61,64 +71,6 @@ pub struct Event {
     pub reading: Reading,
 }
 
-/// Specifies which bytes of a downlink a [`Ciphertext`] holds: FRMPayload, FOpts or the whole
-/// frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FramePart {
-    /// The FRMPayload field, which carries the application payload or MAC commands.
-    FrmPayload,
-    /// The FOpts field, which carries MAC commands. In LoRaWAN 1.1, the FOpts field is encrypted.
-    FOpts,
-    /// The complete downlink frame. Two different downlinks must never share a frame counter, even
-    /// if neither contains encrypted data.
-    Frame,
-}
-
-/// An encrypted part of a downlink, together with the AES key that was used to encrypt it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ciphertext {
-    /// The AES key that was used to encrypt the bytes. The simulator knows the keys of all
-    /// simulated devices.
-    pub key: [u8; 16],
-    /// The part of the downlink that contains the encrypted bytes.
-    pub part: FramePart,
-    /// The encrypted bytes of the downlink.
-    pub bytes: Bytes,
-}
-
-/// A PULL_RESP datagram, in which a node asks a gateway to transmit a frame.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Transmission {
-    /// The node that sends the PULL_RESP.
-    pub node: String,
-    /// The gateway that receives the PULL_RESP.
-    pub gateway: GatewayEui,
-    /// The token of the PULL_RESP. The gateway echoes the token in its TX_ACK. Two nodes might use
-    /// the same token for different requests.
-    pub token: u16,
-    /// The time at which the gateway must transmit the frame, as a value of the gateway's
-    /// microsecond counter. `None` means that the frame is to be transmitted immediately.
-    pub tmst: Option<u32>,
-    /// Frequency of the transmission in hertz.
-    pub frequency_hz: u32,
-    /// Transmission power (EIRP) in dBm.
-    pub power_dbm: i8,
-    /// Modulation of the frame.
-    pub modulation: Modulation,
-    /// Airtime of the frame.
-    pub airtime: Duration,
-}
-
-/// Identifies a PULL_RESP by its node, its gateway and its token.
-pub type PullRespId = (String, GatewayEui, u16);
-
-impl Transmission {
-    /// Returns the node, the gateway and the token of this PULL_RESP.
-    pub fn id(&self) -> PullRespId {
-        (self.node.clone(), self.gateway, self.token)
-    }
-}
-
 /// The outcome of a request to a node, from the caller's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallOutcome {
@@ -139,8 +91,9 @@ pub enum Judgement {
     /// The device rejected the downlink because of the downlink's frame counter. The downlink's
     /// frame counter is either no higher than the last accepted counter, or too far ahead of it.
     Counter,
-    /// The device rejected the downlink because the frame is malformed, has an invalid MIC, or is
-    /// addressed to another device.
+    /// The downlink has the device's address, but not the MIC that the device expects.
+    Mic,
+    /// The device rejected the downlink for another reason, such as its address.
     Other,
 }
 
@@ -165,6 +118,8 @@ pub enum Fact {
         dev_eui: DevEui,
         /// DevNonce in the join-request.
         dev_nonce: DevNonce,
+        /// Set for a rejoin-request. `dev_nonce` is then its RJcount.
+        rejoin: Option<Rejoin>,
     },
     /// A simulated device was restarted.
     Rebooted {
@@ -222,6 +177,8 @@ pub enum Fact {
         dev_addr: DevAddr,
         /// The 32-bit frame counter of the downlink.
         f_cnt: u32,
+        /// Which downlink counter it is. LoRaWAN 1.0 has only that of the network.
+        counter: FCntKind,
         /// The encrypted parts of the downlink.
         ciphertexts: Vec<Ciphertext>,
         /// FPort and decrypted payload; `None` if the downlink has no application payload.
@@ -240,6 +197,8 @@ pub enum Fact {
         dev_eui: DevEui,
         /// DevNonce in the device's join-request.
         dev_nonce: DevNonce,
+        /// Set for a rejoin-request. `dev_nonce` is then its RJcount.
+        rejoin: Option<Rejoin>,
         /// JoinNonce in the join-accept.
         join_nonce: JoinNonce,
         /// The complete PHYPayload of the join-accept.
@@ -346,6 +305,14 @@ pub enum Fact {
     History(HistoryFact),
     /// Something has happened to an integration.
     Delivery(DeliveryFact),
+    /// Something has happened to a device that has more than class A of LoRaWAN 1.0.
+    Device(DevEui, DeviceFact),
+    /// A node has sent a frame of a multicast group to a gateway.
+    MulticastSent(Transmission, MulticastFrame),
+    /// Something else has happened to a multicast group.
+    Multicast(MulticastFact),
+    /// Something has happened in a firmware update.
+    Fuota(FuotaFact),
     /// A node has sent a mail with these alerts and all-clears.
     Notified(Vec<api::wire::Alert>),
     /// Reports a step in a node's handling of an uplink. For example, the node has buffered the
@@ -369,6 +336,8 @@ pub enum Fact {
         device: DevEui,
         /// The DevAddr of the device's session.
         dev_addr: DevAddr,
+        /// Which downlink counter it is. LoRaWAN 1.0 has only that of the network.
+        counter: FCntKind,
         /// The reserved range of frame counters, and the node that owns the range.
         range: FCntRange,
     },

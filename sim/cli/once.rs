@@ -140,6 +140,12 @@ fn print_report(path: &Path, scenario: &Scenario, report: &Report) {
         counts.departed,
         counts.readmitted
     ));
+    if counts.multicasts + counts.updated > 0 {
+        let (items, updated) = (counts.multicasts, counts.updated);
+        print_line(&format!(
+            "  {items} multicast items reached a member; {updated} devices updated"
+        ));
+    }
     let faults: Vec<String> =
         report.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
     if !faults.is_empty() {

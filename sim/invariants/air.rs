@@ -50,7 +50,9 @@ impl RadioTraffic {
                 self.rough = setting.rough;
                 self.limited = setting.duty_cycle.then_some(setting.region);
             }
-            Fact::DownlinkSent { how, .. } | Fact::JoinAcceptSent { how, .. } => {
+            Fact::DownlinkSent { how, .. }
+            | Fact::JoinAcceptSent { how, .. }
+            | Fact::MulticastSent(how, _) => {
                 let frames = self.frames.entry(how.gateway).or_default();
                 while frames.front().is_some_and(|(at, _)| *at + RETENTION < seen.at) {
                     frames.pop_front();

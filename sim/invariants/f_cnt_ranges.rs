@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use lorawan::{DevAddr, DevEui};
+use lorawan::{DevAddr, DevEui, FCntKind};
 use mac::FCntRange;
 
 /// The map key under which the checkers track a session's downlink frame counters. The key consists
-/// of the DevEUI and the session's DevAddr.
-pub(super) type SessionId = (DevEui, DevAddr);
+/// of the DevEUI, the session's DevAddr and the counter.
+pub(super) type SessionId = (DevEui, DevAddr, FCntKind);
 
 /// Identifies a reservation of downlink frame counters. The first element is the Raft id of the
 /// node that reserved the frame counters. The second element is the reservation's epoch number

@@ -4,7 +4,8 @@
 use bytes::Bytes;
 use clock::WallTime;
 use lorawan::{
-    CodeRate, DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Modulation, TxStatus,
+    CodeRate, DevAddr, DevEui, DevNonce, FCntKind, GatewayEui, JoinEui, JoinNonce, Modulation,
+    TxStatus,
 };
 use mac::{
     AcceptJoin, AcceptUplink, Digest, FrameId, MacVersion, NodeId, Reception, RecordTxAck,
@@ -15,7 +16,8 @@ use store::{Command, Proposal, Put};
 
 use super::*;
 use crate::oracle::{
-    Acceptance, Ciphertext, Event, Fact, FramePart, FrameStep, Reading, Setting, Transmission,
+    Acceptance, Ciphertext, Event, Fact, FramePart, FrameStep, MulticastFrame, Reading, Setting,
+    Transmission,
 };
 
 pub(super) fn device(number: u8) -> DevEui {
@@ -43,6 +45,8 @@ pub(super) const SETTING: Setting = Setting {
     min_members: 2,
     small_buffer: false,
     on_disk: 9,
+    epoch: WallTime::from_unix_secs(crate::clocks::EPOCH_UNIX_SECS),
+    ping_slot_periodicity: 7,
 };
 
 pub(super) const ADDRESS: DevAddr = DevAddr::from_u32(0x0100_0001);
@@ -72,6 +76,7 @@ pub(super) fn transmission() -> Transmission {
         gateway: gateway(1),
         token: 1,
         tmst: Some(1_000_000),
+        gps: None,
         frequency_hz: 868_100_000,
         power_dbm: 16,
         modulation: SF7,
@@ -98,7 +103,7 @@ pub(super) fn uplink_sent(f_cnt: u32, payload: &'static str) -> Fact {
 
 pub(super) fn join_request(nonce: u16) -> Fact {
     let (join_eui, dev_eui) = (JoinEui::default(), device(1));
-    Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce: DevNonce(nonce) }
+    Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce: DevNonce(nonce), rejoin: None }
 }
 
 pub(super) fn join_accept(nonce: u16, join_nonce: u32, bytes: &'static [u8]) -> Fact {
@@ -107,6 +112,7 @@ pub(super) fn join_accept(nonce: u16, join_nonce: u32, bytes: &'static [u8]) -> 
         join_eui: JoinEui::default(),
         dev_eui: device(1),
         dev_nonce: DevNonce(nonce),
+        rejoin: None,
         join_nonce: JoinNonce(join_nonce),
         bytes: Bytes::from_static(bytes),
     }
@@ -120,6 +126,7 @@ pub(super) fn downlink(f_cnt: u32, payload: Option<&'static [u8]>) -> Fact {
         device: device(1),
         dev_addr: ADDRESS,
         f_cnt,
+        counter: FCntKind::Network,
         ciphertexts: Vec::new(),
         payload: payload.map(|bytes| (10, Bytes::from_static(bytes))),
         acknowledges: None,
@@ -136,6 +143,7 @@ pub(super) fn frame(f_cnt: u32, bytes: &'static [u8]) -> Fact {
         device: device(1),
         dev_addr: ADDRESS,
         f_cnt,
+        counter: FCntKind::Network,
         ciphertexts: vec![ciphertext],
         payload: None,
         acknowledges: None,
@@ -149,6 +157,7 @@ pub(crate) fn acknowledgement(f_cnt: u32, reading: Reading) -> Fact {
         device: device(1),
         dev_addr: ADDRESS,
         f_cnt,
+        counter: FCntKind::Network,
         ciphertexts: Vec::new(),
         payload: None,
         acknowledges: Some(reading),
@@ -168,7 +177,20 @@ pub(super) fn reserved_at(node: &str, index: u64, of: (u64, u32, u32, u32)) -> F
         index,
         device: device(1),
         dev_addr: ADDRESS,
+        counter: FCntKind::Network,
         range,
+    }
+}
+
+/// A frame of the operator's class C group, whose bytes are its payload.
+pub(super) fn multicast(f_cnt: u32, payload: &'static str) -> MulticastFrame {
+    MulticastFrame {
+        mc_addr: ADDRESS,
+        class_b: false,
+        is_fuota: false,
+        f_cnt,
+        payload: payload.into(),
+        bytes: payload.into(),
     }
 }
 

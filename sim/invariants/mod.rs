@@ -38,6 +38,10 @@ mod s2_f_cnt_once;
 mod s30_ledger;
 mod s31_alerts_once;
 mod s32_delivery;
+mod s33_lorawan_1_1;
+mod s34_ping_slots;
+mod s35_multicast;
+mod s36_firmware;
 mod s3_downlink_order;
 mod s4_dev_nonce;
 mod s5_join_nonce;
@@ -82,6 +86,10 @@ pub use s29_one_radio::OneRadio;
 pub use s30_ledger::Ledger;
 pub use s31_alerts_once::AlertsOnce;
 pub use s32_delivery::Delivery;
+pub use s33_lorawan_1_1::LoRaWan1_1;
+pub use s34_ping_slots::PingSlots;
+pub use s35_multicast::Multicast;
+pub use s36_firmware::Firmware;
 pub use v3_replicas::Replicas;
 pub use v4_buffered_uplinks::BufferedUplinksCommit;
 pub use v5_windows::Windows;
@@ -170,6 +178,10 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(Replicas::default()),
         Box::new(AlertsOnce::default()),
         Box::new(Delivery::default()),
+        Box::new(LoRaWan1_1::default()),
+        Box::new(PingSlots::default()),
+        Box::new(Multicast::default()),
+        Box::new(Firmware::default()),
     ]
 }
 

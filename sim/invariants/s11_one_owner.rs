@@ -26,7 +26,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lorawan::{DevAddr, DevEui};
 use mac::FCntRange;
 
 use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
@@ -146,13 +145,13 @@ impl Invariant for OneOwner {
                 self.under_way.retain(|(other, _), _| other != node);
                 None
             }
-            Fact::FCntsReserved { node, index, device, dev_addr, range } => {
-                let of: (DevEui, DevAddr) = (*device, *dev_addr);
+            Fact::FCntsReserved { node, index, device, dev_addr, counter, range } => {
+                let of = (*device, *dev_addr, *counter);
                 self.reserved((seen.at, node), *index, of, range)
             }
-            Fact::DownlinkSent { device, dev_addr, f_cnt, how, .. } => {
+            Fact::DownlinkSent { device, dev_addr, f_cnt, counter, how, .. } => {
                 let is_late = self.lateness.is_late(seen.at, how);
-                self.handed(seen.at, (*device, *dev_addr), *f_cnt, is_late)
+                self.handed(seen.at, (*device, *dev_addr, *counter), *f_cnt, is_late)
             }
             Fact::DiskLost { .. } => {
                 self.void = true;

@@ -18,7 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use lorawan::{DevAddr, DevEui, DevNonce, JoinEui, JoinNonce};
+use lorawan::{DevAddr, DevEui, DevNonce, FCntKind, JoinEui, JoinNonce};
 
 use super::buffered::BufferedUplinks;
 use super::{Invariant, Violation, violation};
@@ -28,7 +28,8 @@ use crate::oracle::{Event, Fact, Observation, Permits, Reading};
 /// after the cluster has committed the corresponding Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
-    FCntDown(DevEui, DevAddr, u32),
+    FCntDown(DevEui, DevAddr, FCntKind, u32),
+    Rejoin(DevEui, JoinNonce),
     Join(JoinEui, DevEui, DevNonce, JoinNonce),
     Acknowledgement(Reading),
     Delivery(Event),
@@ -56,8 +57,9 @@ impl Permitted {
     fn judge(&self, permits: &Permits) -> Vec<String> {
         let readings: BTreeSet<&Reading> = permits.uplinks.values().collect();
         let permitted = |effect: &Effect| match effect {
-            Effect::FCntDown(device, address, number) => {
-                permits.f_cnts.contains(&(*device, *address, *number))
+            Effect::Rejoin(device, join_nonce) => permits.rejoins.contains(&(*device, *join_nonce)),
+            Effect::FCntDown(device, address, counter, number) => {
+                permits.f_cnts.contains(&(*device, *address, *counter, *number))
             }
             Effect::Join(join_eui, device, dev_nonce, join_nonce) => {
                 permits.joins.contains(&(*join_eui, *device, *dev_nonce, *join_nonce))
@@ -84,13 +86,16 @@ impl Invariant for Permitted {
         self.buffered.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
-            Fact::DownlinkSent { device, dev_addr, f_cnt, acknowledges, .. } => {
-                self.left(seen.at, Effect::FCntDown(*device, *dev_addr, *f_cnt));
+            Fact::DownlinkSent { device, dev_addr, f_cnt, counter, acknowledges, .. } => {
+                self.left(seen.at, Effect::FCntDown(*device, *dev_addr, *counter, *f_cnt));
                 if let Some(reading) = acknowledges
                     && self.buffered.is_accepted(&reading.into())
                 {
                     self.left(seen.at, Effect::Acknowledgement(reading.clone()));
                 }
+            }
+            Fact::JoinAcceptSent { dev_eui, join_nonce, rejoin: Some(_), .. } => {
+                self.left(seen.at, Effect::Rejoin(*dev_eui, *join_nonce));
             }
             Fact::JoinAcceptSent { join_eui, dev_eui, dev_nonce, join_nonce, .. } => {
                 let join = Effect::Join(*join_eui, *dev_eui, *dev_nonce, *join_nonce);
@@ -145,7 +150,8 @@ mod tests {
     fn permits() -> Permits {
         Permits {
             vanished_items: Vec::new(),
-            f_cnts: BTreeSet::from([(device(1), ADDRESS, 4)]),
+            f_cnts: BTreeSet::from([(device(1), ADDRESS, FCntKind::Network, 4)]),
+            rejoins: BTreeSet::new(),
             joins: BTreeSet::from([(JoinEui::default(), device(1), DevNonce(7), JoinNonce(1))]),
             uplinks: BTreeMap::from([("a".to_owned(), reading(1, "21.5"))]),
         }

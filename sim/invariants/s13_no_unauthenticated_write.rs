@@ -15,8 +15,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use lorawan::{DevEui, DevNonce, GatewayEui, JoinEui, TxStatus};
-use mac::{AcceptJoin, AcceptUplink, PlanDownlink, Reception, RecordTxAck};
+use lorawan::{DevEui, DevNonce, GatewayEui, JoinEui, JoinReqType, TxStatus};
+use mac::{AcceptJoin, AcceptUplink, PlanDownlink, Reception, RecordTxAck, Rejoin};
 use store::Command;
 
 use super::{Invariant, Violation, violation};
@@ -31,7 +31,7 @@ type Frame = (DevEui, u32, Option<u8>, Bytes, bool);
 pub struct NoUnauthenticatedWrite {
     sent: BTreeSet<Frame>,
     counters: BTreeSet<(DevEui, u32)>,
-    join_requests: BTreeSet<(JoinEui, DevEui, DevNonce)>,
+    join_requests: BTreeSet<(JoinEui, DevEui, DevNonce, JoinReqType)>,
     handed: BTreeSet<(DevEui, u32)>,
     gateways: BTreeSet<GatewayEui>,
     /// True if a node might have sent a downlink that the simulator could not attribute to any
@@ -66,7 +66,13 @@ impl NoUnauthenticatedWrite {
     }
 
     fn join(&self, join: &AcceptJoin) -> Option<String> {
-        let asked = (join.join_eui, join.dev_eui, join.dev_nonce);
+        let kind = match join.rejoin {
+            None => JoinReqType::Join,
+            Some(Rejoin::Type0(_)) => JoinReqType::Rejoin0,
+            Some(Rejoin::Type1) => JoinReqType::Rejoin1,
+            Some(Rejoin::Type2(_)) => JoinReqType::Rejoin2,
+        };
+        let asked = (join.join_eui, join.dev_eui, join.dev_nonce, kind);
         (!self.join_requests.contains(&asked))
             .then(|| format!("no device asked to join with {asked:?}"))
     }
@@ -106,8 +112,9 @@ impl Invariant for NoUnauthenticatedWrite {
                 self.counters.insert((device, f_cnt));
                 self.sent.insert((device, f_cnt, reading.f_port, payload, *confirmed));
             }
-            Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } => {
-                self.join_requests.insert((*join_eui, *dev_eui, *dev_nonce));
+            Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce, rejoin } => {
+                let kind = rejoin.map_or(JoinReqType::Join, |one| one.kind);
+                self.join_requests.insert((*join_eui, *dev_eui, *dev_nonce, kind));
             }
             Fact::DownlinkSent { device, f_cnt, .. } => {
                 self.handed.insert((*device, *f_cnt));

@@ -4,14 +4,14 @@
 //! The checker reads every downlink that a node sends to a gateway. If two downlinks use the same
 //! AES key, DevAddr and 32-bit frame counter, each encrypted field (such as FRMPayload) must be
 //! identical in both. A node is allowed to resend an identical downlink in RX2 or through another
-//! gateway.
+//! gateway. The two downlink counters of LoRaWAN 1.1 count apart. S35 checks multicast frames.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.3; NIST SP 800-38A §6.5.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use lorawan::DevAddr;
+use lorawan::{DevAddr, FCntKind};
 
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, FramePart, Observation};
@@ -19,7 +19,7 @@ use crate::oracle::{Fact, FramePart, Observation};
 /// Checks that two different downlinks never have the same keystream (invariant S1).
 #[derive(Debug, Default)]
 pub struct Keystream {
-    used: BTreeMap<([u8; 16], DevAddr, u32, FramePart), Bytes>,
+    used: BTreeMap<([u8; 16], DevAddr, FCntKind, u32, FramePart), Bytes>,
 }
 
 impl Invariant for Keystream {
@@ -28,13 +28,14 @@ impl Invariant for Keystream {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        let Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, .. } = &seen.fact
+        let Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, ciphertexts, .. } =
+            &seen.fact
         else {
             return Vec::new();
         };
         let mut found = Vec::new();
         for ciphertext in ciphertexts {
-            let keystream = (ciphertext.key, *dev_addr, *f_cnt, ciphertext.part);
+            let keystream = (ciphertext.key, *dev_addr, *counter, *f_cnt, ciphertext.part);
             let first = self.used.entry(keystream).or_insert_with(|| ciphertext.bytes.clone());
             if *first != ciphertext.bytes {
                 let text = format!(
@@ -64,6 +65,7 @@ mod tests {
             device: device(1),
             dev_addr: DevAddr::from_u32(1),
             f_cnt,
+            counter: FCntKind::Network,
             ciphertexts: vec![Ciphertext {
                 key: [key; 16],
                 part: field,

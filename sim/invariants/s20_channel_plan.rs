@@ -8,24 +8,25 @@
 //! therefore stops verifying downlinks after such a fault.
 //!
 //! If the channel plan has a dwell time, no downlink lasts longer than 400 ms. A class C
-//! device can get a downlink with the parameters of RX2 at any time.
+//! device can get a downlink with the parameters of RX2 at any time. Multicast frames and those in
+//! ping slots need no uplink either: S34 and S35 check their times.
 //!
 //! The checker measures each gateway's duty cycle in each sub-band, and reports the busiest hour at
 //! the end of the simulation. With `gateways.duty_cycle`, no hour may exceed the limit.
 //!
 //! Source: RP002-1.0.4.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use lorawan::{
-    Direction, GatewayEui, JOIN_ACCEPT_DELAY1, Modulation, RECEIVE_DELAY1, RX2_AFTER_RX1, Region,
-    TxStatus,
+    DevEui, Direction, GatewayEui, JOIN_ACCEPT_DELAY1, Modulation, RECEIVE_DELAY1, RX2_AFTER_RX1,
+    Region, TxStatus,
 };
 use scenario::FaultKind;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Observation, PullRespId, Transmission};
+use crate::oracle::{DeviceFact, Fact, Observation, PullRespId, Transmission};
 
 /// How long the checker remembers an uplink. This period is somewhat longer than a node can ever
 /// take to respond to an uplink. A node that resumes after a one-minute pause responds to the stale
@@ -56,6 +57,7 @@ pub struct ChannelPlan {
     holds_duty_cycle: bool,
     dwell_time: bool,
     class_c: bool,
+    class_c_devices: BTreeSet<DevEui>,
     uplinks: BTreeMap<(GatewayEui, u32), Vec<Uplink>>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
     handed: BTreeMap<PullRespId, Transmission>,
@@ -77,7 +79,8 @@ impl ChannelPlan {
         self.order.push_back((at, gateway, tmst));
     }
 
-    fn handed(&mut self, how: &Transmission, delay1: Duration) -> Vec<String> {
+    /// * `delay1`: the delay of RX1; `None` for a frame that needs no uplink.
+    fn handed(&mut self, how: &Transmission, delay1: Option<Duration>) -> Vec<String> {
         self.transmissions += 1;
         self.handed.insert(how.id(), how.clone());
         if self.tampered {
@@ -87,7 +90,7 @@ impl ChannelPlan {
         if self.dwell_time && how.airtime > DWELL_TIME {
             return vec![format!("longer than the dwell time: {how:?}")];
         }
-        let wrong = outside(region, how).or_else(|| self.no_window(region, how, delay1));
+        let wrong = outside(region, how).or_else(|| self.no_window(region, how, delay1?));
         wrong.into_iter().collect()
     }
 
@@ -95,10 +98,7 @@ impl ChannelPlan {
     /// downlink matches RX1 or RX2.
     fn no_window(&self, region: &Region, how: &Transmission, delay1: Duration) -> Option<String> {
         let asked = (how.frequency_hz, region.dr_of(how.modulation, Direction::Down));
-        let is_rx2 = asked == (region.rx2_frequency_hz, Some(region.rx2_dr));
-        if self.class_c && is_rx2 && delay1 == RECEIVE_DELAY1 {
-            return None;
-        }
+
         let Some(tmst) = how.tmst else {
             return Some(format!("class A has no downlink at once: {how:?}"));
         };
@@ -112,7 +112,7 @@ impl ChannelPlan {
             (region.rx1_frequency(*frequency_hz), dr) == (Some(asked.0), asked.1) && dr.is_some()
         });
         let later = delay1 + RX2_AFTER_RX1;
-        let rx2 = heard(later).next().is_some() && is_rx2;
+        let rx2 = heard(later).next().is_some() && is_rx2(region, how);
         let excused = self.tampered || rx1 || rx2;
         (!excused).then(|| format!("in no window of an uplink: {how:?}"))
     }
@@ -144,6 +144,11 @@ impl ChannelPlan {
     }
 }
 
+fn is_rx2(region: &Region, how: &Transmission) -> bool {
+    how.frequency_hz == region.rx2_frequency_hz
+        && region.dr_of(how.modulation, Direction::Down) == Some(region.rx2_dr)
+}
+
 /// Returns how long a gateway is allowed to transmit per hour, given a duty cycle limit in
 /// thousandths.
 fn allowed(permille: u16) -> Duration {
@@ -173,7 +178,7 @@ impl Invariant for ChannelPlan {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "seven facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
                 self.region = Some(setting.region);
@@ -201,8 +206,17 @@ impl Invariant for ChannelPlan {
                 self.pushed(seen.at, *gateway, *tmst, (*frequency_hz, *modulation));
                 Vec::new()
             }
-            Fact::DownlinkSent { how, .. } => self.handed(how, RECEIVE_DELAY1),
-            Fact::JoinAcceptSent { how, .. } => self.handed(how, JOIN_ACCEPT_DELAY1),
+            Fact::Device(device, DeviceFact::Registered(can)) if can.class_c => {
+                self.class_c_devices.insert(*device);
+                Vec::new()
+            }
+            Fact::DownlinkSent { how, device, .. } => {
+                let is_class_c = (self.class_c || self.class_c_devices.contains(device))
+                    && self.region.is_some_and(|region| is_rx2(region, how));
+                self.handed(how, (!is_class_c && how.gps.is_none()).then_some(RECEIVE_DELAY1))
+            }
+            Fact::MulticastSent(how, _) => self.handed(how, None),
+            Fact::JoinAcceptSent { how, .. } => self.handed(how, Some(JOIN_ACCEPT_DELAY1)),
             Fact::TxAcked { pull_resp: order, status } => match (self.handed.remove(order), status)
             {
                 (Some(how), TxStatus::Ok) => self.account(seen.at, &how).into_iter().collect(),
@@ -248,6 +262,7 @@ mod tests {
             device: device(1),
             dev_addr: ADDRESS,
             f_cnt: 0,
+            counter: lorawan::FCntKind::Network,
             ciphertexts: Vec::new(),
             payload: None,
             acknowledges: None,

@@ -1,7 +1,7 @@
 //! S28, feature level: no command enters the Raft log before its feature level is switched on.
 //!
 //! A member that runs the previous release could not read such an entry. The checker knows the
-//! commands of conditional changes, batches and logouts.
+//! commands of conditional changes, batches, logouts, rejoins, multicast and firmware updates.
 //!
 //! Source: CONTRIBUTING.md, "Change what the log does".
 
@@ -20,7 +20,7 @@ pub struct FeatureLevel {
 impl FeatureLevel {
     /// Returns the feature that a command needs, if that feature is switched off.
     fn lacks(&mut self, command: &Command) -> Option<Feature> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "six commands concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few commands concern it")]
         let feature = match command {
             Command::Bootstrap { feature_level: Some(level), .. }
             | Command::RaiseFeatureLevel(level) => {
@@ -33,6 +33,9 @@ impl FeatureLevel {
             Command::SetReplicationFactor(_)
             | Command::SetCopy { .. }
             | Command::UpdateLayout(_) => Feature::History,
+            Command::Multicast(_) => Feature::Multicast,
+            Command::Fuota(_) => Feature::Fuota,
+            Command::ForceRejoin(..) => Feature::LoRaWan1_1,
             _ => return None,
         };
         (!feature.is_in(self.level)).then_some(feature)

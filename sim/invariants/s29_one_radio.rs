@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use lorawan::{DevAddr, DevEui, GatewayEui, TxStatus};
+use lorawan::{DevAddr, DevEui, FCntKind, GatewayEui, TxStatus};
 
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Observation, PullRespId, Transmission};
@@ -29,7 +29,8 @@ const TAKEN_MAX: usize = 64;
 /// the same identifier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Frame {
-    Data(DevEui, DevAddr, u32),
+    Data(DevEui, DevAddr, FCntKind, u32),
+    Multicast(DevAddr, u32),
     JoinAccept(Bytes),
 }
 
@@ -102,13 +103,16 @@ impl Invariant for OneRadio {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.tampered |= seen.fact.may_tamper();
-        #[expect(clippy::wildcard_enum_match_arm, reason = "five facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
-            Fact::DownlinkSent { how, device, dev_addr, f_cnt, .. } => {
-                self.handed(how, Frame::Data(*device, *dev_addr, *f_cnt));
+            Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, .. } => {
+                self.handed(how, Frame::Data(*device, *dev_addr, *counter, *f_cnt));
             }
             Fact::JoinAcceptSent { how, bytes, .. } => {
                 self.handed(how, Frame::JoinAccept(bytes.clone()));
+            }
+            Fact::MulticastSent(how, frame) => {
+                self.handed(how, Frame::Multicast(frame.mc_addr, frame.f_cnt));
             }
             Fact::Started { .. } => self.boots += 1,
             Fact::CounterReset { gateway } => {
@@ -144,6 +148,7 @@ mod tests {
             device: device(1),
             dev_addr: ADDRESS,
             f_cnt,
+            counter: FCntKind::Network,
             ciphertexts: Vec::new(),
             payload: None,
             acknowledges: None,

@@ -113,8 +113,8 @@ impl Invariant for FCntOnce {
         self.lateness.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "four facts concern it")]
         let wrong = match &seen.fact {
-            Fact::FCntsReserved { device, dev_addr, range, .. } => {
-                let of = (*device, *dev_addr);
+            Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {
+                let of = (*device, *dev_addr, *counter);
                 let added = self.counters.entry(of).or_default().reserved.add(range);
                 added.err().map(|other| {
                     let (owner, FCntRange { lo, hi, .. }) = (owner_of(range), range);
@@ -123,9 +123,9 @@ impl Invariant for FCntOnce {
                     )
                 })
             }
-            Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, .. } => {
+            Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, ciphertexts, .. } => {
                 let late = self.lateness.is_late(seen.at, how);
-                self.handed((*device, *dev_addr), *f_cnt, ciphertexts, late)
+                self.handed((*device, *dev_addr, *counter), *f_cnt, ciphertexts, late)
             }
             Fact::Judged { device, phy_payload, judgement: Judgement::Taken } => {
                 self.taken(*device, phy_payload);

@@ -12,6 +12,8 @@
 //!   flip in a gateway EUI can make a node send a downlink to the wrong gateway. Each gateway has
 //!   its own microsecond counter, so a downlink that is sent to the wrong gateway goes out at the
 //!   wrong time.
+//! * The gateway chose the time of a class C downlink (`imme`), and held it back until the device
+//!   had accepted a downlink that left its node later.
 //! * The downlink was not sent by any node in the cluster.
 //! * The disks were wiped and a new cluster was created, but the device is still using the frame
 //!   counters from the old cluster.
@@ -46,6 +48,8 @@ struct Frame {
     /// The time at which a node last asked a gateway to send this downlink.
     requested_at: Duration,
     taken: bool,
+    /// Whether that request left the time to the gateway.
+    is_immediate: bool,
     /// The downlink's session and frame counter. `None` until a node first asks a gateway to
     /// transmit the downlink.
     f_cnt: Option<(SessionId, u32)>,
@@ -67,6 +71,8 @@ struct Reserved {
 pub struct DownlinkOrder {
     frames: BTreeMap<(DevEui, Bytes), Frame>,
     jumped: BTreeMap<GatewayEui, Duration>,
+    /// When the last downlink that each device has accepted left its node.
+    taken_requested_at: BTreeMap<DevEui, Duration>,
     /// When the simulation wipes the disks and creates a new cluster, all known devices are added
     /// to this set. A device stays in this set until it accepts another downlink.
     strangers: BTreeSet<DevEui>,
@@ -86,6 +92,7 @@ impl DownlinkOrder {
     fn taken(&mut self, device: DevEui, phy_payload: &Bytes) {
         if let Some(frame) = self.frames.get_mut(&(device, phy_payload.clone())) {
             frame.taken = true;
+            self.taken_requested_at.insert(device, frame.requested_at);
             self.strangers.remove(&device);
         }
     }
@@ -96,7 +103,9 @@ impl DownlinkOrder {
         let late = at > frame.requested_at + WINDOWS_OVER;
         let stranger = self.strangers.contains(&device);
         let is_excused = frame.taken || late || stranger || self.is_of_former_owner(frame);
-        if is_excused || frame.gateways.iter().any(astray) {
+        let is_held_back =
+            frame.is_immediate && self.taken_requested_at.get(&device) > Some(&frame.requested_at);
+        if is_excused || is_held_back || frame.gateways.iter().any(astray) {
             return None;
         }
         Some(format!("{device} rejects {:02x?} for its counter", &phy_payload[..]))
@@ -111,21 +120,22 @@ impl Invariant for DownlinkOrder {
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
-            Fact::FCntsReserved { device, dev_addr, range, .. } => {
-                let reserved = self.reserved.entry((*device, *dev_addr)).or_default();
+            Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {
+                let reserved = self.reserved.entry((*device, *dev_addr, *counter)).or_default();
                 // `add` fails only if two reserved frame counter ranges overlap. Ignore the error
                 // here, because the `FCntOnce` checker (invariant S2) already reports frame
                 // counters that are reserved twice.
                 let _ = reserved.ranges.add(range);
                 reserved.newest = reserved.newest.max(owner_of(range).1);
             }
-            Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, .. } => {
+            Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, ciphertexts, .. } => {
                 self.devices.insert(*device);
                 for one in ciphertexts.iter().filter(|one| one.part == FramePart::Frame) {
                     let frame = self.frames.entry((*device, one.bytes.clone())).or_default();
                     frame.gateways.insert(how.gateway);
                     frame.requested_at = seen.at;
-                    frame.f_cnt = Some(((*device, *dev_addr), *f_cnt));
+                    frame.is_immediate = how.tmst.is_none() && how.gps.is_none();
+                    frame.f_cnt = Some(((*device, *dev_addr, *counter), *f_cnt));
                 }
             }
             Fact::CounterReset { gateway } => {

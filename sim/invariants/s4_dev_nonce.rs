@@ -26,7 +26,7 @@ use lorawan::{DevAddr, DevEui, DevNonce, JoinEui};
 use store::{Command, Proposal};
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Observation, deleted_by};
+use crate::oracle::{DeviceFact, Fact, Observation, deleted_by};
 
 type Request = (JoinEui, DevEui, DevNonce);
 
@@ -41,6 +41,8 @@ pub struct DevNonceOnce {
     /// True if each device's DevNonce must increase with every join-request, as LoRaWAN 1.0.4
     /// requires.
     rising: bool,
+    /// The devices with LoRaWAN 1.1, whose DevNonces always rise.
+    with_1_1: BTreeSet<DevEui>,
     /// The DevNonces that each device has joined with. The inner map's key is the join event's
     /// position in the event log. The checker fills this map only if DevNonces are required to
     /// increase.
@@ -65,7 +67,7 @@ impl DevNonceOnce {
     }
 
     fn rises(&mut self, (join_eui, dev_eui, nonce): Request, index: u64) -> Option<String> {
-        if !self.rising || self.forgotten.contains(&dev_eui) {
+        if !(self.rising || self.with_1_1.contains(&dev_eui)) || self.forgotten.contains(&dev_eui) {
             return None;
         }
         let nonces = self.order.entry((join_eui, dev_eui)).or_default();
@@ -100,20 +102,24 @@ impl Invariant for DevNonceOnce {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
                 self.rising = setting.nonces_rise;
                 None
             }
-            Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } => {
+            Fact::Device(device, DeviceFact::Registered(can)) if can.lorawan_1_1 => {
+                self.with_1_1.insert(*device);
+                None
+            }
+            Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce, rejoin: None } => {
                 self.requests.insert((*join_eui, *dev_eui, *dev_nonce));
                 None
             }
             Fact::Activated { index, join_eui, dev_eui, dev_nonce, dev_addr } => {
                 self.activated((*join_eui, *dev_eui, *dev_nonce), (*index, *dev_addr))
             }
-            Fact::JoinAcceptSent { join_eui, dev_eui, dev_nonce, bytes, .. } => {
+            Fact::JoinAcceptSent { join_eui, dev_eui, dev_nonce, rejoin: None, bytes, .. } => {
                 self.handed((*join_eui, *dev_eui, *dev_nonce), bytes, &seen.fact)
             }
             Fact::Logged { proposals, .. } => {

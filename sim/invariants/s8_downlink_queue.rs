@@ -6,10 +6,12 @@
 //! rules:
 //!
 //! * Every application payload that a node sends to a device must have been queued for that device.
+//!   The server itself queues those on ports 200 to 202, for devices that take firmware updates.
 //! * All transmissions of a queued downlink have the same frame counter. A node is allowed to
 //!   resend an identical downlink in RX2, through another gateway, or in response to a
 //!   retransmitted uplink. If a queued downlink is lost, the server does not resend it with a new
-//!   frame counter. Only a confirmed downlink to a class C device is sent up to three times.
+//!   frame counter. Only a confirmed downlink in class B or C is sent up to three times.
+//!   A ping slot that all its gateways have refused does not count.
 //! * Downlinks are sent in the order in which clients enqueued them. If two enqueue requests
 //!   overlapped in time, their downlinks are allowed to be sent in either order. An enqueue request
 //!   that got no response might have taken effect at any time. If an enqueue request got no
@@ -36,10 +38,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use lorawan::{DevAddr, DevEui};
+use lorawan::{DevAddr, DevEui, TxStatus};
+use scenario::Capabilities;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{CallOutcome, Fact, Observation};
+use crate::oracle::{CallOutcome, DeviceFact, Fact, Observation, PullRespId};
 
 /// The maximum number of attempts to deliver one queued downlink. A new attempt begins whenever the
 /// payload is sent with a new frame counter. The server makes only one attempt, even for a
@@ -47,8 +50,11 @@ use crate::oracle::{CallOutcome, Fact, Observation};
 /// receives an event with `acknowledged: false`. It is up to the application to enqueue the
 /// downlink again (see `mac::transition::confirm`).
 const TRIES_MAX: usize = 1;
-/// A confirmed item for a class C device is repeated after its timeout.
+/// A confirmed item in class B or C is repeated after its timeout.
 const CLASS_C_TRIES_MAX: usize = 3;
+
+/// An item, and a frame counter under which it is sent.
+type Try = ((DevEui, Bytes), (DevAddr, u32));
 
 #[derive(Clone, Debug, Default)]
 struct Item {
@@ -70,12 +76,15 @@ struct Item {
 #[derive(Debug, Default)]
 pub struct DownlinkQueue {
     class_c: bool,
+    capabilities: BTreeMap<DevEui, Capabilities>,
     items: BTreeMap<(DevEui, Bytes), Item>,
     /// For each device, the most recently queued downlink that has been sent. Each map value holds
     /// the time at which that downlink was enqueued, followed by its DevAddr and frame counter.
     latest: BTreeMap<DevEui, (Duration, (DevAddr, u32))>,
     /// The addresses of each device's sessions, in the order of their first uplinks.
     sessions: BTreeMap<DevEui, Vec<DevAddr>>,
+    /// The requests for ping slots that no gateway has refused, each with whether it was accepted.
+    ping_slots: BTreeMap<PullRespId, (Try, bool)>,
 }
 
 impl DownlinkQueue {
@@ -130,7 +139,9 @@ impl DownlinkQueue {
             *latest = (item.since, f_cnt);
         }
         let what = format!("{payload:02x?} for {device}, sent as {f_cnt:?},");
-        let tries_max = if self.class_c && item.confirmed { CLASS_C_TRIES_MAX } else { TRIES_MAX };
+        let repeats = self.class_c
+            || self.capabilities.get(&device).is_some_and(|can| can.class_b || can.class_c);
+        let tries_max = if repeats && item.confirmed { CLASS_C_TRIES_MAX } else { TRIES_MAX };
         if item.f_cnts.len() > tries_max {
             return Some(format!("{what} was sent before: {:?}", item.f_cnts));
         }
@@ -141,6 +152,17 @@ impl DownlinkQueue {
             return Some(format!("{what} had been refused"));
         }
         overtaken.then(|| format!("{what} was queued before an item that went before it"))
+    }
+
+    fn answered(&mut self, request: &PullRespId, status: TxStatus) {
+        let Some((tried, is_accepted)) = self.ping_slots.remove(request) else { return };
+        if is_accepted || status == TxStatus::Ok {
+            self.ping_slots.insert(request.clone(), (tried, true));
+        } else if self.ping_slots.values().all(|(other, _)| *other != tried)
+            && let Some(item) = self.items.get_mut(&tried.0)
+        {
+            item.f_cnts.remove(&tried.1);
+        }
     }
 
     fn arrived(&mut self, device: DevEui, payload: &Bytes) -> Option<String> {
@@ -198,7 +220,31 @@ impl Invariant for DownlinkQueue {
             Fact::Cancelled { device, payload, outcome: CallOutcome::Done } => {
                 self.cancelled(*device, payload)
             }
-            Fact::DownlinkSent { device, dev_addr, f_cnt, payload: Some((_, payload)), .. } => {
+            Fact::Device(device, DeviceFact::Registered(can)) => {
+                self.capabilities.insert(*device, *can);
+                None
+            }
+            Fact::DownlinkSent { device, payload: Some((200..=202, _)), .. }
+                if self.capabilities.get(device).is_some_and(|can| can.fuota) =>
+            {
+                None
+            }
+            Fact::TxAcked { pull_resp, status } => {
+                self.answered(pull_resp, *status);
+                None
+            }
+            Fact::DownlinkSent {
+                how,
+                device,
+                dev_addr,
+                f_cnt,
+                payload: Some((_, payload)),
+                ..
+            } => {
+                if how.gps.is_some() {
+                    let tried = ((*device, payload.clone()), (*dev_addr, *f_cnt));
+                    self.ping_slots.insert(how.id(), (tried, false));
+                }
                 self.sent(*device, payload, (*dev_addr, *f_cnt))
             }
             Fact::UplinkSent { reading, .. } => {
@@ -242,7 +288,7 @@ impl Invariant for DownlinkQueue {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{device, disk_lost, downlink, judge, uplink_sent};
+    use super::super::history::{device, disk_lost, downlink, judge, transmission, uplink_sent};
     use super::*;
     use crate::oracle::{Permits, Reading};
 
@@ -283,6 +329,23 @@ mod tests {
 
     fn found(history: impl IntoIterator<Item = Fact>) -> Vec<String> {
         judge(&mut DownlinkQueue::default(), history)
+    }
+
+    #[test]
+    fn an_item_gets_a_second_ping_slot_only_after_a_refusal() {
+        let (ok, refused) = (TxStatus::Ok, TxStatus::CollisionPacket);
+        for (answers, wrong) in [(&[refused][..], 0), (&[], 1), (&[ok], 1), (&[ok, refused], 1)] {
+            let mut first = downlink(0, Some(b"a"));
+            let Fact::DownlinkSent { how, device, .. } = &mut first else { panic!() };
+            how.gps = Some(clock::GpsTime::default());
+            let asked =
+                Fact::EnqueueRequested { device: *device, payload: "a".into(), confirmed: false };
+            let answers = answers
+                .iter()
+                .map(|&status| Fact::TxAcked { pull_resp: transmission().id(), status });
+            let facts = [asked, first].into_iter().chain(answers).chain([downlink(1, Some(b"a"))]);
+            assert_eq!(judge(&mut DownlinkQueue::default(), facts).len(), wrong);
+        }
     }
 
     #[test]

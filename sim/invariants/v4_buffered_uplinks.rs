@@ -24,7 +24,7 @@ use store::Command;
 
 use super::buffered::BufferedUplinks;
 use super::{Invariant, Violation, violation};
-use crate::clocks::EPOCH_UNIX_SECS;
+
 use crate::oracle::{Fact, FrameStep, Observation, UplinkId};
 
 /// The time limit for accepting or rejecting an uplink that is buffered on disk. The limit applies
@@ -41,6 +41,7 @@ const TIME_OFF: Duration = Duration::from_secs(3);
 /// (invariant V4).
 #[derive(Debug, Default)]
 pub struct BufferedUplinksCommit {
+    epoch_us: i64,
     buffered: BufferedUplinks,
     /// The time at which the simulation stopped injecting new faults. `None` while faults are still
     /// being injected.
@@ -82,7 +83,7 @@ impl BufferedUplinksCommit {
             let last = last.as_secs_f64();
             return Some(format!("{id:?}, received at {last:.6}s, is not marked as late"));
         }
-        let micros = uplink.received_at.unix_micros() - EPOCH_UNIX_SECS * 1_000_000;
+        let micros = uplink.received_at.unix_micros() - self.epoch_us;
         let reported = Duration::from_micros(u64::try_from(micros).unwrap_or(0));
         let is_right = first <= reported + TIME_OFF && reported <= last + TIME_OFF;
         (late && !is_right).then(|| {
@@ -112,6 +113,9 @@ impl Invariant for BufferedUplinksCommit {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        if let Fact::Begins(setting) = &seen.fact {
+            self.epoch_us = setting.epoch.unix_micros();
+        }
         self.buffered.observe(&seen.fact);
         let mut wrong = Vec::new();
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
@@ -171,6 +175,7 @@ mod tests {
 
     use super::super::history::{self, SETTING, accept_uplink, buffered, judge, logged, reading};
     use super::*;
+    use crate::clocks::EPOCH_UNIX_SECS;
     use crate::oracle::{RaftStep, Setting};
 
     fn rested() -> Fact {

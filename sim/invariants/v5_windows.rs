@@ -45,20 +45,25 @@
 //!   LoRaWAN 1.0.4 or later, the server also rejects a DevNonce that is lower than an earlier one.
 //!   The server also rejects frames from a device that has lost its frame counters, or that was
 //!   deleted. The checker expects no response to a frame that the server rejects.
+//! * A rejoin-request counts as a join-request if its RJcount has risen and, for types 0 and 2,
+//!   the server has sent a downlink in its session.
 //!
 //! Source: LoRaWAN 1.0.3 §3.3.
+
+mod join_requests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use lorawan::{
-    DevAddr, DevEui, DevNonce, Direction, GatewayEui, JOIN_ACCEPT_DELAY1, JoinEui, RECEIVE_DELAY1,
+    DevAddr, DevEui, DevNonce, Direction, GatewayEui, JOIN_ACCEPT_DELAY1, RECEIVE_DELAY1,
     RX2_AFTER_RX1, Region, TxStatus,
 };
 use mac::Reception;
 use scenario::FaultKind;
 use store::Command;
 
+use self::join_requests::JoinRequests;
 use super::air::RadioTraffic;
 use super::deleted::DeletedDevices;
 use super::{Invariant, Violation, violation};
@@ -144,8 +149,7 @@ pub struct Windows {
     unknown: BTreeSet<DevEui>,
     deleted: DeletedDevices,
     /// The join-requests that each device has sent.
-    joins: BTreeMap<DevEui, JoinRequests>,
-    nonces_rise: bool,
+    joins: JoinRequests,
     region: Option<&'static Region>,
     air: RadioTraffic,
     /// For each gateway, the time at which a node last sent it a downlink. The checker clears this
@@ -155,13 +159,6 @@ pub struct Windows {
     moved: BTreeSet<GatewayEui>,
     met: u64,
     crowded: u64,
-}
-
-#[derive(Clone, Debug, Default)]
-struct JoinRequests {
-    nonces: BTreeMap<(JoinEui, DevNonce), u32>,
-    last: DevNonce,
-    fresh: bool,
 }
 
 impl Windows {
@@ -214,15 +211,6 @@ impl Windows {
         }
     }
 
-    fn asked(&mut self, device: DevEui, join_eui: JoinEui, nonce: DevNonce) {
-        let rises = self.nonces_rise;
-        let asked = self.joins.entry(device).or_default();
-        let used = asked.nonces.contains_key(&(join_eui, nonce));
-        let higher = asked.nonces.keys().any(|(to, other)| *to == join_eui && *other >= nonce);
-        *asked.nonces.entry((join_eui, nonce)).or_default() += 1;
-        (asked.last, asked.fresh) = (nonce, !(used || rises && higher));
-    }
-
     /// Returns the key under which the checker tracks a received frame. Returns `None` if the frame
     /// has a stale frame counter or DevNonce, because the server does not have to respond to stale
     /// frames.
@@ -232,10 +220,7 @@ impl Windows {
                 let (_, last) = self.highest.get(&(device, reading.dev_addr))?;
                 (last == reading).then(|| Key::Data(reading.clone()))
             }
-            None => {
-                let asked = self.joins.get(&device)?;
-                asked.fresh.then_some(Key::Join(device, asked.last))
-            }
+            None => self.joins.fresh(device).map(|nonce| Key::Join(device, nonce)),
         }
     }
 
@@ -427,7 +412,7 @@ impl Frame {
         if self.said(TxStatus::Ok) {
             return Verdict::Met;
         }
-        if self.said(TxStatus::CollisionPacket) {
+        if self.said(TxStatus::CollisionPacket) || self.said(TxStatus::CollisionBeacon) {
             return if rough { Verdict::Unknown } else { Verdict::Crowded };
         }
         // A missing response is not a violation if every gateway was busy during both of the
@@ -458,6 +443,7 @@ impl Invariant for Windows {
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let at = seen.at;
         self.air.observe(seen);
+        self.joins.observe(&seen.fact);
         self.deleted.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "what answers, and what disturbs")]
         match &seen.fact {
@@ -465,12 +451,9 @@ impl Invariant for Windows {
                 (self.rough, self.slow_network) = (setting.rough, setting.slow_network);
                 self.region = Some(setting.region);
                 self.calm = setting.calm;
-                self.nonces_rise = setting.nonces_rise;
             }
             Fact::UplinkSent { reading, .. } => self.sent(reading),
-            Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } => {
-                self.asked(*dev_eui, *join_eui, *dev_nonce);
-            }
+
             Fact::GatewayReceived { gateway, tmst, device, reading, wants_answer: true, live } => {
                 let lost = self.is_lost(*gateway, *live) || self.unknown.contains(device);
                 if let Some(key) = self.key(*device, reading.as_ref()) {

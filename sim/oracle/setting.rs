@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use lorawan::{DevAddr, DevEui, DevNonce, JoinEui, JoinNonce, Region};
+use clock::WallTime;
+use lorawan::{DevAddr, DevEui, DevNonce, FCntKind, JoinEui, JoinNonce, Region};
 
 use super::Reading;
 
@@ -48,6 +49,10 @@ pub struct Setting {
     pub class_c: bool,
     /// Whether gateways must stay within their duty cycle.
     pub duty_cycle: bool,
+    /// The true time at which the run begins.
+    pub epoch: WallTime,
+    /// The periodicity of all ping slots.
+    pub ping_slot_periodicity: u8,
 }
 
 /// A summary of the Raft log at the end of a simulation. The summary lists the downlink frame
@@ -55,9 +60,11 @@ pub struct Setting {
 #[derive(Clone, Debug, Default)]
 pub struct Permits {
     /// The downlink frame counters that the Raft log authorizes nodes to use.
-    pub f_cnts: BTreeSet<(DevEui, DevAddr, u32)>,
+    pub f_cnts: BTreeSet<(DevEui, DevAddr, FCntKind, u32)>,
     /// The join-requests that were accepted, according to the Raft log.
     pub joins: BTreeSet<(JoinEui, DevEui, DevNonce, JoinNonce)>,
+    /// The JoinNonces of the accepted rejoin-requests.
+    pub rejoins: BTreeSet<(DevEui, JoinNonce)>,
     /// The uplinks that the replicated log records as accepted. The map is keyed by the
     /// `deduplicationId` of each uplink's event.
     pub uplinks: BTreeMap<String, Reading>,

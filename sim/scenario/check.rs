@@ -49,6 +49,7 @@ pub(crate) fn scenario(
     let value = |why: String| ScenarioError::Value { file: file.to_owned(), why };
     numbers(scenario).map_err(value)?;
     moments(scenario).map_err(value)?;
+    capabilities(scenario).map_err(value)?;
     let region = Region::from_name(&scenario.nodes.region);
     region.map_err(|error| {
         let why = one_line(&error.to_string(), WHY_MAX);
@@ -125,6 +126,29 @@ fn numbers(scenario: &Scenario) -> Result<(), String> {
     Ok(())
 }
 
+fn capabilities(scenario: &Scenario) -> Result<(), String> {
+    let Scenario { lorawan_1_1, class_b, multicast, fuota, devices, .. } = scenario;
+    let last = u64::from(devices.count);
+    let with_1_1 = lorawan_1_1.devices.as_ref().map_or(0..=0, |numbers| numbers.0.clone());
+    for (key, numbers, allowed) in [
+        ("lorawan_1_1.devices", &lorawan_1_1.devices, 1..=last),
+        ("lorawan_1_1.without_rekey", &lorawan_1_1.without_rekey, with_1_1.clone()),
+        ("lorawan_1_1.switching", &lorawan_1_1.switching, with_1_1),
+        ("class_b.devices", &class_b.devices, 1..=last),
+        ("class_b.without_gps", &class_b.without_gps, 1..=scenario.gateways.total().into()),
+        ("multicast.devices", &multicast.devices, 1..=last),
+        ("fuota.devices", &fuota.devices, u64::from(devices.abp) + 1..=last),
+    ] {
+        let Some(numbers) = numbers else { continue };
+        within(key, *numbers.0.start(), allowed.clone())?;
+        within(key, *numbers.0.end(), allowed)?;
+    }
+    within("lorawan_1_1.max_count_n", lorawan_1_1.max_count_n.unwrap_or(0).into(), 0..=15)?;
+    within("class_b.periodicity", class_b.periodicity.into(), 0..=7)?;
+    within("fuota.version", fuota.version.unwrap_or(1).into(), 1..=2)?;
+    within("fuota.bytes", fuota.bytes.into(), 1..=1_000_000)
+}
+
 fn moments(scenario: &Scenario) -> Result<(), String> {
     if scenario.duration.0.is_zero() {
         return Err("duration must not be zero".to_owned());
@@ -140,6 +164,8 @@ fn moments(scenario: &Scenario) -> Result<(), String> {
         ("gateways.hop_every", scenario.gateways.hop_every.as_ref()),
         ("clients.publish_every", Some(&clients.publish_every)),
         ("clients.away_every", clients.away_every.as_ref()),
+        ("lorawan_1_1.rejoin_every", scenario.lorawan_1_1.rejoin_every.as_ref()),
+        ("multicast.every", Some(&scenario.multicast.every)),
         ("callers.every", Some(&scenario.callers.every)),
         ("admins.every", Some(&scenario.admins.every)),
         ("history.every", Some(&scenario.history.every)),
@@ -197,6 +223,9 @@ fn check_fault(scenario: &Scenario, names: &Names, fault: &Fault) -> Result<(), 
     }
     if fault.kind.needs_history() && !scenario.history.enabled {
         return Err("it takes `history.enabled`".to_owned());
+    }
+    if fault.kind.needs_gps() && scenario.class_b.devices.is_none() {
+        return Err("it takes `class_b.devices`".to_owned());
     }
     let late = fault.delay.as_ref().is_some_and(|delay| delay.0.end > LATE_MAX);
     if fault.kind == FaultKind::LateCopies && late {

@@ -129,6 +129,10 @@ pub enum FaultKind {
     /// A gateway refuses to transmit some downlinks during the fault. Use `share` to set the
     /// fraction of downlinks that the gateway refuses.
     TxRefused,
+    /// A gateway has no GPS fix: it reports no GPS time, and sends no beacons and in no ping slots.
+    GpsLost,
+    /// A gateway's GPS time is a second ahead, or with `backwards` behind.
+    LeapSecond,
     /// A device restarts. If `memory_lost` is true, the device forgets its DevNonces and, if it is
     /// an ABP device, its frame counters.
     Reboot,
@@ -426,7 +430,7 @@ impl Fault {
 
 impl FaultKind {
     /// All kinds of faults, in the order in which scenarios/KEYS.md lists them.
-    pub const ALL: [Self; 46] = [
+    pub const ALL: [Self; 48] = [
         Self::PowerCut,
         Self::Kill,
         Self::Stop,
@@ -464,6 +468,8 @@ impl FaultKind {
         Self::TxAckLost,
         Self::TxAckLate,
         Self::TxRefused,
+        Self::GpsLost,
+        Self::LeapSecond,
         Self::Reboot,
         Self::JoinStorm,
         Self::ClientAway,
@@ -486,6 +492,11 @@ impl FaultKind {
     /// Returns whether the fault means nothing to a node without history.
     pub const fn needs_history(self) -> bool {
         self.harms_only_history() || matches!(self, Self::HistoryDeleted)
+    }
+
+    /// Returns whether the fault strikes a gateway's GPS receiver.
+    pub const fn needs_gps(self) -> bool {
+        matches!(self, Self::GpsLost | Self::LeapSecond)
     }
 
     /// Returns the required and the optional keys of faults of this kind.
@@ -545,7 +556,8 @@ impl FaultKind {
                     K::Lasts,
                 ],
             ),
-            Self::GatewayOff => (&[K::Gateway], &[K::Lasts]),
+            Self::LeapSecond => (&[K::Gateway], &[K::Backwards, K::Lasts]),
+            Self::GatewayOff | Self::GpsLost => (&[K::Gateway], &[K::Lasts]),
             Self::CounterReset | Self::Hop => (&[K::Gateway], &[]),
             Self::LateCopies => (&[K::Gateway], &[K::Share, K::Delay, K::Lasts]),
             Self::TxAckLost | Self::TxRefused => (&[K::Gateway], &[K::Share, K::Lasts]),

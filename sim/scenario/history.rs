@@ -61,6 +61,14 @@ impl Scenario {
         if self.integrations.except_seeds.contains(&seed) {
             scenario.integrations.count = 0;
         }
+        if self.devices.except_seeds.contains(&seed) {
+            (scenario.lorawan_1_1, scenario.class_b, scenario.multicast, scenario.fuota) =
+                Default::default();
+            scenario.fault.retain(|fault| !fault.kind.needs_gps());
+        }
+        if scenario.fuota.devices.is_some() {
+            scenario.fuota.version.get_or_insert(if seed.is_multiple_of(2) { 1 } else { 2 });
+        }
         scenario
     }
 }

@@ -32,6 +32,7 @@
 //! writes a scenario. The module [`page`] generates the JSON schema of scenario files, and a page
 //! that explains every key. This crate only describes scenarios; the `sim` crate runs them.
 
+mod capabilities;
 mod check;
 mod error;
 mod fault;
@@ -49,6 +50,7 @@ use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
+pub use capabilities::{Capabilities, ClassB, Fuota, LoRaWan1_1, Multicast, selects};
 pub use error::ScenarioError;
 pub use fault::{Fault, FaultKind, Promise, Reach, Shape};
 pub use fault_key::Key;
@@ -101,6 +103,18 @@ pub struct Scenario {
     /// The devices.
     #[serde(default, skip_serializing_if = "is_default")]
     pub devices: Devices,
+    /// Devices with LoRaWAN 1.1 (invariant S33).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lorawan_1_1: LoRaWan1_1,
+    /// Devices of class B (invariant S34).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub class_b: ClassB,
+    /// Multicast groups (invariant S35).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub multicast: Multicast,
+    /// Firmware updates (invariant S36).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fuota: Fuota,
     /// The MQTT clients.
     #[serde(default, skip_serializing_if = "is_default")]
     pub clients: Clients,

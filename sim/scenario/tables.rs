@@ -293,7 +293,7 @@ pub struct Devices {
     /// Whether ABP devices are registered with `skipFCntCheck`, so that the server accepts a
     /// restarted frame counter.
     pub skip_fcnt_check: bool,
-    /// LoRaWAN version of all devices: `1.0.3` or `1.0.4`.
+    /// LoRaWAN version of the devices outside `[lorawan_1_1]`: `1.0.3` or `1.0.4`.
     pub version: DeviceVersion,
     /// Whether the profiles have ADR and the region's usual channel plan, as new ones do.
     pub adr: bool,
@@ -304,6 +304,12 @@ pub struct Devices {
     /// The SNR of the farthest and the nearest device at full power, in dB. The devices then begin
     /// at the slowest data rate, and a frame below the SNR that its data rate needs is lost.
     pub snr_db: Option<[i8; 2]>,
+    /// The slowest data rate that a device draws for its uplinks.
+    pub min_data_rate: u8,
+    /// Seeds that run without `[lorawan_1_1]`, `[class_b]`, `[multicast]` and `[fuota]`. A seed
+    /// that was pinned without them takes another course with them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub except_seeds: Vec<u64>,
 }
 
 impl Default for Devices {
@@ -321,6 +327,8 @@ impl Default for Devices {
             dwell_time: false,
             class_c: false,
             snr_db: None,
+            min_data_rate: 0,
+            except_seeds: Vec::new(),
         }
     }
 }
@@ -474,6 +482,10 @@ pub struct Expect {
     pub acknowledged: u32,
     /// Devices must receive at least this many application downlinks in total.
     pub downlinks: u32,
+    /// Members must receive at least this many multicast items in total.
+    pub multicasts: u32,
+    /// The server must report at least this many devices as updated.
+    pub updated: u32,
     /// The run must include at least this many node restarts.
     pub restarts: u32,
     /// The server must answer at least this many API calls.

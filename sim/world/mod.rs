@@ -23,15 +23,19 @@ mod caller;
 mod checks;
 mod faults;
 mod fleet;
+mod fuota;
 mod integrations;
+mod lorawan_1_1;
 mod machine;
 mod mqtt_client;
 mod mqtt_rounds;
+mod multicast;
 mod notes;
 mod observers;
 mod operator;
 mod record;
 mod report;
+mod setting;
 #[cfg(test)]
 mod tests;
 
@@ -56,7 +60,7 @@ pub use report::Report;
 use crate::clocks::virtual_now;
 use crate::invariants::Bounded;
 use crate::net::{Net, Quality, UdpSocket};
-use crate::oracle::{Fact, Setting};
+use crate::oracle::Fact;
 use crate::plan;
 use crate::rng::Seed;
 use crate::runtime::{MadsimRuntime, locked, new_runtime, sleep_virtual, sleep_virtual_until};
@@ -78,10 +82,6 @@ use operator::Operator;
 
 /// Time limit for the setup phase of a run.
 const SETUP_MAX: Duration = Duration::from_secs(60);
-
-/// Highest network latency at which nodes are expected to meet every receive window. If a scenario
-/// allows a network latency above `LATENCY_MAX`, a late downlink is not a violation.
-const LATENCY_MAX: Duration = Duration::from_millis(20);
 
 /// Returns the run's limits on memory usage and on the number of async tasks (invariant S21). In a
 /// multi-node cluster, MQTT clients can move between nodes, and each connection needs async tasks
@@ -170,7 +170,7 @@ struct World {
 }
 
 async fn run_in_runtime(scenario: Scenario, seed: Seed, record: Record) {
-    record.observe(Fact::Begins(setting(&scenario)));
+    record.observe(Fact::Begins(setting::setting(&scenario)));
     let mut world = World::new(scenario, seed, &record);
     let setup = world.set_up();
     let limit = MadsimRuntime::timeout(SETUP_MAX, setup);
@@ -193,35 +193,6 @@ async fn run_in_runtime(scenario: Scenario, seed: Seed, record: Record) {
     world.suffer().await;
     let core = world.come_to_rest().await;
     world.judge(&core).await;
-}
-
-/// Returns the scenario's settings that the checkers need, such as the region.
-fn setting(scenario: &Scenario) -> Setting {
-    let Scenario { network, gateways, .. } = scenario;
-    let shares = [network.loss, gateways.late_share, gateways.tx_refused];
-    let tampered = network.corrupt.0 > 0.0 || gateways.twins > 0;
-    let rough = shares.iter().any(|share| share.0 > 0.0)
-        || tampered
-        || network.latency.0.end > LATENCY_MAX
-        || network.mtu.is_some()
-        || network.bandwidth.is_some()
-        || !scenario.link.is_empty();
-    Setting {
-        region: fleet::device_setup::region(scenario),
-        nonces_rise: scenario.devices.version == scenario::DeviceVersion::V1_0_4,
-        resets: scenario.devices.skip_fcnt_check,
-        rough,
-        slow_network: network.latency.0.end > LATENCY_MAX,
-        tampered,
-        calm: scenario.bounds.calm.0,
-        autoclean: scenario.nodes.autoclean.0,
-        min_members: scenario.nodes.min_members as usize,
-        small_buffer: scenario.nodes.hold_kib < 1_024,
-        on_disk: scenario.nodes.on_disk(),
-        dwell_time: scenario.devices.dwell_time,
-        class_c: scenario.devices.class_c,
-        duty_cycle: gateways.duty_cycle,
-    }
 }
 
 /// Returns the scenario's quality settings for all network links, such as latency and loss.
@@ -331,6 +302,9 @@ impl World {
 
     async fn set_up(&mut self) -> Result<(), String> {
         self.tap();
+        if let Some(seconds) = fleet::gps::head_start_s(&self.scenario) {
+            self.machines.iter().for_each(|machine| machine.jump(seconds * 1_000_000));
+        }
         self.machines.iter().for_each(Machine::start);
         self.serve_within(SETUP_MAX, |_| true).await?;
         self.record.introduce_cluster(self.operator.cluster().await?);
@@ -494,6 +468,9 @@ impl World {
         self.fleet.begin(&self.scenario.devices.joins_at);
         let end = begin + self.scenario.duration.0;
         self.queue_downlinks(end);
+        self.start_lorawan_1_1(end);
+        self.start_multicast(end);
+        self.start_fuota(end);
         self.let_call(end);
         self.start_admins(end);
         self.start_history_operators(end);

@@ -6,21 +6,21 @@
 //! have executed it. After a timeout, the simulated operator retries calls that create devices,
 //! gateways and similar objects, but never a call that queues a downlink.
 
+pub(super) mod profiles;
+
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use api::wire::{
-    self, Application, Device, DeviceActivation, DeviceKeys, DeviceProfile, EventItem, Gateway,
-    MqttUser,
+    self, Application, Device, DeviceActivation, DeviceKeys, EventItem, Gateway, MqttUser,
 };
 use api::{ApiError, Credentials, EventFilter, Operation, Outcome, Unavailable, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use lorawan::{DevEui, GatewayEui, SessionKeys};
+use lorawan::{DevEui, FCntKind, GatewayEui, Key, SessionKeys};
 use openraft_rt::AsyncRuntime;
-use scenario::DeviceVersion;
 
 use super::machine::Machine;
 use super::mqtt_client::ClientRole;
@@ -34,13 +34,9 @@ use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 /// Name of the tenant that every new cluster starts with.
 pub(crate) const TENANT: &str = "home";
 /// Name of the application to which all devices of the scenario belong.
-const APPLICATION: &str = "meters";
+pub(super) const APPLICATION: &str = "meters";
 /// Name of a second application, which has no devices.
 const STRANGERS: &str = "strangers";
-/// Name of the device profile for OTAA devices.
-const PROFILE: &str = "class A";
-/// Name of the device profile for ABP devices.
-const PROFILE_ABP: &str = "class A, personalised";
 /// Number of devices that the simulated operator registers concurrently.
 const REGISTERS_AT_ONCE: usize = 128;
 /// Timeout for the simulated operator's API calls.
@@ -168,7 +164,7 @@ impl Operator {
     ///   lost.
     /// * Errors: fails if a node rejects the operation, or if the retry deadline passes. The error
     ///   is the message of the last API error.
-    async fn make(&self, operation: &Operation) -> Result<Option<Outcome>, String> {
+    pub(super) async fn make(&self, operation: &Operation) -> Result<Option<Outcome>, String> {
         let (mut tried, end) = (false, virtual_now() + INSISTS);
         loop {
             match self.try_call(operation.clone()).await {
@@ -227,7 +223,7 @@ impl Operator {
         devices: &[(String, DevEui, RegisteredKeys)],
         scenario: &scenario::Scenario,
     ) -> Result<(), String> {
-        let scenario::Devices { version, adr, dwell_time, .. } = scenario.devices;
+        let scenario::Devices { adr, dwell_time, .. } = scenario.devices;
         let tenant_id = TENANT.to_owned();
         let application = Application {
             name: APPLICATION.to_owned(),
@@ -238,7 +234,6 @@ impl Operator {
         for creation in super::integrations::creations(scenario, APPLICATION) {
             self.make(&creation).await?;
         }
-        let codec = if scenario.integrations.count > 0 { "JS" } else { "" };
         let mut channel_plan = (!adr).then(String::new);
         if dwell_time {
             let plan = wire::ChannelPlan {
@@ -252,19 +247,7 @@ impl Operator {
             channel_plan = Some(plan.name.clone());
             self.make(&ops::CreateChannelPlan(Box::new(plan)).into()).await?;
         }
-        for (name, supports_otaa) in [(PROFILE, true), (PROFILE_ABP, false)] {
-            let profile = DeviceProfile {
-                name: name.to_owned(),
-                tenant_id: tenant_id.clone(),
-                mac_version: mac_version(version).to_owned(),
-                channel_plan: channel_plan.clone(),
-                supports_class_c: scenario.devices.class_c,
-                adr: Some(wire::AdrSettings { enabled: adr, ..Default::default() }),
-                supports_otaa,
-                payload_codec_runtime: codec.to_owned(),
-                payload_codec_script: codec.to_owned(),
-                ..DeviceProfile::default()
-            };
+        for profile in profiles::all(scenario, channel_plan) {
             self.make(&ops::CreateDeviceProfile(Box::new(profile)).into()).await?;
         }
         self.register_gateways(scenario, &tenant_id, gateways).await?;
@@ -322,7 +305,7 @@ impl Operator {
             dev_eui: dev_eui_text.clone(),
             name: name.to_owned(),
             application_id: APPLICATION.to_owned(),
-            device_profile_id: personal.map_or(PROFILE, |_| PROFILE_ABP).to_owned(),
+            device_profile_id: profiles::name(root.capabilities, personal.is_some()),
             skip_fcnt_check: personal.is_some_and(|personal| personal.may_reset),
             join_eui: root.join_eui.to_string(),
             ..Device::default()
@@ -333,8 +316,9 @@ impl Operator {
             // For a device with LoRaWAN 1.0.x, the API field `nwk_key` contains the AppKey.
             None => ops::CreateDeviceKeys(DeviceKeys {
                 dev_eui: dev_eui_text,
-                nwk_key: hex::encode(root.app_key.expose()),
-                ..DeviceKeys::default()
+                nwk_key: in_hex(root.nwk_key.as_ref().unwrap_or(&root.app_key)),
+                app_key: root.nwk_key.as_ref().map(|_| in_hex(&root.app_key)).unwrap_or_default(),
+                gen_app_key: root.gen_app_key.as_ref().map(in_hex).unwrap_or_default(),
             })
             .into(),
         };
@@ -348,18 +332,29 @@ impl Operator {
     /// downlink frame counter to the first unused value. This prevents counter reuse when a device
     /// is registered again after the cluster has lost its data.
     fn activation(&self, dev_eui: DevEui, personal: &AbpSession) -> DeviceActivation {
-        let (network, application) = match &personal.keys {
-            SessionKeys::V1_0 { nwk_s_key, app_s_key } => (nwk_s_key, app_s_key),
-            SessionKeys::V1_1 { nwk_s_enc_key, app_s_key, .. } => (nwk_s_enc_key, app_s_key),
-        };
-        DeviceActivation {
+        let common = DeviceActivation {
             dev_eui: dev_eui.to_string(),
             dev_addr: personal.dev_addr.to_string(),
-            app_s_key: hex::encode(application.expose()),
-            nwk_s_enc_key: hex::encode(network.expose()),
             f_cnt_up: personal.first_fcnt,
-            n_f_cnt_down: self.record.next_down(dev_eui),
+            n_f_cnt_down: self.record.next_down(dev_eui, FCntKind::Network),
+            a_f_cnt_down: self.record.next_down(dev_eui, FCntKind::Application),
             ..DeviceActivation::default()
+        };
+        match &personal.keys {
+            SessionKeys::V1_0 { nwk_s_key, app_s_key } => DeviceActivation {
+                app_s_key: in_hex(app_s_key),
+                nwk_s_enc_key: in_hex(nwk_s_key),
+                ..common
+            },
+            SessionKeys::V1_1 { f_nwk_s_int_key, s_nwk_s_int_key, nwk_s_enc_key, app_s_key } => {
+                DeviceActivation {
+                    app_s_key: in_hex(app_s_key),
+                    nwk_s_enc_key: in_hex(nwk_s_enc_key),
+                    f_nwk_s_int_key: in_hex(f_nwk_s_int_key),
+                    s_nwk_s_int_key: in_hex(s_nwk_s_int_key),
+                    ..common
+                }
+            }
         }
     }
 
@@ -478,12 +473,8 @@ impl Operator {
     }
 }
 
-/// Returns the API's name for a LoRaWAN version.
-const fn mac_version(version: DeviceVersion) -> &'static str {
-    match version {
-        DeviceVersion::V1_0_3 => "LORAWAN_1_0_3",
-        DeviceVersion::V1_0_4 => "LORAWAN_1_0_4",
-    }
+pub(super) fn in_hex(key: &Key) -> String {
+    hex::encode(key.expose())
 }
 
 /// Converts the result of an API call into a [`CallOutcome`], which says whether the call

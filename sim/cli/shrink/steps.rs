@@ -59,6 +59,10 @@ pub(super) fn step(scenario: &Scenario, report: &Report, place: usize) -> Option
         24 => smaller.history.change_every = None,
         25 => smaller.history.operators = scenario.history.operators.saturating_sub(1),
         26 => smaller.history.permanent_loss = false,
+        27 => smaller.fuota = scenario::Fuota::default(),
+        28 => smaller.multicast = scenario::Multicast::default(),
+        29 => smaller.class_b = scenario::ClassB::default(),
+        30 => smaller.lorawan_1_1 = scenario::LoRaWan1_1::default(),
         _ => return None,
     }
     smaller.devices.abp = smaller.devices.abp.min(smaller.devices.count);

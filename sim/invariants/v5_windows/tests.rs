@@ -87,6 +87,7 @@ fn where_every_gateway_is_sending_something_else_nothing_is_missed() {
         device: device(2),
         dev_addr: ADDRESS,
         f_cnt: 1,
+        counter: lorawan::FCntKind::Network,
         ciphertexts: Vec::new(),
         payload: None,
         acknowledges: None,

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use api::wire::EventItem;
 use host::storage::Database;
 use host::storage::inspect;
+use lorawan::FCntKind;
 use store::{EventRecord, State};
 
 use crate::disk::{Disk, Image, Speed};
@@ -180,11 +181,14 @@ fn compare_shown<'s>(
 /// message for each frame counter or nonce that is missing from the state.
 fn forgotten(replay: &Replay) -> Vec<String> {
     let mut wrong = Vec::new();
-    for (device, address, number) in &replay.permits.f_cnts {
+    for (device, address, counter, number) in &replay.permits.f_cnts {
         let Some(known) = replay.state.device(*device) else { continue };
         let mut sessions = known.session.iter().chain(&known.pending_session);
         let session = sessions.find(|session| session.dev_addr == *address);
-        let next = session.map(|one| one.n_f_cnt_down.next.max(one.a_f_cnt_down.next));
+        let next = session.map(|one| match counter {
+            FCntKind::Network => one.n_f_cnt_down.next,
+            FCntKind::Application => one.a_f_cnt_down.next,
+        });
         if let Some(next) = next.filter(|next| number >= next) {
             wrong.push(format!("{device} had {number} reserved, and {next} comes next"));
         }

@@ -342,6 +342,8 @@ impl World {
             ("uplinks delivered", seen.delivered, wanted.delivered),
             ("uplinks acknowledged", seen.acknowledged, wanted.acknowledged),
             ("downlinks arrived", seen.downlinks, wanted.downlinks),
+            ("multicast items arrived", seen.multicasts, wanted.multicasts),
+            ("devices updated", seen.updated, wanted.updated),
             ("restarts", seen.restarts, wanted.restarts),
             ("calls answered", seen.calls, wanted.calls),
             ("nodes departed", seen.departed, wanted.departed),

@@ -168,6 +168,8 @@ impl World {
             | FaultKind::LateCopies
             | FaultKind::TxAckLost
             | FaultKind::TxAckLate
+            | FaultKind::GpsLost
+            | FaultKind::LeapSecond
             | FaultKind::TxRefused => self.trouble(fault, true),
             FaultKind::Reboot => self.reboot(fault),
             FaultKind::JoinStorm => {
@@ -221,6 +223,8 @@ impl World {
             | FaultKind::LateCopies
             | FaultKind::TxAckLost
             | FaultKind::TxAckLate
+            | FaultKind::GpsLost
+            | FaultKind::LeapSecond
             | FaultKind::TxRefused => self.trouble(fault, false),
             FaultKind::ClientAway | FaultKind::SlowClient => {
                 self.put_clients(fault, ClientMode::Here)
@@ -296,6 +300,9 @@ impl World {
         let base = Defects::of(&self.scenario.gateways);
         let change = |trouble: &mut Defects| match (fault.kind, begins) {
             (FaultKind::GatewayOff, _) => trouble.off = begins,
+            (FaultKind::GpsLost, _) => trouble.gps_lost = begins,
+            (FaultKind::LeapSecond, true) if fault.backwards == Some(true) => trouble.leap_s = -1,
+            (FaultKind::LeapSecond, _) => trouble.leap_s = begins.into(),
             (FaultKind::LateCopies, true) => {
                 (trouble.late_share, trouble.late_by) = (share, delay.clone())
             }

@@ -97,7 +97,7 @@ mod tests {
     }
 
     fn carried() -> FrameContent {
-        FrameContent::Join { dev_eui: DevEui::default(), dev_nonce: DevNonce(1) }
+        FrameContent::Join { dev_eui: DevEui::default(), dev_nonce: DevNonce(1), rejoin: None }
     }
 
     #[test]

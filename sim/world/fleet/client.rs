@@ -101,6 +101,11 @@ impl SimClient {
         self.program.handle_transmit(frame);
     }
 
+    /// Returns whether the program lets the radio send a beacon.
+    pub(super) fn handle_beacon(&mut self, frame: &OnAir) -> bool {
+        self.program.handle_beacon(frame)
+    }
+
     /// Performs the program's effects.
     pub(super) fn settle(
         &mut self,
@@ -126,6 +131,10 @@ impl SimClient {
                     }))
                 }
                 ClientEffect::Write(bytes) => Order::Write(bytes),
+                ClientEffect::Beacons(beacons) => {
+                    radio.set_beacons(now, beacons);
+                    continue;
+                }
                 ClientEffect::Close => Order::Close,
                 ClientEffect::Datagram(socket, bytes) => {
                     if socket == Socket::Down {

@@ -9,19 +9,22 @@
 //! Each device has separate random number generators for different purposes, such as creating
 //! uplinks and receiving downlinks.
 
+mod effects;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Instant;
-use emulator::{AppUplink, Device, DeviceEffect, OnAir, Sent, Verdict};
+use emulator::{AppUplink, Device, DeviceClass, OnAir, RejoinType, Sent, WINDOW_TOLERANCE};
 use lorawan::DevEui;
 use scenario::{Scenario, SpanRange};
 
 use super::device_setup::DeviceSetup;
 use super::gateway::draw_signal;
-use crate::oracle::{Fact, Judgement, Reading};
+use crate::marks::Mark;
+use crate::oracle::Fact;
 use crate::rng::{Rng, Seed};
-use crate::world::observers::decoder::{FrameContent, RegisteredKeys};
+use crate::world::observers::decoder::RegisteredKeys;
 use crate::world::record::Record;
 
 /// FPort of all application payloads.
@@ -44,6 +47,10 @@ pub(crate) enum DeviceAction {
     Join,
     /// Send a confirmed uplink.
     Uplink,
+    /// Send a rejoin-request.
+    Rejoin(RejoinType),
+    /// Change from class C to class A, or back.
+    SwitchClass,
 }
 
 /// The behaviour of a simulated device.
@@ -108,7 +115,13 @@ pub(crate) struct SimDevice {
     /// True if this device is the probe, which the simulator uses at the end of a run to check that
     /// the server still works.
     is_probe: bool,
-    is_class_c: bool,
+    /// Whether the last frame that it began to receive came in RX1 or RX2.
+    is_in_window: bool,
+    /// Whether its stack began the last uplink. That does not move the application's next one.
+    is_own_uplink: bool,
+    last_sent: Option<Sent>,
+    /// Share of the frames outside its receive windows that it misses, besides the usual loss.
+    misses: f64,
 }
 
 impl SimDevice {
@@ -154,6 +167,11 @@ impl SimDevice {
         // checkers detect every lost or duplicated uplink.
         let is_forgetful = place.is_multiple_of(2)
             && root.personal.as_ref().is_some_and(|personal| personal.may_reset);
+        let is_first = scenario
+            .fuota
+            .devices
+            .as_ref()
+            .is_some_and(|all| *all.0.start() == u64::from(place) + 1);
         Self {
             outcomes: Outcomes::default(),
             device: Device::new(config),
@@ -171,7 +189,10 @@ impl SimDevice {
             sending: None,
             receiving: None,
             is_probe,
-            is_class_c: scenario.devices.class_c,
+            is_in_window: false,
+            is_own_uplink: false,
+            last_sent: None,
+            misses: if is_first { scenario.fuota.first_misses.0 } else { 0.0 },
             name,
         }
     }
@@ -213,36 +234,79 @@ impl SimDevice {
         self.device.windows_open_at()
     }
 
+    /// Returns whether the device can ever listen outside its receive windows.
+    pub(crate) const fn can_listen(&self) -> bool {
+        let can = self.root.capabilities;
+        can.class_b || can.class_c || can.fuota
+    }
+
+    pub(crate) fn receives_in_ping_slot(&self, frame: &OnAir) -> bool {
+        self.receiving.as_ref() == Some(&frame.phy_payload)
+            && !self.is_in_window
+            && self.device.class() == DeviceClass::B
+    }
+
+    /// A device starts no new action while it transmits, receives or waits for a downlink.
+    fn is_idle(&self) -> bool {
+        !self.device.is_busy() && self.receiving.is_none()
+    }
+
+    fn own_uplink_due(&self) -> Option<Instant> {
+        let is_active = self.begun && !self.joining && self.behaviour.every.is_some();
+        self.device.own_uplink_due().filter(|_| is_active)
+    }
+
     /// Returns the time of the device's next action.
     pub(crate) fn due(&self) -> Option<Instant> {
-        let exchange = self.device.poll_timeout().map(|(at, _)| at);
-        // A device starts no new action while it is transmitting or waiting for a downlink.
-        exchange.or_else(|| [self.next, self.rejoins_at].into_iter().flatten().min())
+        let actions = [self.next, self.rejoins_at, self.own_uplink_due()].into_iter().flatten();
+        actions.filter(|_| self.is_idle()).chain(self.device.poll_timeout().map(|(at, _)| at)).min()
     }
 
     /// Executes the device's next action, if the action is due.
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        if self.device.poll_timeout().is_some() {
+        if self.device.poll_timeout().is_some_and(|(at, _)| at <= now) {
             self.device.handle_timeout(now);
+        } else if self.own_uplink_due().is_some_and(|at| at <= now) {
+            self.send_own_uplink(now);
         } else if self.rejoins_at.is_some_and(|at| at <= now) {
-            self.act(now, Some(DeviceAction::Join));
+            self.join(now);
         } else if self.next.is_some_and(|at| at <= now) {
             let has_session = self.device.is_activated() && !self.joining;
-            self.act(now, if has_session { None } else { Some(DeviceAction::Join) });
+            if has_session {
+                self.report(now, self.behaviour.confirmed);
+            } else {
+                self.join(now);
+            }
         }
     }
 
     /// Makes the device send a frame, unless the device is busy.
     pub(crate) fn obey(&mut self, now: Instant, order: DeviceAction) {
-        if !self.device.is_busy() {
-            self.act(now, Some(order));
+        match order {
+            DeviceAction::SwitchClass => {
+                self.device.set_class_c(self.device.class() != DeviceClass::C)
+            }
+            _ if self.device.is_busy() => {}
+            DeviceAction::Join => self.join(now),
+            DeviceAction::Uplink => self.report(now, 1.0),
+            DeviceAction::Rejoin(kind) => {
+                if !self.joining
+                    && let Err(error) = self.device.rejoin(now, kind)
+                {
+                    self.record.note(&self.name, &format!("does not rejoin: {error}"));
+                }
+            }
         }
     }
 
     /// Restarts the device.
     pub(crate) fn reboot(&mut self, now: Instant, memory_lost: bool) {
         let pause = self.streams.reboots.between(&BOOT);
-        self.device.reboot(memory_lost);
+        if self.root.capabilities.fuota && !memory_lost {
+            self.device.reboot_with_nvm();
+        } else {
+            self.device.reboot(memory_lost);
+        }
         (self.sending, self.receiving) = (None, None);
         (self.joining, self.rejoins_at) = (false, None);
         if memory_lost && self.script.is_some() {
@@ -265,22 +329,32 @@ impl SimDevice {
         }
     }
 
-    fn act(&mut self, now: Instant, order: Option<DeviceAction>) {
-        (self.next, self.begun) = (None, true);
-        let begun = match order {
-            Some(DeviceAction::Join) => {
-                (self.joining, self.rejoins_at) = (true, None);
-                self.device.join(now)
+    fn join(&mut self, now: Instant) {
+        (self.joining, self.rejoins_at) = (true, None);
+        let begun = self.device.join(now);
+        self.note_begun(now, begun);
+    }
+
+    /// * `confirmed`: the probability that the uplink is a confirmed uplink.
+    fn report(&mut self, now: Instant, confirmed: f64) {
+        let uplink = self.reading(confirmed);
+        let begun = self.send(now, uplink);
+        self.note_begun(now, begun);
+    }
+
+    fn send_own_uplink(&mut self, now: Instant) {
+        match self.device.send_own_uplink(now) {
+            Ok(Some(uplink)) => {
+                self.record.count(|counts| counts.uplinks += 1);
+                (self.sending, self.is_own_uplink) = (Some(uplink), true);
             }
-            Some(DeviceAction::Uplink) => {
-                let uplink = self.reading(1.0);
-                self.send(now, uplink)
-            }
-            None => {
-                let uplink = self.reading(self.behaviour.confirmed);
-                self.send(now, uplink)
-            }
-        };
+            Ok(None) => self.record.hit(Mark::RejoinAsked),
+            Err(error) => self.record.note(&self.name, &format!("does not send: {error}")),
+        }
+    }
+
+    fn note_begun(&mut self, now: Instant, begun: Result<(), emulator::SendError>) {
+        (self.next, self.begun, self.is_own_uplink) = (None, true, false);
         if let Err(error) = begun {
             self.record.note(&self.name, &format!("does not send: {error}"));
             self.plan_next(now);
@@ -339,136 +413,21 @@ impl SimDevice {
         }
     }
 
-    /// Delivers a downlink to a device that has just opened a receive window. Each call draws a
+    /// Delivers a downlink or a beacon that a gateway begins to send. Each call draws a
     /// fixed number of random values, whether or not the device receives the frame.
     ///
     /// * `chance`: the probability that the device receives the frame.
     pub(crate) fn hear(&mut self, frame: &OnAir, chance: f64) {
+        let near =
+            frame.starts_at.saturating_sub(WINDOW_TOLERANCE)..=frame.starts_at + WINDOW_TOLERANCE;
+        let is_in_window = self.windows_open_at().iter().flatten().any(|at| near.contains(at));
+        let is_beacon = !frame.inverted_polarity;
+        let chance = if is_in_window || is_beacon { chance } else { chance * (1.0 - self.misses) };
         let heard = self.streams.reception.chance(chance);
         let signal = draw_signal(&mut self.streams.reception);
-        if heard && self.device.handle_frame(frame, signal).is_ok() {
+        if heard && self.device.handle_frame(frame, signal).is_ok() && !is_beacon {
+            self.is_in_window = is_in_window;
             self.receiving = Some(frame.phy_payload.clone());
-        }
-    }
-
-    /// Returns the next frame that the device wants to send, if any. Also records any other events
-    /// that the device reports, such as a received downlink.
-    pub(crate) fn poll_frame(&mut self, now: Instant) -> Option<(OnAir, FrameContent)> {
-        while let Some(effect) = self.device.poll_effect() {
-            match effect {
-                DeviceEffect::Transmit { frame, sent } => {
-                    let carried = self.carried(sent)?;
-                    self.report_sent(sent, &carried, frame.airtime);
-                    return Some((frame, carried));
-                }
-                DeviceEffect::Judged(verdict) => self.judged(verdict),
-                DeviceEffect::Joined { dev_addr, .. } => {
-                    self.outcomes.joined += 1;
-                    self.joining = false;
-                    self.record.note(&self.name, &format!("joined as {dev_addr}"));
-                    if !self.is_probe {
-                        self.record.joined(self.device.dev_eui());
-                    }
-                    self.plan_next(now);
-                    self.plan_rejoin(now);
-                }
-                DeviceEffect::JoinFailed => {
-                    self.record.note(&self.name, "join failed");
-                    self.plan_next(now);
-                }
-                DeviceEffect::Delivered(down) => {
-                    self.outcomes.downlinks += 1;
-                    // A class C device acknowledges with an uplink of its own.
-                    if down.confirmed && !self.device.is_busy() && self.is_class_c {
-                        self.next = Some(now + self.streams.workload.between(&BOOT));
-                    }
-                    let text = format!("took down {}", down.fcnt);
-                    self.record.arrived(&self.name, &text, self.device.dev_eui(), down.payload);
-                }
-                DeviceEffect::Done { fcnt, acked, got_downlink: heard } => {
-                    self.outcomes.acknowledged += u32::from(acked);
-                    self.record.count(|counts| counts.acknowledged += u32::from(acked));
-                    let text = format!("done with up {fcnt}: acked {acked}, heard {heard}");
-                    self.record.note(&self.name, &text);
-                    self.plan_next(now);
-                }
-                other @ (DeviceEffect::LinkCheck { .. }
-                | DeviceEffect::Time { .. }
-                | DeviceEffect::Multicast { .. }
-                | DeviceEffect::Image { .. }
-                | DeviceEffect::Status(_)) => {
-                    self.record.note(&self.name, &format!("{other:?}"));
-                }
-            }
-        }
-        None
-    }
-
-    fn judged(&mut self, verdict: Verdict) {
-        let judgement = match verdict {
-            Verdict::Accepted { .. } => Judgement::Taken,
-            Verdict::Replayed { .. } | Verdict::FCntGap { .. } => Judgement::Counter,
-            Verdict::Malformed(_)
-            | Verdict::Unexpected
-            | Verdict::OtherAddress(_)
-            | Verdict::Mic
-            | Verdict::JoinMic
-            | Verdict::JoinNonce { .. }
-            | Verdict::MulticastRepeated { .. }
-            | Verdict::MulticastRefused
-            | Verdict::JoinSettings => Judgement::Other,
-        };
-        let phy_payload = self.receiving.take().unwrap_or_default();
-        let fact = Fact::Judged { device: self.device.dev_eui(), phy_payload, judgement };
-        self.record.fact(&self.name, &format!("judges a frame: {verdict:?}"), fact);
-    }
-
-    fn carried(&self, sent: Sent) -> Option<FrameContent> {
-        match sent {
-            Sent::Join { dev_nonce } => {
-                Some(FrameContent::Join { dev_eui: self.device.dev_eui(), dev_nonce })
-            }
-            Sent::Rejoin { .. } => None,
-            Sent::Data { fcnt, .. } => {
-                let uplink = self.sending.as_ref()?;
-                let reading = Reading {
-                    device: self.device.dev_eui(),
-                    dev_addr: self.device.dev_addr()?,
-                    f_cnt: fcnt,
-                    f_port: uplink.f_port,
-                    payload: Bytes::clone(&uplink.payload),
-                };
-                Some(FrameContent::Data { reading, confirmed: uplink.confirmed })
-            }
-        }
-    }
-
-    fn report_sent(&self, sent: Sent, carried: &FrameContent, airtime: Duration) {
-        let attempt = match sent {
-            Sent::Join { .. } | Sent::Rejoin { .. } => 1,
-            Sent::Data { attempt, .. } => attempt,
-        };
-        match carried {
-            FrameContent::Join { dev_eui, dev_nonce } => {
-                let (join_eui, dev_eui, dev_nonce) = (self.root.join_eui, *dev_eui, *dev_nonce);
-                let text = format!("asks to join, nonce {}", dev_nonce.0);
-                let fact = Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce };
-                self.record.fact(&self.name, &text, fact);
-            }
-            FrameContent::Data { reading, confirmed } => {
-                let airtime_ms = u32::try_from(airtime.as_millis()).unwrap_or(0);
-                self.record.count(|counts| {
-                    counts.transmissions += 1;
-                    counts.airtime_ms = counts.airtime_ms.saturating_add(airtime_ms);
-                });
-                if attempt == 1 {
-                    self.record.count_built(reading);
-                }
-                let kind = if *confirmed { "confirmed" } else { "unconfirmed" };
-                let text = format!("up {} {kind}, attempt {attempt}", reading.f_cnt);
-                let fact = Fact::UplinkSent { reading: reading.clone(), confirmed: *confirmed };
-                self.record.fact(&self.name, &text, fact);
-            }
         }
     }
 }

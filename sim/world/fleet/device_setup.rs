@@ -1,9 +1,12 @@
 //! Creates the keys and settings of each simulated device from the run's seed. A device gets the
 //! same random keys and data rate whether it uses OTAA or ABP.
 
-use emulator::{Activation, DeviceConfig, DeviceVersion};
+use emulator::{
+    Activation, AppLayerConfig, ClassBConfig, DeviceConfig, DeviceVersion, MulticastChannel,
+    MulticastClass, MulticastGroup, PackageVersion,
+};
 use lorawan::{DevAddr, DevEui, JoinEui, Key, Region, SessionKeys};
-use scenario::Scenario;
+use scenario::{Scenario, selects};
 
 use crate::rng::{Rng, Seed};
 use crate::world::observers::decoder::{AbpSession, RegisteredKeys};
@@ -44,14 +47,18 @@ impl DeviceSetup {
         let dev_addr = DevAddr::from_u32(u32::try_from(drawn).unwrap_or(ADDRESS_MASK));
         let region = region(scenario);
         let rates = region.uplink_channels().next().map_or(0..=0, |one| one.min_dr..=one.max_dr);
-        let rates: Vec<u8> = rates.collect();
+        let capabilities = scenario.capabilities(place);
+        let for_fuota = if capabilities.fuota { scenario.fuota.min_uplink_rate } else { 0 };
+        let slowest = scenario.devices.min_data_rate.max(for_fuota).min(*rates.end());
+        let rates: Vec<u8> = rates.filter(|rate| *rate >= slowest).collect();
         let data_rate = rates[rng.index(rates.len())];
 
         let dev_eui = DevEui::from_be_bytes((DEV_EUI_FIRST + u64::from(place)).to_be_bytes());
         let radio_seed = seed.bytes(&format!("radio {name}"));
         let mut config = DeviceConfig::otaa(region, dev_eui, JOIN_EUI, app_key.clone(), radio_seed);
         config.confirmed_tries = scenario.workload.tries;
-        config.class_c = scenario.devices.class_c;
+
+        config.class_c = capabilities.class_c;
         config.data_rate =
             if scenario.devices.snr_db.is_some() && !is_probe { 0 } else { data_rate };
         // Regions with a fixed channel plan have many sub-bands, and the simulated gateways listen
@@ -64,7 +71,16 @@ impl DeviceSetup {
         let devices = &scenario.devices;
         let personal = (place < devices.abp && !is_probe).then(|| {
             let [nwk_s_key, app_s_key] = keys;
-            let keys = SessionKeys::V1_0 { nwk_s_key, app_s_key };
+            let keys = if capabilities.lorawan_1_1 {
+                SessionKeys::V1_1 {
+                    f_nwk_s_int_key: nwk_s_key,
+                    s_nwk_s_int_key: key(&mut rng),
+                    nwk_s_enc_key: key(&mut rng),
+                    app_s_key,
+                }
+            } else {
+                SessionKeys::V1_0 { nwk_s_key, app_s_key }
+            };
             let (first_fcnt, may_reset) = (devices.first_fcnt, devices.skip_fcnt_check);
             AbpSession { dev_addr, keys, first_fcnt, may_reset }
         });
@@ -72,7 +88,68 @@ impl DeviceSetup {
             config.activation = Activation::Abp { dev_addr: *dev_addr, keys: keys.clone() };
             config.first_fcnt = *first_fcnt;
         }
-        Self { root: RegisteredKeys { join_eui: JOIN_EUI, app_key, personal }, config }
+        let nwk_key = capabilities.lorawan_1_1.then(|| key(&mut rng));
+        let gen_app_key = (capabilities.fuota && nwk_key.is_none()).then(|| key(&mut rng));
+        let root = RegisteredKeys {
+            join_eui: JOIN_EUI,
+            app_key,
+            nwk_key,
+            gen_app_key,
+            capabilities,
+            personal,
+        };
+        Self { root, config }.with_capabilities(scenario, seed, place)
+    }
+
+    fn with_capabilities(mut self, scenario: &Scenario, seed: Seed, place: u32) -> Self {
+        let Self { root, config } = &mut self;
+        if let Some(nwk_key) = root.nwk_key.clone() {
+            config.version = DeviceVersion::V1_1;
+            config.omits_rekey_ind = selects(&scenario.lorawan_1_1.without_rekey, place);
+            if root.personal.is_none() {
+                config.activation = Activation::Otaa1_1 { nwk_key, app_key: root.app_key.clone() };
+            }
+        }
+        config.class_b = root.capabilities.class_b.then_some(ClassBConfig {
+            periodicity: scenario.class_b.periodicity,
+            beaconless: scenario.class_b.beaconless.0,
+        });
+        if selects(&scenario.multicast.devices, place) {
+            config.multicast.push(multicast_group(scenario, seed, root.capabilities.class_b));
+        }
+        if root.capabilities.fuota {
+            let version = if scenario.fuota.version == Some(2) {
+                PackageVersion::V2
+            } else {
+                PackageVersion::V1
+            };
+            let key = root.gen_app_key.as_ref().unwrap_or(&root.app_key);
+            config.app_layer = Some(AppLayerConfig::new(version, key.clone()));
+        }
+        self
+    }
+}
+
+/// Returns the group of class B or that of class C, on the region's channel for that class.
+pub(crate) fn multicast_group(scenario: &Scenario, seed: Seed, class_b: bool) -> MulticastGroup {
+    let region = region(scenario);
+    let (frequency_hz, data_rate, class) = if class_b {
+        (
+            0,
+            region.class_b.data_rate,
+            MulticastClass::B { periodicity: scenario.class_b.periodicity },
+        )
+    } else {
+        (region.rx2_frequency_hz, region.rx2_dr, MulticastClass::C)
+    };
+    let mc_addr = DevAddr::from_u32(if class_b { 0xFE00_000B } else { 0xFE00_000C });
+    let mut rng = seed.stream(&format!("group {mc_addr}"));
+    MulticastGroup {
+        mc_addr,
+        mc_nwk_s_key: key(&mut rng),
+        mc_app_s_key: key(&mut rng),
+        fcnt: 0..=u32::MAX,
+        channel: MulticastChannel { frequency_hz, data_rate, class },
     }
 }
 

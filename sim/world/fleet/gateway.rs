@@ -12,10 +12,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::Instant;
+use clock::{GpsTime, Instant};
 use emulator::{
-    Faults, Forwarder, ForwarderConfig, ForwarderEffect, GlobalConf, OnAir, Protocol, Signal,
-    Socket,
+    Faults, Forwarder, ForwarderConfig, ForwarderEffect, GlobalConf, GpsConfig, OnAir, Protocol,
+    Signal, Socket,
 };
 use gateway::mqtt::Encoding;
 use lorawan::GatewayEui;
@@ -27,8 +27,9 @@ use super::backhaul::{Backhaul, Moved};
 use super::client::SimClient;
 use super::device_setup::region;
 use crate::net::UdpSocket;
-use crate::oracle::Fact;
+use crate::oracle::{DeviceFact, Fact};
 use crate::rng::{Rng, Seed};
+use crate::world::observers::decoder::FrameContent;
 use crate::world::record::Record;
 
 /// Upper limit for the airtime of a frame. Even a 255-byte frame at SF12 needs less airtime than
@@ -59,6 +60,10 @@ pub(crate) struct Defects {
     pub(crate) ack_late: Range<Duration>,
     /// Fraction of downlinks that the gateway refuses to transmit.
     pub(crate) refused: f64,
+    /// True if its GPS receiver has no fix.
+    pub(crate) gps_lost: bool,
+    /// Seconds by which its GPS time is ahead.
+    pub(crate) leap_s: i64,
 }
 
 impl Defects {
@@ -74,6 +79,8 @@ impl Defects {
             ack_lost: gateways.tx_ack_lost.0,
             ack_late: late..late,
             refused: gateways.tx_refused.0,
+            gps_lost: false,
+            leap_s: 0,
         }
     }
 
@@ -102,6 +109,9 @@ pub(crate) struct SimGateway {
     has_twin: bool,
     is_twin: bool,
     wraps_after: Option<Duration>,
+    /// The true GPS time at the start of the run, if it has a receiver.
+    gps_at_zero: Option<GpsTime>,
+    pub(super) protocol: GatewayProtocol,
     reception: Rng,
     late_copies: Rng,
 }
@@ -135,6 +145,8 @@ impl SimGateway {
         let mut config = ForwarderConfig::new(eui, conf, seed.bytes(&format!("forwarder {name}")));
         config.counter_at_zero = draw_counter(&mut counters);
         config.protocol = protocol;
+        let gps_at_zero = super::gps::at_zero(scenario, place);
+        config.gps = gps_at_zero.map(|time| GpsConfig::new(time, region(scenario)));
         let client = SimClient::new(now, &config);
         let mut forwarder = Forwarder::new(config);
         let usual = Defects::of(gateways);
@@ -150,6 +162,8 @@ impl SimGateway {
             has_twin: gateways.twins > 0 && (place == 0 || place >= gateways.count),
             is_twin: place >= gateways.count,
             wraps_after: wraps.map(|_| wraps_after),
+            gps_at_zero,
+            protocol: gateways.protocol(place),
             reception: seed.stream(&format!("ears {name}")),
             late_copies: seed.stream(&format!("backhaul {name}")),
             name,
@@ -241,6 +255,9 @@ impl SimGateway {
 
     /// Returns the next effect of the radio, after those of the gateway's program.
     pub(super) fn poll_effect(&mut self, now: Instant, record: &Record) -> Option<ForwarderEffect> {
+        if let Some(time) = self.forwarder.gps_time(now) {
+            record.set_gps(self.address(), time, self.forwarder.counter(now));
+        }
         if let Some(client) = &mut self.client {
             client.settle(now, (&self.name, &mut self.forwarder), &self.backhaul, record);
         }
@@ -302,6 +319,13 @@ impl SimGateway {
         let tmst = self.forwarder.counter(frame.ends_at());
         let live = self.is_live(now);
         record.heard((&self.name, text), self.address(), carried, tmst, live);
+        if self.forwarder.gps_time(now).is_some()
+            && self.trouble.leap_s == 0
+            && let FrameContent::Data { reading, .. } = carried.as_ref()
+        {
+            let fact = DeviceFact::HeardWithGps(reading.into(), self.forwarder.gateway());
+            record.observe(Fact::Device(reading.device, fact));
+        }
         self.forwarder.handle_frame(now, frame, signal);
         if twice {
             record.note(&self.name, &format!("forwards {text} again in {late_by:?}"));
@@ -312,7 +336,6 @@ impl SimGateway {
     /// Records the period in which the gateway transmits a frame, because the gateway cannot
     /// receive during that period.
     pub(crate) fn radiates(&mut self, frame: &OnAir) {
-        self.client.iter_mut().for_each(|client| client.handle_transmit(frame));
         let over = frame.starts_at.saturating_sub(AIRTIME_MAX);
         self.radiated.retain(|(_, to)| *to > over);
         if self.radiated.len() < RADIATED_MAX {
@@ -343,6 +366,12 @@ impl SimGateway {
     /// Replaces the simulated defects of the gateway.
     pub(crate) fn set_trouble(&mut self, now: Instant, trouble: Defects, record: &Record) {
         self.forwarder.set_faults(trouble.faults());
+        if let Some(time) = self.gps_at_zero
+            && (trouble.gps_lost, trouble.leap_s) != (self.trouble.gps_lost, self.trouble.leap_s)
+        {
+            let shown = time.as_micros().saturating_add_signed(trouble.leap_s * 1_000_000);
+            self.forwarder.set_gps(now, (!trouble.gps_lost).then_some(GpsTime::from_micros(shown)));
+        }
         let was_off = std::mem::replace(&mut self.trouble, trouble).off;
         match (was_off, self.trouble.off) {
             (false, true) => {

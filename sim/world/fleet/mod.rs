@@ -11,6 +11,7 @@ mod connection;
 pub(super) mod device;
 pub(super) mod device_setup;
 pub(super) mod gateway;
+pub(super) mod gps;
 pub(super) mod state;
 mod timers;
 
@@ -53,7 +54,7 @@ impl Fleet {
         let hear = (scenario.gateways.hears.0, scenario.devices.hears.0);
         let mut state = FleetState::new(devices, hear, scenario.devices.one_gateway, record);
         state.path_snr_ddb = device_setup::path_snr_ddb(scenario);
-        state.is_class_c = scenario.devices.class_c;
+
         let (wake, woken) = Watch::channel(0);
         let ground = Arc::new(Mutex::new(Shared { state, wakes_at: None }));
         Self { ground, wake: Arc::new(Mutex::new(wake)), woken }

@@ -22,7 +22,7 @@ use std::time::Duration;
 use clock::Instant;
 use emulator::{ForwarderEffect, OnAir, Socket, WINDOW_TOLERANCE};
 use madsim::task::NodeId;
-use scenario::SpanRange;
+use scenario::{GatewayProtocol, SpanRange};
 
 use super::air::Air;
 use super::connection::News;
@@ -30,6 +30,7 @@ use super::device::{DeviceAction, Outcomes, SimDevice};
 use super::gateway::{Defects, SimGateway};
 use super::timers::Timers;
 use crate::clocks::virtual_now;
+use crate::marks::Mark;
 use crate::oracle::Fact;
 use crate::world::record::Record;
 
@@ -70,7 +71,8 @@ pub(crate) struct FleetState {
     is_sparse: bool,
     /// For each device that the scenario places, its SNR at 0 dBm, in tenths of a decibel.
     pub(crate) path_snr_ddb: Vec<i16>,
-    pub(crate) is_class_c: bool,
+    /// The devices that can listen outside their receive windows.
+    listeners: Vec<usize>,
 }
 
 impl FleetState {
@@ -86,6 +88,7 @@ impl FleetState {
         record: &Record,
     ) -> Self {
         Self {
+            listeners: (0..devices.len()).filter(|place| devices[*place].can_listen()).collect(),
             own_windows: vec![[None; 2]; devices.len()],
             devices,
             gateways: Vec::new(),
@@ -97,7 +100,6 @@ impl FleetState {
             devices_hear,
             is_sparse,
             path_snr_ddb: Vec::new(),
-            is_class_c: false,
         }
     }
 
@@ -127,12 +129,16 @@ impl FleetState {
         None
     }
 
+    fn is_in_range(&self, device: usize, gateway: usize) -> bool {
+        !self.is_sparse || device % self.gateways.len() == gateway
+    }
+
     /// Gives each gateway a chance to receive the uplinks whose transmission has just ended.
     fn land(&mut self, now: Instant) {
         while let Some(flying) = self.air.land(now) {
             for place in 0..self.gateways.len() {
-                let in_range = !self.is_sparse || flying.sender % self.gateways.len() == place;
-                let chance = if in_range { self.gateways_hear } else { 0.0 };
+                let chance =
+                    if self.is_in_range(flying.sender, place) { self.gateways_hear } else { 0.0 };
                 let path = self.path_snr_ddb.get(flying.sender);
                 let snr_ddb = path.map(|snr| snr + 10 * i16::from(flying.frame.eirp_dbm));
                 self.gateways[place].hear(now, &flying, (chance, snr_ddb), &self.record);
@@ -152,6 +158,7 @@ impl FleetState {
                     gateway.send(now, socket, &bytes, &self.record)
                 }
                 ForwarderEffect::Transmit(frame) => self.radiate(now, place, &frame),
+                ForwarderEffect::Beacon(frame) => self.beacon(now, place, &frame),
                 ForwarderEffect::Scheduled { token, status } => {
                     let text = format!("txpk {token}: {status:?}");
                     let order =
@@ -167,23 +174,49 @@ impl FleetState {
         self.timers.arm(TimerOwner::Gateway(place), self.gateways[place].due(now));
     }
 
-    /// Starts transmitting a downlink from a gateway. Only devices whose receive window opens at
-    /// this moment can receive the downlink.
+    fn beacon(&mut self, now: Instant, place: usize, frame: &OnAir) {
+        let gateway = &mut self.gateways[place];
+        if gateway.client.as_mut().is_none_or(|client| client.handle_beacon(frame)) {
+            self.record.note(gateway.name(), "radiates a beacon");
+            gateway.radiates(frame);
+            self.reach_listeners(now, place, frame);
+        }
+    }
+
+    fn reach_listeners(&mut self, now: Instant, place: usize, frame: &OnAir) {
+        let mut near = self.listeners.clone();
+        near.retain(|device| self.is_in_range(*device, place));
+        for device in near {
+            self.devices[device].hear(frame, self.devices_hear);
+            if self.devices[device].receives_in_ping_slot(frame) {
+                self.record.hit(match self.gateways[place].protocol {
+                    GatewayProtocol::Udp => Mark::PingSlotUdp,
+                    GatewayProtocol::Station => Mark::PingSlotStation,
+                    GatewayProtocol::Mqtt => Mark::PingSlotMqtt,
+                });
+            }
+            self.settle_device(now, device);
+        }
+    }
+
+    /// Starts transmitting a downlink from a gateway. A device of class A receives it only if its
+    /// receive window opens at this moment.
     fn radiate(&mut self, now: Instant, place: usize, frame: &OnAir) {
         let gateway = &mut self.gateways[place];
         self.record.note(gateway.name(), &format!("radiates {} bytes", frame.phy_payload.len()));
+        gateway.client.iter_mut().for_each(|client| client.handle_transmit(frame));
+        self.record.radiated(gateway.forwarder.gateway(), frame);
         gateway.radiates(frame);
         let from = frame.starts_at.saturating_sub(WINDOW_TOLERANCE);
         let to = frame.starts_at + WINDOW_TOLERANCE;
         let listening = self.windows.range((from, 0)..=(to, usize::MAX));
-        let listening: Vec<usize> = match self.is_class_c {
-            true => (0..self.devices.len()).collect(),
-            false => listening.map(|(_, device)| *device).collect(),
-        };
-        for device in listening {
+        let mut class_a: Vec<usize> = listening.map(|(_, device)| *device).collect();
+        class_a.retain(|device| !self.devices[*device].can_listen());
+        for device in class_a {
             self.devices[device].hear(frame, self.devices_hear);
             self.settle_device(now, device);
         }
+        self.reach_listeners(now, place, frame);
     }
 
     /// Starts transmitting a device's pending frames, and updates the device's timer and receive

@@ -9,15 +9,17 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use host::raft::{Content, Entry};
 use host::storage::inspect;
 use host::storage::{Meta, Op, StorageError};
-use lorawan::DevEui;
+use lorawan::{DevEui, FCntKind};
 use mac::{AcceptUplink, DeviceSession, FCntRange, FrameId, PlanReply, SessionEpoch, UplinkReply};
 use store::integrations::DeliveryStep;
 use store::model::Device;
+use store::multicast::{ItemEnd, MulticastCommand, NextStep};
 use store::{Command, Reply, RequestId, State};
 
 use crate::node_world::ApplyObserver;
 use crate::oracle::{
-    Acceptance, DeliveryFact, Fact, FrameStep, ListedMember, MemberStep, RaftStep, UplinkId,
+    Acceptance, DeliveryFact, Fact, FrameStep, ListedMember, MemberStep, MulticastFact, RaftStep,
+    UplinkId,
 };
 use crate::world::record::Record;
 
@@ -52,6 +54,18 @@ impl ApplyRecorder {
         });
         self.record
             .observe(Fact::Members(MemberStep::ListedMember { index, members: members.collect() }));
+    }
+
+    fn report_multicast(&self, command: &Command, reply: &Reply, state: &State) {
+        if let (Command::Multicast(command), Reply::Done) = (command, reply)
+            && let MulticastCommand::Step(id, step) = command.as_ref()
+            && step.next == NextStep::End(ItemEnd::Sent)
+            && let Some(group) = state.multicast_group(*id)
+        {
+            let members = state.multicast_members(*id).collect();
+            let fact = MulticastFact::Finished(group.mc_addr, step.f_cnt, members);
+            self.record.observe(Fact::Multicast(fact));
+        }
     }
 
     fn report_claim(&self, command: &Command, reply: &Reply, state: &State) {
@@ -108,10 +122,11 @@ impl ApplyRecorder {
             (
                 Command::AcceptUplink(uplink),
                 Reply::Uplink(UplinkReply::Accepted { session_epoch, range }),
-            ) => (uplink.dev_eui, *session_epoch, *range),
-            (Command::PlanDownlink(plan), Reply::Plan(PlanReply::Planned { range, .. })) => {
-                (plan.dev_eui, plan.session_epoch, *range)
-            }
+            ) => (uplink.dev_eui, *session_epoch, [*range, None]),
+            (
+                Command::PlanDownlink(plan),
+                Reply::Plan(PlanReply::Planned { range, a_range, .. }),
+            ) => (plan.dev_eui, plan.session_epoch, [*range, *a_range]),
             _ => return,
         };
         let Some(device) = state.device(dev_eui) else { return };
@@ -128,18 +143,20 @@ impl ApplyRecorder {
         index: u64,
         (dev_eui, known): (DevEui, &Device),
         epoch: SessionEpoch,
-        given: Option<FCntRange>,
+        [given, a_range]: [Option<FCntRange>; 2],
     ) {
         let mut sessions = known.session.iter().chain(&known.pending_session);
         let Some(session) = sessions.find(|session| session.epoch == epoch) else { return };
         let stands = session.n_f_cnt_down.range.filter(|stands| Some(*stands) != given);
-        for range in [given, stands].into_iter().flatten() {
+        let network = [given, stands].into_iter().flatten().map(|one| (FCntKind::Network, one));
+        for (counter, range) in network.chain(a_range.map(|one| (FCntKind::Application, one))) {
             let (node, dev_addr) = (self.node.clone(), session.dev_addr);
             self.record.observe(Fact::FCntsReserved {
                 node,
                 index,
                 device: dev_eui,
                 dev_addr,
+                counter,
                 range,
             });
         }
@@ -175,6 +192,7 @@ impl ApplyObserver for ApplyRecorder {
             self.report_accepted(&proposal.command, reply, state);
             self.report_ranges(*index, &proposal.command, reply, state);
             self.report_claim(&proposal.command, reply, state);
+            self.report_multicast(&proposal.command, reply, state);
             if let Command::Boot { .. } | Command::SetMemberStatus { .. } = proposal.command {
                 self.report_members(*index, state);
             }

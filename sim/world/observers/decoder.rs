@@ -20,6 +20,10 @@
 //! sends the downlink. When several uplinks match a downlink equally well, the simulator tries the
 //! most recent uplink first.
 
+mod groups;
+mod keys;
+mod session;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -27,13 +31,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clock::GpsTime;
 use gateway::semtech::{Downstream, TxTiming, Txpk, Upstream, parse_downstream, parse_upstream};
 use lorawan::{
-    Aes, DataFrame, DevAddr, DevEui, DevNonce, EncryptedJoinAccept, Frame, GatewayEui, JoinEui,
-    Key, MicContext, SessionCiphers, SessionKeys, derive_session_1_0, fcnt_candidates,
+    DataFrame, DevAddr, DevEui, DevNonce, EncryptedJoinAccept, FCntKind, Frame, GatewayEui, Key,
+    SessionKeys,
 };
 
-use crate::oracle::{Ciphertext, Fact, FramePart, Reading, Transmission};
+pub use self::keys::{AbpSession, RegisteredKeys};
+use self::session::{Session, each_of};
+use crate::oracle::{Fact, Reading, Rejoin, Transmission};
 
 /// Longest possible delay from the end of an uplink to the opening of RX2, in seconds. RX1 opens at
 /// most 15 s after the uplink, and RX2 opens 1 s later.
@@ -51,32 +58,6 @@ const RECEPTIONS_MAX: usize = 1 << 20;
 /// remembers frames so that it can recognise them when the attacker replays them.
 const FRAMES_MAX: usize = 1_024;
 
-/// A device's keys and session, as the simulated operator registers them.
-#[derive(Clone, Debug)]
-pub struct RegisteredKeys {
-    /// The JoinEUI in the device's join-requests.
-    pub join_eui: JoinEui,
-    /// The device's AppKey.
-    pub app_key: Key,
-    /// The fixed session of an ABP device, or `None` for an OTAA device.
-    pub personal: Option<AbpSession>,
-}
-
-/// The fixed session of an ABP device.
-#[derive(Clone, Debug)]
-pub struct AbpSession {
-    /// The DevAddr of the device.
-    pub dev_addr: DevAddr,
-    /// The session keys, as LoRaWAN 1.0 defines them.
-    pub keys: SessionKeys,
-    /// The frame counter of the device's first uplink.
-    pub first_fcnt: u32,
-    /// True if the device is allowed to reset its uplink frame counter. If this flag is set, the
-    /// server must keep accepting the device's uplinks after a counter reset. The device does not
-    /// need a new activation.
-    pub may_reset: bool,
-}
-
 /// The decrypted content of a device's frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FrameContent {
@@ -86,6 +67,8 @@ pub enum FrameContent {
         dev_eui: DevEui,
         /// The DevNonce of the join-request.
         dev_nonce: DevNonce,
+        /// Set for a rejoin-request. `dev_nonce` is then its RJcount.
+        rejoin: Option<Rejoin>,
     },
     /// A data uplink.
     Data {
@@ -105,19 +88,12 @@ struct Reception {
     carried: Arc<FrameContent>,
 }
 
-#[derive(Debug)]
-struct Session {
-    device: DevEui,
-    keys: SessionKeys,
-    ciphers: SessionCiphers,
-    highest: Option<u32>,
-}
-
 /// Decrypts downlinks, and matches each downlink to the uplink that it responds to.
 #[derive(Debug, Default)]
 pub struct Decoder {
-    /// Whether a downlink may leave its time to the gateway.
-    pub(crate) has_class_c: bool,
+    groups: BTreeMap<DevAddr, groups::Group>,
+    /// For each gateway that has had a GPS fix, its counter minus its GPS time, in microseconds.
+    gps_offsets: BTreeMap<IpAddr, u32>,
     roots: BTreeMap<DevEui, RegisteredKeys>,
     gateways: BTreeMap<IpAddr, GatewayEui>,
     /// All frames that gateways have received. The map's key consists of the gateway's EUI, the
@@ -140,7 +116,10 @@ impl FrameContent {
     /// Returns a short description of the frame for the trace.
     pub fn describe(&self) -> String {
         match self {
-            Self::Join { dev_eui, dev_nonce } => format!("join {} of {dev_eui}", dev_nonce.0),
+            Self::Join { dev_eui, dev_nonce, rejoin: Some(one) } => {
+                format!("{:?} {} of {dev_eui}", one.kind, dev_nonce.0)
+            }
+            Self::Join { dev_eui, dev_nonce, .. } => format!("join {} of {dev_eui}", dev_nonce.0),
             Self::Data { reading, .. } => format!("up {} of {}", reading.f_cnt, reading.device),
         }
     }
@@ -169,6 +148,16 @@ impl Decoder {
         self.gateways.insert(address, gateway);
     }
 
+    /// Records what a gateway's counter shows at a time of its GPS receiver.
+    pub fn set_gps(&mut self, address: IpAddr, time: GpsTime, tmst: u32) {
+        self.gps_offsets.insert(address, tmst.wrapping_sub(low_micros(time)));
+    }
+
+    /// Returns whether a device has LoRaWAN 1.1.
+    pub fn is_1_1(&self, dev_eui: DevEui) -> bool {
+        self.roots.get(&dev_eui).is_some_and(|root| root.capabilities.lorawan_1_1)
+    }
+
     /// Returns the EUI of the gateway with this IP address.
     pub fn gateway_at(&self, address: IpAddr) -> Option<GatewayEui> {
         self.gateways.get(&address).copied()
@@ -181,11 +170,13 @@ impl Decoder {
     }
 
     /// Returns the next unused downlink frame counter of an ABP device.
-    pub fn next_down(&self, dev_eui: DevEui) -> u32 {
+    pub fn next_down(&self, dev_eui: DevEui, counter: FCntKind) -> u32 {
         let personal = self.roots.get(&dev_eui).and_then(|root| root.personal.as_ref());
         let sessions = personal.and_then(|personal| self.sessions.get(&personal.dev_addr));
         let own = sessions.into_iter().flatten().filter(|session| session.device == dev_eui);
-        own.filter_map(|session| session.highest).max().map_or(0, |highest| highest + 1)
+        own.filter_map(|session| session.highest.get(&counter))
+            .max()
+            .map_or(0, |highest| highest + 1)
     }
 
     /// Records that a gateway has received a frame.
@@ -291,19 +282,25 @@ impl Decoder {
         by: (&str, u16),
         txpk: &Txpk,
     ) -> Result<TracedFact, String> {
-        let asked = match txpk.timing {
-            TxTiming::Counter(tmst) => self.candidates(gateway, to, tmst),
-            TxTiming::Immediately if self.has_class_c => Vec::new(),
-            TxTiming::Immediately | TxTiming::Gps(_) => {
-                return Err(format!("a class A downlink without its moment for gateway {gateway}"));
-            }
-        };
+        let mut how = how(gateway, by, txpk);
+        let asked = how.tmst.map_or_else(Vec::new, |tmst| self.candidates(gateway, to, tmst));
+        if let TxTiming::Gps(time) = txpk.timing {
+            how.gps = Some(time);
+            how.tmst = self.gps_offsets.get(&to).map(|by| by.wrapping_add(low_micros(time)));
+        }
+        if let Some(frame) = self.multicast(&txpk.phy_payload) {
+            let text = format!(
+                "multicast {} for {} through {gateway}{}",
+                frame.f_cnt,
+                frame.mc_addr,
+                timing(&how)
+            );
+            return Ok((text, Fact::MulticastSent(how, frame)));
+        }
         let frame = Frame::parse(&txpk.phy_payload);
         match frame.map_err(|error| format!("no frame for gateway {gateway}: {error}"))? {
-            Frame::JoinAccept(accept) => {
-                self.join_accept(how(gateway, by, txpk), &asked, accept, txpk)
-            }
-            Frame::Data(data) => self.data(how(gateway, by, txpk), &asked, &data, txpk),
+            Frame::JoinAccept(accept) => self.join_accept(how, &asked, accept, txpk),
+            Frame::Data(data) => self.data(how, &asked, &data, txpk),
             other @ (Frame::JoinRequest(_) | Frame::Rejoin(_) | Frame::Proprietary(_)) => {
                 Err(format!("a {:?} sent downwards to gateway {gateway}", other.mtype()))
             }
@@ -327,9 +324,8 @@ impl Decoder {
     fn add_session(&mut self, device: DevEui, dev_addr: DevAddr, keys: SessionKeys) {
         let sessions = self.sessions.entry(dev_addr).or_default();
         if !sessions.iter().any(|session| session.keys == keys) {
-            let ciphers = SessionCiphers::new(&keys);
             self.new_keys.extend(each_of(&keys));
-            sessions.push(Session { device, keys, ciphers, highest: None });
+            sessions.push(Session::new(device, keys));
         }
     }
 
@@ -342,20 +338,19 @@ impl Decoder {
     ) -> Result<TracedFact, String> {
         let gateway = how.gateway;
         let mut requests = asked.iter().filter_map(|carried| match carried.as_ref() {
-            FrameContent::Join { dev_eui, dev_nonce } => Some((*dev_eui, *dev_nonce)),
+            FrameContent::Join { dev_eui, dev_nonce, rejoin } => {
+                Some((*dev_eui, *dev_nonce, *rejoin))
+            }
             FrameContent::Data { .. } => None,
         });
-        let answered = requests.find_map(|(dev_eui, dev_nonce)| {
-            let root = self.roots.get(&dev_eui)?;
-            let key = Aes::new(&root.app_key);
-            let plain = accept.decrypt(&key);
-            let fields = plain.verify_1_0(&key).then(|| plain.fields().ok()).flatten()?;
-            Some((dev_eui, dev_nonce, root.clone(), fields))
+        let answered = requests.find_map(|request| {
+            let root = self.roots.get(&request.0)?;
+            Some((request, root.join_eui, root.open(&accept, request)?))
         });
-        let Some((dev_eui, dev_nonce, root, fields)) = answered else {
+        let Some(((dev_eui, dev_nonce, rejoin), join_eui, (fields, keys))) = answered else {
             return Err(format!("a join-accept for gateway {gateway} that answers no request"));
         };
-        let keys = derive_session_1_0(&root.app_key, fields.join_nonce, fields.net_id, dev_nonce);
+
         self.add_session(dev_eui, fields.dev_addr, keys);
         let text = format!(
             "join-accept for {dev_eui} nonce {} through {gateway}: {}",
@@ -363,9 +358,10 @@ impl Decoder {
         );
         let fact = Fact::JoinAcceptSent {
             how,
-            join_eui: root.join_eui,
+            join_eui,
             dev_eui,
             dev_nonce,
+            rejoin,
             join_nonce: fields.join_nonce,
             bytes: txpk.phy_payload.clone(),
         };
@@ -381,16 +377,19 @@ impl Decoder {
     ) -> Result<TracedFact, String> {
         let (dev_addr, gateway) = (data.dev_addr, how.gateway);
         let sessions = self.sessions.get_mut(&dev_addr).into_iter().flatten();
-        let Some((session, f_cnt)) = sessions.into_iter().find_map(|session| {
-            let f_cnt = session.counter(data)?;
-            Some((session, f_cnt))
+        let Some(((counter, f_cnt), session)) = sessions.into_iter().find_map(|session| {
+            let uplink = acknowledged(asked, session.device).filter(|_| data.fctrl.ack);
+            Some((session.verify(data, uplink.map_or(0, |one| one.f_cnt))?, session))
         }) else {
             return Err(format!("a downlink for {dev_addr} that no device's keys verify"));
         };
-        session.highest = session.highest.max(Some(f_cnt));
+
         let device = session.device;
         let ciphertexts = session.ciphertexts(data, &txpk.phy_payload);
         let payload = session.payload(data, f_cnt);
+        if let Some(payload) = &payload {
+            self.learn_group(device, payload);
+        }
         let acknowledges = if data.fctrl.ack {
             Some(acknowledged(asked, device).ok_or_else(|| {
                 format!("an ACK for {device} through {gateway} that fits no confirmed uplink")
@@ -402,11 +401,35 @@ impl Decoder {
             format!(", acknowledges up {}", reading.f_cnt)
         });
         let port = data.f_port.map_or_else(|| "-".to_owned(), |port| port.to_string());
-        let text = format!("down {f_cnt} for {device} port {port} through {gateway}{about}");
-        let fact =
-            Fact::DownlinkSent { how, device, dev_addr, f_cnt, ciphertexts, payload, acknowledges };
+
+        let text = format!(
+            "down {f_cnt} for {device} port {port} through {gateway}{about}{}",
+            timing(&how)
+        );
+        let fact = Fact::DownlinkSent {
+            how,
+            device,
+            dev_addr,
+            f_cnt,
+            counter,
+            ciphertexts,
+            payload,
+            acknowledges,
+        };
         Ok((text, fact))
     }
+}
+
+const fn timing(how: &Transmission) -> &str {
+    match (how.gps, how.tmst) {
+        (Some(_), _) => " in a ping slot",
+        (None, None) => " at once",
+        (None, Some(_)) => "",
+    }
+}
+
+fn low_micros(time: GpsTime) -> u32 {
+    u32::try_from(time.as_micros() % (1 << 32)).unwrap_or(0)
 }
 
 fn acknowledged(asked: &[Arc<FrameContent>], device: DevEui) -> Option<Reading> {
@@ -416,52 +439,6 @@ fn acknowledged(asked: &[Arc<FrameContent>], device: DevEui) -> Option<Reading> 
         }
         FrameContent::Data { .. } | FrameContent::Join { .. } => None,
     })
-}
-
-impl Session {
-    /// Returns the downlink's 32-bit frame counter, or `None` if the MIC does not verify with this
-    /// session's keys.
-    fn counter(&self, data: &DataFrame<'_>) -> Option<u32> {
-        let context = MicContext { conf_fcnt: 0, tx_dr: 0, tx_ch: 0 };
-        let near = fcnt_candidates(self.highest, data.fcnt).ok()?;
-        let mut candidates = near.into_iter().chain([u32::from(data.fcnt)]);
-        candidates.find(|&f_cnt| self.ciphers.verify(data, f_cnt, context))
-    }
-
-    /// Returns the FPort and the decrypted payload, if the downlink carries application data.
-    fn payload(&self, data: &DataFrame<'_>, f_cnt: u32) -> Option<(u8, Bytes)> {
-        let port = data.f_port.filter(|&port| port > 0)?;
-        Some((port, self.ciphers.open(data, f_cnt).payload.into()))
-    }
-
-    fn ciphertexts(&self, data: &DataFrame<'_>, phy_payload: &Bytes) -> Vec<Ciphertext> {
-        let (network, application) = match &self.keys {
-            SessionKeys::V1_0 { nwk_s_key, app_s_key } => (nwk_s_key, app_s_key),
-            SessionKeys::V1_1 { nwk_s_enc_key, app_s_key, .. } => (nwk_s_enc_key, app_s_key),
-        };
-        let frame = Ciphertext {
-            key: *network.expose(),
-            part: FramePart::Frame,
-            bytes: phy_payload.clone(),
-        };
-        let key = if data.f_port == Some(0) { network } else { application };
-        let payload = data.f_port.map(|_| Ciphertext {
-            key: *key.expose(),
-            part: FramePart::FrmPayload,
-            bytes: Bytes::copy_from_slice(data.frm_payload),
-        });
-        [Some(frame), payload].into_iter().flatten().collect()
-    }
-}
-
-/// Returns all keys of a session.
-fn each_of(keys: &SessionKeys) -> Vec<Key> {
-    match keys {
-        SessionKeys::V1_0 { nwk_s_key, app_s_key } => vec![nwk_s_key.clone(), app_s_key.clone()],
-        SessionKeys::V1_1 { f_nwk_s_int_key, s_nwk_s_int_key, nwk_s_enc_key, app_s_key } => {
-            [f_nwk_s_int_key, s_nwk_s_int_key, nwk_s_enc_key, app_s_key].map(Key::clone).to_vec()
-        }
-    }
 }
 
 /// Extracts a downlink's transmission time and radio parameters from a node's PULL_RESP.
@@ -475,6 +452,7 @@ fn how(gateway: GatewayEui, (node, token): (&str, u16), txpk: &Txpk) -> Transmis
             TxTiming::Counter(tmst) => Some(tmst),
             TxTiming::Immediately | TxTiming::Gps(_) => None,
         },
+        gps: None,
         frequency_hz: txpk.frequency_hz,
         power_dbm: txpk.power_dbm,
         modulation: txpk.modulation,

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use gateway::semtech::{TxTiming, Txpk, Version};
 use lorawan::{
-    Aes, DataMessage, DevAddr, DevEui, DevNonce, Direction, EU868, FCtrl, GatewayEui, JoinAccept,
-    JoinEui, JoinNonce, Key, NetId, derive_session_1_0,
+    Aes, DataMessage, DevAddr, DevEui, DevNonce, Direction, EU868, FCntKind, FCtrl, GatewayEui,
+    JoinAccept, JoinEui, JoinNonce, Key, NetId, derive_session_1_0,
 };
 
 use super::decoder::{AbpSession, Decoder, FrameContent, RegisteredKeys};
@@ -45,9 +45,16 @@ fn joined() -> (Decoder, Vec<u8>) {
     decoder.introduce_gateway(HERE, GATEWAY);
     decoder.introduce(
         DEVICE,
-        RegisteredKeys { join_eui: JoinEui::default(), app_key: APP_KEY, personal: None },
+        RegisteredKeys {
+            join_eui: JoinEui::default(),
+            app_key: APP_KEY,
+            nwk_key: None,
+            gen_app_key: None,
+            capabilities: Default::default(),
+            personal: None,
+        },
     );
-    let request = FrameContent::Join { dev_eui: DEVICE, dev_nonce: NONCE };
+    let request = FrameContent::Join { dev_eui: DEVICE, dev_nonce: NONCE, rejoin: None };
     decoder.heard(Duration::ZERO, HERE, 100, &Arc::new(request));
     let accept = JoinAccept {
         join_nonce: JoinNonce(1),
@@ -173,15 +180,34 @@ fn an_abp_session_is_known_from_the_start_and_its_f_cnts_are_counted() {
     let join_eui = JoinEui::default();
     decoder.introduce(
         DEVICE,
-        RegisteredKeys { join_eui, app_key: APP_KEY, personal: Some(personal.clone()) },
+        RegisteredKeys {
+            join_eui,
+            app_key: APP_KEY,
+            nwk_key: None,
+            gen_app_key: None,
+            capabilities: Default::default(),
+            personal: Some(personal.clone()),
+        },
     );
-    assert_eq!((decoder.next_down(DEVICE), decoder.may_reset(DEVICE)), (0, true));
+    assert_eq!(
+        (decoder.next_down(DEVICE, FCntKind::Network), decoder.may_reset(DEVICE)),
+        (0, true)
+    );
     decoder.heard(Duration::ZERO, HERE, 77, &confirmed(1));
     assert_eq!(acknowledged(&mut decoder, HERE, 77), Some(1));
     // Register the device again, as the simulated operator would after the server has lost its
     // disk. Registering a device again must not make the simulator forget which downlink frame
     // counters have been used.
-    decoder
-        .introduce(DEVICE, RegisteredKeys { join_eui, app_key: APP_KEY, personal: Some(personal) });
-    assert_eq!(decoder.next_down(DEVICE), 1);
+    decoder.introduce(
+        DEVICE,
+        RegisteredKeys {
+            join_eui,
+            app_key: APP_KEY,
+            nwk_key: None,
+            gen_app_key: None,
+            capabilities: Default::default(),
+            personal: Some(personal),
+        },
+    );
+    assert_eq!(decoder.next_down(DEVICE, FCntKind::Network), 1);
 }

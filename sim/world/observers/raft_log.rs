@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::storage::inspect;
-use lorawan::{DevAddr, DevEui};
+use lorawan::{DevAddr, DevEui, FCntKind};
 use mac::{FCntRange, JoinReply, PlanReply, SessionEpoch, UplinkReply};
 use store::{Command, Event, EventRecord, Id, Proposal, Reply, State};
 
@@ -214,6 +214,7 @@ impl LogCopy {
                 if let Command::MergeDevices(devices) = &proposal.command {
                     replay.permits.f_cnts.extend(&self.merged.f_cnts);
                     replay.permits.joins.extend(&self.merged.joins);
+                    replay.permits.rejoins.extend(&self.merged.rejoins);
                     devices.iter().for_each(|device| replay.learn_addresses(device.dev_eui));
                 }
             }
@@ -252,7 +253,10 @@ impl Replay {
             (command, reply)
         {
             let nonces = (join.join_eui, join.dev_eui, join.dev_nonce, join.expected_join_nonce);
-            self.permits.joins.insert(nonces);
+            match join.rejoin {
+                Some(_) => self.permits.rejoins.insert((join.dev_eui, join.expected_join_nonce)),
+                None => self.permits.joins.insert(nonces),
+            };
             self.learn_addresses(join.dev_eui);
         } else if let Command::Activate { dev_eui, .. } = command {
             self.learn_addresses(*dev_eui);
@@ -270,16 +274,16 @@ impl Replay {
             Reply::Uplink(UplinkReply::Accepted { session_epoch, range }),
         ) = (command, reply)
         {
-            self.range(uplink.dev_eui, *session_epoch, *range);
+            self.range(uplink.dev_eui, *session_epoch, FCntKind::Network, *range);
             self.note_new_owner(uplink.dev_eui, *session_epoch);
         } else if let (
             Command::PlanDownlink(plan),
             Reply::Plan(PlanReply::Planned { range, a_range, .. }),
         ) = (command, reply)
         {
-            self.range(plan.dev_eui, plan.session_epoch, *range);
+            self.range(plan.dev_eui, plan.session_epoch, FCntKind::Network, *range);
             self.note_new_owner(plan.dev_eui, plan.session_epoch);
-            self.range(plan.dev_eui, plan.session_epoch, *a_range);
+            self.range(plan.dev_eui, plan.session_epoch, FCntKind::Application, *a_range);
         }
     }
 
@@ -293,7 +297,7 @@ impl Replay {
         let mut sessions = known.session.iter().chain(&known.pending_session);
         let session = sessions.find(|session| session.epoch == epoch);
         let range = session.and_then(|session| session.n_f_cnt_down.range);
-        self.range(device, epoch, range);
+        self.range(device, epoch, FCntKind::Network, range);
     }
 
     fn learn_addresses(&mut self, device: DevEui) {
@@ -303,10 +307,16 @@ impl Replay {
         self.addresses.extend(addresses);
     }
 
-    fn range(&mut self, device: DevEui, epoch: SessionEpoch, range: Option<FCntRange>) {
+    fn range(
+        &mut self,
+        device: DevEui,
+        epoch: SessionEpoch,
+        counter: FCntKind,
+        range: Option<FCntRange>,
+    ) {
         let address = self.addresses.get(&(device, epoch));
         let (Some(range), Some(address)) = (range, address) else { return };
-        let f_cnts = (range.lo..range.hi).map(|number| (device, *address, number));
+        let f_cnts = (range.lo..range.hi).map(|number| (device, *address, counter, number));
         self.permits.f_cnts.extend(f_cnts);
     }
 }
@@ -401,6 +411,8 @@ const fn kind(command: &Command) -> &'static str {
         Command::RecordTxAck(_) => "tx_ack",
         Command::Enqueue { .. } => "enqueue",
         Command::CancelItem { .. } => "cancel",
+        Command::Multicast(_) => "multicast",
+        Command::Fuota(_) => "fuota",
         Command::OpenClientSession { .. }
         | Command::CloseClientSession { .. }
         | Command::Subscribe { .. }

@@ -25,6 +25,12 @@ pub struct Counts {
     pub queued: u32,
     /// Number of application downlinks that have reached their device.
     pub downlinks: u32,
+    /// Multicast items that members have received, without the fragments of firmware.
+    #[serde(default)]
+    pub multicasts: u32,
+    /// Devices that the server has reported as updated.
+    #[serde(default)]
+    pub updated: u32,
     /// Number of node restarts.
     pub restarts: u32,
     /// Number of API calls that received a response.
@@ -50,6 +56,8 @@ impl Counts {
             (&mut self.acknowledged, other.acknowledged),
             (&mut self.queued, other.queued),
             (&mut self.downlinks, other.downlinks),
+            (&mut self.multicasts, other.multicasts),
+            (&mut self.updated, other.updated),
             (&mut self.restarts, other.restarts),
             (&mut self.calls, other.calls),
             (&mut self.departed, other.departed),

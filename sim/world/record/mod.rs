@@ -8,6 +8,7 @@
 
 mod clusters;
 pub(super) mod counts;
+mod devices;
 mod painter;
 mod pushed;
 mod tokens;
@@ -20,15 +21,13 @@ use std::time::Duration;
 
 use api::wire::Metric;
 use bytes::Bytes;
-use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui};
-use mac::{EventKind, EventSource, event_id};
+use lorawan::{DevEui, DevNonce, FCntKind, GatewayEui, JoinEui};
 use openraft_rt::{Oneshot as _, OneshotSender as _};
 use scenario::{FaultKind, Promise, Scenario};
-use store::Id;
 
 use self::{counts::Counts, painter::Painter};
 use super::checks::histories::Histories;
-use super::observers::decoder::{Decoder, FrameContent, RegisteredKeys};
+use super::observers::decoder::{Decoder, FrameContent};
 use super::observers::raft_log::LogCopies;
 use super::report::Report;
 use crate::clocks::virtual_now;
@@ -99,8 +98,7 @@ impl Inner {
     }
 
     fn fact(&mut self, at: Duration, fact: Fact) {
-        self.decoder.has_class_c |= matches!(&fact, Fact::Begins(setting) if setting.class_c);
-        if let Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce } = &fact {
+        if let Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce, rejoin: None } = &fact {
             self.join_requests.entry((*dev_eui, *join_eui)).or_default().insert(*dev_nonce);
         }
         if let Fact::Fault { kind, begins: true, .. } = &fact {
@@ -127,7 +125,7 @@ impl Inner {
         let promise = match fact {
             Fact::Delivered { .. } => Promise::Delivery,
             Fact::DownlinkSent { acknowledges: Some(_), .. } => Promise::Ack,
-            Fact::DownlinkSent { .. } => Promise::Downlink,
+            Fact::DownlinkSent { .. } | Fact::MulticastSent(..) => Promise::Downlink,
             Fact::JoinAcceptSent { .. } => Promise::JoinAccept,
             Fact::Queued { outcome: CallOutcome::Done, .. } => Promise::Answer,
             _ => return,
@@ -297,13 +295,6 @@ impl Record {
         receiver
     }
 
-    /// Registers the keys of a device, so that the simulator can decrypt its frames.
-    pub fn introduce_device(&self, dev_eui: DevEui, root: RegisteredKeys) {
-        let mut inner = locked(&self.0);
-        inner.secrets.guard(&format!("the root key of {dev_eui}"), root.app_key.expose());
-        inner.decoder.introduce(dev_eui, root);
-    }
-
     /// Registers the IP address and the EUI of a simulated gateway.
     pub fn introduce_gateway(&self, address: IpAddr, gateway: GatewayEui) {
         locked(&self.0).decoder.introduce_gateway(address, gateway);
@@ -328,8 +319,8 @@ impl Record {
     }
 
     /// Returns the next unused downlink frame counter of an ABP device.
-    pub fn next_down(&self, dev_eui: DevEui) -> u32 {
-        locked(&self.0).decoder.next_down(dev_eui)
+    pub fn next_down(&self, dev_eui: DevEui, counter: FCntKind) -> u32 {
+        locked(&self.0).decoder.next_down(dev_eui, counter)
     }
 
     /// Records a datagram that the simulated attacker sends while impersonating a gateway.
@@ -490,37 +481,6 @@ impl Record {
         let words = |one: &(dyn Invariant + Send)| Some((one.name(), one.closing()?));
         let scanner = ("S14", inner.secrets.closing());
         inner.invariants.iter().filter_map(|one| words(one.as_ref())).chain([scanner]).collect()
-    }
-
-    /// Records a device's OTAA activation, which the simulator has found in the event log.
-    ///
-    /// * `id`: the event's `deduplicationId`, which is computed from the accepted join-request.
-    pub fn activated(&self, index: u64, dev_eui: DevEui, dev_addr: DevAddr, id: &str) {
-        let request = {
-            let inner = locked(&self.0);
-            let first = JoinEui::from_be_bytes([0; 8]);
-            let last = JoinEui::from_be_bytes([u8::MAX; 8]);
-            let requests = inner.join_requests.range((dev_eui, first)..=(dev_eui, last));
-            let mut all = requests
-                .flat_map(|((_, join_eui), nonces)| nonces.iter().map(|nonce| (*join_eui, *nonce)));
-            all.find(|(join_eui, dev_nonce)| {
-                let source = EventSource::Join { join_eui: *join_eui, dev_nonce: *dev_nonce };
-                inner.clusters.iter().any(|cluster| {
-                    Id(event_id(*cluster, dev_eui, EventKind::Join, &source)).to_string() == id
-                })
-            })
-        };
-        match request {
-            Some((join_eui, dev_nonce)) => {
-                let text = format!("event {index}: {dev_eui} joined as {dev_addr}");
-                let fact = Fact::Activated { index, join_eui, dev_eui, dev_nonce, dev_addr };
-                self.fact("audit", &text, fact);
-            }
-            None => {
-                let text = format!("event {index}: {dev_eui} joined with a request it never sent");
-                self.violate("S4", text);
-            }
-        }
     }
 
     /// Records that an MQTT client has received an uplink event.

@@ -99,6 +99,8 @@ fn span_of(kind: FaultKind) -> SpanKind {
         | FaultKind::TxAckLost
         | FaultKind::TxAckLate
         | FaultKind::TxRefused
+        | FaultKind::GpsLost
+        | FaultKind::LeapSecond
         | FaultKind::Reboot
         | FaultKind::JoinStorm
         | FaultKind::ClientAway
@@ -130,7 +132,7 @@ fn event_of(fact: &Fact) -> EventKind {
         Fact::DownlinkSent { .. } | Fact::TxAcked { .. } | Fact::Judged { .. } => {
             EventKind::Downlink
         }
-        Fact::Arrived { .. } => EventKind::Downlink,
+        Fact::Arrived { .. } | Fact::MulticastSent(..) => EventKind::Downlink,
         Fact::Queued { .. } | Fact::Cancelled { .. } => EventKind::Api,
         Fact::Delivered { .. }
         | Fact::Connected { .. }
@@ -219,6 +221,9 @@ impl Painter {
                 let label = format!("down {f_cnt}");
                 let label = if acknowledges.is_some() { label + " ack" } else { label };
                 self.handed(at, lane, how, &label, text);
+            }
+            Fact::MulticastSent(how, frame) => {
+                self.handed(at, lane, how, &format!("multicast {}", frame.f_cnt), text);
             }
             Fact::JoinAcceptSent { how, .. } => self.handed(at, lane, how, "join-accept", text),
             Fact::TxAcked { pull_resp: order, status } => self.decided(at, order, *status),

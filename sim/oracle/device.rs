@@ -1,0 +1,28 @@
+//! Observations of devices with LoRaWAN 1.1 or class B.
+
+use lorawan::{DevAddr, GatewayEui, JoinReqType};
+use scenario::Capabilities;
+
+use super::UplinkId;
+
+/// Says in which series of RJcounts a rejoin-request stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rejoin {
+    /// The type of the request.
+    pub kind: JoinReqType,
+    /// The session that has signed a request of type 0 or 2.
+    pub session: Option<DevAddr>,
+}
+
+/// Something that has happened to a device.
+#[derive(Clone, Debug)]
+pub enum DeviceFact {
+    /// The operator has registered it.
+    Registered(Capabilities),
+    /// The event log has a session with this address that no join-request has begun.
+    Rejoined(DevAddr),
+    /// It has sent an uplink with the ClassB bit.
+    ClassBUplink(UplinkId),
+    /// A gateway with true GPS time has received its uplink.
+    HeardWithGps(UplinkId, GatewayEui),
+}

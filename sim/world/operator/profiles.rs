@@ -1,0 +1,89 @@
+//! The device profiles of a scenario: one for each kind of device in it.
+
+use std::collections::BTreeSet;
+
+use api::wire::{AdrSettings, AppLayerParams, DeviceProfile, RejoinSettings};
+use scenario::{Capabilities, DeviceVersion, Scenario};
+
+use super::TENANT;
+use crate::world::fleet::device_setup::region;
+
+/// Returns the name of the profile for such a device.
+pub(crate) fn name(can: Capabilities, is_abp: bool) -> String {
+    let class = if can.class_b {
+        "class B"
+    } else if can.class_c {
+        "class C"
+    } else {
+        "class A"
+    };
+    let parts = [
+        (true, class),
+        (can.lorawan_1_1, ", 1.1"),
+        (can.fuota, ", updated"),
+        (is_abp, ", personalised"),
+    ];
+    parts.into_iter().filter_map(|(applies, part)| applies.then_some(part)).collect()
+}
+
+pub(super) fn all(scenario: &Scenario, channel_plan: Option<String>) -> Vec<DeviceProfile> {
+    let devices = &scenario.devices;
+    let plain = scenario.capabilities(devices.count);
+    let kinds: BTreeSet<_> = (0..devices.count)
+        .map(|place| (scenario.capabilities(place), place < devices.abp))
+        .chain([(plain, false), (plain, true)])
+        .collect();
+    kinds
+        .into_iter()
+        .map(|(can, is_abp)| DeviceProfile {
+            channel_plan: channel_plan.clone(),
+            ..profile(scenario, can, is_abp)
+        })
+        .collect()
+}
+
+fn profile(scenario: &Scenario, can: Capabilities, is_abp: bool) -> DeviceProfile {
+    let codec = if scenario.integrations.count > 0 { "JS" } else { "" };
+    let mac_version = match scenario.devices.version {
+        _ if can.lorawan_1_1 => "LORAWAN_1_1_0",
+        DeviceVersion::V1_0_3 => "LORAWAN_1_0_3",
+        DeviceVersion::V1_0_4 => "LORAWAN_1_0_4",
+    };
+    let max_count_n = scenario.lorawan_1_1.max_count_n.filter(|_| can.lorawan_1_1 && !is_abp);
+    let mut profile = DeviceProfile {
+        name: name(can, is_abp),
+        tenant_id: TENANT.to_owned(),
+        mac_version: mac_version.to_owned(),
+        supports_class_b: can.class_b,
+        supports_class_c: can.class_c,
+        adr: Some(AdrSettings { enabled: scenario.devices.adr, ..Default::default() }),
+        supports_otaa: !is_abp,
+        payload_codec_runtime: codec.to_owned(),
+        payload_codec_script: codec.to_owned(),
+        rejoin: max_count_n.map(|_| RejoinSettings { max_time_n: Some(15), max_count_n }),
+        ..DeviceProfile::default()
+    };
+    if can.class_b {
+        let data_rate = scenario.class_b.data_rate.unwrap_or(region(scenario).class_b.data_rate);
+        profile.class_b_ping_slot_dr = data_rate.into();
+        profile.class_b_ping_slot_periodicity = scenario.class_b.periodicity.into();
+    }
+    if can.fuota {
+        // ChirpStack spells one of them with a small letter.
+        let [ts003_version, ts004_version, ts005_version] = match scenario.fuota.version {
+            Some(2) => ["TS003_v200", "TS004_V200", "TS005_V200"],
+            _ => ["TS003_V100", "TS004_V100", "TS005_V100"],
+        }
+        .map(str::to_owned);
+        profile.app_layer_params = Some(AppLayerParams {
+            ts003_version,
+            ts004_version,
+            ts005_version,
+            ..Default::default()
+        });
+        // A device's pause begins when its receive windows are over.
+        let interval_s = scenario.workload.uplink_every.0.end.as_secs() + 3;
+        profile.uplink_interval = u32::try_from(interval_s).unwrap_or(u32::MAX);
+    }
+    profile
+}

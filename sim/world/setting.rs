@@ -1,0 +1,43 @@
+//! Derives from a scenario what the checkers need to know of it.
+
+use std::time::Duration;
+
+use scenario::Scenario;
+
+use super::fleet;
+use crate::oracle::Setting;
+
+/// Highest network latency at which nodes are expected to meet every receive window. If a scenario
+/// allows a network latency above `LATENCY_MAX`, a late downlink is not a violation.
+const LATENCY_MAX: Duration = Duration::from_millis(20);
+
+/// Returns the scenario's settings that the checkers need, such as the region.
+pub(super) fn setting(scenario: &Scenario) -> Setting {
+    let Scenario { network, gateways, .. } = scenario;
+    let shares = [network.loss, gateways.late_share, gateways.tx_refused];
+    let tampered = network.corrupt.0 > 0.0 || gateways.twins > 0;
+    let rough = shares.iter().any(|share| share.0 > 0.0)
+        || tampered
+        || network.latency.0.end > LATENCY_MAX
+        || network.mtu.is_some()
+        || network.bandwidth.is_some()
+        || !scenario.link.is_empty();
+    Setting {
+        region: fleet::device_setup::region(scenario),
+        nonces_rise: scenario.devices.version == scenario::DeviceVersion::V1_0_4,
+        resets: scenario.devices.skip_fcnt_check,
+        rough,
+        slow_network: network.latency.0.end > LATENCY_MAX,
+        tampered,
+        calm: scenario.bounds.calm.0,
+        autoclean: scenario.nodes.autoclean.0,
+        min_members: scenario.nodes.min_members as usize,
+        small_buffer: scenario.nodes.hold_kib < 1_024,
+        on_disk: scenario.nodes.on_disk(),
+        dwell_time: scenario.devices.dwell_time,
+        class_c: scenario.devices.class_c,
+        duty_cycle: gateways.duty_cycle,
+        epoch: fleet::gps::epoch(scenario),
+        ping_slot_periodicity: scenario.class_b.periodicity,
+    }
+}
