@@ -183,7 +183,8 @@ mod tests {
     }
 
     fn found(history: impl IntoIterator<Item = Fact>) -> usize {
-        judge(&mut BufferedUplinksCommit::default(), history).len()
+        let epoch_us = SETTING.epoch.unix_micros();
+        judge(&mut BufferedUplinksCommit { epoch_us, ..Default::default() }, history).len()
     }
 
     /// Builds the simulation events for an uplink that reaches the Raft log with a delay. `pause`
