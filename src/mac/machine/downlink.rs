@@ -155,7 +155,7 @@ pub(super) struct MacAnswers {
 ///
 /// * `end_of_uplink`: when the uplink ended, in GPS time.
 pub(super) fn answers(
-    (session, profile): (&DeviceSession, &MacProfile),
+    session: &DeviceSession,
     mac_commands: &[u8],
     copies: &[RxInfo],
     modulation: Modulation,
@@ -168,7 +168,7 @@ pub(super) fn answers(
             link_check(copies, modulation)
         } else if command == UplinkMacCommand::DeviceTimeReq {
             device_time(end_of_uplink)
-        } else if let Some(answer) = confirmation(session, profile, command) {
+        } else if let Some(answer) = confirmation(session, command) {
             // The device acts on it, so the log must have its request.
             answers.sticky |= !matches!(command, UplinkMacCommand::RekeyInd { .. });
             answer
@@ -190,14 +190,11 @@ pub(super) fn answers(
 
 /// Answers the requests of class B and the indications of LoRaWAN 1.1 (§5.1, §5.10, §18.1).
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands get no such answer")]
-fn confirmation(
-    session: &DeviceSession,
-    profile: &MacProfile,
-    command: UplinkMacCommand,
-) -> Option<DownlinkMacCommand> {
+fn confirmation(session: &DeviceSession, command: UplinkMacCommand) -> Option<DownlinkMacCommand> {
     use {DownlinkMacCommand as Down, UplinkMacCommand as Up};
     match command {
-        Up::PingSlotInfoReq { .. } => profile.class_b().map(|_| Down::PingSlotInfoAns),
+        // Whatever the profile says: a multicast session in ping slots needs it, too.
+        Up::PingSlotInfoReq { .. } => Some(Down::PingSlotInfoAns),
         _ if !session.mac_version.is_1_1() => None,
         Up::RekeyInd { minor: 1.. } => Some(Down::RekeyConf { minor: 1 }),
         Up::ResetInd { minor: 1.. } if session.abp => Some(Down::ResetConf { minor: 1 }),

@@ -471,13 +471,8 @@ impl Mac {
         let windows =
             data_windows(region, (view.session, view.profile), accept.frequency_hz, accept.dr);
         let end = end_of_uplink(&flow.copies, flow.received_wall);
-        let answers = answers(
-            (view.session, view.profile),
-            &accept.mac_commands,
-            &flow.copies,
-            accept.modulation,
-            end,
-        );
+        let answers =
+            answers(view.session, &accept.mac_commands, &flow.copies, accept.modulation, end);
         let due =
             accept.confirmed || accept.adr_ack_req || answers.sticky || !answers.bytes.is_empty();
         let latest = latest(&flow.copies, &windows, self.config.gateway_delay);

@@ -208,13 +208,17 @@ impl DeploymentDevice {
         let (all, received, key) =
             (run.target.fragments, status.received, run.target.root_key_name());
         let missing = u16::from(status.missing).max(all.saturating_sub(received));
-        // LoRaMac-node reports the fragments that it lost, even when it has restored them. It stops
-        // counting then, which shows after a repair round.
-        let has_stopped = run.target.ts004.version == 1
+        // LoRaMac-node reports the fragments that it lost, even when it has restored them, and
+        // SWL2001 one if it lost none. They stop counting then, which shows after a repair round.
+        let may_be_whole = run.target.ts004.version == 1 && received >= all + missing
+            || (received, missing) == (all, 1);
+        let has_stopped = may_be_whole
             && run.round.went_out
             && self.mc_session_completed_at.is_some()
-            && received >= all + missing
             && (self.fragments_received, self.fragments_missing) == (Some(received), Some(missing));
+        let parity =
+            u32::from(run.round.content.parity_before) + u32::from(run.round.content.parity);
+        let sent_max = (u32::from(all) + parity) * (u32::from(run.round.number) + 1);
         if received == 0 && self.exchange.was_empty {
             self.fail(format!(
                 "the device has twice had no fragment: it restarts, hears none of the gateways, \
@@ -223,6 +227,8 @@ impl DeploymentDevice {
         } else if received == 0 {
             self.exchange.was_empty = true;
             self.forget_setup();
+        } else if u32::from(received) > sent_max {
+            self.fail(format!("the device reports {received} fragments, more than were sent"));
         } else if status.memory_error {
             self.fail("the device has lost more fragments than it has memory to restore".into());
         } else if status.mic_error {

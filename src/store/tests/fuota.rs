@@ -213,11 +213,20 @@ fn a_device_that_restarts_gets_everything_once_more() {
 
 #[test]
 fn a_decoder_that_has_stopped_counting_has_the_image() {
+    for (version, status) in [(1, [1, 23, 0, 2, 0]), (1, [1, 20, 0, 1, 0]), (2, [1, 0, 20, 0, 1])] {
+        let mut update = Update::started(version);
+        for completed in [0, 1] {
+            update.round(status);
+            assert_eq!(update.progress().devices_completed, completed);
+        }
+    }
+}
+
+#[test]
+fn a_count_above_what_was_sent_is_no_success() {
     let mut update = Update::started(1);
-    update.round([1, 23, 0, 2, 0]);
-    assert_eq!(update.progress().devices_completed, 0);
-    update.round([1, 23, 0, 2, 0]);
-    assert_eq!(update.progress().devices_completed, 1);
+    update.round([1, 0, 3, 0, 0]);
+    assert_eq!(update.device().error, "the device reports 768 fragments, more than were sent");
 }
 
 #[test]
