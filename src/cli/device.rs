@@ -402,6 +402,11 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
     let is_1_1 = is_1_1(device, client)?;
     let response = match client.get(&path) {
         Err(CliError::Refused { status: 404, .. }) => {
+            if is_1_1 && keys.nwk_key.is_none() {
+                eprintln!(
+                    "note: a single root key is the NwkKey; for 1.1 give both in one command"
+                );
+            }
             client.post(&path, &keys.body(Value::Null, false)?)?
         }
         stored => {

@@ -147,6 +147,9 @@ pub(crate) struct RetiredFCnts {
     /// over the counter.
     #[n(3)]
     pub(crate) a_epoch: u32,
+    /// `Some(true)` if the last session was of LoRaWAN 1.1. Needs [`crate::Feature::LoRaWan1_1`].
+    #[n(4)]
+    pub(crate) is_1_1: Option<bool>,
 }
 
 /// The replicated state, which is the result of applying the committed Raft log entries. Only

@@ -47,6 +47,13 @@ impl Endpoint for ForceRejoin {
         let session = session.ok_or_else(|| {
             ApiError::Conflict(format!("device {dev_eui} has no session of LoRaWAN 1.1"))
         })?;
+        let app_key = device.keys.as_ref().and_then(|keys| keys.app_key.as_ref());
+        let app_key = app_key.and_then(|key| cx.view.vault.open(&secrets::aad_root(dev_eui), key));
+        if app_key.is_some_and(|key| key.iter().all(|byte| *byte == 0)) {
+            return Err(ApiError::Conflict(format!(
+                "a rejoin needs the AppKey of device {dev_eui}"
+            )));
+        }
         let dr = request.dr.unwrap_or(session.dr);
         let region = cx.region_named(&cx.profile_of(device)?.mac.region, "profile")?;
         if !region.data_rate(dr).is_some_and(|rate| rate.up) {

@@ -13,7 +13,7 @@ use crate::index::IndexedFields;
 use crate::limits::RETIRED_MAX;
 use crate::model::{Device, DeviceKeys, ItemState, QueueItem};
 use crate::state::RetiredFCnts;
-use crate::{Event, Id, Put, Refusal, Reply, State};
+use crate::{Event, Feature, Id, Put, Refusal, Reply, State};
 
 /// The JoinNonce for a device's first join-accept. JoinNonces do not start at 0, because LoRaWAN
 /// 1.0.4 and 1.1 devices accept only values above 0.
@@ -22,7 +22,13 @@ const FIRST_JOIN_NONCE: JoinNonce = JoinNonce(1);
 impl RetiredFCnts {
     pub(crate) fn of(session: &DeviceSession) -> Self {
         let (n, a) = (session.n_f_cnt_down, session.a_f_cnt_down);
-        Self { n_next: n.next, n_epoch: n.owner_epoch, a_next: a.next, a_epoch: a.owner_epoch }
+        Self {
+            n_next: n.next,
+            n_epoch: n.owner_epoch,
+            a_next: a.next,
+            a_epoch: a.owner_epoch,
+            is_1_1: None,
+        }
     }
 
     /// Returns the field-by-field maximum of the counters in `self` and `other`.
@@ -32,6 +38,18 @@ impl RetiredFCnts {
             n_epoch: self.n_epoch.max(other.n_epoch),
             a_next: self.a_next.max(other.a_next),
             a_epoch: self.a_epoch.max(other.a_epoch),
+            is_1_1: self.is_1_1,
+        }
+    }
+
+    /// The AppSKey encrypts under NFCntDown in 1.0 and under AFCntDown in 1.1, so a session of the
+    /// other version begins above both.
+    fn for_version(self, version: mac::MacVersion) -> Self {
+        let next = self.n_next.max(self.a_next);
+        if self.is_1_1.is_some() == version.is_1_1() {
+            self
+        } else {
+            Self { n_next: next, a_next: next, ..self }
         }
     }
 
@@ -203,6 +221,9 @@ impl State {
         let flush = self.device_profiles.get(&profile).is_some_and(|p| p.flush_queue_on_activate);
         self.retire_sessions(dev_eui);
         let retired = self.retired.get(&(dev_eui, given.dev_addr)).copied();
+        let has_1_1 = self.supports(Feature::LoRaWan1_1);
+        let retired =
+            retired.map(|one| if has_1_1 { one.for_version(given.mac_version) } else { one });
         let (horizon, queue) = (self.gap_horizon(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
             device.remember_sessions(horizon);
@@ -270,7 +291,12 @@ impl State {
     pub(super) fn retire_sessions(&mut self, dev_eui: DevEui) {
         let Some(device) = self.devices.get(&dev_eui) else { return };
         let Some(session) = device.session.as_ref() else { return };
-        self.retire((dev_eui, session.dev_addr), RetiredFCnts::of(session));
+        let is_1_1 =
+            (session.mac_version.is_1_1() && self.supports(Feature::LoRaWan1_1)).then_some(true);
+        self.retire(
+            (dev_eui, session.dev_addr),
+            RetiredFCnts { is_1_1, ..RetiredFCnts::of(session) },
+        );
     }
 
     pub(super) fn retire(&mut self, key: (DevEui, lorawan::DevAddr), f_cnts: RetiredFCnts) {

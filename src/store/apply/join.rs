@@ -143,7 +143,10 @@ impl State {
             return Err(Refusal::Invalid(text.into()));
         }
         self.change_device(dev_eui, |device| {
-            device.session.iter_mut().for_each(|one| transition::force_rejoin(one, request));
+            let sessions = device.session.iter_mut().chain(&mut device.pending_session);
+            sessions
+                .filter(|one| one.mac_version.is_1_1())
+                .for_each(|one| transition::force_rejoin(one, request));
         });
         Ok(Reply::Done)
     }

@@ -229,7 +229,8 @@ impl DeploymentDevice {
             self.forget_setup();
         } else if u32::from(received) > sent_max {
             self.fail(format!("the device reports {received} fragments, more than were sent"));
-        } else if status.memory_error {
+        } else if status.memory_error && missing > 0 {
+            // LoRaMac-node keeps this bit from an earlier session.
             self.fail("the device has lost more fragments than it has memory to restore".into());
         } else if status.mic_error {
             self.fail("the device has put together an image with a wrong MIC".into());

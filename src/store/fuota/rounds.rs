@@ -145,8 +145,9 @@ impl State {
         }
         self.warn_in_job(id, "fragments that were left when the session ended", unsent.into());
         if deployment.settings.status_request == StatusRequest::NoRequest {
-            if queue.sent + queue.partly_sent < run.target.fragments.into() {
-                return self.abort_fuota(id, "the gateways have sent too few fragments", applied);
+            if queue.sent < run.target.fragments.into() {
+                let why = "too few fragments went out to all devices, and no status is requested";
+                return self.abort_fuota(id, why, applied);
             }
             self.change_open_devices(deployment, applied, |device| device.complete(now));
             return self.finish_fuota(id, run, applied);

@@ -216,13 +216,12 @@ impl<'a> Planner<'a> {
     /// The window for the status requests, if the last fragment has gone out at `sent_at`.
     pub(super) fn status_window(&self, sent_at: WallTime, session_end: WallTime) -> Window {
         let waits = self.deployment.settings.status_request == StatusRequest::AfterSessionTimeout;
-        // Until the session ends, a class C device listens on the group's channel.
-        let is_class_c = self.is_class_c()
-            && (waits || session_end.since(sent_at) < self.target.uplink_interval);
-        let opens_at = if waits || is_class_c { session_end.saturating_add(LEAD) } else { sent_at };
+        // It waits for uplinks: in the session a class C device listens on the group's channel, and
+        // after it LoRaMac-node is in class A.
+        let opens_at = if waits { session_end.saturating_add(LEAD) } else { sent_at };
         // The window ends with the last answer, so it can afford a lost uplink for each attempt.
         let attempts = u32::from(self.deployment.settings.unicast_max_retry_count) + 1;
-        let mut window = self.window(opens_at, &STATUS_FRAMES, 2 + attempts, is_class_c);
+        let mut window = self.window(opens_at, &STATUS_FRAMES, 2 + attempts, false);
         window.closes_at =
             window.closes_at.saturating_add(self.deployment.status_delay() * attempts);
         window
@@ -237,7 +236,7 @@ impl<'a> Planner<'a> {
         let window = self.status_window(sent_at, session_end);
         let retries =
             count(&self.devices).max(1).ilog(8).min(settings.unicast_max_retry_count.into());
-        let waiting = window.period * (retries + u32::from(!window.is_class_c));
+        let waiting = window.period * (retries + 1);
         window.opens_at.since(sent_at) + window.spread + waiting + self.deployment.status_delay()
     }
 

@@ -90,7 +90,8 @@ impl State {
         // The last turn of a deleted group with these keys may still be on the air.
         let busy_until = used.map_or(0, |_| self.core.ticks.saturating_add(TURN_MICROS_MAX));
         let group = MulticastGroup {
-            f_cnt: value.f_cnt.max(used.unwrap_or(0)),
+            // A client that changes the keys sends the used-up counter of the old ones back.
+            f_cnt: if value.f_cnt == u32::MAX { 0 } else { value.f_cnt }.max(used.unwrap_or(0)),
             gateways: old.as_ref().map(|old| old.gateways.clone()).unwrap_or_default(),
             queue: old.as_ref().map_or(QueueState { busy_until, ..QueueState::default() }, |old| {
                 old.queue.clone()

@@ -181,3 +181,19 @@ fn counters_reserved_singly_are_reported_once() {
     }
     assert_eq!(warnings, [(8 + 512, LogLevel::Warning, LogCode::FCntDown)]);
 }
+
+#[test]
+fn the_counter_of_the_app_s_key_rises_across_versions() {
+    let mut log = Log::with_device();
+    let mut activate = |mac_version, n_f_cnt_down, a_f_cnt_down| {
+        let given = AbpActivation { mac_version, n_f_cnt_down, a_f_cnt_down, ..abp_activation() };
+        let session = Box::new(activate_abp(given, &mac_profile()).unwrap());
+        log.done(Command::Activate { dev_eui: DEVICE, session });
+        (log.session().n_f_cnt_down.next, log.session().a_f_cnt_down.next)
+    };
+    activate(MacVersion::V1_0_4, 7, 0);
+    assert_eq!(activate(MacVersion::V1_1_0, 0, 0), (7, 7));
+    activate(MacVersion::V1_1_0, 0, 20);
+    assert_eq!(activate(MacVersion::V1_1_0, 0, 0), (7, 20));
+    assert_eq!(activate(MacVersion::V1_0_4, 0, 0), (20, 20));
+}

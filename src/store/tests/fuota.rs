@@ -317,3 +317,10 @@ fn the_time_is_answered_ahead_of_the_queue() {
     }));
     assert_eq!(update.log.device().queue[0].data[..], [1, 0, 0, 0, 0, 3]);
 }
+
+#[test]
+fn an_old_memory_error_does_not_fail_a_whole_image() {
+    let mut update = Update::started(1);
+    update.round([1, 20, 0, 0, 1]);
+    assert_eq!(update.progress().devices_completed, 1);
+}

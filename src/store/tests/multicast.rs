@@ -68,6 +68,13 @@ fn the_counter_of_keys_only_rises() {
     log.done(mc(Mc::MergeFCnts(vec![(group(1).fingerprint, 70)])));
     log.state.renew(&Renewal { cluster: id(77), ..Renewal::default() }).unwrap();
     assert_eq!(queue(&mut log), 70 + SKIPPED_MIN, "after a merge and a restore");
+    log.done(mc(Mc::FlushQueue(GROUP)));
+    log.state
+        .renew(&Renewal { cluster: id(78), end_sessions: true, ..Renewal::default() })
+        .unwrap();
+    let f_cnt = log.state.multicast_group(GROUP).unwrap().f_cnt;
+    log.done(put(MulticastGroup { f_cnt, ..group(3) }));
+    assert_eq!(queue(&mut log), 0, "under new keys, after the old ones were used up");
 }
 
 #[test]

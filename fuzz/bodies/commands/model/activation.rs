@@ -86,7 +86,12 @@ impl Model {
         self.note_reached(dev_eui);
         let flush = self.flushes_on_activation(dev_eui);
         let key = (dev_eui, given.dev_addr);
-        let noted = self.reached.get(&key).copied().unwrap_or_default();
+        let mut noted = self.reached.get(&key).copied().unwrap_or_default();
+        let was_1_1 = self.reached_in_1_1.get(&key) == Some(&true);
+        if Feature::LoRaWan1_1.is_in(self.level) && was_1_1 != given.mac_version.is_1_1() {
+            let next = noted[0].next.max(noted[1].next);
+            noted.iter_mut().for_each(|counter| counter.next = next);
+        }
         let device = self.device(dev_eui)?;
         let earlier = [device.session.take(), device.pending_session.take()];
         let earlier = earlier.iter().flatten().filter(|old| old.dev_addr == given.dev_addr);
@@ -158,6 +163,8 @@ impl Model {
     pub(super) fn note_reached(&mut self, dev_eui: DevEui) {
         let session = self.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
         let Some(session) = session else { return };
+        let is_1_1 = session.mac_version.is_1_1() && Feature::LoRaWan1_1.is_in(self.level);
+        self.reached_in_1_1.insert((dev_eui, session.dev_addr), is_1_1);
         let noted = self.reached.entry((dev_eui, session.dev_addr)).or_default();
         for (noted, counter) in noted.iter_mut().zip(counters(session)) {
             raise(noted, counter);

@@ -82,6 +82,8 @@ pub(crate) struct Model {
     pub(crate) earlier: BTreeMap<DevEui, Vec<(RequestId, Reply)>>,
     /// The highest NFCntDown and AFCntDown so far, per device and DevAddr.
     reached: BTreeMap<(DevEui, DevAddr), [DownlinkCounter; 2]>,
+    /// Whether the last session in `reached` was of LoRaWAN 1.1.
+    reached_in_1_1: BTreeMap<(DevEui, DevAddr), bool>,
     /// The highest session number (`SessionEpoch`) and the highest JoinNonce among all deleted
     /// devices. A new device's session numbers and JoinNonces start above those of all deleted
     /// devices, so none is reused.

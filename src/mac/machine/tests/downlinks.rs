@@ -334,7 +334,7 @@ fn a_node_that_must_restart_at_once_buffers_what_it_is_collecting() {
 #[test]
 fn ping_slot_info_is_answered_without_class_b_in_the_profile() {
     let mut world = World::new("EU868");
-    world.hear_868(0, &super::world::data_up(false, 10, Default::default(), &[0x10, 3]));
+    world.hear_868(0, &data_up(false, 10, FCtrl::default(), &[0x10, 3]));
     world.run_to(3_000);
     assert_eq!(world.seen.sent[0].1.phy_payload[8], 0x10);
 }
