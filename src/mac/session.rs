@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use clock::WallTime;
 use lorawan::{DevAddr, Key};
 use minicbor::{Decode, Encode};
+use sabotage::Bug;
 
 use crate::{LinkState, Sealed};
 
@@ -339,6 +340,11 @@ pub struct DeviceSession {
 }
 
 impl DeviceSession {
+    /// Returns whether queue items have a counter of their own.
+    pub(crate) fn has_a_f_cnt_down(&self) -> bool {
+        self.mac_version.is_1_1() && !sabotage::planted(Bug::ItemUnderNetworkCounter)
+    }
+
     /// The receive windows in which the device listens now.
     #[must_use]
     pub const fn windows(&self) -> RxWindows {

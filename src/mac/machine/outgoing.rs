@@ -66,9 +66,7 @@ impl Mac {
         uplink_f_cnt: Option<u32>,
     ) -> Option<FCntDown> {
         let (epoch, item_id) = (session.epoch, content.item.as_ref().map(|item| item.item_id));
-        let counts_apart = session.mac_version.is_1_1()
-            && item_id.is_some()
-            && !sabotage::planted(sabotage::Bug::ItemUnderNetworkCounter);
+        let counts_apart = item_id.is_some() && session.has_a_f_cnt_down();
         let (kind, (f_cnt_down, range)) = match counts_apart {
             true => (CounterKind::Application, content.a_range.map(|range| (range.lo, range))?),
             false => (CounterKind::Network, self.f_cnts.allocate(dev_eui, epoch)?),

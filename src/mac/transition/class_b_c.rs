@@ -91,11 +91,12 @@ pub fn note_gateways(session: &mut DeviceSession, profile: &MacProfile, uplink: 
     let is_reachable =
         if is_class_b { usable.clone().next().is_some() } else { is_class_c(session, profile) };
     if !is_reachable {
-        session.link.iter_mut().for_each(|link| link.class_b_c = None);
+        session.link.iter_mut().for_each(|link| link.suspend());
         return;
     }
-    let gateways =
-        &mut session.link.get_or_insert_default().class_b_c.get_or_insert_default().gateways;
+    let link = session.link.get_or_insert_default();
+    let resumed = || link.suspended.take().map_or_else(ClassBCState::default, |state| *state);
+    let gateways = &mut link.class_b_c.get_or_insert_with(resumed).gateways;
     gateways.clear();
     for reception in usable {
         if gateways.len() < GATEWAYS_MAX && !gateways.contains(&reception.gateway) {
@@ -125,7 +126,11 @@ pub fn note_device_mode(session: &mut DeviceSession, commands: &[UplinkMacComman
 pub fn note_gps_lost(session: &mut DeviceSession, gateway: GatewayEui) -> bool {
     let Some(link) = &mut session.link else { return false };
     link.class_b_c.iter_mut().for_each(|state| state.gateways.retain(|one| *one != gateway));
-    link.class_b_c.take_if(|state| state.gateways.is_empty()).is_some()
+    let was_last = link.class_b_c.as_ref().is_some_and(|state| state.gateways.is_empty());
+    if was_last {
+        link.suspend();
+    }
+    was_last
 }
 
 /// A device that has asked to join no longer listens in this session, until an uplink shows it.

@@ -33,8 +33,8 @@ const IGNORES_ADR: &str =
 
 const NO_REKEY: &str =
     "the LoRaWAN 1.1 device has sent no RekeyInd: its uplinks are accepted all the same";
-pub(super) const NO_GPS_TIME: &str = "class B downlinks wait for an uplink: no gateway of the device has a GPS time that agrees \
-     with the server's clock";
+pub(super) const NO_GPS_TIME: &str = "class B downlinks wait for an uplink: no gateway of the \
+    device has a GPS time that agrees with the server's clock";
 
 /// The changes that an accepted uplink made to the device's state.
 pub(super) struct Accepted {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lorawan::{DevEui, GatewayEui};
+use sabotage::Bug;
 
 use super::model::{MulticastCommand, MulticastGroup, QueueState};
 use crate::apply::{ApplyResult, check_put};
@@ -216,7 +217,7 @@ impl State {
         }
         let Some(group) = self.multicast_groups.remove(&id) else { return };
         applied.multicast_groups.push(id);
-        if !sabotage::planted(sabotage::Bug::MulticastCounterForgotten) {
+        if !sabotage::planted(Bug::MulticastCounterForgotten) {
             self.retire_multicast_f_cnt(group.fingerprint, group.f_cnt);
         }
     }

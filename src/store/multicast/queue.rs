@@ -39,7 +39,7 @@ impl State {
             || self.multicast_items.len() >= MULTICAST_ITEMS_MAX
         {
             return Err(Refusal::LimitReached(format!(
-                "{MULTICAST_QUEUE_MAX} downlinks can wait for a group, {MULTICAST_ITEMS_MAX} for all"
+                "{MULTICAST_QUEUE_MAX} items can wait for a group, {MULTICAST_ITEMS_MAX} for all"
             )));
         }
         if f_cnt == u32::MAX {

@@ -144,17 +144,26 @@ impl Model {
         }
         self.emit_dropped(dev_eui, &queue);
         self.emit_single_f_cnt_warning(dev_eui, was_single);
+        // No script sends RekeyInd.
+        if activates && session.mac_version.is_1_1() && Feature::LoRaWan1_1.is_in(level) {
+            self.emit_log(dev_eui, LogCode::Unknown);
+        }
         if let Some((battery, margin_db)) = status {
             self.emit(dev_eui, time, Event::Status { margin_db, battery });
         }
         for (queue_item_id, f_cnt_down, acknowledged) in settled {
             self.emit(dev_eui, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
         }
+        self.emit_up(uplink, dev_addr);
+        UplinkReply::Accepted { session_epoch, range }
+    }
+
+    fn emit_up(&mut self, uplink: &AcceptUplink, dev_addr: lorawan::DevAddr) {
         let heard_by = uplink.receptions.iter().take(mac::RECEPTIONS_MAX);
         let place = |heard: &mac::Reception| self.gateways.get(&heard.gateway).map(|g| g.location);
         let places: Vec<_> = heard_by.map(place).collect();
         let is_reported =
-            Feature::ExtendedMetadata.is_in(level) && places.iter().any(Option::is_some);
+            Feature::ExtendedMetadata.is_in(self.level) && places.iter().any(Option::is_some);
         let up = UpEvent {
             dev_addr,
             adr: uplink.adr,
@@ -170,8 +179,7 @@ impl Model {
             locations: is_reported.then_some(places),
             object: None,
         };
-        self.emit(dev_eui, time, Event::Up(Box::new(up)));
-        UplinkReply::Accepted { session_epoch, range }
+        self.emit(uplink.dev_eui, uplink.received_at, Event::Up(Box::new(up)));
     }
 
     fn confirmed_timeout(&self, dev_eui: DevEui) -> Duration {

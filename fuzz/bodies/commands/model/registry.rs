@@ -117,7 +117,7 @@ impl Model {
                     last_reply: old.last_reply.clone(),
                     last_owner: old.last_owner,
                     last_join_eui: old.last_join_eui,
-                    heard_by: None,
+                    heard_by: old.heard_by.clone(),
                     earlier_replies: None,
                     created_at: old.created_at,
                     updated_at: self.version_after(Some(old.updated_at)),
