@@ -146,7 +146,9 @@ impl Model {
         self.emit_single_f_cnt_warning(dev_eui, was_single);
         // No script sends RekeyInd.
         if activates && session.mac_version.is_1_1() && Feature::LoRaWan1_1.is_in(level) {
-            self.emit_log(dev_eui, LogCode::Unknown);
+            let (level, code) = (LogLevel::Warning, LogCode::Unknown);
+            let (description, context) = (String::new(), Tags::new());
+            self.emit(dev_eui, now, Event::Log { level, code, description, context });
         }
         if let Some((battery, margin_db)) = status {
             self.emit(dev_eui, time, Event::Status { margin_db, battery });
