@@ -6,6 +6,8 @@
 //! * Each frame has a payload that was queued, under the one counter that the API has named. That
 //!   counter is above those of all items that were sent or queued before.
 //! * No two frames of a group are on the air at once, and none follows one with a higher counter.
+//!   One kind is only counted: a frame whose time was left to the gateway (`imme`), and which a
+//!   busy gateway has held back for more than 1.4 s. No gateway tells the server of that.
 //! * If the cluster counts an item as sent to all, each member has been heard by a gateway that has
 //!   accepted the frame.
 //!
@@ -22,6 +24,9 @@ use lorawan::{DevAddr, DevEui, GatewayEui, TxStatus};
 
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, MulticastFact, MulticastFrame, Observation, PullRespId};
+
+/// A gateway with nothing else to send begins an `imme` frame within this time.
+const BEGINS_WITHIN: Duration = Duration::from_millis(1_400);
 
 #[derive(Debug)]
 struct Item {
@@ -74,7 +79,11 @@ impl Group {
 #[derive(Debug, Default)]
 pub struct Multicast {
     groups: BTreeMap<DevAddr, Group>,
-    handed: BTreeMap<PullRespId, (DevAddr, u32)>,
+    /// The group and the counter of each request, and whether it is `imme`.
+    handed: BTreeMap<PullRespId, (DevAddr, u32, bool)>,
+    /// When a gateway has accepted an `imme` frame that it has not sent yet.
+    waiting: BTreeMap<(GatewayEui, DevAddr, u32), Duration>,
+    held_back: u32,
     heard: BTreeSet<(DevEui, GatewayEui)>,
     tampered: bool,
 }
@@ -96,6 +105,11 @@ impl Multicast {
             }
             MulticastFact::OnAir(..) | MulticastFact::Finished(..) if self.tampered => return None,
             MulticastFact::OnAir(gateway, MulticastFrame { mc_addr, f_cnt, .. }, airtime) => {
+                let since = self.waiting.remove(&(*gateway, *mc_addr, *f_cnt));
+                if since.is_some_and(|since| since + BEGINS_WITHIN < at) {
+                    self.held_back += 1;
+                    return None;
+                }
                 let wrong = self.group(*mc_addr).radiated(at, *f_cnt, *airtime)?;
                 (mc_addr, format!("{wrong}, from {gateway}"))
             }
@@ -116,12 +130,16 @@ impl Multicast {
         match &seen.fact {
             Fact::Multicast(fact) => return self.step(seen.at, fact),
             Fact::MulticastSent(how, frame) => {
-                self.handed.insert(how.id(), (frame.mc_addr, frame.f_cnt));
+                let is_immediate = how.tmst.is_none() && how.gps.is_none();
+                self.handed.insert(how.id(), (frame.mc_addr, frame.f_cnt, is_immediate));
                 let wrong = self.group(frame.mc_addr).sent(frame)?;
                 return Some(format!("group {}: {wrong}", frame.mc_addr));
             }
             Fact::TxAcked { pull_resp, status } => {
-                let (mc_addr, f_cnt) = self.handed.remove(pull_resp)?;
+                let (mc_addr, f_cnt, is_immediate) = self.handed.remove(pull_resp)?;
+                if is_immediate && *status == TxStatus::Ok {
+                    self.waiting.insert((pull_resp.1, mc_addr, f_cnt), seen.at);
+                }
                 let gateways = self.group(mc_addr).accepted_by.entry(f_cnt).or_default();
                 gateways.extend((*status == TxStatus::Ok).then_some(pull_resp.1));
             }
@@ -146,7 +164,7 @@ impl Invariant for Multicast {
 
     fn closing(&self) -> Option<String> {
         let frames: usize = self.groups.values().map(|group| group.frames.len()).sum();
-        (frames > 0).then(|| format!("{frames} frames of {} groups", self.groups.len()))
+        (frames > 0).then(|| format!("{frames} frames, {} held back by a gateway", self.held_back))
     }
 }
 
@@ -191,6 +209,12 @@ mod tests {
         assert_eq!(found([on_air(1, 900), on_air(1, 900), on_air(2, 900)]), 0);
         assert_eq!(found([on_air(1, 1_100), on_air(1, 900)]), 1);
         assert_eq!(found([on_air(2, 900), on_air(1, 900)]), 1);
+        for (tmst, wrong) in [(None, 0), (Some(1), 1)] {
+            let how = crate::oracle::Transmission { tmst, ..transmission() };
+            let answer = Fact::TxAcked { pull_resp: how.id(), status: TxStatus::Ok };
+            let sent = Fact::MulticastSent(how, multicast(1, "a"));
+            assert_eq!(found([asked("a"), sent, answer, on_air(2, 900), on_air(1, 900)]), wrong);
+        }
     }
 
     #[test]

@@ -305,7 +305,7 @@ impl Windows {
     }
 
     /// Returns true if every gateway was unavailable during both receive windows. Only gateways
-    /// that received the frame are considered.
+    /// that received the frame are considered, and no stations, which block their own bands.
     fn is_crowded(&self, frame: &Frame) -> bool {
         let Some(region) = self.region else { return false };
         let delay1 = match frame.key {
@@ -335,7 +335,8 @@ impl Windows {
         };
         // A node cannot distinguish two gateways that share an EUI, so it treats them as one
         // gateway with a single microsecond counter.
-        heard.iter().all(|(gateway, _)| {
+        let is_live = |gateway| frame.live.iter().any(|(other, _)| *other == gateway);
+        heard.iter().filter(|(gateway, _)| is_live(*gateway)).all(|(gateway, _)| {
             let mut same = heard.iter().filter(|(other, _)| other == gateway);
             same.any(crowded)
         })
