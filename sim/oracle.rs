@@ -160,6 +160,8 @@ pub enum Fact {
         /// Modulation of the frame, according to the PUSH_DATA.
         modulation: Modulation,
     },
+    /// A gateway writes an uplink to a connection that is cut. TCP may deliver it much later.
+    HeldInStream(UplinkId),
     /// A node has acknowledged a PUSH_DATA that contains an uplink.
     PushAcked {
         /// The node that has acknowledged the PUSH_DATA.

@@ -40,6 +40,8 @@ struct Group {
     items: BTreeMap<Bytes, Item>,
     frames: BTreeMap<u32, Bytes>,
     highest: Option<u32>,
+    /// The highest counter when a majority lost its disks.
+    may_repeat: Option<u32>,
     /// The counter and the end of the last frame on the air.
     on_air: Option<(u32, Duration)>,
     accepted_by: BTreeMap<u32, BTreeSet<GatewayEui>>,
@@ -71,7 +73,8 @@ impl Group {
         if at < until {
             return Some(format!("{f_cnt} begins while {before} is on the air"));
         }
-        (f_cnt < before).then(|| format!("{f_cnt} is on the air after {before}"))
+        (f_cnt < before && Some(f_cnt) > self.may_repeat)
+            .then(|| format!("{f_cnt} is on the air after {before}"))
     }
 }
 
@@ -146,7 +149,9 @@ impl Multicast {
             Fact::GatewayReceived { gateway, device, .. } => {
                 self.heard.insert((*device, *gateway));
             }
-            Fact::DiskLost { .. } => self.groups.values_mut().for_each(|one| one.on_air = None),
+            Fact::DiskLost { .. } => {
+                self.groups.values_mut().for_each(|one| one.may_repeat = one.highest)
+            }
             _ => {}
         }
         None

@@ -14,6 +14,7 @@
 //!
 //! Faults such as a wrong clock or a replayed uplink make timestamps unreliable. When timestamps
 //! are unreliable, the checker skips the two rules about delayed uplinks and their timestamps.
+//! The same holds for an uplink that has waited in a gateway's TCP connection, unknown to any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,7 +25,6 @@ use store::Command;
 
 use super::buffered::BufferedUplinks;
 use super::{Invariant, Violation, violation};
-
 use crate::oracle::{Fact, FrameStep, Observation, UplinkId};
 
 /// The time limit for accepting or rejecting an uplink that is buffered on disk. The limit applies
@@ -58,6 +58,7 @@ pub struct BufferedUplinksCommit {
     examined: BTreeSet<(u64, FrameId)>,
     /// True if uplink timestamps might be unreliable.
     no_times: bool,
+    held_in_stream: BTreeSet<UplinkId>,
     late: u64,
 }
 
@@ -78,7 +79,7 @@ impl BufferedUplinksCommit {
         }
         let AcceptUplink { dev_eui, f_cnt, ref data, late, .. } = *uplink;
         let id = UplinkId { device: dev_eui, f_cnt, payload: data.clone() };
-        let (first, last) = *self.heard.get(&id)?;
+        let (first, last) = *self.heard.get(&id).filter(|_| !self.held_in_stream.contains(&id))?;
         if !late && at > last + LATE_AFTER {
             let last = last.as_secs_f64();
             return Some(format!("{id:?}, received at {last:.6}s, is not marked as late"));
@@ -151,6 +152,9 @@ impl Invariant for BufferedUplinksCommit {
                         wrong.extend(self.proposed(seen.at, *index, uplink));
                     }
                 }
+            }
+            Fact::HeldInStream(uplink) => {
+                self.held_in_stream.insert(uplink.clone());
             }
             Fact::Calm => self.calm = Some(seen.at),
             Fact::Rested { core } => wrong.extend(self.rested(core)),

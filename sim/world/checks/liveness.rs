@@ -30,6 +30,8 @@ const IN_CORE: f64 = 0.75;
 const LOOKS: Duration = Duration::from_millis(100);
 /// The windows of the last uplink close after 4 s; the rest is for a gateway that is busy.
 const CLASS_C_WITHIN: Duration = Duration::from_secs(15);
+/// Together with the probe's join, this is longer than the time between two PULL_DATA.
+const PATHS_KNOWN_AFTER: Duration = Duration::from_secs(5);
 
 impl World {
     /// Stops injecting faults, and waits until the nodes have recovered. The simulator picks a
@@ -221,6 +223,10 @@ impl World {
         self.within_tries(tries, place, DeviceAction::Uplink, |now, _| now.acknowledged > 0)
             .await
             .ok_or("been acknowledged")?;
+        if self.scenario.class_b.devices.is_some() {
+            // Ping slots go on at rest, so only a gateway that has just moved may hear the probe.
+            sleep_virtual(PATHS_KNOWN_AFTER).await;
+        }
         let mut rng = self.seed.stream("downlinks probe");
         self.operator.enqueue(dev_eui, 0, 0.0, &mut rng).await;
         if self.scenario.devices.class_c {

@@ -62,6 +62,11 @@ impl SimClient {
         !self.is_station && is_known && backhaul.reaches_server(self.server.1)
     }
 
+    /// Whether it has a connection, and cannot reach the node.
+    pub(super) fn is_cut_off(&self, backhaul: &Backhaul) -> bool {
+        self.program.ready_since().is_some() && !backhaul.reaches_server(self.server.1)
+    }
+
     pub(super) fn due(&self) -> Option<Instant> {
         self.program.poll_timeout().filter(|_| self.is_on)
     }

@@ -319,6 +319,11 @@ impl SimGateway {
         let tmst = self.forwarder.counter(frame.ends_at());
         let live = self.is_live(now);
         record.heard((&self.name, text), self.address(), carried, tmst, live);
+        if self.client.as_ref().is_some_and(|client| client.is_cut_off(&self.backhaul))
+            && let FrameContent::Data { reading, .. } = carried.as_ref()
+        {
+            record.observe(Fact::HeldInStream(reading.into()));
+        }
         if self.forwarder.gps_time(now).is_some()
             && self.trouble.leap_s == 0
             && let FrameContent::Data { reading, .. } = carried.as_ref()
