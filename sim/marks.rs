@@ -156,6 +156,7 @@ marks! {
     BeaconLost "beacon-lost": "a device left class B for lack of beacons";
     MulticastClassB "multicast-class-b": "a member got a multicast frame in a ping slot";
     MulticastClassC "multicast-class-c": "a member got a multicast frame in class C";
+    MulticastGpsTime "multicast-gps-time": "a class C multicast frame was scheduled by GPS time";
     GroupRecreated "group-recreated": "a multicast group was made again with the same keys";
     FuotaRepaired "fuota-repaired": "a deployment had a further session for incomplete devices";
     RejoinReplayed "rejoin-replayed" => "tern_uplinks_refused_total" "rejoin_replayed":
@@ -261,6 +262,9 @@ impl Marks {
         self.buffered.observe(&seen.fact).into_iter().for_each(|mark| self.hit(mark));
         match &seen.fact {
             Fact::GatewayReceived { gateway, tmst, .. } => self.heard(seen.at, *gateway, *tmst),
+            Fact::MulticastSent(how, frame) => {
+                self.hit_if(Mark::MulticastGpsTime, !frame.class_b && how.gps.is_some())
+            }
             Fact::CounterReset { gateway } => {
                 let under_way =
                     self.handed.get(gateway).is_some_and(|at| *at + UNDER_WAY > seen.at);

@@ -2,7 +2,7 @@
 //! device in class B, through a gateway with true GPS time.
 //!
 //! * The checker computes the slots and their frequencies itself, for devices and for groups.
-//! * A frame of a class B group always has a GPS time, one of a class C group never.
+//! * A frame of a class B group always has a GPS time, one of a class C group only on request.
 //! * The device's last accepted uplink had the ClassB bit, and the gateway has received it with
 //!   true GPS time. For 3 s after the next uplink, the one before it still counts.
 //!
@@ -19,7 +19,9 @@ use lorawan::{Aes, DevAddr, DevEui, GatewayEui, Key};
 use scenario::FaultKind;
 
 use super::{Invariant, Violation, violation};
-use crate::oracle::{DeviceFact, Fact, FrameStep, Observation, Setting, Transmission, UplinkId};
+use crate::oracle::{
+    DeviceFact, Fact, FrameStep, MulticastFact, Observation, Setting, Transmission, UplinkId,
+};
 
 /// The longest time from the choice of a slot until the slot.
 const UNDER_WAY: Duration = Duration::from_secs(3);
@@ -38,6 +40,7 @@ pub struct PingSlots {
     accepted: BTreeMap<DevEui, Vec<(Duration, UplinkId)>>,
     /// The uplinks that no node has applied since they were last sent.
     unapplied: BTreeSet<UplinkId>,
+    gps_scheduled: BTreeSet<DevAddr>,
     is_misled: bool,
     frames: u64,
 }
@@ -111,6 +114,11 @@ impl PingSlots {
                     .outside_slot(*dev_addr, how)
                     .or_else(|| self.unreachable(seen.at, *device, how));
             }
+            Fact::Multicast(MulticastFact::GpsScheduled(mc_addr)) => {
+                self.gps_scheduled.insert(*mc_addr);
+            }
+            Fact::MulticastSent(_, frame)
+                if !frame.class_b && self.gps_scheduled.contains(&frame.mc_addr) => {}
             Fact::MulticastSent(how, frame) if frame.class_b != how.gps.is_some() => {
                 return Some(format!("not timed for the class of {}: {how:?}", frame.mc_addr));
             }

@@ -103,6 +103,7 @@ impl Multicast {
                 group.items.insert(payload.clone(), Item { above: group.highest, f_cnt: None });
                 return None;
             }
+            MulticastFact::GpsScheduled(_) => return None,
             MulticastFact::Queued(mc_addr, payload, f_cnt) => {
                 (mc_addr, self.group(*mc_addr).numbered(payload, *f_cnt)?)
             }

@@ -25,6 +25,8 @@ pub struct MulticastFrame {
 /// Something that has happened to a multicast group.
 #[derive(Clone, Debug)]
 pub enum MulticastFact {
+    /// The operator makes the group with the scheduling type `GPS_TIME`.
+    GpsScheduled(DevAddr),
     /// The operator is about to queue a payload, which no other item of the group has.
     Requested(DevAddr, Bytes),
     /// The API has named the frame counter of that item.

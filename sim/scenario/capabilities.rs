@@ -64,11 +64,18 @@ pub struct Multicast {
     pub every: SpanRange,
     /// Share of the items before which the group is deleted, and made again with the same keys.
     pub recreate: Share,
+    /// Share of the runs in which the class C group is scheduled by GPS time.
+    pub gps_time: Share,
 }
 
 impl Default for Multicast {
     fn default() -> Self {
-        Self { devices: None, every: SpanRange::ms(10_000, 30_000), recreate: Share(0.0) }
+        Self {
+            devices: None,
+            every: SpanRange::ms(10_000, 30_000),
+            recreate: Share(0.0),
+            gps_time: Share(0.0),
+        }
     }
 }
 

@@ -94,6 +94,10 @@ impl World {
             MulticastClass::B { periodicity } => ("CLASS_B", periodicity),
             MulticastClass::C => ("CLASS_C", 0),
         };
+        let by_gps = self.seed.stream("scheduling").chance(self.scenario.multicast.gps_time.0);
+        if by_gps {
+            self.record.observe(Fact::Multicast(MulticastFact::GpsScheduled(group.mc_addr)));
+        }
         let create = ops::CreateMulticastGroup(wire::MulticastGroup {
             name: name_of(group.mc_addr),
             application_id: APPLICATION.to_owned(),
@@ -104,6 +108,7 @@ impl World {
             group_type: group_type.to_owned(),
             dr: group.channel.data_rate.into(),
             class_b_ping_slot_periodicity: periodicity.into(),
+            class_c_scheduling_type: if by_gps { "GPS_TIME" } else { "DELAY" }.to_owned(),
             ..Default::default()
         });
         // It may be there already. If it is not, the next call fails.

@@ -107,7 +107,7 @@ impl<'a> RequestContext<'a> {
     ) -> Result<Option<WallTime>, ApiError> {
         let Some(read) = if_updated_at else { return Ok(None) };
         let state = self.view.state;
-        let is_supported = state.supports(Feature::ConditionalUpdates);
+        let is_supported = state.supports(update.feature());
         if !is_supported && matches!(update, Update::MqttAccount(_)) {
             return Err(unfinished_upgrade());
         }
@@ -270,18 +270,6 @@ pub(super) fn denied(role: &str) -> ApiError {
 /// that run an older Tern version could not decode the resulting Raft log entry.
 pub(super) fn unfinished_upgrade() -> ApiError {
     ApiError::Conflict(format!("this is switched off until an upgrade is finished: {FINISH_FIRST}"))
-}
-
-/// Refuses a change of an object that was changed after the caller had `read` it.
-pub(super) fn check_unchanged(
-    kind: &str,
-    stored: WallTime,
-    read: Option<WallTime>,
-) -> Result<(), ApiError> {
-    if read.is_none_or(|read| read == stored) {
-        return Ok(());
-    }
-    Err(ApiError::Conflict(format!("the {kind} was changed at {stored}: read it again")))
 }
 
 /// Checks that a number is at most `max`.

@@ -260,6 +260,7 @@ impl Broker {
             expires_at: down.expires_at,
             state: ItemState::Queued,
             created_at: view.now.wall,
+            timeouts: None,
         })
     }
 

@@ -9,7 +9,7 @@ use super::examples;
 use super::fleet;
 use super::history::{self, Of};
 use super::import;
-use super::network::{TagArgs, VariableArgs, change, set, text};
+use super::network::{TagArgs, VariableArgs, change, if_unchanged, set, text};
 use super::parents::Parent;
 use super::print::Printer;
 use super::traffic;
@@ -410,7 +410,8 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
             client.post(&path, &keys.body(Value::Null, false)?)?
         }
         stored => {
-            let stored = stored?["deviceKeys"].take();
+            let mut read = stored?;
+            let (path, stored) = (path + &if_unchanged(&read), read["deviceKeys"].take());
             let has_app_key =
                 stored["appKey"].as_str().is_some_and(|key| key.contains(|it| it != '0'));
             client.put(&path, &keys.body(stored, is_1_1 && has_app_key)?)?

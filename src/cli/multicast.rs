@@ -147,7 +147,8 @@ impl GroupArgs {
             ("fCnt", self.fcnt.map(Value::from)),
         ];
         set(group, &fields);
-        let names = ["groupType", "dr", "frequency", "classBPingSlotPeriodicity"];
+        let names =
+            ["groupType", "dr", "frequency", "classBPingSlotPeriodicity", "classCSchedulingType"];
         set(group, &self.radio.fields(names));
     }
 

@@ -102,6 +102,11 @@ pub(super) fn change(
     })
 }
 
+/// Returns the query that refuses a change if the object is no longer as it was `read`.
+pub(super) fn if_unchanged(read: &Value) -> String {
+    query(&[("ifUpdatedAt", read["updatedAt"].as_str().map(str::to_owned))])
+}
+
 /// Like [`change`], but changes nothing if `alter` fails.
 pub(super) fn try_change(
     client: &Client,
@@ -110,7 +115,7 @@ pub(super) fn try_change(
     alter: impl FnOnce(&mut Value) -> Result<(), CliError>,
 ) -> Result<Value, CliError> {
     let mut read = client.get(path)?;
-    let version = query(&[("ifUpdatedAt", read["updatedAt"].as_str().map(str::to_owned))]);
+    let version = if_unchanged(&read);
     let mut object = read[wrapper].take();
     alter(&mut object)?;
     let mut body = Map::new();

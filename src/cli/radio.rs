@@ -12,6 +12,12 @@ enum Class {
     C,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Scheduling {
+    Delay,
+    GpsTime,
+}
+
 /// How the devices of a multicast session listen.
 #[derive(Clone, Debug, Args)]
 pub(super) struct RadioArgs {
@@ -27,20 +33,25 @@ pub(super) struct RadioArgs {
     /// In class B, a ping slot about every 2^N seconds; 0 by default.
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(..=7))]
     ping_slot_periodicity: Option<u8>,
+    /// In class C, gps-time has gateways with GPS send at a fixed time; delay by default.
+    #[arg(long, ignore_case = true)]
+    scheduling: Option<Scheduling>,
 }
 
 impl RadioArgs {
-    /// Returns class, data rate, frequency and periodicity under these names.
+    /// Returns class, data rate, frequency, periodicity and scheduling under these names.
     pub(super) fn fields<'a>(
         &self,
-        [class, dr, frequency, periodicity]: [&'a str; 4],
-    ) -> [(&'a str, Option<Value>); 4] {
+        [class, dr, frequency, periodicity, scheduling]: [&'a str; 5],
+    ) -> [(&'a str, Option<Value>); 5] {
         let name = |class| if class == Class::B { "CLASS_B" } else { "CLASS_C" };
+        let by = |one| if one == Scheduling::GpsTime { "GPS_TIME" } else { "DELAY" };
         [
             (class, self.class.map(name).map(Value::from)),
             (dr, self.dr.map(Value::from)),
             (frequency, self.frequency.map(Value::from)),
             (periodicity, self.ping_slot_periodicity.map(Value::from)),
+            (scheduling, self.scheduling.map(by).map(Value::from)),
         ]
     }
 

@@ -51,7 +51,7 @@ pub use machine::{
     FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT,
     GatewayAccess, GatewayView, JoinView, LinkView, LogCode, LogEvent, LogLevel, Mac, MacConfig,
     Milestone, MulticastRequest, MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace,
-    SessionView, UplinkContent, UplinkError, WrongPlan,
+    SessionView, TurnGateway, UplinkContent, UplinkError, WrongPlan,
 };
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;

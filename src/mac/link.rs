@@ -43,18 +43,6 @@ pub struct LinkState {
     /// `None` until something concerns rejoins.
     #[n(9)]
     pub rejoin: Option<RejoinState>,
-    /// `class_b_c` while the device is out of reach, if an item has timed out: its tries count on.
-    #[n(10)]
-    pub suspended: Option<Box<ClassBCState>>,
-}
-
-impl LinkState {
-    /// Ends the downlinks of class B or C until an uplink allows them again.
-    pub(crate) fn suspend(&mut self) {
-        if let Some(state) = self.class_b_c.take() {
-            self.suspended = (state.timeouts > 0).then(|| Box::new(state));
-        }
-    }
 }
 
 /// What the server needs to send to a device without an uplink.
@@ -69,13 +57,6 @@ pub struct ClassBCState {
     /// The frame counter of that downlink.
     #[n(2)]
     pub f_cnt_down: Option<u32>,
-    /// Its queue item.
-    #[n(3)]
-    #[cbor(with = "minicbor::bytes")]
-    pub item_id: Option<[u8; 16]>,
-    /// How often that item has timed out.
-    #[n(4)]
-    pub timeouts: u8,
 }
 
 impl DeviceSession {

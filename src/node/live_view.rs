@@ -39,9 +39,16 @@ fn name(state: &State, line: &mut WatchLine) {
         (None, Some(_)) => None,
         (None, None) => line.gateway_id.and_then(|id| state.gateway(id)).map(|one| &one.name),
     };
-    if let Some(name) = name.filter(|name| !line.verdict.contains(name.as_str())) {
+    if let Some(name) = name.filter(|name| !has_word(&line.verdict, name)) {
         line.name(name);
     }
+}
+
+fn has_word(text: &str, word: &str) -> bool {
+    text.match_indices(word).any(|(at, _)| {
+        !text[..at].ends_with(char::is_alphanumeric)
+            && !text[at + word.len()..].starts_with(char::is_alphanumeric)
+    })
 }
 
 /// Builds the activity feed entry for a frame that this node rejected without consulting the

@@ -74,8 +74,7 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
         "ifUpdatedAt",
         QueryType::Text,
         "The `updatedAt` that you have read. If the object has been changed since, the answer is \
-         409. Two changes at the same moment can both succeed for a multicast group, for a \
-         deployment, and until an upgrade is finished.",
+         409. Two changes at the same moment can both succeed until an upgrade is finished.",
     ),
     ("userId", QueryType::Text, "Only tenants of this user."),
     (

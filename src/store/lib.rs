@@ -105,7 +105,7 @@ pub use schema::{RAM_MEMBERS_MAX, SchemaCopy};
 pub use shares::{ShareGroup, ShareStrategy};
 pub use snapshot::{CHUNK_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
 pub use state::{Cluster, Parent, State};
-pub use update::Update;
+pub use update::{RootKeys, Update};
 
 #[cfg(test)]
 mod tests;

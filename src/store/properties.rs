@@ -103,7 +103,7 @@ impl Command {
             Self::LogOut { .. } => (Maintenance, Some(F::Logouts), Single),
             Self::ImportDevices(_) => (Write, Some(F::BulkDevices), Single),
             Self::DeleteDevices { .. } => (Maintenance, Some(F::BulkDevices), Single),
-            Self::UpdateIfUnchanged { .. } => (Write, Some(F::ConditionalUpdates), Single),
+            Self::UpdateIfUnchanged { update, .. } => (Write, Some(update.feature()), Single),
             Self::MoveDevices { .. } => (Write, Some(F::DeviceBatches), Single),
             Self::DeleteDeviceBatch(_) => (Maintenance, Some(F::DeviceBatches), Single),
 

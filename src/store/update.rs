@@ -2,10 +2,14 @@
 //! read it. The object's `updated_at` is its version.
 
 use clock::WallTime;
+use lorawan::DevEui;
+use mac::Sealed;
 use minicbor::{Decode, Encode};
 
+use crate::fuota::{FuotaCommand, Settings};
 use crate::model::{Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, User};
-use crate::{Command, Put, Refusal, State};
+use crate::multicast::{MulticastCommand, MulticastGroup};
+use crate::{Command, Feature, Id, Put, Refusal, State};
 
 /// The new value of an object that people edit.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
@@ -37,9 +41,60 @@ pub enum Update {
     /// As in [`Command::PutIntegration`].
     #[n(8)]
     Integration(#[n(0)] Box<Put<crate::integrations::Integration>>),
+    /// As in [`Command::SetDeviceKeys`], for a device that has keys.
+    #[n(9)]
+    DeviceKeys(#[n(0)] DevEui, #[n(1)] RootKeys),
+    /// As in [`MulticastCommand::Put`].
+    #[n(10)]
+    MulticastGroup(#[n(0)] Box<Put<MulticastGroup>>),
+    /// As in [`FuotaCommand::Update`].
+    #[n(11)]
+    Deployment(#[n(0)] Id, #[n(1)] Box<Settings>),
+}
+
+/// The root keys of a device.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RootKeys {
+    /// The AppKey of LoRaWAN 1.0.x, or the NwkKey of LoRaWAN 1.1.
+    #[n(0)]
+    pub nwk_key: Sealed,
+    /// The AppKey of LoRaWAN 1.1.
+    #[n(1)]
+    pub app_key: Option<Sealed>,
+    /// The root of the multicast keys in LoRaWAN 1.0.x.
+    #[n(2)]
+    pub gen_app_key: Option<Sealed>,
+}
+
+impl RootKeys {
+    /// Returns the command that stores them.
+    #[must_use]
+    pub fn into_command(self, dev_eui: DevEui, must_exist: Option<bool>) -> Command {
+        let Self { nwk_key, app_key, gen_app_key } = self;
+        Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key, gen_app_key }
+    }
 }
 
 impl Update {
+    /// The feature that lets `apply` check the version of this object.
+    #[must_use]
+    pub const fn feature(&self) -> Feature {
+        match self {
+            Self::DeviceKeys(..) => Feature::LoRaWan1_1,
+            Self::MulticastGroup(_) => Feature::Multicast,
+            Self::Deployment(..) => Feature::Fuota,
+            Self::Tenant(_)
+            | Self::User(_)
+            | Self::Application(_)
+            | Self::DeviceProfile(_)
+            | Self::Device(_)
+            | Self::Gateway(_)
+            | Self::MqttAccount(_)
+            | Self::ChannelPlan(_)
+            | Self::Integration(_) => Feature::ConditionalUpdates,
+        }
+    }
+
     /// Returns the command that makes this change: only to the version `if_updated_at`, or to any
     /// version if that is `None`.
     pub fn into_command(self, if_updated_at: Option<WallTime>) -> Command {
@@ -56,6 +111,11 @@ impl Update {
             Self::MqttAccount(put) => Command::PutMqttAccount(put),
             Self::ChannelPlan(put) => Command::PutChannelPlan(put),
             Self::Integration(put) => Command::PutIntegration(put),
+            Self::DeviceKeys(dev_eui, keys) => keys.into_command(dev_eui, Some(true)),
+            Self::MulticastGroup(put) => Command::Multicast(Box::new(MulticastCommand::Put(put))),
+            Self::Deployment(id, settings) => {
+                Command::Fuota(Box::new(FuotaCommand::Update { id, settings: *settings }))
+            }
         }
     }
 }
@@ -71,6 +131,14 @@ impl Command {
             Self::PutDeviceProfile(put) => Update::DeviceProfile(Box::new(put)),
             other => return other,
         }))
+    }
+}
+
+impl Device {
+    /// The version of the root keys. It is that of the device until they are replaced.
+    #[must_use]
+    pub fn keys_updated_at(&self) -> Option<WallTime> {
+        Some(self.keys.as_ref()?.updated_at.unwrap_or(self.updated_at))
     }
 }
 
@@ -100,6 +168,15 @@ impl State {
             Update::ChannelPlan(put) => {
                 let plan = self.channel_plans().find(|one| one.name == put.value.name);
                 ("channel plan", plan.and_then(|one| one.updated_at))
+            }
+            Update::DeviceKeys(dev_eui, _) => {
+                ("set of root keys", self.device(*dev_eui).and_then(Device::keys_updated_at))
+            }
+            Update::MulticastGroup(put) => {
+                ("multicast group", self.multicast_group(put.value.id).map(|one| one.updated_at))
+            }
+            Update::Deployment(id, _) => {
+                ("firmware update", self.fuota_deployment(*id).map(|one| one.updated_at))
             }
             Update::MqttAccount(put) => {
                 ("MQTT account", self.mqtt_account(&put.value.name).map(MqttAccount::changed_at))

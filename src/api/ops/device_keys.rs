@@ -1,10 +1,11 @@
 //! Operations on the root keys of devices.
 
+use clock::WallTime;
 use lorawan::{DevEui, Key, ParseIdError};
 use mac::{MacVersion, Sealed};
 use secrets::aad_root;
 use store::model::Device;
-use store::{Command, Feature};
+use store::{Command, Feature, RootKeys, Update};
 
 use crate::action::Action;
 use crate::context::RequestContext;
@@ -35,7 +36,8 @@ impl Endpoint for CreateDeviceKeys {
     }
 
     fn handle(cx: &mut RequestContext<'_>, Self(keys): Self) -> Handled<Self> {
-        cx.set_device_keys(&keys, false)
+        let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
+        Action::one(keys.into_command(dev_eui, Some(false)))
     }
 }
 
@@ -71,14 +73,14 @@ impl Endpoint for GetDeviceKeys {
                 gen_app_key: keys.gen_app_key.as_ref().map_or_else(String::new, open),
             },
             created_at: Some(device.created_at),
-            updated_at: Some(device.updated_at),
+            updated_at: device.keys_updated_at(),
         }))
     }
 }
 
 /// Change the root keys of a device.
 #[derive(Clone, Debug)]
-pub struct UpdateDeviceKeys(pub wire::DeviceKeys);
+pub struct UpdateDeviceKeys(pub wire::DeviceKeys, pub Option<WallTime>);
 
 impl Endpoint for UpdateDeviceKeys {
     type Response = Empty;
@@ -86,16 +88,20 @@ impl Endpoint for UpdateDeviceKeys {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        vec![put(
-            "/api/devices/{devEui}/keys",
-            "Change root keys.",
-            wrapped::<wire::DeviceKeys>,
-            |p| Ok(Self(device_keys(p)?)),
-        )]
+        vec![
+            put(
+                "/api/devices/{devEui}/keys",
+                "Change root keys.",
+                wrapped::<wire::DeviceKeys>,
+                |p| Ok(Self(device_keys(p)?, p.if_updated_at()?)),
+            )
+            .query(&["ifUpdatedAt"]),
+        ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(keys): Self) -> Handled<Self> {
-        cx.set_device_keys(&keys, true)
+    fn handle(cx: &mut RequestContext<'_>, Self(keys, version): Self) -> Handled<Self> {
+        let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
+        Action::one(cx.update_command(Update::DeviceKeys(dev_eui, keys), version)?)
     }
 }
 
@@ -140,15 +146,13 @@ impl Endpoint for FlushDevNonces {
 }
 
 impl RequestContext<'_> {
-    fn set_device_keys(
+    fn root_keys_of_wire(
         &mut self,
         keys: &wire::DeviceKeys,
-        must_exist: bool,
-    ) -> Result<Action<Empty>, ApiError> {
+    ) -> Result<(DevEui, RootKeys), ApiError> {
         let device = self.device_to_change(&keys.dev_eui)?;
         let (dev_eui, version) = (device.dev_eui, self.version_of(device));
-        let command = self.keys_command(dev_eui, version, keys, Some(must_exist))?;
-        Action::one(command)
+        Ok((dev_eui, self.seal_root_keys(dev_eui, version, keys)?))
     }
 
     /// Returns the LoRaWAN version that a device's profile specifies. Falls back to LoRaWAN 1.0.0
@@ -158,14 +162,13 @@ impl RequestContext<'_> {
         profile.map_or(MacVersion::V1_0_0, |profile| profile.mac.mac_version)
     }
 
-    /// Encrypts a device's root keys and builds the command that stores them.
-    pub(super) fn keys_command(
+    /// Encrypts a device's root keys.
+    pub(super) fn seal_root_keys(
         &mut self,
         dev_eui: DevEui,
         version: MacVersion,
         keys: &wire::DeviceKeys,
-        must_exist: Option<bool>,
-    ) -> Result<Command, ApiError> {
+    ) -> Result<RootKeys, ApiError> {
         let nwk = match (keys.nwk_key.as_str(), keys.app_key.as_str()) {
             ("", "") => {
                 let why = "32 hexadecimal digits are needed (the AppKey up to LoRaWAN 1.0.4)";
@@ -186,7 +189,7 @@ impl RequestContext<'_> {
         let nwk_key = self.seal_root(dev_eui, &nwk);
         let app_key = app.map(|key| self.seal_root(dev_eui, &key));
         let gen_app_key = self.gen_app_key(dev_eui, &keys.gen_app_key)?;
-        Ok(Command::SetDeviceKeys { dev_eui, must_exist, nwk_key, app_key, gen_app_key })
+        Ok(RootKeys { nwk_key, app_key, gen_app_key })
     }
 
     /// Clients that do not know the GenAppKey leave it out, which must not delete it.

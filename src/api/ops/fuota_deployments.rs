@@ -5,12 +5,12 @@
 use clock::WallTime;
 use sha2::{Digest as _, Sha256};
 use store::fuota::{Deployment, FuotaCommand, Settings};
-use store::{Command, Feature};
+use store::{Command, Feature, Update};
 
 use super::fuota_progress::progress_of;
 use super::fuota_settings::{deployment_to_wire, settings_of_wire};
 use crate::action::Action;
-use crate::context::{RequestContext, check_unchanged, contains, counted, created, page};
+use crate::context::{RequestContext, contains, counted, created, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, schema, wrapped_as};
@@ -168,14 +168,13 @@ impl Endpoint for UpdateFuotaDeployment {
     fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
         let old = cx.deployment_to_change(&one.id)?;
         let Settings { application_id, device_profile_id, .. } = old.settings;
-        check_unchanged("deployment", old.updated_at, version)?;
         cx.check_same_application(&one.application_id, application_id)?;
         let (profile, tenant) = (&one.device_profile_id, cx.view.state.tenant_of(application_id));
         if !profile.is_empty() && cx.profile(profile, tenant)?.id != device_profile_id {
             return Err(ApiError::invalid("deviceProfileId", "this cannot be changed"));
         }
         let settings = settings_of_wire(*one, &old.settings)?;
-        propose(FuotaCommand::Update { id: old.id, settings })
+        Action::one(cx.update_command(Update::Deployment(old.id, Box::new(settings)), version)?)
     }
 }
 

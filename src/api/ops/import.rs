@@ -15,7 +15,7 @@ use mac::{DeviceSession, MacProfile};
 use secrets::aad_root;
 use store::limits::IMPORT_DEVICES_MAX;
 use store::model::{Device, ItemState, QueueItem};
-use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
+use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put, RootKeys};
 
 use super::activation::{activated, parse_dev_addr, session_keys, session_version};
 use super::device_batch::{check_region, is_activated};
@@ -214,10 +214,8 @@ impl RequestContext<'_> {
         profile: &MacProfile,
         keys: &wire::DeviceKeys,
     ) -> Result<ImportedKeys, ApiError> {
-        let command = self.keys_command(dev_eui, profile.mac_version, keys, None)?;
-        let Command::SetDeviceKeys { nwk_key, app_key, gen_app_key, .. } = command else {
-            unreachable!("keys are set by one command alone")
-        };
+        let RootKeys { nwk_key, app_key, gen_app_key } =
+            self.seal_root_keys(dev_eui, profile.mac_version, keys)?;
         Ok(ImportedKeys { nwk_key, app_key, join_nonce: None, gen_app_key })
     }
 

@@ -7,13 +7,11 @@ use lorawan::{Key, ParseIdError};
 use mac::multicast::{MulticastChannel, MulticastKeys};
 use secrets::aad_multicast;
 use store::multicast::{MulticastCommand, MulticastGroup};
-use store::{Command, Feature, Id, Put};
+use store::{Command, Feature, Id, Put, Update};
 
 use super::device_keys::parse_key;
 use crate::action::Action;
-use crate::context::{
-    RequestContext, check_unchanged, checked_name, contains, counted, created, page, small,
-};
+use crate::context::{RequestContext, checked_name, contains, counted, created, page, small};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
@@ -177,9 +175,10 @@ impl Endpoint for UpdateMulticastGroup {
 
     fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
         let old = cx.group_to_change(&one.id)?;
-        check_unchanged("multicast group", old.updated_at, version)?;
         cx.check_same_application(&one.application_id, old.application_id)?;
-        Action::one(put_group(cx.group_of_wire(old.id, old.application_id, &one)?, true))
+        let value = cx.group_of_wire(old.id, old.application_id, &one)?;
+        let update = Update::MulticastGroup(Box::new(Put { must_exist: Some(true), value }));
+        Action::one(cx.update_command(update, version)?)
     }
 }
 

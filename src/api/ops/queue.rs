@@ -216,6 +216,7 @@ impl RequestContext<'_> {
             expires_at: item.expires_at,
             state: ItemState::Queued,
             created_at: self.view.now.wall,
+            timeouts: None,
         })
     }
 }

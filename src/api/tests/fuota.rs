@@ -40,10 +40,13 @@ fn clients_that_do_not_know_the_gen_app_key_or_the_packages_keep_them() {
     assert_eq!(world.ok(import(json!({"genAppKey": "00".repeat(16)})))["action"], "UNCHANGED");
     assert_eq!(world.ok(import(json!({"genAppKey": "55".repeat(16)})))["keptFields"][0], "keys");
     for (given, kept) in [("", "22"), ("00", "")] {
-        world.ok(ops::UpdateDeviceKeys(merged(
-            json!({"devEui": EUI, "nwkKey": "66".repeat(16)}),
-            json!({"genAppKey": given.repeat(16)}),
-        )));
+        world.ok(ops::UpdateDeviceKeys(
+            merged(
+                json!({"devEui": EUI, "nwkKey": "66".repeat(16)}),
+                json!({"genAppKey": given.repeat(16)}),
+            ),
+            None,
+        ));
         assert_eq!(
             world.ok(ops::GetDeviceKeys(EUI.into()))["deviceKeys"]["genAppKey"],
             kept.repeat(16)
@@ -95,4 +98,20 @@ fn a_deployment_that_cannot_work_is_refused() {
     ] {
         world.refuses(ops::CreateFuotaDeployment(deployment(changes)), text);
     }
+}
+
+#[test]
+fn keys_that_were_changed_since_they_were_read_stay() {
+    let mut world = with_device();
+    let mut read = world.ok(ops::GetDeviceKeys(EUI.into()));
+    let version = serde_json::from_value(read["updatedAt"].take()).unwrap();
+    let change = |field: &str| {
+        ops::UpdateDeviceKeys(
+            merged(read["deviceKeys"].clone(), json!({field: "77".repeat(16)})),
+            version,
+        )
+    };
+    world.ok(change("nwkKey"));
+    assert_eq!(world.error(&Credentials::Local, change("genAppKey")).http_status(), 409);
+    assert_eq!(world.ok(ops::GetDeviceKeys(EUI.into()))["deviceKeys"]["nwkKey"], "77".repeat(16));
 }

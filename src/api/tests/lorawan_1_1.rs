@@ -62,6 +62,9 @@ fn an_exported_session_has_its_keys_and_both_counters_and_can_rejoin() {
     }
     new.ok(rejoin(json!({"rejoinType": 2})));
     assert_eq!(session(&mut new)["rejoinStatus"], "Asked for a rejoin-request of type 2");
+    let keys = json!({"nwkKey": "55".repeat(16), "appKey": "00".repeat(16)});
+    new.ok(ops::UpdateDeviceKeys(merged(json!({"devEui": EUI}), keys), None));
+    new.refuses(rejoin(json!({})), "needs the AppKey");
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub struct FuotaDeployment {
     /// How the devices listen: `CLASS_C`, which is the default, or `CLASS_B`.
     #[serde(deserialize_with = "names::group_type")]
     pub multicast_group_type: String,
-    /// `DELAY` or `GPS_TIME`. With both, the gateways send one after the other.
+    /// `DELAY`, or `GPS_TIME` to give each gateway with true GPS time the time of its turn.
     #[serde(deserialize_with = "names::scheduling_type")]
     pub multicast_class_c_scheduling_type: String,
     /// Data rate index of the fragments.

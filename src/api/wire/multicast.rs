@@ -42,7 +42,7 @@ pub struct MulticastGroup {
     pub frequency: u32,
     /// A class B group has a ping slot about every 2^n seconds, with n up to 7.
     pub class_b_ping_slot_periodicity: u32,
-    /// `DELAY` or `GPS_TIME`. With both, the gateways send one after the other.
+    /// `DELAY`, or `GPS_TIME` to give each gateway with true GPS time the time of its turn.
     #[serde(deserialize_with = "names::scheduling_type")]
     pub class_c_scheduling_type: String,
 }

@@ -79,6 +79,7 @@ impl SettingsArgs {
             "multicastDr",
             "multicastFrequency",
             "multicastClassBPingSlotPeriodicity",
+            "multicastClassCSchedulingType",
         ];
         set(deployment, &self.radio.fields(names));
         let status_request = self.status_request.map(|when| match when {

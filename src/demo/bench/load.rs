@@ -30,6 +30,8 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 /// The run ends when nothing more has arrived for so long.
 const QUIET: Duration = Duration::from_secs(3);
 const PULL_EVERY: Duration = Duration::from_secs(5);
+/// Until the first PULL_ACK: a busy machine drops datagrams.
+const PULL_AGAIN: Duration = Duration::from_millis(200);
 const PAYLOAD_BYTES: usize = 20;
 
 /// What has come back. Latencies count from the moment at which the uplink was due.
@@ -249,6 +251,9 @@ async fn pull(header: Header, socket: UdpSocket, shared: Arc<Shared>) -> io::Res
         let len = tokio::select! {
             _ = every.tick() => {
                 socket.send(&encode_pull_data(header)).await.ok();
+                if !shared.tally().connected.contains(&header.gateway) {
+                    every.reset_after(PULL_AGAIN);
+                }
                 continue;
             }
             len = socket.recv(&mut buffer) => len.unwrap_or(0),

@@ -26,12 +26,10 @@ impl Mac {
         };
         match (next.timing, self.class_b_c.counter(now, next.gateway)) {
             (Timing::Window, _) => is_free(next),
-            (Timing::PingSlot(at), _) => {
-                self.gps.counter_at(next.gateway, at).is_none_or(|counter| {
-                    next.begin_after(counter, Duration::ZERO);
-                    is_free(next)
-                })
-            }
+            (Timing::Gps(at), _) => self.gps.counter_at(next.gateway, at).is_none_or(|counter| {
+                next.begin_after(counter, Duration::ZERO);
+                is_free(next)
+            }),
             (Timing::Booked, Some(counter)) => (1..=CLASS_C_STEPS).any(|step| {
                 next.begin_after(counter, self.config.gateway_delay + CLASS_C_STEP * step);
                 is_free(next)
@@ -49,7 +47,7 @@ impl Mac {
         self.next_downlink_id = downlink_id.wrapping_add(1);
         let is_timed = match next.timing {
             Timing::Window | Timing::Booked => true,
-            Timing::PingSlot(_) => self.gps.knows(next.gateway),
+            Timing::Gps(_) => self.gps.knows(next.gateway),
             Timing::Immediately => false,
         };
         if is_timed {

@@ -65,15 +65,15 @@ pub(super) enum Timing {
     Booked,
     /// Class C: by the gateway, because this node does not know its counter.
     Immediately,
-    /// Class B: at this GPS time.
-    PingSlot(clock::GpsTime),
+    /// At this GPS time: a ping slot, or the turn of a group that is scheduled by it.
+    Gps(clock::GpsTime),
 }
 
 impl Candidate {
     pub(super) fn class_b_c(
         devices: &impl Devices,
         gateway: GatewayEui,
-        (window, ping_slot): (Window, Option<clock::GpsTime>),
+        (window, gps_time): (Window, Option<clock::GpsTime>),
         latest: Instant,
     ) -> Self {
         let uplink = CounterSample { tmst: 0, at: Instant::ZERO };
@@ -86,8 +86,8 @@ impl Candidate {
             latest,
             window,
             // A gateway with a connection takes a time only with the context of an uplink.
-            timing: match (ping_slot, link) {
-                (Some(at), _) => Timing::PingSlot(at),
+            timing: match (gps_time, link) {
+                (Some(at), _) => Timing::Gps(at),
                 (None, Some(_)) => Timing::Immediately,
                 (None, None) => Timing::Booked,
             },
@@ -176,7 +176,7 @@ impl Candidate {
                     DownlinkTiming::Delay { tmst: self.uplink.tmst, delay: self.window.delay }
                 }
                 Timing::Immediately => DownlinkTiming::Immediately,
-                Timing::PingSlot(at) => DownlinkTiming::Gps(at),
+                Timing::Gps(at) => DownlinkTiming::Gps(at),
             },
             frequency_hz: self.window.frequency_hz,
             modulation: self.window.modulation,
@@ -215,7 +215,7 @@ impl Candidate {
             modulation: self.window.modulation,
             delay_s: u8::try_from(self.window.delay.as_secs()).unwrap_or(u8::MAX),
             requeue_for: None,
-            ping_slot: if let Timing::PingSlot(at) = self.timing { Some(at) } else { None },
+            ping_slot: if let Timing::Gps(at) = self.timing { Some(at) } else { None },
         }
     }
 }

@@ -63,11 +63,10 @@ fn conf_f_cnts(devices: &impl Devices, view: &SessionView<'_>) -> Vec<(u16, bool
     let DeviceSession { a_f_cnt_down: a, n_f_cnt_down: n, .. } = view.session;
     let awaited = devices.queue(view.dev_eui).iter().find_map(|item| {
         let ItemState::AwaitsAck { f_cnt_down, .. } = item.state else { return None };
-        Some(f_cnt_down)
+        Some((f_cnt_down, item.timeouts.min(CLASS_B_C_TRIES_MAX - 1)))
     });
-    let repeats =
-        view.session.class_b_c().map_or(0, |state| state.timeouts.min(CLASS_B_C_TRIES_MAX - 1));
-    let first_try = awaited.unwrap_or(0).saturating_sub(repeats.into());
+    let first_try = awaited.map_or(0, |(f_cnt, repeats)| f_cnt.saturating_sub(repeats.into()));
+    let awaited = awaited.map(|(f_cnt, _)| f_cnt);
     // Behind: an item that has timed out. Ahead: this node's state lags, or was restored.
     let near =
         |f_cnt: u32| f_cnt.saturating_sub(CLASS_B_C_TRIES_MAX.into())..f_cnt.saturating_add(2);

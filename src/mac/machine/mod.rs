@@ -71,7 +71,7 @@ pub use effect::{
 pub use error::{LogCode, UplinkError, WrongPlan};
 pub use f_cnt_allocator::PersistedFCnt;
 pub use forward::Owner;
-pub use multicast::{MulticastRequest, MulticastTurn};
+pub use multicast::{MulticastRequest, MulticastTurn, TurnGateway};
 pub use trace::{AnswerTrace, AttemptTrace, FrameTrace, ReceptionTrace, UplinkContent};
 pub use uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use views::{Devices, GatewayAccess, GatewayView, JoinView, LinkView, SessionView};

@@ -2,7 +2,7 @@
 //! decides whose turn it is.
 
 use bytes::Bytes;
-use clock::{Duration, Instant, Now};
+use clock::{Duration, GpsTime, Instant, Now};
 use lorawan::{DevAddr, GatewayEui, TxAck, TxStatus};
 
 use super::Mac;
@@ -20,6 +20,17 @@ const SEND_WITHIN: Duration = Duration::from_millis(1_500);
 
 /// An SX1301 forwarder begins a second after the request, and a station tries for as long.
 const BEGINS_WITHIN: Duration = Duration::from_millis(1_400);
+
+/// The gateway of a turn.
+#[derive(Clone, Copy, Debug)]
+pub struct TurnGateway {
+    /// Its EUI.
+    pub gateway: GatewayEui,
+    /// Whether it has reported true GPS time for a member.
+    pub has_gps_time: bool,
+    /// Whether a class C frame gets a GPS time, so that the gateway cannot put it off.
+    pub uses_gps_time: bool,
+}
 
 /// A gateway's chance to send a frame of a group.
 #[derive(Clone, Debug)]
@@ -46,7 +57,7 @@ impl Mac {
         &self,
         now: Now,
         devices: &impl Devices,
-        (gateway, has_gps_time): (GatewayEui, bool),
+        TurnGateway { gateway, has_gps_time, uses_gps_time }: TurnGateway,
         (mc_addr, channel): (DevAddr, &MulticastChannel),
         len: usize,
     ) -> Result<MulticastTurn, NotSent> {
@@ -69,9 +80,16 @@ impl Mac {
                 (at.saturating_sub(PING_SLOT_LEAD), at.saturating_sub(self.config.gateway_delay))
             }
             None if meets_beacon => (now.instant + Duration::from_millis(500), now.instant),
+            None if uses_gps_time => (
+                now.instant,
+                (now.instant + PING_SLOT_LEAD).saturating_sub(self.config.gateway_delay),
+            ),
             None => (now.instant, now.instant + SEND_WITHIN),
         };
-        let window = (window.ok_or(NotSent::NoWindow)?, next.map(|one| one.slot.at));
+        // `tmms` has whole milliseconds.
+        let soon_us = now.wall.saturating_add(PING_SLOT_LEAD).to_gps().as_micros() / 1_000 * 1_000;
+        let soon = uses_gps_time.then(|| GpsTime::from_micros(soon_us));
+        let window = (window.ok_or(NotSent::NoWindow)?, next.map(|one| one.slot.at).or(soon));
         let candidate = Candidate::class_b_c(devices, gateway, window, latest);
         let due = due.max(candidate.blocked_until.unwrap_or(due));
         if !self.has_airtime(due.max(now.instant), &candidate, len + OVERHEAD_LEN, Priority::Other)

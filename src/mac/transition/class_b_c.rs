@@ -91,12 +91,11 @@ pub fn note_gateways(session: &mut DeviceSession, profile: &MacProfile, uplink: 
     let is_reachable =
         if is_class_b { usable.clone().next().is_some() } else { is_class_c(session, profile) };
     if !is_reachable {
-        session.link.iter_mut().for_each(|link| link.suspend());
+        session.link.iter_mut().for_each(|link| link.class_b_c = None);
         return;
     }
     let link = session.link.get_or_insert_default();
-    let resumed = || link.suspended.take().map_or_else(ClassBCState::default, |state| *state);
-    let gateways = &mut link.class_b_c.get_or_insert_with(resumed).gateways;
+    let gateways = &mut link.class_b_c.get_or_insert_default().gateways;
     gateways.clear();
     for reception in usable {
         if gateways.len() < GATEWAYS_MAX && !gateways.contains(&reception.gateway) {
@@ -126,11 +125,7 @@ pub fn note_device_mode(session: &mut DeviceSession, commands: &[UplinkMacComman
 pub fn note_gps_lost(session: &mut DeviceSession, gateway: GatewayEui) -> bool {
     let Some(link) = &mut session.link else { return false };
     link.class_b_c.iter_mut().for_each(|state| state.gateways.retain(|one| *one != gateway));
-    let was_last = link.class_b_c.as_ref().is_some_and(|state| state.gateways.is_empty());
-    if was_last {
-        link.suspend();
-    }
-    was_last
+    link.class_b_c.take_if(|state| state.gateways.is_empty()).is_some()
 }
 
 /// A device that has asked to join no longer listens in this session, until an uplink shows it.
@@ -149,23 +144,7 @@ pub fn note_assigned(
     if let Some(state) = state_of(session) {
         state.sent_until = after(ticks, BEGINS_WITHIN + airtime);
         state.f_cnt_down = f_cnt_down;
-        if state.item_id.replace(item.item_id) != Some(item.item_id) {
-            state.timeouts = 0;
-        }
     }
-}
-
-/// Counts a timeout of a confirmed item. Returns whether the item is sent once more.
-pub fn note_timeout(session: &mut DeviceSession) -> bool {
-    state_of(session).is_some_and(|state| {
-        state.timeouts = state.timeouts.saturating_add(1);
-        state.timeouts < CLASS_B_C_TRIES_MAX
-    })
-}
-
-/// Makes the try that is under way the last one.
-pub fn stop_repeats(session: &mut DeviceSession) {
-    state_of(session).into_iter().for_each(|state| state.timeouts = CLASS_B_C_TRIES_MAX);
 }
 
 /// Time on air of a payload in a ping slot, or with the parameters of RX2.

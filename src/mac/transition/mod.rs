@@ -39,7 +39,7 @@ pub use adr::{ADR_HISTORY_MAX, ADR_NOT_APPLIED_MAX, note_for_adr, steer};
 pub use class_b::note_class_b;
 pub use class_b_c::{
     CLASS_B_C_TRIES_MAX, ClassBCStep, class_b_c_step, forget_gateways, is_channel_in_doubt,
-    note_assigned, note_device_mode, note_gateways, note_gps_lost, note_timeout, stop_repeats,
+    note_assigned, note_device_mode, note_gateways, note_gps_lost,
 };
 pub(crate) use class_b_c::{OVERHEAD_LEN, class_b_c_airtime};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};

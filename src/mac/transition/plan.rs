@@ -63,6 +63,8 @@ pub struct QueueItem<'a> {
     pub expires_at: Option<WallTime>,
     /// State of the queue item.
     pub state: ItemState,
+    /// How often it has timed out in class B or C.
+    pub timeouts: u8,
 }
 
 /// The reason why a queue item is discarded without being sent. Each reason is reported to the

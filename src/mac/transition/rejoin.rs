@@ -32,24 +32,18 @@ pub fn note_rejoin(
     if rejoin != Rejoin::Type1 {
         state_of(old).rj_count0 = Some(rj_count);
     }
-    let mut before = old.link.as_deref().cloned().unwrap_or_default();
-    before.suspend();
+    let before = old.link.as_deref().cloned().unwrap_or_default();
     let link = if let Rejoin::Type2(_) = rejoin {
         new.rx2_frequency_hz = old.rx2_frequency_hz;
         (new.channels, new.extra_channels) = (old.channels, old.extra_channels.clone());
         new.tx_power = old.tx_power;
         new.pending =
             old.pending.iter().filter(|one| one.cid != CID_FORCE_REJOIN).cloned().collect();
-        LinkState { rejoin: None, ..before }
+        LinkState { rejoin: None, class_b_c: None, ..before }
     } else {
         let class_b =
             before.class_b.map(|state| ClassBState { dr: None, frequency_hz: 0, ..state });
-        LinkState {
-            class_b,
-            device_mode: before.device_mode,
-            suspended: before.suspended,
-            ..LinkState::default()
-        }
+        LinkState { class_b, device_mode: before.device_mode, ..LinkState::default() }
     };
     new.link = Some(Box::new(link));
 }

@@ -97,6 +97,7 @@ fn item(id: u8, data: &Bytes) -> QueueItem<'_> {
         encrypted_f_cnt: None,
         expires_at: None,
         state: ItemState::Queued,
+        timeouts: 0,
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clock::{Duration, Instant, Now};
 use lorawan::{GatewayEui, TxStatus};
 use mac::multicast::MulticastKeys;
-use mac::{MulticastRequest, MulticastTurn, NotSent};
+use mac::{MulticastRequest, MulticastTurn, NotSent, TurnGateway};
 use rand_chacha::rand_core::Rng as _;
 use store::multicast::{Coverage, ItemEnd, MulticastCommand, MulticastGroup, NextStep, Step};
 use store::{Command, Id, Proposal, RequestId};
@@ -72,6 +72,8 @@ struct ItemProgress {
     coverage: Option<(Instant, Coverage)>,
     /// The gateway that has sent it since the last step.
     sent_by: Option<GatewayEui>,
+    /// Whether a commit has outlasted its turn. A turn without GPS time allows for a slower one.
+    was_late: bool,
     /// The last failed try of each gateway, with its answer.
     failures: BTreeMap<GatewayEui, (Instant, Option<TxStatus>)>,
 }
@@ -210,10 +212,16 @@ impl Node {
         let (mut waits, mut is_tried) = (false, !sent_by.is_empty());
         let mut soonest: Option<Instant> = None;
         for (gateway, _) in candidates {
+            let has_gps_time = coverage.with_gps_time.contains(&gateway);
+            // After a failure the gateway may have lost its GPS time.
+            let uses_gps_time = group.gps_time_scheduling
+                && has_gps_time
+                && !item.was_late
+                && !failing_since.contains_key(&gateway);
             let plan = self.mac.plan_multicast(
                 time,
                 &devices,
-                (gateway, coverage.with_gps_time.contains(&gateway)),
+                TurnGateway { gateway, has_gps_time, uses_gps_time },
                 (group.mc_addr, &group.channel),
                 len,
             );
@@ -264,7 +272,10 @@ impl Node {
                         (deadline, sender.stage) =
                             (request.ends_at, Stage::Sending(gateway, request))
                     }
-                    Err(_) => self.metrics.downlinks.count("multicast_failed"),
+                    Err(why) => {
+                        sender.item.was_late |= why == NotSent::TooLate;
+                        self.metrics.downlinks.count("multicast_failed");
+                    }
                 }
             }
         }

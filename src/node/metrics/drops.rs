@@ -27,6 +27,7 @@ pub(crate) enum DropReason {
     UplinkDeviceGone,
     DownlinkDiscarded,
     MulticastMissed,
+    MulticastFCntForgotten,
     DatagramNotSent,
     SessionQueueFull,
     SessionExpired,
@@ -70,6 +71,11 @@ impl DropReason {
                 "multicast_missed",
                 "multicast downlinks that did not go out to all members",
                 "`tern multicast status` names the cause and the members",
+            ),
+            Self::MulticastFCntForgotten => (
+                "multicast_f_cnt_forgotten",
+                "frame counters of deleted multicast groups for which there was no room",
+                "give each new group new keys",
             ),
             Self::DatagramNotSent => (
                 "datagram_not_sent",
@@ -219,6 +225,9 @@ impl Node {
                     (DropReason::SessionExpired, *messages, client_id)
                 }
                 Dropped::MulticastItem { group } => (DropReason::MulticastMissed, 1, group),
+                Dropped::MulticastFCnt => {
+                    (DropReason::MulticastFCntForgotten, 1, &"a deleted group".to_owned())
+                }
                 Dropped::NotRetained { topic } => (DropReason::RetainedFull, 1, topic),
                 Dropped::Will { client_id } => (DropReason::WillNotStored, 1, client_id),
             };

@@ -1,7 +1,7 @@
 //! Lets one class B or C downlink of a device through at a time, and ends those that time out.
 
 use lorawan::DevEui;
-use mac::transition::{self, ClassBCStep};
+use mac::transition::{self, CLASS_B_C_TRIES_MAX, ClassBCStep};
 use mac::{MacProfile, PlanDownlink};
 use sabotage::Bug;
 
@@ -35,10 +35,11 @@ impl State {
     fn time_out(&mut self, dev_eui: DevEui, item_id: Id, applied: &mut Applied) {
         let before = self.queue_of(dev_eui);
         let lost = self.change_device(dev_eui, |device| {
-            let (session, queue) = (device.session.as_mut()?, &mut device.queue);
+            let queue = &mut device.queue;
             let item = queue.iter_mut().find(|item| item.id == item_id)?;
+            let timeouts = *item.timeouts.insert(item.timeouts.unwrap_or(0).saturating_add(1));
             let is_repeated = item.confirmed
-                && (transition::note_timeout(session) || sabotage::planted(Bug::ClassCWithoutEnd));
+                && (timeouts < CLASS_B_C_TRIES_MAX || sabotage::planted(Bug::ClassCWithoutEnd));
             if is_repeated && item.encrypted_f_cnt.is_none() {
                 item.state = ItemState::Queued;
                 return None;

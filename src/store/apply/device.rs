@@ -158,6 +158,8 @@ impl State {
     ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         check_put(must_exist, device.keys.is_some(), || format!("keys of device {dev_eui}"))?;
+        let before = device.keys_updated_at().filter(|_| self.supports(Feature::LoRaWan1_1));
+        let updated_at = before.map(|_| self.next_updated_at(before));
         let floor = self.core.join_nonce_floor.max(FIRST_JOIN_NONCE);
         self.change_device(dev_eui, |device| {
             let (next_join_nonce, dev_nonces, rj_count1) = match device.keys.take() {
@@ -172,6 +174,7 @@ impl State {
                 dev_nonces,
                 gen_app_key: gen_app_key.cloned(),
                 rj_count1,
+                updated_at,
             });
         });
         applied.changes.push(Change::Device(dev_eui));

@@ -36,6 +36,7 @@ pub(super) fn item_view(item: &QueueItem) -> transition::QueueItem<'_> {
         encrypted_f_cnt: item.encrypted_f_cnt,
         expires_at: item.expires_at,
         state,
+        timeouts: item.timeouts.unwrap_or(0),
     }
 }
 

@@ -90,6 +90,8 @@ pub struct Applied {
 /// Data that the replicated state has dropped without being asked to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Dropped {
+    /// The frame counter of a deleted multicast group, because too many are remembered.
+    MulticastFCnt,
     /// An item has missed some or all members of its multicast group.
     MulticastItem {
         /// Name of the group.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lorawan::GatewayEui;
 
 use super::{Applied, ApplyResult, Names, check_put};
+use crate::fuota::Deployment;
 use crate::history_registry::Registered;
 use crate::model::{Application, DeviceProfile, Gateway, MqttScope};
 use crate::{Id, Put, Refusal, Reply, State, Update};
@@ -113,6 +114,13 @@ impl State {
             let text = format!("{uses} devices use this device profile");
             return Err(Refusal::InUse(text));
         }
+        let needs_it =
+            |one: &Deployment| one.started_at.is_none() && one.settings.device_profile_id == id;
+        if let Some(one) = self.fuota_deployments().find(|one| needs_it(one)) {
+            let text = format!("firmware update {} uses this device profile", one.id);
+            return Err(Refusal::InUse(text));
+        }
+
         self.remove_device_profile(id);
         Ok(Reply::Done)
     }

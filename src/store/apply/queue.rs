@@ -53,10 +53,15 @@ impl State {
     }
 
     pub(super) fn flush_queue(&mut self, dev_eui: DevEui, applied: &mut Applied) -> ApplyResult {
-        self.need_device(dev_eui)?;
+        let profile = self.device_profile(self.need_device(dev_eui)?.device_profile_id);
+        let repeats = profile
+            .is_some_and(|one| one.mac.class_c_timeout().is_some() || one.mac.class_b().is_some());
         self.change_device(dev_eui, |device| {
             device.queue.retain(|item| item.state != ItemState::Queued);
-            device.session.iter_mut().for_each(mac::transition::stop_repeats);
+            // The try that is under way becomes the last one.
+            for item in device.queue.iter_mut().filter(|item| repeats && item.confirmed) {
+                item.timeouts = Some(mac::transition::CLASS_B_C_TRIES_MAX);
+            }
         });
         applied.changes.push(Change::DeviceQueue(dev_eui));
         Ok(Reply::Done)

@@ -4,7 +4,8 @@ use clock::{Duration, WallTime};
 use sabotage::Bug;
 
 use super::{Applied, ApplyResult, Names};
-use crate::{Feature, State, Update};
+use crate::multicast::MulticastCommand;
+use crate::{Feature, Reply, State, Update};
 
 /// How far an `updated_at` can run ahead of the cluster's time. One that is further ahead comes
 /// from before [`crate::Command::SetTimeBack`], and the next change corrects it.
@@ -30,6 +31,16 @@ impl State {
             Update::Integration(put) => self.put_integration(put),
             Update::ChannelPlan(put) => self.put_channel_plan(put),
             Update::MqttAccount(put) => self.put_mqtt_account(put, applied),
+            Update::DeviceKeys(dev_eui, keys) => {
+                let keys = (&keys.nwk_key, keys.app_key.as_ref(), keys.gen_app_key.as_ref());
+                self.set_device_keys(*dev_eui, Some(true), keys, applied)
+            }
+            Update::MulticastGroup(put) => {
+                self.apply_multicast(&MulticastCommand::Put(put.clone()), applied)
+            }
+            Update::Deployment(id, settings) => {
+                self.update_fuota(*id, settings).map(|()| Reply::Done)
+            }
         }
     }
 

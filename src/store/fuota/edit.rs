@@ -75,7 +75,7 @@ impl State {
         })
     }
 
-    fn update_fuota(&mut self, id: Id, settings: &Settings) -> Result<(), Refusal> {
+    pub(crate) fn update_fuota(&mut self, id: Id, settings: &Settings) -> Result<(), Refusal> {
         let old = Arc::unwrap_or_clone(self.unstarted_fuota(id)?);
         if old.settings.application_id != settings.application_id {
             return Err(Refusal::Invalid("a firmware update stays with its application".into()));

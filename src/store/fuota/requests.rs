@@ -65,6 +65,7 @@ impl State {
             expires_at: None,
             state: ItemState::Queued,
             created_at: self.time(),
+            timeouts: None,
         }
     }
 

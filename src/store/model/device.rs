@@ -119,6 +119,9 @@ pub struct DeviceKeys {
     /// Of the last accepted rejoin-request of type 1.
     #[n(5)]
     pub rj_count1: Option<u16>,
+    /// When the keys were last replaced. Needs [`crate::Feature::LoRaWan1_1`].
+    #[n(6)]
+    pub updated_at: Option<WallTime>,
 }
 
 /// The DevNonces that were used with one JoinEUI.
@@ -242,4 +245,7 @@ pub struct QueueItem {
     /// When the item was queued.
     #[n(7)]
     pub created_at: WallTime,
+    /// How often it has timed out in class B or C. The count outlasts a change of class or session.
+    #[n(8)]
+    pub timeouts: Option<u8>,
 }

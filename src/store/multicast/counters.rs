@@ -6,7 +6,7 @@ use mac::multicast::KeyFingerprint;
 
 use crate::apply::ApplyResult;
 use crate::limits::{MERGE_ITEMS_MAX, RETIRED_MAX};
-use crate::{Refusal, Reply, SAVED_AGE_MAX, SKIPPED_MIN, State};
+use crate::{Applied, Dropped, Refusal, Reply, SAVED_AGE_MAX, SKIPPED_MIN, State};
 
 /// Even a group that seems idle is assumed to get an item this often, in seconds.
 const UNSEEN_EVERY_S: u64 = 600;
@@ -16,13 +16,17 @@ const RATE_SPAN_MIN_S: u64 = 3_600;
 
 impl State {
     pub(super) fn retire_multicast_f_cnt(&mut self, keys: KeyFingerprint, f_cnt: u32) {
-        if f_cnt <= self.multicast_retired.get(&keys).copied().unwrap_or(0) {
-            return;
+        if f_cnt > self.multicast_retired.get(&keys).copied().unwrap_or(0) {
+            self.multicast_retired.insert(keys, f_cnt);
         }
-        if self.multicast_retired.len() >= RETIRED_MAX {
+    }
+
+    /// Call this when a command has retired counters.
+    pub(super) fn limit_retired_multicast_f_cnts(&mut self, applied: &mut Applied) {
+        while self.multicast_retired.len() > RETIRED_MAX {
             self.multicast_retired = self.multicast_retired.without_min().1;
+            applied.dropped.push(Dropped::MulticastFCnt);
         }
-        self.multicast_retired.insert(keys, f_cnt);
     }
 
     /// Skips twice the counters that may have been used in the time `elapsed`, or with `mutes` all.
@@ -53,7 +57,11 @@ impl State {
         live.chain(retired).filter(|(_, f_cnt)| *f_cnt < u32::MAX).collect()
     }
 
-    pub(super) fn merge_multicast_f_cnts(&mut self, all: &[(KeyFingerprint, u32)]) -> ApplyResult {
+    pub(super) fn merge_multicast_f_cnts(
+        &mut self,
+        all: &[(KeyFingerprint, u32)],
+        applied: &mut Applied,
+    ) -> ApplyResult {
         if all.len() > MERGE_ITEMS_MAX {
             let text = format!("one command merges {MERGE_ITEMS_MAX} items at most");
             return Err(Refusal::LimitReached(text));
@@ -67,6 +75,7 @@ impl State {
                 None => self.retire_multicast_f_cnt(keys, f_cnt),
             }
         }
+        self.limit_retired_multicast_f_cnts(applied);
         Ok(Reply::Done)
     }
 }

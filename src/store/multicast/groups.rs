@@ -23,7 +23,7 @@ impl State {
         use MulticastCommand as C;
         let id = match command {
             C::Step(id, step) => return self.step_multicast(*id, step, applied),
-            C::MergeFCnts(all) => return self.merge_multicast_f_cnts(all),
+            C::MergeFCnts(all) => return self.merge_multicast_f_cnts(all, applied),
             C::Put(put) => put.value.id,
             C::Delete(id)
             | C::AddDevices(id, _)
@@ -54,6 +54,7 @@ impl State {
             C::FlushQueue(_) => self.flush_multicast(id),
             C::Step(..) | C::MergeFCnts(_) => {}
         }
+        self.limit_retired_multicast_f_cnts(applied);
         Ok(Reply::Done)
     }
 
@@ -219,6 +220,7 @@ impl State {
         applied.multicast_groups.push(id);
         if !sabotage::planted(Bug::MulticastCounterForgotten) {
             self.retire_multicast_f_cnt(group.fingerprint, group.f_cnt);
+            self.limit_retired_multicast_f_cnts(applied);
         }
     }
 

@@ -38,7 +38,7 @@ pub struct MulticastGroup {
     /// Region, class, data rate and frequency.
     #[n(7)]
     pub channel: MulticastChannel,
-    /// ChirpStack's `classCSchedulingType`. It is only stored: gateways always send in turn.
+    /// Whether gateways with true GPS time send class C frames at a GPS time.
     #[n(8)]
     pub gps_time_scheduling: bool,
     /// The firmware deployment that has made the group, and alone changes it.

@@ -40,6 +40,7 @@ fn settings() -> Settings {
 struct Update {
     log: Log,
     f_cnt: u32,
+    fragment_end: ItemEnd,
 }
 
 impl Update {
@@ -59,7 +60,7 @@ impl Update {
             app_key: None,
             gen_app_key: Some(sealed(2)),
         });
-        let mut update = Self { log, f_cnt: 10 };
+        let mut update = Self { log, f_cnt: 10, fragment_end: ItemEnd::Sent };
         update.create(UPDATE, settings());
         update
     }
@@ -120,9 +121,9 @@ impl Update {
             assert!(self.log.now < 10_000, "{:?}", self.device());
             numbers.extend(self.lead());
             let Some((f_cnt, _)) = self.log.state.multicast_queue(UPDATE).next() else { continue };
+            let next = NextStep::End(self.fragment_end.clone());
             let after = self.log.state.multicast_group(UPDATE).unwrap().queue.step;
-            let step =
-                multicast::Step { after, f_cnt, sent_by: None, next: NextStep::End(ItemEnd::Sent) };
+            let step = multicast::Step { after, f_cnt, sent_by: None, next };
             self.log.done(Command::Multicast(Box::new(MulticastCommand::Step(UPDATE, step))));
         }
         numbers
@@ -323,4 +324,54 @@ fn an_old_memory_error_does_not_fail_a_whole_image() {
     let mut update = Update::started(1);
     update.round([1, 20, 0, 0, 1]);
     assert_eq!(update.progress().devices_completed, 1);
+}
+
+#[test]
+fn before_its_start_an_update_holds_its_profile_and_has_a_version() {
+    let Update { mut log, .. } = Update::created(1);
+    let edit = crate::Update::Deployment(UPDATE, Box::new(settings())).into_command(Some(wall(0)));
+    log.done(edit.clone());
+    assert!(matches!(log.refused(edit), Refusal::InUse(_)));
+    log.done(Command::DeleteDevice(DEVICE));
+    assert!(matches!(log.refused(Command::DeleteDeviceProfile(PROFILE)), Refusal::InUse(_)));
+    log.done(fuota(FuotaCommand::Delete(UPDATE)));
+    log.done(Command::DeleteDeviceProfile(PROFILE));
+}
+
+#[test]
+fn without_a_status_a_device_is_complete_only_if_the_fragments_went_out() {
+    for (fragment_end, completed) in [(ItemEnd::Sent, 1), (ItemEnd::Missed("away".into()), 0)] {
+        let mut update = Update { fragment_end, ..Update::created(1) };
+        let settings = Settings { status_request: StatusRequest::NoRequest, ..settings() };
+        update.log.done(fuota(FuotaCommand::Update { id: UPDATE, settings }));
+        update.log.done(fuota(FuotaCommand::Start(UPDATE)));
+        update.lead();
+        update.accept_group();
+        update.send(FRAGMENTS, &[2, 0]);
+        update.accept_session(0);
+        update.run_until(Phase::Completed);
+        assert_eq!(update.progress().devices_completed, completed);
+    }
+}
+
+#[test]
+fn a_class_c_device_is_set_up_at_once_but_asked_for_its_status_after_an_uplink() {
+    let mut update = Update::created(1);
+    let mut profile = update.log.state.device_profile(PROFILE).unwrap().clone();
+    let radio = mac::RadioSettings { class_c_timeout_s: Some(8), ..Default::default() };
+    profile.mac.radio = Some(Box::new(radio));
+    update.log.done(Command::PutDeviceProfile(change(profile)));
+    update.send(1, &[]);
+    update.log.done(fuota(FuotaCommand::Start(UPDATE)));
+    update.lead();
+    let requests = |update: &Update| update.log.device().queue.len();
+    assert_eq!(requests(&update), 1);
+    update.send(MULTICAST, &[2, 0]);
+    update.send(FRAGMENTS, &[2, 0]);
+    update.accept_session(0);
+    let before = requests(&update);
+    update.run_until(Phase::Status);
+    assert_eq!(requests(&update), before);
+    update.send(1, &[]);
+    assert_eq!(update.log.device().queue.last().unwrap().data[..], [1, 1]);
 }

@@ -4,6 +4,7 @@
 mod abp_restart;
 mod alerts;
 mod channel_plans;
+mod class_b_c;
 mod client_bounds;
 mod clients;
 mod codec;
@@ -424,6 +425,7 @@ fn item(number: u8, confirmed: bool, bytes: usize) -> QueueItem {
         expires_at: None,
         state: ItemState::Queued,
         created_at: WallTime::UNIX_EPOCH,
+        timeouts: None,
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{Renewal, SKIPPED_MIN};
 
 const GROUP: Id = Id([50; 16]);
 
-fn group(keys: u8) -> MulticastGroup {
+pub(super) fn group(keys: u8) -> MulticastGroup {
     MulticastGroup {
         id: GROUP,
         application_id: APPLICATION,
@@ -36,7 +36,7 @@ fn mc(command: Mc) -> Command {
     Command::Multicast(Box::new(command))
 }
 
-fn put(value: MulticastGroup) -> Command {
+pub(super) fn put(value: MulticastGroup) -> Command {
     mc(Mc::Put(Box::new(Put { must_exist: None, value })))
 }
 
@@ -113,4 +113,18 @@ fn the_cover_follows_the_members_and_names_those_it_misses() {
     log.state = restore(&log.state);
     log.done(Command::DeleteDevice(unheard));
     assert!(log.state.multicast_members(GROUP).eq([DEVICE]));
+}
+
+#[test]
+fn a_counter_that_is_forgotten_counts_as_dropped() {
+    let mut log = Log::with_device();
+    for number in 0..crate::limits::RETIRED_MAX as u64 {
+        let mut keys = [0; 32];
+        keys[..8].copy_from_slice(&number.to_be_bytes());
+        log.state.multicast_retired.insert(KeyFingerprint(keys), 1);
+    }
+    log.done(put(group(1)));
+    queue(&mut log);
+    assert_eq!(log.propose(put(group(1))).1.dropped, []);
+    assert_eq!(log.propose(mc(Mc::Delete(GROUP))).1.dropped, [crate::Dropped::MulticastFCnt]);
 }

@@ -44,4 +44,9 @@ fn each_rj_count_is_accepted_once_and_gives_an_event_of_its_own() {
     assert_eq!(rejoin(&mut log, Rejoin::Type1, 1), Err(JoinReply::DevNonceUsed));
     assert_eq!(BTreeSet::from([first.id, second.id, third.id]).len(), 3);
     assert_eq!(log.device().queue.len(), 1);
+
+    // The device may already have the keys of the pending session.
+    let force = mac::ForceRejoin::default();
+    log.done(Command::ForceRejoin(DEVICE, force));
+    assert_eq!(log.device().pending_session.as_ref().unwrap().rejoin().force, Some(force));
 }

@@ -31,6 +31,7 @@ fn fleet(count: u64) -> Log {
             gen_app_key: None,
             rj_count1: None,
             dev_nonces: vec![],
+            updated_at: None,
         });
         let dev_addr = DevAddr::from_u32(u32::try_from(number).unwrap());
         let requested = AcceptJoin { dev_eui, dev_addr, ..join(1, 1) };

@@ -1,8 +1,8 @@
 //! Tests changes that must not overwrite each other, and batches of devices.
 
 use super::*;
-use crate::Update;
 use crate::limits::DEVICE_BATCH_MAX;
+use crate::{RootKeys, Update};
 
 const OTHER: DevEui = DevEui::from_be_bytes([9; 8]);
 
@@ -65,7 +65,12 @@ fn each_kind_of_object_has_a_version() {
     let mut log = Log::with_device();
     log.done(Command::PutGateway(Box::new(create(registry::gateway(1, TENANT)))));
     log.done(Command::PutMqttAccount(create(account("a", MqttScope::All))));
+    log.done(multicast::put(multicast::group(1)));
+    let keys = RootKeys { nwk_key: sealed(1), app_key: None, gen_app_key: None };
+    log.done(keys.clone().into_command(DEVICE, None));
     for update in [
+        Update::DeviceKeys(DEVICE, keys),
+        Update::MulticastGroup(Box::new(change(multicast::group(1)))),
         Update::Tenant(change(tenant(TENANT, "t"))),
         Update::User(change(user(ADMIN, "u"))),
         Update::Application(change(application(APPLICATION, TENANT, "a"))),

@@ -49,9 +49,11 @@ export function RootKeysDialog({
     const changes = given.map(({ name, label }) => [name, digits(name, label, values[name], 16)]);
     const path = '/api/devices/{devEui}/keys';
     const params = { path: { devEui: device.devEui } };
-    const stored = hasRootKeys ? (await call(api.GET(path, { params }))).deviceKeys : {};
-    const request = { params, body: { deviceKeys: { ...stored, ...Object.fromEntries(changes) } } };
-    await call(hasRootKeys ? api.PUT(path, request) : api.POST(path, request));
+    const read = hasRootKeys ? await call(api.GET(path, { params })) : undefined;
+    const body = { deviceKeys: { ...read?.deviceKeys, ...Object.fromEntries(changes) } };
+    const query = { ifUpdatedAt: read?.updatedAt ?? undefined };
+    if (read) await call(api.PUT(path, { params: { ...params, query }, body }));
+    else await call(api.POST(path, { params, body }));
     toast('The root keys are saved');
     onClose();
   };

@@ -63,6 +63,7 @@ function Settings({ form: { values, bind }, dr }: Props) {
       <ChannelFields
         groupType={field('multicastGroupType')}
         periodicity={field('multicastClassBPingSlotPeriodicity')}
+        scheduling={field('multicastClassCSchedulingType')}
         dr={{ ...field('multicastDr'), ...dr }}
         frequency={field('multicastFrequency')}
       />

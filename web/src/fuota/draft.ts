@@ -1,7 +1,7 @@
 // A firmware update as its form holds it, and the request and the options that are made of it.
 import { ApiError, type Schema } from '../api/client.ts';
 import { option, type Spellings, tagOptions } from '../manage/commands.ts';
-import { classOption } from '../multicast/parts.tsx';
+import { classOption, schedulingOption } from '../multicast/parts.tsx';
 import { count, size, timeSpan } from '../text/format.ts';
 import { base64OfHex, hexOfBase64, parseHex } from '../text/hex.ts';
 import { digits } from '../ui/index.ts';
@@ -22,6 +22,7 @@ export const LABELS = {
   name: 'Name',
   multicastGroupType: 'Class',
   multicastClassBPingSlotPeriodicity: 'Ping slots',
+  multicastClassCSchedulingType: 'Scheduling',
   multicastDr: 'Data rate',
   multicastFrequency: 'Frequency (Hz)',
   multicastTimeout: 'The devices listen for',
@@ -68,6 +69,7 @@ export const SPELLINGS: Spellings<Draft> = {
   applicationId: option('application'),
   deviceProfileId: option('profile'),
   multicastGroupType: classOption,
+  multicastClassCSchedulingType: schedulingOption,
   multicastClassBPingSlotPeriodicity: option('ping-slot-periodicity'),
   multicastDr: option('dr'),
   multicastFrequency: option('frequency'),

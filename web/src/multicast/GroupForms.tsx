@@ -18,7 +18,7 @@ import {
   useEdit,
   useValues,
 } from '../ui/index.ts';
-import { ChannelFields, classOption } from './parts.tsx';
+import { ChannelFields, classOption, schedulingOption } from './parts.tsx';
 
 type Group = Schema<'MulticastGroup'>;
 type Details = Schema<'MulticastGroupDetails'>;
@@ -28,6 +28,7 @@ const LABELS = {
   region: 'Region',
   groupType: 'Class',
   classBPingSlotPeriodicity: 'Ping slots',
+  classCSchedulingType: 'Scheduling',
   dr: 'Data rate',
   frequency: 'Frequency (Hz)',
   mcAddr: 'McAddr',
@@ -68,6 +69,7 @@ function optionsOf(group: Group, old: Partial<Group>) {
     region: changed('region'),
     ...(changed('groupType') ? classOption(group.groupType) : {}),
     'ping-slot-periodicity': group.groupType === 'CLASS_B' && changed('classBPingSlotPeriodicity'),
+    ...(changed('classCSchedulingType') ? schedulingOption(group.classCSchedulingType) : {}),
     dr: changed('dr'),
     frequency: changed('frequency'),
     'mc-addr': changed('mcAddr') && (parseHex(group.mcAddr, 4) ?? 'ADDRESS'),
@@ -107,6 +109,7 @@ function GroupFields({
       <ChannelFields
         groupType={{ ...field('groupType'), onChange: (type) => move(values.region, type) }}
         periodicity={field('classBPingSlotPeriodicity')}
+        scheduling={field('classCSchedulingType')}
         dr={field('dr')}
         frequency={field('frequency')}
       />

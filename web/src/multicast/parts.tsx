@@ -12,6 +12,11 @@ const CLASSES = [
   ['CLASS_B', 'B: in ping slots'],
 ] as const;
 
+const SCHEDULING = [
+  ['DELAY', 'At once'],
+  ['GPS_TIME', 'By GPS time, where there is one'],
+] as const;
+
 export const GATEWAY_NOTES = {
   add: 'Only the added gateways then send, one after the other.',
   remove: 'If none is left, the server chooses the gateways.',
@@ -19,14 +24,19 @@ export const GATEWAY_NOTES = {
 
 export const classOption = (groupType: string) => ({ class: groupType === 'CLASS_B' ? 'b' : 'c' });
 
+export const schedulingOption = (type: string) => ({
+  scheduling: type === 'GPS_TIME' ? 'gps-time' : 'delay',
+});
+
 interface ChannelProps {
   groupType: FieldProps<string>;
   periodicity: FieldProps<number>;
+  scheduling: FieldProps<string>;
   dr: FieldProps<number>;
   frequency: FieldProps<number>;
 }
 
-export function ChannelFields({ groupType, periodicity, dr, frequency }: ChannelProps) {
+export function ChannelFields({ groupType, periodicity, scheduling, dr, frequency }: ChannelProps) {
   return (
     <>
       <div class="field-row">
@@ -34,6 +44,7 @@ export function ChannelFields({ groupType, periodicity, dr, frequency }: Channel
         {groupType.value === 'CLASS_B' && (
           <IndexField max={7} text={pingSlotText} {...periodicity} />
         )}
+        {groupType.value === 'CLASS_C' && <SelectField options={SCHEDULING} {...scheduling} />}
       </div>
       <div class="field-row">
         <NumberField min={0} max={15} hint="Higher is faster, and reaches less far." {...dr} />

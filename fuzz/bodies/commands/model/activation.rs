@@ -64,6 +64,9 @@ impl Model {
         app_key: Option<&Sealed>,
     ) -> Decision {
         let first = self.first_join_nonce();
+        let before = self.device(dev_eui)?.keys_updated_at();
+        let is_versioned = before.is_some() && Feature::LoRaWan1_1.is_in(self.level);
+        let updated_at = is_versioned.then(|| self.version_after(before));
         let device = self.device(dev_eui)?;
         expect(must_exist, device.keys.is_some())?;
         let keys = device.keys.get_or_insert_with(|| DeviceKeys {
@@ -73,8 +76,10 @@ impl Model {
             gen_app_key: None,
             rj_count1: None,
             dev_nonces: Vec::new(),
+            updated_at: None,
         });
         (keys.nwk_key, keys.app_key) = (nwk_key.clone(), app_key.cloned());
+        keys.updated_at = updated_at;
         DONE
     }
 

@@ -327,6 +327,7 @@ impl Script<'_> {
                 _ => ItemState::Queued,
             },
             created_at: WallTime::UNIX_EPOCH,
+            timeouts: None,
         };
         Command::Enqueue { dev_eui, item }
     }

@@ -216,6 +216,7 @@ impl Script<'_> {
             gen_app_key: None,
             rj_count1: None,
             dev_nonces: vec![],
+            updated_at: None,
         };
         let value = Device {
             dev_eui,

@@ -180,6 +180,7 @@ impl Device {
             encrypted_f_cnt: None,
             expires_at: None,
             state: item.state,
+            timeouts: 0,
         });
         items.collect()
     }
