@@ -347,6 +347,7 @@ impl Node {
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
         self.count_applied_drops(now, &dropped, &events);
         self.alerts_applied(now, &events, &changes);
+        self.sessions_applied(now, entry, &changes);
         self.wake_class_b_c(now, entry, &changes);
         self.multicast.wake(now.instant, multicast_groups);
         self.fuota_applied(now, entry);

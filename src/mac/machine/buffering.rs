@@ -56,11 +56,11 @@ impl Mac {
             (true, None) => {
                 buffer.quorum_since = Some(now.instant);
                 buffer.next_scan = Some(now.instant + CATCH_UP_DELAY);
-                self.unverified.handle_quorum(Some(now.instant));
+                self.unverified.handle_quorum(now.instant, true);
             }
             (false, Some(_)) => {
                 (buffer.quorum_since, buffer.next_scan) = (None, None);
-                self.unverified.handle_quorum(None);
+                self.unverified.handle_quorum(now.instant, false);
             }
             (true, Some(_)) | (false, None) => {}
         }

@@ -3,11 +3,14 @@
 //! that is created by an OTAA join on the other side of the partition. After the partition heals,
 //! the node catches up on the Raft log and learns about new sessions. The node then checks the MIC
 //! of each saved uplink again.
+//!
+//! A node with a quorum can lag, too: a follower applies a session after the leader, and notices a
+//! partition only after seconds. So it keeps the latest such uplinks until their session arrives.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use clock::{Duration, Instant, Now, WallTime};
-use lorawan::{DataFrame, Direction, Frame, Uplink};
+use lorawan::{DataFrame, DevAddr, Direction, Frame, Uplink};
 
 use super::Mac;
 use super::dedup::strength;
@@ -23,10 +26,14 @@ const FRAMES_MAX: usize = 1_024;
 /// longest delay is discarded.
 const RETRY_DELAYS: [Duration; 3] =
     [Duration::from_secs(1), Duration::from_secs(4), Duration::from_secs(10)];
+/// How long a node with a quorum keeps such an uplink. By then it has noticed a partition.
+const RECENT_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct UnverifiedUplinks {
     frames: VecDeque<(WallTime, Uplink)>,
+    /// Those that came while the node had a quorum, oldest first. No timer retries them.
+    recent: VecDeque<(Now, Uplink)>,
     /// The state of the retry schedule. The tuple contains the time at which the node regained
     /// contact with a quorum, and the number of completed retries.
     returned: Option<(Instant, usize)>,
@@ -37,10 +44,17 @@ impl UnverifiedUplinks {
         self.frames.is_empty()
     }
 
-    /// * `since`: the time at which the node regained contact with a quorum; `None` while it has no
-    ///   such contact.
-    pub(super) fn handle_quorum(&mut self, since: Option<Instant>) {
-        self.returned = since.map(|since| (since, 0));
+    pub(super) fn handle_quorum(&mut self, now: Instant, has_quorum: bool) {
+        self.returned = has_quorum.then_some((now, 0));
+        self.expire_recent(now);
+        for (at, rx) in core::mem::take(&mut self.recent) {
+            self.note(at.wall, &rx);
+        }
+    }
+
+    fn expire_recent(&mut self, now: Instant) {
+        let old = self.recent.partition_point(|(at, _)| now.since(at.instant) > RECENT_FOR);
+        self.recent.drain(..old.max(self.recent.len().saturating_sub(FRAMES_MAX)));
     }
 
     fn note(&mut self, received_at: WallTime, rx: &Uplink) {
@@ -65,8 +79,7 @@ impl UnverifiedUplinks {
 
 impl Mac {
     /// Saves an uplink that failed verification, if the uplink might belong to a session that this
-    /// node does not know yet. The node keeps unverified uplinks only if they arrive during a
-    /// network partition or shortly afterwards.
+    /// node does not know yet.
     pub(super) fn save_unverified(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
         let may_be_new = matches!(
             error,
@@ -80,7 +93,35 @@ impl Mac {
         let is_behind = self.buffer.quorum_since.is_none_or(|at| now.instant.since(at) < last);
         if may_be_new && is_behind {
             self.unverified.note(now.wall, rx);
+        } else if may_be_new {
+            self.unverified.recent.push_back((now, rx.clone()));
+            self.unverified.expire_recent(now.instant);
         }
+    }
+
+    /// Call this when the node has applied sessions with these addresses, which exist `since`.
+    pub fn handle_new_sessions(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        addresses: impl Iterator<Item = DevAddr>,
+        since: WallTime,
+    ) {
+        self.unverified.expire_recent(now.instant);
+        if self.unverified.recent.is_empty() {
+            return;
+        }
+        let addresses: BTreeSet<_> = addresses.collect();
+        if addresses.is_empty() {
+            return;
+        }
+        let mut recent = core::mem::take(&mut self.unverified.recent);
+        recent.retain(|(at, rx)| {
+            let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
+            let is_meant = at.wall >= since && addresses.contains(&frame.dev_addr);
+            !(is_meant && self.verify_late(now, devices, &frame, rx, at.wall))
+        });
+        self.unverified.recent = recent;
     }
 
     /// Retries the MIC check for each saved uplink. Does nothing until the next retry is due.

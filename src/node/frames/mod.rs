@@ -6,5 +6,6 @@ mod codecs;
 pub(crate) mod connections;
 mod mac_dispatch;
 pub(crate) mod multicast;
+mod new_sessions;
 pub(crate) mod no_quorum;
 mod provisional;

@@ -13,6 +13,7 @@ mod forward;
 mod joins;
 mod mic_1_1;
 mod missing_metadata;
+mod new_sessions;
 mod no_quorum;
 mod restarts;
 mod traces;

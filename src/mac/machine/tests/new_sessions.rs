@@ -1,0 +1,41 @@
+//! Uplinks that reach a node before it has applied their session.
+
+use clock::WallTime;
+
+use super::world::{GATEWAY, World, plain_up};
+use crate::fixtures::lora;
+
+/// A node that has had a quorum for long refuses an uplink at 20 s, and then gets the session.
+fn lagging() -> World {
+    let mut world = World::new("EU868");
+    world.mac.handle_quorum(world.now(), true);
+    let session = world.device().session.take();
+    world.hear(20_000, GATEWAY, 0, (868_100_000, lora(12, 125)), &plain_up(100)).unwrap_err();
+    world.device().session = session;
+    world
+}
+
+#[test]
+fn an_uplink_is_accepted_late_if_its_session_existed_when_it_came() {
+    for (age_ms, accepted) in [(60, 1), (40, 0)] {
+        let mut world = lagging();
+        world.run_to(20_050);
+        let (now, addresses) = (world.now(), [world.session().dev_addr].into_iter());
+        let since = WallTime::from_unix_micros(now.wall.unix_micros() - age_ms * 1_000);
+        world.mac.handle_new_sessions(now, &world.state, addresses, since);
+        world.drain();
+        world.run_to(40_000);
+        assert_eq!(world.seen.accepted.len(), accepted);
+    }
+}
+
+#[test]
+fn an_uplink_from_before_the_node_noticed_a_partition_outlasts_it() {
+    let mut world = lagging();
+    for (millis, has_quorum) in [(23_000, false), (90_000, true)] {
+        world.run_to(millis);
+        world.mac.handle_quorum(world.now(), has_quorum);
+    }
+    world.run_to(110_000);
+    assert_eq!(world.seen.accepted.len(), 1);
+}
