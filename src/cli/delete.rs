@@ -129,6 +129,9 @@ pub(super) fn with_profile(client: &Client, name: &str) -> Result<Vec<String>, C
 /// Builds the error for an attempt to delete a device profile that is still in use. The error
 /// message explains how to assign a different profile to the devices.
 pub(super) fn in_use(message: &str, name: &str) -> CliError {
+    if !message.contains("devices use") {
+        return CliError::Usage(message.to_owned());
+    }
     let next = "give them another one: tern device update DEVICE --profile NAME";
     CliError::Usage(format!("{message} (tern device list --profile {name}); {next}"))
 }

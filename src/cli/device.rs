@@ -114,7 +114,8 @@ pub(super) enum DeviceCommand {
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct KeyArgs {
     /// AppKey, 32 hexadecimal digits. In LoRaWAN 1.0.x, the AppKey is the only root key. The REST
-    /// API uses the LoRaWAN 1.1 names, so it stores this key in the field nwkKey.
+    /// API uses the LoRaWAN 1.1 names, so it stores this key in the field nwkKey. That also holds
+    /// for a 1.1 device without an AppKey, unless --nwk-key is given with it.
     #[arg(long, value_name = "KEY")]
     app_key: Option<String>,
     /// NwkKey of LoRaWAN 1.1.
@@ -400,13 +401,15 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
     }
     keys.check()?;
     let is_1_1 = is_1_1(device, client)?;
+    // Released versions take a lone --app-key for the only root key, whatever the profile says.
+    let note_single_key = || {
+        if is_1_1 && keys.nwk_key.is_none() && keys.app_key.is_some() {
+            eprintln!("note: a single root key sets the NwkKey; for 1.1 give both in one command");
+        }
+    };
     let response = match client.get(&path) {
         Err(CliError::Refused { status: 404, .. }) => {
-            if is_1_1 && keys.nwk_key.is_none() {
-                eprintln!(
-                    "note: a single root key is the NwkKey; for 1.1 give both in one command"
-                );
-            }
+            note_single_key();
             client.post(&path, &keys.body(Value::Null, false)?)?
         }
         stored => {
@@ -414,6 +417,9 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
             let (path, stored) = (path + &if_unchanged(&read), read["deviceKeys"].take());
             let has_app_key =
                 stored["appKey"].as_str().is_some_and(|key| key.contains(|it| it != '0'));
+            if !has_app_key {
+                note_single_key();
+            }
             client.put(&path, &keys.body(stored, is_1_1 && has_app_key)?)?
         }
     };

@@ -288,21 +288,21 @@ fn members(command: MemberCommand, client: &Client, out: &Printer) -> Result<(),
         }
         C::AddDevice { group, device } => {
             post_devices(client, &v1(&group, "devices"), &device)?;
-            format!("{} added to {group}", counted(device.len(), "device"))
+            format!("{} now in {group}", counted(device.len(), "device"))
         }
         C::RemoveDevice { group, device } => {
             post_devices(client, &v1(&group, "devices/remove"), &device)?;
-            format!("{} removed from {group}", counted(device.len(), "device"))
+            format!("{} now outside {group}", counted(device.len(), "device"))
         }
         C::AddGateway { group, gateway } => {
             let path = format!("{}/gateways", one(&group));
             each_gateway(&gateway, |it| client.post(&path, &json!({"gatewayId": it})))?;
-            format!("{} added to {group}", counted(gateway.len(), "gateway"))
+            format!("{} now in {group}", counted(gateway.len(), "gateway"))
         }
         C::RemoveGateway { group, gateway } => {
             let path = format!("{}/gateways", one(&group));
             each_gateway(&gateway, |it| client.delete(&format!("{path}/{}", part(it))))?;
-            format!("{} removed from {group}", counted(gateway.len(), "gateway"))
+            format!("{} now outside {group}", counted(gateway.len(), "gateway"))
         }
     };
     out.done(&text, &json!({}))

@@ -98,6 +98,9 @@ impl ProfileArgs {
         self.tags.add_to(object);
         self.packages.add_to(object);
         self.rejoin.add_to(object);
+        if self.class_c_timeout.is_some() && object["supportsClassC"] != true {
+            return Err(CliError::Usage("--class-c-timeout needs --class-c true".into()));
+        }
         self.class_b.add_to(object, client)
     }
 }

@@ -249,19 +249,19 @@ fn members(command: MemberCommand, client: &Client, out: &Printer) -> Result<(),
         }
         C::AddDevice { deployment, device } => {
             post_devices(client, &path(&deployment, "devices"), &device)?;
-            format!("{} added to {deployment}", counted(device.len(), "device"))
+            format!("{} now in {deployment}", counted(device.len(), "device"))
         }
         C::RemoveDevice { deployment, device } => {
             post_devices(client, &path(&deployment, "devices/remove"), &device)?;
-            format!("{} removed from {deployment}", counted(device.len(), "device"))
+            format!("{} now outside {deployment}", counted(device.len(), "device"))
         }
         C::AddGateway { deployment, gateway } => {
             client.post(&path(&deployment, "gateways"), &json!({"gatewayIds": gateway}))?;
-            format!("{} added to {deployment}", counted(gateway.len(), "gateway"))
+            format!("{} now in {deployment}", counted(gateway.len(), "gateway"))
         }
         C::RemoveGateway { deployment, gateway } => {
             client.post(&path(&deployment, "gateways/remove"), &json!({"gatewayIds": gateway}))?;
-            format!("{} removed from {deployment}", counted(gateway.len(), "gateway"))
+            format!("{} now outside {deployment}", counted(gateway.len(), "gateway"))
         }
     };
     out.done(&text, &json!({}))

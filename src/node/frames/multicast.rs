@@ -32,6 +32,9 @@ const GRACE: Duration = Duration::from_secs(75);
 /// Pause between two tries of a failing gateway.
 const TRY_AGAIN: Duration = Duration::from_secs(5);
 
+/// A failed turn costs about 7 s. With this pause, a gateway without a fix loses 2 % of its time.
+const GPS_PAUSE: Duration = Duration::from_secs(300);
+
 /// The members are looked at anew for each item, and after this time.
 const COVERAGE_AGE_MAX: Duration = Duration::from_secs(5);
 
@@ -53,6 +56,8 @@ struct Sender {
     item: ItemProgress,
     /// Since when each gateway has sent nothing that it should have.
     failing_since: BTreeMap<GatewayEui, Instant>,
+    /// When each gateway gets GPS times again, after a turn that has failed or come too late.
+    gps_paused_until: BTreeMap<GatewayEui, Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -72,8 +77,6 @@ struct ItemProgress {
     coverage: Option<(Instant, Coverage)>,
     /// The gateway that has sent it since the last step.
     sent_by: Option<GatewayEui>,
-    /// Whether a commit has outlasted its turn. A turn without GPS time allows for a slower one.
-    was_late: bool,
     /// The last failed try of each gateway, with its answer.
     failures: BTreeMap<GatewayEui, (Instant, Option<TxStatus>)>,
 }
@@ -156,6 +159,7 @@ impl Node {
         ) {
             sender.item.failures.insert(gateway, (now, status));
             sender.failing_since.entry(gateway).or_insert(now);
+            sender.gps_paused_until.insert(gateway, now + GPS_PAUSE);
         }
     }
 
@@ -177,6 +181,12 @@ impl Node {
             Choice::Turn(..) | Choice::Wait(_) if is_expired => {
                 (NextStep::End(ItemEnd::Missed("it has expired".into())), None)
             }
+            Choice::Turn(..)
+                if item.data.len() > self.state.multicast_payload_max(group).into() =>
+            {
+                let why = "it is too long for the dwell time that a member has now";
+                (NextStep::End(ItemEnd::Missed(why.into())), None)
+            }
             Choice::Turn(gateway, turn) => (NextStep::Turn, Some((gateway, turn))),
             Choice::Wait(until)
                 if sender.item.sent_by.is_none() || until < now.instant + LOOK_AGAIN =>
@@ -197,7 +207,8 @@ impl Node {
 
     /// Chooses the gateway that sends the first item next.
     fn choose(&self, time: Now, group: &MulticastGroup, len: usize, sender: &mut Sender) -> Choice {
-        let (now, Sender { item, failing_since, .. }) = (time.instant, sender);
+        let (now, Sender { item, failing_since, gps_paused_until, .. }) = (time.instant, sender);
+        gps_paused_until.retain(|_, until| *until > now);
         let devices = state_view(time, &self.state, &self.vault, &self.gateways, &self.peers);
         item.coverage.take_if(|(at, _)| now.since(*at) >= COVERAGE_AGE_MAX);
         let (_, coverage) =
@@ -213,11 +224,9 @@ impl Node {
         let mut soonest: Option<Instant> = None;
         for (gateway, _) in candidates {
             let has_gps_time = coverage.with_gps_time.contains(&gateway);
-            // After a failure the gateway may have lost its GPS time.
             let uses_gps_time = group.gps_time_scheduling
                 && has_gps_time
-                && !item.was_late
-                && !failing_since.contains_key(&gateway);
+                && !gps_paused_until.contains_key(&gateway);
             let plan = self.mac.plan_multicast(
                 time,
                 &devices,
@@ -273,7 +282,9 @@ impl Node {
                             (request.ends_at, Stage::Sending(gateway, request))
                     }
                     Err(why) => {
-                        sender.item.was_late |= why == NotSent::TooLate;
+                        if why == NotSent::TooLate {
+                            sender.gps_paused_until.insert(gateway, now.instant + GPS_PAUSE);
+                        }
                         self.metrics.downlinks.count("multicast_failed");
                     }
                 }

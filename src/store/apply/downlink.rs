@@ -102,6 +102,9 @@ impl State {
         if plan.item.is_some() || !plan.discarded.is_empty() {
             applied.changes.push(Change::DeviceQueue(proposal.dev_eui));
         }
+        for (item, _) in plan.discarded.iter().filter(|(_, why)| *why == DiscardReason::TooLarge) {
+            self.note_too_long_for_fuota(proposal.dev_eui, Id(*item), proposal.max_payload);
+        }
         self.write_discarded(proposal, &plan, applied);
         if became_single_f_cnt && let Some(device) = self.devices.get(&proposal.dev_eui).cloned() {
             EventWriter::of(self, applied, &device).warn_single_f_cnt_ranges();

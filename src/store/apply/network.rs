@@ -117,7 +117,7 @@ impl State {
         let needs_it =
             |one: &Deployment| one.started_at.is_none() && one.settings.device_profile_id == id;
         if let Some(one) = self.fuota_deployments().find(|one| needs_it(one)) {
-            let text = format!("firmware update {} uses this device profile", one.id);
+            let text = format!("firmware update {} uses this profile: delete it first", one.id);
             return Err(Refusal::InUse(text));
         }
 

@@ -54,8 +54,8 @@ impl State {
 
     pub(super) fn flush_queue(&mut self, dev_eui: DevEui, applied: &mut Applied) -> ApplyResult {
         let profile = self.device_profile(self.need_device(dev_eui)?.device_profile_id);
-        let repeats = profile
-            .is_some_and(|one| one.mac.class_c_timeout().is_some() || one.mac.class_b().is_some());
+        // Also without class B and C, which the profile can get back while the item is in flight.
+        let repeats = profile.is_some_and(|one| one.mac.radio.is_some());
         self.change_device(dev_eui, |device| {
             device.queue.retain(|item| item.state != ItemState::Queued);
             // The try that is under way becomes the last one.

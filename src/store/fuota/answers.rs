@@ -40,7 +40,7 @@ impl DeploymentDevice {
 
     pub(super) const fn enter(&mut self, state: DeviceState) {
         let exchange = &mut self.exchange;
-        (exchange.state, exchange.needs_clock) = (state, false);
+        (exchange.state, exchange.needs_clock, exchange.room) = (state, false, None);
         (exchange.attempts, exchange.asked_at, exchange.item) = (0, None, None);
     }
 
@@ -257,7 +257,9 @@ impl DeploymentDevice {
         let sent = self.exchange.attempts.saturating_sub(is_queued.into());
         let repairs = settings.status_request != StatusRequest::NoRequest;
         let is_under_way = self.exchange.has_answered && sent <= settings.unicast_max_retry_count;
-        if repairs && sent > 0 && self.awaits(DeviceState::McSession) {
+        if let Some(room) = self.exchange.room {
+            self.fail(format!("{name} is too long: at its data rate the device gets {room} bytes"));
+        } else if repairs && sent > 0 && self.awaits(DeviceState::McSession) {
             // Perhaps only the answer was lost. The status will tell.
             self.enter(DeviceState::Ready);
         } else if repairs && self.has_new_session(epoch) {

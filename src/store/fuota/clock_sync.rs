@@ -3,7 +3,7 @@
 
 use clock::Duration;
 use lorawan::app_layer::clock_sync::AppTimeReq;
-use lorawan::{MacCommand as _, UplinkMacCommand};
+use lorawan::{DevEui, MacCommand as _, UplinkMacCommand};
 use mac::{AcceptUplink, Reception};
 
 use super::requests::gps_seconds;
@@ -28,6 +28,16 @@ fn began_at(uplink: &AcceptUplink) -> Duration {
 }
 
 impl State {
+    /// The longest wait of a device that gets its items in ping slots alone. The offset changes
+    /// with each beacon, so two slots can be two periods apart.
+    fn wait_for_ping_slot(&self, dev_eui: DevEui) -> Option<Duration> {
+        let device = self.device(dev_eui)?;
+        let profile = &self.device_profile(device.device_profile_id)?.mac;
+        let settings = profile.class_b().filter(|one| one.downlink_only)?;
+        let state = device.session.as_ref()?.class_b().filter(|one| one.is_active)?;
+        Some(Duration::from_secs(2 << state.periodicity.unwrap_or(settings.periodicity).min(7)))
+    }
+
     /// Answers also without AnsRequired: LoRaMac-node never sets it, and asks until it is answered.
     pub(super) fn answer_app_time_req(
         &mut self,
@@ -40,8 +50,9 @@ impl State {
         let mut commands = UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok);
         let is_set = commands.any(|command| command == UplinkMacCommand::DeviceTimeReq);
         let time = if is_set { request.device_time } else { gps_seconds(began_at(uplink)) };
+        let wait = self.wait_for_ping_slot(uplink.dev_eui).unwrap_or_default();
         let item = QueueItem {
-            expires_at: Some(self.time().saturating_add(ANSWER_LIFETIME)),
+            expires_at: Some(self.time().saturating_add(ANSWER_LIFETIME + wait)),
             ..self.own_item(uplink.dev_eui, f_port, request.answer(time))
         };
         self.enqueue(uplink.dev_eui, &item, applied)?;

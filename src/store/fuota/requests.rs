@@ -120,6 +120,7 @@ impl State {
             Ok(_) => {
                 let exchange = &mut device.exchange;
                 (exchange.attempts, exchange.item) = (attempts + 1, Some(item.id));
+                exchange.room = None;
                 exchange.asked_at.get_or_insert((now, now)).1 = now;
             }
             Err(refusal) => device.fail(format!("a request cannot be queued: {refusal}")),
@@ -138,6 +139,15 @@ impl State {
         self.change_fuota_device(deployment, dev_eui, applied, |device| {
             device.handle_silence(&deployment.settings, epoch, is_queued);
         });
+    }
+
+    /// Call this when an item is discarded, because the receive windows carry only `room` bytes.
+    pub(crate) fn note_too_long_for_fuota(&mut self, dev_eui: DevEui, item: Id, room: u8) {
+        let Some(id) = self.running_fuota_of(dev_eui).map(|one| one.id) else { return };
+        let device = self.fuota_devices.get_mut(&(id, dev_eui));
+        if let Some(device) = device.filter(|one| one.exchange.item == Some(item)) {
+            device.exchange.room = Some(room);
+        }
     }
 
     pub(super) fn withdraw_request(

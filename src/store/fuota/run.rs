@@ -266,6 +266,9 @@ pub struct Exchange {
     /// Whether it has ever accepted the group.
     #[n(10)]
     pub(super) has_answered: bool,
+    /// The bytes that its receive windows carried, if the last attempt was too long for them.
+    #[n(11)]
+    pub(super) room: Option<u8>,
 }
 
 /// What the leader makes of a device's root key. None of it is secret.

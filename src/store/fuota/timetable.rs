@@ -22,6 +22,8 @@ const RX2_SHARE_PERCENT: u32 = 15;
 /// PHYPayload lengths of the three requests of a set-up, and of one repetition.
 const SETUP_FRAMES: [u8; 4] = [43, 30, 24, 30];
 const STATUS_FRAMES: [u8; 1] = [15];
+/// FRMPayload length of McGroupSetupReq, the longest request.
+const GROUP_SETUP_LEN: u8 = 30;
 /// Periods of a set-up without a retry: one for each request, and one for the last answer.
 const SETUP_PERIODS: u32 = 4;
 /// An answer's PHYPayload length.
@@ -109,7 +111,9 @@ impl<'a> Planner<'a> {
 
     fn round(&self, number: u8, content: Content, interval: Duration, timeout: Option<u8>) -> Plan {
         let (now, channel) = (self.state.time(), &self.target.channel);
-        let mut setup = self.window(now, &SETUP_FRAMES, SETUP_PERIODS, self.is_class_c());
+        // After a session, LoRaMac-node is in class A.
+        let is_class_c = number == 0 && self.is_class_c();
+        let mut setup = self.window(now, &SETUP_FRAMES, SETUP_PERIODS, is_class_c);
         let session_start = round_up(setup.closes_at, self.session_len(0));
         setup.closes_at = session_start;
         let transfer = self.lead() + interval * content.len().into();
@@ -206,11 +210,19 @@ impl<'a> Planner<'a> {
         if is_paced { self.turns().max(self.paced_interval()) } else { self.turns() }
     }
 
+    /// Whether the set-up can go in RX2. Under a dwell time, McGroupSetupReq may fit only RX1.
     fn is_class_c(&self) -> bool {
+        let profile = self.state.device_profile(self.deployment.settings.device_profile_id);
+        let dwell_time = profile.is_some_and(|one| one.mac.tx_params().downlink_dwell_time);
+        let has_room = |dr| {
+            let max =
+                self.target.channel.region_table().and_then(|it| it.max_payload(dr, dwell_time));
+            max.is_some_and(|max| max.frm_payload >= GROUP_SETUP_LEN)
+        };
         let mut sessions = self.devices.iter().filter_map(|one| one.session.as_ref()).peekable();
         self.target.uplink_interval > CLASS_C_PERIOD
             && sessions.peek().is_some()
-            && sessions.all(|one| one.class() == DeviceClass::C)
+            && sessions.all(|one| one.class() == DeviceClass::C && has_room(one.rx2_dr))
     }
 
     /// The window for the status requests, if the last fragment has gone out at `sent_at`.
@@ -246,7 +258,8 @@ impl<'a> Planner<'a> {
             if is_class_c { CLASS_C_PERIOD } else { self.target.uplink_interval.max(PERIOD_MIN) };
         let mut loads: BTreeMap<Option<GatewayEui>, Duration> = BTreeMap::new();
         let region = self.target.channel.region_table();
-        for device in &self.devices {
+        // The data rate of a device that was never heard is only a default.
+        for device in self.devices.iter().filter(|one| one.heard_by.is_some()) {
             let Some((region, session)) = region.zip(device.session.as_ref()) else { continue };
             let uplink_hz = region.uplink_channels().next().map_or(0, |one| one.frequency_hz);
             // A device keeps a duty cycle, too.

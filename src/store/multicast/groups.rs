@@ -175,6 +175,12 @@ impl State {
             return Err(Refusal::LimitReached(text));
         }
         new.iter().try_for_each(|one| self.check_multicast_member(group, **one))?;
+        let len_max = self.payload_max_for(group, all.iter().copied());
+        if self.multicast_queue(id).any(|(_, item)| item.data.len() > len_max.into()) {
+            return Err(Refusal::InUse(format!(
+                "queued downlinks exceed the {len_max} bytes of a dwell time: wait, or flush them"
+            )));
+        }
         for dev_eui in new {
             self.multicast_members.insert((id, *dev_eui), ());
             self.index.multicast_groups_of.insert((*dev_eui, id));

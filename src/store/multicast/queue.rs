@@ -1,5 +1,6 @@
 //! Applies changes to the queue of a multicast group, and lets one gateway send at a time.
 
+use lorawan::DevEui;
 use mac::multicast::TURN_BEGINS_WITHIN;
 
 use super::model::{ItemEnd, MulticastGroup, MulticastItem, NextStep, Step};
@@ -10,8 +11,16 @@ use crate::{Applied, Dropped, Id, Refusal, Reply, State};
 impl State {
     /// The longest payload of a group, in bytes. One member with a dwell time limits all.
     pub fn multicast_payload_max(&self, group: &MulticastGroup) -> u8 {
+        self.payload_max_for(group, self.multicast_members(group.id))
+    }
+
+    pub(super) fn payload_max_for(
+        &self,
+        group: &MulticastGroup,
+        members: impl Iterator<Item = DevEui>,
+    ) -> u8 {
         let [free, limited] = [false, true].map(|dwell_time| group.channel.max_payload(dwell_time));
-        let devices = self.multicast_members(group.id).filter_map(|one| self.device(one));
+        let devices = members.filter_map(|one| self.device(one));
         let mut profiles = devices.filter_map(|one| self.device_profile(one.device_profile_id));
         let is_limited =
             free != limited && profiles.any(|one| one.mac.tx_params().downlink_dwell_time);

@@ -41,6 +41,7 @@ struct Update {
     log: Log,
     f_cnt: u32,
     fragment_end: ItemEnd,
+    max_payload: u8,
 }
 
 impl Update {
@@ -60,7 +61,7 @@ impl Update {
             app_key: None,
             gen_app_key: Some(sealed(2)),
         });
-        let mut update = Self { log, f_cnt: 10, fragment_end: ItemEnd::Sent };
+        let mut update = Self { log, f_cnt: 10, fragment_end: ItemEnd::Sent, max_payload: 242 };
         update.create(UPDATE, settings());
         update
     }
@@ -142,7 +143,11 @@ impl Update {
         self.f_cnt += 1;
         let (f_port, data, received_at) = (Some(f_port), data.to_vec().into(), wall(self.log.now));
         self.log.propose(accept(AcceptUplink { f_port, data, received_at, ..uplink(self.f_cnt) }));
-        let plan = PlanDownlink { uplink_f_cnt: self.f_cnt, max_payload: 242, ..plan_request(1) };
+        let plan = PlanDownlink {
+            uplink_f_cnt: self.f_cnt,
+            max_payload: self.max_payload,
+            ..plan_request(1)
+        };
         let reply = self.log.propose(Command::PlanDownlink(plan)).0;
         let Reply::Plan(PlanReply::Planned { item, .. }) = reply else { panic!("{reply:?}") };
         self.lead();
@@ -355,12 +360,10 @@ fn without_a_status_a_device_is_complete_only_if_the_fragments_went_out() {
 }
 
 #[test]
-fn a_class_c_device_is_set_up_at_once_but_asked_for_its_status_after_an_uplink() {
+fn a_class_c_device_is_set_up_at_once_but_after_the_session_asked_with_its_uplinks() {
     let mut update = Update::created(1);
-    let mut profile = update.log.state.device_profile(PROFILE).unwrap().clone();
     let radio = mac::RadioSettings { class_c_timeout_s: Some(8), ..Default::default() };
-    profile.mac.radio = Some(Box::new(radio));
-    update.log.done(Command::PutDeviceProfile(change(profile)));
+    class_b_c::set_radio(&mut update.log, radio);
     update.send(1, &[]);
     update.log.done(fuota(FuotaCommand::Start(UPDATE)));
     update.lead();
@@ -374,4 +377,49 @@ fn a_class_c_device_is_set_up_at_once_but_asked_for_its_status_after_an_uplink()
     assert_eq!(requests(&update), before);
     update.send(1, &[]);
     assert_eq!(update.log.device().queue.last().unwrap().data[..], [1, 1]);
+    update.send(FRAGMENTS, &[1, 16, 0, 4, 0]);
+    assert_eq!(update.progress().round, 1);
+    assert!(update.log.device().queue.iter().all(|item| item.state != ItemState::Queued));
+}
+
+#[test]
+fn a_request_that_does_not_fit_rx2_waits_for_an_uplink() {
+    let mut update = Update::created(1);
+    class_b_c::set_dwell_time(&mut update.log);
+    update.send(1, &[]);
+    assert_eq!(update.log.session().class(), mac::DeviceClass::C);
+    update.log.done(fuota(FuotaCommand::Start(UPDATE)));
+    update.lead();
+    assert!(update.log.device().queue.is_empty());
+    assert_eq!(update.send(1, &[])[..2], [MULTICAST, 2]);
+}
+
+#[test]
+fn a_request_that_fits_no_window_is_named_as_the_cause() {
+    let mut update = Update { max_payload: 11, ..Update::started(1) };
+    update.send(1, &[]);
+    update.run_until(Phase::Completed);
+    assert!(update.device().error.starts_with("McGroupSetupReq is too long"));
+}
+
+#[test]
+fn a_device_that_was_never_heard_does_not_slow_the_set_up() {
+    let estimate = Update::created(1).log.state.fuota_estimate(UPDATE).unwrap();
+    assert_eq!(estimate.setup.as_secs(), 5 * 60);
+}
+
+#[test]
+fn the_time_waits_for_a_ping_slot_if_no_uplink_may_take_it() {
+    let Update { mut log, .. } = Update::created(1);
+    let class_b = Some(mac::ClassBSettings {
+        timeout_s: 8,
+        periodicity: 7,
+        dr: 3,
+        frequency_hz: 0,
+        downlink_only: true,
+    });
+    class_b_c::set_radio(&mut log, mac::RadioSettings { class_b, ..Default::default() });
+    let (f_port, data) = (Some(CLOCK), vec![1, 0, 0, 0, 0, 0].into());
+    log.propose(accept(AcceptUplink { f_port, data, class_b: true, ..uplink(20) }));
+    assert!(log.device().queue[0].expires_at > Some(wall(256)));
 }

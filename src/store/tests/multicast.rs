@@ -128,3 +128,17 @@ fn a_counter_that_is_forgotten_counts_as_dropped() {
     assert_eq!(log.propose(put(group(1))).1.dropped, []);
     assert_eq!(log.propose(mc(Mc::Delete(GROUP))).1.dropped, [crate::Dropped::MulticastFCnt]);
 }
+
+#[test]
+fn a_member_with_a_dwell_time_cannot_enter_behind_a_longer_item() {
+    let mut log = Log::with_session();
+    class_b_c::set_dwell_time(&mut log);
+    let channel = MulticastChannel { region: "AS923".into(), dr: 2, ..MulticastChannel::default() };
+    log.done(put(MulticastGroup { channel, ..group(1) }));
+    let item = MulticastItem { f_port: 1, data: vec![0; 12].into(), expires_at: None };
+    log.propose(mc(Mc::Enqueue(GROUP, item)));
+    let add = mc(Mc::AddDevices(GROUP, vec![DEVICE]));
+    assert!(log.refused(add.clone()).to_string().contains("11 bytes"));
+    log.done(mc(Mc::FlushQueue(GROUP)));
+    log.done(add);
+}
