@@ -92,7 +92,7 @@ impl Mac {
             }
             if !self.has_airtime(now.instant, one, len, context.priority()) {
                 why = NotSent::DutyCycle;
-            } else if self.schedule.is_free(now.instant, one.gateway, one.slot(len), &[]) {
+            } else if self.can_become_free(now.instant, one, len) {
                 return None;
             }
         }

@@ -20,6 +20,9 @@ use super::error::LogCode;
 use super::outgoing::{FCntDown, Outgoing};
 use super::trace::AnswerTrace;
 
+/// Pause between two looks at a window that another frame has reserved as its second one.
+const WINDOW_POLL: Duration = Duration::from_millis(50);
+
 /// Identifies the transmission of one frame. A [`Mac`] never reuses an identifier.
 pub(super) type TransmissionId = u64;
 
@@ -40,6 +43,8 @@ struct Transmission {
     attempts: Vec<(u32, Candidate)>,
     /// The window that the last request has taken along, until the gateway turns to it.
     second: Option<(u32, Candidate)>,
+    /// Whether its windows are reserved by other frames, which may not need them.
+    awaits_window: bool,
     /// The status returned by the most recently tried gateway; `None` if that gateway has not
     /// responded.
     status: Option<TxStatus>,
@@ -88,7 +93,8 @@ impl Transmission {
     }
 
     const fn reason(&self) -> &'static str {
-        if self.attempts.is_empty() { "frame counter on disk" } else { "TX_ACK" }
+        let is_writing = self.attempts.is_empty() && !self.awaits_window;
+        if is_writing { "frame counter on disk" } else { "TX_ACK" }
     }
 }
 
@@ -103,6 +109,12 @@ pub(super) struct Transmissions {
 }
 
 impl Transmissions {
+    fn is_second_window(&self, gateway: GatewayEui, downlink_id: u32) -> bool {
+        let sending =
+            self.by_request.get(&(gateway, downlink_id)).and_then(|id| self.by_id.get(id));
+        sending.and_then(|one| one.second.as_ref()).is_some_and(|(id, _)| *id == downlink_id)
+    }
+
     /// Returns the next time at which a pending downlink times out. Also returns a label that says
     /// whether the downlink is waiting for a disk write or for a TX_ACK.
     pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
@@ -185,6 +197,7 @@ impl Mac {
             frame,
             attempts: Vec::new(),
             second: None,
+            awaits_window: false,
             status: None,
             deadline,
             trace,
@@ -277,6 +290,8 @@ impl Mac {
                 }
                 self.show_refusal(now, &sending, attempt);
                 self.try_next(now, id, sending);
+            } else if sending.awaits_window {
+                self.try_next(now, id, sending);
             } else {
                 self.report_frame(now, sending.frame.dev_eui, None, FrameOutcome::GivenUp);
                 let has_item = sending.frame.counter.is_some_and(|one| one.item_id.is_some());
@@ -303,7 +318,7 @@ impl Mac {
         id: TransmissionId,
         mut sending: Transmission,
     ) -> Option<AnswerTrace> {
-        let (mut missed, mut busy, mut exhausted) = (None, None, None);
+        let (mut missed, mut busy, mut exhausted) = (None, Vec::new(), None);
         let frame = &mut sending.frame;
         if frame.counter.is_some_and(|counter| !self.is_in_order(frame.dev_eui, counter)) {
             // This node has already sent a downlink with a higher frame counter, so the device
@@ -321,7 +336,7 @@ impl Mac {
                 continue;
             }
             if !self.find_time(now.instant, &mut next, &frame.bytes) {
-                busy = Some(next);
+                busy.push(next);
                 continue;
             }
             let downlink_id = self.reserve(now.instant, &next, &frame.bytes);
@@ -352,7 +367,11 @@ impl Mac {
             self.transmissions.put(id, sending);
             return None;
         }
-        let (why, status, last) = match (sending.attempts.last().cloned(), exhausted, busy) {
+        if self.await_window(now.instant, &mut sending, &busy) {
+            self.transmissions.put(id, sending);
+            return None;
+        }
+        let (why, status, last) = match (sending.attempts.last().cloned(), exhausted, busy.pop()) {
             (Some(last), ..) if !sending.has_reached_no_gateway() => {
                 (NotSent::Refused, sending.status, Some(last))
             }
@@ -367,6 +386,28 @@ impl Mac {
             }
         };
         self.fail(now, id, sending, (why, status), last)
+    }
+
+    /// Returns whether nothing but second windows is in the way. A frame releases its second window
+    /// when the gateway has accepted the first.
+    pub(super) fn can_become_free(&self, now: Instant, wanted: &Candidate, len: usize) -> bool {
+        let mut others = self.schedule.conflicts(now, wanted.gateway, wanted.slot(len), &[]);
+        others.all(|downlink_id| self.transmissions.is_second_window(wanted.gateway, downlink_id))
+    }
+
+    /// Keeps those of the `busy` windows that can become free in time. Returns false if none can.
+    fn await_window(&self, now: Instant, sending: &mut Transmission, busy: &[Candidate]) -> bool {
+        let (next_look, len) = (now + WINDOW_POLL, sending.frame.bytes.len());
+        let kept = busy.iter().filter(|one| {
+            sending.attempts.is_empty()
+                && one.timing == Timing::Window
+                && next_look < one.latest
+                && self.can_become_free(now, one, len)
+        });
+        sending.frame.candidates.extend(kept.cloned());
+        sending.deadline = next_look;
+        sending.awaits_window = !sending.frame.candidates.is_empty();
+        sending.awaits_window
     }
 
     /// Ends a transmission that no gateway has accepted. See [`Self::end`] for `last`.

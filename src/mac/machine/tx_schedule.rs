@@ -95,10 +95,21 @@ impl TxSchedule {
         slot: Slot,
         frame: &[u8],
     ) -> bool {
+        self.conflicts(now, gateway, slot, frame).next().is_none()
+    }
+
+    /// Returns the identifiers of the requests for other frames that overlap `slot`.
+    pub(super) fn conflicts(
+        &self,
+        now: Instant,
+        gateway: GatewayEui,
+        slot: Slot,
+        frame: &[u8],
+    ) -> impl Iterator<Item = u32> {
         let reservations = self.by_gateway.get(&gateway).into_iter().flatten();
-        let mut others = reservations
-            .filter(|reservation| reservation.ends_at > now && reservation.frame != frame);
-        !others.any(|reservation| reservation.slot.collides(slot))
+        reservations
+            .filter(move |one| one.ends_at > now && one.frame != frame && one.slot.collides(slot))
+            .map(|one| one.downlink_id)
     }
 
     /// Reserves a time slot for a downlink that a gateway is being asked to send.

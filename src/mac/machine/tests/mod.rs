@@ -16,6 +16,7 @@ mod missing_metadata;
 mod new_sessions;
 mod no_quorum;
 mod restarts;
+mod second_window;
 mod traces;
 mod uplinks;
 mod world;

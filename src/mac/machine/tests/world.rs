@@ -12,8 +12,8 @@ use lorawan::{
 };
 
 use super::super::{
-    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameTrace, GatewayView, JoinView, LogEvent,
-    Mac, MacConfig, Milestone, Owner, SessionView, UplinkError,
+    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameTrace, GatewayView, JoinView, LinkView,
+    LogEvent, Mac, MacConfig, Milestone, Owner, SessionView, UplinkError,
 };
 use crate::fixtures::{DEV_ADDR, DEV_EUI, OWNER, case_keys, lora, profile, sealed, session};
 use crate::transition::{
@@ -73,6 +73,7 @@ pub(super) struct State {
     /// Whether this node's storage is in memory.
     pub(super) is_in_memory: bool,
     pub(super) keeps_duty_cycle: bool,
+    pub(super) link: Option<LinkView>,
     pub(super) has_codec: bool,
     pub(super) supports_1_1: bool,
 }
@@ -129,7 +130,7 @@ impl Devices for State {
         self.gateways.get(&gateway).map(|has_path| GatewayView {
             has_path: *has_path,
             keeps_duty_cycle: self.keeps_duty_cycle,
-            link: None,
+            link: self.link,
         })
     }
 
@@ -260,6 +261,7 @@ impl World {
                 replica: None,
                 is_in_memory: false,
                 keeps_duty_cycle: false,
+                link: None,
                 has_codec: false,
                 supports_1_1: true,
             },
