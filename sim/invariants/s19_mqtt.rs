@@ -45,7 +45,7 @@
 //! * A paused node reads its old connections when it resumes. A message that the publisher gave up
 //!   on there, unacknowledged, can follow the messages of the publisher's next connection.
 //! * Messages and session takeovers take a short time to propagate between nodes, and they take
-//!   longer during a fault.
+//!   longer during a fault or a slow fsync.
 //! * The broker can acknowledge a retained message shortly before every Raft follower has stored
 //!   it. For a moment, a follower might therefore send the previous retained message to new
 //!   subscribers.
@@ -92,6 +92,8 @@ pub struct Mqtt {
     /// Number of active faults.
     faults: u32,
     disturbed: Option<Duration>,
+    /// When every node has caught up after the last slow fsync.
+    stalled_until: Duration,
     /// When the pause of a node last ended.
     resumed: Option<Duration>,
     calm: Duration,
@@ -364,10 +366,10 @@ impl Mqtt {
     }
 
     /// Returns whether some node might be behind in the Raft log because of a current or recent
-    /// fault.
+    /// fault, or a slow fsync.
     fn may_lag(&self, at: Duration, since: Duration) -> bool {
         let disturbed = self.disturbed.is_some_and(|then| at < then.max(since) + self.calm);
-        self.starts.len() > 1 && (self.faults > 0 || disturbed)
+        self.starts.len() > 1 && (self.faults > 0 || disturbed || at < self.stalled_until)
     }
 
     /// Checks a message that a client received on its old connection after it had already opened a
@@ -500,6 +502,9 @@ impl Mqtt {
                 }
                 self.faults = self.faults.saturating_add_signed(if *begins { 1 } else { -1 });
                 self.disturbed = Some(at);
+            }
+            Fact::Stalled { until, .. } => {
+                self.stalled_until = self.stalled_until.max(*until + FOLLOWS);
             }
             Fact::DiskLost { wiped: false, .. } => self.void = true,
             Fact::DiskLost { wiped: true, .. } => self.lose_all(),
