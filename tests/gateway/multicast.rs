@@ -8,7 +8,7 @@ use emulator::{
     Activation, AppUplink, DeviceConfig, DeviceEffect, MulticastChannel, MulticastClass,
     MulticastGroup,
 };
-use lorawan::{EU868, SessionKeys};
+use lorawan::{AS923, EU868, SessionKeys};
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually, traffic};
 
@@ -123,4 +123,27 @@ fn a_group_keeps_its_counter_and_its_region() {
     ok(&tern, "multicast add west --region US915");
     ok(&tern, "multicast add-device west lamp-1");
     assert_eq!(json(&tern, "multicast get west")["multicastGroup"]["dr"], 8);
+}
+
+#[test]
+fn a_queued_item_that_a_new_dwell_time_forbids_is_dropped_and_told() {
+    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "AS923", &[]);
+    tern.start_again();
+    ok(&tern, &format!("gateway add {} --name roof", traffic::GATEWAY));
+    ok(&tern, "application add street");
+    ok(&tern, "channel-plan add city --region AS923 --downlink-dwell-time no");
+    ok(&tern, "profile add lamp --abp --class-c yes --channel-plan city");
+    ok(&tern, "multicast add lamps --dr 2");
+    let lamp = DeviceConfig { region: &AS923, ..lamp(&tern, 0) };
+    ok(&tern, "multicast add-device lamps lamp-0");
+    for len in [12, 11] {
+        ok(&tern, &format!("multicast send lamps --fport 10 --hex {}", "00".repeat(len)));
+    }
+    ok(&tern, "channel-plan update city --downlink-dwell-time yes");
+    let site = Site::start(tern.udp(), traffic::GATEWAY, vec![lamp]);
+    site.fleet.send(traffic::dev_eui(0), AppUplink::unconfirmed(2, "on")).unwrap();
+    let status = eventually("the queue is empty", SOON, || {
+        Some(ok(&tern, "multicast status lamps")).filter(|text| text.contains("0 queued"))
+    });
+    assert!(status.contains("1 sent") && status.contains("dwell time"), "{status}");
 }
