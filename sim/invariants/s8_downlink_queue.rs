@@ -52,6 +52,8 @@ use crate::oracle::{CallOutcome, DeviceFact, Fact, Observation, PullRespId};
 const TRIES_MAX: usize = 1;
 /// A confirmed item in class B or C is repeated after its timeout.
 const CLASS_C_TRIES_MAX: usize = 3;
+/// The copy of a datagram arrives within this time.
+const COPY_WITHIN: Duration = Duration::from_secs(1);
 
 /// An item, and a frame counter under which it is sent.
 type Try = ((DevEui, Bytes), (DevAddr, u32));
@@ -85,6 +87,8 @@ pub struct DownlinkQueue {
     sessions: BTreeMap<DevEui, Vec<DevAddr>>,
     /// The requests for ping slots that no gateway has refused, each with whether it was accepted.
     ping_slots: BTreeMap<PullRespId, (Try, bool)>,
+    /// When a request was refused. The gateway can still accept a copy of its datagram.
+    refused: BTreeMap<PullRespId, (Duration, Try)>,
 }
 
 impl DownlinkQueue {
@@ -154,11 +158,21 @@ impl DownlinkQueue {
         overtaken.then(|| format!("{what} was queued before an item that went before it"))
     }
 
-    fn answered(&mut self, request: &PullRespId, status: TxStatus) {
+    fn answered(&mut self, at: Duration, request: &PullRespId, status: TxStatus) {
+        self.refused.retain(|_, (then, _)| at <= *then + COPY_WITHIN);
+        if status == TxStatus::Ok
+            && let Some((_, tried)) = self.refused.remove(request)
+        {
+            self.items.entry(tried.0.clone()).or_default().f_cnts.insert(tried.1);
+            self.ping_slots.insert(request.clone(), (tried, true));
+        }
         let Some((tried, is_accepted)) = self.ping_slots.remove(request) else { return };
         if is_accepted || status == TxStatus::Ok {
             self.ping_slots.insert(request.clone(), (tried, true));
-        } else if self.ping_slots.values().all(|(other, _)| *other != tried)
+            return;
+        }
+        self.refused.insert(request.clone(), (at, tried.clone()));
+        if self.ping_slots.values().all(|(other, _)| *other != tried)
             && let Some(item) = self.items.get_mut(&tried.0)
         {
             item.f_cnts.remove(&tried.1);
@@ -230,7 +244,7 @@ impl Invariant for DownlinkQueue {
                 None
             }
             Fact::TxAcked { pull_resp, status } => {
-                self.answered(pull_resp, *status);
+                self.answered(seen.at, pull_resp, *status);
                 None
             }
             Fact::DownlinkSent {
@@ -334,7 +348,9 @@ mod tests {
     #[test]
     fn an_item_gets_a_second_ping_slot_only_after_a_refusal() {
         let (ok, refused) = (TxStatus::Ok, TxStatus::CollisionPacket);
-        for (answers, wrong) in [(&[refused][..], 0), (&[], 1), (&[ok], 1), (&[ok, refused], 1)] {
+        let cases =
+            [(&[refused][..], 0), (&[], 1), (&[ok], 1), (&[ok, refused], 1), (&[refused, ok], 1)];
+        for (answers, wrong) in cases {
             let mut first = downlink(0, Some(b"a"));
             let Fact::DownlinkSent { how, device, .. } = &mut first else { panic!() };
             how.gps = Some(clock::GpsTime::default());

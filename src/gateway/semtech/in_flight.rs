@@ -21,12 +21,17 @@ pub const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 pub const IN_FLIGHT_PER_GATEWAY_MAX: usize = 32;
 /// Maximum number of downlinks awaiting a TX_ACK, summed over all gateways.
 pub const IN_FLIGHT_MAX: usize = 16_384;
+/// The TX_ACKs for two copies of one datagram come within this time.
+const SECOND_ACK_WITHIN: Duration = Duration::from_millis(50);
 
 /// A PULL_RESP that the gateway has not acknowledged yet.
 #[derive(Clone, Debug)]
 pub(crate) struct InFlight {
     pub(crate) downlink_id: u32,
     pub(crate) txpk: Txpk,
+    /// Whether the gateway has refused it with COLLISION_PACKET.
+    pub(crate) has_collided: bool,
+    token: u16,
     deadline: Instant,
 }
 
@@ -68,9 +73,19 @@ impl InFlightTable {
         let token = self.next_token;
         self.next_token = token.wrapping_add(1);
         let deadline = now + ACK_TIMEOUT;
-        self.by_token.insert((gateway, token), InFlight { downlink_id, txpk, deadline });
+        self.by_token.insert(
+            (gateway, token),
+            InFlight { downlink_id, txpk, has_collided: false, token, deadline },
+        );
         self.deadlines.insert((deadline, gateway, token));
         Some(token)
+    }
+
+    /// Takes back a collided flight. If its datagram came twice, the other copy may be sent.
+    pub(crate) fn await_second_ack(&mut self, now: Instant, gateway: GatewayEui, flight: InFlight) {
+        let (token, deadline) = (flight.token, now + SECOND_ACK_WITHIN);
+        self.by_token.insert((gateway, token), InFlight { has_collided: true, deadline, ..flight });
+        self.deadlines.insert((deadline, gateway, token));
     }
 
     /// Removes and returns the in-flight downlink that matches a TX_ACK's gateway and token.

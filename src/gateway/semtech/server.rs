@@ -274,8 +274,12 @@ impl Server {
     /// Reports every downlink whose TX_ACK did not arrive in time.
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some((gateway, flight)) = self.flights.expire(now) {
-            self.outputs
-                .push_back(Output::TxAckTimeout { gateway, downlink_id: flight.downlink_id });
+            let InFlight { downlink_id, has_collided, .. } = flight;
+            self.outputs.push_back(if has_collided {
+                Output::TxAck(TxAck { gateway, downlink_id, status: TxStatus::CollisionPacket })
+            } else {
+                Output::TxAckTimeout { gateway, downlink_id }
+            });
         }
     }
 
@@ -481,6 +485,11 @@ impl Server {
             } else if status == TxStatus::TxPower {
                 entry.powers.refuse(power_dbm);
             }
+        }
+        // An item whose ping slot is refused gets a new counter, so the device would take it twice.
+        let is_ping_slot = matches!(flight.txpk.timing, TxTiming::Gps(_));
+        if status == TxStatus::CollisionPacket && is_ping_slot && !flight.has_collided {
+            return self.flights.await_second_ack(now, gateway, flight);
         }
         if status == TxStatus::TxPower && self.retry(now, gateway, flight, from) {
             return;

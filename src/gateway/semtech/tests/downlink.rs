@@ -151,3 +151,27 @@ fn an_oversized_tx_ack_is_not_passed_on_to_every_node() {
         assert_eq!(outputs.iter().any(|one| matches!(one, Output::StrayTxAck { .. })), passed);
     }
 }
+
+#[test]
+fn a_ping_slot_counts_as_sent_if_one_of_two_copies_is_accepted() {
+    for (errors, expected) in [
+        (&["COLLISION_PACKET", "NONE"][..], TxStatus::Ok),
+        (&["COLLISION_PACKET"; 2], TxStatus::CollisionPacket),
+        (&["COLLISION_PACKET"], TxStatus::CollisionPacket),
+    ] {
+        let mut site = Site::new(Version::V2);
+        let timing = DownlinkTiming::Gps(clock::GpsTime::from_micros(1_000_000));
+        site.send(0, &Downlink { timing, ..answer(0, 1) });
+        let mut outputs = Vec::new();
+        for error in errors {
+            let body = format!(r#"{{"txpk_ack":{{"error":"{error}"}}}}"#);
+            outputs.extend(site.datagram(&[&[2, 0, 0, 5][..], &[1; 8], body.as_bytes()].concat()));
+        }
+        site.gateways.handle_timeout(Instant::from_millis(50));
+        outputs.extend(site.gateways.poll_output());
+        assert!(
+            matches!(&outputs[..], [Output::TxAck(ack)] if ack.status == expected),
+            "{outputs:?}"
+        );
+    }
+}
