@@ -384,6 +384,9 @@ pub enum JoinReply {
     /// The device was deleted or disabled, or is not allowed to activate over the air.
     #[n(3)]
     Gone,
+    /// A rejoin of type 1 would replace a new session that the device may be using.
+    #[n(4)]
+    SessionPending,
 }
 
 /// Asks the replicated state machine to choose the contents of a downlink. The reply contains the

@@ -2,12 +2,14 @@
 //! for the others.
 
 use bytes::Bytes;
-use clock::{Duration, Instant, Now};
+use clock::{Duration, GpsTime, Instant, Now};
 use lorawan::{CounterSample, Downlink, DownlinkTiming, GatewayEui};
 
 use super::Mac;
 use super::candidates::{Candidate, Timing};
 use super::tx_schedule::Slot;
+use crate::Reception;
+use crate::multicast::PING_SLOT_LEAD;
 
 /// The node has a deadline for passing each downlink to a gateway. This is the maximum delay
 /// between that deadline and the start of the radio transmission. This time must be longer than
@@ -17,6 +19,18 @@ const TX_START_MAX: Duration = Duration::from_secs(1);
 /// uplink that the server has not seen yet.
 const CLASS_C_STEP: Duration = Duration::from_millis(50);
 const CLASS_C_STEPS: u32 = 10;
+/// Each uplink looks through the [`Unbooked`] requests of the last seconds.
+const UNBOOKED_MAX: usize = 64;
+
+/// A request for a GPS time, to a gateway whose GPS time this node has not seen since its start.
+#[derive(Debug)]
+pub(super) struct Unbooked {
+    gateway: GatewayEui,
+    downlink_id: u32,
+    frame: Bytes,
+    at: GpsTime,
+    airtime: Duration,
+}
 
 impl Mac {
     /// Returns whether the gateway is free for the frame. For class C, chooses when it begins.
@@ -55,8 +69,33 @@ impl Mac {
             let round_trip = next.link.map_or(Duration::ZERO, |link| link.round_trip);
             let ends_at = next.latest + round_trip + TX_START_MAX + slot.airtime();
             self.schedule.reserve(now, ends_at, next.gateway, downlink_id, (frame, slot));
+        } else if let Timing::Gps(at) = next.timing {
+            let (airtime, frame) = (next.slot(frame.len()).airtime(), frame.clone());
+            self.keep_unbooked(
+                now,
+                Unbooked { gateway: next.gateway, downlink_id, frame, at, airtime },
+            );
         }
         downlink_id
+    }
+
+    fn keep_unbooked(&mut self, now: Instant, request: Unbooked) {
+        self.unbooked.truncate(UNBOOKED_MAX - 1);
+        let ends_at = now + PING_SLOT_LEAD + TX_START_MAX + request.airtime;
+        self.unbooked.push_front((ends_at, request));
+    }
+
+    /// Learns how a gateway's counter relates to GPS time, and books the frames that lacked this.
+    pub(super) fn note_gps_time(&mut self, now: Instant, reception: &Reception) {
+        self.gps.note(now, reception);
+        self.unbooked.retain(|(ends_at, one)| {
+            let Some(counter) = self.gps.counter_at(one.gateway, one.at) else {
+                return *ends_at > now;
+            };
+            let slot = (&one.frame, Slot::new(counter, Duration::ZERO, one.airtime));
+            self.schedule.reserve(now, *ends_at, one.gateway, one.downlink_id, slot);
+            false
+        });
     }
 
     /// Handles another node's request to send a downlink through a gateway that is connected to
@@ -70,7 +109,15 @@ impl Mac {
             DownlinkTiming::Delay { tmst, delay } => (tmst, delay),
             DownlinkTiming::Gps(at) => match self.gps.counter_at(downlink.gateway, at) {
                 Some(counter) => (counter.tmst, Duration::ZERO),
-                None => return true,
+                None => {
+                    let Downlink { gateway, downlink_id, .. } = *downlink;
+                    let (frame, airtime) = (downlink.phy_payload.clone(), downlink.airtime());
+                    self.keep_unbooked(
+                        now.instant,
+                        Unbooked { gateway, downlink_id, frame, at, airtime },
+                    );
+                    return true;
+                }
             },
             DownlinkTiming::Immediately => return true,
         };

@@ -94,6 +94,12 @@ pub enum UplinkError {
         /// RJcount0 or RJcount1.
         rj_count: u16,
     },
+    /// A rejoin-request of type 1 has come between a join-accept and the next uplink.
+    #[error("rejoin from {dev_eui}: no uplink has followed the last join-accept yet")]
+    RejoinTooSoon {
+        /// The device that sent the frame.
+        dev_eui: DevEui,
+    },
     /// The device that sent the frame is disabled.
     #[error("device {dev_eui} is disabled")]
     Disabled {
@@ -272,6 +278,7 @@ impl UplinkError {
             Self::MicContext { .. } => "mic_context",
             Self::RejoinMic { .. } => "rejoin_mic",
             Self::RejoinReplayed { .. } => "rejoin_replayed",
+            Self::RejoinTooSoon { .. } => "rejoin_too_soon",
             Self::Disabled { .. } => "disabled",
             Self::Version { .. } => "version",
             Self::Gone { .. } => "gone",
@@ -319,6 +326,7 @@ impl UplinkError {
             Self::UnknownDevAddr { ours: false, .. }
             | Self::PrivateGateway { .. }
             | Self::RejoinReplayed { .. }
+            | Self::RejoinTooSoon { .. }
             | Self::LateCopy { .. } => return None,
             Self::MicContext { .. } => "an echo on another channel; else check SNwkSIntKey".into(),
             Self::RejoinMic { .. } => "check the version of the profile, NwkKey and AppKey".into(),
@@ -376,6 +384,7 @@ impl UplinkError {
             | Self::MicContext { dev_eui }
             | Self::RejoinMic { dev_eui }
             | Self::RejoinReplayed { dev_eui, .. }
+            | Self::RejoinTooSoon { dev_eui }
             | Self::Gone { dev_eui }
             | Self::KeysUnavailable { dev_eui }
             | Self::FCntTooLow { dev_eui, .. }
@@ -434,6 +443,7 @@ impl UplinkError {
             | Self::JoinMic { .. }
             | Self::RejoinMic { .. }
             | Self::RejoinReplayed { .. }
+            | Self::RejoinTooSoon { .. }
             | Self::DevNonceUsed { .. }
             | Self::JoinNonceExhausted { .. }
             | Self::JoinOutOfBand { .. }
@@ -454,6 +464,7 @@ impl UplinkError {
             | Self::JoinNotAllowed { .. }
             | Self::NoRootKey { .. }
             | Self::JoinMic { .. } | Self::RejoinMic { .. } | Self::RejoinReplayed { .. }
+            | Self::RejoinTooSoon { .. }
             | Self::DevNonceUsed { .. }
             | Self::JoinOutOfBand { .. }
             | Self::JoinNonceExhausted { .. } => Some(LogCode::Otaa),

@@ -141,7 +141,7 @@ impl Mac {
         let key = FlowKey::Data { dev_eui, epoch: accept.session_epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
         if !accept.late {
-            accept.receptions.iter().for_each(|one| self.gps.note(now.instant, one));
+            accept.receptions.iter().for_each(|one| self.note_gps_time(now.instant, one));
         }
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
         if let (Stage::Forwarded { .. }, Body::Data(body)) = (&flow.stage, &mut flow.body) {

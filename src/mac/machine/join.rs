@@ -174,6 +174,9 @@ impl Mac {
                 JoinReply::DevNonceUsed => {
                     self.refuse(now, &mut flow, UplinkError::DevNonceUsed { dev_eui, dev_nonce });
                 }
+                JoinReply::SessionPending => {
+                    self.refuse(now, &mut flow, UplinkError::RejoinTooSoon { dev_eui });
+                }
                 JoinReply::Gone => self.refuse(now, &mut flow, UplinkError::Gone { dev_eui }),
             }
         }

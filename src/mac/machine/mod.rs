@@ -180,6 +180,7 @@ pub struct Mac {
     airtime: AirtimeLedger,
     class_b_c: ClassBCScheduler,
     gps: ping_slots::GpsReferences,
+    unbooked: VecDeque<(Instant, booking::Unbooked)>,
     /// The multicast frames under way, at most one for each group, with their answers.
     multicast_acks: BTreeMap<(GatewayEui, u32), (candidates::Timing, Option<lorawan::TxStatus>)>,
     log_time: LogTime,
@@ -217,6 +218,7 @@ impl Mac {
             schedule: TxSchedule::default(),
             class_b_c: ClassBCScheduler::default(),
             gps: ping_slots::GpsReferences::default(),
+            unbooked: VecDeque::new(),
             multicast_acks: BTreeMap::new(),
             log_time: LogTime::default(),
             airtime: AirtimeLedger::new(next_downlink_id),

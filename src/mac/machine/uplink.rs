@@ -73,7 +73,7 @@ impl Mac {
             return Err(UplinkError::UnknownGateway { gateway: rx.gateway });
         }
         let copy = self.rx_info(now, &rx, via);
-        self.gps.note(copy.received_at, &copy.reception);
+        self.note_gps_time(copy.received_at, &copy.reception);
         if rx.tmst.is_some() {
             self.class_b_c.note_counter(rx.gateway, copy.counter());
         }

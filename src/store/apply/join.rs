@@ -19,6 +19,9 @@ use crate::{Event, Feature, Refusal, Reply, State};
 /// no longer join.
 const JOIN_NONCE_MAX: u32 = 0xFF_FFFF;
 
+/// After this time without an uplink, the device may have a session that the server has lost.
+const FIRST_UPLINK_WITHIN: clock::Duration = clock::Duration::from_secs(3_600);
+
 impl State {
     pub(super) fn accept_join(
         &mut self,
@@ -78,6 +81,21 @@ impl State {
     }
 }
 
+/// A rejoin of type 1 does not show which session the device has. If it replaced the one in use,
+/// and the device missed the answer, nobody could read its uplinks.
+fn may_use_pending_session(device: &Device, now: WallTime) -> bool {
+    let Some(seen_at) = device.pending_session.as_ref().and(device.last_seen_at) else {
+        return false;
+    };
+    let is_recent = (seen_at..seen_at.saturating_add(FIRST_UPLINK_WITHIN)).contains(&now);
+    is_recent
+        && match &device.session {
+            Some(old) => old.uplink.at < Some(seen_at),
+            // After one of type 1, the server has lost the session and must answer again.
+            None => device.keys.as_ref().is_some_and(|keys| keys.rj_count1.is_none()),
+        }
+}
+
 /// Validates a join-request and, if it is valid, creates a pending session for the device. A
 /// rejected join-request leaves the device unchanged.
 fn accept(
@@ -90,6 +108,7 @@ fn accept(
     if device.is_disabled || !profile.mac.supports_otaa || !names_us {
         return JoinReply::Gone;
     }
+    let is_too_soon = join.rejoin == Some(Rejoin::Type1) && may_use_pending_session(device, now);
     let Some(keys) = &mut device.keys else { return JoinReply::Gone };
     let version = profile.mac.mac_version;
     let rj_count = join.dev_nonce.0;
@@ -103,6 +122,9 @@ fn accept(
     };
     if is_used && !sabotage::planted(Bug::DevNonceOutsideApply) {
         return JoinReply::DevNonceUsed;
+    }
+    if is_too_soon {
+        return JoinReply::SessionPending;
     }
     let next = keys.next_join_nonce;
     if next != join.expected_join_nonce {

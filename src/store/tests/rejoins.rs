@@ -12,6 +12,7 @@ fn rejoin(log: &mut Log, rejoin: Rejoin, rj_count: u16) -> Result<EventRecord, J
     let join = AcceptJoin {
         rejoin: Some(rejoin),
         mac_version: MacVersion::V1_1_0,
+        received_at: wall(log.now),
         ..join(rj_count, next)
     };
     let (Reply::Join(reply), mut applied) = log.propose(Command::AcceptJoin(Box::new(join))) else {
@@ -20,9 +21,7 @@ fn rejoin(log: &mut Log, rejoin: Rejoin, rj_count: u16) -> Result<EventRecord, J
     applied.events.pop().ok_or(reply)
 }
 
-#[test]
-fn each_rj_count_is_accepted_once_and_gives_an_event_of_its_own() {
-    let mut log = Log::with_session();
+fn with_root_keys(mut log: Log) -> Log {
     let (nwk_key, app_key) = (sealed(9), Some(sealed(8)));
     log.done(Command::SetDeviceKeys {
         dev_eui: DEVICE,
@@ -31,6 +30,36 @@ fn each_rj_count_is_accepted_once_and_gives_an_event_of_its_own() {
         app_key,
         gen_app_key: None,
     });
+    log
+}
+
+#[test]
+fn type_1_waits_for_an_uplink_or_an_hour_before_it_replaces_a_new_session() {
+    let mut log = with_root_keys(Log::with_session());
+    let old = SessionEpoch(1);
+    rejoin(&mut log, Rejoin::Type0(old), 1).unwrap();
+    log.pass(10);
+    assert_eq!(rejoin(&mut log, Rejoin::Type1, 1), Err(JoinReply::SessionPending));
+    assert_eq!(log.device().pending_session.as_ref().unwrap().epoch, SessionEpoch(2));
+    log.propose(accept(AcceptUplink { session_epoch: old, ..uplink(20) }));
+    log.pass(10);
+    rejoin(&mut log, Rejoin::Type1, 2).unwrap();
+    log.pass(3_599);
+    assert_eq!(rejoin(&mut log, Rejoin::Type1, 3), Err(JoinReply::SessionPending));
+    log.pass(1);
+    rejoin(&mut log, Rejoin::Type1, 4).unwrap();
+}
+
+#[test]
+fn type_1_can_be_repeated_if_the_server_has_lost_the_session() {
+    let mut log = with_root_keys(Log::with_device());
+    let [first, second] = [1, 2].map(|rj_count| rejoin(&mut log, Rejoin::Type1, rj_count).unwrap());
+    assert_ne!(first.id, second.id);
+}
+
+#[test]
+fn each_rj_count_is_accepted_once_and_gives_an_event_of_its_own() {
+    let mut log = with_root_keys(Log::with_session());
     log.done(enqueue(item(1, false, 3)));
     let (old, new) = (SessionEpoch(1), SessionEpoch(2));
     let first = rejoin(&mut log, Rejoin::Type0(old), 1).unwrap();
