@@ -34,6 +34,8 @@ pub(super) struct RadioTraffic {
     /// might never learn that a gateway has rejected a downlink.
     rough: bool,
     uplinks: BTreeMap<(GatewayEui, u32), (u32, Modulation)>,
+    /// Air time of an empty frame in RX2.
+    rx2_airtime: Duration,
     /// The region, if its duty cycle is enforced.
     limited: Option<&'static Region>,
     /// Time and air time of the downlinks in each limited sub-band.
@@ -48,6 +50,9 @@ impl RadioTraffic {
         match &seen.fact {
             Fact::Begins(setting) => {
                 self.rough = setting.rough;
+                let rx2 = setting.region.modulation(setting.region.rx2_dr);
+                self.rx2_airtime =
+                    rx2.map_or(Duration::ZERO, |one| lorawan::airtime(one, 12, false));
                 self.limited = setting.duty_cycle.then_some(setting.region);
             }
             Fact::DownlinkSent { how, .. }
@@ -130,8 +135,13 @@ impl RadioTraffic {
     ) -> bool {
         let frames = self.frames.get(&gateway).into_iter().flatten();
         let asked = frames.filter(|(at, _)| *at <= until);
-        let mut slots = asked.filter_map(|(_, how)| Some((how.tmst?, how.airtime)));
-        slots.any(|(other, length)| {
+        // While TCP repeats a lost acknowledgement, the node must keep the request's RX2 free.
+        let slots = asked.filter_map(|(_, how)| {
+            let has_rx2 = self.rough && how.over_tcp && how.gps.is_none();
+            let rx2 = (how.tmst?.wrapping_add(1_000_000), self.rx2_airtime);
+            Some(has_rx2.then_some(rx2).into_iter().chain([(how.tmst?, how.airtime)]))
+        });
+        slots.flatten().any(|(other, length)| {
             before(tmst, other, airtime + guard()) || before(other, tmst, length + guard())
         })
     }

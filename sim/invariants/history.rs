@@ -81,6 +81,7 @@ pub(super) fn transmission() -> Transmission {
         power_dbm: 16,
         modulation: SF7,
         airtime: Duration::from_millis(50),
+        over_tcp: false,
     }
 }
 

@@ -6,14 +6,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lorawan::GatewayEui;
+use scenario::FaultKind;
 
 use crate::oracle::{Fact, Observation, Transmission};
+
+/// After a cut, TCP delivers what it holds within this time.
+const TCP_RECOVERS: Duration = Duration::from_secs(30);
 
 /// The last known value of each gateway's microsecond counter, and the simulated time at which the
 /// value was observed.
 #[derive(Debug, Default)]
 pub(super) struct Lateness {
     counters: BTreeMap<GatewayEui, (Duration, u32)>,
+    cut_ended_at: Option<Duration>,
 }
 
 impl Lateness {
@@ -21,13 +26,18 @@ impl Lateness {
         if let Fact::GatewayReceived { gateway, tmst, .. } = &seen.fact {
             self.counters.insert(*gateway, (seen.at, *tmst));
         }
+        if let Fact::Fault { kind: FaultKind::Cut, begins: false, .. } = &seen.fact {
+            self.cut_ended_at = Some(seen.at);
+        }
     }
 
     /// Returns whether a node sent a downlink to a gateway after the downlink's scheduled
-    /// transmission time.
+    /// transmission time. One without a time can be late if a cut connection has held it.
     pub(super) fn is_late(&self, at: Duration, how: &Transmission) -> bool {
         let Some((then, counter)) = self.counters.get(&how.gateway) else { return false };
-        let Some(tmst) = how.tmst else { return false };
+        let Some(tmst) = how.tmst else {
+            return how.over_tcp && self.cut_ended_at.is_some_and(|end| at < end + TCP_RECOVERS);
+        };
         let now = i128::from(*counter) + micros(at) - micros(*then);
         // The gateway's counter wraps around, so it reaches the value `tmst` once in every cycle.
         // Of all the moments at which the wrapping counter equals `tmst`, use the one closest to

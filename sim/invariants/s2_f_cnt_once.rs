@@ -20,6 +20,8 @@
 //! The checker does not verify the order of downlinks that miss their receive window, because no
 //! device receives such downlinks. This invariant is no longer checked after a majority of the
 //! nodes have lost data from their disks.
+//! The simulator sees a downlink over TCP only on arrival. For 30 s after a cut, it does not verify
+//! the order of those that name no time.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 

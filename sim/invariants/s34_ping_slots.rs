@@ -95,7 +95,11 @@ impl PingSlots {
                 self.accepted.entry(*device).or_default();
             }
             Fact::UplinkSent { reading, .. } if self.accepted.contains_key(&reading.device) => {
-                self.unapplied.insert(reading.into());
+                // A retransmission makes no new entry, but a restart applies the old one again.
+                let uplink = reading.into();
+                if self.accepted[&reading.device].last().is_none_or(|(_, last)| *last != uplink) {
+                    self.unapplied.insert(uplink);
+                }
             }
             Fact::Device(_, DeviceFact::ClassBUplink(uplink)) => {
                 self.class_b.entry(uplink.clone()).or_default();

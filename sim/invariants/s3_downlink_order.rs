@@ -13,7 +13,8 @@
 //!   its own microsecond counter, so a downlink that is sent to the wrong gateway goes out at the
 //!   wrong time.
 //! * The gateway chose the time of a class C downlink (`imme`), and held it back until the device
-//!   had accepted a downlink that left its node later.
+//!   had accepted a downlink that left its node later. So it can be for any downlink in a scenario
+//!   with corrupted datagrams or two gateways of one EUI.
 //! * The downlink was not sent by any node in the cluster.
 //! * The disks were wiped and a new cluster was created, but the device is still using the frame
 //!   counters from the old cluster.
@@ -69,6 +70,8 @@ struct Reserved {
 /// S3).
 #[derive(Debug, Default)]
 pub struct DownlinkOrder {
+    /// Whether a node can take the counter of another gateway, or a corrupted one.
+    tampered: bool,
     frames: BTreeMap<(DevEui, Bytes), Frame>,
     jumped: BTreeMap<GatewayEui, Duration>,
     /// When the last downlink that each device has accepted left its node.
@@ -103,8 +106,8 @@ impl DownlinkOrder {
         let late = at > frame.requested_at + WINDOWS_OVER;
         let stranger = self.strangers.contains(&device);
         let is_excused = frame.taken || late || stranger || self.is_of_former_owner(frame);
-        let is_held_back =
-            frame.is_immediate && self.taken_requested_at.get(&device) > Some(&frame.requested_at);
+        let is_held_back = (frame.is_immediate || self.tampered)
+            && self.taken_requested_at.get(&device) > Some(&frame.requested_at);
         if is_excused || is_held_back || frame.gateways.iter().any(astray) {
             return None;
         }
@@ -118,8 +121,9 @@ impl Invariant for DownlinkOrder {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "seven facts concern it")]
         match &seen.fact {
+            Fact::Begins(setting) => self.tampered = setting.tampered,
             Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {
                 let reserved = self.reserved.entry((*device, *dev_addr, *counter)).or_default();
                 // `add` fails only if two reserved frame counter ranges overlap. Ignore the error

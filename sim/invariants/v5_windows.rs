@@ -34,6 +34,8 @@
 //!   recently sent that gateway a downlink. A recent downlink is the checker's evidence that the
 //!   cluster knows the gateway's address. Nodes learn a gateway's address from PULL_DATA datagrams,
 //!   which a lossy network might corrupt.
+//!   A lossy network can delay the acknowledgement of a gateway on TCP, so the RX2 that came with
+//!   another frame's request counts as busy there.
 //! * A gateway that has switched to another node receives no downlinks until it sends its next
 //!   PULL_DATA. Until the new node receives that PULL_DATA, the checker expects no response to the
 //!   gateway's uplinks.
@@ -46,7 +48,8 @@
 //!   The server also rejects frames from a device that has lost its frame counters, or that was
 //!   deleted. The checker expects no response to a frame that the server rejects.
 //! * A rejoin-request counts as a join-request if its RJcount has risen and, for types 0 and 2,
-//!   the server has sent a downlink in its session.
+//!   the server has sent a downlink in its session. Type 1 counts if an uplink was acknowledged
+//!   since the request before.
 //!
 //! Source: LoRaWAN 1.0.3 §3.3.
 

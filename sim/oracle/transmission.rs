@@ -54,6 +54,8 @@ pub struct Transmission {
     pub modulation: Modulation,
     /// Airtime of the frame.
     pub airtime: Duration,
+    /// Whether it came over TCP. The simulator then sees it on arrival, and only its first window.
+    pub over_tcp: bool,
 }
 
 /// Identifies a PULL_RESP by its node, its gateway and its token.

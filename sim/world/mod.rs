@@ -370,7 +370,7 @@ impl World {
             }
         }));
         self.net.set_tap(Box::new(move |sent| match lanes.get(&sent.node) {
-            Some(lane) => record.datagram(lane, &sent),
+            Some(lane) => record.datagram(lane, &sent, false),
             None => {
                 if gateways.contains(&sent.to) {
                     record.pushed(&sent);

@@ -14,6 +14,8 @@ pub(super) struct JoinRequests {
     used: BTreeMap<(DevEui, JoinEui, Option<Rejoin>), BTreeSet<DevNonce>>,
     /// The sessions that have had a downlink.
     answered: BTreeSet<DevAddr>,
+    /// The devices that have asked for a session since their last answered uplink.
+    pending: BTreeSet<DevEui>,
     fresh: BTreeMap<DevEui, Option<DevNonce>>,
 }
 
@@ -30,14 +32,20 @@ impl JoinRequests {
             Fact::Device(device, DeviceFact::Registered(can)) if can.lorawan_1_1 => {
                 self.with_1_1.insert(*device);
             }
-            Fact::DownlinkSent { dev_addr, .. } => {
+            Fact::DownlinkSent { device, dev_addr, acknowledges, .. } => {
+                if acknowledges.is_some() {
+                    self.pending.remove(device);
+                }
                 self.answered.insert(*dev_addr);
             }
             Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce, rejoin } => {
                 let used = self.used.entry((*dev_eui, *join_eui, *rejoin)).or_default();
                 let must_rise = self.nonces_rise || self.with_1_1.contains(dev_eui);
                 let session = rejoin.and_then(|one| one.session);
+                let is_too_soon =
+                    !self.pending.insert(*dev_eui) && rejoin.is_some() && session.is_none();
                 let is_fresh = used.insert(*dev_nonce)
+                    && !is_too_soon
                     && (!must_rise || used.last() == Some(dev_nonce))
                     && session.is_none_or(|one| self.answered.contains(&one));
                 self.fresh.insert(*dev_eui, is_fresh.then_some(*dev_nonce));

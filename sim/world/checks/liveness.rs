@@ -119,6 +119,12 @@ impl World {
         let sound =
             self.machines_of(&outside).into_iter().filter(|one| one.is_settled() && !tampered(one));
         nodes.extend(sound.take(lacking).map(|one| one.name().to_owned()));
+        // A node on a copied disk does not vote until it has asked the others.
+        if self.machines_of(&nodes).iter().any(Machine::is_on_copy) {
+            let rest = self.machines.iter().filter(|one| one.is_settled() && !tampered(one));
+            let rest = rest.map(|one| one.name().to_owned()).filter(|one| !nodes.contains(one));
+            nodes.extend(rest.collect::<Vec<_>>());
+        }
         let gateways = self.gateways.iter().map(|(name, _)| name.clone());
         let clients = self.clients.iter().map(|(name, _)| name.clone());
         let others = [gateways.collect::<Vec<_>>(), clients.collect()].map(|names| {

@@ -143,7 +143,7 @@ impl SimClient {
                 ClientEffect::Close => Order::Close,
                 ClientEffect::Datagram(socket, bytes) => {
                     if socket == Socket::Down {
-                        record.datagram(&self.server.0, &sent(backhaul, &bytes));
+                        record.datagram(&self.server.0, &sent(backhaul, &bytes), true);
                     }
                     radio.handle_datagram(now, socket, &bytes);
                     continue;

@@ -457,5 +457,6 @@ fn how(gateway: GatewayEui, (node, token): (&str, u16), txpk: &Txpk) -> Transmis
         power_dbm: txpk.power_dbm,
         modulation: txpk.modulation,
         airtime: emulator::airtime(txpk.modulation, len, !txpk.no_crc),
+        over_tcp: false,
     }
 }

@@ -377,8 +377,8 @@ impl Record {
         inner.look(at, whose, channel, bytes);
     }
 
-    /// Records and checks a datagram that a node has sent.
-    pub fn datagram(&self, lane: &str, sent: &Sent<'_>) {
+    /// Records and checks a datagram that a node has sent, or what a gateway makes of a message.
+    pub fn datagram(&self, lane: &str, sent: &Sent<'_>, over_tcp: bool) {
         let mut inner = locked(&self.0);
         inner.trace.absorb(sent.at, lane, sent.payload);
         inner.last = sent.at;
@@ -390,7 +390,13 @@ impl Record {
         }
         match decoded {
             Ok(None) => {}
-            Ok(Some((text, fact))) => {
+            Ok(Some((text, mut fact))) => {
+                if let Fact::DownlinkSent { how, .. }
+                | Fact::JoinAcceptSent { how, .. }
+                | Fact::MulticastSent(how, _) = &mut fact
+                {
+                    how.over_tcp = over_tcp;
+                }
                 inner.traced_fact(sent.at, lane, &text, fact);
             }
             Err(text) if inner.tampered => inner.note(sent.at, lane, &text),
