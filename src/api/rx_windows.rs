@@ -47,9 +47,21 @@ pub(super) fn check_channel(
         return Err(ApiError::invalid(frequency_field, band(region)));
     }
     if frequency_hz != 0 {
+        check_grid(region, frequency_field, frequency_hz)?;
         check_frequency(region, frequency_field, frequency_hz, dr)?;
     }
     Ok(dr)
+}
+
+fn check_grid(region: &Region, field: &str, hz: u32) -> Result<(), ApiError> {
+    let Some(block) = region.downlink.first().filter(|_| !region.is_on_downlink_grid(hz)) else {
+        return Ok(());
+    };
+    let why = format!(
+        "{hz} Hz is no downlink channel of {}: it has {}, from {} Hz in steps of {} Hz",
+        region.name, block.count, block.first_hz, block.step_hz
+    );
+    Err(ApiError::invalid(field, why))
 }
 
 fn check_dr(region: &Region, field: &str, dr: u8) -> Result<(), ApiError> {

@@ -101,6 +101,17 @@ fn a_deployment_that_cannot_work_is_refused() {
 }
 
 #[test]
+fn a_deployment_in_a_fixed_channel_plan_is_on_one_of_its_downlink_channels() {
+    let mut world = Fixture::new();
+    world.network();
+    let us = json!({"region": "US915", "appLayerParams": {"ts004Version": 1, "ts005Version": 1}});
+    world.ok(ops::CreateDeviceProfile(profile(us)));
+    let on = |hz: u32| deployment(json!({"multicastDr": 10, "multicastFrequency": hz}));
+    world.refuses(ops::CreateFuotaDeployment(on(923_400_000)), "on 923400000 Hz");
+    world.ok(ops::CreateFuotaDeployment(on(923_900_000)));
+}
+
+#[test]
 fn keys_that_were_changed_since_they_were_read_stay() {
     let mut world = with_device();
     let mut read = world.ok(ops::GetDeviceKeys(EUI.into()));

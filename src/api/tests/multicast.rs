@@ -121,6 +121,21 @@ fn a_wrong_value_of_a_group_names_its_field() {
 }
 
 #[test]
+fn groups_and_ping_slots_of_a_fixed_channel_plan_are_on_its_downlink_channels() {
+    let mut world = Fixture::new();
+    world.network();
+    let group = |hz: u32| group(json!({"region": "US915", "dr": 8, "frequency": hz}));
+    let class_b = json!({"name": "b", "region": "US915", "supportsClassB": true});
+    let profile = |hz: u32| merged(class_b.clone(), json!({"classBPingSlotFreq": hz}));
+    for hz in [903_000_000, 923_400_000] {
+        world.refuses(ops::CreateMulticastGroup(group(hz)), "no downlink channel");
+        world.refuses(ops::CreateDeviceProfile(profile(hz)), "no downlink channel");
+    }
+    world.ok(ops::CreateMulticastGroup(group(927_500_000)));
+    world.ok(ops::CreateDeviceProfile(profile(923_900_000)));
+}
+
+#[test]
 fn a_profile_with_class_b_gets_defaults_and_asks_for_beacons_in_its_region() {
     let mut world = Fixture::new();
     let profile = |changes| {

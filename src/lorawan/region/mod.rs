@@ -466,6 +466,13 @@ impl Region {
             && self.is_in_band(frequency_hz.saturating_add(half_hz))
     }
 
+    /// Whether a device takes this frequency for ping slots or multicast. Where a region has
+    /// downlink channels, LoRaMac-node takes no other (`VerifyRfFreq`).
+    pub fn is_on_downlink_grid(&self, frequency_hz: u32) -> bool {
+        self.downlink.is_empty()
+            || self.downlink_channels().any(|channel| channel.frequency_hz == frequency_hz)
+    }
+
     /// Radiated power of a downlink on `frequency_hz`, in dBm EIRP. The operator can set a
     /// different power for downlinks.
     pub fn downlink_eirp_dbm(&self, frequency_hz: u32) -> i8 {

@@ -75,7 +75,11 @@ impl Settings {
     ) -> Result<(u8, u16), Refusal> {
         let MulticastChannel { region, dr, frequency_hz, .. } = channel;
         let room = channel.max_payload(dwell_time).unwrap_or(0).saturating_sub(FRAGMENT_HEADER_LEN);
-        if room == 0 {
+        let is_off_grid = *frequency_hz != 0
+            && channel
+                .region_table()
+                .is_some_and(|table| !table.is_on_downlink_grid(*frequency_hz));
+        if room == 0 || is_off_grid {
             let on =
                 if *frequency_hz == 0 { String::new() } else { format!(" on {frequency_hz} Hz") };
             return Err(Refusal::Invalid(format!("{region} has no downlinks at DR{dr}{on}")));
