@@ -1,14 +1,19 @@
 //! One frame reaches all members of a group, and the group's counter only rises.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::net::UdpSocket;
+use std::time::{Duration, SystemTime};
 
+use clock::WallTime;
 use demo::fleet::FleetEvent;
 use emulator::{
     Activation, AppUplink, DeviceConfig, DeviceEffect, MulticastChannel, MulticastClass,
     MulticastGroup,
 };
-use lorawan::{AS923, EU868, SessionKeys};
+use gateway::semtech::{
+    Downstream, Header, TxReply, TxTiming, Version, encode_pull_data, parse_downstream,
+};
+use lorawan::{AS923, EU868, SessionKeys, TxStatus};
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually, traffic};
 
@@ -146,4 +151,60 @@ fn a_queued_item_that_a_new_dwell_time_forbids_is_dropped_and_told() {
         Some(ok(&tern, "multicast status lamps")).filter(|text| text.contains("0 queued"))
     });
     assert!(status.contains("1 sent") && status.contains("dwell time"), "{status}");
+}
+
+/// A PUSH_DATA with an uplink of device 0, from a gateway with true GPS time.
+fn push_with_gps_time() -> Vec<u8> {
+    let frame = traffic::data(0, 0, false);
+    let push = traffic::push(traffic::GATEWAY.parse().unwrap(), 1, 1_000_000, frame);
+    let (header, body) = push.split_at(12);
+    let mut body: serde_json::Value = serde_json::from_slice(body).unwrap();
+    let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros();
+    let now = WallTime::from_unix_micros(micros.try_into().unwrap());
+    body["rxpk"][0]["tmms"] = (now.to_gps().as_micros() / 1_000).into();
+    [header, body.to_string().as_bytes()].concat()
+}
+
+#[test]
+fn a_gateway_that_has_refused_a_gps_time_sends_that_item_and_the_next_at_once() {
+    let mut tern = prepared();
+    tern.start_again();
+    ok(&tern, &format!("gateway add {} --name roof", traffic::GATEWAY));
+    ok(&tern, "application add street");
+    ok(&tern, "profile add lamp --abp --class-c yes");
+    ok(&tern, "multicast add lamps --dr 5 --scheduling gps-time");
+    let (dev_addr, key) = (traffic::dev_addr(0), hex::encode(traffic::key(0).expose()));
+    ok(&tern, &format!("device add {} --name lamp --profile lamp", traffic::dev_eui(0)));
+    let keys = format!("--nwk-s-key {key} --app-s-key {key}");
+    ok(&tern, &format!("device activate lamp --dev-addr {dev_addr} {keys}"));
+    ok(&tern, "multicast add-device lamps lamp");
+    for byte in 1..=2 {
+        ok(&tern, &format!("multicast send lamps --fport 10 --hex {byte:02x}"));
+    }
+
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.connect(tern.udp()).unwrap();
+    socket.set_read_timeout(Some(SOON)).unwrap();
+    let gateway = traffic::GATEWAY.parse().unwrap();
+    let header = |token| Header { version: Version::V2, token, gateway };
+    socket.send(&encode_pull_data(header(0))).unwrap();
+    socket.send(&push_with_gps_time()).unwrap();
+    let (mut turns, mut buffer) = (Vec::new(), [0; 2_048]);
+    while turns.len() < 3 {
+        let len = socket.recv(&mut buffer).unwrap();
+        let Ok(Downstream::PullResp { token, txpk }) = parse_downstream(&buffer[..len]) else {
+            continue;
+        };
+        let is_timed = matches!(txpk.timing, TxTiming::Gps(_));
+        let status = if is_timed { TxStatus::GpsUnlocked } else { TxStatus::Ok };
+        socket.send(&TxReply { status, power_used_dbm: None }.encode(header(token))).unwrap();
+        socket.send(&encode_pull_data(header(0))).unwrap();
+        if (txpk.frequency_hz, Some(txpk.modulation))
+            == (EU868.rx2_frequency_hz, EU868.modulation(5))
+        {
+            let f_cnt = txpk.phy_payload[6];
+            turns.push((f_cnt, is_timed));
+        }
+    }
+    assert_eq!(turns, [(0, true), (0, false), (1, false)]);
 }
