@@ -28,6 +28,8 @@
 //!   cannot reach the power required for RX2. The checker then treats RX2 as unavailable on that
 //!   gateway. With more than 20 ms of latency a response may miss RX1, so only RX2 counts.
 //!   Where the duty cycle is enforced, a sub-band that is more than half used counts as busy.
+//!   A retransmission gets the same answer again, so RX2 does not count if the dwell time forbids
+//!   that answer there.
 //! * Some scenarios drop datagrams throughout the run, so a response might be lost at any time. On
 //!   a lossy network, the checker expects a response only to frames that have reached the Raft log.
 //!   On a lossy network, the checker expects a response through a gateway only if a node has
@@ -70,7 +72,7 @@ use self::join_requests::JoinRequests;
 use super::air::RadioTraffic;
 use super::deleted::DeletedDevices;
 use super::{Invariant, Violation, violation};
-use crate::oracle::{Fact, Observation, PullRespId, Reading, Transmission};
+use crate::oracle::{Ciphertext, Fact, FramePart, Observation, PullRespId, Reading, Transmission};
 
 /// The delay from the end of an uplink until RX2 opens. The first element applies to data frames,
 /// and the second to join-requests.
@@ -96,6 +98,7 @@ const PATH_LASTS: Duration = Duration::from_secs(30);
 /// The maximum length in bytes of a response to an uplink or join-request. The checker uses this
 /// worst-case length to decide whether a response would fit into a gateway's transmit schedule.
 const ANSWER_LEN_MAX: u8 = 48;
+const MHDR_AND_MIC_LEN: usize = 5;
 /// How long the checker waits after a frame's last receive window before it decides whether the
 /// response is missing. A fault might be reported only after it has caused a missed response.
 /// Waiting lets the checker learn of the fault before it blames the server.
@@ -122,6 +125,8 @@ struct Frame {
     disturbed: bool,
     /// True if a slow disk might have prevented the server from responding to the frame in time.
     slow: bool,
+    /// True if an earlier transmission of the frame got an answer that RX2 cannot carry.
+    needs_rx1: bool,
     /// The gateways that received the frame, as recorded in the Raft log. Each entry holds a
     /// gateway's EUI and the time of reception (`tmst`), in microseconds.
     received: Vec<(GatewayEui, u32)>,
@@ -135,6 +140,9 @@ struct Frame {
 pub struct Windows {
     rough: bool,
     slow_network: bool,
+    dwell_time: bool,
+    /// The uplinks whose answer is too long for RX2 under the dwell time.
+    needs_rx1: BTreeSet<Key>,
     calm: Duration,
     /// Maps the name of each active fault to the number of its active instances.
     faults: BTreeMap<String, u32>,
@@ -236,6 +244,7 @@ impl Windows {
         let last = LAST_WINDOW[usize::from(matches!(key, Key::Join(..)))];
         let (disturbed, slow) = (!self.is_calm(at), self.is_slow(at));
         self.frames.push_back(Frame {
+            needs_rx1: self.needs_rx1.contains(&key),
             key,
             at,
             until: at + last,
@@ -276,6 +285,15 @@ impl Windows {
         self.last_downlink_at.insert(how.gateway, at);
         if let Some(frame) = self.open(at, key) {
             frame.answers.push((how.id(), None));
+        }
+    }
+
+    fn note_length(&mut self, reading: &Reading, answer: &[Ciphertext]) {
+        let region = self.region.filter(|_| self.dwell_time);
+        let Some(max) = region.and_then(|one| one.max_payload(one.rx2_dr, true)) else { return };
+        let len_max = usize::from(max.mac_payload) + MHDR_AND_MIC_LEN;
+        if answer.iter().any(|one| one.part == FramePart::Frame && one.bytes.len() > len_max) {
+            self.needs_rx1.insert(Key::Data(reading.clone()));
         }
     }
 
@@ -333,7 +351,7 @@ impl Windows {
                 ((region.rx2_frequency_hz, Some(region.rx2_dr)), delay1 + RX2_AFTER_RX1);
             let quieter = (*gateway, Some(TxStatus::TxPower));
             let too_loud = frame.answers.iter().any(|(order, said)| (order.1, *said) == quieter);
-            let rx2_is_taken = too_loud || taken(*gateway, *tmst, later, rx2);
+            let rx2_is_taken = too_loud || frame.needs_rx1 || taken(*gateway, *tmst, later, rx2);
             (self.slow_network || taken(*gateway, *tmst, delay1, rx1)) && rx2_is_taken
         };
         // A node cannot distinguish two gateways that share an EUI, so it treats them as one
@@ -454,7 +472,7 @@ impl Invariant for Windows {
             Fact::Begins(setting) => {
                 (self.rough, self.slow_network) = (setting.rough, setting.slow_network);
                 self.region = Some(setting.region);
-                self.calm = setting.calm;
+                (self.calm, self.dwell_time) = (setting.calm, setting.dwell_time);
             }
             Fact::UplinkSent { reading, .. } => self.sent(reading),
 
@@ -470,7 +488,8 @@ impl Invariant for Windows {
             Fact::Logged { proposals, .. } => {
                 proposals.iter().for_each(|one| self.proposed(at, &one.command));
             }
-            Fact::DownlinkSent { how, acknowledges: Some(reading), .. } => {
+            Fact::DownlinkSent { how, acknowledges: Some(reading), ciphertexts, .. } => {
+                self.note_length(reading, ciphertexts);
                 self.handed(at, &Key::Data(reading.clone()), how);
             }
             Fact::JoinAcceptSent { how, dev_eui, dev_nonce, .. } => {
