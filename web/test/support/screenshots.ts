@@ -110,10 +110,12 @@ async function photographState(
   }
 }
 
-async function photographFailures(world: World, { devices, cluster }: Subjects): Promise<void> {
+async function photographFailures(world: World, subjects: Subjects): Promise<void> {
+  const { devices, cluster, profiles = '' } = subjects;
   const file = { name: 'floors.csv', mimeType: 'text/csv', buffer: Buffer.from(FLEET) };
   await photographState(world, 'import-preview', '/devices/import', async (page) => {
     await page.locator('input[type=file]').setInputFiles(file);
+    await page.getByLabel('Device profile', { exact: true }).selectOption(profiles);
     await page.getByRole('button', { name: /^Import \d/ }).waitFor();
   });
   const shows = (text: RegExp) => (page: Page) => page.getByText(text).first().waitFor();
