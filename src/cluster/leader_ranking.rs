@@ -52,9 +52,12 @@ impl Voter {
     /// computes the order of candidates independently, and all must get the same result. After a
     /// leader crashes, the voters can disagree about who is reachable, because each voter notices
     /// the crash at a different time.
-    fn flaws_as_leader(&self) -> (bool, bool, u64, bool) {
+    ///
+    /// Reach counts before the clock: voters that hear different members judge clocks differently,
+    /// and would pass the leadership back and forth.
+    fn flaws_as_leader(&self) -> (bool, u64, bool, bool) {
         let (disk_full, clock_wrong, is_witness) = self.flaws();
-        (disk_full, clock_wrong, self.unreachable.unwrap_or(u64::MAX), is_witness)
+        (disk_full, self.unreachable.unwrap_or(u64::MAX), clock_wrong, is_witness)
     }
 
     /// Returns whether the voter's log is nearly up to date, lagging by fewer than
@@ -186,6 +189,17 @@ mod tests {
         assert_eq!(better_leader(3, &[deaf(1, 1), dead(2), deaf(3, 1)]), None, "node 2 is stopped");
         assert_eq!(better_leader(3, &[old, dead(2), deaf(3, 1)]), None, "node 1 does not tell");
         assert_eq!(better_leader(3, &[full(1), dead(2), deaf(3, 1)]), None, "a full disk is worse");
+    }
+
+    #[test]
+    fn the_only_voter_that_reaches_all_keeps_the_leadership_with_a_wrong_clock() {
+        let wrong = Voter { clock_right: Some(false), ..voter(1) };
+        let deaf =
+            |id, right| Voter { unreachable: Some(1), clock_right: Some(right), ..voter(id) };
+        let seen_by_3 = [wrong, dead(2), deaf(3, false)];
+        assert_eq!(better_leader(3, &seen_by_3), Some(1));
+        assert_eq!(better_leader(1, &[wrong, deaf(2, true), deaf(3, true)]), None);
+        assert_eq!(better_leader(1, &[wrong, voter(2), voter(3)]), Some(2), "the link is back");
     }
 
     #[test]
