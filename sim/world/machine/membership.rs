@@ -287,7 +287,7 @@ impl Machine {
         }
         let mut boot = locked(&inner.boot);
         boot.handle = None;
-        boot.removed = true;
+        (boot.removed, boot.awaits_removal) = (true, false);
     }
 
     /// Stops a node that the leader has told to restart. The supervisor starts the node again.
@@ -308,6 +308,7 @@ impl Machine {
         self.0.record.note(&self.0.name, "returns as a new member");
         let mut boot = locked(&self.0.boot);
         (boot.removed, boot.returns) = (true, true);
+        boot.awaits_removal = matches!(boot.standalone, Standalone::Next);
     }
 
     /// Wipes the disk of a node that has been removed from the cluster. In production, the server
@@ -335,6 +336,10 @@ impl Machine {
         let (node, step) = (inner.name.clone(), RaftStep::Wiped);
         inner.record.observe(Fact::Raft { node, step });
         inner.record.logs(|all| all.lose(&inner.name));
+        if std::mem::take(&mut locked(&inner.boot).awaits_removal) {
+            inner.outside.set_aside(true);
+            return self.start();
+        }
         let (returns, departs, is_removed) = {
             let mut boot = locked(&inner.boot);
             let departs = boot.membership == Membership::Going;

@@ -98,6 +98,8 @@ struct Boot {
     /// True if the node is no longer a cluster member, and the simulator has not wiped its disk
     /// yet.
     removed: bool,
+    /// True if the node returns under a new raft id while the operator is removing it.
+    awaits_removal: bool,
     /// True if the simulator must restart the node after wiping its disk.
     returns: bool,
     /// Tracks whether the node runs on its own after being removed from the cluster.

@@ -19,7 +19,7 @@ use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{
     IGNORED, LEFT, REMOVED, RemoveDecision, RemoveRefusal, decide_leave, decide_remove,
 };
-use store::{Command, Member, MemberStatus, NodeId, Reply, RequestId};
+use store::{Command, Member, MemberStatus, NodeId, Reply, RequestId, State};
 
 use crate::env::mailbox::Mailbox;
 use crate::env::runtime::AsyncRuntime;
@@ -323,19 +323,37 @@ impl<W: World> MembershipApi<W> {
             }
         };
         self.propose_leaving(context, node).await?;
+        // A node that returns under a new raft id is two members until the old one is gone.
+        let others = match is_number {
+            Some(_) => Vec::new(),
+            None => others_named(context, name.clone(), node).await.ok_or_else(starting)?,
+        };
+        for other in &others {
+            self.propose_leaving(context, *other).await?;
+        }
         let gone = async {
-            loop {
-                let live = context
-                    .with_state(move |state| state.member(node).is_some_and(Member::is_live));
-                if live.await != Some(true) {
-                    return;
+            for id in others.into_iter().chain([node]) {
+                let is_live = move |state: &State| state.member(id).is_some_and(Member::is_live);
+                while context.with_state(is_live).await == Some(true) {
+                    W::Runtime::sleep(REMOVAL_POLL).await;
                 }
-                W::Runtime::sleep(REMOVAL_POLL).await;
             }
         };
         let is_gone = W::Runtime::timeout(REMOVAL_MAX, gone).await.is_ok();
         membership_reply(if is_gone { "done" } else { "underway" }, REMOVED, &name)
     }
+}
+
+async fn others_named<W: World>(
+    context: &MemberContext<W>,
+    name: String,
+    except: NodeId,
+) -> Option<Vec<NodeId>> {
+    let found = context.with_state(move |state| {
+        let named = state.live_members().filter(|(_, member)| member.identity.name == name);
+        named.map(|(id, _)| id).filter(|id| *id != except).collect()
+    });
+    found.await
 }
 
 fn starting() -> ApiError {
