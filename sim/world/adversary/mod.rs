@@ -26,12 +26,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gateway::semtech::{Downstream, Header, TxReply, Version, parse_downstream};
-use lorawan::GatewayEui;
+use lorawan::{GatewayEui, TxStatus};
 use scenario::{Fault, FaultKind, Scenario};
 
 use super::record::Record;
 use crate::clocks::virtual_now;
 use crate::net::{Sent, UdpSocket};
+use crate::oracle::Fact;
 use crate::rng::{Rng, Seed};
 use crate::runtime::{locked, sleep_virtual_until};
 use capture::Capture;
@@ -229,6 +230,13 @@ impl Adversary {
                 let head = Header { version: Version::V2, token, gateway: host.spoofed_eui };
                 let reply = TxReply { status, power_used_dbm: None };
                 let _ = down.send_to(from, &reply.encode(head));
+                // Only a refusal is true: the attacker transmits nothing.
+                if status != TxStatus::Ok
+                    && let Some(place) = self.0.servers.iter().position(|one| *one == from)
+                {
+                    let pull_resp = (format!("n{}", place + 1), host.spoofed_eui, token);
+                    self.0.record.observe(Fact::TxAcked { pull_resp, status });
+                }
             }
         }
     }
