@@ -156,16 +156,18 @@ fn send_for(server: SocketAddr, seconds: u32) {
     }
 }
 
-/// Returns the uplinks of the event log, and the sequence number of the last.
-fn logged(node: &Tern) -> (BTreeSet<Reading>, u64) {
-    let (mut all, mut last) = (BTreeSet::new(), 0);
+/// Returns the uplinks of the event log with their sequence numbers, and the last of these.
+fn logged(node: &Tern) -> (BTreeMap<Reading, u64>, u64) {
+    let (mut all, mut last) = (BTreeMap::new(), 0);
     loop {
         let page =
             node.call("GET", &format!("/api/v1/events?event=up&limit=1000&after={last}"), "").1;
         let events = page["events"].as_array().unwrap();
         let Some(newest) = events.last() else { return (all, last) };
         last = newest["sequence"].as_u64().unwrap();
-        all.extend(events.iter().filter_map(|event| reading(&event["body"])));
+        all.extend(
+            events.iter().filter_map(|it| reading(&it["body"]).zip(it["sequence"].as_u64())),
+        );
     }
 }
 
@@ -200,15 +202,21 @@ fn real_servers_lose_nothing() {
         all.iter().all(|it| it["position"].as_u64() > Some(last)).then_some(wanted)
     });
     assert!(wanted.len() * 2 > (seconds * DEVICES) as usize, "{} uplinks", wanted.len());
-    for (name, got) in targets.readings() {
+    let readings = targets.readings();
+    let (sequences, _) = logged(&nodes[other]);
+    for (name, got) in readings {
+        let is_table = ["postgres", "influx"].contains(&name);
         let (mut seen, mut newest) = (BTreeSet::new(), BTreeMap::new());
         for one in got.iter().filter(|one| seen.insert((*one).clone())) {
-            assert!(newest.insert(&one.0, one.1) < Some(one.1), "{name}: {one:?} is out of order");
+            // A late uplink follows newer ones in the log. A query sorts by counter or time.
+            let place = if is_table { one.1 } else { sequences[one] };
+            assert!(newest.insert(&one.0, place) < Some(place), "{name}: {one:?} is out of order");
         }
-        let (missing, repeats) = (wanted.difference(&seen).count(), got.len() - seen.len());
+        let missing = wanted.keys().filter(|one| !seen.contains(*one)).count();
+        let repeats = got.len() - seen.len();
         println!("{name}: {} events, {missing} missing, {repeats} repeats", wanted.len());
         assert_eq!(missing, 0, "{name}");
-        assert!(repeats == 0 || !["postgres", "influx"].contains(&name), "{name}");
+        assert!(repeats == 0 || !is_table, "{name}");
     }
 }
 
