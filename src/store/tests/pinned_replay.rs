@@ -2,22 +2,25 @@
 //! the released programs compute. This pins the rules that `apply` takes from `mac`, `lorawan` and
 //! `mqtt`: MAC requests and answers, frame counters, topic matching, and the replicated texts.
 
+mod level_10;
+
 use lorawan::{Region, TxStatus};
 use mac::{PlanReply, RecordTxAck};
 use sha2::{Digest as _, Sha256};
 
 use super::clients::{ack, close, message, open, subscribe};
 use super::*;
-use crate::levels::{LEVEL_V0_2, RESTORED_LEVEL};
+use crate::levels::{LEVEL_V0_2, LEVEL_V0_3, RESTORED_LEVEL};
 use crate::limits::RELEASED_LEVEL;
 use crate::{codec, encode_entry, encode_event_record};
 
 /// The level, the digest of the log, and the digest of what applying it gave. A release adds its
 /// level.
-const PINNED: [(u32, &str, &str); 3] = [
+const PINNED: [(u32, &str, &str); 4] = [
     (RELEASED_LEVEL, "4e9d4ba282be6faa", "65d408b3d0335cb0"),
     (RESTORED_LEVEL, "673601a041e2abe6", "872d2b5d135ada6b"),
     (LEVEL_V0_2, "09366dfaa88fcbcc", "b8c7214dcc50d0d5"),
+    (LEVEL_V0_3, "eba9e02104199145", "34acd9c5e94bf8db"),
 ];
 const STEPS: usize = 2_000;
 const DEVICES: u8 = 8;
@@ -281,6 +284,10 @@ fn a_released_level_is_applied_as_it_was_released() {
     for (level, entries, outcome) in PINNED {
         let mut replay = Replay::new(level);
         (0..STEPS).for_each(|_| replay.step());
+        if level >= LEVEL_V0_3 {
+            replay.set_up_level_10();
+            (0..2 * STEPS).for_each(|_| replay.step_of_level_10());
+        }
         replay.outcome.update(replay.log.state.state_hash());
         let digests =
             [replay.entries, replay.outcome].map(|hash| hex::encode(&hash.finalize()[..8]));

@@ -7,7 +7,7 @@ use mac::JoinReply;
 use sha2::{Digest as _, Sha256};
 
 use super::*;
-use crate::levels::switched_off;
+use crate::levels::{LEVEL_V0_2, LEVEL_V0_3, switched_off};
 use crate::limits::{self, FEATURE_LEVEL};
 
 /// Each region with its feature level and the digest of its table, and then the earlier tables.
@@ -109,7 +109,7 @@ fn the_region_tables_stay_as_they_are() {
 #[test]
 fn no_region_is_added_to_a_released_level() {
     let at = |level| REGIONS.iter().filter(|region| region.exists_at(level)).count();
-    assert_eq!((at(crate::levels::LEVEL_V0_2), at(FEATURE_LEVEL)), (2, REGIONS.len()));
+    assert_eq!([LEVEL_V0_2, LEVEL_V0_3, FEATURE_LEVEL].map(at), [2, 14, REGIONS.len()]);
 }
 
 #[test]
@@ -157,6 +157,20 @@ fn the_limits_stay_as_they_are() {
         DEVICE_QUEUE_MAX => 256,
         CHANNEL_PLANS_MAX => 256,
         IMPORT_DEVICES_MAX => 256,
+        DEVICE_BATCH_MAX => 256,
+        MULTICAST_GROUPS_MAX => 10_000,
+        MULTICAST_MEMBERS_MAX => 10_000,
+        MULTICAST_GATEWAYS_MAX => 1_000,
+        MULTICAST_QUEUE_MAX => 4_096,
+        MULTICAST_ITEMS_MAX => 200_000,
+        crate::fuota::DEPLOYMENT_DEVICES_MAX => 2_000,
+        crate::fuota::PAYLOAD_BYTES_MAX => 1_000_000,
+        crate::integrations::INTEGRATIONS_MAX => 256,
+        crate::integrations::OF_APPLICATION_MAX => 8,
+        crate::integrations::SKIPPED_KEPT => 20,
+        crate::alerts::ALERTS_MAX => 5_000,
+        crate::alerts::ALERT_CHANGES_MAX => 2_000,
+        crate::alerts::ALERT_STEPS_MAX => 128,
         DOWNLINK_BYTES_MAX => 242,
         RETIRED_MAX => 100_000,
         EVENT_AGE_MAX.as_secs() => 7 * 24 * 3_600,

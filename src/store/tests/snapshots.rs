@@ -173,7 +173,7 @@ fn resident_bytes() -> u64 {
 /// Run this test with `cargo test -p store --release -- --ignored --exact
 /// stories::snapshots::a_device_is_small`.
 #[test]
-#[ignore = "measures the whole process: run it alone"]
+#[ignore = "measurement: the memory of the whole process, so run it alone"]
 fn a_device_is_small() {
     let before = resident_bytes();
     let log = fleet(100_000);
