@@ -74,11 +74,7 @@ pub(crate) async fn play(world: Arc<World>, account: Account) {
         sleep_virtual(LISTENS).await;
     }
     if rounds.is_calm() {
-        rounds
-            .residents
-            .iter()
-            .filter_map(|one| rounds.judge(one))
-            .for_each(|text| rounds.violate(text));
+        rounds.final_errors().await.into_iter().for_each(|text| rounds.violate(text));
         sometimes!(rounds.world.record, Mark::RoundsJudged, true);
     }
 }
@@ -189,6 +185,24 @@ impl Rounds {
         drop(goes);
         stays.until(PATIENCE, |client| client.received.len() >= texts.len()).await;
         Some(texts.iter().all(|text| stays.times(text) == 1))
+    }
+
+    /// Returns the errors of all long-lived clients. The messages of the last round may still be
+    /// on their way, for example behind a slow fsync, so the clients read on for up to
+    /// [`PATIENCE`] while one is missing.
+    async fn final_errors(&mut self) -> Vec<String> {
+        let end = virtual_now() + PATIENCE;
+        loop {
+            let errors: Vec<_> = self.residents.iter().filter_map(|one| self.judge(one)).collect();
+            if errors.is_empty() || virtual_now() >= end {
+                return errors;
+            }
+            for resident in &mut self.residents {
+                resident.client.until(LISTENS, |_| false).await;
+            }
+            // A closed connection takes no time to read.
+            sleep_virtual(LISTENS).await;
+        }
     }
 
     /// Checks the messages that a long-lived client has received, and describes the first error
