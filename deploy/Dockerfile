@@ -1,9 +1,9 @@
 # The image of a Tern node; see docs/kubernetes.md. In the root of the repository:
-#   docker build -f deploy/Dockerfile -t tern:0.3.0 .
+#   docker build -f deploy/Dockerfile -t tern:0.4.0 .
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN deploy/nodejs.sh
+RUN scripts/nodejs.sh
 ENV REQUIRE_WEB_PAGE=1
 RUN cargo build --locked --release -p tern
 RUN deploy/image.sh target/release/tern /image

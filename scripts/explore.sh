@@ -2,7 +2,7 @@
 # Looks for new failures: every scenario on fresh seeds, and property tests with
 # fresh values, on one core at the lowest priority. It halts while `make test` or `make bench` runs
 # in this tree.
-#   deploy/explore.sh [SECONDS]   how long, 600 by default; builds and pauses do not count
+#   scripts/explore.sh [SECONDS]   how long, 600 by default; builds and pauses do not count
 # Findings are printed, and kept in target/explore/found: a failed run as a scenario that names its
 # seed, made as small as 60 runs allow.
 set -uo pipefail
@@ -94,7 +94,7 @@ check() { # package seed
 
 # Copies are run, because `make test` may build anew meanwhile.
 build "$dir/build.log" cargo sim --help
-cp target/madsim/sim/sim "$dir/sim"
+cp target/sim/sim "$dir/sim"
 build "$dir/build.log" cargo test --locked --lib --no-run --message-format=json
 packages=()
 for manifest in $(grep -l '^proptest' src/*/Cargo.toml); do

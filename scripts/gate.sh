@@ -1,22 +1,104 @@
 #!/usr/bin/env bash
-# The steps of `make test`. Most process tests wait, so the simulator is built and run beside them
-# at the lowest priority. Its output follows theirs.
+# The steps of `make test` and `make test-full`, cheapest first, with a table of their times.
+#   scripts/gate.sh first    the first tier
+#   scripts/gate.sh full     both tiers
+#   scripts/gate.sh lint     only the steps that run no test of the server
+# A step that has passed on the same tree is not run again. Remove target/gate to run all of them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-log=target/background.log
-: >"$log"
-# Job control gives the background job a process group, which ends with this script.
-set -m
-trap 'for job in $(jobs -p); do kill -- "-$job" 2>/dev/null || true; done' EXIT
+tier=${1:-}
+case $tier in first | full | lint) ;; *) sed -n 's/^#   //p' "scripts/${0##*/}" >&2 && exit 2 ;; esac
+. scripts/steps.sh
+target=${CARGO_TARGET_DIR:-target}
+# The benchmarks are linted, and built only by `make bench`.
+tested=(--locked --workspace --exclude benches)
+# A terminal shows the progress of a build, and a log only its errors.
+quiet=(--quiet)
+if [ -t 2 ]; then quiet=(); fi
+
+sim() { "$target/sim/sim" "$@"; }
+
+tests() { # nextest's profile, then its arguments
+  cargo nextest run "${tested[@]}" --cargo-quiet --profile "$@"
+  scripts/slowest.sh "$1"
+}
+
+planted_bugs() {
+  sim canary
+  sim sabotage --until-caught
+}
+
+determinism() {
+  sim meta scenarios/first_light.toml --seed 1
+  sim meta scenarios/swarm.toml --seed 1
+}
+
+documentation() {
+  RUSTDOCFLAGS='--cfg=madsim -D warnings' cargo doc "${tested[@]}" --no-deps --quiet
+}
+
+# The process tests mostly wait, so the simulator gets the CPU time that they leave.
+simulator() {
+  renice -n 19 "$BASHPID" >/dev/null
+  measure 'build of the simulator' cargo build --locked --quiet -p sim --profile sim
+  has_passed 'build of the simulator' || return 0
+  step_aside 'planted bugs' planted_bugs
+  step_aside determinism determinism
+  step_aside scenarios sim pinned scenarios/*.toml --seeds "${SEEDS:-0..1}" --tier first
+  if [ "$tier" = full ]; then
+    step_aside 'long scenarios, all seeds' sim pinned scenarios/*.toml --seeds "${SEEDS:-0..1}" --tier second
+  fi
+}
+
+# Job control gives the job a process group, which ends with this script.
+in_background() { # command..
+  set -m
+  "$@" </dev/null &
+  set +m
+}
+
+finish() {
+  local status=$?
+  for job in $(jobs -p); do kill -- "-$job" 2>/dev/null || true; done
+  print_figures
+  if has_failures; then status=1; fi
+  exit "$status"
+}
+stop_at_failures() { if has_failures; then exit 1; fi; }
+
+if [ "$tier" != lint ]; then scripts/setup.sh "$tier" --announce; fi
+trap finish EXIT
 trap 'exit 130' INT TERM
 
-cargo fmt --check
-nice -n 19 cargo sim-build --locked >/dev/null 2>&1 </dev/null &
-deploy/lint.sh test --all-targets --no-run
-deploy/web.sh lint
-nice -n 19 make --no-print-directory sim-test doc >"$log" 2>&1 </dev/null &
-background=$!
-set +m
-make --no-print-directory unit
-tail -n +1 --pid "$background" -f "$log"
-wait "$background"
+measure download cargo fetch --locked --quiet
+in_background step_aside 'types and lints of the page' scripts/web.sh lint
+step format cargo fmt --all --check
+step 'tidiness and links' cargo test --locked --quiet -p tidy
+wait
+stop_at_failures
+
+if [ "$tier" != lint ]; then
+  measure packages scripts/setup.sh "$tier"
+  stop_at_failures
+  in_background simulator
+fi
+step clippy cargo clippy --locked "${quiet[@]}" --workspace --all-targets -- -D warnings
+stop_at_failures
+if [ "$tier" = lint ]; then exit; fi
+
+# Builds are never skipped: the target folder may hold the build of another tree.
+measure 'build of the tests' cargo test "${tested[@]}" "${quiet[@]}" --no-run
+stop_at_failures
+step 'unit tests' tests unit
+step 'process tests' tests process
+step 'browser tests' scripts/web.sh test --tier first
+
+if [ "$tier" = full ]; then
+  step 'process tests, second tier' tests second --run-ignored only
+  step 'browser tests, second tier' scripts/web.sh test --tier second
+  step 'upgrades from releases' scripts/upgrade.sh
+  step 'licences and doubled crates' cargo deny --locked --offline check licenses bans sources
+  step 'links of the code' documentation
+fi
+wait
+scripts/skipped.sh "$tier"

@@ -1,68 +1,95 @@
 #!/usr/bin/env bash
-# Installs cargo-nextest and the packages of Debian and PyPI that the tests use, unless they are there.
+# Installs what a tier of the tests needs, unless it is there: packages of Debian, programs of
+# cargo into target/tools, and a Python package into target/python.
+#   scripts/setup.sh first|full [--announce]    with --announce it only says what it will install
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# This fails also if the installed version is older than .config/nextest.toml asks for.
-if ! cargo nextest show-config version >/dev/null 2>&1; then
-  version=$(sed -n 's/^nextest-version = "\(.*\)"/\1/p' .config/nextest.toml)
-  cargo install --locked --version "$version" cargo-nextest
-fi
-declare -A needed=(
-  [ps]=procps
-  [curl]=curl
-  [jq]=jq
-  [openssl]=openssl
-  [mosquitto_sub]=mosquitto-clients
-  [/usr/sbin/mosquitto]=mosquitto
-  [ip]=iproute2
-  [/usr/sbin/dnsmasq]=dnsmasq-base
-  [etcd]=etcd-server
-  [etcdctl]=etcd-client
-  [/usr/sbin/nft]=nftables
-  [/usr/sbin/keepalived]=keepalived
-  [/usr/sbin/nginx]=nginx-light
-  [dpkg-shlibdeps]=dpkg-dev
-  [influxd]=influxdb
-  [kcat]=kcat
-  [/usr/lib/rabbitmq/bin/rabbitmq-server]=rabbitmq-server
-  [chromium]=chromium
-  [chromium-headless-shell]=chromium-headless-shell
-)
-missing=()
-for command in "${!needed[@]}"; do
-  command -v "$command" >/dev/null || missing+=("${needed[$command]}")
-done
-/usr/bin/python3 -c 'import paho.mqtt.client' 2>/dev/null || missing+=(python3-paho-mqtt)
-/usr/bin/python3 -c 'import pika' 2>/dev/null || missing+=(python3-pika)
-/usr/bin/python3 -c 'import pip' 2>/dev/null || missing+=(python3-pip)
-compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
-[ -f /usr/lib/nginx/modules/ngx_stream_module.so ] || missing+=(libnginx-mod-stream)
-python_packages() {
-  [ -d target/python/chirpstack_api ] || /usr/bin/python3 -m pip install --quiet \
-    --root-user-action ignore --target target/python chirpstack-api==4.20.0
+tier=$1
+packages=() crates=() python=()
+debian() { # package, then a command that succeeds if it is installed
+  "${@:2}" >/dev/null 2>&1 || packages+=("$1")
 }
-if [ ${#missing[@]} -eq 0 ]; then
-  python_packages
-  exit 0
+
+debian procps command -v ps
+debian curl command -v curl
+debian jq command -v jq
+debian openssl command -v openssl
+debian mosquitto-clients command -v mosquitto_sub
+[ -n "${CHROMIUM:-}" ] || debian chromium-headless-shell command -v chromium-headless-shell
+# This fails also if the installed version is older than .config/nextest.toml asks for.
+cargo nextest show-config version >/dev/null 2>&1 ||
+  crates+=("cargo-nextest@$(sed -n 's/^nextest-version = "\(.*\)"/\1/p' .config/nextest.toml)")
+
+if [ "$tier" = full ]; then
+  if [ "$(id -u)" -ne 0 ]; then
+    echo "The second tier needs root, for network namespaces and small file systems." >&2
+    exit 1
+  fi
+  debian chromium command -v chromium
+  debian dnsmasq-base test -x /usr/sbin/dnsmasq
+  debian dpkg-dev command -v dpkg-shlibdeps
+  debian etcd-client command -v etcdctl
+  debian etcd-server command -v etcd
+  debian influxdb command -v influxd
+  debian iproute2 command -v ip
+  debian kcat command -v kcat
+  debian keepalived test -x /usr/sbin/keepalived
+  debian libnginx-mod-stream test -f /usr/lib/nginx/modules/ngx_stream_module.so
+  debian mosquitto test -x /usr/sbin/mosquitto
+  debian nftables test -x /usr/sbin/nft
+  debian nginx-light test -x /usr/sbin/nginx
+  debian postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
+  debian python3-paho-mqtt /usr/bin/python3 -c 'import paho.mqtt.client'
+  debian python3-pika /usr/bin/python3 -c 'import pika'
+  debian python3-pip /usr/bin/python3 -c 'import pip'
+  debian rabbitmq-server test -x /usr/lib/rabbitmq/bin/rabbitmq-server
+  debian systemd command -v systemd-analyze
+  cargo deny --version >/dev/null 2>&1 || crates+=(cargo-deny@0.22.3)
+  [ -d target/python/chirpstack_api ] || python+=(chirpstack-api==4.20.0)
 fi
-if ! command -v apt-get >/dev/null || [ "$(id -u)" -ne 0 ]; then
-  echo "The tests need these Debian packages: ${missing[*]}" >&2
-  echo "Install them (apt-get install ${missing[*]}) and run again." >&2
-  exit 1
+
+as_root=()
+if ((${#packages[@]})); then
+  if [ "$(id -u)" -ne 0 ] && [ -t 0 ] && command -v sudo >/dev/null; then as_root=(sudo); fi
+  if ! command -v apt-get >/dev/null || { [ "$(id -u)" -ne 0 ] && ((${#as_root[@]} == 0)); }; then
+    echo "The tests need these Debian packages, or their like: ${packages[*]}" >&2
+    echo "Install them (apt-get install ${packages[*]}) and run again." >&2
+    exit 1
+  fi
 fi
-echo "installing: ${missing[*]}"
-apt-get update -qq
+if [ "${2:-}" = --announce ]; then
+  if ((${#packages[@]})); then echo "apt-get will install: ${packages[*]}"; fi
+  if ((${#crates[@]})); then echo "cargo will install into target/tools: ${crates[*]}"; fi
+  if ((${#python[@]})); then echo "pip will install into target/python: ${python[*]}"; fi
+  exit
+fi
+
 # The tests start their own servers. Debian would start these now, and at every boot.
-declare -A services=(
-  [nginx-light]=nginx [influxdb]=influxdb [postgresql]=postgresql [rabbitmq-server]=rabbitmq-server
-)
-new=()
-for package in "${missing[@]}"; do
-  if [ -n "${services[$package]:-}" ]; then new+=("${services[$package]}.service"); fi
-done
-if [ ${#new[@]} -gt 0 ] && [ -d /run/systemd/system ]; then
-  systemctl mask --runtime --quiet "${new[@]}"
-  trap 'systemctl unmask --runtime --quiet "${new[@]}"; systemctl disable --quiet "${new[@]}"' EXIT
+keep_services_off() {
+  local -A services=(
+    [etcd-server]=etcd [influxdb]=influxdb [mosquitto]=mosquitto [nginx-light]=nginx
+    [postgresql]=postgresql [rabbitmq-server]=rabbitmq-server
+  )
+  units=()
+  for package in "${packages[@]}"; do
+    if [ -n "${services[$package]:-}" ]; then units+=("${services[$package]}.service"); fi
+  done
+  if ((${#units[@]})) && [ -d /run/systemd/system ]; then
+    systemctl mask --runtime --quiet "${units[@]}"
+    trap 'systemctl unmask --runtime --quiet "${units[@]}"; systemctl disable --quiet "${units[@]}"' EXIT
+  fi
+}
+
+if ((${#packages[@]})); then
+  "${as_root[@]}" apt-get update -qq
+  keep_services_off
+  "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
+    apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
 fi
-DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}" >/dev/null
-python_packages
+# Without optimisation they build in a fraction of the time, and are fast enough.
+if ((${#crates[@]})); then
+  CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --quiet --debug --root target/tools "${crates[@]}"
+fi
+if ((${#python[@]})); then
+  /usr/bin/python3 -m pip install --quiet --root-user-action ignore --target target/python "${python[@]}"
+fi

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Long runs of the simulator and of real nodes, with a table of results at the end. They take hours,
 # and can be resumed: finished steps are skipped.
-#   deploy/soak.sh                the swarms on 2,000 seeds, every other scenario on 200
+#   scripts/soak.sh                the swarms on 2,000 seeds, every other scenario on 200
 #   SOAK_SWARM=N  SOAK_EACH=N     other numbers of seeds, in steps of 100
 #   SOAK_KILLS=N  SOAK_RATE=N     kills of a node and of a cluster's leaders; uplinks/s meanwhile
 #   SOAK_DIR=folder               where results lie (default target/soak); remove it to start anew
@@ -48,12 +48,12 @@ step pinned cargo sim pinned scenarios/*.toml
 step sabotage cargo sim sabotage
 step bench cargo sim bench
 step kills env TERN_KILLS="$kills" TERN_SEED="$(date +%s%N)" \
-  cargo test --locked -p tests kill_nine -- --nocapture
+  cargo test --locked -p tern kill_nine -- --nocapture
 # Release nodes on real sockets. Other work on this machine would change their figures.
 cluster() { # name test variables...
   local name=$1 test=$2; shift 2
   step "$name" env TERN_RELEASE="$PWD/target/release/tern" "$@" \
-    cargo test --locked -p tests --test main "cluster::$test" -- --exact --nocapture --include-ignored
+    cargo test --locked -p tern --test main "cluster::$test" -- --exact --nocapture --include-ignored
 }
 step release cargo build --locked --release --bin tern
 cluster cluster-kills kills::leaders_die_under_load TERN_KILLS="$kills" TERN_RATE="$rate"
@@ -64,27 +64,11 @@ cluster cluster-steady-3 kills::steady_load TERN_NODES=3 TERN_RATE="$rate" TERN_
 cluster cluster-history retention::frames_retention_at_scale
 cluster cluster-targets targets::real_servers_lose_nothing TERN_OUTAGE_SECONDS=60
 
-# Each released version and today's build in one cluster: up, back, and up again.
-build_released() {
-  mkdir -p "$old" && git archive "$released" | tar -x -C "$old" &&
-    cargo build --locked --release --bin tern --manifest-path "$old/Cargo.toml" \
-      --target-dir "$old/target"
-}
-with_released() { # name tests
-  step "$1-$released" env TERN_OLD="$old/target/release/tern" \
-    TERN_RELEASE="$PWD/target/release/tern" \
-    cargo test --locked -p tests --test main "$2" -- --ignored --nocapture --test-threads 1
-}
-for released in 4138fc7 a84e781; do # versions 0.2.0 and 0.1.0
-  old=$PWD/target/released-$released
-  step "released-$released" build_released
-  with_released released-again node::released::
-  with_released cluster-upgrade cluster::upgrade::
-done
+step upgrades env TERN_RELEASE="$PWD/target/release/tern" scripts/upgrade.sh
 step broker-limits cargo test --locked -p broker --lib the_default_limits -- --ignored
 step installed deploy/installed.sh
-step balancers cargo test --locked -p tests --test main deploy::balancers::losses -- --ignored --nocapture
-step first-starts env TERN_ROUNDS=50 cargo test --locked -p tests --test main -- \
+step balancers cargo test --locked -p tern --test main deploy::balancers::losses -- --ignored --nocapture
+step first-starts env TERN_ROUNDS=50 cargo test --locked -p tern --test main -- --include-ignored \
   first_starts two_seeds_race etcd_v
 
 echo

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# The tools of the web page. All but `format` and `dev` need a built target/debug/tern, or another
-# binary in WEB_TEST_BINARY.
-#   deploy/web.sh types            writes the types of the API from the binary's /openapi.json
-#   deploy/web.sh format
-#   deploy/web.sh lint             the types, tsc and biome
-#   deploy/web.sh test [ARGS..]    the browser tests; see web/test/support/run.mjs
-#   deploy/web.sh screenshots      every view into target/screenshots, and a few into docs/images
-#   deploy/web.sh bench            measures the page on a large network; see docs/performance.md
-#   deploy/web.sh dev [NODE_URL]   the page from its sources, in front of a running node
+# The tools of the web page. `test`, `screenshots` and `bench` need a built target/debug/tern, or
+# another binary in WEB_TEST_BINARY.
+#   scripts/web.sh types            writes the types of the API from docs/openapi.json
+#   scripts/web.sh format
+#   scripts/web.sh lint             the types, tsc and biome
+#   scripts/web.sh test [ARGS..]    the browser tests; see web/test/support/run.mjs
+#   scripts/web.sh screenshots      every view into target/screenshots, and a few into docs/images
+#   scripts/web.sh bench            measures the page on a large network; see docs/performance.md
+#   scripts/web.sh dev [NODE_URL]   the page from its sources, in front of a running node
 set -euo pipefail
 cd "$(dirname "$0")/.."
 WEB_TEST_BINARY=$(realpath -m "${WEB_TEST_BINARY:-${CARGO_TARGET_DIR:-target}/debug/tern}")
@@ -19,13 +19,14 @@ if [ ! node_modules/.package-lock.json -nt package-lock.json ]; then
 fi
 
 run() { node test/support/run.mjs "$@"; }
+types() { openapi-typescript ../docs/openapi.json --output src/api/schema.d.ts >/dev/null; }
 case ${1:-} in
-  types) run support/types.ts ;;
+  types) types ;;
   format) biome check --write . ;;
-  lint) run support/types.ts && tsc && biome ci --error-on-warnings . ;;
+  lint) types && tsc && biome ci --error-on-warnings . ;;
   test) run "${@:2}" ;;
   screenshots) run support/screenshots.ts ;;
   bench) run bench/main.ts "${@:2}" ;;
   dev) exec node dev.mjs "${@:2}" ;;
-  *) sed -n 's/^#   //p' "../deploy/${0##*/}" >&2 && exit 2 ;;
+  *) sed -n 's/^#   //p' "../scripts/${0##*/}" >&2 && exit 2 ;;
 esac

@@ -20,8 +20,8 @@
 #[cfg(not(madsim))]
 compile_error!(
     "the simulator was built without `--cfg madsim` and would run in real time. \
-     Use `cargo sim <scenario>`; if you did, an exported RUSTFLAGS (or CARGO_ENCODED_RUSTFLAGS) \
-     overrides the alias of .cargo/config.toml: unset it and try again"
+     An exported RUSTFLAGS replaces the flags of .cargo/config.toml: unset it, or add \
+     `--cfg madsim` to it"
 );
 
 #[cfg(madsim)]

@@ -23,3 +23,18 @@ pub(crate) fn refused(tern: &Tern, line: &str) -> String {
     assert!(!output.status.success(), "`{line}` has succeeded");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
+
+/// The names of the planted bugs stand in one table, which only the simulator reads.
+#[test]
+fn the_binary_knows_no_bug_by_name() {
+    let holds = |text: &str| {
+        let arguments = ["-qaF", text, env!("CARGO_BIN_EXE_tern")];
+        let mut grep = std::process::Command::new("grep");
+        grep.args(arguments).env("LC_ALL", "C").status().expect("grep").success()
+    };
+    assert!(holds("fcnt-down:"), "the check itself must be able to find a text");
+    let table = std::fs::read_to_string(tests::root().join("src/sabotage/lib.rs")).unwrap();
+    for name in ["ack-before-fsync", "wal-not-replayed", "fsync-error-ignored"] {
+        assert!(table.contains(name) && !holds(name), "{name}");
+    }
+}

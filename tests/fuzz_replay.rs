@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 
 #[path = "../fuzz/bodies/mod.rs"]
 #[allow(unreachable_pub, missing_docs, reason = "the fuzz workspace uses it as a library")]
@@ -16,7 +15,7 @@ const FILES_MAX: usize = 128;
 #[test]
 #[expect(clippy::print_stdout, reason = "names the input, shown only if its body panics")]
 fn every_committed_input_is_digested() {
-    let corpus = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus"));
+    let corpus = tests::root().join("fuzz/corpus");
     for (name, run) in bodies::TARGETS {
         let mut files: Vec<_> = fs::read_dir(corpus.join(name))
             .unwrap_or_else(|error| panic!("no corpus for {name}: {error}"))
@@ -33,7 +32,7 @@ fn every_committed_input_is_digested() {
 
 #[test]
 fn every_corpus_has_its_target() {
-    let corpus = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus"));
+    let corpus = tests::root().join("fuzz/corpus");
     let folders: BTreeSet<String> = fs::read_dir(corpus)
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
@@ -47,7 +46,7 @@ fn every_corpus_has_its_target() {
 /// files.
 #[test]
 fn the_handwritten_inputs_are_in_the_corpus() {
-    let corpus = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus"));
+    let corpus = tests::root().join("fuzz/corpus");
     for (target, name, bytes) in bodies::handwritten_files() {
         let file = corpus.join(target).join(&name);
         if std::env::var_os("TERN_WRITE_CORPUS").is_some() {

@@ -1,5 +1,4 @@
-//! All integration tests are compiled into this one binary. Each module of this binary tests one
-//! subject.
+//! The integration tests of the package `tern`, in one binary. Each module tests one subject.
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
@@ -18,5 +17,4 @@ mod hostile;
 mod manual;
 mod mqtt;
 mod node;
-mod tidy;
 mod web;

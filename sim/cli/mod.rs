@@ -103,9 +103,9 @@ enum Verb {
         /// includes FIRST and excludes END.
         #[arg(long, value_name = "FIRST..END", value_parser = parse_seeds)]
         seeds: Option<Range<u64>>,
-        /// Of a scenario with several nodes, only the last N of its own seeds.
-        #[arg(long, value_name = "N")]
-        last: Option<usize>,
+        /// Only the runs of one tier.
+        #[arg(long)]
+        tier: Option<pool::Tier>,
     },
     /// Print a combined summary table for all result files in a folder.
     Table {
@@ -244,7 +244,7 @@ fn dispatch(cli: Cli) -> ExitStatus {
             }
             ExitStatus::Fine
         }
-        Some(Verb::Pinned { scenarios, seeds, last }) => pool::run(&scenarios, seeds, last),
+        Some(Verb::Pinned { scenarios, seeds, tier }) => pool::run(&scenarios, seeds, tier),
         Some(Verb::Table { folder, each }) => tally::table(&folder, each),
         None => simulate(cli.run),
     }

@@ -17,6 +17,17 @@ use crate::runtime::locked;
 const PROGRESS_LINES: usize = 10;
 /// How many of the slowest runs are listed in the final summary.
 const LONGEST: usize = 5;
+/// The first tier has only so many of the pinned seeds of a scenario with several nodes.
+const NEWEST_SEEDS: usize = 2;
+
+/// Each run belongs to exactly one tier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Tier {
+    /// What `make test` runs.
+    First,
+    /// What `make test-full` adds: long scenarios, and the older seeds of clusters.
+    Second,
+}
 
 /// The simulation of one scenario with one seed.
 #[derive(Clone, Debug)]
@@ -26,6 +37,7 @@ struct Job {
     /// The run's estimated relative CPU cost: its simulated duration in seconds multiplied by its
     /// node count.
     weight: u64,
+    tier: Tier,
 }
 
 /// The combined results of all runs completed so far.
@@ -39,27 +51,23 @@ struct Outcome {
 
 /// Simulates each scenario with the seeds listed in its file, plus any seeds in the `seeds` range.
 ///
-/// * `last`: how many of the listed seeds of a scenario with several nodes; `None` for all.
+/// * `tier`: `None` for both.
 pub(super) fn run(
     scenarios: &[PathBuf],
     seeds: Option<Range<u64>>,
-    last: Option<usize>,
+    tier: Option<Tier>,
 ) -> ExitStatus {
     let mut jobs = Vec::new();
     for path in scenarios {
         match load::load(path) {
-            Ok(mut scenario) => {
-                if let Some(last) = last.filter(|_| scenario.nodes.count > 1) {
-                    scenario.seeds.drain(..scenario.seeds.len().saturating_sub(last));
-                }
-                jobs.extend(jobs_of(path, &scenario, seeds.clone()));
-            }
+            Ok(scenario) => jobs.extend(jobs_of(path, &scenario, seeds.clone())),
             Err(why) => {
                 complain(&why);
                 return ExitStatus::Unusable;
             }
         }
     }
+    jobs.retain(|job| tier.is_none_or(|tier| job.tier == tier));
     // Worker threads pop jobs from the end of the list, so this sort order makes the longest runs
     // start first. Starting the longest runs first keeps all CPU cores busy until nearly the end of
     // the batch.
@@ -102,10 +110,21 @@ fn now() -> Instant {
 fn jobs_of(path: &Path, scenario: &Scenario, seeds: Option<Range<u64>>) -> Vec<Job> {
     let simulated = scenario.duration.0 + scenario.settle.0;
     let weight = simulated.as_secs() * u64::from(scenario.nodes.count);
-    let mut all: Vec<u64> = seeds.into_iter().flatten().chain(scenario.seeds.clone()).collect();
+    let range = seeds.unwrap_or(0..0);
+    let newest = if scenario.nodes.count > 1 { NEWEST_SEEDS } else { usize::MAX };
+    let tier_of = |seed: u64| {
+        let is_recent = scenario.seeds.iter().rev().take(newest).any(|pinned| *pinned == seed);
+        if !scenario.long && (is_recent || range.contains(&seed)) {
+            Tier::First
+        } else {
+            Tier::Second
+        }
+    };
+    let mut all: Vec<u64> = range.clone().chain(scenario.seeds.clone()).collect();
     all.sort_unstable();
     all.dedup();
-    all.into_iter().map(|seed| Job { path: path.to_owned(), seed, weight }).collect()
+    let job = |seed| Job { path: path.to_owned(), seed, weight, tier: tier_of(seed) };
+    all.into_iter().map(job).collect()
 }
 
 /// Simulates one seed. Returns the run's exit code, and a message for each invariant violation and
@@ -161,5 +180,18 @@ mod tests {
         };
         assert_eq!(seeds(Some(0..3)), [0, 1, 2, 70]);
         assert_eq!(seeds(None), [1, 70]);
+    }
+
+    #[test]
+    fn the_second_tier_has_long_scenarios_and_the_older_seeds_of_clusters() {
+        let second = |more: &str| {
+            let text = format!("title = \"x\"\nduration = \"1m\"\nseeds = [9, 8, 7]\n{more}");
+            let scenario = Scenario::parse("x.toml", &text).unwrap();
+            let jobs = jobs_of(Path::new("x.toml"), &scenario, Some(0..1)).into_iter();
+            jobs.filter(|job| job.tier == Tier::Second).map(|job| job.seed).collect::<Vec<_>>()
+        };
+        assert!(second("").is_empty());
+        assert_eq!(second("[nodes]\ncount = 3"), [9]);
+        assert_eq!(second("long = true"), [0, 7, 8, 9]);
     }
 }

@@ -58,7 +58,7 @@ pub(super) struct SabotageArgs {
     #[arg(long, default_value_t = TRIES, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     tries: u64,
     /// Move on to the next planted bug as soon as the current bug has been detected once.
-    /// `make sim-test` uses this mode. The search for each bug starts with a seed that exposed it
+    /// `make test` uses this mode. The search for each bug starts with a seed that exposed it
     /// in an earlier run.
     #[arg(long, conflicts_with = "tries")]
     until_caught: bool,

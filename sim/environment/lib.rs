@@ -15,7 +15,7 @@
 //! time, the simulator instantiates the generic node code only in this crate.
 
 #[cfg(not(madsim))]
-compile_error!("this crate needs `--cfg madsim`: use `cargo sim` or `cargo sim-test`");
+compile_error!("this crate needs `--cfg madsim`: unset RUSTFLAGS, or add the flag to it");
 
 #[cfg(madsim)]
 pub mod clocks;

@@ -1,8 +1,8 @@
 //! Measures how much processor time the simulated network and the simulated disk use.
 //!
 //! Other programs on the machine would distort the measurements. These tests therefore run only on
-//! request: `cargo sim-test pace -- --ignored --nocapture`. Each benchmark also asserts its result,
-//! to make sure that the code being timed really ran.
+//! request: `cargo test -p environment --profile sim pace -- --ignored --nocapture`. Each benchmark
+//! also asserts its result, to make sure that the code being timed really ran.
 #![allow(clippy::unwrap_used, reason = "a test, not only its functions")]
 
 use std::net::SocketAddr;
@@ -69,7 +69,7 @@ fn flood(seconds: u64, per_ms: u32) -> u64 {
 }
 
 #[test]
-#[ignore = "measures the machine"]
+#[ignore = "measurement: the speed of the simulated environment"]
 fn a_flood_of_datagrams() {
     measure("datagrams, sent to received", 16_000 * 60, || assert_eq!(flood(60, 16), 16_000 * 60));
 }
@@ -108,13 +108,13 @@ fn commits(hundreds: u64, rows: u64, payload: usize) -> u64 {
 }
 
 #[test]
-#[ignore = "measures the machine"]
+#[ignore = "measurement: the speed of the simulated environment"]
 fn commits_and_power_cuts() {
     measure("commits of 20 rows", 5_000, || assert!(commits(50, 20, 300) > 10_000_000));
 }
 
 #[test]
-#[ignore = "measures the machine"]
+#[ignore = "measurement: the speed of the simulated environment"]
 fn power_cuts_of_a_large_disk() {
     new_runtime(1).block_on(async {
         let disk = Disk::new(Seed(1), "n1", Speed::default());

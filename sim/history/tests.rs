@@ -476,10 +476,10 @@ fn measured<M: Object>(what: &str, start: &M::State, all: &Operations<M>) {
     assert!(took <= millis(100), "{what} took {took:?}");
 }
 
-/// Measures how long a linearizability check takes. Run this test with an optimised build: `cargo
-/// sim-test a_thousand_operations_within -- --ignored --nocapture`.
+/// Measures how long a linearizability check takes. Run this test with an optimised build:
+/// `cargo test -p sim --profile sim a_thousand_operations_within -- --ignored --nocapture`.
 #[test]
-#[ignore = "measures time"]
+#[ignore = "measurement: the speed of the checker of histories"]
 fn a_thousand_operations_within_a_tenth_of_a_second() {
     for seed in 1..=20 {
         let all = registers(1_000, seed);

@@ -273,13 +273,14 @@ fn the_same_run_gives_the_same_page() {
 
 /// Writes example pages to the folder `target/pictures`, and tests them in a real browser.
 #[test]
+#[ignore = "second tier: needs the whole Chromium and Python"]
 fn pages_live_in_a_real_browser() {
     let empty = PictureBuilder::new().finish(header("Nothing happened"));
     let rough = html(&run(ROUGH));
     // Alter the page's script so that its hash no longer matches the content security policy. The
     // browser must refuse to run the altered script, and `check.py` must detect this.
     let foreign = rough.replacen("\"use strict\";", "\"use strict\"; ", 1);
-    let Some((passed, said)) = in_browser(&[("foreign", foreign)]) else { return };
+    let (passed, said) = in_browser(&[("foreign", foreign)]);
     assert!(!passed && said.contains("the script does not start"), "\n{said}");
     let pages = [
         ("quiet", html(&run(QUIET))),
@@ -288,14 +289,14 @@ fn pages_live_in_a_real_browser() {
         ("flood", html(&run(FLOOD))),
         ("empty", html(&empty)),
     ];
-    let Some((passed, said)) = in_browser(&pages) else { return };
+    let (passed, said) = in_browser(&pages);
     assert!(passed, "\n{said}");
     eprintln!("{said}");
 }
 
 /// Runs `check.py` on the HTML pages, and returns whether the check passed, together with its
-/// output. The result is `None` if the machine has no browser.
-fn in_browser(pages: &[(&str, String)]) -> Option<(bool, String)> {
+/// output.
+fn in_browser(pages: &[(&str, String)]) -> (bool, String) {
     let folder = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/pictures"));
     std::fs::create_dir_all(&folder).unwrap();
     let mut check = Command::new("python3");
@@ -305,17 +306,8 @@ fn in_browser(pages: &[(&str, String)]) -> Option<(bool, String)> {
         std::fs::write(&file, page).unwrap();
         check.arg(file);
     }
-    let output = match check.output() {
-        Ok(output) => output,
-        Err(error) => {
-            eprintln!("SKIPPED: no python3 here to drive a browser: {error}");
-            return None;
-        }
-    };
+    let output = check.output().expect("this test needs python3");
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    if output.status.code() == Some(NO_BROWSER) {
-        eprintln!("SKIPPED: {said}");
-        return None;
-    }
-    Some((output.status.success(), said))
+    assert_ne!(output.status.code(), Some(NO_BROWSER), "this test needs Chromium: {said}");
+    (output.status.success(), said)
 }

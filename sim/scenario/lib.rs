@@ -78,8 +78,11 @@ pub struct Scenario {
     /// queued messages can be delivered.
     #[serde(default = "default_settle")]
     pub settle: Span,
-    /// Extra random seeds for `make test` to use when it runs this scenario. These seeds serve as
-    /// regression tests: each one exposed a bug that has since been fixed.
+    /// Whether a run takes so long that `make test` leaves the scenario to `make test-full`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub long: bool,
+    /// Seeds that have each exposed a bug. `make test-full` runs all of them. So does `make test`,
+    /// but of a scenario with several nodes only the last two.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<u64>,
     /// The name of a deliberate bug to enable in the server for this scenario. Run

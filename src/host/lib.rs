@@ -15,7 +15,7 @@
 //! * [`alerts`]: looks for problems, and sends the notifications.
 //! * [`storage`]: the node's database, a single redb file.
 //!
-//! The folders use each other, but their modules form no import cycle: `tests/tidy.rs` checks that.
+//! The folders use each other, but their modules form no import cycle: `cargo tidy` checks that.
 
 pub mod alerts;
 pub mod env;

@@ -1,5 +1,6 @@
 //! ChirpStack's interface in Protocol Buffers: its messages to and from JSON, the REST route of
-//! each gRPC method, and the framing of gRPC. The files in `tern/` are compiled at the first use.
+//! each gRPC method, and the framing of gRPC. `descriptors.bin` is the compiled form of the files
+//! in `tern/`, and a test keeps it so.
 
 pub mod framing;
 pub mod methods;
@@ -10,51 +11,12 @@ use std::sync::LazyLock;
 use prost_reflect::prost::Message as _;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, SerializeOptions};
 pub use prost_reflect::{MessageDescriptor, MethodDescriptor};
-use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
 use serde_json::Value;
 
-macro_rules! files {
-    ($($name:literal),+) => {
-        [$((concat!("tern/", $name, ".proto"), include_str!(concat!("tern/", $name, ".proto")))),+]
-    };
-}
+const DESCRIPTORS: &[u8] = include_bytes!("descriptors.bin");
 
-const FILES: [(&str, &str); 13] = files!(
-    "applications",
-    "common",
-    "devices",
-    "events",
-    "fuota",
-    "gateways",
-    "internal",
-    "multicast",
-    "profiles",
-    "radio",
-    "reflection",
-    "tenants",
-    "users"
-);
-
-struct Embedded;
-
-impl FileResolver for Embedded {
-    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        let found = FILES.iter().find(|(own, _)| *own == name);
-        File::from_source(name, found.ok_or_else(|| protox::Error::file_not_found(name))?.1)
-    }
-}
-
-static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    let mut files = ChainFileResolver::new();
-    files.add(Embedded);
-    files.add(GoogleFileResolver::new());
-    let mut compiler = protox::Compiler::with_file_resolver(files);
-    compiler
-        .include_imports(true)
-        .open_files(FILES.map(|(name, _)| name))
-        .expect("a test compiles them");
-    compiler.descriptor_pool()
-});
+static POOL: LazyLock<DescriptorPool> =
+    LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("a test has written them"));
 
 /// Finds a method by its path, like `/api.DeviceService/Get`.
 pub fn method(path: &str) -> Option<MethodDescriptor> {

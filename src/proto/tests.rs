@@ -1,4 +1,4 @@
-//! Compares our files with those that the crate `chirpstack_api` brings.
+//! Compares our files with their compiled form, and with those of the crate `chirpstack_api`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,12 +9,28 @@ use serde_json::json;
 
 use super::*;
 
+#[test]
+fn the_descriptors_are_those_of_the_files() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let entries = folder.join("tern").read_dir().unwrap();
+    let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    files.sort();
+    let mut compiler = protox::Compiler::new([folder]).unwrap();
+    let made =
+        compiler.include_imports(true).open_files(files).unwrap().encode_file_descriptor_set();
+    if std::env::var_os("TERN_BLESS").is_some() {
+        std::fs::write(folder.join("descriptors.bin"), &made).unwrap();
+    }
+    let is_current = std::fs::read(folder.join("descriptors.bin")).unwrap() == made;
+    assert!(is_current, "write them anew: TERN_BLESS=1 cargo test -p proto descriptors");
+}
+
 fn theirs() -> DescriptorPool {
     let metadata = Command::new(env!("CARGO"))
         .args(["metadata", "--locked", "--offline", "--format-version=1"])
         .output();
     let metadata: Value =
-        serde_json::from_slice(&metadata.unwrap().stdout).expect("`make setup` has run");
+        serde_json::from_slice(&metadata.unwrap().stdout).expect("`cargo fetch` has run");
     let packages = metadata["packages"].as_array().unwrap();
     let package = packages.iter().find(|one| one["name"] == "chirpstack_api").unwrap();
     let folder = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("proto");

@@ -407,3 +407,18 @@ async fn secrets_do_not_show_in_a_request() {
     let (_, operation) = calls.lock().unwrap().pop().unwrap();
     assert!(!format!("{operation:?}").contains("very secret"));
 }
+
+#[tokio::test]
+async fn a_binary_without_the_page_says_how_to_get_it() {
+    let http = server(node(done).0, None).await;
+    for path in ["/", "/admin/nodes/", "/db/cluster.html"] {
+        let stream = TcpStream::connect(http.addresses()[0]).await.unwrap();
+        let head = "Host: x\r\nConnection: close\r\nAccept: text/html";
+        let request = format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n");
+        let (status, _, body) = raw(stream, request.as_bytes()).await;
+        let body = String::from_utf8(body).unwrap();
+        assert_eq!(status, 404);
+        assert!(body.starts_with("This binary was built without"), "{body}");
+        assert!(body.contains("REQUIRE_WEB_PAGE=1"));
+    }
+}

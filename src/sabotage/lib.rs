@@ -5,9 +5,10 @@
 //! returns `true` for that bug. Each bug imitates a mistake that an engineer could plausibly make
 //! in that part of the server. Unless the Cargo feature `sabotage` is enabled, the function
 //! [`planted`] always returns `false`. When the `sabotage` feature is disabled, the compiler also
-//! removes each bug's code and name from the binary. Only the simulator enables the feature
-//! `sabotage`. The simulator calls `plant` to enable one deliberate bug for the current thread.
-//! Each run of the simulator uses one thread, so parallel tests do not affect each other.
+//! removes each bug's code and name from the binary. Only the simulator and the builds of
+//! tests enable the feature `sabotage`. The simulator calls `plant` to enable one deliberate bug
+//! for the current thread. Each run of the simulator uses one thread, so parallel tests do not
+//! affect each other.
 //!
 //! To add a deliberate bug, add a line to the table below. Then add one `if` to the server code,
 //! and put the faulty behaviour inside it. Then check with `cargo sim sabotage --bug NAME` that the

@@ -71,7 +71,7 @@ fn copy_sources(web: &Path, work: &Path) -> io::Result<()> {
     }
     let is_source = |path: &&PathBuf| !NOT_SOURCES.iter().any(|name| path.ends_with(name));
     for entry in entries(web)?.iter().filter(is_source) {
-        // Type declarations are generated from the binary, so it must not depend on them.
+        // Type declarations are generated, and the bundle does not depend on them.
         let is_bundled = |file: &&PathBuf| !file.to_string_lossy().ends_with(".d.ts");
         for file in files(entry)?.iter().filter(is_bundled) {
             println!("cargo::rerun-if-changed={}", file.display());

@@ -17,8 +17,10 @@ pub const RESTORED_LEVEL: u32 = 5;
 pub const LEVEL_V0_2: u32 = 9;
 /// The level of Tern 0.3.0.
 pub const LEVEL_V0_3: u32 = 10;
+/// The level of Tern 0.4.0. It is not released, so every new feature belongs to it.
+pub const LEVEL_V0_4: u32 = 11;
 /// Every level at which a cluster can be, lowest first.
-pub const LEVELS: [u32; 4] = [RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2, LEVEL_V0_3];
+pub const LEVELS: [u32; 5] = [RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2, LEVEL_V0_3, LEVEL_V0_4];
 
 /// The instruction shown to an operator who tries to use a feature that the cluster has not enabled
 /// yet.
@@ -145,6 +147,7 @@ features! {
         /// The command `Fuota`, GenAppKey, and [`crate::model::AppLayerParams`].
         Fuota: "firmware updates and clock synchronisation",
     }
+    LEVEL_V0_4 {}
 }
 
 const _: () = assert!(LEVELS[LEVELS.len() - 1] == FEATURE_LEVEL, "LEVELS ends with this version");
@@ -206,8 +209,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_feature_level_says_what_it_switches_on() {
-        for pair in LEVELS.windows(2) {
+    fn every_released_level_says_what_it_switches_on() {
+        for pair in LEVELS[..LEVELS.len() - 1].windows(2) {
             let is_named = switched_off(pair[0]).count() > switched_off(pair[1]).count();
             assert!(is_named, "no feature has level {}", pair[1]);
         }
@@ -217,6 +220,7 @@ mod tests {
     #[test]
     fn no_feature_is_added_to_a_released_level() {
         let count = |level| Feature::ALL.iter().filter(|feature| feature.is_in(level)).count();
-        assert_eq!([RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2].map(count), [0, 9, 16]);
+        let released = [RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2, LEVEL_V0_3];
+        assert_eq!(released.map(count), [0, 9, 16, 43]);
     }
 }

@@ -19,7 +19,7 @@ struct Fixture {
 
 impl Fixture {
     fn open() -> Self {
-        let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+        let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
         tern.ok(&["application", "add", "office"]);
         tern.ok(&["profile", "add", "sensor"]);
         let mut fixture = Self { tern, token: String::new() };

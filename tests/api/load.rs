@@ -17,7 +17,7 @@ const LATE_MAX: usize = 2;
 
 #[test]
 fn people_who_search_do_not_delay_a_gateway() {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let config = TrafficConfig {
         devices: 1_000,
         joiners: 0,

@@ -14,7 +14,7 @@ use tests::process::plain;
 use tests::wall_clock::WallClock;
 use tests::{Tern, eventually};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 const PATIENCE: Duration = Duration::from_secs(30);
 const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
 /// Configuration for `openssl ca`, the only OpenSSL 3.0 command that can set a certificate's

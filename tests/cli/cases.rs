@@ -5,9 +5,10 @@ use std::process::Command;
 
 #[test]
 fn every_case_passes() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/data/cases/network_server_cases.json");
-    let output = Command::new(env!("CARGO_BIN_EXE_tern-under-test"))
-        .args(["demo", "cases", file])
+    let file = tests::root().join("tests/data/cases/network_server_cases.json");
+    let output = Command::new(env!("CARGO_BIN_EXE_tern"))
+        .args(["demo", "cases"])
+        .arg(file)
         .output()
         .unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

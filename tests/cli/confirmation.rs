@@ -11,7 +11,7 @@ const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
 /// Runs a command on its own terminal, with `typed` as the user's input.
 fn at_terminal(tern: &Tern, command: &str, typed: &str) -> String {
-    let line = format!("{} {command}", env!("CARGO_BIN_EXE_tern-under-test"));
+    let line = format!("{} {command}", env!("CARGO_BIN_EXE_tern"));
     let mut terminal = Command::new("script");
     terminal.args(["-qec", &line, "/dev/null"]).env("TERN_DATA", tern.data());
     let mut child = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -22,7 +22,7 @@ fn at_terminal(tern: &Tern, command: &str, typed: &str) -> String {
 
 #[test]
 fn a_deletion_says_what_goes_and_asks_a_person_alone() {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     tern.ok(&["profile", "add", "room-sensor"]);
     for application in ["office", "hall"] {
         tern.ok(&["application", "add", application]);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 fn demo(folder: &std::path::Path, arguments: &[&str]) -> (bool, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_tern-under-test"))
+    let output = Command::new(env!("CARGO_BIN_EXE_tern"))
         .arg("demo")
         .args(arguments)
         .env("TMPDIR", folder)
@@ -49,7 +49,7 @@ fn is_lively(text: &str) -> bool {
 /// Runs a demonstration until its output contains all expected texts, for at most a minute.
 fn shows_life(region: &str) {
     let (folder, mut errors) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
-    let mut child = Command::new(env!("CARGO_BIN_EXE_tern-under-test"))
+    let mut child = Command::new(env!("CARGO_BIN_EXE_tern"))
         .args(["demo", "--for", "60s", "--region", region, "--devices", "3"])
         .env("TMPDIR", folder.path())
         .stdin(Stdio::null())
@@ -83,6 +83,7 @@ fn the_demonstration_shows_life_in_eu868() {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn the_demonstration_shows_life_in_us915() {
     shows_life("US915");
 }
@@ -121,7 +122,7 @@ fn three_nodes_lose_nothing_when_one_is_killed() {
 #[test]
 fn its_nodes_end_with_it_even_if_it_is_killed() {
     let folder = tempfile::tempdir().unwrap();
-    let mut child = Command::new(env!("CARGO_BIN_EXE_tern-under-test"))
+    let mut child = Command::new(env!("CARGO_BIN_EXE_tern"))
         .args(["demo", "--nodes", "2", "--json"])
         .env("TMPDIR", folder.path())
         .stdin(Stdio::null())
@@ -141,7 +142,7 @@ fn its_nodes_end_with_it_even_if_it_is_killed() {
 #[test]
 fn ctrl_c_ends_it_and_leaves_nothing() {
     let folder = tempfile::tempdir().unwrap();
-    let mut child = Command::new(env!("CARGO_BIN_EXE_tern-under-test"))
+    let mut child = Command::new(env!("CARGO_BIN_EXE_tern"))
         .args(["demo", "--devices", "1"])
         .env("TMPDIR", folder.path())
         .stdin(Stdio::null())
@@ -165,6 +166,7 @@ fn a_region_that_is_not_there_is_named() {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn a_node_that_is_cut_off_goes_on_and_nothing_is_lost() {
     let folder = tempfile::tempdir().unwrap();
     let (success, text) = demo(folder.path(), &["--split", "--json"]);
@@ -194,7 +196,7 @@ fn a_node_that_is_cut_off_goes_on_and_nothing_is_lost() {
 #[test]
 fn the_split_can_be_watched_at_the_printed_address() {
     let folder = tempfile::tempdir().unwrap();
-    let mut demo = Command::new(env!("CARGO_BIN_EXE_tern-under-test"));
+    let mut demo = Command::new(env!("CARGO_BIN_EXE_tern"));
     demo.args(["demo", "--split", "--json"]).env("TMPDIR", folder.path());
     let mut demo = demo.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(demo.stdout.take().unwrap()).lines();

@@ -16,7 +16,7 @@ use tests::{Tern, eventually};
 
 use crate::api::tls::Files;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 const COOKIE: &str = "hT7qLm2xW9cRv4Kd8sNb3ZfY6gJp5uEa";
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The configuration file for `tern doctor`. The file contains the same settings that the test

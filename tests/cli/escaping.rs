@@ -11,7 +11,7 @@ const CLEAR: &str = "\u{1b}[2J\u{9b}2J";
 
 #[test]
 fn control_and_direction_characters_are_shown_as_escapes() {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let (eui, name) = ("70b3d57ed0000001", format!("a{OVERRIDE}b"));
     let text = format!("{name}{CLEAR}");
     tern.ok(&["application", "add", "office"]);

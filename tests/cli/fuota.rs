@@ -8,7 +8,7 @@ use crate::command_line::{json, ok, refused};
 const KEY: &str = "00112233445566778899aabbccddeeff";
 
 fn two_lamps() -> Tern {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     ok(&tern, &format!("gateway add {GATEWAY} --name roof"));
     ok(&tern, "profile add lamp --ts003 2 --ts004 2 --ts005 2 --uplink-interval 60");
     for number in 0..2 {

@@ -15,7 +15,7 @@ struct Fixture {
 
 impl Fixture {
     fn empty() -> Self {
-        Self { tern: Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]) }
+        Self { tern: Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]) }
     }
 
     fn open() -> Self {

@@ -25,7 +25,7 @@ fn rounds() -> u32 {
 
 /// Prepares a node that has the cluster cookie configured, but no node name.
 fn nameless() -> Tern {
-    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     node.set("cluster.cookie", COOKIE);
     node
 }

@@ -1,7 +1,6 @@
 //! Fills the disks of a cluster's nodes one after the other, and then frees the space again.
 //!
-//! Each node stores its data on a small tmpfs file system. Only root can mount a tmpfs. When run
-//! without root privileges, the test prints a message saying that it was skipped.
+//! Each node stores its data on a small tmpfs file system. Only root can mount a tmpfs.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -26,9 +25,7 @@ struct Site {
 
 impl Site {
     /// Creates the disks, and starts the nodes.
-    ///
-    /// * Errors: the reason why this machine cannot create the disks.
-    fn build() -> Result<Self, String> {
+    fn build() -> Self {
         let mut site = Self { nodes: Vec::new() };
         for number in 1..=3 {
             let node = prepared(number);
@@ -36,10 +33,9 @@ impl Site {
             let size = format!("size={DISK_MIB}m,mode=700");
             let mut mount = Command::new("mount");
             mount.args(["-t", "tmpfs", "-o", &size, "tern-test"]).arg(node.data());
-            let output = mount.output().map_err(|error| format!("mount: {error}"))?;
-            if !output.status.success() {
-                return Err(String::from_utf8_lossy(&output.stderr).trim().to_owned());
-            }
+            let output = mount.output().expect("mount runs");
+            let said = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "this test needs root, to mount a tmpfs: {said}");
             site.nodes.push(node);
         }
         let seeds: Vec<_> = site.nodes.iter().map(|node| node.peers().to_string()).collect();
@@ -50,7 +46,7 @@ impl Site {
         }
         site.nodes.iter_mut().for_each(Tern::wait_ready);
         site.nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
-        Ok(site)
+        site
     }
 }
 
@@ -88,16 +84,10 @@ fn adds(node: &Tern, application: &str) -> Option<()> {
 }
 
 #[test]
+#[ignore = "second tier: needs root"]
 fn a_full_disk_moves_the_leader_and_two_full_disks_refuse_all_but_deletions() {
     reproduce("disks::a_full_disk_moves_the_leader_and_two_full_disks_refuse_all_but_deletions");
-    let site = match Site::build() {
-        Ok(site) => site,
-        Err(why) => {
-            // Write to standard error directly, because the output of a passing test is hidden.
-            let _ = writeln!(std::io::stderr(), "SKIPPED, nothing proven: full disks ({why})");
-            return;
-        }
-    };
+    let site = Site::build();
     let nodes = &site.nodes;
     let first = eventually("a leader", SOON, || leader(&nodes[0]));
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);

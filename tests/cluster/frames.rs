@@ -156,7 +156,7 @@ fn each_node_tells_the_story_of_a_frame_that_one_has_decided() {
     }
 
     // No gateway sends to the third node.
-    let mut watch = tests::process::plain(env!("CARGO_BIN_EXE_tern-under-test").as_ref());
+    let mut watch = tests::process::plain(env!("CARGO_BIN_EXE_tern").as_ref());
     watch.arg("watch").env("TERN_DATA", nodes[2].data()).stdin(Stdio::null());
     let output = tempfile::NamedTempFile::new().unwrap();
     let mut watch = watch.stdout(output.reopen().unwrap()).spawn().unwrap();
@@ -172,6 +172,7 @@ fn each_node_tells_the_story_of_a_frame_that_one_has_decided() {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn a_stream_has_each_frame_once_and_names_a_node_that_is_lost() {
     reproduce("frames::a_stream_has_each_frame_once_and_names_a_node_that_is_lost");
     let mut nodes = three_nodes();

@@ -144,7 +144,7 @@ fn an_operator_pauses_skips_and_replays() {
 fn a_tenant_reaches_no_private_address_unless_it_is_allowed_and_no_redirect_is_followed() {
     let (mut node, hook) = (single(), Webhook::start(|_| 307));
     let token = node.json(&["api-key", "add", "own"])["token"].take();
-    let added = tests::process::plain(env!("CARGO_BIN_EXE_tern-under-test").as_ref())
+    let added = tests::process::plain(env!("CARGO_BIN_EXE_tern").as_ref())
         .args(["integration", "add", "hook", "--application", "load", "--events", "up"])
         .args(["--endpoint", &format!("http://localhost:{}", hook.port)])
         .env("TERN_URL", format!("http://{}", node.http()))

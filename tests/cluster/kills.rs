@@ -31,7 +31,7 @@ use super::{COOKIE, SOON, name, reproduce};
 const IN_MEMORY_ALONE: Duration = Duration::from_secs(1);
 /// Time from the end of an uplink to RX2, the last receive window in which the server can respond.
 const WINDOWS: Duration = Duration::from_secs(2);
-/// Uplinks per second in `make test`, where the nodes are debug builds.
+/// Uplinks per second in the tests, where the nodes are debug builds.
 const RATE: u32 = 25;
 
 pub(super) fn number(variable: &str, default: u32) -> u32 {
@@ -71,7 +71,7 @@ struct Outage {
 
 fn prepare(number: u8) -> Tern {
     let binary = std::env::var_os("TERN_RELEASE").map(PathBuf::from);
-    let binary = binary.unwrap_or_else(|| env!("CARGO_BIN_EXE_tern-under-test").into());
+    let binary = binary.unwrap_or_else(|| env!("CARGO_BIN_EXE_tern").into());
     let mut node = Tern::prepare(&binary, "EU868", &[]);
     node.set("node.name", &name(number));
     node.set("listen.peers", "127.0.0.1:6369");
@@ -425,6 +425,7 @@ fn leaders_die_under_load() {
 /// is set to `all`, the test is repeated for each of the three nodes. The load is then 100 uplinks
 /// per second, and each outage lasts five seconds.
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn any_one_node_is_gone_for_five_seconds() {
     reproduce("kills::any_one_node_is_gone_for_five_seconds");
     let all = std::env::var_os("TERN_GONE").is_some();
@@ -451,6 +452,7 @@ fn any_one_node_is_gone_for_five_seconds() {
 /// An operator restarts the nodes one at a time with SIGTERM, as in a rolling upgrade. Every
 /// acknowledged uplink must survive, and the persistent MQTT session must receive all events.
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn rolling_restart_loses_nothing() {
     reproduce("kills::rolling_restart_loses_nothing");
     let orders = [[0, 1, 2], [2, 1, 0], [1, 2, 0]];
@@ -473,6 +475,7 @@ fn rolling_restart_loses_nothing() {
 /// A single-node cluster has many registered devices. A second node joins the cluster while the
 /// devices are sending uplinks. In `make soak`, there are 100,000 devices.
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn a_node_joins_many_devices_under_load() {
     reproduce("kills::a_node_joins_many_devices_under_load");
     let (devices, rate) = (number("TERN_DEVICES", 2_000), number("TERN_RATE", RATE));
@@ -498,7 +501,7 @@ fn a_node_joins_many_devices_under_load() {
 /// Measures performance under a steady load, without killing any node. The test sends `TERN_RATE`
 /// uplinks per second to `TERN_NODES` nodes for `TERN_SECONDS` seconds.
 #[test]
-#[ignore = "a measurement: deploy/soak.sh runs it with a release build"]
+#[ignore = "measurement: `make soak` runs it with a release build"]
 fn steady_load() {
     let (count, rate) = (number("TERN_NODES", 3), number("TERN_RATE", 100));
     let seconds = number("TERN_SECONDS", 10);

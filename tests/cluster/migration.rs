@@ -118,11 +118,12 @@ fn groups_class_b_packages_and_sessions_of_1_1_come_along() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python's chirpstack-api"]
 fn pythons_chirpstack_api_works_unchanged() {
     let [node] = singles();
     provision(&node, 1);
     (1..=12).for_each(|f_cnt| send(&node, 1, f_cnt));
-    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    let root = tests::root().display();
     let password = std::fs::read_to_string(node.data().join("admin.password")).unwrap();
     let next =
         traffic::push("0016c001ff10a235".parse().unwrap(), 1, 1, traffic::data(0, 13, false));

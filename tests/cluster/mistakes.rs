@@ -22,7 +22,7 @@ const DEVICE: &str = "70b3d57ed0001234";
 fn a_member_with_another_region_is_reported_with_both_names() {
     reproduce("mistakes::a_member_with_another_region_is_reported_with_both_names");
     let mut n1 = prepared(1);
-    let mut n2 = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "US915", &[]);
+    let mut n2 = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "US915", &[]);
     for (value, text) in [
         ("node.name", name(2)),
         ("listen.peers", "127.0.0.1:6369".to_owned()),
@@ -81,6 +81,7 @@ fn twin_of(node: &Tern, number: u8) -> Tern {
 /// it learns that the copy has taken its place in the cluster. The original node then archives its
 /// data and exits.
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn a_copied_folder_is_one_node_in_turn() {
     reproduce("mistakes::a_copied_folder_is_one_node_in_turn");
     let [n1, n2, mut n3] = cluster_of();
@@ -112,6 +113,7 @@ fn a_copied_folder_is_one_node_in_turn() {
 /// folder. The two processes have the same node identity. The cluster must warn that two processes
 /// share one identity, and the replicated state must remain consistent.
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn a_copied_folder_runs_twice_at_once() {
     reproduce("mistakes::a_copied_folder_runs_twice_at_once");
     let [n1, n2, mut n3] = cluster_of();

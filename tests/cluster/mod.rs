@@ -54,7 +54,7 @@ const COOKIE: &str = "aWm4Qz81LpYx7Kc2vTn0Rj5sEd9Hb3Gf6UoX1ZqMtW0";
 
 /// Prints the command that repeats a test.
 fn reproduce(test: &str) {
-    println!("again: cargo test -p tests --test main cluster::{test} -- --exact --nocapture");
+    println!("again: cargo test -p tern cluster::{test} -- --exact --nocapture --include-ignored");
 }
 
 /// Returns the name of a node, like `n1@127.0.0.1`.
@@ -70,7 +70,7 @@ fn place(number: u8, node: &Tern) -> String {
 
 /// Prepares a node without starting it.
 fn prepared(number: u8) -> Tern {
-    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     node.set("node.name", &name(number));
     node.set("listen.peers", "127.0.0.1:6369");
     node.set("cluster.address", "127.0.0.1:0");

@@ -3,11 +3,9 @@
 //! each go to a different node.
 //!
 //! The test expects that, under every fault, each uplink is delivered exactly once and each
-//! confirmed uplink is acknowledged. If root privileges or network namespaces are unavailable, the
-//! test only prints that it was skipped.
+//! confirmed uplink is acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -89,7 +87,7 @@ struct Site<'a> {
 
 fn prepared(network: &Network, scripts: &Path, host: u8) -> Tern {
     let script = scripts.join(format!("tern-{host}"));
-    let text = network.script(host, env!("CARGO_BIN_EXE_tern-under-test"));
+    let text = network.script(host, env!("CARGO_BIN_EXE_tern"));
     std::fs::write(&script, text).unwrap();
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut node = Tern::prepare(&script, "EU868", &[]);
@@ -375,20 +373,10 @@ fn check(site: &Site<'_>, ledger: &TrafficLog, ended: Instant) {
 }
 
 #[test]
+#[ignore = "second tier: needs root"]
 fn whatever_breaks_uplinks_are_delivered_once_and_answered() {
     reproduce("network::whatever_breaks_uplinks_are_delivered_once_and_answered");
-    let network = match Network::build(3) {
-        Ok(network) => network,
-        Err(why) => {
-            // Use `stderr()` instead of `eprintln!`, because the test harness captures the macro's
-            // output and hides it if the test passes.
-            let _ = writeln!(
-                std::io::stderr(),
-                "SKIPPED, nothing proven: three nodes on a network that breaks ({why})"
-            );
-            return;
-        }
-    };
+    let network = Network::build(3);
     // The test thread enters a network namespace and cannot leave it again, so run the test in a
     // separate thread.
     let living = || {

@@ -60,7 +60,7 @@ fn timed(node: &Tern, path: &str) -> Value {
 }
 
 #[test]
-#[ignore = "a measurement: deploy/soak.sh runs it with a release build"]
+#[ignore = "measurement: `make soak` runs it with a release build"]
 fn frames_retention_at_scale() {
     let (devices, frames) = (number("TERN_DEVICES", 5_000), number("TERN_FRAMES", 100));
     let (mut nodes, every) = (nodes(3), Duration::ZERO);

@@ -12,8 +12,7 @@ use super::{COOKIE, SOON, cluster_of, members_are, name, place, prepared, refuse
 const GATEWAYS: u16 = 12;
 
 fn bare(arguments: &[&str]) -> Tern {
-    let mut node =
-        Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", arguments);
+    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", arguments);
     node.set("listen.peers", "127.0.0.1:6369");
     node
 }
@@ -156,6 +155,7 @@ fn the_guide_of_eliasdb() {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn a_member_does_not_leave_with_notes_whose_other_holder_is_down() {
     reproduce("tables::a_member_does_not_leave_with_notes_whose_other_holder_is_down");
     let [n1, mut n2, n3, n4] = cluster_of();
@@ -222,6 +222,7 @@ fn the_guide_of_ejabberd() {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn each_kind_of_copy_keeps_other_things() {
     reproduce("tables::each_kind_of_copy_keeps_other_things");
     let mut node = prepared(1);

@@ -172,6 +172,7 @@ fn logged(node: &Tern) -> (BTreeMap<Reading, u64>, u64) {
 }
 
 #[test]
+#[ignore = "second tier: needs the real targets of integrations"]
 fn real_servers_lose_nothing() {
     let outage = std::env::var("TERN_OUTAGE_SECONDS").map_or(3, |it| it.parse().unwrap());
     let mut targets = Targets::start();
@@ -221,6 +222,7 @@ fn real_servers_lose_nothing() {
 }
 
 #[test]
+#[ignore = "second tier: needs the real targets of integrations"]
 fn postgresql_takes_any_text_once_and_skips_only_the_row_that_it_refuses() {
     let (node, mut postgres) = (single(), Server::postgresql());
     postgres.wait_ready();
@@ -262,6 +264,7 @@ fn postgresql_takes_any_text_once_and_skips_only_the_row_that_it_refuses() {
 }
 
 #[test]
+#[ignore = "second tier: needs the real targets of integrations"]
 fn another_broker_brings_downlinks_also_those_of_a_time_without_the_node() {
     let (mut node, mut broker) = (single(), Server::mosquitto());
     broker.wait_ready();

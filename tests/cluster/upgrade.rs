@@ -6,7 +6,7 @@
 //! gateways cannot transmit on that chain. Some downlinks are therefore lost while nodes run that
 //! version, and the printed statistics reflect this.
 //!
-//! * `TERN_OLD`: path to the binary of the old version; `deploy/soak.sh` builds each release.
+//! * `TERN_OLD`: path to the binary of the old version; `scripts/upgrade.sh` builds each release.
 //! * `TERN_RELEASE`: path to an optimized build of the new version, which the tests run instead of
 //!   the debug build.
 //!
@@ -59,7 +59,7 @@ enum Build {
 
 impl Build {
     fn path(self) -> PathBuf {
-        let new = || env!("CARGO_BIN_EXE_tern-under-test").into();
+        let new = || env!("CARGO_BIN_EXE_tern").into();
         match self {
             Self::Old => released_program().0,
             Self::New => std::env::var_os("TERN_RELEASE").map_or_else(new, PathBuf::from),
@@ -294,14 +294,17 @@ fn use_what_is_new(node: &Tern, level: u32) {
     };
     change("/api/gateways/0016c001ff200000", "/gateway/location", json!({"latitude": 52.5}));
     change("/api/device-profiles/load", "/deviceProfile/allowRoaming", json!(true));
-    let said = refused(node, &["cluster", "set", "--max-wills", "7"]);
-    assert!(said.contains("tern cluster upgrade finish"), "{said}");
+    let limit = ["cluster", "set", "--max-wills", "7"];
     let with_rule = ["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"];
-    if !Feature::ClusteredBroker.is_in(level) {
-        let said = refused(node, &with_rule);
-        assert!(said.contains("tern cluster upgrade finish"), "{said}");
-    } else {
-        node.ok(&with_rule);
+    for (feature, command) in
+        [(Feature::MqttLimits, &limit[..]), (Feature::ClusteredBroker, &with_rule)]
+    {
+        if feature.is_in(level) {
+            node.ok(command);
+        } else {
+            let said = refused(node, command);
+            assert!(said.contains("tern cluster upgrade finish"), "{said}");
+        }
     }
     let account = node.json(&["mqtt-user", "add", "writer", "--all", "--publish"]);
     let config = ClientConfig::new(Version::V5, "writer")
@@ -327,21 +330,21 @@ fn there_and_back(leader: Leader, ingress: Ingress) {
 }
 
 #[test]
-#[ignore = "needs the released program: deploy/soak.sh builds it"]
+#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
 fn there_and_back_with_the_leader_first() {
     reproduce("upgrade::there_and_back_with_the_leader_first");
     there_and_back(Leader::First, Ingress::Balancer);
 }
 
 #[test]
-#[ignore = "needs the released program: deploy/soak.sh builds it"]
+#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
 fn there_and_back_with_the_leader_last() {
     reproduce("upgrade::there_and_back_with_the_leader_last");
     there_and_back(Leader::Last, Ingress::Balancer);
 }
 
 #[test]
-#[ignore = "needs the released program: deploy/soak.sh builds it"]
+#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
 fn there_and_back_without_a_drain() {
     reproduce("upgrade::there_and_back_without_a_drain");
     there_and_back(Leader::First, Ingress::TwoGateways);

@@ -35,10 +35,7 @@ struct Machines {
 
 /// Starts a cluster of three nodes, and runs a test in the namespace of their switch.
 fn run(test: impl FnOnce(&mut Machines) + Send) {
-    let network = match Network::build(BALANCER) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped, because it needs root and namespaces: {why}"),
-    };
+    let network = Network::build(BALANCER);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             network.enter();
@@ -164,6 +161,7 @@ fn without(hosts: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "second tier: needs root, keepalived and nginx"]
 fn keepalived_moves_the_address_to_the_best_node_that_is_left() {
     run(|machines| {
         machines.start_keepalived();
@@ -192,6 +190,7 @@ fn keepalived_moves_the_address_to_the_best_node_that_is_left() {
 }
 
 #[test]
+#[ignore = "second tier: needs root, keepalived and nginx"]
 fn nginx_passes_downlinks_and_turns_away_from_a_silent_node() {
     run(|machines| {
         machines.start_nginx();
@@ -214,7 +213,7 @@ fn nginx_passes_downlinks_and_turns_away_from_a_silent_node() {
 /// Measures the table in `docs/balancers.md`. The gateway sends a PULL_DATA every ten seconds, and
 /// the fault comes just after one. The numbers are tenths of a second since the fault.
 #[test]
-#[ignore = "takes two minutes"]
+#[ignore = "measurement: `make soak` counts the losses behind balancers"]
 fn losses() {
     let measure = |balancer: &str, fault: &str| {
         run(|machines| {

@@ -33,6 +33,7 @@ spec:
 const WARNING: &str = "this service is not headless";
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn three_variables_and_a_cookie_start_a_cluster() {
     run(Manifests::parse(MANIFESTS), |kubernetes| {
         kubernetes.until_one_cluster();
@@ -45,6 +46,7 @@ fn three_variables_and_a_cookie_start_a_cluster() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn in_development_each_node_stays_alone() {
     let mut manifests = Manifests::parse(MANIFESTS);
     manifests.set("MIX_ENV", "dev");
@@ -58,6 +60,7 @@ fn in_development_each_node_stays_alone() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn a_service_that_is_not_headless_gives_a_warning() {
     let mut manifests = Manifests::parse(MANIFESTS);
     manifests.edit("Service", "tern")["spec"]["clusterIP"] = json!("");

@@ -132,7 +132,7 @@ fn the_build_gets_the_workspace_and_a_compiler_that_is_new_enough() {
     let members = workspace.split_once("members = [").unwrap().1.split_once(']').unwrap().0;
     let tops = members.split('"').skip(1).step_by(2).map(|path| path.split('/').next().unwrap());
     for needed in
-        tops.chain(["Cargo.toml", "Cargo.lock", "web", "deploy/nodejs.sh", "deploy/image.sh"])
+        tops.chain(["Cargo.toml", "Cargo.lock", "web", "scripts/nodejs.sh", "deploy/image.sh"])
     {
         assert!(taken.contains(&needed), ".dockerignore leaves out {needed}");
     }

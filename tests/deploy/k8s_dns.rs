@@ -11,6 +11,7 @@ use super::output_of;
 use super::pod::ask;
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn the_cluster_outlives_its_pods_and_their_addresses() {
     run(Manifests::shipped("dns.yaml"), |kubernetes| {
         let cluster = kubernetes.until_one_cluster();
@@ -26,6 +27,7 @@ fn the_cluster_outlives_its_pods_and_their_addresses() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn a_pod_that_has_lost_its_volume_takes_its_former_place() {
     run(Manifests::shipped("dns.yaml"), |kubernetes| {
         let cluster = kubernetes.until_one_cluster();
@@ -43,6 +45,7 @@ fn a_pod_that_has_lost_its_volume_takes_its_former_place() {
 /// cannot become ready until a second pod is running. Kubernetes does not start the second pod
 /// until the first pod is ready.
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn a_pod_that_is_alone_is_alive_but_not_ready() {
     let mut manifests = Manifests::shipped("dns.yaml");
     manifests.edit("StatefulSet", "tern")["spec"]["podManagementPolicy"] = json!("OrderedReady");
@@ -67,6 +70,7 @@ fn single() -> Manifests {
 
 /// Docker's Swarm joins the names of stack and service with an underscore.
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn names_with_underscores_lead_to_the_other_nodes() {
     let mut manifests = Manifests::shipped("dns.yaml");
     manifests.edit("Service", "tern-nodes")["metadata"]["name"] = json!("lora_tern");
@@ -86,6 +90,7 @@ fn names_with_underscores_lead_to_the_other_nodes() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn ports_and_services_lead_to_the_node() {
     let mut manifests = single();
     // Tern reads its settings from environment variables that begin with `TERN_`. Because the
@@ -113,6 +118,7 @@ fn ports_and_services_lead_to_the_node() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn keys_that_a_mount_has_opened_to_the_group_are_closed_again() {
     let mut manifests = single();
     let pod = &mut manifests.edit("StatefulSet", "tern")["spec"]["template"]["spec"];

@@ -45,6 +45,7 @@ fn has_served(kubernetes: &Kubernetes, resource: &str, status: u16) -> bool {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn by_ip_from_slices_of_pods_that_are_not_ready() {
     run(not_ready_and_only("endpointslices"), |kubernetes| {
         forms_by(kubernetes, |pod| pod.address.to_string());
@@ -53,6 +54,7 @@ fn by_ip_from_slices_of_pods_that_are_not_ready() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn by_dns_from_endpoints_of_pods_that_are_not_ready() {
     let mut manifests = not_ready_and_only("endpoints");
     manifests.set("TERN_CLUSTER__K8S__ADDRESS_TYPE", "dns");
@@ -65,6 +67,7 @@ fn by_dns_from_endpoints_of_pods_that_are_not_ready() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn by_hostname() {
     let mut manifests = Manifests::shipped("api.yaml");
     manifests.set("TERN_CLUSTER__K8S__ADDRESS_TYPE", "hostname");
@@ -83,6 +86,7 @@ fn fails_with(kubernetes: &mut Kubernetes, text: &str) {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn bad_certificates_are_refused_and_a_new_token_is_used() {
     run(Manifests::shipped("api.yaml"), |kubernetes| {
         kubernetes.api().certificate = "foreign";
@@ -99,6 +103,7 @@ fn bad_certificates_are_refused_and_a_new_token_is_used() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn an_account_without_a_role_is_told_what_it_lacks() {
     let mut manifests = not_ready_and_only("pods");
     manifests.edit("StatefulSet", "tern")["spec"]["replicas"] = json!(1);
@@ -106,6 +111,7 @@ fn an_account_without_a_role_is_told_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn huge_and_empty_answers_do_not_disturb_a_running_cluster() {
     run(Manifests::shipped("api.yaml"), |kubernetes| {
         let cluster = kubernetes.until_one_cluster();
@@ -168,6 +174,7 @@ spec:
 ";
 
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn the_lines_of_the_emqx_guide_start_a_cluster() {
     let mut manifests = Manifests::parse(&EMQX.replace("SERVER", &Network::hub().to_string()));
     manifests.namespace = "default";

@@ -49,13 +49,9 @@ pub(super) struct Kubernetes {
     folder: tempfile::TempDir,
 }
 
-/// Applies manifests and runs a test. Skips the test if network namespaces cannot be created on
-/// this machine.
+/// Applies manifests and runs a test.
 pub(super) fn run(manifests: Manifests, test: impl FnOnce(&mut Kubernetes) + Send) {
-    let network = match Network::build(ADDRESSES) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped, because pods need root and namespaces: {why}"),
-    };
+    let network = Network::build(ADDRESSES);
     // The test runs in its own thread, because a thread that has entered the test's network
     // namespace stays in it.
     std::thread::scope(|scope| {

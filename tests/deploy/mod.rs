@@ -18,17 +18,13 @@ mod pod;
 mod rollout;
 mod unit_file;
 
-use std::path::Path;
 use std::process::Command;
+
+use tests::root;
 
 /// Path of the `tern` executable that is built for the tests. The tests deploy this executable
 /// instead of a release build.
-const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
-
-/// Returns the root of the repository.
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
+const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 
 /// Reads a file by its path from the root of the repository.
 fn text_of(name: &str) -> String {
@@ -47,6 +43,7 @@ fn output_of(command: &mut Command) -> String {
 /// Three pods without any data start at the same time, and must form exactly one cluster.
 /// `TERN_ROUNDS` sets how many times the test is repeated.
 #[test]
+#[ignore = "second tier: needs root and dnsmasq, to run pods"]
 fn k8s_first_starts() {
     let rounds = std::env::var("TERN_ROUNDS").map_or(5, |rounds| rounds.parse().unwrap());
     let round = || {

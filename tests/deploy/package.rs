@@ -23,10 +23,8 @@ fn assert_links_resolve(folder: &Path) {
 }
 
 #[test]
+#[ignore = "second tier: needs dpkg-dev"]
 fn the_package_has_all_that_a_server_needs() {
-    if Command::new("dpkg-shlibdeps").arg("--version").output().is_err() {
-        return println!("skipped, because the Debian package dpkg-dev is not installed");
-    }
     let folder = tempfile::tempdir().unwrap();
     let mut build = plain(&root().join("deploy/deb.sh"));
     let package = output_of(build.arg(BINARY).arg(folder.path()).env("DEB_COMPRESSION", "none"));

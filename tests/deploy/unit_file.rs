@@ -3,7 +3,6 @@
 //!
 //! Source: systemd.unit(5), systemd.service(5), systemd.exec(5).
 
-use std::path::Path;
 use std::process::Command;
 
 use tests::process::plain;
@@ -30,7 +29,7 @@ const INSTALL: [&str; 4] = ["WantedBy", "RequiredBy", "Alias", "Also"];
 const UNITS: [&str; 2] = ["tern.service", "debian/tern.service"];
 
 fn unit(name: &str) -> String {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(name);
+    let file = tests::root().join("deploy").join(name);
     std::fs::read_to_string(file).unwrap()
 }
 
@@ -78,7 +77,7 @@ fn the_units_hand_over_settings_that_only_root_may_read() {
         // A region that does not exist ends the start, and shows which place has given it.
         let refusal = |content: &str, arguments: &[&str]| {
             std::fs::write(folder.path().join(id), content).unwrap();
-            let mut tern = plain(env!("CARGO_BIN_EXE_tern-under-test").as_ref());
+            let mut tern = plain(env!("CARGO_BIN_EXE_tern").as_ref());
             tern.args(value("ExecStart=").split(' ').skip(1)).args(arguments);
             tern.env("CREDENTIALS_DIRECTORY", folder.path()).current_dir(folder.path().join(".."));
             String::from_utf8(tern.output().unwrap().stderr).unwrap()
@@ -91,19 +90,18 @@ fn the_units_hand_over_settings_that_only_root_may_read() {
 }
 
 #[test]
+#[ignore = "second tier: needs systemd-analyze"]
 fn systemd_takes_the_units_without_a_word() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("tern.service");
     for name in UNITS {
         // Neither the program nor its man page is installed on the test machine.
         let unit = unit(name).replace("/usr/local/bin/", "/usr/bin/");
-        let unit = unit.replace("/usr/bin/tern", env!("CARGO_BIN_EXE_tern-under-test"));
+        let unit = unit.replace("/usr/bin/tern", env!("CARGO_BIN_EXE_tern"));
         std::fs::write(&file, unit).unwrap();
         let mut verify = Command::new("systemd-analyze");
-        let Ok(verified) = verify.args(["verify", "--man=no"]).arg(&file).output() else {
-            println!("no systemd-analyze here: the sections alone were checked");
-            return;
-        };
+        let verified = verify.args(["verify", "--man=no"]).arg(&file).output();
+        let verified = verified.expect("this test needs systemd-analyze");
         let said = String::from_utf8_lossy(&verified.stderr);
         assert!(verified.status.success() && !said.contains("tern.service"), "{name}: {said}");
     }

@@ -14,7 +14,7 @@ const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
 /// Returns a node, and a device that has joined and has sent no uplink.
 fn start(timeout_s: &str) -> (Tern, Site) {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     tern.ok(&["gateway", "add", GATEWAY]);
     tern.ok(&["application", "add", "street"]);
     tern.ok(&["channel-plan", "add", "fast", "--from", "eu868", "--rx2-dr", "5"]);

@@ -26,7 +26,7 @@ function encodeDownlink(input) {
 
 /// Returns a node with a device whose profile has a codec, or else [`SCRIPT`].
 fn start(codec: Option<&str>) -> Tern {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, SCRIPT).unwrap();
     tern.ok(&["gateway", "add", GATEWAY]);

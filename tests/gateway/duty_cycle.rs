@@ -14,7 +14,7 @@ const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
 /// Returns a node and a class C device whose RX2 is at SF12 in a sub-band with 3.6 s an hour.
 fn start(settings: &[&str]) -> (Tern, Site) {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", settings);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", settings);
     tern.ok(&["gateway", "add", GATEWAY]);
     tern.ok(&["application", "add", "street"]);
     tern.ok(&["channel-plan", "add", "scarce", "--from", "eu868", "--rx2-frequency", "869"]);

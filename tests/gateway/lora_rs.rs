@@ -16,7 +16,7 @@ const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
 /// The node's own region is EU868: the profile alone names the device's region.
 fn start(region: &Region, profile: &[&str]) -> (Tern, Site) {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     tern.ok(&["gateway", "add", GATEWAY]);
     tern.ok(&["application", "add", "office"]);
     tern.ok(&[&["profile", "add", "sensor", "--region", region.name], profile].concat());
@@ -114,6 +114,7 @@ fn receives_in_class_c(region: &'static Region) {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn receives_in_class_c_in_all_its_regions() {
     std::thread::scope(|scope| {
         for region in [&EU868, &US915, &AU915, &AS923, &AS923_2, &AS923_3, &AS923_4, &EU433, &IN865]

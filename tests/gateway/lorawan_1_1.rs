@@ -17,7 +17,7 @@ const APP_KEY: &str = "ffeeddccbbaa99887766554433221100";
 const SOON: Duration = Duration::from_secs(60);
 
 fn start(in_place_of: Option<&mut Tern>) -> Tern {
-    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     if let Some(old) = in_place_of {
         tern.move_ports_like(old);
         old.kill();

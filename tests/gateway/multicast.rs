@@ -23,7 +23,7 @@ const KEY: &str = "00112233445566778899aabbccddeeff";
 const SOON: Duration = Duration::from_secs(30);
 
 fn prepared() -> Tern {
-    Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[])
+    Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[])
 }
 
 /// Registers an ABP device, and gives it what `tern multicast get` shows.
@@ -132,7 +132,7 @@ fn a_group_keeps_its_counter_and_its_region() {
 
 #[test]
 fn a_queued_item_that_a_new_dwell_time_forbids_is_dropped_and_told() {
-    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "AS923", &[]);
+    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "AS923", &[]);
     tern.start_again();
     ok(&tern, &format!("gateway add {} --name roof", traffic::GATEWAY));
     ok(&tern, "application add street");

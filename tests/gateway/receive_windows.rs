@@ -26,7 +26,7 @@ impl Site {
     ///
     /// * `rx1_delay`: the cell of the imported file, which may be empty.
     fn start(version: u8, rx1_delay: &str) -> Self {
-        let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+        let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
         tern.ok(&["gateway", "add", GATEWAY]);
         tern.ok(&["application", "add", "office"]);
         tern.ok(&["profile", "add", "sensor", "--rx1-delay", "5"]);

@@ -18,7 +18,7 @@ fn joins(region: &'static Region, concentrator: Concentrator, sub_band: Option<u
     let channels = sub_band.map(|number| (8 * (number - 1), 63 + number));
     let settings = channels.map(|(first, wide)| format!("channels={first}-{}+{wide}", first + 7));
     let settings: Vec<&str> = settings.iter().flat_map(|text| ["--set", text]).collect();
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), region.name, &settings);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), region.name, &settings);
     tern.ok(&["gateway", "add", GATEWAY]);
     tern.ok(&["application", "add", "office"]);
     tern.ok(&["profile", "add", "sensor"]);

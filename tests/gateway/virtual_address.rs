@@ -22,10 +22,7 @@ const SOON: Duration = Duration::from_secs(30);
 
 /// Runs a test in a network of its own, whose machine has a second IPv4 and a second IPv6 address.
 fn with_second_addresses(test: impl FnOnce() + Send) {
-    let network = match Network::build(0) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped, because it needs root and namespaces: {why}"),
-    };
+    let network = Network::build(0);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             network.enter();
@@ -37,7 +34,7 @@ fn with_second_addresses(test: impl FnOnce() + Send) {
 }
 
 fn node(name: &str, gateways: &str) -> Tern {
-    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     node.set("listen.gateways", gateways);
     node.set("node.name", &format!("{name}@127.0.0.1"));
     node.set("cluster.cookie", "aWm4Qz81LpYx7Kc2vTn0Rj5sEd9Hb3Gf6UoX1ZqMtW0");
@@ -76,6 +73,7 @@ fn join(device: u32, (up, down): (&Tern, &Tern), is_ipv6: bool) {
 }
 
 #[test]
+#[ignore = "second tier: needs root"]
 fn replies_leave_from_the_address_that_the_gateway_has_sent_to() {
     with_second_addresses(|| {
         let mut both = node("n1", "[::]:1700, 0.0.0.0:1700");

@@ -60,7 +60,7 @@ fn fifteen_thousand_half_open_connections_against_five_thousand() {
     let many = affordable() / usize::from(THREADS) * usize::from(THREADS);
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("tern-in-a-shell");
-    let binary = env!("CARGO_BIN_EXE_tern-under-test");
+    let binary = env!("CARGO_BIN_EXE_tern");
     std::fs::write(&script, format!("#!/bin/sh\nulimit -Sn 1024\nexec '{binary}' \"$@\"\n"))
         .unwrap();
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).unwrap();

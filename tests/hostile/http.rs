@@ -128,7 +128,6 @@ fn lost(tern: &Tern) {
         "/%2e%2e%5c%2e%2e%5cetc%5cpasswd",
         "//etc/passwd",
         "/etc/passwd%00.html",
-        "/",
         "/nothing",
     ] {
         let line = format!("GET {path}");

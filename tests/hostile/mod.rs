@@ -5,7 +5,7 @@
 //!
 //! Each test starts its own server. At the end, the test calls [`StateSnapshot::compare`] to check
 //! that the bad input has not changed the server's state. To rerun a single test, use a command
-//! like `cargo test -p tests --test main hostile::udp -- --nocapture`.
+//! like `cargo test -p tern --test main hostile::udp -- --nocapture`.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test ends by panicking, and tells")]
 
 mod flood;
@@ -30,7 +30,7 @@ const PRINTED_MAX: usize = 2_048;
 
 /// Starts a server with its own ports and data folder.
 fn server() -> Tern {
-    server_as(Path::new(env!("CARGO_BIN_EXE_tern-under-test")))
+    server_as(Path::new(env!("CARGO_BIN_EXE_tern")))
 }
 
 fn server_as(binary: &Path) -> Tern {

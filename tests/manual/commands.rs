@@ -7,12 +7,12 @@
 //! machines, the sentence before the block must say so.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use scenario::Scenario;
-use tests::Tern;
 use tests::process::plain;
+use tests::{Tern, root};
 
 /// The manual uses these phrases to introduce commands that need root privileges or several
 /// machines. The test skips a code block if the preceding sentence contains a phrase from this
@@ -82,10 +82,6 @@ fn sentence_before(lines: &[&str]) -> String {
     let mut paragraph: Vec<&str> = paragraph.copied().collect();
     paragraph.reverse();
     paragraph.join(" ").rsplit(". ").next().unwrap_or_default().to_owned()
-}
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests stand in the root")
 }
 
 fn text_of(name: &str) -> String {
@@ -161,7 +157,7 @@ fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
 
 /// Runs the shell script `script` in an empty folder, with the contents of `prelude.sh` prepended.
 fn run(page: &str, script: &str) {
-    let binary: PathBuf = env!("CARGO_BIN_EXE_tern-under-test").into();
+    let binary: PathBuf = env!("CARGO_BIN_EXE_tern").into();
     // The script needs a range of free ports, and `Tern::prepare` finds one. Keep only the port
     // offset. The prepared node is not needed, because the script starts its own server.
     let ports = Tern::prepare(&binary, "EU868", &[]).port_offset();

@@ -16,7 +16,7 @@ const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
 /// Returns the commands between the two marker comments in `docs/gateway.md`.
 fn commands() -> Vec<Vec<String>> {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/gateway.md");
+    let file = tests::root().join("docs/gateway.md");
     let text = std::fs::read_to_string(file).unwrap();
     let (_, page) = text.split_once("<!-- gateway:begin -->").expect("where the page begins");
     let (page, _) = page.split_once("<!-- gateway:end -->").expect("where it ends");
@@ -61,13 +61,13 @@ fn a_gateway_of_ones_own_in_the_commands_of_the_manual() {
     let commands = commands();
     assert!((4..=COMMANDS_MAX).contains(&commands.len()), "{commands:?}");
     assert_eq!(commands[0], ["serve", "--region", "EU868"]);
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let site = Site::start(tern.udp(), GATEWAY, vec![otaa(&EU868, DEVICE, APP_KEY)]);
 
     // When an unregistered gateway connects, `tern watch` reports it and suggests the command for
     // registering it.
     let watch = |tern: &Tern| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tern-under-test"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tern"));
         command.arg("watch").env("TERN_DATA", tern.data());
         Listening::start(command)
     };
@@ -109,7 +109,7 @@ fn a_gateway_of_ones_own_in_the_commands_of_the_manual() {
 
 #[test]
 fn a_device_with_a_wrong_key_is_told_apart_from_an_unknown_one() {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let unknown = "70b3d57ed0009999";
     let devices = vec![
         otaa(&EU868, DEVICE, "ffffffffffffffffffffffffffffffff"),
@@ -120,7 +120,7 @@ fn a_device_with_a_wrong_key_is_told_apart_from_an_unknown_one() {
         tern.ok(&command.split(' ').collect::<Vec<_>>());
     }
     tern.ok(&["device", "add", DEVICE, "--app-key", APP_KEY]);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tern-under-test"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tern"));
     command.arg("watch").env("TERN_DATA", tern.data());
     let watching = Listening::start(command);
     site.fleet.join(unknown.parse().unwrap()).unwrap();

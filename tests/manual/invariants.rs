@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::page::assert_current;
 
-const COMMAND: &str = "cargo test -p tests --test main manual::invariants";
+const COMMAND: &str = "cargo test -p tern --test main manual::invariants";
 
 const HEAD: &str = "\
 # Invariants
@@ -146,7 +146,7 @@ fn anchor(heading: &str) -> String {
 }
 
 fn page() -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests are in the root");
+    let root = tests::root();
     let files = fs::read_dir(root.join("sim/invariants")).expect("a folder");
     let mut files: Vec<PathBuf> = files.map(|file| file.expect("a file").path()).collect();
     files.sort();

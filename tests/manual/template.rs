@@ -6,9 +6,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 #[path = "page.rs"]
-mod page;
+pub(crate) mod page;
 
-const COMMAND: &str = concat!("cargo test -p ", env!("CARGO_PKG_NAME"), " --lib manual");
+/// The command that writes the pages of this crate anew.
+pub(crate) const COMMAND: &str = concat!("cargo test -p ", env!("CARGO_PKG_NAME"), " --lib manual");
 
 /// Renders a manual page from a template, and checks that the result matches the file `name` in
 /// `docs/`.

@@ -11,7 +11,7 @@ use tests::Tern;
 use tests::mqtt_client::MqttClient;
 
 fn start(settings: &[(&str, &str)]) -> Tern {
-    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     settings.iter().for_each(|(name, value)| tern.set(name, value));
     tern.start_again();
     tern

@@ -53,8 +53,9 @@ impl Drop for Mosquitto {
 }
 
 #[test]
+#[ignore = "second tier: needs the broker Mosquitto"]
 fn a_bridge_of_mosquitto_makes_no_loop_and_carries_the_retain_flag() {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let made = tern.json(&["mqtt-user", "add", "all", "--all", "--publish"]);
     let password = made["password"].as_str().unwrap();
     for (name, version) in

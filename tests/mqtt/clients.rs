@@ -23,7 +23,7 @@ struct Fixture {
 
 impl Fixture {
     fn start() -> Self {
-        let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+        let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
         tern.ok(&["gateway", "add", GATEWAY]);
         tern.ok(&["application", "add", "office"]);
         tern.ok(&["profile", "add", "sensor"]);
@@ -143,11 +143,12 @@ fn mosquitto_subscribes_publishes_and_is_refused() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python's paho-mqtt"]
 fn paho_keeps_its_session_over_a_restart_of_the_server() {
     let mut place = Fixture::start();
     let dev_eui = DEVICE.parse().unwrap();
     let mut python = Command::new("/usr/bin/python3");
-    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/mqtt/paho_client.py"));
+    python.arg(tests::root().join("tests/mqtt/paho_client.py"));
     let port = place.tern.mqtt().port().to_string();
     python.args([&port, "backend", &place.password, &place.topic("event/up")]);
     let mut paho = ClientProcess::start(python);
@@ -185,10 +186,11 @@ fn paho_keeps_its_session_over_a_restart_of_the_server() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python's paho-mqtt"]
 fn paho_has_more_qos_2_messages_under_way_than_a_window() {
     let place = Fixture::start();
     let mut python = Command::new("/usr/bin/python3");
-    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/mqtt/paho_client.py"));
+    python.arg(tests::root().join("tests/mqtt/paho_client.py"));
     let port = place.tern.mqtt().port().to_string();
     python.args([&port, "backend", &place.password, &place.topic("event/up")]);
     let mut paho = ClientProcess::start(python);

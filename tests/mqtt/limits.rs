@@ -6,7 +6,7 @@ use tests::mqtt_client::MqttClient;
 
 #[test]
 fn the_limits_of_the_broker_are_settings_of_the_cluster() {
-    let mut tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let shown = tern.ok(&["cluster", "set"]);
     for line in [
         "max_retained_messages: 1000000",

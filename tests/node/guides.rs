@@ -15,7 +15,7 @@ const SOON: Duration = Duration::from_secs(40);
 
 /// Prepares a node without a region. Its home folder is the one above its data folder.
 fn prepared(arguments: &[&str]) -> Tern {
-    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "", arguments);
+    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "", arguments);
     node.set("listen.peers", "127.0.0.1:6369");
     node.export("HOME", node.data().parent().unwrap().to_str().unwrap());
     node

@@ -192,7 +192,7 @@ fn kill_nine_under_load_takes_nothing_back() {
     let seed = std::env::var("TERN_SEED").map_or(SEED, |text| text.parse().expect("a number"));
     println!("TERN_SEED={seed} TERN_KILLS={kills}");
     let mut rng = seed;
-    let binary = env!("CARGO_BIN_EXE_tern-under-test").as_ref();
+    let binary = env!("CARGO_BIN_EXE_tern").as_ref();
     let mut tern = Tern::start(binary, "EU868", &[]);
     let account = traffic::provision(&tern, &[traffic::GATEWAY.to_owned()], TRAFFIC);
     let config = ClientConfig::new(Version::V5, "auditor").account("auditor", &account.password);

@@ -14,7 +14,7 @@ const SOON: Duration = Duration::from_secs(20);
 const GATEWAY: &str = "0016c001ff10a235";
 
 fn prepared() -> Tern {
-    Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[])
+    Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[])
 }
 
 fn started() -> Tern {

@@ -26,7 +26,7 @@ const PASSPHRASE: &str = "correct horse battery";
 
 /// Prepares a node that communicates only with nodes on this machine.
 fn prepared(number: u8) -> Tern {
-    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     node.set("node.name", &format!("n{number}@127.0.0.1"));
     node.set("listen.peers", "127.0.0.1:6369");
     node.set("cluster.address", "127.0.0.1:0");

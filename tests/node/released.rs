@@ -5,10 +5,12 @@
 //! The file `data/released/README.md` describes the data folders of released versions, and how they
 //! were made.
 
+mod level_10;
+
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{TcpStream, UdpSocket};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -17,7 +19,7 @@ use base64::engine::general_purpose::STANDARD;
 use lorawan::{Aes, DataMessage, Direction, FCtrl, Frame, Key};
 use mqtt::{Client, ClientConfig, ClientEvent, Qos, Version};
 use serde_json::{Value, json};
-use store::levels::LEVEL_V0_2;
+use store::levels::{LEVEL_V0_2, LEVEL_V0_3};
 use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
 use tests::mqtt_client::MqttClient;
 use tests::process::plain;
@@ -27,23 +29,24 @@ use tests::{Tern, eventually};
 
 /// API fields that describe the current state of a gateway's connection. The server does not
 /// persist a gateway's connection state, so a server restart changes these fields.
-const LIVE: [&str; 3] = ["pullAge", "state", "lastSeenAt"];
+const LIVE: [&str; 4] = ["pullAge", "state", "lastSeenAt", "subBands"];
 const SOON: Duration = Duration::from_secs(20);
-const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 
-/// Returns the path of a released program, which `deploy/soak.sh` builds, and its feature level.
+/// Returns the path and the feature level of a release that `scripts/upgrade.sh` has built.
 pub(crate) fn released_program() -> (PathBuf, u32) {
     let path = PathBuf::from(std::env::var_os("TERN_OLD").expect("TERN_OLD is set"));
     let version = String::from_utf8(plain(&path).arg("--version").output().unwrap().stdout);
     match version.unwrap().trim() {
         "tern 0.1.0" => (path, RELEASED_LEVEL),
         "tern 0.2.0" => (path, LEVEL_V0_2),
+        "tern 0.3.0" => (path, LEVEL_V0_3),
         other => panic!("{other} is no released version"),
     }
 }
 
 fn data(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("data/released").join(name)
+    tests::root().join("tests/data/released").join(name)
 }
 
 /// Checks that the API returns the same values after the upgrade as before. The first argument is
@@ -96,14 +99,32 @@ impl Released {
 
     fn open(name: &str) -> Self {
         let mut released = Self::prepare(name);
-        std::fs::create_dir(released.tern.data()).unwrap();
-        let unpack = Command::new("tar")
-            .args(["-xzf", data(&format!("{name}.tar.gz")).to_str().unwrap()])
-            .args(["--no-same-owner", "-C", released.tern.data().to_str().unwrap()])
-            .status();
-        assert!(unpack.unwrap().success(), "tar unpacks {name}");
+        released.unpack(name);
         released.tern.start_again();
         released
+    }
+
+    fn unpack(&self, name: &str) {
+        std::fs::create_dir(self.tern.data()).unwrap();
+        let unpack = Command::new("tar")
+            .args(["-xzf", data(&format!("{name}.tar.gz")).to_str().unwrap()])
+            .args(["--no-same-owner", "-C", self.tern.data().to_str().unwrap()])
+            .status();
+        assert!(unpack.unwrap().success(), "tar unpacks {name}");
+    }
+
+    /// Returns a clock that shows one minute after a time in the description of the folder.
+    fn clock_after(&self, field: &str) -> WallClock {
+        let now = i64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs()).unwrap();
+        WallClock::ahead_by(self.then[field].as_i64().unwrap() + 60 - now)
+    }
+
+    fn restore(&self, backup: &str, clock: &WallClock) {
+        let mut restore = plain(BINARY.as_ref());
+        restore.arg("restore").arg(data(backup)).arg("--data").arg(self.tern.data());
+        restore.env("TERN_PASSPHRASE", self.text("/passphrase")).envs(clock.environment());
+        let output = restore.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
     fn text(&self, pointer: &str) -> &str {
@@ -351,11 +372,14 @@ fn the_feature_level_of_the_released_version_stays_until_the_finish() {
 /// traffic, and kills the server. After a downgrade, the previous release must still be able to
 /// open the data folder.
 #[test]
-#[ignore = "needs the released program: deploy/soak.sh builds it"]
+#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
 fn the_released_version_runs_again_until_the_finish() {
     let (program, level) = released_program();
-    let mut released =
-        Released::open(if level == LEVEL_V0_2 { "level-9/stopped" } else { "stopped" });
+    let mut released = Released::open(match level {
+        LEVEL_V0_3 => "level-10/stopped",
+        LEVEL_V0_2 => "level-9/stopped",
+        _ => "stopped",
+    });
     released.goes_on_with_a_device();
     released.ends_a_session_in_time();
     let config = TrafficConfig {
@@ -422,13 +446,8 @@ fn a_killed_folder_of_level_9_is_whole_before_the_upgrade_is_finished() {
 fn a_backup_of_level_9_is_restored_whole() {
     let mut released = Released::prepare("level-9/killed");
     // A restore ends the devices' sessions if the backup is older than a week.
-    let now = i64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs()).unwrap();
-    let clock = WallClock::ahead_by(released.then["backedUpAt"].as_i64().unwrap() + 60 - now);
-    let mut restore = plain(BINARY.as_ref());
-    restore.arg("restore").arg(data("level-9/backup.bak")).arg("--data").arg(released.tern.data());
-    restore.env("TERN_PASSPHRASE", released.text("/passphrase")).envs(clock.environment());
-    let output = restore.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let clock = released.clock_after("backedUpAt");
+    released.restore("level-9/backup.bak", &clock);
     released.tern.use_clock(&clock);
     released.tern.start_again();
     released.keeps_rules_groups_and_wills(&[]);

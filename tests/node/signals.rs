@@ -12,7 +12,7 @@ use tests::process::plain;
 use tests::traffic::{self, GATEWAY, TrafficConfig};
 use tests::{Tern, eventually};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 const SOON: Duration = Duration::from_secs(30);
 const DEVICES: TrafficConfig = TrafficConfig {
     devices: 3,
@@ -96,10 +96,10 @@ fn status_as_process_1(command: &str, pipe: &Path, signal: Signal) -> ExitStatus
 }
 
 #[test]
+#[ignore = "second tier: needs root"]
 fn process_1_obeys_before_it_has_read_its_settings() {
-    if !Command::new("unshare").args(["--pid", "--fork", "true"]).status().unwrap().success() {
-        return println!("skipped, because it needs root and namespaces");
-    }
+    let unshared = Command::new("unshare").args(["--pid", "--fork", "true"]).status();
+    assert!(unshared.unwrap().success(), "this test needs root and PID namespaces");
     let folder = tempfile::tempdir().unwrap();
     let pipe = folder.path().join("tern.toml");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());

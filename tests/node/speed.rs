@@ -11,7 +11,7 @@ use tests::{Tern, eventually};
 const SOON: Duration = Duration::from_secs(60);
 
 fn with_fleet() -> (Tern, String) {
-    let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     let fleet = tern.data().with_file_name("fleet.json").display().to_string();
     tern.ok(&["bench", "setup", "--fleet", &fleet, "--devices", "40", "--gateways", "20"]);
     (tern, fleet)
@@ -46,7 +46,7 @@ fn a_benchmark_counts_every_uplink_and_leaves_nothing_behind() {
 
 #[test]
 fn a_killed_node_needs_its_write_ahead_log_and_a_stopped_one_has_none() {
-    let mut tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     tern.ok(&["application", "add", "first"]);
     tern.ok(&["application", "add", "last"]);
     tern.kill();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tests::process::plain;
 use tests::{Tern, eventually};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 const COOKIE: &str = "aWm4Qz81LpYx7Kc2vTn0Rj5sEd9Hb3Gf6UoX1ZqMtW0";
 const SOON: Duration = Duration::from_secs(40);
 /// The user `nobody`. Root may read every file, so root runs the node as this user.

@@ -23,4 +23,12 @@ pub mod traffic;
 pub mod wall_clock;
 pub mod webhook;
 
+use std::path::Path;
+
 pub use process::{Tern, eventually};
+
+/// Returns the root of the repository.
+pub fn root() -> &'static Path {
+    let mut folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    folders.nth(2).expect("this crate lies in tests/support")
+}

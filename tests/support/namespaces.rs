@@ -49,8 +49,13 @@ impl Network {
     /// Builds a network of hosts numbered from 1 to `hosts`, and connects each host to the Ethernet
     /// bridge.
     ///
-    /// * Errors: the message explains why this machine cannot create network namespaces.
-    pub fn build(hosts: u8) -> Result<Self, String> {
+    /// Panics with the reason if this machine cannot create network namespaces.
+    pub fn build(hosts: u8) -> Self {
+        Self::try_build(hosts)
+            .unwrap_or_else(|why| panic!("this test needs root and network namespaces: {why}"))
+    }
+
+    fn try_build(hosts: u8) -> Result<Self, String> {
         sweep();
         static BUILT: AtomicU32 = AtomicU32::new(0);
         let network = Self { hosts, number: BUILT.fetch_add(1, Ordering::Relaxed) };

@@ -82,9 +82,12 @@ impl Tern {
         binary.clone_into(&mut self.binary);
     }
 
-    /// Returns whether the selected binary is a released version, which `TERN_OLD` names.
-    pub fn is_released(&self) -> bool {
+    /// Returns whether the selected binary is a release before version 0.3.0, which `TERN_OLD`
+    /// names. These have neither channel plans nor a listener for stations.
+    pub fn is_before_0_3(&self) -> bool {
+        let version = || plain(&self.binary).arg("--version").output().expect("tern runs").stdout;
         std::env::var_os("TERN_OLD").is_some_and(|old| self.binary == old)
+            && matches!(&version()[..], b"tern 0.1.0\n" | b"tern 0.2.0\n")
     }
 
     /// Sets the wall clock that the server will use the next time it starts.
@@ -168,8 +171,7 @@ impl Tern {
     pub fn spawn(&mut self) {
         let log = self.folder.path().join("stderr.log");
         let log = std::fs::File::options().create(true).append(true).open(log).expect("a log file");
-        // The released versions have no listener for stations, and refuse its setting.
-        let stations = (!self.is_released()).then_some("listen.station=");
+        let stations = (!self.is_before_0_3()).then_some("listen.station=");
         let child = plain(&self.binary)
             .arg("serve")
             .arg("--data")

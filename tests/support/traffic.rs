@@ -148,8 +148,7 @@ pub fn provision(tern: &Tern, gateways: &[String], config: TrafficConfig) -> Acc
     tern.ok(&["application", "add", "load"]);
     // These devices answer no MAC command, so a plan's NewChannelReq would fill the gateway.
     let add = ["profile", "add", "load", "--mac-version", "1.0.3", "--channel-plan", ""];
-    // The released versions have no plans.
-    let add = if tern.is_released() { &add[..5] } else { &add[..] };
+    let add = if tern.is_before_0_3() { &add[..5] } else { &add[..] };
     if config.rx2_dr == 0 {
         tern.ok(add);
     } else {

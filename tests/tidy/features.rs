@@ -5,6 +5,9 @@ use std::process::Command;
 
 use super::root;
 
+/// The packages that `make test` builds.
+const TESTED: [&str; 3] = ["--workspace", "--exclude", "benches"];
+
 /// Returns each package that `cargo test` would build with these arguments, with its features.
 fn packages(arguments: &[&str]) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
@@ -22,7 +25,8 @@ fn packages(arguments: &[&str]) -> BTreeSet<String> {
 #[test]
 fn every_crate_is_tested_with_the_features_of_the_whole_workspace() {
     let is_own = |package: &String| package.contains(&format!("({}/", root().display()));
-    let (own, libraries): (BTreeSet<_>, BTreeSet<_>) = packages(&[]).into_iter().partition(is_own);
+    let (own, libraries): (BTreeSet<_>, BTreeSet<_>) =
+        packages(&TESTED).into_iter().partition(is_own);
     assert!(own.len() > 10 && libraries.len() > 100, "the tree is read");
     for package in own {
         let name = package.split(' ').next().expect("a name");

@@ -1,5 +1,5 @@
 //! Tests what a node does for browsers, apart from the page itself: logins in cookies, and the
-//! settings of the page. `browser.rs` runs the tests of the page.
+//! settings of the page. The tests of the page are in `web/test`.
 
 mod cookies;
 mod settings;
@@ -9,7 +9,7 @@ use std::net::TcpStream;
 
 use tests::Tern;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 
 /// The response to an HTTP request.
 struct Response {

@@ -32,14 +32,3 @@ fn a_start_names_the_page_and_a_way_to_log_in() {
     node.start_again();
     says(&node, "user reset-password admin");
 }
-
-#[test]
-fn a_binary_without_the_page_says_how_to_get_it() {
-    let node = Tern::start(BINARY.as_ref(), "EU868", &[]);
-    for line in ["GET /", "GET /admin/nodes/", "GET /db/cluster.html"] {
-        let response = request(&node, line, &["Accept: text/html"], "");
-        assert_eq!(response.status, 404);
-        assert!(response.body.starts_with("This binary was built without"), "{}", response.body);
-        assert!(response.body.contains("REQUIRE_WEB_PAGE=1"));
-    }
-}

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { assertAccessible, test, testAlone, until } from './support/index.ts';
 
-testAlone('another member is drained, shows its log, and serves again', async (world) => {
+testAlone.firstTier('another member is drained, shows its log, and serves again', async (world) => {
   const [, second] = world.cluster.nodes;
   const page = await world.open('/cluster');
   await page.getByText('Survives one more failure').waitFor();

@@ -67,7 +67,7 @@ test('devices are filtered, and more than a batch are moved and deleted', async 
   await page.getByText('No devices yet').waitFor();
 });
 
-test('a downlink is followed from the queue to its acknowledgement', async (world) => {
+test.firstTier('a downlink is followed from the queue to its acknowledgement', async (world) => {
   const site = await world.site();
   const [gateway, device] = [await site.gateway(), await site.activeDevice()];
   const radio = world.radio([gateway], [device]);

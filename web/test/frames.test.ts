@@ -18,58 +18,61 @@ const lines = (page: Page) => page.getByRole('list', { name: 'Frames' }).getByRo
 const foreign = (fCnt: number) =>
   `40fecaadde00${reversed(fCnt.toString(16).padStart(4, '0'))}00000000`;
 
-test('a frame appears live on another node, and tells its story field by field', async (world) => {
-  const [n1, n2, n3] = world.cluster.nodes;
-  const site = await world.site();
-  const [near, far] = [await site.gateway(), await site.gateway()];
-  const device = await site.activeDevice({ name: HOSTILE_NAME });
-  const page = await world.open('/frames', { node: n3, user: await site.user('reader') });
-  await page.getByText('Waiting for the first frame').waitFor();
-  const radio = world.radio(
-    [
-      [near, n1],
-      [far, n2],
-    ],
-    [device],
-  );
-  await radio.send(device, { confirmed: true, fPort: 7, hex: 'c0ffee' });
-  const line = lines(page).filter({ hasText: 'port 7: c0ffee' });
-  assert.ok((await line.innerText()).includes(HOSTILE_NAME));
-  await assertAccessible(page);
+test.firstTier(
+  'a frame appears live on another node, and tells its story field by field',
+  async (world) => {
+    const [n1, n2, n3] = world.cluster.nodes;
+    const site = await world.site();
+    const [near, far] = [await site.gateway(), await site.gateway()];
+    const device = await site.activeDevice({ name: HOSTILE_NAME });
+    const page = await world.open('/frames', { node: n3, user: await site.user('reader') });
+    await page.getByText('Waiting for the first frame').waitFor();
+    const radio = world.radio(
+      [
+        [near, n1],
+        [far, n2],
+      ],
+      [device],
+    );
+    await radio.send(device, { confirmed: true, fPort: 7, hex: 'c0ffee' });
+    const line = lines(page).filter({ hasText: 'port 7: c0ffee' });
+    assert.ok((await line.innerText()).includes(HOSTILE_NAME));
+    await assertAccessible(page);
 
-  await line.getByRole('button').click();
-  const story = page.getByRole('dialog');
-  const sent = radio.events.find((one) => one.event === 'transmitted')?.hex ?? 'no frame';
-  for (const text of [sent, 'ConfirmedDataUp', device.session?.devAddr ?? 'no session']) {
-    await story.getByText(text, { exact: true }).first().waitFor();
-  }
-  await story.getByText('The application gets c0ffee').waitFor();
-  const receptions = await story.getByRole('table', { name: 'Receptions' }).innerText();
-  assert.ok(receptions.includes(near.name) && receptions.includes(far.name), receptions);
-  const requests = await story.getByRole('table', { name: 'Requests to gateways' }).innerText();
-  assert.match(requests, /RX[12][\s\S]*\d ms[\s\S]*OK/);
-  await assertAccessible(page);
-  await story.getByRole('link', { name: 'Open as a page' }).click();
-  await page.getByRole('heading', { name: /^Frame \d/ }).waitFor();
-  await page.getByText('The application gets c0ffee').waitFor();
-  const outsider = await (await world.site()).user('admin');
-  const refused = await world.open(new URL(page.url()).hash.slice(1), { user: outsider });
-  await refused
-    .getByText(/^(Not found|There is no|No node)/)
-    .first()
-    .waitFor();
-  assert.ok(!(await refused.content()).includes('c0ffee'));
+    await line.getByRole('button').click();
+    const story = page.getByRole('dialog');
+    const sent = radio.events.find((one) => one.event === 'transmitted')?.hex ?? 'no frame';
+    for (const text of [sent, 'ConfirmedDataUp', device.session?.devAddr ?? 'no session']) {
+      await story.getByText(text, { exact: true }).first().waitFor();
+    }
+    await story.getByText('The application gets c0ffee').waitFor();
+    const receptions = await story.getByRole('table', { name: 'Receptions' }).innerText();
+    assert.ok(receptions.includes(near.name) && receptions.includes(far.name), receptions);
+    const requests = await story.getByRole('table', { name: 'Requests to gateways' }).innerText();
+    assert.match(requests, /RX[12][\s\S]*\d ms[\s\S]*OK/);
+    await assertAccessible(page);
+    await story.getByRole('link', { name: 'Open as a page' }).click();
+    await page.getByRole('heading', { name: /^Frame \d/ }).waitFor();
+    await page.getByText('The application gets c0ffee').waitFor();
+    const outsider = await (await world.site()).user('admin');
+    const refused = await world.open(new URL(page.url()).hash.slice(1), { user: outsider });
+    await refused
+      .getByText(/^(Not found|There is no|No node)/)
+      .first()
+      .waitFor();
+    assert.ok(!(await refused.content()).includes('c0ffee'));
 
-  await page
-    .getByRole('navigation', { name: 'Main' })
-    .getByRole('link', { name: 'Events' })
-    .click();
-  await page.getByLabel('Kind').selectOption('up');
-  const row = page.getByRole('row').filter({ hasText: 'c0ffee' });
-  await row.getByRole('button', { name: /^JSON of event/ }).click();
-  await page.getByRole('dialog').getByText('"data": "wP/u"').waitFor();
-  await assertAccessible(page);
-});
+    await page
+      .getByRole('navigation', { name: 'Main' })
+      .getByRole('link', { name: 'Events' })
+      .click();
+    await page.getByLabel('Kind').selectOption('up');
+    const row = page.getByRole('row').filter({ hasText: 'c0ffee' });
+    await row.getByRole('button', { name: /^JSON of event/ }).click();
+    await page.getByRole('dialog').getByText('"data": "wP/u"').waitFor();
+    await assertAccessible(page);
+  },
+);
 
 test('on a phone the list is filtered and paused, and keeps the newest frames', async (world) => {
   const site = await world.site();

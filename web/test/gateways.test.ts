@@ -36,7 +36,7 @@ unitTest('a position is read in the usual spellings, and never guessed', () => {
   }
 });
 
-test('a gateway is added, connects, shows its frames and is deleted', async (world) => {
+test.firstTier('a gateway is added, connects, shows its frames and is deleted', async (world) => {
   const site = await world.site();
   const [gateway, device] = [newGateway(HOSTILE_NAME), await site.activeDevice()];
   const page = await world.open('/gateways', { user: await site.user('gatewayAdmin') });

@@ -22,72 +22,75 @@ async function csvOf(page: Page): Promise<Record<string, string | undefined>[]> 
   return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at]])));
 }
 
-test('a reader follows a device through its graphs, past frames and CSV files', async (world) => {
-  const site = await world.site();
-  const [gateway, { devEui, session }] = [await site.gateway(), await site.activeDevice()];
-  assert.ok(session);
-  // 52 uplinks, and 3 that are lost.
-  for (let fCnt = 0; fCnt < 55; fCnt++) {
-    if (fCnt >= 10 && fCnt < 13) continue;
-    await pushFrame(world.node, gateway, uplink(session, fCnt, false).toString('hex'));
-  }
-  // On a busy machine an uplink may wait for its commit, and is then also listed as buffered.
-  const accepted = `devEui=${devEui}&outcome=accepted`;
-  await until('the history has the frames', async () => {
-    const path = `/api/v1/history/frames?${accepted}`;
-    const { frames } = await world.node.call<Schema<'PastFrames'>>('GET', path);
-    assert.equal(frames.length, 52, frames.map((one) => `${one.fCnt} ${one.reason}`).join());
-    return true;
-  });
-  const [node, user] = [world.cluster.nodes[2], await site.user('reader')];
-  const page = await world.open(`/devices/${devEui}?tab=graphs`, { node, user });
-  await page.getByRole('radio', { name: 'Hour' }).check();
-  await page.getByRole('img', { name: 'Uplinks by the minute' }).waitFor();
-  await page.reload();
-  for (const shown of ['Received 52', 'Lost 3', '5.5 % lost', 'RSSI −80 dBm', '868.1 MHz']) {
-    await page.getByText(shown, { exact: true }).waitFor();
-  }
+test.firstTier(
+  'a reader follows a device through its graphs, past frames and CSV files',
+  async (world) => {
+    const site = await world.site();
+    const [gateway, { devEui, session }] = [await site.gateway(), await site.activeDevice()];
+    assert.ok(session);
+    // 52 uplinks, and 3 that are lost.
+    for (let fCnt = 0; fCnt < 55; fCnt++) {
+      if (fCnt >= 10 && fCnt < 13) continue;
+      await pushFrame(world.node, gateway, uplink(session, fCnt, false).toString('hex'));
+    }
+    // On a busy machine an uplink may wait for its commit, and is then also listed as buffered.
+    const accepted = `devEui=${devEui}&outcome=accepted`;
+    await until('the history has the frames', async () => {
+      const path = `/api/v1/history/frames?${accepted}`;
+      const { frames } = await world.node.call<Schema<'PastFrames'>>('GET', path);
+      assert.equal(frames.length, 52, frames.map((one) => `${one.fCnt} ${one.reason}`).join());
+      return true;
+    });
+    const [node, user] = [world.cluster.nodes[2], await site.user('reader')];
+    const page = await world.open(`/devices/${devEui}?tab=graphs`, { node, user });
+    await page.getByRole('radio', { name: 'Hour' }).check();
+    await page.getByRole('img', { name: 'Uplinks by the minute' }).waitFor();
+    await page.reload();
+    for (const shown of ['Received 52', 'Lost 3', '5.5 % lost', 'RSSI −80 dBm', '868.1 MHz']) {
+      await page.getByText(shown, { exact: true }).waitFor();
+    }
 
-  const keys = page.getByRole('slider', { name: 'Signal strength by the minute' });
-  await keys.press('Home');
-  await page.getByText('RSSI no data').waitFor();
-  assert.match((await keys.getAttribute('aria-valuetext')) ?? '', /\d:\d\d: RSSI no data$/);
-  await keys.blur();
-  await page.getByRole('img', { name: 'Uplinks by the minute' }).hover();
-  await page.getByText('Received 0', { exact: true }).waitFor();
-  const minutes = await csvOf(page);
-  assert.equal(minutes.length, 61);
-  assert.equal(
-    minutes.reduce((sum, one) => sum + Number(one.uplinks), 0),
-    52,
-  );
-  await button(page, 'Earlier').click();
-  await page.getByText('Nothing was recorded in this time').waitFor();
+    const keys = page.getByRole('slider', { name: 'Signal strength by the minute' });
+    await keys.press('Home');
+    await page.getByText('RSSI no data').waitFor();
+    assert.match((await keys.getAttribute('aria-valuetext')) ?? '', /\d:\d\d: RSSI no data$/);
+    await keys.blur();
+    await page.getByRole('img', { name: 'Uplinks by the minute' }).hover();
+    await page.getByText('Received 0', { exact: true }).waitFor();
+    const minutes = await csvOf(page);
+    assert.equal(minutes.length, 61);
+    assert.equal(
+      minutes.reduce((sum, one) => sum + Number(one.uplinks), 0),
+      52,
+    );
+    await button(page, 'Earlier').click();
+    await page.getByText('Nothing was recorded in this time').waitFor();
 
-  await follow(page, 'Frames');
-  await page.getByRole('radio', { name: 'Past' }).check();
-  const lines = page.getByRole('list', { name: 'Frames of' }).getByRole('listitem');
-  await lines.first().waitFor();
-  await page.goto(`${node.url}#/frames?tab=past&${accepted}`);
-  await page.getByRole('heading', { name: 'Past frames' }).waitFor();
-  await lines.first().waitFor();
-  assert.equal(await lines.count(), 50);
-  assert.equal((await csvOf(page)).length, 52);
-  await button(page, 'Older').click();
-  await lines.nth(2).waitFor({ state: 'detached' });
-  assert.equal(await lines.count(), 2);
-  await field(page, 'Until').fill('2020-02-03T04:05');
-  await button(page, 'Go').click();
-  await page.getByText('The history has no such frame').waitFor();
-  assert.match(page.url(), /until=2020-02-03T04%3A05%3A59Z/);
-  await button(page, 'Newest').click();
-  await lines.first().getByRole('button').click();
-  await page.getByRole('link', { name: 'Open as a page' }).click();
-  await page.getByRole('table', { name: 'Receptions' }).getByText(gateway.name).waitFor();
+    await follow(page, 'Frames');
+    await page.getByRole('radio', { name: 'Past' }).check();
+    const lines = page.getByRole('list', { name: 'Frames of' }).getByRole('listitem');
+    await lines.first().waitFor();
+    await page.goto(`${node.url}#/frames?tab=past&${accepted}`);
+    await page.getByRole('heading', { name: 'Past frames' }).waitFor();
+    await lines.first().waitFor();
+    assert.equal(await lines.count(), 50);
+    assert.equal((await csvOf(page)).length, 52);
+    await button(page, 'Older').click();
+    await lines.nth(2).waitFor({ state: 'detached' });
+    assert.equal(await lines.count(), 2);
+    await field(page, 'Until').fill('2020-02-03T04:05');
+    await button(page, 'Go').click();
+    await page.getByText('The history has no such frame').waitFor();
+    assert.match(page.url(), /until=2020-02-03T04%3A05%3A59Z/);
+    await button(page, 'Newest').click();
+    await lines.first().getByRole('button').click();
+    await page.getByRole('link', { name: 'Open as a page' }).click();
+    await page.getByRole('table', { name: 'Receptions' }).getByText(gateway.name).waitFor();
 
-  await page.goto(`${node.url}#/?range=year`);
-  await page.getByText('Uplinks 52', { exact: true }).waitFor();
-});
+    await page.goto(`${node.url}#/?range=year`);
+    await page.getByText('Uplinks 52', { exact: true }).waitFor();
+  },
+);
 
 testAlone('in a split, notes are written, answers marked, alerts acknowledged', async (world) => {
   const [n1, , n3] = world.cluster.nodes;

@@ -95,47 +95,50 @@ test('an ABP device gets an application and a profile on the way', async (world)
   await page.getByRole('alert').getByText('is registered already').waitFor();
 });
 
-test('a dropped file is corrected in its preview, imported, and exported', async (world) => {
-  const site = await world.site();
-  const known = await site.device({ name: 'hall' });
-  const [fresh, keyless] = [newDevice(), newDevice()];
-  const page = await world.open('/devices/import', { user: await site.user('deviceAdmin') });
-  const rows = [
-    'Unit;Secret;Name',
-    `${known.devEui};${known.appKey};kitchen`,
-    `${fresh.devEui};${fresh.appKey};${HOSTILE_NAME.replace(';', '')}`,
-    `${keyless.devEui};;=1+1`,
-    `7.0B3D5E+15;${fresh.appKey};loft`,
-  ];
-  await drop(page, 'delivery.csv', rows.join('\r\n'));
-  await page.getByRole('alert').getByText('No column is called DevEUI').waitFor();
-  await field(page, 'Column Unit').selectOption({ label: 'DevEUI' });
-  await field(page, 'Column Secret').selectOption({ label: 'AppKey' });
-  await page.getByText('1 new, 1 changed, 2 refused').waitFor();
-  await page.getByRole('row', { name: /Line 5.*a spreadsheet has turned it/ }).waitFor();
-  assert.ok(!(await page.content()).includes(fresh.appKey));
-  await assertAccessible(page);
-  await page.getByLabel('Register devices without a key').check();
-  await button(page, 'Doubtful 1').click();
-  await page.getByRole('row', { name: /Line 4.*Without a key it can neither join/ }).waitFor();
-  await button(page, 'Import 3 devices').waitFor();
-  assert.equal(await countOf(world, site.applicationId), 1);
-  await button(page, 'Import 3 devices').click();
-  await page.getByText('3 devices imported').waitFor();
-  await button(page, 'New 2').click();
-  await page.getByRole('row', { name: /data-injected/ }).waitFor();
+test.firstTier(
+  'a dropped file is corrected in its preview, imported, and exported',
+  async (world) => {
+    const site = await world.site();
+    const known = await site.device({ name: 'hall' });
+    const [fresh, keyless] = [newDevice(), newDevice()];
+    const page = await world.open('/devices/import', { user: await site.user('deviceAdmin') });
+    const rows = [
+      'Unit;Secret;Name',
+      `${known.devEui};${known.appKey};kitchen`,
+      `${fresh.devEui};${fresh.appKey};${HOSTILE_NAME.replace(';', '')}`,
+      `${keyless.devEui};;=1+1`,
+      `7.0B3D5E+15;${fresh.appKey};loft`,
+    ];
+    await drop(page, 'delivery.csv', rows.join('\r\n'));
+    await page.getByRole('alert').getByText('No column is called DevEUI').waitFor();
+    await field(page, 'Column Unit').selectOption({ label: 'DevEUI' });
+    await field(page, 'Column Secret').selectOption({ label: 'AppKey' });
+    await page.getByText('1 new, 1 changed, 2 refused').waitFor();
+    await page.getByRole('row', { name: /Line 5.*a spreadsheet has turned it/ }).waitFor();
+    assert.ok(!(await page.content()).includes(fresh.appKey));
+    await assertAccessible(page);
+    await page.getByLabel('Register devices without a key').check();
+    await button(page, 'Doubtful 1').click();
+    await page.getByRole('row', { name: /Line 4.*Without a key it can neither join/ }).waitFor();
+    await button(page, 'Import 3 devices').waitFor();
+    assert.equal(await countOf(world, site.applicationId), 1);
+    await button(page, 'Import 3 devices').click();
+    await page.getByText('3 devices imported').waitFor();
+    await button(page, 'New 2').click();
+    await page.getByRole('row', { name: /data-injected/ }).waitFor();
 
-  await button(page, 'Import another file').click();
-  await page.getByRole('link', { name: 'Export' }).click();
-  await page.getByLabel('With root keys').check();
-  const [download] = await Promise.all([
-    page.waitForEvent('download'),
-    button(page, 'Download').click(),
-  ]);
-  const file = await readFile(await download.path(), 'utf8');
-  assert.equal(file.trimEnd().split('\n').length, 4, 'only the devices of this tenant');
-  assert.ok(file.includes(fresh.appKey) && file.includes(",'=1+1,"), file);
-});
+    await button(page, 'Import another file').click();
+    await page.getByRole('link', { name: 'Export' }).click();
+    await page.getByLabel('With root keys').check();
+    const [download] = await Promise.all([
+      page.waitForEvent('download'),
+      button(page, 'Download').click(),
+    ]);
+    const file = await readFile(await download.path(), 'utf8');
+    assert.equal(file.trimEnd().split('\n').length, 4, 'only the devices of this tenant');
+    assert.ok(file.includes(fresh.appKey) && file.includes(",'=1+1,"), file);
+  },
+);
 
 test('an import whose answer is lost continues and doubles nothing', async (world) => {
   const site = await world.site();

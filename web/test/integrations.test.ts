@@ -4,34 +4,37 @@ import type { AddressInfo } from 'node:net';
 import { button, field, finish, openDialog } from './shown.ts';
 import { assertAccessible, HOSTILE_NAME, test, until } from './support/index.ts';
 
-test('an integration is added, shows its error, and is paused and deleted', async (world) => {
-  const hook = createServer((_, response) =>
-    response.writeHead(503, { connection: 'close' }).end(),
-  );
-  await new Promise<void>((done) => hook.listen(0, '127.0.0.1', done));
-  hook.unref();
-  const site = await world.site();
-  const [gateway, device] = [await site.gateway(), await site.activeDevice()];
-  const page = await world.open(`/applications/${site.applicationId}`);
-  const dialog = await openDialog(page, 'Add integration');
-  await field(dialog, 'Name').fill(HOSTILE_NAME);
-  await field(dialog, 'URL').fill(`http://127.0.0.1:${(hook.address() as AddressInfo).port}`);
-  await assertAccessible(page);
-  await finish(dialog, 'Save');
+test.firstTier(
+  'an integration is added, shows its error, and is paused and deleted',
+  async (world) => {
+    const hook = createServer((_, response) =>
+      response.writeHead(503, { connection: 'close' }).end(),
+    );
+    await new Promise<void>((done) => hook.listen(0, '127.0.0.1', done));
+    hook.unref();
+    const site = await world.site();
+    const [gateway, device] = [await site.gateway(), await site.activeDevice()];
+    const page = await world.open(`/applications/${site.applicationId}`);
+    const dialog = await openDialog(page, 'Add integration');
+    await field(dialog, 'Name').fill(HOSTILE_NAME);
+    await field(dialog, 'URL').fill(`http://127.0.0.1:${(hook.address() as AddressInfo).port}`);
+    await assertAccessible(page);
+    await finish(dialog, 'Save');
 
-  const radio = world.radio([[gateway, world.node]], [device]);
-  await until('the error is shown', async () => {
-    await radio.send(device);
-    return (await page.getByRole('cell', { name: 'status 503' }).count()) > 0;
-  });
-  await assertAccessible(page);
-  const trial = await openDialog(page, `Test: ${HOSTILE_NAME}`);
-  await button(trial, 'Test').click();
-  await trial.getByText('status 503').waitFor();
-  await button(trial, 'Cancel').click();
-  await finish(await openDialog(page, `Pause: ${HOSTILE_NAME}`), 'Pause');
-  await button(page, `Resume: ${HOSTILE_NAME}`).waitFor();
-  await finish(await openDialog(page, `Delete: ${HOSTILE_NAME}`), 'Delete');
-  await page.getByText('Deliver every event').waitFor();
-  hook.close();
-});
+    const radio = world.radio([[gateway, world.node]], [device]);
+    await until('the error is shown', async () => {
+      await radio.send(device);
+      return (await page.getByRole('cell', { name: 'status 503' }).count()) > 0;
+    });
+    await assertAccessible(page);
+    const trial = await openDialog(page, `Test: ${HOSTILE_NAME}`);
+    await button(trial, 'Test').click();
+    await trial.getByText('status 503').waitFor();
+    await button(trial, 'Cancel').click();
+    await finish(await openDialog(page, `Pause: ${HOSTILE_NAME}`), 'Pause');
+    await button(page, `Resume: ${HOSTILE_NAME}`).waitFor();
+    await finish(await openDialog(page, `Delete: ${HOSTILE_NAME}`), 'Delete');
+    await page.getByText('Deliver every event').waitFor();
+    hook.close();
+  },
+);

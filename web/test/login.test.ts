@@ -6,7 +6,7 @@ import { assertAccessible, HOSTILE_NAME, logInByClick, test, testAlone } from '.
 
 const navigation = (page: Page) => page.getByRole('navigation', { name: 'Main' });
 
-test('one login holds on every node, and so does its logout', async (world) => {
+test.firstTier('one login holds on every node, and so does its logout', async (world) => {
   const { nodes, admin } = world.cluster;
   const page = await world.open('/', { user: null });
   await page.getByLabel('User').fill('admin');

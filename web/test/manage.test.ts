@@ -35,51 +35,57 @@ async function readProfile(world: World, id: string) {
   return (await world.node.call<Schema<'DeviceProfileDetails'>>('GET', path)).deviceProfile;
 }
 
-test('a tenant gets a user and an application, and its deletion counts them', async (world) => {
-  const name = `-${HOSTILE_NAME} $(false)`;
-  const { email } = await (await world.site()).user('reader');
-  const page = await world.open('/tenants');
-  const dialog = await openDialog(page, 'Add tenant');
-  await field(dialog, 'Name').fill(name);
-  await assertAccessible(page);
-  await finish(dialog, 'Add tenant');
-  await heading(page, name);
-  const tenantId = idIn(page);
+test.firstTier(
+  'a tenant gets a user and an application, and its deletion counts them',
+  async (world) => {
+    const name = `-${HOSTILE_NAME} $(false)`;
+    const { email } = await (await world.site()).user('reader');
+    const page = await world.open('/tenants');
+    const dialog = await openDialog(page, 'Add tenant');
+    await field(dialog, 'Name').fill(name);
+    await assertAccessible(page);
+    await finish(dialog, 'Add tenant');
+    await heading(page, name);
+    const tenantId = idIn(page);
 
-  await openDialog(page, 'Give access');
-  await field(dialog, 'Login name').fill(email);
-  await field(dialog, 'Role').selectOption('Gateway administrator');
-  await runInstead(world.node, dialog, 'tern tenant add-user');
-  await page.reload();
-  await page.getByRole('cell', { name: 'Gateway administrator' }).waitFor();
-  await openDialog(page, `Change role: ${email}`);
-  await field(dialog, 'Role').selectOption('Tenant administrator');
-  await finish(dialog, 'Save');
-  await page.getByRole('cell', { name: 'Tenant administrator' }).waitFor();
+    await openDialog(page, 'Give access');
+    await field(dialog, 'Login name').fill(email);
+    await field(dialog, 'Role').selectOption('Gateway administrator');
+    await runInstead(world.node, dialog, 'tern tenant add-user');
+    await page.reload();
+    await page.getByRole('cell', { name: 'Gateway administrator' }).waitFor();
+    await openDialog(page, `Change role: ${email}`);
+    await field(dialog, 'Role').selectOption('Tenant administrator');
+    await finish(dialog, 'Save');
+    await page.getByRole('cell', { name: 'Tenant administrator' }).waitFor();
 
-  await follow(page, 'Applications', 'banner');
-  await openDialog(page, 'Add application');
-  await field(dialog, 'Tenant').selectOption(tenantId);
-  await field(dialog, 'Name').fill(HOSTILE_NAME);
-  await finish(dialog, 'Add application');
-  await heading(page, HOSTILE_NAME);
-  const applicationId = idIn(page);
-  assert.ok((await figure(page, 'Subscribe')).includes(`application/${applicationId}/device/+/`));
-  const devices = page.getByRole('link', { name: '0 devices' });
-  assert.equal(await devices.getAttribute('href'), `#/devices?applicationId=${applicationId}`);
+    await follow(page, 'Applications', 'banner');
+    await openDialog(page, 'Add application');
+    await field(dialog, 'Tenant').selectOption(tenantId);
+    await field(dialog, 'Name').fill(HOSTILE_NAME);
+    await finish(dialog, 'Add application');
+    await heading(page, HOSTILE_NAME);
+    const applicationId = idIn(page);
+    assert.ok((await figure(page, 'Subscribe')).includes(`application/${applicationId}/device/+/`));
+    const devices = page.getByRole('link', { name: '0 devices' });
+    assert.equal(await devices.getAttribute('href'), `#/devices?applicationId=${applicationId}`);
 
-  await follow(page, name);
-  await heading(page, name);
-  await openDialog(page, 'Delete');
-  await dialog.getByRole('list').waitFor();
-  const losses = await dialog.locator('li strong').allTextContents();
-  assert.deepEqual(losses, ['1 application', '1 role']);
-  assert.ok(await button(dialog, 'Delete tenant').isDisabled());
-  await dialog.getByLabel('to confirm').fill(name);
-  await finish(dialog, 'Delete tenant');
-  await heading(page, 'Tenants');
-  await assert.rejects(world.node.call('GET', `/api/applications/${applicationId}`), /there is no/);
-});
+    await follow(page, name);
+    await heading(page, name);
+    await openDialog(page, 'Delete');
+    await dialog.getByRole('list').waitFor();
+    const losses = await dialog.locator('li strong').allTextContents();
+    assert.deepEqual(losses, ['1 application', '1 role']);
+    assert.ok(await button(dialog, 'Delete tenant').isDisabled());
+    await dialog.getByLabel('to confirm').fill(name);
+    await finish(dialog, 'Delete tenant');
+    await heading(page, 'Tenants');
+    await assert.rejects(
+      world.node.call('GET', `/api/applications/${applicationId}`),
+      /there is no/,
+    );
+  },
+);
 
 test('a user is added, given a new password, deactivated and deleted', async (world) => {
   const site = await world.site();
@@ -187,38 +193,41 @@ test('a channel plan is copied and changed, and its profile follows', async (wor
   assert.deepEqual([extraChannels, rx1Delay], [[867_100_000], 5]);
 });
 
-test('a codec is written, tried and saved, and the device shows its values', async (world) => {
-  const site = await world.site();
-  const [gateway, device] = [await site.gateway(), await site.activeDevice()];
-  const stored = await world.node.call<Schema<'DeviceDetails'>>(
-    'GET',
-    `/api/devices/${device.devEui}`,
-  );
-  const page = await world.open(`/profiles/${stored.device.deviceProfileId}`);
-  await page.getByLabel('Codec', { exact: true }).selectOption('JS');
-  const script = (data: string) =>
-    `function decodeUplink(input) {\nconsole.log('<b>seen');\nreturn {data: ${data}} }`;
-  await page.getByLabel('Script', { exact: true }).fill(script('none'));
-  await page.getByLabel('Payload', { exact: true }).fill('01 02 03');
-  await page.getByRole('button', { name: 'Run' }).click();
-  await page.getByText('Error in line 3').waitFor();
-  await page
-    .getByLabel('Script', { exact: true })
-    .fill(script('{room: {length: input.bytes.length}}'));
-  await page.getByRole('button', { name: 'Run' }).click();
-  await page.getByText('"length": 3').waitFor();
-  await page.getByText('<b>seen', { exact: true }).waitFor();
-  await assertAccessible(page);
-  await page.getByRole('button', { name: 'Save codec' }).click();
-  await page.getByText('The codec is saved.').waitFor();
+test.firstTier(
+  'a codec is written, tried and saved, and the device shows its values',
+  async (world) => {
+    const site = await world.site();
+    const [gateway, device] = [await site.gateway(), await site.activeDevice()];
+    const stored = await world.node.call<Schema<'DeviceDetails'>>(
+      'GET',
+      `/api/devices/${device.devEui}`,
+    );
+    const page = await world.open(`/profiles/${stored.device.deviceProfileId}`);
+    await page.getByLabel('Codec', { exact: true }).selectOption('JS');
+    const script = (data: string) =>
+      `function decodeUplink(input) {\nconsole.log('<b>seen');\nreturn {data: ${data}} }`;
+    await page.getByLabel('Script', { exact: true }).fill(script('none'));
+    await page.getByLabel('Payload', { exact: true }).fill('01 02 03');
+    await page.getByRole('button', { name: 'Run' }).click();
+    await page.getByText('Error in line 3').waitFor();
+    await page
+      .getByLabel('Script', { exact: true })
+      .fill(script('{room: {length: input.bytes.length}}'));
+    await page.getByRole('button', { name: 'Run' }).click();
+    await page.getByText('"length": 3').waitFor();
+    await page.getByText('<b>seen', { exact: true }).waitFor();
+    await assertAccessible(page);
+    await page.getByRole('button', { name: 'Save codec' }).click();
+    await page.getByText('The codec is saved.').waitFor();
 
-  const radio = world.radio([[gateway, world.node]], [device]);
-  const overview = await world.open(`/devices/${device.devEui}`);
-  await until('an uplink has its values', async () => {
-    await radio.send(device);
-    return (await overview.getByRole('row', { name: 'room.length' }).count()) > 0;
-  });
-});
+    const radio = world.radio([[gateway, world.node]], [device]);
+    const overview = await world.open(`/devices/${device.devEui}`);
+    await until('an uplink has its values', async () => {
+      await radio.send(device);
+      return (await overview.getByRole('row', { name: 'room.length' }).count()) > 0;
+    });
+  },
+);
 
 test('an API key is shown once, runs a curl line of the page, and is deleted', async (world) => {
   const site = await world.site();

@@ -15,54 +15,60 @@ function start(line: string) {
   return running;
 }
 
-test('an application leads to an MQTT client, which is listed and disconnected', async (world) => {
-  const site = await world.site();
-  const [gateway, device] = [await site.gateway(), await site.activeDevice()];
-  const page = await world.open(`/applications/${site.applicationId}`);
-  const dialog = await openDialog(page, 'Add MQTT account');
-  await field(dialog, 'User name').fill(`"it's" שלום ${site.name}`);
-  await field(dialog, 'May also publish').check();
-  await button(dialog, 'Add account').click();
-  const subscribe = await figure(dialog, 'Subscribe');
-  const publish = await figure(dialog, 'Queue a downlink');
-  await finish(dialog, 'Done');
+test.firstTier(
+  'an application leads to an MQTT client, which is listed and disconnected',
+  async (world) => {
+    const site = await world.site();
+    const [gateway, device] = [await site.gateway(), await site.activeDevice()];
+    const page = await world.open(`/applications/${site.applicationId}`);
+    const dialog = await openDialog(page, 'Add MQTT account');
+    await field(dialog, 'User name').fill(`"it's" שלום ${site.name}`);
+    await field(dialog, 'May also publish').check();
+    await button(dialog, 'Add account').click();
+    const subscribe = await figure(dialog, 'Subscribe');
+    const publish = await figure(dialog, 'Queue a downlink');
+    await finish(dialog, 'Done');
 
-  const clientId = `meter/1 ?#%${site.name}`;
-  const client = start(`${subscribe} -c -i '${clientId}'`);
-  const readClient = async () => {
-    const path = `/api/v1/mqtt/clients?limit=1&search=${site.name}`;
-    return (await world.node.call<Schema<'MqttClients'>>('GET', path)).result[0];
-  };
-  try {
-    await until('the client has subscribed', async () => (await readClient())?.subscriptions);
-    await world.radio([gateway], [device]).send(device);
-    await until('the event arrives', () => client.output.includes(`${device.devEui}/event/up`));
-    await paste(world.node, publish.replace('DEV_EUI', device.devEui));
-    await until('the downlink is queued', async () => {
-      const path = `/api/devices/${device.devEui}/queue`;
-      return (await world.node.call<Schema<'QueueItems'>>('GET', path)).totalCount === 1;
-    });
+    const clientId = `meter/1 ?#%${site.name}`;
+    const client = start(`${subscribe} -c -i '${clientId}'`);
+    const readClient = async () => {
+      const path = `/api/v1/mqtt/clients?limit=1&search=${site.name}`;
+      return (await world.node.call<Schema<'MqttClients'>>('GET', path)).result[0];
+    };
+    try {
+      await until('the client has subscribed', async () => (await readClient())?.subscriptions);
+      await world.radio([gateway], [device]).send(device);
+      await until('the event arrives', () => client.output.includes(`${device.devEui}/event/up`));
+      await paste(world.node, publish.replace('DEV_EUI', device.devEui));
+      await until('the downlink is queued', async () => {
+        const path = `/api/devices/${device.devEui}/queue`;
+        return (await world.node.call<Schema<'QueueItems'>>('GET', path)).totalCount === 1;
+      });
 
-    await follow(page, 'MQTT', 'banner');
-    await follow(page, 'Routes');
-    const route = page.getByRole('row').filter({ hasText: site.applicationId });
-    await route.getByText(world.node.name).waitFor();
-    await button(page, 'Compare the tables').click();
-    await page.getByText('All nodes agree').waitFor();
+      await follow(page, 'MQTT', 'banner');
+      await follow(page, 'Routes');
+      const route = page.getByRole('row').filter({ hasText: site.applicationId });
+      await route.getByText(world.node.name).waitFor();
+      await button(page, 'Compare the tables').click();
+      await page.getByText('All nodes agree').waitFor();
 
-    await follow(page, 'Clients');
-    const { address } = (await readClient()) ?? assert.fail('the client has gone');
-    await finish(await openDialog(page, `Disconnect: ${clientId}`), 'Disconnect');
-    await until('the connection has ended', async () => (await readClient())?.address !== address);
-  } finally {
-    client.stop();
-  }
-  await follow(page, 'Sessions');
-  await openDialog(page, `End session: ${clientId}`);
-  await dialog.getByText('1 subscription').waitFor();
-  await finish(dialog, 'End session');
-  await button(page, `End session: ${clientId}`).waitFor({ state: 'detached' });
-});
+      await follow(page, 'Clients');
+      const { address } = (await readClient()) ?? assert.fail('the client has gone');
+      await finish(await openDialog(page, `Disconnect: ${clientId}`), 'Disconnect');
+      await until(
+        'the connection has ended',
+        async () => (await readClient())?.address !== address,
+      );
+    } finally {
+      client.stop();
+    }
+    await follow(page, 'Sessions');
+    await openDialog(page, `End session: ${clientId}`);
+    await dialog.getByText('1 subscription').waitFor();
+    await finish(dialog, 'End session');
+    await button(page, `End session: ${clientId}`).waitFor({ state: 'detached' });
+  },
+);
 
 test('a wrong MQTT rule is refused with its reason, and the typing stays', async (world) => {
   const site = await world.site();

@@ -24,7 +24,7 @@ function problem(page: Page, title: string | RegExp) {
     .filter({ has: heading });
 }
 
-test('an empty server leads from the first login to a reading by MQTT', async (world) => {
+test.firstTier('an empty server leads from the first login to a reading by MQTT', async (world) => {
   const node = await world.spare();
   const page = await world.open('/', { node, user: null });
   await logInByClick(page, { email: 'admin', password: node.firstPassword });

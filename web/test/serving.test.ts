@@ -45,7 +45,7 @@ test('each address has the page, under a strict policy and with cached assets', 
   assert.deepEqual([missing.status, missing.headers['cache-control']], [404, 'no-store']);
 });
 
-test('the first load has less than 300 kB', async (world) => {
+test.firstTier('the first load has less than 300 kB', async (world) => {
   const page = await world.open('/');
   await page.getByRole('navigation', { name: 'Main' }).waitFor();
   const asked = await page.evaluate(() =>

@@ -78,7 +78,7 @@ fn a_subscriber_gets_more_retained_messages_than_its_queue_holds_in_slices() {
 }
 
 #[test]
-#[ignore = "fills the default limits; deploy/soak.sh runs it"]
+#[ignore = "measurement: `make soak` fills the default limits"]
 fn the_default_limits_can_be_reached() {
     a_wildcard_is_served_in_slices(1_000_000);
     each_topic_costs_the_same_however_many_are_retained(100_000, 10_000);

@@ -89,6 +89,13 @@ fn the_pages_of_the_api_are_what_the_routes_are() {
     assert!(left.is_empty(), "no page has {left:?}");
 }
 
+/// The types of the web page are generated from this file, so they can be checked without a build.
+#[test]
+fn the_file_of_openapi_is_what_the_server_answers() {
+    let document = super::openapi::document(&routes().iter().collect::<Vec<_>>());
+    template::page::assert_current("openapi.json", &format!("{document:#}\n"), template::COMMAND);
+}
+
 #[test]
 fn the_page_of_mqtt_is_what_the_node_says() {
     check_page("mqtt.md", "manual/mqtt.md", |name| match name.split_once(' ') {

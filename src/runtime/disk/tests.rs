@@ -192,7 +192,7 @@ async fn ten_thousand_proposals_outlive_an_abrupt_end() {
 }
 
 /// Run this benchmark with `cargo test -p runtime --release -- --ignored --nocapture measure`.
-#[ignore = "a measurement"]
+#[ignore = "measurement: the speed of the disk"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn measure_pipelined_proposals() {
     let place = TempDir::new("measure");

@@ -35,6 +35,7 @@ fn served(nodes: &mut [Tern], records: &[String]) -> Dnsmasq {
 }
 
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn the_guide_with_dns_gives_one_cluster_at_all_first_starts() {
     for _ in 0..rounds() {
         let mut nodes = machines(3);
@@ -49,6 +50,7 @@ fn the_guide_with_dns_gives_one_cluster_at_all_first_starts() {
 /// The DNS records change while the cluster is running. The DNS records have a TTL of one hour, but
 /// the nodes must query again without waiting for the TTL to expire.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn dns_a() {
     let mut nodes = machines(4);
     let (all, last) = (records(&nodes), nodes[3].peers());
@@ -75,19 +77,15 @@ fn dns_a() {
 }
 
 #[test]
+#[ignore = "second tier: needs dnsmasq and root"]
 fn dns_aaaa() {
-    let network = match Network::build(0) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped: {why}"),
-    };
+    let network = Network::build(0);
     network.enter();
     let mut nodes = machines(3);
     let addresses: Vec<String> = (1..=3).map(|number| format!("fd00::{number}")).collect();
     for (node, address) in nodes.iter_mut().zip(&addresses) {
         let added = Command::new("ip").args(["address", "add", address, "dev", "lo"]).status();
-        if !added.unwrap().success() {
-            return println!("skipped: this machine has no IPv6");
-        }
+        assert!(added.unwrap().success(), "this test needs a kernel with IPv6");
         node.set("listen.peers", &format!("[{address}]:6369"));
         node.set("cluster.dns.type", "aaaa");
     }
@@ -99,6 +97,7 @@ fn dns_aaaa() {
 /// All nodes share one IP address and listen on different ports. An A record contains no port, so
 /// discovery needs SRV records.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn dns_srv() {
     let mut nodes: Vec<Tern> = (1..=3).map(super::super::prepared).collect();
     let service = |node: &Tern| format!("--srv-host=nodes.test,here.test,{}", node.peers().port());
@@ -111,6 +110,7 @@ fn dns_srv() {
 
 /// The fourth node is suspended with SIGSTOP, so connections to it receive no response.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn discovery_partial_unreachable() {
     let mut nodes = machines(4);
     let all = records(&nodes);
@@ -130,6 +130,7 @@ fn discovery_partial_unreachable() {
 /// The first node's DNS server returns only that node's own address. The second node's DNS server
 /// has no records.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn a_new_node_that_gets_no_address_is_found_by_the_cluster() {
     let mut nodes = machines(2);
     let all = records(&nodes);
@@ -147,6 +148,7 @@ fn a_new_node_that_gets_no_address_is_found_by_the_cluster() {
 /// node can found a cluster without waiting for other nodes. Each of the three groups therefore
 /// bootstraps its own cluster. Later, the DNS records are changed to list all nodes.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn an_empty_second_cluster_dissolves_and_one_with_data_raises_an_alert() {
     let mut nodes = machines(4);
     let all = records(&nodes);
@@ -175,6 +177,7 @@ fn an_empty_second_cluster_dissolves_and_one_with_data_raises_an_alert() {
 /// holds no user data, the node automatically joins any other cluster that it discovers. However,
 /// after `tern cluster leave`, the node must not automatically rejoin its old cluster.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn a_node_that_has_left_is_not_found_again_until_discovery_is_enabled() {
     let mut nodes = machines(3);
     let all = records(&nodes);
@@ -195,6 +198,7 @@ fn a_node_that_has_left_is_not_found_again_until_discovery_is_enabled() {
 /// DNS returns the address of a proxy in front of the node, as it would for a Kubernetes service
 /// with a cluster IP.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn one_balanced_address_and_a_foreign_cluster_are_named() {
     let mut nodes = machines(3);
     let (balanced, foreign) = (nodes.pop().unwrap().peers(), records(&nodes[1..]));
@@ -214,6 +218,7 @@ fn one_balanced_address_and_a_foreign_cluster_are_named() {
 /// A third-party project, eWallet, has a setup guide that lists environment variables for
 /// clustering. This test starts Tern with the same variables.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn the_guide_with_node_dns_starts_a_cluster() {
     let first = own_addresses().to_bits();
     let hosts = [1, 2, 3].map(|number| Ipv4Addr::from(first + number));
@@ -238,6 +243,7 @@ fn the_guide_with_node_dns_starts_a_cluster() {
 /// the outdated cookie cannot join the running cluster. These two nodes must keep trying to join,
 /// and must not form a second cluster.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn empty_nodes_with_another_cookie_wait_beside_the_cluster() {
     let mut nodes = machines(3);
     let all = records(&nodes);
@@ -257,6 +263,7 @@ fn empty_nodes_with_another_cookie_wait_beside_the_cluster() {
 /// The nodes first boot with a typo in `cluster.dns.name`. The typo prevents the nodes from finding
 /// each other. Each node prepares to found a cluster, and generates its own admin password.
 #[test]
+#[ignore = "second tier: needs dnsmasq"]
 fn a_misspelt_name_is_named_and_leaves_no_wrong_password() {
     let mut nodes = machines(2);
     let all = records(&nodes);
@@ -274,11 +281,9 @@ fn a_misspelt_name_is_named_and_leaves_no_wrong_password() {
 /// The machine is on a single network and has no default route. Other nodes cannot reach the
 /// machine by its host name.
 #[test]
+#[ignore = "second tier: needs root"]
 fn a_node_without_a_default_route_finds_its_own_address() {
-    let network = match Network::build(0) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped: {why}"),
-    };
+    let network = Network::build(0);
     network.enter();
     let mut nodes = vec![nameless()];
     let _dns = served(&mut nodes, &[record(Network::hub())]);

@@ -26,6 +26,7 @@ fn value(etcd: &Etcd, key: &str) -> String {
 }
 
 #[test]
+#[ignore = "second tier: needs etcd"]
 fn the_guide_with_etcd_gives_one_cluster_at_all_first_starts() {
     let etcd = Etcd::start();
     for round in 0..rounds() {
@@ -69,11 +70,13 @@ fn four_nodes(version: &str) {
 }
 
 #[test]
+#[ignore = "second tier: needs etcd"]
 fn etcd_v3() {
     four_nodes("v3");
 }
 
 #[test]
+#[ignore = "second tier: needs etcd"]
 fn etcd_v2() {
     four_nodes("v2");
 }
@@ -88,6 +91,7 @@ fn first_holds_the_lock(etcd: &Etcd, nodes: &mut [Tern]) {
 }
 
 #[test]
+#[ignore = "second tier: needs etcd"]
 fn etcd_lock_holder_dies() {
     let (etcd, mut nodes) = (Etcd::start(), machines(4));
     first_holds_the_lock(&etcd, &mut nodes);
@@ -96,6 +100,7 @@ fn etcd_lock_holder_dies() {
 }
 
 #[test]
+#[ignore = "second tier: needs etcd"]
 fn an_etcd_that_dies_with_the_lock_gives_one_cluster() {
     let (mut etcd, mut nodes) = (Etcd::start(), machines(3));
     first_holds_the_lock(&etcd, &mut nodes);
@@ -111,6 +116,7 @@ fn an_etcd_that_dies_with_the_lock_gives_one_cluster() {
 /// After the cluster has formed, the test kills the working etcd server and restarts it with no
 /// data.
 #[test]
+#[ignore = "second tier: needs etcd"]
 fn etcd_down_after_forming() {
     let (mut etcd, mut nodes) = (Etcd::start(), machines(5));
     let dead = nodes.pop().unwrap().http();
@@ -153,6 +159,7 @@ fn certify(folder: &Path, name: &str, ip: &str) -> [std::path::PathBuf; 3] {
 }
 
 #[test]
+#[ignore = "second tier: needs etcd"]
 fn etcd_with_tls_and_a_user() {
     let folder = tempfile::tempdir().unwrap();
     let etcd = Etcd::start_with_tls(|ip| certify(folder.path(), "right", ip));

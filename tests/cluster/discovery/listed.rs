@@ -21,6 +21,7 @@ fn list_each_other(nodes: &mut [Tern]) {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn two_seeds_race_empty_cluster() {
     for _ in 0..rounds() {
         let mut nodes = machines(3);
@@ -47,6 +48,7 @@ fn static_seeds() {
 }
 
 #[test]
+#[ignore = "second tier: a slow variant of a test of the first tier"]
 fn leave_disables_discovery() {
     let mut nodes = machines(3);
     list_each_other(&mut nodes);
@@ -64,11 +66,9 @@ fn leave_disables_discovery() {
 /// The nodes run on the same machine, and the seed list contains no ports. Later in the test, the
 /// first node's data folder is deleted.
 #[test]
+#[ignore = "second tier: needs root"]
 fn the_guide_with_a_list_of_names_at_one_address_starts_a_cluster() {
-    let network = match Network::build(0) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped: {why}"),
-    };
+    let network = Network::build(0);
     network.enter();
     let mut nodes = vec![nameless(), nameless()];
     nodes[0].use_usual_ports();
@@ -141,11 +141,9 @@ fn proto_dist_modes() {
 /// At first, a firewall drops connections to the third node. Later, the firewall allows connections
 /// to only two ports: the node-to-node port, and the HTTP port that the test itself uses.
 #[test]
+#[ignore = "second tier: needs root"]
 fn firewall_range() {
-    let network = match Network::build(0) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped: {why}"),
-    };
+    let network = Network::build(0);
     network.enter();
     let mut nodes = machines(3);
     list_each_other(&mut nodes);

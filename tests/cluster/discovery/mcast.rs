@@ -26,18 +26,16 @@ fn on_loopback(nodes: &mut [Tern]) -> u16 {
 }
 
 #[test]
+#[ignore = "second tier: needs root"]
 fn the_guide_with_multicast_gives_one_cluster_at_all_first_starts() {
-    let network = match Network::build(3) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped: {why}"),
-    };
+    let network = Network::build(3);
     network.enter();
     let scripts = tempfile::tempdir().unwrap();
     let script = |host: u8| scripts.path().join(host.to_string());
     for host in 1..=3 {
         let route = ["-n", &network.name(host), "route", "add", "default", "dev", "eth0"];
         assert!(Command::new("ip").args(route).status().unwrap().success());
-        let text = network.script(host, env!("CARGO_BIN_EXE_tern-under-test"));
+        let text = network.script(host, env!("CARGO_BIN_EXE_tern"));
         std::fs::write(script(host), text).unwrap();
         std::fs::set_permissions(script(host), std::fs::Permissions::from_mode(0o755)).unwrap();
     }
@@ -66,6 +64,7 @@ fn the_guide_with_multicast_gives_one_cluster_at_all_first_starts() {
 /// Two unrelated nodes use the same multicast group as the cluster. The first of these nodes has a
 /// different cluster name, and the second has a different cluster cookie.
 #[test]
+#[ignore = "second tier: needs multicast"]
 fn mcast_loop() {
     let mut nodes = machines(5);
     let port = on_loopback(&mut nodes);
@@ -98,6 +97,7 @@ fn mcast_loop() {
 }
 
 #[test]
+#[ignore = "second tier: needs multicast"]
 fn mcast_port_busy() {
     let mut nodes = machines(3);
     let _holder = UdpSocket::bind((GROUP, on_loopback(&mut nodes))).unwrap();
@@ -108,11 +108,9 @@ fn mcast_port_busy() {
 /// The node starts before its machine has a network connection. Later, the network interface is
 /// deleted and re-created.
 #[test]
+#[ignore = "second tier: needs root"]
 fn a_node_waits_for_its_network_and_follows_a_new_interface() {
-    let network = match Network::build(0) {
-        Ok(network) => network,
-        Err(why) => return println!("skipped: {why}"),
-    };
+    let network = Network::build(0);
     network.enter();
     let ip = |line: &str| Command::new("ip").args(line.split(' ')).output().unwrap().stdout;
     let connect = || {

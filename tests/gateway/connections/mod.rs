@@ -20,7 +20,7 @@ const XTIME: i64 = 0x007B_0001_8000_0001;
 const CHANNEL_HZ: u32 = 868_100_000;
 
 fn prepared(settings: &[(&str, &str)]) -> Tern {
-    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    let mut tern = Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     tern.take_stations();
     settings.iter().for_each(|(name, value)| tern.set(name, value));
     tern

@@ -137,6 +137,7 @@ interface Declared {
   body: Body;
   timeout: number;
   isConcurrent: boolean;
+  tier: 'first' | 'second';
 }
 
 let browser: Promise<Browser> | undefined;
@@ -188,6 +189,7 @@ function registerAll(): void {
 
 function declare(one: Declared): void {
   if (!one.name.includes(process.env.WEB_TEST_NAME ?? '')) return;
+  if (one.tier !== (process.env.WEB_TEST_TIER || one.tier)) return;
   testsLeft += 1;
   // By then all files have declared their tests.
   if (declared.push(one) === 1) queueMicrotask(registerAll);
@@ -195,10 +197,19 @@ function declare(one: Declared): void {
 
 /** Declares a test that runs beside others. It must not rely on anything outside its tenants. */
 export function test(name: string, body: Body): void {
-  declare({ name, body, timeout: TEST_MAX_MS, isConcurrent: true });
+  declare({ name, body, timeout: TEST_MAX_MS, isConcurrent: true, tier: 'second' });
 }
+
+/** The same for the one way through a capability that `make test` runs. */
+test.firstTier = (name: string, body: Body): void => {
+  declare({ name, body, timeout: TEST_MAX_MS, isConcurrent: true, tier: 'first' });
+};
 
 /** Declares a test that has the cluster to itself, and may break it. */
 export function testAlone(name: string, body: Body, timeout = TEST_MAX_MS): void {
-  declare({ name, body, timeout, isConcurrent: false });
+  declare({ name, body, timeout, isConcurrent: false, tier: 'second' });
 }
+
+testAlone.firstTier = (name: string, body: Body): void => {
+  declare({ name, body, timeout: TEST_MAX_MS, isConcurrent: false, tier: 'first' });
+};

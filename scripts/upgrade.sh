@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Builds each released version from the history of this repository, and runs the tests that take a
+# node and a cluster from it to today's build and back.
+#   TERN_RELEASE=PATH   an optimised build of today's version, instead of the tests' own
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# Versions 0.1.0, 0.2.0 and 0.3.0.
+releases=(a84e781 4138fc7 2a24380b)
+folder=$(realpath -m "${CARGO_TARGET_DIR:-target}/released")
+
+build() { # commit
+  if ! git -c safe.directory='*' cat-file -e "$1^{commit}"; then
+    echo "The commit $1 is missing. In a shallow clone, run: git fetch --unshallow" >&2
+    exit 1
+  fi
+  echo "building the release $1"
+  rm -rf "$folder/source"
+  mkdir -p "$folder/source"
+  # With -m the files are newer than the build of the release before, which shares the libraries.
+  git -c safe.directory='*' archive "$1" | tar -xm -C "$folder/source"
+  env -u REQUIRE_WEB_PAGE CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 \
+    CARGO_PROFILE_DEV_OPT_LEVEL=0 cargo build --locked --quiet -p tern \
+    --manifest-path "$folder/source/Cargo.toml" --target-dir "$folder/target"
+  mv "$folder/target/debug/tern" "$folder/tern-$1"
+}
+
+status=0
+for release in "${releases[@]}"; do
+  [ -x "$folder/tern-$release" ] || build "$release"
+  echo "upgrades from $("$folder/tern-$release" --version)"
+  TERN_OLD=$folder/tern-$release cargo nextest run --locked --cargo-quiet -p tern \
+    --profile upgrade --run-ignored only || status=1
+done
+rm -rf "$folder/source" "$folder/target"
+exit "$status"

@@ -1,0 +1,117 @@
+//! Tests the folders and the backup of version 0.3.0, with what feature level 10 has added.
+
+use tests::station::Files;
+use tests::webhook::Webhook;
+
+use super::*;
+
+/// A node on the data of version 0.3.0. Its clock goes on where that server ended, because frames
+/// of the past, certificates and deployments age.
+struct Level10 {
+    released: Released,
+    _clock: WallClock,
+}
+
+impl Level10 {
+    fn start(name: &str, fill: impl FnOnce(&Released, &WallClock)) -> Self {
+        let mut released = Released::prepare(name);
+        let clock = released.clock_after("endedAt");
+        fill(&released, &clock);
+        released.tern.use_clock(&clock);
+        released.tern.take_stations();
+        released.tern.start_again();
+        Self { released, _clock: clock }
+    }
+
+    fn open(name: &str) -> Self {
+        Self::start(name, |released, _| released.unpack(name))
+    }
+
+    fn has_the_history(&self) {
+        for (path, then) in self.released.then["history"].as_object().unwrap() {
+            let today = eventually(path, SOON, || {
+                let (status, today) = self.released.tern.call("GET", path, "");
+                (status == 200 && today["incomplete"] == false).then_some(today)
+            });
+            holds(then, &today, path).unwrap();
+        }
+    }
+
+    /// The stations trust the cluster's CA, and it knows their token and their certificate.
+    fn lets_the_same_gateways_in(&self) {
+        let Released { tern, then } = &self.released;
+        for (gateway, config) in then["credentials"].as_object().unwrap() {
+            assert!(Files::of(tern.station(true), config).connect(gateway).is_some(), "{gateway}");
+            assert!(Files::plain(tern.station(false)).connect(gateway).is_none(), "{gateway}");
+        }
+    }
+
+    /// The paused integration delivers the four uplinks that waited. A new uplink follows, which
+    /// the stored script has decoded.
+    fn decodes_and_delivers(&self) {
+        let (tern, hook) = (&self.released.tern, Webhook::start(|_| 200));
+        tern.ok(&["integration", "update", "hook", "--endpoint", &hook.url()]);
+        tern.ok(&["integration", "resume", "hook"]);
+        self.released.goes_on_with_a_device();
+        eventually("five uplinks", SOON, || (hook.endpoint().taken.len() >= 5).then_some(()));
+        let posts = hook.endpoint().taken.clone();
+        let read = |body: &Value| json!([body["fCnt"], body["object"]["first"]]);
+        let readings: Value = posts.iter().map(|post| read(&post.body)).collect();
+        assert_eq!(readings, json!([[0, 1], [1, 1], [2, 1], [8, null], [3, b'a']]));
+        assert!(posts.iter().all(|post| post.headers["authorization"] == "Bearer abc"));
+    }
+
+    /// Returns the frame counter that a new item of the multicast group gets.
+    fn next_multicast_f_cnt(&self) -> Value {
+        let item = json!({"queueItem": {"fPort": 10, "data": "Ag=="}}).to_string();
+        let path = "/api/multicast-groups/street/queue";
+        self.released.tern.call("POST", path, &item).1["fCnt"].take()
+    }
+
+    fn check(&self, wills: &[&str]) {
+        self.released.answers_the_same();
+        self.has_the_history();
+        self.released.lets_the_same_people_in();
+        self.lets_the_same_gateways_in();
+        self.released.keeps_rules_groups_and_wills(wills);
+        self.released.delivers_what_waited();
+        self.decodes_and_delivers();
+    }
+}
+
+#[test]
+fn a_stopped_folder_is_whole_after_the_upgrade_is_finished() {
+    let mut node = Level10::open("level-10/stopped");
+    node.released.finish_the_upgrade_from(LEVEL_V0_3);
+    node.released.tern.stop();
+    node.released.tern.start_again();
+    node.check(&[]);
+    assert_eq!(node.next_multicast_f_cnt(), 41);
+}
+
+#[test]
+fn a_killed_folder_is_whole_before_the_upgrade_is_finished() {
+    let node = Level10::open("level-10/killed");
+    node.check(&["gone"]);
+    assert_eq!(node.next_multicast_f_cnt(), 41);
+    node.released.finish_the_upgrade_from(LEVEL_V0_3);
+}
+
+#[test]
+fn a_backup_is_restored_whole() {
+    let mut node = Level10::start("level-10/killed", |released, clock| {
+        released.restore("level-10/backup.bak", clock);
+    });
+    // A restore stops the deployments that ran, and skips downlink frame counters.
+    let (_, deployment) = node.released.tern.call("GET", "/api/fuota-deployments/v2", "");
+    let answers = node.released.then["answers"].as_object_mut().unwrap();
+    holds(&answers["/api/fuota-deployments/v2"]["deployment"], &deployment["deployment"], "v2")
+        .unwrap();
+    assert!(deployment["completedAt"].is_string(), "{deployment}");
+    answers.retain(|path, _| !path.starts_with("/api/fuota-deployments/"));
+    let next = json!(41 + store::SKIPPED_MIN);
+    answers["/api/multicast-groups/street"]["multicastGroup"]["fCnt"] = next.clone();
+    node.check(&[]);
+    assert_eq!(node.next_multicast_f_cnt(), next);
+    node.released.finish_the_upgrade_from(LEVEL_V0_3);
+}
