@@ -53,8 +53,10 @@ fn a_restored_folder_never_votes_with_what_it_has_forgotten() {
     });
     n1.stop();
     n2.spawn();
-    std::thread::sleep(Duration::from_secs(4));
     let ready = |node: &Tern| node.get("/health/ready").map(|(status, _)| status);
+    eventually("the second node answers", SOON, || ready(&n2));
+    // Time for several elections, which the two must not win.
+    std::thread::sleep(Duration::from_secs(4));
     assert_eq!((ready(&n2), ready(&n3)), (Some(503), Some(503)), "{}", n3.log());
     n1.start_again();
     for node in [&n1, &n2, &n3] {

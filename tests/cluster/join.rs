@@ -178,7 +178,8 @@ fn join_wrong_secret() {
     n2.start_again();
     let since = Instant::now();
     let said = refused(&n2, &["cluster", "join", &place(1, &n1)]);
-    assert!(since.elapsed() < Duration::from_secs(2), "{:?}", since.elapsed());
+    // The command does not wait out its 120 s for a join that makes no progress.
+    assert!(since.elapsed() < SOON, "{:?}", since.elapsed());
     assert!(said.contains("secret mismatch") && said.trim().lines().count() == 1, "{said}");
     for node in [&n1, &n2] {
         let lines = || node.log().lines().filter(|line| line.contains("secret mismatch")).count();

@@ -269,7 +269,9 @@ fn provisional_events_are_confirmed_once() {
         (!seen.lock().unwrap().is_empty()).then_some(())
     });
     signal(&nodes[1..], "STOP");
-    std::thread::sleep(Duration::from_secs(2));
+    eventually("the node knows that it has no quorum", SOON, || {
+        nodes[0].get("/health/ready").filter(|(_, health)| health.contains("noquorum"))
+    });
     seen.lock().unwrap().clear();
     sensor.send();
     let of = |kind: &str, provisional: bool| {

@@ -45,9 +45,11 @@ impl Gateway {
         assert!(matches!(answer, Downstream::PushAck { token: 7 }), "{answer:?}");
     }
 
-    fn pull(&self, node: &Tern) {
+    /// Sends a PULL_DATA. Returns whether the node has acknowledged it.
+    fn pull(&self, node: &Tern) -> bool {
         let head = Header { version: Version::V2, token: 9, gateway: self.eui };
         self.socket.send_to(&encode_pull_data(head), node.udp()).unwrap();
+        self.socket.recv_from(&mut [0; 64]).is_ok_and(|(_, from)| from == node.udp())
     }
 }
 
@@ -85,13 +87,12 @@ fn gateways_and_clients_turn_to_another_node_before_a_stop() {
     // knows that the gateway can also reach the second node. When node `n1` shuts down, it
     // therefore waits for the gateway to fail over to `n2`.
     let gateway = Gateway::new();
-    gateway.pull(&n2);
+    assert!(gateway.pull(&n2));
     eventually("the first node knows of the gateway", SOON, || {
         let (_, one) = n1.call("GET", &format!("/api/gateways/{GATEWAY}"), "");
         one["lastSeenAt"].is_string().then_some(())
     });
-    gateway.pull(&n1);
-    std::thread::sleep(Duration::from_millis(100));
+    assert!(gateway.pull(&n1));
     n1.signal("TERM");
     eventually("a load balancer learns of it", SOON, || {
         let (status, body) = n1.get("/health/ready")?;
