@@ -8,6 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=${1:-}
 case $tier in first | full | lint) ;; *) sed -n 's/^#   //p' "scripts/${0##*/}" >&2 && exit 2 ;; esac
+if [ "$tier" != lint ]; then scripts/setup.sh "$tier" --announce; fi
 . scripts/steps.sh
 target=${CARGO_TARGET_DIR:-target}
 # The benchmarks are linted, and built only by `make bench`.
@@ -23,9 +24,15 @@ tests() { # nextest's profile, then its arguments
   scripts/slowest.sh "$1"
 }
 
+unit_tests() {
+  tests unit
+  # The only example in the documentation that is code.
+  cargo test --locked --quiet -p mqtt --doc
+}
+
 planted_bugs() {
   sim canary
-  sim sabotage --until-caught
+  sim sabotage --until-caught 2>&1 | grep -v ': caught after '
 }
 
 determinism() {
@@ -54,19 +61,19 @@ simulator() {
 in_background() { # command..
   set -m
   "$@" </dev/null &
+  background=$!
   set +m
 }
 
 finish() {
   local status=$?
   for job in $(jobs -p); do kill -- "-$job" 2>/dev/null || true; done
-  print_figures
   if has_failures; then status=1; fi
+  end_with_figures
   exit "$status"
 }
 stop_at_failures() { if has_failures; then exit 1; fi; }
 
-if [ "$tier" != lint ]; then scripts/setup.sh "$tier" --announce; fi
 trap finish EXIT
 trap 'exit 130' INT TERM
 
@@ -74,7 +81,7 @@ measure download cargo fetch --locked --quiet
 in_background step_aside 'types and lints of the page' scripts/web.sh lint
 step format cargo fmt --all --check
 step 'tidiness and links' cargo test --locked --quiet -p tidy
-wait
+wait "$background"
 stop_at_failures
 
 if [ "$tier" != lint ]; then
@@ -89,7 +96,7 @@ if [ "$tier" = lint ]; then exit; fi
 # Builds are never skipped: the target folder may hold the build of another tree.
 measure 'build of the tests' cargo test "${tested[@]}" "${quiet[@]}" --no-run
 stop_at_failures
-step 'unit tests' tests unit
+step 'unit tests' unit_tests
 step 'process tests' tests process
 step 'browser tests' scripts/web.sh test --tier first
 
@@ -100,5 +107,5 @@ if [ "$tier" = full ]; then
   step 'licences and doubled crates' cargo deny --locked --offline check licenses bans sources
   step 'links of the code' documentation
 fi
-wait
+wait "$background"
 scripts/skipped.sh "$tier"

@@ -16,7 +16,7 @@ choose() { # package, and a filter for some of its tests
   filters["package(=$1)${2:+ & $2}"]=1
 }
 package() { # folder
-  if [ -f "$1/Cargo.toml" ] && [ "$1" != src/server ]; then
+  if [ -f "$1/Cargo.toml" ]; then
     choose "$(sed -n '0,/^name = /s/^name = "\(.*\)"/\1/p' "$1/Cargo.toml")"
   fi
 }
@@ -31,9 +31,14 @@ while read -r file; do
     web/*.md) ;;
     web/src/*/* | web/test/*) view "$(cut -d/ -f3 <<<"${file%.test.ts}")" ;;
     web/*) view '' ;;
+    src/server/*) choose tern 'test(/^(command_line|web)::/)' ;;
     src/*/*) package "$(cut -d/ -f1,2 <<<"$file")" ;;
     sim/scenario/* | sim/environment/*) package "$(cut -d/ -f1,2 <<<"$file")" && choose sim ;;
+    sim/invariants/*) choose sim && choose tern 'test(/^manual::invariants::/)' ;;
     sim/*) choose sim ;;
+    deploy/*) choose tern 'test(/^deploy::/)' ;;
+    tests/data/*) choose tern 'test(/^(cli::cases|node::released)::/)' ;;
+    Cargo.* | tests/main.rs) echo "$file concerns all tests: run make test" ;;
     scenarios/*.toml) if [ -f "$file" ]; then scenarios+=("$file"); fi ;;
     fuzz/*) choose tern 'test(/^fuzz_replay::/)' ;;
     README.md | docs/*) for name in tern rest runtime; do choose "$name" 'test(/^manual::/)'; done ;;
@@ -41,6 +46,11 @@ while read -r file; do
     tests/tidy/* | tests/workspace-hack/*) ;;
     tests/*.rs)
       module=$(sed -E 's#^tests/|(/mod)?\.rs$##g; s#/#::#g' <<<"$file")
+      # A file without tests helps those beside it.
+      grep -qs '#\[test\]' "$file" || module=${module%::*}
+      if grep -qs 'ignore = "second tier' "$file"; then
+        echo "$file has tests of the second tier: cargo test -p tern $module:: -- --ignored"
+      fi
       choose tern "test(/^$module::/)" ;;
   esac
 done <<<"$changed"

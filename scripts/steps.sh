@@ -1,21 +1,29 @@
 # shellcheck shell=bash
 # Runs named steps, measures them, and remembers those that have passed. `gate.sh` sources this file.
-state=${CARGO_TARGET_DIR:-target}/gate
-mkdir -p "$state/passed"
+if ! git -c safe.directory='*' rev-parse --git-dir >/dev/null 2>&1; then
+  echo "The gate needs a Git checkout, which tells it the files of the tree." >&2
+  exit 1
+fi
+stamps=${CARGO_TARGET_DIR:-target}/gate
+mkdir -p "$stamps"
+# Each run has its own, because `make lint` may run beside `make test`.
+state=$(mktemp -d)
 : >"$state/figures"
 
-# A digest of all that decides a step: the files, the compiler, and the seeds.
+# A digest of all that decides a step: the files and their modes, the compiler, and the seeds.
 tree_digest() {
   {
     git -c safe.directory='*' ls-files -z --cached --others --exclude-standard |
       xargs -0 sha1sum 2>&1 || true
+    git -c safe.directory='*' diff --summary HEAD | grep 'mode change' || true
     rustc --version
     echo "${SEEDS:-} ${PROPTEST_RNG_SEED:-}"
   } | sha1sum
 }
 digest=$(tree_digest)
 
-# Runs a command, and notes its result, its wall time and the CPU time of all its processes.
+# Runs a command, and notes its result, its wall time and the CPU time of the processes that it has
+# waited for.
 measure() { # name command..
   local name=$1 TIMEFORMAT='%0R %0U %0S' status times wall user system
   echo "==> $name"
@@ -36,7 +44,7 @@ has_failures() { grep -qF '|FAILED|' "$state/figures"; }
 
 # Like `measure`, unless the step has passed on the same tree.
 step() { # name command..
-  local stamp=$state/passed/${1// /-}
+  local stamp=$stamps/${1// /-}
   if [ -f "$stamp" ] && [ "$(<"$stamp")" = "$digest" ]; then
     echo "$1|passed before|0|0" >>"$state/figures"
     return
@@ -52,11 +60,12 @@ step_aside() { # name command..
   cat "$state/aside.log"
 }
 
-print_figures() {
+end_with_figures() {
   awk -F '|' -v total="$SECONDS" '
     function clock(seconds) { return sprintf("%d:%02d", seconds / 60, seconds % 60) }
     function row(name, result, wall, cpu) { printf "%-28s %-14s %7s %7s\n", name, result, wall, cpu }
     BEGIN { print ""; row("step", "result", "wall", "CPU") }
     { row($1, $2, clock($3), clock($4)); cpu += $4 }
     END { row("all", "", clock(total), clock(cpu)) }' "$state/figures"
+  rm -r "$state"
 }

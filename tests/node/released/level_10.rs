@@ -5,6 +5,9 @@ use tests::webhook::Webhook;
 
 use super::*;
 
+/// The first frame counter that the multicast group had not used.
+const MULTICAST_F_CNT: u32 = 41;
+
 /// A node on the data of version 0.3.0. Its clock goes on where that server ended, because frames
 /// of the past, certificates and deployments age.
 struct Level10 {
@@ -16,6 +19,9 @@ impl Level10 {
     fn start(name: &str, fill: impl FnOnce(&Released, &WallClock)) -> Self {
         let mut released = Released::prepare(name);
         let clock = released.clock_after("endedAt");
+        // `skips_multicast_f_cnts` checks this counter.
+        let group = &mut released.then["answers"]["/api/multicast-groups/street"]["multicastGroup"];
+        assert_eq!(group.as_object_mut().unwrap().remove("fCnt").unwrap(), MULTICAST_F_CNT);
         fill(&released, &clock);
         released.tern.use_clock(&clock);
         released.tern.take_stations();
@@ -61,11 +67,13 @@ impl Level10 {
         assert!(posts.iter().all(|post| post.headers["authorization"] == "Bearer abc"));
     }
 
-    /// Returns the frame counter that a new item of the multicast group gets.
-    fn next_multicast_f_cnt(&self) -> Value {
+    /// A node that starts on a copy or a backup skips downlink frame counters.
+    fn skips_multicast_f_cnts(&self) {
         let item = json!({"queueItem": {"fPort": 10, "data": "Ag=="}}).to_string();
-        let path = "/api/multicast-groups/street/queue";
-        self.released.tern.call("POST", path, &item).1["fCnt"].take()
+        let (_, queued) =
+            self.released.tern.call("POST", "/api/multicast-groups/street/queue", &item);
+        let lowest = u64::from(MULTICAST_F_CNT + store::SKIPPED_MIN);
+        assert!((lowest..lowest + 100).contains(&queued["fCnt"].as_u64().unwrap()), "{queued}");
     }
 
     fn check(&self, wills: &[&str]) {
@@ -76,6 +84,7 @@ impl Level10 {
         self.released.keeps_rules_groups_and_wills(wills);
         self.released.delivers_what_waited();
         self.decodes_and_delivers();
+        self.skips_multicast_f_cnts();
     }
 }
 
@@ -86,14 +95,12 @@ fn a_stopped_folder_is_whole_after_the_upgrade_is_finished() {
     node.released.tern.stop();
     node.released.tern.start_again();
     node.check(&[]);
-    assert_eq!(node.next_multicast_f_cnt(), 41);
 }
 
 #[test]
 fn a_killed_folder_is_whole_before_the_upgrade_is_finished() {
     let node = Level10::open("level-10/killed");
     node.check(&["gone"]);
-    assert_eq!(node.next_multicast_f_cnt(), 41);
     node.released.finish_the_upgrade_from(LEVEL_V0_3);
 }
 
@@ -102,16 +109,13 @@ fn a_backup_is_restored_whole() {
     let mut node = Level10::start("level-10/killed", |released, clock| {
         released.restore("level-10/backup.bak", clock);
     });
-    // A restore stops the deployments that ran, and skips downlink frame counters.
+    // A restore stops the deployments that ran.
     let (_, deployment) = node.released.tern.call("GET", "/api/fuota-deployments/v2", "");
     let answers = node.released.then["answers"].as_object_mut().unwrap();
     holds(&answers["/api/fuota-deployments/v2"]["deployment"], &deployment["deployment"], "v2")
         .unwrap();
     assert!(deployment["completedAt"].is_string(), "{deployment}");
     answers.retain(|path, _| !path.starts_with("/api/fuota-deployments/"));
-    let next = json!(41 + store::SKIPPED_MIN);
-    answers["/api/multicast-groups/street"]["multicastGroup"]["fCnt"] = next.clone();
     node.check(&[]);
-    assert_eq!(node.next_multicast_f_cnt(), next);
     node.released.finish_the_upgrade_from(LEVEL_V0_3);
 }
