@@ -188,7 +188,8 @@ fn draw(seed: &mut u64) -> u64 {
 
 #[test]
 fn kill_nine_under_load_takes_nothing_back() {
-    let kills = std::env::var("TERN_KILLS").map_or(5, |text| text.parse().expect("a number"));
+    let kills: usize =
+        std::env::var("TERN_KILLS").map_or(5, |text| text.parse().expect("a number"));
     let seed = std::env::var("TERN_SEED").map_or(SEED, |text| text.parse().expect("a number"));
     println!("TERN_SEED={seed} TERN_KILLS={kills}");
     let mut rng = seed;
@@ -208,8 +209,15 @@ fn kill_nine_under_load_takes_nothing_back() {
         println!("kill {kill}: lived {life} ms, ready after {:?}", dead.elapsed());
         replay(&tern, &traffic, &mut next_tmst);
     }
-    // Continue the load for a while after the last restart.
-    std::thread::sleep(Duration::from_secs(2));
+    // The load goes on after the last restart, until the checks below have enough to judge.
+    let wanted = (event_log(&tern).len() + 100).max(100 * kills);
+    eventually("enough events, acknowledgements and joins", Duration::from_secs(90), || {
+        let logged = event_log(&tern).len();
+        let ledger = traffic.ledger();
+        let is_ack = |down: &&Down| matches!(Frame::parse(&down.bytes), Ok(Frame::Data(frame)) if frame.fctrl.ack);
+        let acks = ledger.downs.iter().filter(is_ack).count();
+        (logged > wanted && acks > 10 * kills + 10 && check_nonces(&ledger) >= kills).then_some(())
+    });
     let sent = traffic.ledger().sent.len();
     let ledger = traffic.finish();
 
@@ -231,7 +239,6 @@ fn kill_nine_under_load_takes_nothing_back() {
     let acknowledged = check_acknowledgements(&ledger, &log);
     check_f_cnts(&ledger);
     let joined = check_nonces(&ledger);
-    let kills: usize = kills;
     println!("{sent} sent, {} logged, {acknowledged} acknowledged, {joined} joins", log.len());
     assert!(log.len() > 100 * kills, "hardly any load: {} events", log.len());
     assert!(acknowledged > 5 * kills + 10, "hardly any acknowledgements: {acknowledged}");

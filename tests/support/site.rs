@@ -13,9 +13,9 @@ use emulator::{
 };
 use lorawan::{DevEui, EU868, GatewayEui, JoinEui, Key, Region};
 
-/// Longest time from an uplink to the end of both receive windows, with a margin for a busy
-/// machine.
-const EXCHANGE: Duration = Duration::from_secs(12);
+/// Longest time from an uplink to the end of its exchange, with a margin for a busy machine. A
+/// confirmed uplink that gets no answer is sent three times, which takes up to 15 s.
+const EXCHANGE: Duration = Duration::from_secs(30);
 
 thread_local! {
     /// Number of devices that [`otaa`] has configured on this thread.

@@ -22,6 +22,9 @@ impl Level10 {
         // `skips_multicast_f_cnts` checks this counter.
         let group = &mut released.then["answers"]["/api/multicast-groups/street"]["multicastGroup"];
         assert_eq!(group.as_object_mut().unwrap().remove("fCnt").unwrap(), MULTICAST_F_CNT);
+        // These depend on the time and on the machine's name.
+        let hook = released.then["answers"]["/api/v1/integrations/hook"].as_object_mut().unwrap();
+        hook.retain(|field, _| !["lagSeconds", "servedBy"].contains(&field.as_str()));
         fill(&released, &clock);
         released.tern.use_clock(&clock);
         released.tern.take_stations();
