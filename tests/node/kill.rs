@@ -210,9 +210,13 @@ fn kill_nine_under_load_takes_nothing_back() {
         replay(&tern, &traffic, &mut next_tmst);
     }
     // The load goes on after the last restart, until the checks below have enough to judge.
-    let wanted = (event_log(&tern).len() + 100).max(100 * kills);
+    let logged = || {
+        let (_, page) = tern.call("GET", "/api/v1/events?newestFirst=true&limit=1", "");
+        usize::try_from(page["events"][0]["sequence"].as_u64().unwrap_or(0)).unwrap()
+    };
+    let wanted = (logged() + 100).max(100 * kills);
     eventually("enough events, acknowledgements and joins", Duration::from_secs(90), || {
-        let logged = event_log(&tern).len();
+        let logged = logged();
         let ledger = traffic.ledger();
         let is_ack = |down: &&Down| matches!(Frame::parse(&down.bytes), Ok(Frame::Data(frame)) if frame.fctrl.ack);
         let acks = ledger.downs.iter().filter(is_ack).count();
