@@ -41,7 +41,7 @@ determinism() {
 }
 
 documentation() {
-  RUSTDOCFLAGS='--cfg=madsim -D warnings' cargo doc "${tested[@]}" --no-deps --quiet
+  RUSTDOCFLAGS='--cfg=madsim -D warnings' cargo doc "${tested[@]}" --no-deps --keep-going --quiet
 }
 
 # The process tests mostly wait, so the simulator gets the CPU time that they leave.

@@ -4,8 +4,8 @@
 #   TERN_RELEASE=PATH   an optimised build of today's version, instead of the tests' own
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# Versions 0.1.0, 0.2.0 and 0.3.0.
-releases=(a84e781 4138fc7 2a24380b)
+# Versions 0.3.0, 0.2.0 and 0.1.0.
+releases=(2a24380b 4138fc7 a84e781)
 folder=$(realpath -m "${CARGO_TARGET_DIR:-target}/released")
 
 build() { # commit
@@ -19,7 +19,7 @@ build() { # commit
   # With -m the files are newer than the build of the release before, which shares the libraries.
   git -c safe.directory='*' archive "$1" | tar -xm -C "$folder/source"
   env -u REQUIRE_WEB_PAGE CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 \
-    CARGO_PROFILE_DEV_OPT_LEVEL=0 cargo build --locked --quiet -p tern \
+    CARGO_PROFILE_DEV_OPT_LEVEL=0 cargo build --locked --quiet --bin tern \
     --manifest-path "$folder/source/Cargo.toml" --target-dir "$folder/target"
   mv "$folder/target/debug/tern" "$folder/tern-$1"
 }

@@ -5,7 +5,7 @@
 //! [`Marks::observe`] detects edge cases, such as a counter rollover, in the simulation's events.
 //! [`Marks::metrics`] detects the edge cases that show up in the nodes' metrics. Some situations
 //! appear in neither the events nor the metrics, so the simulation code reports them directly with
-//! the [`sometimes!`] macro. A scenario can list the edge cases that it is designed to trigger.
+//! the `sometimes!` macro. A scenario can list the edge cases that it is designed to trigger.
 //! Every run of a scenario must then trigger all the edge cases that the scenario lists. Together,
 //! the long simulation runs must trigger every tracked edge case at least once.
 
