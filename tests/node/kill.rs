@@ -215,11 +215,11 @@ fn kill_nine_under_load_takes_nothing_back() {
         usize::try_from(page["events"][0]["sequence"].as_u64().unwrap_or(0)).unwrap()
     };
     let wanted = (logged() + 100).max(100 * kills);
-    eventually("enough events, acknowledgements and joins", Duration::from_secs(90), || {
+    eventually("enough events, ACKs and joins", Duration::from_secs(90), || {
         let logged = logged();
         let ledger = traffic.ledger();
-        let is_ack = |down: &&Down| matches!(Frame::parse(&down.bytes), Ok(Frame::Data(frame)) if frame.fctrl.ack);
-        let acks = ledger.downs.iter().filter(is_ack).count();
+        let frames = ledger.downs.iter().filter_map(|down| Frame::parse(&down.bytes).ok());
+        let acks = frames.filter(|one| matches!(one, Frame::Data(data) if data.fctrl.ack)).count();
         (logged > wanted && acks > 10 * kills + 10 && check_nonces(&ledger) >= kills).then_some(())
     });
     let sent = traffic.ledger().sent.len();
