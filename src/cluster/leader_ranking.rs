@@ -26,8 +26,8 @@ pub struct Voter {
     pub clock_right: Option<bool>,
     /// Whether the node is a witness, which votes in Raft but does not serve any devices.
     pub is_witness: bool,
-    /// Number of other voters that have not responded to this voter recently. `None` if that count
-    /// is unknown.
+    /// Number of other members that have not responded to this voter recently. `None` if that
+    /// count is unknown.
     pub unreachable: Option<u64>,
 }
 

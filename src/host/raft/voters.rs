@@ -37,11 +37,12 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         NodeStatus { disk_full: self.is_full(), refuses, wall: None, witness, unreachable }
     }
 
-    /// Returns the number of voters that have not responded to this node recently.
+    /// Returns the number of members that have not responded to this node recently. Learners count,
+    /// because only the leader can bring a cleaned member back.
     fn unreachable(&self) -> u64 {
         let (own, alive) = (self.status().id, self.inner.members.alive());
-        let voters = self.membership().voters;
-        let silent = voters.iter().filter(|id| **id != own && !alive.contains_key(*id));
+        let MembershipView { voters, learners, .. } = self.membership();
+        let silent = voters.union(&learners).filter(|id| **id != own && !alive.contains_key(*id));
         u64::try_from(silent.count()).unwrap_or(u64::MAX)
     }
 

@@ -426,7 +426,7 @@ pub(crate) struct NodeStatus {
     #[n(3)]
     #[cbor(default)]
     pub(crate) witness: bool,
-    /// Number of voters that have not responded to the node recently.
+    /// Number of members that have not responded to the node recently.
     #[n(4)]
     pub(crate) unreachable: Option<u64>,
 }
