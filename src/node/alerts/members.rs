@@ -26,6 +26,9 @@ impl Findings {
             findings.uncertain.insert(disk);
         } else if view.is_stopped_by_disk {
             findings.add(disk, &view.name, DISK_FULL.to_owned());
+            if view.leader.is_some_and(|leader| leader != view.node) {
+                findings.left_to_leader.insert(disk);
+            }
         }
         if view.leader.is_none() {
             findings.add(about(view.node, AlertKind::NoMajority), &view.name, NO_MAJORITY.into());

@@ -7,12 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant, Now, WallTime};
-use store::alerts::{ALERT_STEPS_MAX, ALERTS_MAX, Alert, AlertKey, AlertStep, Alerts};
+use store::alerts::{ALERT_STEPS_MAX, ALERTS_MAX, Alert, AlertChange, AlertKey, AlertStep, Alerts};
 
 /// Maximum number of steps from one search. The rest follows from the next searches.
 const STEPS_MAX: usize = 4 * ALERT_STEPS_MAX;
 /// Tenants leave room for the alerts about members.
 const TENANT_ALERTS_MAX: usize = ALERTS_MAX - 500;
+
+/// Two searches of the leader at their longest interval, and a commit.
+const HEAD_START: Duration = Duration::from_secs(25);
 
 /// One problem.
 #[derive(Clone, Debug)]
@@ -28,6 +31,8 @@ pub struct Findings {
     pub(super) found: BTreeMap<AlertKey, Finding>,
     /// What is not known to be mended. These alerts stay if they are open.
     pub(super) uncertain: BTreeSet<AlertKey>,
+    /// What the leader should find, too. It gets a head start, so that only one of them tells.
+    pub(super) left_to_leader: BTreeSet<AlertKey>,
     /// Whether the devices and gateways were searched, too.
     pub(super) has_fleet: bool,
 }
@@ -64,6 +69,13 @@ impl Rules {
     /// Returns the steps that bring `alerts` in line with `findings`, those about members first.
     pub fn decide(&mut self, now: Now, alerts: &Alerts, findings: &Findings) -> Vec<AlertStep> {
         self.first_seen.retain(|key, _| !findings.covers(key) || findings.found.contains_key(key));
+        // Another leader may have ended an alert. A problem that is still found begins anew.
+        for (_, AlertChange { alert, ended_at }) in alerts.changes_after(0) {
+            let first = self.first_seen.get(&alert.key);
+            if ended_at.is_some() && first.is_some_and(|first| second_of(*first) == alert.since) {
+                self.first_seen.remove(&alert.key);
+            }
+        }
         let mut steps = BTreeMap::new();
         for Alert { key, since, count, .. } in alerts.open() {
             match findings.found.get(key) {
@@ -80,7 +92,8 @@ impl Rules {
         let (mut open, mut left_out) = (alerts.open().len(), 0);
         for (key, found) in findings.found.iter().filter(|(key, _)| alerts.get(key).is_none()) {
             let first = *self.first_seen.entry(*key).or_insert(now);
-            if !self.is_due(now.instant, first.instant) {
+            let head_start = HEAD_START * u32::from(findings.left_to_leader.contains(key));
+            if !self.is_due(now.instant, first.instant + head_start) {
                 continue;
             }
             if key.tenant.is_some() && open >= TENANT_ALERTS_MAX {
@@ -89,8 +102,7 @@ impl Rules {
             }
             open += 1;
             let Finding { name, detail, count } = found.clone();
-            // Ids and acknowledgements name an alert by its second.
-            let since = WallTime::from_unix_secs(first.wall.unix_micros() / 1_000_000);
+            let since = second_of(first);
             let alert = Alert { key: *key, name, detail, count, told_count: count, since };
             steps.insert(*key, AlertStep::Raise(alert));
         }
@@ -101,6 +113,36 @@ impl Rules {
     }
 
     fn is_due(&self, now: Instant, first_seen: Instant) -> bool {
-        now.since(first_seen) >= self.delay
+        now >= first_seen + self.delay
+    }
+}
+
+/// Ids and acknowledgements name an alert by its second.
+fn second_of(time: Now) -> WallTime {
+    WallTime::from_unix_secs(time.wall.unix_micros() / 1_000_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use store::alerts::{AlertKind, AlertSubject};
+
+    use super::*;
+
+    #[test]
+    fn an_alert_that_another_leader_has_ended_comes_back_under_a_new_id() {
+        let at = |s: u32| Now {
+            instant: Instant::from_secs(s.into()),
+            wall: WallTime::from_unix_secs(s.into()),
+        };
+        let key = AlertKey { tenant: None, kind: AlertKind::Clock, subject: AlertSubject::Cluster };
+        let (mut findings, mut alerts) = (Findings::default(), Alerts::default());
+        findings.add(key, "n1", String::new());
+        let mut rules = Rules::new(Duration::ZERO);
+        for second in [10, 20] {
+            let steps = rules.decide(at(second), &alerts, &findings);
+            steps.iter().for_each(|step| alerts.take(step, at(second).wall));
+            assert_eq!(alerts.get(&key).map(|alert| alert.since), Some(at(second).wall));
+            alerts.take(&AlertStep::Clear(key, at(second).wall), at(second + 5).wall);
+        }
     }
 }
