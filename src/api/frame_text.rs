@@ -116,12 +116,12 @@ pub const fn of_status(status: Option<TxStatus>) -> &'static str {
         Some(TxStatus::TooLate | TxStatus::TooEarly) => {
             "the way to the gateway is too slow: look at its network"
         }
-        Some(TxStatus::CollisionPacket | TxStatus::CollisionBeacon) => {
+        Some(TxStatus::CollisionPacket | TxStatus::CollisionBeacon | TxStatus::QueueFull) => {
             "the gateway sends something else at that moment"
         }
-        Some(
-            TxStatus::Ok | TxStatus::GpsUnlocked | TxStatus::QueueFull | TxStatus::InternalError,
-        ) => "look at the gateway's own log",
+        Some(TxStatus::Ok | TxStatus::GpsUnlocked | TxStatus::InternalError) => {
+            "look at the gateway's own log"
+        }
         Some(TxStatus::DutyCycleOverflow) => FREE_AIRTIME,
         None => "no TX_ACK: look at the gateway's network and its own log",
     }

@@ -13,8 +13,8 @@ use crate::{AcceptUplink, Reception};
 /// second wide, so that a gateway is either in it or a leap second off.
 const REPORT_DELAY_US: RangeInclusive<i64> = -300_000..=700_000;
 
-/// SNR above the need that a gateway other than the best must have: multicast is not repeated.
-const MARGIN_DDB: i32 = 50;
+/// SNR above the need that a gateway other than the best must have to be chosen.
+pub(crate) const MARGIN_DDB: i32 = 50;
 
 const GATEWAYS_MAX: usize = 4;
 

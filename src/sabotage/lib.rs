@@ -253,6 +253,8 @@ bugs! {
     TxParamAnsUnanswered: "tx-param-ans-unanswered", ["V9"], "sticky_answers";
     /// A class C downlink is booked on the counter that a gateway had before its restart.
     ClassCOnOldCounter: "class-c-on-old-counter", ["S20"], "class_c_gateway_restarts";
+    /// A class C frame is left to a gateway that has to put it behind other frames.
+    ImmeToBusyGateway: "imme-to-busy-gateway", ["S3", "S35"], "class_c_busy_gateway";
     /// Each start of a node books air time on all gateways.
     RestartBooksAirtime: "restart-books-airtime", ["V10"], "duty_cycle_restarts";
     /// A node asks a gateway for a downlink that overlaps another.

@@ -154,6 +154,10 @@ features! {
         MacDialogue: "following a device that backs off, and MAC requests that pause and resume",
         /// [`crate::alerts::AlertKind::GatewayAirtime`].
         AirtimeAlerts: "alerts about gateways that have no air time left",
+        /// A node refuses another's frame for a busy gateway with [`lorawan::TxStatus::QueueFull`].
+        BusyGateways: "queue items that wait for a gateway that other nodes keep busy",
+        /// The timetable of a firmware update uses [`lorawan::Region::duty_cycle`].
+        Ru864Timetables: "firmware updates that keep to 0.1 % below 865 MHz in RU864",
     }
 }
 

@@ -105,11 +105,16 @@ fn will_on_node_death() {
     brokers.nodes[0].kill();
     let since = Instant::now();
     let _back = [3, 0].map(|which| brokers.at(1, &configs[which]));
-    assert_eq!(watchers[0].take(3), ["moves", "dies", "delays"]);
+    // On a busy machine, the cluster can notice the death before the client is back.
+    let wills = watchers[0].take(3);
+    assert!(
+        wills == ["moves", "dies", "delays"] || wills == ["dies", "moves", "delays"],
+        "{wills:?}"
+    );
     println!("the last will came after {:?}", since.elapsed());
     brokers.nodes[0].start_again();
     brokers.client(0, "writer").publish("wills", "end", AtLeastOnce).unwrap();
-    assert_eq!(watchers[1].take(4), ["moves", "dies", "delays", "end"]);
+    assert_eq!(watchers[1].take(4), [wills, vec!["end".to_owned()]].concat());
 }
 
 /// Sends a CONNECT and `bytes` in one write, and waits until the broker's bytes end with `answer`.

@@ -3,19 +3,21 @@
 
 use bytes::Bytes;
 use clock::{Duration, GpsTime, Instant, Now};
-use lorawan::{CounterSample, Downlink, DownlinkTiming, GatewayEui};
+use lorawan::{CounterSample, Downlink, DownlinkTiming, GatewayEui, RECEIVE_DELAY1};
 
 use super::Mac;
 use super::candidates::{Candidate, Timing};
-use super::tx_schedule::Slot;
+use super::immediate::Immediate;
+use super::ping_slots::avoids_beacon;
+use super::tx_schedule::{Slot, TxTime};
 use crate::Reception;
-use crate::multicast::PING_SLOT_LEAD;
+use crate::multicast::{PING_SLOT_LEAD, TURN_BEGINS_WITHIN};
 
 /// The node has a deadline for passing each downlink to a gateway. This is the maximum delay
 /// between that deadline and the start of the radio transmission. This time must be longer than
 /// [`super::MacConfig::gateway_delay`].
 const TX_START_MAX: Duration = Duration::from_secs(1);
-/// A class C downlink is booked at most half a second ahead, so that it begins before RX1 of an
+/// A class C downlink is booked less than a second ahead, so that it begins before RX1 of an
 /// uplink that the server has not seen yet.
 const CLASS_C_STEP: Duration = Duration::from_millis(50);
 const CLASS_C_STEPS: u32 = 10;
@@ -43,22 +45,58 @@ impl Mac {
             (Timing::Gps(at), _) => self.gps.counter_at(next.gateway, at).is_none_or(|counter| {
                 next.begin_after(counter, Duration::ZERO);
                 is_free(next)
+                    && !self.schedule.may_meet_immediate(now, next.gateway, next.slot(frame.len()))
             }),
-            (Timing::Booked, Some(counter)) => (1..=CLASS_C_STEPS).any(|step| {
-                next.begin_after(counter, self.config.gateway_delay + CLASS_C_STEP * step);
-                is_free(next)
-            }),
+            (Timing::Booked, Some(counter)) => {
+                // The estimate of the counter is behind by the round trip.
+                let lead =
+                    self.config.gateway_delay.max(self.round_trips.of(next.gateway) + CLASS_C_STEP);
+                let delays = (1..=CLASS_C_STEPS).map(|step| lead + CLASS_C_STEP * step);
+                let mut delays =
+                    delays.filter(|delay| *delay < RECEIVE_DELAY1.max(lead + CLASS_C_STEP * 2));
+                delays.any(|delay| {
+                    next.begin_after(counter, delay);
+                    is_free(next)
+                })
+            }
             (Timing::Booked | Timing::Immediately, _) => {
                 next.timing = Timing::Immediately;
-                true
+                let airtime = next.slot(frame.len()).airtime();
+                self.place(next.gateway, Immediate::new(now, airtime), frame).is_some()
             }
         }
+    }
+
+    /// Returns whether a class C frame of `len` bytes would find a time at its gateway now.
+    pub(super) fn has_time(&self, now: Now, candidate: &Candidate, len: usize) -> bool {
+        !self.meets_beacon(now, candidate.gateway, candidate.slot(len).airtime())
+            && self.find_time(now.instant, &mut candidate.clone(), &vec![0; len])
+    }
+
+    /// A forwarder refuses such a frame, or puts it off until after its beacon.
+    fn meets_beacon(&self, now: Now, gateway: GatewayEui, airtime: Duration) -> bool {
+        let time = self.gps.time_of(gateway, now.instant);
+        time.is_some_and(|time| !avoids_beacon(time, TURN_BEGINS_WITHIN + airtime))
+    }
+
+    fn place(&self, gateway: GatewayEui, wanted: Immediate, frame: &[u8]) -> Option<Immediate> {
+        let mut unbooked = self.unbooked.iter().filter(|(ends_at, _)| *ends_at > wanted.asked_at);
+        let is_known = unbooked.all(|(_, one)| one.gateway != gateway);
+        self.schedule.place(gateway, wanted, frame).filter(|_| is_known)
+    }
+
+    fn reserve_immediate(&mut self, id: (GatewayEui, u32), wanted: Immediate, frame: &Bytes) {
+        let time = (frame, TxTime::Immediate(wanted));
+        self.schedule.reserve(wanted.asked_at, wanted.ends_at(), id.0, id.1, time);
     }
 
     /// Gives a request its identifier, and reserves its time at the gateway.
     pub(super) fn reserve(&mut self, now: Instant, next: &Candidate, frame: &Bytes) -> u32 {
         let downlink_id = self.next_downlink_id;
         self.next_downlink_id = downlink_id.wrapping_add(1);
+        if next.link.is_none() {
+            self.round_trips.note_request(now, next.gateway, downlink_id);
+        }
         let is_timed = match next.timing {
             Timing::Window | Timing::Booked => true,
             Timing::Gps(_) => self.gps.knows(next.gateway),
@@ -75,6 +113,10 @@ impl Mac {
                 now,
                 Unbooked { gateway: next.gateway, downlink_id, frame, at, airtime },
             );
+        } else {
+            let wanted = Immediate::new(now, next.slot(frame.len()).airtime());
+            let placed = self.place(next.gateway, wanted, frame).unwrap_or(wanted);
+            self.reserve_immediate((next.gateway, downlink_id), placed, frame);
         }
         downlink_id
     }
@@ -105,13 +147,16 @@ impl Mac {
     ///   gateway is busy, the caller must not forward the request to the gateway. A gateway might
     ///   accept two overlapping downlinks even though it can transmit only one of them.
     pub fn handle_peer_downlink(&mut self, now: Now, downlink: &Downlink) -> bool {
-        let (tmst, delay) = match downlink.timing {
-            DownlinkTiming::Delay { tmst, delay } => (tmst, delay),
+        let airtime = downlink.airtime();
+        let (counter, delay) = match downlink.timing {
+            DownlinkTiming::Delay { tmst, delay } => {
+                (CounterSample { tmst, at: downlink.uplink_at.unwrap_or(now.instant) }, delay)
+            }
             DownlinkTiming::Gps(at) => match self.gps.counter_at(downlink.gateway, at) {
-                Some(counter) => (counter.tmst, Duration::ZERO),
+                Some(counter) => (counter, Duration::ZERO),
                 None => {
                     let Downlink { gateway, downlink_id, .. } = *downlink;
-                    let (frame, airtime) = (downlink.phy_payload.clone(), downlink.airtime());
+                    let frame = downlink.phy_payload.clone();
                     self.keep_unbooked(
                         now.instant,
                         Unbooked { gateway, downlink_id, frame, at, airtime },
@@ -119,14 +164,21 @@ impl Mac {
                     return true;
                 }
             },
-            DownlinkTiming::Immediately => return true,
+            DownlinkTiming::Immediately => {
+                let Downlink { gateway, downlink_id, ref phy_payload, .. } = *downlink;
+                let placed = self.place(gateway, Immediate::new(now.instant, airtime), phy_payload);
+                let placed = placed.filter(|_| !self.meets_beacon(now, gateway, airtime));
+                let Some(placed) = placed else { return false };
+                self.reserve_immediate((gateway, downlink_id), placed, phy_payload);
+                return true;
+            }
         };
-        let airtime = downlink.airtime();
-        // The downlink is scheduled relative to an uplink, but the peer does not tell this node
-        // when that uplink was received. Use the current time as an approximation, because the
-        // uplink can only be a few seconds old.
-        let slot = Slot::new(CounterSample { tmst, at: now.instant }, delay, airtime);
-        if !self.schedule.is_free(now.instant, downlink.gateway, slot, &downlink.phy_payload) {
+        let slot = Slot::new(counter, delay, airtime);
+        let meets_immediate = matches!(downlink.timing, DownlinkTiming::Gps(_))
+            && self.schedule.may_meet_immediate(now.instant, downlink.gateway, slot);
+        if meets_immediate
+            || !self.schedule.is_free(now.instant, downlink.gateway, slot, &downlink.phy_payload)
+        {
             return false;
         }
         let ends_at = now.instant + delay + TX_START_MAX + airtime;
@@ -141,7 +193,7 @@ impl Mac {
         true
     }
 
-    /// Call this when a gateway has connected, because its counter can have begun anew.
+    /// Call this when a station has a new session, which begins with an empty queue.
     pub fn forget_gateway_schedule(&mut self, gateway: GatewayEui) {
         self.schedule.clear(gateway);
     }

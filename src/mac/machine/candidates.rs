@@ -16,6 +16,8 @@ use super::trace::AttemptTrace;
 use super::tx_schedule::Slot;
 use super::views::{Devices, LinkView};
 use crate::RecordTxAck;
+use crate::coverage::MARGIN_DDB;
+use crate::transition::required_snr_ddb;
 
 /// Maximum number of gateways that the node tries for one downlink.
 const GATEWAYS_TRIED_MAX: usize = 4;
@@ -29,6 +31,10 @@ const TX_CHAIN: u8 = 0;
 /// Timeout for a gateway's response (TX_ACK) to a downlink request, on a quick link. After it, the
 /// node tries the next receive window or gateway.
 const TX_ACK_TIMEOUT: Duration = Duration::from_millis(300);
+/// A class C frame has no window to miss, and must not miss a TOO_LATE from a slow link.
+const CLASS_C_ACK_TIMEOUT: Duration = Duration::from_millis(800);
+/// How much longer than the last one a round trip may be.
+const JITTER: Duration = Duration::from_millis(150);
 /// A station tries a class C downlink for about a second.
 const CLASS_C_TRIES: Duration = Duration::from_millis(1_200);
 /// What a gateway needs before a window, beside the round trip: 20 ms a station, 43 ms a forwarder.
@@ -69,6 +75,12 @@ pub(super) enum Timing {
     Gps(clock::GpsTime),
 }
 
+impl Timing {
+    pub(super) const fn is_class_c(self) -> bool {
+        matches!(self, Self::Booked | Self::Immediately)
+    }
+}
+
 impl Candidate {
     pub(super) fn class_b_c(
         devices: &impl Devices,
@@ -105,9 +117,12 @@ impl Candidate {
     }
 
     /// Returns until when to wait for the acknowledgement of a request that is made at `now`.
-    pub(super) fn ack_deadline(&self, now: Instant) -> Instant {
+    ///
+    /// * `udp_round_trip`: what [`super::round_trips`] knows of the gateway.
+    pub(super) fn ack_deadline(&self, now: Instant, udp_round_trip: Duration) -> Instant {
         let Some(LinkView { round_trip, acks_on_air, .. }) = self.link else {
-            return now + TX_ACK_TIMEOUT;
+            let least = if self.timing.is_class_c() { CLASS_C_ACK_TIMEOUT } else { TX_ACK_TIMEOUT };
+            return now + least.max(udp_round_trip + JITTER);
         };
         if !acks_on_air {
             now + TX_ACK_TIMEOUT.max(round_trip * 2)
@@ -272,27 +287,43 @@ pub(super) fn no_path(devices: &impl Devices, copies: &[RxInfo]) -> NotSent {
 }
 
 /// Finds the gateways and receive windows in which a frame of `len` bytes can be sent. The
-/// gateway with the best signal comes first, and each gateway's windows are listed in order.
+/// gateway with the best signal comes first, unless it is a station. Each gateway's windows are
+/// listed in order.
 ///
+/// * `bare_at`: the present time, if the frame has nothing that a refusal would lose. It then also
+///   tries, last, the windows that a gateway's round trip seems too long for. That figure comes
+///   from acknowledgements, which a gateway may have held back.
 /// * Errors: [`NotSent`], when no gateway or no receive window can carry the frame.
 pub(super) fn candidates(
     devices: &impl Devices,
     copies: &[RxInfo],
     windows: &[Window],
     gateway_delay: Duration,
-    len: usize,
+    (len, bare_at): (usize, Option<Instant>),
 ) -> Result<VecDeque<Candidate>, NotSent> {
-    let gateways = reachable(devices, copies);
+    let mut gateways = reachable(devices, copies);
     if gateways.is_empty() {
         return Err(no_path(devices, copies));
     }
     if windows.is_empty() {
         return Err(NotSent::NoWindow);
     }
+    // A gateway that acknowledges on the air fails in silence. One that tells of a refusal at once
+    // leaves time to ask it, so that one goes first if it hears the device well.
+    let is_silent = |copy: &RxInfo| {
+        link_of(devices, copy.reception.gateway).is_some_and(|link| link.acks_on_air)
+    };
+    if gateways.first().is_some_and(|best| is_silent(best)) {
+        gateways.sort_by_key(|copy| {
+            let floor_ddb = required_snr_ddb(copy.modulation) + MARGIN_DDB;
+            is_silent(copy)
+                || copy.reception.known_snr_ddb().is_none_or(|snr| i32::from(snr) < floor_ddb)
+        });
+    }
     let mut candidates = VecDeque::new();
     for copy in gateways {
         let link = link_of(devices, copy.reception.gateway);
-        let gateway_delay =
+        let link_delay =
             link.map_or(gateway_delay, |link| gateway_delay.max(link.round_trip + LEAD));
         let carries = |window: &&Window| copy.precedes(window) && window.carries(len);
         candidates.extend(windows.iter().filter(carries).map(|window| Candidate {
@@ -300,7 +331,7 @@ pub(super) fn candidates(
             uplink: copy.counter(),
             antenna: copy.reception.antenna,
             context: copy.context.clone(),
-            latest: (copy.received_at + window.delay).saturating_sub(gateway_delay),
+            latest: (copy.received_at + window.delay).saturating_sub(link_delay),
             window: *window,
             timing: Timing::Window,
             keeps_duty_cycle: keeps_duty_cycle(devices, copy.reception.gateway),
@@ -308,9 +339,18 @@ pub(super) fn candidates(
             blocked_until: devices.blocked_until(copy.reception.gateway, window.frequency_hz),
         }));
     }
-    // A gateway that acknowledges on the air fails in silence, so its RX2 would be the last try.
+    // After a silent RX2 there is no other try.
     let is_last_try =
         |one: &Candidate| one.window.number == 2 && one.link.is_some_and(|it| it.acks_on_air);
     candidates.make_contiguous().sort_by_key(is_last_try);
+    if let Some(now) = bare_at {
+        let last_moment =
+            |one: &Candidate| (one.uplink.at + one.window.delay).saturating_sub(gateway_delay);
+        let is_doubtful = |one: &Candidate| one.latest < now && now <= last_moment(one);
+        candidates.make_contiguous().sort_by_key(is_doubtful);
+        for one in candidates.iter_mut().filter(|one| is_doubtful(one)) {
+            one.latest = last_moment(one);
+        }
+    }
     if candidates.is_empty() { Err(NotSent::TooLarge) } else { Ok(candidates) }
 }

@@ -21,12 +21,18 @@ use super::views::{Devices, GatewayAccess, SessionView};
 use super::{Mac, PROPOSAL_TIMEOUT};
 use crate::multicast::PING_SLOT_LEAD;
 use crate::transition::{
-    ClassBCStep, OVERHEAD_LEN, class_b_c_airtime, class_b_c_step, downlink_dwell_time,
+    ClassBCStep, OVERHEAD_LEN, class_b_c_airtime, class_b_c_step, downlink_dwell_time, windows_last,
 };
-use crate::{AssignedItem, DeviceClass, PlanDownlink, PlanReply, RecordTxAck, RequestId};
+use crate::{
+    AssignedItem, DeviceClass, DeviceSession, PlanDownlink, PlanReply, RecordTxAck, RequestId,
+};
 
-/// How often a node looks at a device that it cannot serve. It looks at 1,000 a second at most.
+/// How often a node looks at a device that it cannot serve.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// How often a node looks whether a gateway has time for a class C frame.
+pub(super) const BUSY_AGAIN: Duration = Duration::from_millis(100);
+/// Allows for the commits before two turns, which do not take equally long.
+const TURN_GAP: Duration = Duration::from_millis(100);
 /// Pause after a proposal that `apply` found too early, and while an uplink is in progress.
 const SOON: Duration = Duration::from_millis(200);
 /// An item goes back into the queue if its downlink has reached no gateway by then.
@@ -38,6 +44,8 @@ const COUNTER_AGE_MAX: Duration = Duration::from_secs(600);
 const ADVANCE_MAX: Duration = Duration::from_secs(512);
 /// No forwarder restarts, and sets up its concentrator, in less time.
 const RESTART_MIN: Duration = Duration::from_secs(2);
+/// A device whose gateways are busy for this long is shown as waiting.
+const TELL_BUSY_AFTER: Duration = Duration::from_secs(2);
 /// How often a node looks whether a gateway has air time again.
 const AIRTIME_AGAIN: Duration = Duration::from_secs(10);
 
@@ -52,6 +60,11 @@ pub(super) struct ClassBCScheduler {
     proposals: BTreeMap<RequestId, (Instant, PlanDownlink, NextWindow)>,
     /// The earliest time of the next class C downlink of each gateway.
     next_turn: BTreeMap<GatewayEui, Instant>,
+    /// The oldest turn that waits for each gateway, and until when it keeps its place unless its
+    /// device asks again.
+    first_in_line: BTreeMap<GatewayEui, (Instant, Instant)>,
+    /// When the receive windows after a device's last retransmission are over.
+    windows_end: BTreeMap<DevEui, Instant>,
     /// The concentrator's counter at the latest uplink of each gateway.
     counters: BTreeMap<GatewayEui, CounterSample>,
 }
@@ -92,8 +105,11 @@ struct Entry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Waiting,
-    /// The gateway has time for this device at the deadline.
-    HasTurn,
+    /// Its turn has begun at that time, and it waits until a gateway is free.
+    HasTurn {
+        since: Instant,
+        is_told: bool,
+    },
     /// It has been told what holds the queue back.
     Deferred {
         is_unreachable: bool,
@@ -108,6 +124,16 @@ impl ClassBCScheduler {
 
     pub(super) fn note_counter(&mut self, gateway: GatewayEui, sample: CounterSample) {
         self.counters.insert(gateway, sample);
+    }
+
+    /// Keeps a device's items out of the receive windows of a retransmission.
+    pub(super) fn note_repeat(&mut self, at: Instant, dev_eui: DevEui, session: &DeviceSession) {
+        if session.class_b_c().is_some() {
+            if self.windows_end.len().is_power_of_two() {
+                self.windows_end.retain(|_, end| *end > at);
+            }
+            self.windows_end.insert(dev_eui, at + windows_last(session));
+        }
     }
 
     pub(super) fn forget_counter(&mut self, gateway: GatewayEui) {
@@ -152,15 +178,37 @@ impl ClassBCScheduler {
     }
 
     fn look_again_at(&self, now: Instant) -> Instant {
-        now + LOOK_AGAIN.max(Duration::from_millis(self.devices.len() as u64))
+        self.after(now, LOOK_AGAIN)
+    }
+
+    /// Stretches a pause so that the node looks at 1,000 devices a second at most.
+    fn after(&self, now: Instant, pause: Duration) -> Instant {
+        now + pause.max(Duration::from_millis(self.devices.len() as u64))
+    }
+
+    /// Returns whether no turn that has begun before `since` waits for the gateway.
+    fn is_first_in_line(&mut self, now: Instant, gateway: GatewayEui, since: Instant) -> bool {
+        let first = self.first_in_line.get(&gateway);
+        let is_first = first.is_none_or(|(older, until)| since <= *older || *until < now);
+        if is_first {
+            self.first_in_line.insert(gateway, (since, now + BUSY_AGAIN * 2));
+        }
+        is_first
     }
 
     /// Returns when a downlink has its turn. Class C gets half of a gateway's time at most, so that
-    /// receive windows find it free.
-    fn book_turn(&mut self, now: Instant, gateway: GatewayEui, airtime: Duration) -> Instant {
-        let next = self.next_turn.entry(gateway).or_insert(now);
-        let turn = now.max(*next);
-        *next = turn + airtime * 2;
+    /// receive windows find it free. The other gateways that have `heard` the device send no class
+    /// C frame meanwhile, because it would hear that one, too.
+    fn book_turn(
+        &mut self,
+        now: Instant,
+        (gateway, heard): (GatewayEui, &[GatewayEui]),
+        airtime: Duration,
+    ) -> Instant {
+        let turn =
+            heard.iter().filter_map(|one| self.next_turn.get(one)).fold(now, |a, b| a.max(*b));
+        self.next_turn.extend(heard.iter().map(|one| (*one, turn + airtime + TURN_GAP)));
+        self.next_turn.insert(gateway, turn + airtime * 2);
         turn
     }
 }
@@ -178,13 +226,20 @@ impl Mac {
         self.class_b_c.forget_counter(gateway);
     }
 
+    /// Returns whether a device may listen for the answer to an uplink that the log does not know:
+    /// one that is not committed yet, or a repeated one.
+    pub(super) fn is_in_windows(&self, now: Instant, dev_eui: DevEui) -> bool {
+        self.flows.has_device(dev_eui)
+            || self.class_b_c.windows_end.get(&dev_eui).is_some_and(|end| now < *end)
+    }
+
     pub(super) fn handle_class_b_c_due(&mut self, now: Now, devices: &impl Devices) {
         for _ in 0..BATCH_MAX {
             let Some((dev_eui, stage)) = self.class_b_c.take_due(now.instant) else { return };
             let next = match stage {
                 // The same request again: the reply tells whether an item was assigned.
                 Stage::Proposed(request) => self.propose_class_b_c(now.instant, request),
-                Stage::Waiting | Stage::HasTurn | Stage::Deferred { .. } => {
+                Stage::Waiting | Stage::HasTurn { .. } | Stage::Deferred { .. } => {
                     self.serve(now, devices, dev_eui, stage)
                 }
             };
@@ -215,8 +270,7 @@ impl Mac {
         if devices.owner(dev_eui) != Owner::Local {
             return later;
         }
-        // The log knows neither an uplink that is not committed yet nor a repeated one.
-        if self.flows.has_device(dev_eui) {
+        if self.is_in_windows(now, dev_eui) {
             return Some((now + SOON, Stage::Waiting));
         }
         let region = view.profile.region_table().ok()?;
@@ -285,7 +339,8 @@ impl Mac {
             let candidate = next.candidate(devices, *gateway, now.instant);
             self.has_airtime(now.instant, &candidate, len + OVERHEAD_LEN, Priority::Item)
         };
-        let Some(gateway) = gateways.into_iter().find(has_airtime) else {
+        let usable: Vec<_> = gateways.iter().copied().filter(has_airtime).collect();
+        let Some(&gateway) = usable.first() else {
             let (why, at) = match is_unreachable {
                 true => (no_path(devices, view), later),
                 false => (NotSent::DutyCycle, later.max(now.instant + AIRTIME_AGAIN)),
@@ -295,12 +350,36 @@ impl Mac {
             }
             return Some((at, Stage::Deferred { is_unreachable }));
         };
-        if stage == Stage::HasTurn || next.ping_slot.is_some() {
+        if next.ping_slot.is_some() {
             return None;
         }
-        let airtime = class_b_c_airtime(view.session, view.profile, len);
-        let turn = self.class_b_c.book_turn(now.instant, gateway, airtime);
-        (turn > now.instant).then_some((turn, Stage::HasTurn))
+        let (since, is_told) = if let Stage::HasTurn { since, is_told } = stage {
+            (since, is_told)
+        } else {
+            let airtime = class_b_c_airtime(view.session, view.profile, len);
+            (self.class_b_c.book_turn(now.instant, (gateway, &gateways), airtime), false)
+        };
+        if since > now.instant {
+            return Some((since, Stage::HasTurn { since, is_told }));
+        }
+        let is_first = self.class_b_c.is_first_in_line(now.instant, gateway, since);
+        let has_time = |gateway: &GatewayEui| {
+            self.has_time(now, &next.candidate(devices, *gateway, now.instant), len + OVERHEAD_LEN)
+        };
+        if is_first && usable.iter().any(has_time) {
+            self.class_b_c.first_in_line.remove(&gateway);
+            return None;
+        }
+        let is_long = now.instant.since(since) >= TELL_BUSY_AFTER;
+        if is_long && !is_told {
+            self.defer(now, view.dev_eui, NotSent::Busy, true);
+        }
+        // The first holds up the others, so it asks often however many devices wait.
+        let again = match is_first {
+            true => now.instant + BUSY_AGAIN,
+            false => self.class_b_c.after(now.instant, BUSY_AGAIN),
+        };
+        Some((again, Stage::HasTurn { since, is_told: is_long }))
     }
 
     fn propose_class_b_c(&mut self, now: Instant, request: RequestId) -> Option<(Instant, Stage)> {
@@ -329,8 +408,8 @@ impl Mac {
         let slot_closes = |one: TimedSlot| one.opens_at.saturating_sub(self.config.gateway_delay);
         let latest = next.ping_slot.map_or(since + SEND_WITHIN, slot_closes);
         let gateways = gateways(devices, &view);
-        let is_overtaken =
-            view.session.uplink.last != Some(plan.uplink_f_cnt) || self.flows.has_device(dev_eui);
+        let is_overtaken = view.session.uplink.last != Some(plan.uplink_f_cnt)
+            || self.is_in_windows(now.instant, dev_eui);
         if now.instant > latest || is_overtaken || gateways.is_empty() {
             let gateway = view.session.class_b_c().and_then(|state| state.gateways.first());
             let report =

@@ -8,7 +8,7 @@ use core::cmp::Reverse;
 use core::ops::Range;
 use std::collections::BTreeSet;
 
-use clock::Now;
+use clock::{Duration, Instant, Now};
 use lorawan::{Direction, is_one_channel, same_rate};
 
 use super::Mac;
@@ -59,6 +59,27 @@ impl RxInfo {
         self.is_from_radio_of(other)
             && both.is_some_and(|(own, later)| RETRANSMISSION_US.contains(&later.wrapping_sub(own)))
     }
+}
+
+/// How much longer a frame that wants an answer is collected while none of its gateways has a path.
+/// Another node's copy is 200 ms late if TCP repeats a segment.
+const PATH_WAIT: Duration = Duration::from_millis(300);
+pub(super) const PATH_POLL: Duration = Duration::from_millis(50);
+
+/// Returns whether the deduplication window stays open for a copy that can be answered.
+pub(super) fn awaits_path(
+    now: Instant,
+    devices: &impl Devices,
+    flow: &Flow,
+    dedup: Duration,
+) -> bool {
+    let wants_answer = match &flow.body {
+        Body::Data(body) => body.accept.confirmed,
+        Body::Join(_) => true,
+    };
+    let has_path =
+        |copy: &RxInfo| devices.gateway(copy.reception.gateway).is_some_and(|view| view.has_path);
+    wants_answer && now < flow.opened_at + dedup + PATH_WAIT && !flow.copies.iter().any(has_path)
 }
 
 impl Flow {

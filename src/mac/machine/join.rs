@@ -207,16 +207,15 @@ impl Mac {
         };
         let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
         let outgoing =
-            candidates(devices, &flow.copies, &windows, delay, bytes.len()).map(|candidates| {
-                Outgoing {
+            candidates(devices, &flow.copies, &windows, delay, (bytes.len(), Some(now.instant)))
+                .map(|candidates| Outgoing {
                     dev_eui,
                     dev_addr: None,
                     bytes,
                     counter: None,
                     priority: Priority::JoinAccept,
                     candidates,
-                }
-            });
+                });
         self.recent.note_flow(flow);
         flow.trace.decide(now, &joined);
         self.report_frame(now, dev_eui, best, joined);

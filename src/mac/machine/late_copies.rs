@@ -2,8 +2,9 @@
 //!
 //! By its bytes, such a copy looks like a retransmission, a replayed join-request, or the restart
 //! of an ABP device. But a gateway reports each transmission once. Bytes from a gateway that has
-//! not reported them yet, or with the `tmst` that it has reported, belong to the transmission that
-//! is known. Every node remembers the frames that the log accepts, because a copy can reach any.
+//! not reported them yet, or with the `tmst` that it has reported or an earlier one, are no new
+//! transmission. Every node remembers the frames that the log accepts, because a copy can reach
+//! any.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,9 +17,11 @@ use super::verify::VerifiedUplink;
 use crate::{DeviceSession, Digest, Reception};
 
 /// How late a copy can be and still be recognised.
-const LATE_MAX: Duration = Duration::from_secs(30);
+pub(super) const LATE_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of remembered frames. A new frame evicts the oldest.
 const FRAMES_MAX: usize = 32_768;
+/// Maximum number of remembered reports of one frame. The newest are kept.
+const REPORTS_MAX: usize = 2 * crate::RECEPTIONS_MAX;
 
 /// Identifies a frame without its session, which changes when the device restarts its counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,10 +46,19 @@ fn origin_of(reception: &Reception) -> CopyOrigin {
     (reception.gateway, reception.known_tmst())
 }
 
-/// The frames that were accepted lately, each with the time of its first copy.
+/// An accepted frame, with the reports of all its transmissions.
+#[derive(Debug)]
+struct Known {
+    first_at: Instant,
+    /// When the first copy of its latest transmission came.
+    last_at: Instant,
+    reports: Box<[CopyOrigin]>,
+}
+
+/// The frames that were accepted lately.
 #[derive(Debug, Default)]
 pub(super) struct RecentFrames {
-    frames: BTreeMap<Key, (Instant, Box<[CopyOrigin]>)>,
+    frames: BTreeMap<Key, Known>,
     by_age: VecDeque<(Instant, Key)>,
 }
 
@@ -55,6 +67,14 @@ impl RecentFrames {
     pub(super) fn note_flow(&mut self, flow: &Flow) {
         let reports = flow.copies.iter().map(|copy| origin_of(&copy.reception));
         self.insert(flow.opened_at, Key::from(&flow.key), reports.collect());
+    }
+
+    /// Remembers a retransmission, because it can have late copies, too.
+    pub(super) fn note_repeat(&mut self, flow: &Flow) {
+        let Some(known) = self.frames.get_mut(&Key::from(&flow.key)) else { return };
+        let reports = flow.copies.iter().map(|copy| origin_of(&copy.reception));
+        known.reports = reports.chain(known.reports.iter().copied()).take(REPORTS_MAX).collect();
+        known.last_at = flow.opened_at;
     }
 
     /// Remembers an accepted frame from the log, unless it is old, as when a node catches up.
@@ -77,11 +97,11 @@ impl RecentFrames {
             && (at.since(since) >= LATE_MAX || self.by_age.len() >= FRAMES_MAX)
         {
             self.by_age.pop_front();
-            if self.frames.get(&oldest).is_some_and(|(known, _)| *known == since) {
+            if self.frames.get(&oldest).is_some_and(|known| known.first_at == since) {
                 self.frames.remove(&oldest);
             }
         }
-        self.frames.insert(key, (at, reports));
+        self.frames.insert(key, Known { first_at: at, last_at: at, reports });
         self.by_age.push_back((at, key));
     }
 
@@ -95,7 +115,7 @@ impl RecentFrames {
         let newest = session.uplink.last.zip(session.uplink.digest);
         let known =
             newest.and_then(|(f_cnt, digest)| self.frames.get(&Key::Data(dev_eui, f_cnt, digest)));
-        known.is_some_and(|(_, reports)| reports.iter().all(|(one, _)| *one != gateway))
+        known.is_some_and(|known| known.reports.iter().all(|(one, _)| *one != gateway))
     }
 
     /// Returns the refusal for a report, if it is a copy and less than `within` late.
@@ -106,12 +126,15 @@ impl RecentFrames {
         (gateway, tmst): CopyOrigin,
         within: Duration,
     ) -> Option<UplinkError> {
-        let (at, reports) = self.frames.get(&key)?;
+        let Known { last_at, reports, .. } = self.frames.get(&key)?;
         // A forwarder without a counter might always report 0.
-        let is_same_report =
-            tmst.is_some_and(|tmst| tmst != 0) && reports.contains(&(gateway, tmst));
-        let is_copy = is_same_report || reports.iter().all(|(known, _)| *known != gateway);
-        let late = now.since(*at);
+        let before_report = |&(known, then): &CopyOrigin| {
+            let micros = then?.wrapping_sub(tmst.filter(|tmst| *tmst != 0 && known == gateway)?);
+            Some(Duration::from_micros(micros.into()))
+        };
+        let is_no_newer = reports.iter().filter_map(before_report).any(|before| before < LATE_MAX);
+        let is_copy = is_no_newer || reports.iter().all(|(known, _)| *known != gateway);
+        let late = now.since(*last_at);
         let late_ms = u64::try_from(late.as_millis()).unwrap_or(u64::MAX);
         let (Key::Data(dev_eui, ..) | Key::Join(dev_eui, _)) = key;
         (is_copy && late < within).then_some(UplinkError::LateCopy { dev_eui, gateway, late_ms })

@@ -10,6 +10,10 @@ use super::views::{Devices, SessionView};
 use crate::transition::{CLASS_B_C_TRIES_MAX, ItemState};
 use crate::{DYNAMIC_CHANNELS_MAX, DeviceSession};
 
+/// How many counters can have been used since the downlink that a device acknowledges. Class C
+/// items go on while the device repeats an uplink, and hears none of them.
+const MISSED_MAX: u32 = 32;
+
 /// Returns the frame's counter among `f_cnts`, and whether it acknowledges the item in flight.
 pub(super) fn verify(
     devices: &impl Devices,
@@ -74,7 +78,9 @@ fn conf_f_cnts(devices: &impl Devices, view: &SessionView<'_>) -> Vec<(u16, bool
     let items = items.map(|f_cnt| (f_cnt, f_cnt >= first_try));
     // LoRaMac-node names its last downlink, even if that came after the confirmed one.
     let mut all: Vec<(u16, bool)> = Vec::new();
-    for (f_cnt, ack) in items.chain([(n.reported.saturating_sub(1), true), (n.reported, true)]) {
+    let network = [(n.reported.saturating_sub(1), true), (n.reported, true)];
+    let missed = (a.next.saturating_sub(MISSED_MAX)..a.next).rev().map(|f_cnt| (f_cnt, false));
+    for (f_cnt, ack) in items.chain(network).chain(missed) {
         if all.iter().all(|(known, _)| *known != low_half(f_cnt)) {
             all.push((low_half(f_cnt), ack));
         }

@@ -31,6 +31,7 @@ mod error;
 mod f_cnt_allocator;
 mod flow;
 mod forward;
+mod immediate;
 mod join;
 mod late_copies;
 mod mic_1_1;
@@ -44,6 +45,7 @@ mod rejoin;
 mod repeats;
 mod requeue;
 mod respond;
+mod round_trips;
 mod trace;
 mod transmit;
 mod tx_schedule;
@@ -181,6 +183,7 @@ pub struct Mac {
     airtime: AirtimeLedger,
     class_b_c: ClassBCScheduler,
     gps: ping_slots::GpsReferences,
+    round_trips: round_trips::RoundTrips,
     unbooked: VecDeque<(Instant, booking::Unbooked)>,
     /// The multicast frames under way, at most one for each group, with their answers.
     multicast_acks: BTreeMap<(GatewayEui, u32), (candidates::Timing, Option<lorawan::TxStatus>)>,
@@ -219,6 +222,7 @@ impl Mac {
             schedule: TxSchedule::default(),
             class_b_c: ClassBCScheduler::default(),
             gps: ping_slots::GpsReferences::default(),
+            round_trips: round_trips::RoundTrips::default(),
             unbooked: VecDeque::new(),
             multicast_acks: BTreeMap::new(),
             log_time: LogTime::default(),
@@ -260,6 +264,12 @@ impl Mac {
                     }
                 }
                 Stage::Standby { .. } => self.done(now, &mut flow),
+                Stage::Collecting
+                    if dedup::awaits_path(now.instant, devices, &flow, self.config.dedup) =>
+                {
+                    (flow.stage, flow.deadline) =
+                        (Stage::Collecting, now.instant + dedup::PATH_POLL);
+                }
                 Stage::Collecting => self.close_window(now, devices, &mut flow),
                 Stage::Waiting => self.respond(now, devices, &mut flow),
                 Stage::Committing { request, again, until, may_buffer: true } => {

@@ -8,6 +8,7 @@ use lorawan::{DevAddr, GatewayEui, TxAck, TxStatus};
 use super::Mac;
 use super::airtime::Priority;
 use super::candidates::{Candidate, Timing};
+use super::class_b_c::BUSY_AGAIN;
 use super::downlink::Window;
 use super::effect::{Effect, NotSent};
 use super::ping_slots::{avoids_beacon, next_slot};
@@ -91,7 +92,10 @@ impl Mac {
         let soon = uses_gps_time.then(|| GpsTime::from_micros(soon_us));
         let window = (window.ok_or(NotSent::NoWindow)?, next.map(|one| one.slot.at).or(soon));
         let candidate = Candidate::class_b_c(devices, gateway, window, latest);
-        let due = due.max(candidate.blocked_until.unwrap_or(due));
+        let mut due = due.max(candidate.blocked_until.unwrap_or(due));
+        if candidate.timing.is_class_c() && !self.has_time(now, &candidate, len + OVERHEAD_LEN) {
+            due = due.max(now.instant + BUSY_AGAIN);
+        }
         if !self.has_airtime(due.max(now.instant), &candidate, len + OVERHEAD_LEN, Priority::Item) {
             return Err(NotSent::DutyCycle);
         }
@@ -117,7 +121,9 @@ impl Mac {
         let id = (candidate.gateway, self.reserve(now, &candidate, frame));
         let downlink =
             candidate.downlink(id.1, (frame, Some(mc_addr)), self.duty_cycle_of(&candidate));
-        let ends_at = candidate.ack_deadline(now).max(now + BEGINS_WITHIN) + downlink.airtime();
+        let ends_at =
+            candidate.ack_deadline(now, self.round_trips.of(id.0)).max(now + BEGINS_WITHIN)
+                + downlink.airtime();
         self.effects.push_back(Effect::Send(downlink));
         self.multicast_acks.insert(id, (candidate.timing, None));
         Ok(MulticastRequest { ends_at, id })

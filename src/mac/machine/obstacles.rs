@@ -1,11 +1,13 @@
 //! Decides what the answer to an uplink can carry. A queue item and MAC requests wait if no gateway
 //! has room for them, so that they never cost the device its acknowledgement.
 
+use std::collections::VecDeque;
+
 use clock::Now;
 use lorawan::TxStatus;
 
 use super::Mac;
-use super::candidates::{candidates, no_path, reachable};
+use super::candidates::{Candidate, candidates, no_path, reachable};
 use super::effect::{FrameOutcome, NotSent};
 use super::flow::{Body, Flow};
 use super::respond::{DownlinkContext, bare};
@@ -75,6 +77,20 @@ impl Mac {
         self.no_room(now, devices, flow, context, (EMPTY_FRAME_LEN, true))
     }
 
+    /// Returns the gateways and windows for an answer of `len` bytes.
+    pub(super) fn candidates(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &Flow,
+        context: &DownlinkContext<'_>,
+        len: usize,
+    ) -> Result<VecDeque<Candidate>, NotSent> {
+        let bare_at = (len <= context.bare_len()).then_some(now.instant);
+        let delay = self.config.gateway_delay;
+        candidates(devices, &flow.copies, &context.windows, delay, (len, bare_at))
+    }
+
     /// Returns why no gateway has room for a frame of `len` bytes in any window.
     pub(super) fn no_room(
         &self,
@@ -84,8 +100,7 @@ impl Mac {
         context: &DownlinkContext<'_>,
         (len, has_item): (usize, bool),
     ) -> Option<NotSent> {
-        let delay = self.config.gateway_delay;
-        let all = candidates(devices, &flow.copies, &context.windows, delay, len);
+        let all = self.candidates(now, devices, flow, context, len);
         let mut why = NotSent::Busy;
         for one in all.iter().flatten() {
             if now.instant > one.latest {

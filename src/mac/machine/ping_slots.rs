@@ -10,6 +10,7 @@ use lorawan::{CounterSample, DevAddr, GatewayEui, PingSlot, next_ping_slot};
 use sabotage::Bug;
 
 use super::downlink::{Window, has_dwell_time};
+use super::late_copies::LATE_MAX;
 use super::views::SessionView;
 use crate::Reception;
 use crate::transition::class_b_c_airtime;
@@ -84,10 +85,21 @@ pub(super) struct GpsReferences(BTreeMap<GatewayEui, (CounterSample, GpsTime)>);
 
 impl GpsReferences {
     pub(super) fn note(&mut self, at: Instant, reception: &Reception) {
-        if let Some((tmst, gps)) = reception.known_tmst().zip(reception.gps_micros) {
-            self.0
-                .insert(reception.gateway, (CounterSample { tmst, at }, GpsTime::from_micros(gps)));
+        let Some((tmst, gps)) = reception.known_tmst().zip(reception.gps_micros) else { return };
+        let gps = GpsTime::from_micros(gps);
+        let known = self.0.get(&reception.gateway);
+        let behind = known.and_then(|(_, then)| then.since_epoch().checked_sub(gps.since_epoch()));
+        // A late copy of an earlier uplink would put the gateway's times off by its delay.
+        if behind.is_none_or(|behind| behind > LATE_MAX) {
+            self.0.insert(reception.gateway, (CounterSample { tmst, at }, gps));
         }
+    }
+
+    /// Returns the time by which the gateway sends its beacons. This node's clock may be wrong.
+    pub(super) fn time_of(&self, gateway: GatewayEui, now: Instant) -> Option<GpsTime> {
+        let (sample, then) = self.0.get(&gateway)?;
+        let elapsed_us = u64::try_from(now.since(sample.at).as_micros()).ok()?;
+        Some(GpsTime::from_micros(then.as_micros().saturating_add(elapsed_us)))
     }
 
     pub(super) fn knows(&self, gateway: GatewayEui) -> bool {

@@ -20,7 +20,7 @@ use super::Mac;
 use super::airtime::Priority;
 use super::buffering::RESPONSE_MARGIN;
 use super::caches::{CachedDownlink, REPEATS_MAX, RepeatAction};
-use super::candidates::{candidates, latest};
+use super::candidates::latest;
 use super::device_time::end_of_uplink;
 use super::downlink::{DownlinkContent, MacAnswers, Window, answers, build, data_windows};
 use super::effect::{Effect, FrameOutcome, LogLevel, NotSent};
@@ -148,8 +148,13 @@ impl Mac {
         // Two gateways that send the same answer at the same moment drown each other out.
         let is_settled =
             !responded || matches!(&repeat, Some(RepeatAction::Resend(one)) if one.sent);
-        if is_settled && let Some(late) = self.recent.check_repeat(flow, context.session()) {
-            return self.refuse(now, flow, late);
+        match self.recent.check_repeat(flow, context.session()) {
+            Some(late) if is_settled => return self.refuse(now, flow, late),
+            Some(_) => {}
+            None => {
+                self.recent.note_repeat(flow);
+                self.class_b_c.note_repeat(flow.opened_at, dev_eui, context.session());
+            }
         }
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let text = format!("uplink {f_cnt} received again");
@@ -343,8 +348,7 @@ impl Mac {
         context: &DownlinkContext<'_>,
         (bytes, counter): (Bytes, FCntDown),
     ) {
-        let delay = self.config.gateway_delay;
-        let outgoing = candidates(devices, &flow.copies, &context.windows, delay, bytes.len());
+        let outgoing = self.candidates(now, devices, flow, context, bytes.len());
         let outgoing = outgoing.map(|candidates| Outgoing {
             dev_eui: flow.key.dev_eui(),
             dev_addr: Some(context.view.session.dev_addr),

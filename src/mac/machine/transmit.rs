@@ -43,7 +43,7 @@ struct Transmission {
     attempts: Vec<(u32, Candidate)>,
     /// The window that the last request has taken along, until the gateway turns to it.
     second: Option<(u32, Candidate)>,
-    /// Whether its windows are reserved by other frames, which may not need them.
+    /// Whether it waits for a gateway that is busy now, and may become free in time.
     awaits_window: bool,
     /// The status returned by the most recently tried gateway; `None` if that gateway has not
     /// responded.
@@ -61,6 +61,17 @@ impl Transmission {
         self.trace.attempts.iter().all(|one| one.status == Some(TxStatus::DutyCycleOverflow))
     }
 
+    /// Returns whether every gateway has refused the frame for a cause that passes. A collision is
+    /// none, because a duplicated request collides with itself.
+    fn has_found_gateways_busy(&self) -> bool {
+        use TxStatus::{CollisionBeacon, DutyCycleOverflow, QueueFull, TooEarly, TooLate};
+        self.attempts.iter().zip(&self.trace.attempts).all(|((_, attempt), one)| {
+            matches!(one.status, Some(DutyCycleOverflow | QueueFull))
+                || attempt.timing.is_class_c()
+                    && matches!(one.status, Some(CollisionBeacon | TooEarly | TooLate))
+        })
+    }
+
     /// Returns whether every gateway has refused a ping slot for a cause that passes.
     fn has_missed_ping_slot(&self) -> bool {
         use TxStatus as S;
@@ -73,8 +84,12 @@ impl Transmission {
             S::TooLate,
             S::TooEarly,
         ];
-        self.trace.attempts.iter().all(|one| {
-            one.window == 0 && one.status.is_some_and(|status| PASSING.contains(&status))
+        self.attempts.iter().zip(&self.trace.attempts).all(|((_, attempt), one)| {
+            // A datagram that the network has doubled collides with itself, and is sent.
+            let may_be_sent = attempt.link.is_none() && one.status == Some(S::CollisionPacket);
+            one.window == 0
+                && !may_be_sent
+                && one.status.is_some_and(|status| PASSING.contains(&status))
         })
     }
 
@@ -172,7 +187,14 @@ impl Mac {
 
     /// Sends a frame to a device. If the downlink uses a new frame counter, the node first records
     /// that counter on disk.
-    pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Progress {
+    pub(super) fn send(&mut self, now: Now, mut frame: Outgoing) -> Progress {
+        // A station does not say that it is busy, so its window would be spent for nothing.
+        let len = frame.bytes.len();
+        frame.candidates.make_contiguous().sort_by_key(|one| {
+            one.timing == Timing::Window
+                && one.link.is_some_and(|link| link.acks_on_air)
+                && self.schedule.may_meet_immediate(now.instant, one.gateway, one.slot(len))
+        });
         self.transmissions.last_id += 1;
         let id = self.transmissions.last_id;
         let deadline = frame.latest().max(now.instant);
@@ -226,6 +248,7 @@ impl Mac {
     /// Handles a gateway's response (TX_ACK) to a downlink request. A TX_ACK that matches no
     /// transmission in progress is ignored.
     pub fn handle_tx_ack(&mut self, now: Now, ack: TxAck) {
+        self.round_trips.note_ack(now.instant, ack.gateway, ack.downlink_id);
         self.handle_multicast_ack(ack);
         let request = (ack.gateway, ack.downlink_id);
         let Some(id) = self.transmissions.by_request.get(&request).copied() else { return };
@@ -249,13 +272,13 @@ impl Mac {
             Some(attempt) if ack.status == TxStatus::Ok => {
                 self.end(now, id, sending, Some(TxStatus::Ok), Some(attempt));
             }
-            Some((_, attempt)) if is_last => {
+            Some((_, attempt)) if is_last && !sending.awaits_window => {
                 sending.status = Some(ack.status);
                 // The gateway itself can find a time when this node's was wrong or taken.
                 let is_mistimed = matches!(ack.status, TxStatus::TooLate | TxStatus::TooEarly);
-                if attempt.timing == Timing::Booked
-                    && (is_mistimed || ack.status == TxStatus::CollisionPacket)
-                {
+                let is_taken =
+                    matches!(ack.status, TxStatus::CollisionPacket | TxStatus::QueueFull);
+                if attempt.timing == Timing::Booked && (is_mistimed || is_taken) {
                     if is_mistimed {
                         self.class_b_c.forget_counter(ack.gateway);
                     }
@@ -286,7 +309,9 @@ impl Mac {
             && deadline <= now.instant
         {
             let Some(mut sending) = self.transmissions.take(id) else { return };
-            if let Some((_, attempt)) = sending.attempts.last().cloned() {
+            if sending.awaits_window {
+                self.try_next(now, id, sending);
+            } else if let Some((_, attempt)) = sending.attempts.last().cloned() {
                 sending.status = None;
                 sending.turn_to_second();
                 if attempt.link.is_some_and(|link| link.acks_on_air) {
@@ -294,8 +319,6 @@ impl Mac {
                     rest.sort_by_key(|other| other.gateway == attempt.gateway);
                 }
                 self.show_refusal(now, &sending, attempt);
-                self.try_next(now, id, sending);
-            } else if sending.awaits_window {
                 self.try_next(now, id, sending);
             } else {
                 self.report_frame(now, sending.frame.dev_eui, None, FrameOutcome::GivenUp);
@@ -340,7 +363,9 @@ impl Mac {
                 exhausted = Some(next);
                 continue;
             }
-            if !self.find_time(now.instant, &mut next, &frame.bytes) {
+            let is_away =
+                next.timing.is_class_c() && self.is_in_windows(now.instant, frame.dev_eui);
+            if is_away || !self.find_time(now.instant, &mut next, &frame.bytes) {
                 busy.push(next);
                 continue;
             }
@@ -360,14 +385,17 @@ impl Mac {
                     duty_cycle: self.duty_cycle_of(second),
                 });
             self.effects.push_back(Effect::Send(downlink));
+            // They may be free by the time that this gateway has refused.
+            frame.candidates.extend(busy);
+            sending.awaits_window = false;
             if sending.attempts.is_empty() && next.timing == Timing::Window {
                 let after = next.age(now.instant);
                 self.effects.push_back(Effect::Reached { step: Milestone::Responded, after });
             }
             sending.trace.attempts.push(next.trace(now.instant));
             let last = sending.second.as_ref().map_or(&next, |(_, second)| second);
-            sending.deadline =
-                last.ack_deadline(now.instant).max(now.instant + Duration::from_millis(1));
+            let deadline = last.ack_deadline(now.instant, self.round_trips.of(last.gateway));
+            sending.deadline = deadline.max(now.instant + Duration::from_millis(1));
             sending.attempts.push((downlink_id, next));
             self.transmissions.put(id, sending);
             return None;
@@ -404,10 +432,12 @@ impl Mac {
     fn await_window(&self, now: Instant, sending: &mut Transmission, busy: &[Candidate]) -> bool {
         let (next_look, len) = (now + WINDOW_POLL, sending.frame.bytes.len());
         let kept = busy.iter().filter(|one| {
-            sending.attempts.is_empty()
-                && one.timing == Timing::Window
-                && next_look < one.latest
-                && self.can_become_free(now, one, len)
+            next_look < one.latest
+                && match one.timing {
+                    Timing::Window => self.can_become_free(now, one, len),
+                    Timing::Booked | Timing::Immediately => true,
+                    Timing::Gps(_) => false,
+                }
         });
         sending.frame.candidates.extend(kept.cloned());
         sending.deadline = next_look;
@@ -452,7 +482,9 @@ impl Mac {
     ) -> Option<AnswerTrace> {
         self.transmissions.close(&sending);
         sending.second.iter().for_each(|second| self.release(second));
-        let is_unsent = sending.has_reached_no_gateway() || sending.has_missed_ping_slot();
+        let is_unsent = sending.has_reached_no_gateway()
+            || sending.has_missed_ping_slot()
+            || sending.has_found_gateways_busy();
         let Outgoing { dev_eui, counter, .. } = sending.frame;
         if let Some((downlink_id, candidate)) = last {
             if status == Some(TxStatus::Ok) {

@@ -14,13 +14,18 @@
 //! A downlink's start time is expressed in terms of the gateway's own microsecond counter, which
 //! wraps around. The gateway's microsecond counter resets to 0 when the gateway restarts. Downlinks
 //! that were scheduled before a gateway restarted are ignored in the overlap check.
+//!
+//! A frame that is to be sent at once has no such time; see [`super::immediate`].
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
 use lorawan::{CounterSample, GatewayEui};
 use sabotage::Bug;
+
+use super::immediate::Immediate;
 
 /// Minimum gap between two transmissions by the same gateway, in microseconds. The packet forwarder
 /// programs the radio ahead of each transmission. The lead time is 40 ms for an SX1302 concentrator
@@ -28,7 +33,7 @@ use sabotage::Bug;
 /// plus a margin of 1 ms. Both packet forwarders calculate airtime in whole milliseconds
 /// (Lora-net/sx1302_hal and Lora-net/packet_forwarder, jitqueue.c). Gateways do not report their
 /// concentrator chip, so this constant must be large enough for both the SX1301 and the SX1302.
-const GUARD_US: u32 = 43_000;
+pub(super) const GUARD_US: u32 = 43_000;
 /// Maximum number of scheduled downlinks that a node tracks, across all gateways. When this limit
 /// is reached, scheduling a new downlink evicts the oldest entry.
 const FRAMES_MAX: usize = 65_536;
@@ -57,6 +62,12 @@ impl Slot {
         Duration::from_micros(self.airtime_us as u64)
     }
 
+    /// Returns begin and end on this node's clock. They are late by the uplink's way to the node.
+    pub(super) fn span(self) -> Range<Instant> {
+        let delay = Duration::from_micros(self.tmst.wrapping_sub(self.uplink.tmst).into());
+        self.uplink.at + delay..self.uplink.at + delay + self.airtime()
+    }
+
     /// Returns whether the two time slots overlap, in which case one radio cannot transmit in both.
     fn collides(self, other: Self) -> bool {
         let overlap = other.tmst.wrapping_sub(self.tmst)
@@ -66,11 +77,24 @@ impl Slot {
     }
 }
 
+/// When a frame is on the air.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum TxTime {
+    Slot(Slot),
+    Immediate(Immediate),
+}
+
+impl From<Slot> for TxTime {
+    fn from(slot: Slot) -> Self {
+        Self::Slot(slot)
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Reservation {
     downlink_id: u32,
     frame: Bytes,
-    slot: Slot,
+    time: TxTime,
     ends_at: Instant,
 }
 
@@ -108,10 +132,39 @@ impl TxSchedule {
         slot: Slot,
         frame: &[u8],
     ) -> impl Iterator<Item = u32> {
+        let is_in_the_way = move |one: &&Reservation| match one.time {
+            TxTime::Slot(other) => other.collides(slot),
+            TxTime::Immediate(other) => other.may_cut(now, slot),
+        };
+        self.others(now, gateway, frame).filter(is_in_the_way).map(|one| one.downlink_id)
+    }
+
+    /// Returns whether `slot` may overlap a frame whose time the gateway has chosen.
+    pub(super) fn may_meet_immediate(&self, now: Instant, gateway: GatewayEui, slot: Slot) -> bool {
+        let mut times = self.others(now, gateway, &[]).map(|one| one.time);
+        times.any(|time| matches!(time, TxTime::Immediate(other) if other.may_meet(slot)))
+    }
+
+    /// Returns when the gateway would begin `wanted`; `None` if it is too busy for that.
+    pub(super) fn place(
+        &self,
+        gateway: GatewayEui,
+        wanted: Immediate,
+        frame: &[u8],
+    ) -> Option<Immediate> {
+        let others = self.others(wanted.asked_at, gateway, frame);
+        let placed = wanted.among(&others.map(|one| one.time).collect::<Vec<_>>());
+        placed.or(sabotage::planted(Bug::ImmeToBusyGateway).then_some(wanted))
+    }
+
+    fn others(
+        &self,
+        now: Instant,
+        gateway: GatewayEui,
+        frame: &[u8],
+    ) -> impl Iterator<Item = &Reservation> {
         let reservations = self.by_gateway.get(&gateway).into_iter().flatten();
-        reservations
-            .filter(move |one| one.ends_at > now && one.frame != frame && one.slot.collides(slot))
-            .map(|one| one.downlink_id)
+        reservations.filter(move |one| one.ends_at > now && one.frame != frame)
     }
 
     /// Reserves a time slot for a downlink that a gateway is being asked to send.
@@ -123,7 +176,7 @@ impl TxSchedule {
         ends_at: Instant,
         gateway: GatewayEui,
         downlink_id: u32,
-        (frame, slot): (&Bytes, Slot),
+        (frame, time): (&Bytes, impl Into<TxTime>),
     ) {
         while let Some((end, gateway, downlink_id)) = self.ends.front().copied()
             && (end <= now || self.ends.len() >= FRAMES_MAX)
@@ -131,7 +184,8 @@ impl TxSchedule {
             self.ends.pop_front();
             self.cancel(gateway, downlink_id);
         }
-        let reservation = Reservation { downlink_id, frame: frame.clone(), slot, ends_at };
+        let reservation =
+            Reservation { downlink_id, frame: frame.clone(), time: time.into(), ends_at };
         self.by_gateway.entry(gateway).or_default().push(reservation);
         self.ends.push_back((ends_at, gateway, downlink_id));
     }

@@ -338,6 +338,8 @@ impl Mac {
             let (dev_eui, f_cnt) = (body.accept.dev_eui, body.accept.f_cnt);
             let refused = match reply {
                 UplinkReply::Accepted { session_epoch, range } => {
+                    // After a failed proposal, the buffer does not know of this second one.
+                    self.handle_committed(&FrameId::of(&body.accept), true);
                     let epoch = body.accept.session_epoch;
                     body.accept.session_epoch = session_epoch;
                     body.accepted_at = Some(now.instant);

@@ -54,8 +54,7 @@ pub fn class_b_c_step(
         return ClassBCStep::Idle;
     }
     let in_flight = queue.iter().find(|item| item.state != ItemState::Queued);
-    let windows = Duration::from_secs(session.rx1_delay_s.max(1).into()) + WINDOWS_LAST;
-    let closed_at = after(session.uplink.ticks.unwrap_or(0), windows);
+    let closed_at = after(session.uplink.ticks.unwrap_or(0), windows_last(session));
     let free_at = after(state.sent_until, in_flight.map_or(Duration::ZERO, |_| timeout));
     match (closed_at.max(free_at).saturating_sub(ticks), in_flight) {
         (0, Some(item)) => ClassBCStep::TimeOut(item.id),
@@ -63,6 +62,11 @@ pub fn class_b_c_step(
         (0, None) => ClassBCStep::Send,
         (left, _) => ClassBCStep::Wait(Duration::from_micros(left)),
     }
+}
+
+/// Returns the time from an uplink until a frame in its RX2 is over.
+pub(crate) fn windows_last(session: &DeviceSession) -> Duration {
+    Duration::from_secs(session.rx1_delay_s.max(1).into()) + WINDOWS_LAST
 }
 
 /// A device moves RX2 as soon as it hears RXParamSetupReq, and only its next uplink says so.

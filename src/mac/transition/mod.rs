@@ -47,7 +47,7 @@ pub use class_b_c::{
     CLASS_B_C_TRIES_MAX, ClassBCStep, class_b_c_step, forget_gateways, is_channel_in_doubt,
     note_assigned, note_device_mode, note_gateways, note_gps_lost,
 };
-pub(crate) use class_b_c::{OVERHEAD_LEN, class_b_c_airtime};
+pub(crate) use class_b_c::{OVERHEAD_LEN, class_b_c_airtime, windows_last};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{fill_gap, note_gap};

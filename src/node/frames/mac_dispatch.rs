@@ -96,7 +96,9 @@ impl Node {
             }
             Output::PathChanged { gateway, address } => {
                 self.mac.forget_gateway_counter(gateway);
-                if self.gateways.known(gateway).is_some_and(|known| known.link.is_some()) {
+                // The forwarder behind an MQTT client keeps its queue and its counter.
+                let link = self.gateways.known(gateway).and_then(|known| known.link);
+                if link.is_some_and(|link| link.protocol == gateway::Protocol::Station) {
                     self.mac.forget_gateway_schedule(gateway);
                 }
                 if self.state.gateway(gateway).is_some() {

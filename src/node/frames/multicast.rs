@@ -154,7 +154,10 @@ impl Node {
         } else if !matches!(
             status,
             Some(
-                TxStatus::CollisionPacket | TxStatus::CollisionBeacon | TxStatus::DutyCycleOverflow
+                TxStatus::CollisionPacket
+                    | TxStatus::CollisionBeacon
+                    | TxStatus::DutyCycleOverflow
+                    | TxStatus::QueueFull
             )
         ) {
             sender.item.failures.insert(gateway, (now, status));

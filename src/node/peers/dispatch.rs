@@ -5,7 +5,7 @@ use broker::BrokerView;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use gateway::KnownGateway;
-use lorawan::{GatewayEui, TxAck, TxStatus};
+use lorawan::{DownlinkTiming, GatewayEui, TxAck, TxStatus};
 use mac::{FrameId, FrameTrace, JoinReply, NodeId, UplinkReply};
 use store::{Command, Reply};
 
@@ -152,13 +152,28 @@ impl Node {
             }
             self.peer_downlinks.insert((one.gateway, one.downlink_id), from);
         }
-        if !self.mac.handle_peer_downlink(now, &downlink) {
-            return self.refuse_downlink_request(now, downlink, TxStatus::CollisionPacket);
+        if !self.mac.handle_peer_downlink(now, &downlink)
+            && let Some(status) = self.busy_status(downlink.timing)
+        {
+            return self.refuse_downlink_request(now, downlink, status);
         }
-        if second.is_some_and(|second| !self.mac.handle_peer_downlink(now, &second)) {
-            self.refuse_second(now, &mut downlink, TxStatus::CollisionPacket);
+        if second.is_some_and(|second| !self.mac.handle_peer_downlink(now, &second))
+            && let Some(status) = self.busy_status(downlink.timing)
+        {
+            self.refuse_second(now, &mut downlink, status);
         }
         self.send_locally(now, downlink);
+    }
+
+    /// Returns how to refuse a request for a busy gateway. QUEUE_FULL tells the owner that its item
+    /// has not left. An older version knows that only in class B, and would drop an `imme` item.
+    fn busy_status(&self, timing: DownlinkTiming) -> Option<TxStatus> {
+        match timing {
+            _ if self.state.supports(store::Feature::BusyGateways) => Some(TxStatus::QueueFull),
+            DownlinkTiming::Gps(_) => Some(TxStatus::QueueFull),
+            DownlinkTiming::Delay { .. } => Some(TxStatus::CollisionPacket),
+            DownlinkTiming::Immediately => None,
+        }
     }
 
     fn handle_forwarded_uplink(&mut self, now: Now, from: NodeId, handed_over: ForwardedUplink) {

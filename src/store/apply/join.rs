@@ -102,8 +102,8 @@ impl State {
     }
 }
 
-/// A rejoin of type 1 does not show which session the device has. If it replaced the one in use,
-/// and the device missed the answer, nobody could read its uplinks.
+/// A rejoin of type 1 does not show which session the device has. Below feature level 11 it ends
+/// an unused session, so nobody could read a device that has that one and misses the answer.
 fn may_use_pending_session(device: &Device, now: WallTime) -> bool {
     let Some(seen_at) = device.pending_session.as_ref().and(device.last_seen_at) else {
         return false;

@@ -193,7 +193,11 @@ impl<'a> Planner<'a> {
         let is_exempt = self.has_gateways() && self.cover.iter().all(|one| self.is_exempt(*one));
         let channel = &self.target.channel;
         let frequency_hz = channel.frequency_at(DevAddr::default(), 0)?;
-        let limit = channel.region_table()?.released_duty_cycle(frequency_hz);
+        let region = channel.region_table()?;
+        let limit = match self.state.supports(crate::Feature::Ru864Timetables) {
+            true => region.duty_cycle(frequency_hz),
+            false => region.released_duty_cycle(frequency_hz),
+        };
         limit.filter(|_| !is_exempt).map(|limit| limit.permille)
     }
 

@@ -52,7 +52,7 @@ fn a_channel_that_the_server_has_not_given_costs_no_reading() {
 
 #[test]
 fn an_ack_counts_for_the_downlink_that_it_names() {
-    for (conf_f_cnt, counts) in [(40, true), (39, false)] {
+    for (conf_f_cnt, counts) in [(40, true), (39, false), (20, false)] {
         let mut world = world();
         world.device().session.as_mut().unwrap().a_f_cnt_down.next = 41;
         world.enqueue(1, true, &[1]);

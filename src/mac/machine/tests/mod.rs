@@ -17,6 +17,7 @@ mod new_sessions;
 mod no_quorum;
 mod restarts;
 mod second_window;
+mod slow_gateways;
 mod traces;
 mod uplinks;
 mod world;

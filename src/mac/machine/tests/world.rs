@@ -28,8 +28,6 @@ use crate::{
 
 pub(super) const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([1, 2, 3, 4, 5, 6, 7, 8]);
 pub(super) const SECOND: GatewayEui = GatewayEui::from_be_bytes([2, 2, 3, 4, 5, 6, 7, 8]);
-/// Time that a packet forwarder takes to answer a PULL_RESP.
-const ACK_AFTER: Duration = Duration::from_millis(10);
 /// The simulated wall-clock time at the start of each test, in seconds since the Unix epoch.
 const WALL_ORIGIN_SECS: i64 = 1_790_000_000;
 
@@ -221,6 +219,8 @@ pub(super) struct World {
     /// means that the gateway does not respond. When no scripted replies are left, the mock
     /// gateways accept every downlink by default.
     pub(super) acks: VecDeque<Option<TxStatus>>,
+    /// Time that a packet forwarder takes to answer a PULL_RESP.
+    pub(super) ack_after: Duration,
     /// Whether the mock Raft log is currently unavailable, so that new proposals stay pending.
     pub(super) no_quorum: bool,
     /// Whether the mock disk is stalled, so that writes of buffered uplinks never complete.
@@ -267,6 +267,7 @@ impl World {
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
+            ack_after: Duration::from_millis(10),
             no_quorum: false,
             disk_stalled: false,
             pending: Vec::new(),
@@ -415,7 +416,7 @@ impl World {
                 assert!(self.mac.book_airtime(self.now().instant, &downlink));
                 if let Some(status) = self.acks.pop_front().unwrap_or(Some(TxStatus::Ok)) {
                     let Downlink { gateway, downlink_id, .. } = downlink;
-                    let at = self.now_micros + u64::try_from(ACK_AFTER.as_micros()).unwrap();
+                    let at = self.now_micros + u64::try_from(self.ack_after.as_micros()).unwrap();
                     self.pending_acks.push((at, TxAck { gateway, downlink_id, status }));
                 }
                 self.seen.sent.push((self.now_micros / 1_000, downlink));

@@ -1,0 +1,70 @@
+//! Tests for gateways that are busy, or whose copies or acknowledgements come late.
+
+use clock::Duration;
+use lorawan::TxStatus;
+
+use super::super::LinkView;
+use super::world::{GATEWAY, SECOND, World, confirmed_up};
+use crate::fixtures::lora;
+
+const RX1_HZ: u32 = 868_100_000;
+const RX2_HZ: u32 = 869_525_000;
+
+fn frequencies(world: &World) -> Vec<u32> {
+    world.seen.sent.iter().map(|(_, one)| one.frequency_hz).collect()
+}
+
+#[test]
+fn only_the_first_answer_over_a_cellular_link_goes_out_in_both_windows() {
+    let mut world = World::new("EU868");
+    world.ack_after = Duration::from_millis(400);
+    for f_cnt in 1..=3 {
+        world.hear_868(u64::from(f_cnt) * 10_000, &confirmed_up(10 + f_cnt));
+    }
+    world.run_to(40_000);
+    assert_eq!(frequencies(&world), [RX1_HZ, RX2_HZ, RX1_HZ, RX1_HZ]);
+}
+
+#[test]
+fn an_acknowledgement_is_tried_though_the_round_trip_seems_too_long() {
+    let mut world = World::new("EU868");
+    let round_trip = Duration::from_secs(3);
+    world.state.link = Some(LinkView { round_trip, acks_on_air: false, takes_both_windows: true });
+    world.hear_868(1_000, &confirmed_up(10));
+    world.run_to(5_000);
+    assert_eq!(frequencies(&world), [RX1_HZ]);
+}
+
+#[test]
+fn a_frame_without_a_path_is_answered_through_a_copy_that_comes_late() {
+    let mut world = World::new("EU868");
+    world.state.gateways.extend([(GATEWAY, false), (SECOND, true)]);
+    world.hear_868(1_000, &confirmed_up(10));
+    world.hear(1_350, SECOND, 0, (RX1_HZ, lora(12, 125)), &confirmed_up(10)).unwrap();
+    world.run_to(5_000);
+    let gateways: Vec<_> = world.seen.sent.iter().map(|(_, one)| one.gateway).collect();
+    assert_eq!(gateways, [SECOND]);
+}
+
+#[test]
+fn a_late_copy_of_a_retransmission_gets_no_answer() {
+    let mut world = World::new("EU868");
+    world.state.gateways.insert(SECOND, true);
+    world.hear_868(1_000, &confirmed_up(10));
+    world.hear_868(6_000, &confirmed_up(10));
+    world.hear(7_500, SECOND, 0, (RX1_HZ, lora(12, 125)), &confirmed_up(10)).unwrap();
+    world.run_to(12_000);
+    assert_eq!(frequencies(&world), [RX1_HZ, RX1_HZ]);
+}
+
+#[test]
+fn an_item_returns_to_its_queue_if_the_gateway_s_node_has_refused_both_windows() {
+    for (status, returns) in [(TxStatus::QueueFull, true), (TxStatus::CollisionPacket, false)] {
+        let mut world = World::new("EU868");
+        world.acks.extend([Some(status); 2]);
+        world.enqueue(1, false, &[1]);
+        world.hear_868(1_000, &confirmed_up(10));
+        world.run_to(5_000);
+        assert_eq!(world.seen.records[0].requeue_for.is_some(), returns, "{status:?}");
+    }
+}
