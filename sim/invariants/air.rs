@@ -21,8 +21,6 @@ const RETENTION: Duration = Duration::from_secs(30);
 /// How long a gateway may take to begin a frame that it is to send at once. An SX1301 forwarder
 /// begins a second after the request, and a station tries for as long.
 const BEGINS_WITHIN: Duration = Duration::from_millis(1_400);
-/// The answer to a data uplink begins within this time after its request.
-const RX2_WITHIN: Duration = Duration::from_secs(2);
 
 /// How long a node can count a downlink against the duty cycle.
 const COUNTED_FOR: Duration = Duration::from_secs(66 * 60);
@@ -141,14 +139,8 @@ impl RadioTraffic {
 
     /// Returns whether a frame that the gateway was to send at once may be on the air at `at`.
     pub(super) fn may_be_sending(&self, gateway: GatewayEui, at: Duration) -> bool {
-        let mut busy_until = Duration::ZERO;
         self.frames.get(&gateway).into_iter().flatten().any(|(asked, how)| {
-            if how.tmst.is_some() {
-                busy_until = busy_until.max(*asked + RX2_WITHIN + how.airtime);
-                return false;
-            }
-            // The gateway puts it behind the frames that it has already.
-            (*asked..busy_until.max(*asked + BEGINS_WITHIN) + how.airtime).contains(&at)
+            how.tmst.is_none() && (*asked..*asked + BEGINS_WITHIN + how.airtime).contains(&at)
         })
     }
 

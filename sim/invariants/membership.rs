@@ -40,6 +40,10 @@ impl MembershipView {
     pub(crate) fn observe(&mut self, fact: &Fact) -> Vec<StatusChange> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
+            // The only node begins a new cluster.
+            Fact::DiskLost { wiped: true, .. } if self.members.len() == 1 => {
+                *self = Self::default()
+            }
             Fact::DiskLost { .. } => self.is_void = true,
             Fact::Raft { step: RaftStep::Applied { index, term, .. }, .. }
                 if *index > self.index =>

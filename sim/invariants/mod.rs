@@ -12,6 +12,7 @@ mod cases;
 mod copies;
 mod deleted;
 mod f_cnt_ranges;
+mod gateway_queues;
 #[cfg(test)]
 pub(crate) mod history;
 mod lateness;
@@ -20,6 +21,7 @@ mod links;
 mod manual;
 mod membership;
 mod periods;
+mod rollbacks;
 mod s10_one_log;
 mod s11_one_owner;
 mod s12_permitted;

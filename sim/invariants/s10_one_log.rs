@@ -21,8 +21,7 @@
 //! failure can undo the most recent disk writes, and the checker cannot tell which writes were
 //! lost. After a power failure, the checker's copy of a log might contain entries that the node has
 //! lost. Because of such lost entries, the checker might miss a violation, but it never reports a
-//! false one. This invariant is no longer checked after a majority of the nodes have lost data from
-//! their disks.
+//! false one. A log of which a majority has lost data is no longer checked.
 //!
 //! Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, figure 3.2.
 
@@ -243,11 +242,15 @@ impl Invariant for OneLog {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if let Fact::DiskLost { .. } = &seen.fact {
+        if let Fact::DiskLost { wiped, .. } = seen.fact {
             self.void = true;
+            // The only node begins a new cluster.
+            if wiped && self.nodes.len() == 1 {
+                *self = Self { cases: std::mem::take(&mut self.cases), ..Self::default() };
+            }
         }
         let Fact::Raft { node, step } = &seen.fact else { return Vec::new() };
-        if !self.cases.applies(Rule::Entries, Exemption::LostMajority.when(self.void)) {
+        if !self.cases.applies(Rule::Entries, Exemption::DamagedLog.when(self.void)) {
             return Vec::new();
         }
         let wrong = self.step(node, step);

@@ -28,8 +28,11 @@ use std::time::Duration;
 
 use mac::FCntRange;
 
+use lorawan::{DevAddr, DevEui};
+
 use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
 use super::lateness::Lateness;
+use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, Observation, RaftStep};
 
@@ -62,7 +65,7 @@ pub struct OneOwner {
     /// map's values are pairs of the log index and the number of ranges.
     under_way: BTreeMap<(String, SessionId), (u64, usize)>,
     lateness: Lateness,
-    void: bool,
+    rollbacks: Rollbacks<(DevEui, DevAddr)>,
     cases: Cases,
 }
 
@@ -140,14 +143,17 @@ impl Invariant for OneOwner {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if self.void {
-            if let Fact::DownlinkSent { .. } = seen.fact {
-                self.cases.excuse(Rule::Owners, Exemption::LostMajority);
-            }
+        self.rollbacks.observe(seen);
+        if let Fact::FCntsReserved { device, dev_addr, .. }
+        | Fact::DownlinkSent { device, dev_addr, .. } = seen.fact
+            && let Some(exemption) = self.rollbacks.of((device, dev_addr), seen.at)
+        {
+            let is_case = matches!(seen.fact, Fact::DownlinkSent { .. });
+            self.cases.count(Rule::Owners, Some(exemption), is_case.into());
             return Vec::new();
         }
         self.lateness.observe(seen);
-        #[expect(clippy::wildcard_enum_match_arm, reason = "four facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
             Fact::Raft { node, step: RaftStep::Started(member) } => {
                 self.members.insert(node.clone(), *member);
@@ -161,10 +167,6 @@ impl Invariant for OneOwner {
             Fact::DownlinkSent { device, dev_addr, f_cnt, counter, how, .. } => {
                 let is_late = self.lateness.is_late(seen.at, how);
                 self.handed(seen.at, (*device, *dev_addr, *counter), *f_cnt, is_late)
-            }
-            Fact::DiskLost { .. } => {
-                self.void = true;
-                None
             }
             _ => None,
         };

@@ -115,7 +115,7 @@ impl Invariant for Autoheal {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let turns = self.membership.observe(&seen.fact);
-        let exemption = Exemption::LostMajority.when(self.membership.is_void);
+        let exemption = Exemption::DamagedLog.when(self.membership.is_void);
         self.cases.count(Rule::Healings, exemption, turns.len());
         if exemption.is_some() {
             return Vec::new();

@@ -569,7 +569,7 @@ impl Invariant for Mqtt {
         let at = seen.at;
         if self.void {
             if let Fact::Received { .. } | Fact::DeliveredAs { .. } = seen.fact {
-                self.cases.excuse(Rule::Deliveries, Exemption::LostMajority);
+                self.cases.excuse(Rule::Deliveries, Exemption::DamagedLog);
             }
             return Vec::new();
         }

@@ -7,22 +7,29 @@
 //! * A logout without an answer holds from the first time that a node refuses the token.
 //! * No node refuses a token whose logout was refused, or not asked for.
 //!
-//! Until an upgrade is finished, only the node that acknowledged the logout is asked. This
-//! invariant is no longer checked after a majority of the nodes have lost data from their disks.
+//! Until an upgrade is finished, only the node that acknowledged the logout is asked. If a majority
+//! loses data from its disks, the logins before that are excused.
 //!
 //! Source: CWE-613; docs/api.md.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::rollbacks::Rollbacks;
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{AdminStep, CallOutcome, Fact, Observation};
+
+/// The longest time from a login to the first answer about it.
+const FIRST_USE_MAX: Duration = Duration::from_secs(30);
 
 /// Checks that a logout holds on all nodes, and ends no other login (invariant S26).
 #[derive(Debug, Default)]
 pub struct Logouts {
     /// The outcome of each login's logout.
     outcomes: BTreeMap<String, CallOutcome>,
-    is_off: bool,
+    /// When each login was first named.
+    first_seen: BTreeMap<String, Duration>,
+    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -51,14 +58,17 @@ impl Invariant for Logouts {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.is_off |= matches!(seen.fact, Fact::DiskLost { .. });
+        self.rollbacks.observe(seen);
         if let Fact::Admin(AdminStep::LoggedOut(login, outcome)) = &seen.fact {
             self.outcomes.insert(login.clone(), *outcome);
+            self.first_seen.entry(login.clone()).or_insert(seen.at);
         }
         let Fact::Admin(AdminStep::TokenUsed { login, node, is_accepted }) = &seen.fact else {
             return Vec::new();
         };
-        let applies = self.cases.applies(Rule::Tokens, Exemption::LostMajority.when(self.is_off));
+        let since = *self.first_seen.entry(login.clone()).or_insert(seen.at);
+        let exemption = self.rollbacks.since(since.saturating_sub(FIRST_USE_MAX));
+        let applies = self.cases.applies(Rule::Tokens, exemption);
         let wrong = self.used(login, *is_accepted).filter(|_| applies);
         let describe = |what| violation("S26", seen, format!("{node} {what} {login}"));
         wrong.map(describe).into_iter().collect()

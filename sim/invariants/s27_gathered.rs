@@ -11,8 +11,8 @@
 //! * An uplink has at most one record that shows it as accepted, and only if the cluster has
 //!   committed it. The traffic counts no more uplinks than the cluster has committed.
 //!
-//! The rules about uplinks do not apply if devices may reset their frame counters. This invariant
-//! is no longer checked after a majority of the nodes have lost data from their disks.
+//! The rules about uplinks do not apply if devices may reset their frame counters. If a majority
+//! loses data from its disks, the checker forgets the records and members before that.
 //!
 //! Source: docs/api.md.
 
@@ -21,7 +21,8 @@ use std::time::Duration;
 
 use lorawan::DevAddr;
 
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::rollbacks::Rollbacks;
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{
     AdminStep, Fact, FrameRecord, FrameStep, Gathered, GatheredContent, MemberStep, Observation,
     UplinkId,
@@ -70,7 +71,7 @@ pub struct GatheredAnswers {
     records: BTreeMap<String, FirstSeen>,
     readers: BTreeMap<String, Reader>,
     resets: bool,
-    is_off: bool,
+    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -161,6 +162,9 @@ impl Invariant for GatheredAnswers {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        if self.rollbacks.observe(seen) {
+            (self.members, self.shown, self.records, self.readers) = Default::default();
+        }
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => self.resets = setting.resets,
@@ -184,9 +188,8 @@ impl Invariant for GatheredAnswers {
             Fact::UplinkSent { reading, .. } => {
                 self.sessions.entry(reading.into()).or_default().insert(reading.dev_addr);
             }
-            Fact::DiskLost { .. } => self.is_off = true,
             Fact::Admin(AdminStep::Gathered(call)) => {
-                if !self.cases.applies(Rule::Gathered, Exemption::LostMajority.when(self.is_off)) {
+                if !self.cases.applies(Rule::Gathered, self.rollbacks.since(call.since)) {
                     return Vec::new();
                 }
                 let describe = |text| violation("S27", seen, format!("{} {text}", call.node));

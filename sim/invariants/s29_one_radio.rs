@@ -21,7 +21,7 @@ use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, FCntKind, GatewayEui, TxStatus};
 
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
-use crate::oracle::{Fact, Observation, PullRespId, Transmission};
+use crate::oracle::{Fact, Observation, PullRespId, RadioFact, Transmission};
 
 /// Maximum number of downlinks that the checker remembers for one gateway.
 const TAKEN_MAX: usize = 64;
@@ -114,7 +114,7 @@ impl Invariant for OneRadio {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.tampering.observe(seen);
-        #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, .. } => {
                 self.handed(how, Frame::Data(*device, *dev_addr, *counter, *f_cnt));
@@ -126,7 +126,7 @@ impl Invariant for OneRadio {
                 self.handed(how, Frame::Multicast(frame.mc_addr, frame.f_cnt));
             }
             Fact::Started { .. } => self.boots += 1,
-            Fact::CounterReset { gateway } => {
+            Fact::CounterReset { gateway } | Fact::Radio(RadioFact::QueueCleared(gateway)) => {
                 self.taken.remove(gateway);
             }
             Fact::TxAcked { pull_resp: order, status } => {

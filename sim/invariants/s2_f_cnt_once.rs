@@ -18,8 +18,8 @@
 //!
 //! A network partition between two nodes can delay a downlink until its receive window has closed.
 //! The checker does not verify the order of downlinks that miss their receive window, because no
-//! device receives such downlinks. This invariant is no longer checked after a majority of the
-//! nodes have lost data from their disks.
+//! device receives such downlinks. If a majority loses data from its disks, the sessions
+//! before that are excused.
 //! The simulator sees a downlink over TCP only on arrival. For 30 s after a cut, it does not verify
 //! the order of those that name no time.
 //!
@@ -28,11 +28,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use lorawan::DevEui;
+use lorawan::{DevAddr, DevEui};
 use mac::FCntRange;
 
 use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
 use super::lateness::Lateness;
+use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation};
 
@@ -60,7 +61,7 @@ pub struct FCntOnce {
     counters: BTreeMap<SessionId, SessionFCnts>,
     frames: BTreeMap<(DevEui, Bytes), (SessionId, u32)>,
     lateness: Lateness,
-    void: bool,
+    rollbacks: Rollbacks<(DevEui, DevAddr)>,
     cases: Cases,
 }
 
@@ -114,14 +115,17 @@ impl Invariant for FCntOnce {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if self.void {
-            if let Fact::DownlinkSent { .. } = seen.fact {
-                self.cases.excuse(Rule::FCnts, Exemption::LostMajority);
-            }
+        self.rollbacks.observe(seen);
+        if let Fact::FCntsReserved { device, dev_addr, .. }
+        | Fact::DownlinkSent { device, dev_addr, .. } = seen.fact
+            && let Some(exemption) = self.rollbacks.of((device, dev_addr), seen.at)
+        {
+            let is_case = matches!(seen.fact, Fact::DownlinkSent { .. });
+            self.cases.count(Rule::FCnts, Some(exemption), is_case.into());
             return Vec::new();
         }
         self.lateness.observe(seen);
-        #[expect(clippy::wildcard_enum_match_arm, reason = "four facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
             Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {
                 let of = (*device, *dev_addr, *counter);
@@ -139,10 +143,6 @@ impl Invariant for FCntOnce {
             }
             Fact::Judged { device, phy_payload, judgement: Judgement::Taken } => {
                 self.taken(*device, phy_payload);
-                None
-            }
-            Fact::DiskLost { .. } => {
-                self.void = true;
                 None
             }
             _ => None,

@@ -41,13 +41,14 @@ impl AlertsOnce {
         for alert in alerts {
             let key = (alert.id.clone(), alert.ended_at.is_some());
             let earlier = self.sent.insert(key, (at, self.faults > 0));
-            let count = self.counts.insert(alert.id.clone(), alert.count);
+            let is_open = alert.ended_at.is_none();
+            let count =
+                is_open.then(|| self.counts.insert(alert.id.clone(), alert.count)).flatten();
             let has_doubled = count.is_some_and(|count| alert.count >= 2 * count.max(1));
-            let is_update = has_doubled && alert.ended_at.is_none();
             let may_repeat = earlier.is_some_and(|(_, may_repeat)| may_repeat);
             self.cases.count(Rule::Alerts, Exemption::UnrecordedMail.when(may_repeat), 1);
             if let Some((before, _)) = earlier {
-                let is_wrong = !may_repeat && !is_update;
+                let is_wrong = !may_repeat && !has_doubled;
                 wrong.extend(is_wrong.then(|| format!("sent at {before:?}, too: {alert:?}")));
             } else if self.sent.contains_key(&(alert.id.clone(), true)) {
                 self.open.retain(|one| one.id != alert.id);

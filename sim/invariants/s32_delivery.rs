@@ -1,8 +1,8 @@
 //! S32, delivery: each event reaches the target of an integration, those of a device first arrive
 //! in their order, and a node repeats nothing below the position at which it has taken over.
 //!
-//! The checker hears the targets. At rest it compares what they have got with the event log. It
-//! ends if a majority has lost its disks, because sequence numbers are then used again.
+//! The checker hears the targets. At rest it compares what they have got with the event log. If a
+//! majority loses its disks, the sequence numbers before that are excused, as they are used again.
 //!
 //! Source: docs/integrations.md.
 
@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lorawan::DevEui;
 use store::Id;
 
+use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{DeliveryFact, Fact, Observation};
 
@@ -21,7 +22,9 @@ pub struct Delivery {
     newest: BTreeMap<(Id, DevEui), u64>,
     taken_over_at: BTreeMap<(Id, String), u64>,
     repeats: u64,
-    has_ended: bool,
+    /// What has arrived before the log went back. These numbers can be used again.
+    reused: BTreeSet<(Id, u64)>,
+    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -68,11 +71,17 @@ impl Invariant for Delivery {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.has_ended |= matches!(seen.fact, Fact::DiskLost { .. });
-        if let Fact::Delivery(DeliveryFact::Arrived { .. }) = seen.fact {
-            self.cases.count(Rule::Arrivals, Exemption::LostMajority.when(self.has_ended), 1);
+        if self.rollbacks.observe(seen) {
+            self.reused.clone_from(&self.arrived);
+            (self.newest, self.taken_over_at) = Default::default();
         }
-        let (Fact::Delivery(fact), false) = (&seen.fact, self.has_ended) else { return Vec::new() };
+        let Fact::Delivery(fact) = &seen.fact else { return Vec::new() };
+        if let DeliveryFact::Arrived { integration, sequence, .. } = fact {
+            let is_reused = self.reused.contains(&(*integration, *sequence));
+            if !self.cases.applies(Rule::Arrivals, Exemption::LostMajority.when(is_reused)) {
+                return Vec::new();
+            }
+        }
         self.wrong(fact).into_iter().map(|text| violation("S32", seen, text)).collect()
     }
 

@@ -7,7 +7,7 @@
 //!   true GPS time. For 3 s after the next uplink, the one before it still counts.
 //!
 //! The last rule is not checked for a frame whose slot is over. It rests for 30 s after datagrams
-//! were forged or a node was paused, and ends if a majority has lost its disks.
+//! were forged or a node was paused, and from the loss of a majority to the next uplink.
 //!
 //! Source: LoRaWAN 1.0.4 §11.1 and §11.2.
 
@@ -19,6 +19,7 @@ use lorawan::{Aes, DevAddr, DevEui, GatewayEui, Key};
 use scenario::FaultKind;
 
 use super::periods::Periods;
+use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{
     DeviceFact, Fact, FrameStep, MulticastFact, Observation, Setting, Transmission, UplinkId,
@@ -28,8 +29,8 @@ use crate::oracle::{
 const UNDER_WAY: Duration = Duration::from_secs(3);
 /// A node that resumes takes the frames in its sockets for new ones, until newer ones follow.
 const AFTER_PAUSE: Duration = Duration::from_secs(30);
-const BEACON_PERIOD_US: u64 = 128_000_000;
-const BEACON_RESERVED_US: u64 = 2_120_000;
+pub(super) const BEACON_PERIOD_US: u64 = 128_000_000;
+pub(super) const BEACON_RESERVED_US: u64 = 2_120_000;
 const SLOT_US: u64 = 30_000;
 const SLOTS: u64 = 4_096;
 
@@ -46,7 +47,7 @@ pub struct PingSlots {
     gps_scheduled: BTreeSet<DevAddr>,
     tampering: Tampering,
     pauses: Periods,
-    has_lost_majority: bool,
+    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -78,8 +79,12 @@ impl PingSlots {
         let exemption = Exemption::first([
             (is_over, Exemption::MissedWindow),
             (self.pauses.touch(now.saturating_sub(AFTER_PAUSE), now), Exemption::PausedNode),
-            (self.has_lost_majority, Exemption::LostMajority),
         ])
+        .or_else(|| {
+            let last = self.accepted.get(&device).and_then(|all| all.last());
+            self.rollbacks
+                .since(last.map_or(Duration::ZERO, |(at, _)| at.saturating_sub(UNDER_WAY)))
+        })
         .or_else(|| self.tampering.of(how.gateway, now));
         if !self.cases.applies(Rule::ClassB, exemption) {
             return None;
@@ -97,13 +102,13 @@ impl PingSlots {
 
     fn judge(&mut self, seen: &Observation) -> Option<String> {
         self.tampering.observe(seen);
+        self.rollbacks.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => self.setting = Some(*setting),
             Fact::Fault { kind: FaultKind::Pause, begins, .. } => {
                 self.pauses.switch(seen.at, *begins)
             }
-            Fact::DiskLost { .. } => self.has_lost_majority = true,
             Fact::Device(device, DeviceFact::Registered(can)) if can.class_b => {
                 self.accepted.entry(*device).or_default();
             }

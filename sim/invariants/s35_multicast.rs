@@ -6,8 +6,8 @@
 //! * Each frame has a payload that was queued, under the one counter that the API has named. That
 //!   counter is above those of all items that were sent or queued before.
 //! * No two frames of a group are on the air at once, and none follows one with a higher counter.
-//!   One kind is only counted: a frame whose time was left to the gateway (`imme`), and which a
-//!   busy gateway has held back for more than 1.4 s. No gateway tells the server of that.
+//!   A frame whose time was left to the gateway (`imme`) may be put off for more than 1.4 s only
+//!   if no node could know the gateway's queue. It is also late if a cut connection has held it.
 //! * If the cluster counts an item as sent to all, each member has been heard by a gateway that has
 //!   accepted the frame.
 //!
@@ -22,6 +22,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, GatewayEui, TxStatus};
 
+use super::gateway_queues::GatewayQueues;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{Fact, MulticastFact, MulticastFrame, Observation, PullRespId};
 
@@ -84,10 +85,11 @@ pub struct Multicast {
     groups: BTreeMap<DevAddr, Group>,
     /// The group and the counter of each request, and whether it is `imme`.
     handed: BTreeMap<PullRespId, (DevAddr, u32, bool)>,
-    /// When a gateway has accepted an `imme` frame that it has not sent yet.
-    waiting: BTreeMap<(GatewayEui, DevAddr, u32), Duration>,
+    /// When a gateway has accepted a frame that it has not sent yet, and whether that is `imme`.
+    waiting: BTreeMap<(GatewayEui, DevAddr, u32), (Duration, bool)>,
     heard: BTreeSet<(DevEui, GatewayEui)>,
     tampering: Tampering,
+    queues: GatewayQueues,
     cases: Cases,
 }
 
@@ -108,10 +110,21 @@ impl Multicast {
                 (mc_addr, self.group(*mc_addr).numbered(payload, *f_cnt)?)
             }
             MulticastFact::OnAir(gateway, MulticastFrame { mc_addr, f_cnt, .. }, airtime) => {
-                let since = self.waiting.remove(&(*gateway, *mc_addr, *f_cnt));
-                let is_held_back = since.is_some_and(|since| since + BEGINS_WITHIN < at);
-                let exemption =
-                    self.tampering.of(*gateway, at).or(Exemption::HeldBack.when(is_held_back));
+                let accepted = self.waiting.remove(&(*gateway, *mc_addr, *f_cnt));
+                let since =
+                    accepted.and_then(|(since, is_immediate)| is_immediate.then_some(since));
+                // A forged datagram misleads the node when it chooses the time.
+                let chosen_at = accepted.map_or(at, |(since, _)| since);
+                let is_held_back = since.is_some_and(|since| {
+                    since + BEGINS_WITHIN < at && self.queues.is_unknown(*gateway, since)
+                });
+                let exemption = self
+                    .tampering
+                    .of(*gateway, chosen_at)
+                    .or(self.tampering.of(*gateway, at))
+                    .or(Exemption::HeldBack.when(is_held_back));
+                let is_held = since.is_some_and(|since| self.queues.may_be_held(*gateway, since));
+                let exemption = exemption.or(Exemption::HeldInStream.when(is_held));
                 if !self.cases.applies(Rule::GroupTurns, exemption) {
                     return None;
                 }
@@ -134,6 +147,7 @@ impl Multicast {
 
     fn judge(&mut self, seen: &Observation) -> Option<String> {
         self.tampering.observe(seen);
+        self.queues.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Multicast(fact) => return self.step(seen.at, fact),
@@ -146,8 +160,8 @@ impl Multicast {
             }
             Fact::TxAcked { pull_resp, status } => {
                 let (mc_addr, f_cnt, is_immediate) = self.handed.remove(pull_resp)?;
-                if is_immediate && *status == TxStatus::Ok {
-                    self.waiting.insert((pull_resp.1, mc_addr, f_cnt), seen.at);
+                if *status == TxStatus::Ok {
+                    self.waiting.insert((pull_resp.1, mc_addr, f_cnt), (seen.at, is_immediate));
                 }
                 let gateways = self.group(mc_addr).accepted_by.entry(f_cnt).or_default();
                 gateways.extend((*status == TxStatus::Ok).then_some(pull_resp.1));
@@ -219,11 +233,13 @@ mod tests {
         assert_eq!(found([on_air(1, 900), on_air(1, 900), on_air(2, 900)]), 0);
         assert_eq!(found([on_air(1, 1_100), on_air(1, 900)]), 1);
         assert_eq!(found([on_air(2, 900), on_air(1, 900)]), 1);
-        for (tmst, wrong) in [(None, 0), (Some(1), 1)] {
+        let started = || Fact::Started { node: "n1".to_owned() };
+        for (tmst, has_started, wrong) in [(None, true, 0), (None, false, 1), (Some(1), true, 1)] {
             let how = crate::oracle::Transmission { tmst, ..transmission() };
             let answer = Fact::TxAcked { pull_resp: how.id(), status: TxStatus::Ok };
             let sent = Fact::MulticastSent(how, multicast(1, "a"));
-            assert_eq!(found([asked("a"), sent, answer, on_air(2, 900), on_air(1, 900)]), wrong);
+            let history = [asked("a"), sent, answer, on_air(2, 900), on_air(1, 900)];
+            assert_eq!(found(has_started.then(started).into_iter().chain(history)), wrong);
         }
     }
 

@@ -12,10 +12,10 @@
 //!   flip in a gateway EUI can make a node send a downlink to the wrong gateway. Each gateway has
 //!   its own microsecond counter, so a downlink that is sent to the wrong gateway goes out at the
 //!   wrong time.
-//! * The gateway chose the time of a class C downlink (`imme`), and held it back until the device
-//!   had accepted a downlink that left its node later. So it can be for a downlink that was timed
-//!   by the counter of another gateway with the same EUI.
-//! * A class C downlink has waited in a gateway's TCP connection while a link was cut.
+//! * The gateway chose the time of a class C downlink (`imme`), and the answer to an uplink came
+//!   first. The gateway must have begun within 1.4 s, unless no node could know its queue.
+//! * The downlink was timed by the counter of another gateway with the same EUI.
+//! * A class C downlink has waited in its gateway's TCP connection while that link was cut.
 //! * The downlink was not sent by any node in the cluster.
 //! * The disks were wiped and a new cluster was created, but the device is still using the frame
 //!   counters from the old cluster.
@@ -31,10 +31,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lorawan::{DevEui, GatewayEui};
-use scenario::FaultKind;
 
 use super::f_cnt_ranges::{FCntRanges, SessionId, owner_of};
-use super::periods::Periods;
+use super::gateway_queues::GatewayQueues;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{Fact, FramePart, Judgement, Observation};
 
@@ -46,6 +45,9 @@ const ASTRAY_MAX: Duration = Duration::from_secs(20);
 /// the downlink takes another one or two seconds.
 const WINDOWS_OVER: Duration = Duration::from_secs(8);
 
+/// A gateway with nothing else to send begins an `imme` frame within this time.
+const BEGINS_WITHIN: Duration = Duration::from_millis(1_400);
+
 #[derive(Debug, Default)]
 struct Frame {
     gateways: BTreeSet<GatewayEui>,
@@ -54,6 +56,8 @@ struct Frame {
     taken: bool,
     /// Whether that request left the time to the gateway.
     is_immediate: bool,
+    /// When such a frame is over at the latest, if the gateway does not put it off.
+    prompt_end: Duration,
     /// Whether it may have waited in a TCP connection, where the simulator cannot see it.
     is_held_in_stream: bool,
     /// The downlink's session and frame counter. `None` until a node first asks a gateway to
@@ -77,7 +81,7 @@ struct Reserved {
 pub struct DownlinkOrder {
     tampering: Tampering,
     frames: BTreeMap<(DevEui, Bytes), Frame>,
-    gateway_cuts: Periods,
+    queues: GatewayQueues,
     jumped: BTreeMap<GatewayEui, Duration>,
     /// When the last downlink that each device has accepted left its node.
     taken_requested_at: BTreeMap<DevEui, Duration>,
@@ -110,13 +114,21 @@ impl DownlinkOrder {
     fn rejected(&mut self, device: DevEui, phy_payload: &Bytes, at: Duration) -> Option<String> {
         let frame = self.frames.get(&(device, phy_payload.clone())).filter(|one| !one.taken)?;
         let astray = |gateway| self.jumped.get(gateway).is_some_and(|then| at < *then + ASTRAY_MAX);
+        let unknown = |gateway: &GatewayEui| self.queues.is_unknown(*gateway, frame.requested_at);
         let is_overtaken = self.taken_requested_at.get(&device) > Some(&frame.requested_at);
         let exemption = Exemption::first([
             (at > frame.requested_at + WINDOWS_OVER, Exemption::MissedWindow),
             (frame.gateways.iter().any(astray), Exemption::CounterJump),
             (self.strangers.contains(&device), Exemption::WipedCluster),
             (self.is_of_former_owner(frame), Exemption::FormerOwner),
-            (is_overtaken && frame.is_immediate, Exemption::HeldBack),
+            (
+                is_overtaken && frame.is_immediate && at <= frame.prompt_end,
+                Exemption::CrossedUplink,
+            ),
+            (
+                is_overtaken && frame.is_immediate && frame.gateways.iter().any(unknown),
+                Exemption::HeldBack,
+            ),
             (frame.is_held_in_stream, Exemption::HeldInStream),
         ])
         .or_else(|| {
@@ -141,6 +153,7 @@ impl Invariant for DownlinkOrder {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.tampering.observe(seen);
+        self.queues.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {
@@ -158,14 +171,11 @@ impl Invariant for DownlinkOrder {
                     frame.gateways.insert(how.gateway);
                     frame.requested_at = seen.at;
                     frame.is_immediate = how.tmst.is_none() && how.gps.is_none();
-                    frame.is_held_in_stream = frame.is_immediate
-                        && how.over_tcp
-                        && self.gateway_cuts.touch(seen.at.saturating_sub(ASTRAY_MAX), seen.at);
+                    frame.is_held_in_stream =
+                        frame.is_immediate && self.queues.may_be_held(how.gateway, seen.at);
+                    frame.prompt_end = seen.at + BEGINS_WITHIN + how.airtime;
                     frame.f_cnt = Some(((*device, *dev_addr, *counter), *f_cnt));
                 }
-            }
-            Fact::Fault { kind: FaultKind::Cut, target, begins } if target.contains("gw") => {
-                self.gateway_cuts.switch(seen.at, *begins);
             }
             Fact::CounterReset { gateway } => {
                 self.jumped.insert(*gateway, seen.at);

@@ -19,14 +19,14 @@
 //! During a graceful shutdown, a node finishes its pending work before it exits. If a node shuts
 //! down gracefully, the event log must contain every uplink that the node has acknowledged to a
 //! gateway since it booted. This rule applies only if a majority of the nodes is running at the
-//! time of the shutdown. The only injected fault that the rule tolerates is `stop`, which is itself
-//! a graceful shutdown. After a fault of another kind, such as a crash, a node is allowed to lose
-//! uplinks even when it shuts down gracefully.
+//! time of the shutdown, and nothing else has failed in the last 5 s. After earlier faults it
+//! covers the uplinks of the next rule.
 //!
 //! Under any fault, an uplink that a node has acknowledged to a gateway and can verify must become
 //! an event. It may be lost only if that node is killed before it can have written the uplink to
 //! disk, or if that disk is lost. The write is due within 1.5 s, or later while disks are slow or
-//! full. This rule rests while datagrams are corrupted or forged, and if the buffer is small.
+//! full. This rule rests while datagrams are corrupted or forged, and around a fault if the buffer
+//! is small.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.2.
 
@@ -42,8 +42,16 @@ use store::Proposal;
 use self::received::ReceivedUplinks;
 use super::buffered::BufferedUplinks;
 use super::deleted::DeletedDevices;
+use super::periods::Periods;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Event, Fact, FrameStep, Observation, Reading, deleted_by};
+
+/// The longest time from buffering an uplink to its acknowledgement in RX2.
+const UNDER_WAY_MAX: Duration = Duration::from_secs(2);
+/// An event that has left its node still reaches a client this long after the node's end.
+const ON_THE_WIRE: Duration = Duration::from_millis(100);
+/// How long after a fault a node may still lack a majority.
+const RECOVERS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Records when and how an uplink was acknowledged or delivered. From that moment on, the server
 /// must not lose the uplink.
@@ -80,10 +88,11 @@ pub struct NoLossAfterAck {
     /// The uplinks that each running node has received from gateways and acknowledged. When a node
     /// boots, its list of uplinks is cleared.
     taken: BTreeMap<String, Vec<Reading>>,
-    /// True if a node is allowed to lose uplinks even when it shuts down gracefully. The flag is
-    /// set if the simulated network is unreliable, or if any fault except `stop` (a graceful
-    /// shutdown) has been injected.
+    /// True if the network loses packets, or there has been a fault other than `stop`. A node may
+    /// then refuse some of the uplinks that it has acknowledged.
     disturbed: bool,
+    /// The faults other than `stop`.
+    faults: Periods,
     cases: Cases,
 }
 
@@ -103,7 +112,9 @@ impl NoLossAfterAck {
         let is_first = !self.promised.contains_key(reading);
         self.promise(reading, at, "acknowledged to the device");
         let disks = self.promised.get(reading)?.disks.as_ref()?;
-        (is_first && disks.is_empty())
+        // A node does not notice that a write has gone astray or a bit has flipped.
+        let is_spoilt = self.spoilt.values().any(|then| at < *then + UNDER_WAY_MAX);
+        (is_first && disks.is_empty() && !is_spoilt)
             .then(|| format!("acknowledged, but neither in the log nor on a disk: {reading:?}"))
     }
 
@@ -111,15 +122,20 @@ impl NoLossAfterAck {
     /// any uplink that this node acknowledged to a gateway. The guarantee applies only if a
     /// majority of the nodes is running.
     fn stopped(&mut self, node: &str, at: Duration) {
-        let taken = self.taken.remove(node).unwrap_or_default();
+        let mut taken = self.taken.remove(node).unwrap_or_default();
         // The `taken` map has one entry per running node. Count the node that has just stopped as
         // well, because it could still vote while it was shutting down.
         let has_quorum = (self.taken.len() + 1) * 2 > self.disks.len();
         let exemption = Exemption::first([
             (!has_quorum, Exemption::NoMajority),
-            (self.disturbed, Exemption::EarlierFault),
+            (self.faults.touch(at.saturating_sub(RECOVERS_WITHIN), at), Exemption::EarlierFault),
         ]);
         if self.cases.applies(Rule::Stops, exemption) {
+            if self.disturbed {
+                let owed = self.received.promised().filter(|(other, _)| *other == node);
+                let owed: BTreeSet<_> = owed.map(|(_, one)| &one.reading).collect();
+                taken.retain(|reading| owed.contains(reading));
+            }
             for reading in taken {
                 self.promise(&reading, at, "acknowledged to a gateway by a node that stopped");
             }
@@ -147,7 +163,8 @@ impl NoLossAfterAck {
     }
 
     fn exemption(&self, reading: &Reading, promise: &Promise) -> Option<Exemption> {
-        let after = |lost: &Option<Duration>| lost.is_some_and(|lost| lost >= promise.at);
+        let after =
+            |lost: &Option<Duration>| lost.is_some_and(|lost| lost + ON_THE_WIRE >= promise.at);
         // A committed log entry is stored on a majority of the disks, but might be missing from all
         // the other disks.
         let lost = self.disks.values().filter(|lost| after(lost)).count();
@@ -227,8 +244,11 @@ impl Invariant for NoLossAfterAck {
                 self.taken.insert(node.clone(), Vec::new());
             }
             Fact::Begins(setting) => self.disturbed = setting.rough,
-            Fact::Fault { kind, begins: true, .. } => self.disturbed |= *kind != FaultKind::Stop,
-            Fact::PushAcked { node, reading } if !self.disturbed => {
+            Fact::Fault { kind, begins, .. } if *kind != FaultKind::Stop => {
+                self.disturbed = true;
+                self.faults.switch(seen.at, *begins);
+            }
+            Fact::PushAcked { node, reading } => {
                 self.taken.entry(node.clone()).or_default().push(reading.clone());
             }
             Fact::Stopped { node } => self.stopped(node, seen.at),

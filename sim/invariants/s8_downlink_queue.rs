@@ -11,7 +11,7 @@
 //!   resend an identical downlink in RX2, through another gateway, or in response to a
 //!   retransmitted uplink. If a queued downlink is lost, the server does not resend it with a new
 //!   frame counter. Only a confirmed downlink in class B or C is sent up to three times.
-//!   A ping slot that all its gateways have refused does not count.
+//!   A frame that all its gateways have refused was never sent, and does not count.
 //! * Downlinks are sent in the order in which clients enqueued them. If two enqueue requests
 //!   overlapped in time, their downlinks are allowed to be sent in either order. An enqueue request
 //!   that got no response might have taken effect at any time. If an enqueue request got no
@@ -85,8 +85,8 @@ pub struct DownlinkQueue {
     latest: BTreeMap<DevEui, (Duration, (DevAddr, u32))>,
     /// The addresses of each device's sessions, in the order of their first uplinks.
     sessions: BTreeMap<DevEui, Vec<DevAddr>>,
-    /// The requests for ping slots that no gateway has refused, each with whether it was accepted.
-    ping_slots: BTreeMap<PullRespId, (Try, bool)>,
+    /// The requests for items that no gateway has refused, each with whether it was accepted.
+    requests: BTreeMap<PullRespId, (Try, bool)>,
     /// When a request was refused. The gateway can still accept a copy of its datagram.
     refused: BTreeMap<PullRespId, (Duration, Try)>,
     cases: Cases,
@@ -167,15 +167,15 @@ impl DownlinkQueue {
             && let Some((_, tried)) = self.refused.remove(request)
         {
             self.items.entry(tried.0.clone()).or_default().f_cnts.insert(tried.1);
-            self.ping_slots.insert(request.clone(), (tried, true));
+            self.requests.insert(request.clone(), (tried, true));
         }
-        let Some((tried, is_accepted)) = self.ping_slots.remove(request) else { return };
+        let Some((tried, is_accepted)) = self.requests.remove(request) else { return };
         if is_accepted || status == TxStatus::Ok {
-            self.ping_slots.insert(request.clone(), (tried, true));
+            self.requests.insert(request.clone(), (tried, true));
             return;
         }
         self.refused.insert(request.clone(), (at, tried.clone()));
-        if self.ping_slots.values().all(|(other, _)| *other != tried)
+        if self.requests.values().all(|(other, _)| *other != tried)
             && let Some(item) = self.items.get_mut(&tried.0)
         {
             item.f_cnts.remove(&tried.1);
@@ -262,10 +262,8 @@ impl Invariant for DownlinkQueue {
                 payload: Some((_, payload)),
                 ..
             } => {
-                if how.gps.is_some() {
-                    let tried = ((*device, payload.clone()), (*dev_addr, *f_cnt));
-                    self.ping_slots.insert(how.id(), (tried, false));
-                }
+                let tried = ((*device, payload.clone()), (*dev_addr, *f_cnt));
+                self.requests.insert(how.id(), (tried, false));
                 self.sent(*device, payload, (*dev_addr, *f_cnt))
             }
             Fact::UplinkSent { reading, .. } => {
@@ -353,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_gets_a_second_ping_slot_only_after_a_refusal() {
+    fn an_item_gets_a_second_counter_only_after_a_refusal() {
         let (ok, refused) = (TxStatus::Ok, TxStatus::CollisionPacket);
         let cases =
             [(&[refused][..], 0), (&[], 1), (&[ok], 1), (&[ok, refused], 1), (&[refused, ok], 1)];

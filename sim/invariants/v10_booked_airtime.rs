@@ -5,12 +5,14 @@
 //!
 //! * what the node shows as assumed, which is at most 25 % of the limit;
 //! * the requests that the gateway has not got, and its refusals if a TX_ACK can have been lost;
+//! * the frames that it has accepted and not sent, as when it restarts;
 //! * for each move of the gateway to another node, the limit's share of one minute;
-//! * 5 % of the limit, for a second window that a broken connection has not released.
+//! * 5 % of the limit, for what a broken TCP connection has kept, or a node could not tell the
+//!   others. A UDP forwarder on a single node has no such margin.
 //!
 //! Source: docs/duty-cycle.md.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lorawan::{DutyCycle, GatewayEui, Region, TxStatus};
@@ -20,6 +22,8 @@ use crate::oracle::{Fact, Observation, PullRespId, RadioFact, Transmission};
 
 const ASSUMED_PERCENT_MAX: u32 = 25;
 const MARGIN_PERCENT: u32 = 5;
+/// The API shows whole milliseconds.
+const ROUNDING: Duration = Duration::from_millis(1);
 /// A node takes over a gateway within this time after its last PULL_DATA to another.
 const UNSEEN_MAX: Duration = Duration::from_secs(60);
 
@@ -32,6 +36,9 @@ pub struct BookedAirtime {
     transmitted: BTreeMap<(GatewayEui, DutyCycle), Duration>,
     /// The requests that a node may take for sent, though no gateway has accepted them.
     open: Vec<(PullRespId, Transmission)>,
+    accepted: BTreeMap<(GatewayEui, DutyCycle), Duration>,
+    is_cluster: bool,
+    on_udp: BTreeSet<GatewayEui>,
     moves: BTreeMap<GatewayEui, u32>,
     cases: Cases,
 }
@@ -43,10 +50,21 @@ impl BookedAirtime {
                 && self.region.and_then(|one| one.duty_cycle(how.frequency_hz)) == Some(sub_band)
         };
         let open = self.open.iter().map(|(_, how)| how).filter(is_meant).map(|how| how.airtime);
-        self.transmitted.get(&(gateway, sub_band)).copied().unwrap_or_default()
+        let sums = [&self.transmitted, &self.accepted].map(|all| all.get(&(gateway, sub_band)));
+        let has_margin = self.is_cluster || !self.on_udp.contains(&gateway);
+        sums.into_iter().max().flatten().copied().unwrap_or_default()
             + open.sum::<Duration>()
             + sub_band.share_of(UNSEEN_MAX) * self.moves.get(&gateway).copied().unwrap_or(0)
-            + sub_band.allowed() * MARGIN_PERCENT / 100
+            + sub_band.allowed() * MARGIN_PERCENT / 100 * u32::from(has_margin)
+    }
+
+    fn decided(&mut self, request: &PullRespId, status: TxStatus) {
+        let Some(region) = self.region else { return };
+        for (_, how) in self.open.extract_if(.., |(id, _)| id == request) {
+            if let (TxStatus::Ok, Some(sub_band)) = (status, region.duty_cycle(how.frequency_hz)) {
+                *self.accepted.entry((how.gateway, sub_band)).or_default() += how.airtime;
+            }
+        }
     }
 
     fn radio(&mut self, fact: &RadioFact) -> Option<String> {
@@ -60,14 +78,14 @@ impl BookedAirtime {
                 let sub_band = self.region?.duty_cycle(from_hz + 1)?;
                 self.cases.judge(Rule::Airtime);
                 let assumed = assumed.min(sub_band.allowed() * ASSUMED_PERCENT_MAX / 100);
-                let allowed = self.allowed(gateway, sub_band) + assumed;
+                let allowed = self.allowed(gateway, sub_band) + assumed + ROUNDING;
                 (used > allowed).then(|| {
                     format!(
                         "{node} counts {used:?} for {gateway} from {from_hz} Hz on, not {allowed:?}"
                     )
                 })
             }
-            RadioFact::Uplink(_) | RadioFact::Mistuned(_) => None,
+            RadioFact::Uplink(_) | RadioFact::Mistuned(_) | RadioFact::QueueCleared(_) => None,
         }
     }
 }
@@ -85,6 +103,7 @@ impl Invariant for BookedAirtime {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => {
+                self.is_cluster = setting.on_disk > 1;
                 (self.region, self.loses_acks) =
                     (setting.duty_cycle.then_some(setting.region), setting.rough);
             }
@@ -93,9 +112,12 @@ impl Invariant for BookedAirtime {
             Fact::Hopped { gateway } => *self.moves.entry(*gateway).or_default() += 1,
             Fact::DownlinkSent { how, .. }
             | Fact::JoinAcceptSent { how, .. }
-            | Fact::MulticastSent(how, _) => self.open.push((how.id(), how.clone())),
+            | Fact::MulticastSent(how, _) => {
+                self.on_udp.extend((!how.over_tcp).then_some(how.gateway));
+                self.open.push((how.id(), how.clone()));
+            }
             Fact::TxAcked { pull_resp, status } if *status == TxStatus::Ok || !self.loses_acks => {
-                self.open.retain(|(id, _)| id != pull_resp);
+                self.decided(pull_resp, *status);
             }
             Fact::Radio(fact) => {
                 return self
@@ -107,5 +129,31 @@ impl Invariant for BookedAirtime {
             _ => {}
         }
         Vec::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::history::{SETTING, downlink, judge, transmission};
+    use super::*;
+    use crate::oracle::Setting;
+
+    #[test]
+    fn an_accepted_frame_may_count_and_a_refused_one_may_not() {
+        let how = transmission();
+        let found = |status, used| {
+            let from_hz = how.frequency_hz;
+            let (node, gateway, assumed) = ("n1".to_owned(), how.gateway, Duration::ZERO);
+            let history = [
+                Fact::Begins(Setting { duty_cycle: true, on_disk: 1, ..SETTING }),
+                downlink(5, None),
+                Fact::TxAcked { pull_resp: how.id(), status },
+                Fact::Radio(RadioFact::Booked { node, gateway, from_hz, used, assumed }),
+            ];
+            judge(&mut BookedAirtime::default(), history).len()
+        };
+        assert_eq!(found(TxStatus::Ok, how.airtime), 0);
+        assert_eq!(found(TxStatus::Ok, how.airtime * 2), 1);
+        assert_eq!(found(TxStatus::TooLate, how.airtime), 1);
     }
 }

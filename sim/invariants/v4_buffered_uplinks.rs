@@ -18,6 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use lorawan::GatewayEui;
 use mac::{AcceptUplink, FrameId};
 use scenario::FaultKind;
 use store::Command;
@@ -25,7 +26,7 @@ use store::Command;
 use super::buffered::BufferedUplinks;
 use super::periods::Periods;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
-use crate::oracle::{Fact, FrameStep, Observation, UplinkId};
+use crate::oracle::{Fact, FrameStep, NetworkFact, Observation, UplinkId};
 
 /// The time limit for accepting or rejecting an uplink that is buffered on disk. The limit applies
 /// only after the simulation has stopped injecting faults.
@@ -36,6 +37,8 @@ const LATE_AFTER: Duration = Duration::from_secs(10);
 /// The maximum allowed difference between an uplink's actual reception time and the timestamp in
 /// its event. Some tolerance is needed because a node might be slow to read a gateway's datagram.
 const TIME_OFF: Duration = Duration::from_secs(3);
+/// A repeated segment arrives within this time.
+const RESEND_ARRIVES: Duration = Duration::from_millis(100);
 
 /// Checks that the cluster eventually accepts or rejects every uplink that was buffered on disk
 /// (invariant V4).
@@ -62,6 +65,9 @@ pub struct BufferedUplinksCommit {
     clock_jumps: Periods,
     forwarded_again: BTreeSet<UplinkId>,
     held_in_stream: BTreeSet<UplinkId>,
+    /// When TCP has repeated a segment of each gateway, which holds up all behind it.
+    resends: BTreeMap<GatewayEui, BTreeSet<Duration>>,
+    heard_by: BTreeMap<UplinkId, BTreeSet<GatewayEui>>,
     late: u64,
     cases: Cases,
 }
@@ -85,10 +91,14 @@ impl BufferedUplinksCommit {
         let AcceptUplink { dev_eui, f_cnt, ref data, late, .. } = *uplink;
         let id = UplinkId { device: dev_eui, f_cnt, payload: data.clone() };
         let (first, last) = *self.heard.get(&id)?;
+        let micros = uplink.received_at.unix_micros() - self.epoch_us;
+        let reported = Duration::from_micros(u64::try_from(micros).unwrap_or(0));
+        let is_held = self.held_in_stream.contains(&id)
+            || reported > last + TIME_OFF && self.came_with_resend(&id, reported);
         // A clock stays wrong after its jump, which matters only to the time of a late uplink.
         let jumps_since = if late { Duration::ZERO } else { first };
         let exemption = Exemption::first([
-            (self.held_in_stream.contains(&id), Exemption::HeldInStream),
+            (is_held, Exemption::HeldInStream),
             (self.forwarded_again.contains(&id), Exemption::LateCopy),
             (self.resets, Exemption::SkipFCntCheck),
             (self.pauses.touch(first, at), Exemption::PausedNode),
@@ -103,13 +113,18 @@ impl BufferedUplinksCommit {
             let last = last.as_secs_f64();
             return Some(format!("{id:?}, received at {last:.6}s, is not marked as late"));
         }
-        let micros = uplink.received_at.unix_micros() - self.epoch_us;
-        let reported = Duration::from_micros(u64::try_from(micros).unwrap_or(0));
         let is_right = first <= reported + TIME_OFF && reported <= last + TIME_OFF;
         (late && !is_right).then(|| {
             let times = [first, last, reported].map(|time| time.as_secs_f64());
             format!("{id:?} was received between two times, but says another one: {times:?}")
         })
+    }
+
+    /// Returns whether a gateway that heard the uplink has repeated a segment just before `at`.
+    fn came_with_resend(&self, uplink: &UplinkId, at: Duration) -> bool {
+        let gateways = self.heard_by.get(uplink).into_iter().flatten();
+        let mut resends = gateways.filter_map(|gateway| self.resends.get(gateway));
+        resends.any(|all| all.range(at.saturating_sub(RESEND_ARRIVES)..=at).next().is_some())
     }
 
     fn rested(&self, core: &[String]) -> Vec<String> {
@@ -153,7 +168,11 @@ impl Invariant for BufferedUplinksCommit {
                 self.clock_jumps.add(seen.at, seen.at)
             }
             Fact::ForwardsAgain(uplink) => drop(self.forwarded_again.insert(uplink.clone())),
-            Fact::GatewayReceived { reading: Some(reading), .. } => {
+            Fact::Network(NetworkFact::Backhaul(gateway, until)) if *until > seen.at => {
+                self.resends.entry(*gateway).or_default().insert(*until);
+            }
+            Fact::GatewayReceived { gateway, reading: Some(reading), .. } => {
+                self.heard_by.entry(reading.into()).or_default().insert(*gateway);
                 let times = self.heard.entry(reading.into()).or_insert((seen.at, seen.at));
                 times.1 = seen.at;
             }

@@ -11,10 +11,9 @@
 //!   scenario loses packets, it is none if the frame is answered after all.
 //! * A frame may go unanswered if each gateway is busy in both windows. A window is busy if the
 //!   gateway has another downlink then, or has refused the answer for it. So a refusal in RX1 does
-//!   not excuse RX2.
+//!   not excuse RX2, unless both windows lie in the time that is reserved for one beacon.
 //! * RX1 counts as busy if the frame has also reached a gateway whose link is cut, because the
-//!   answer that goes there vanishes. A frame that is to be sent at once may begin 1.4 s later,
-//!   or behind the frames that its gateway has already.
+//!   answer that goes there vanishes. A frame that is to be sent at once may begin 1.4 s later.
 //! * After TX_POWER, RX2 counts as busy. With more than 20 ms of latency, RX1 does. Where the duty
 //!   cycle is enforced, a sub-band that is more than half used counts as busy.
 //! * A lossy network can delay the acknowledgement of a gateway on TCP, so the RX2 that came with
@@ -45,6 +44,7 @@ use self::disturbances::Disturbances;
 use self::join_requests::JoinRequests;
 use super::air::RadioTraffic;
 use super::deleted::DeletedDevices;
+use super::s34_ping_slots::{BEACON_PERIOD_US, BEACON_RESERVED_US};
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, Observation, PullRespId, Reading, Transmission, UplinkId};
 
@@ -98,8 +98,8 @@ struct Frame {
     /// The gateways that have received the frame and can reach a node. Each entry holds a gateway's
     /// EUI and the time of reception (`tmst`), in microseconds.
     live: Vec<(GatewayEui, u32)>,
-    /// True if a gateway that no answer can reach has received it, too.
-    has_dead_path: bool,
+    /// The gateways that have received it, and of which no answer is demanded.
+    dead: Vec<GatewayEui>,
     /// True if the device's session may have been wiped with the disks.
     is_unknown: bool,
     answers: Vec<Answer>,
@@ -137,6 +137,7 @@ pub struct Windows {
     /// The join-requests that each device has sent.
     joins: JoinRequests,
     region: Option<&'static Region>,
+    epoch: Option<clock::WallTime>,
     air: RadioTraffic,
     /// When the simulator stopped injecting faults.
     at_rest_since: Option<Duration>,
@@ -165,10 +166,11 @@ impl Windows {
         }
     }
 
-    fn heard(&mut self, at: Duration, key: Key, live: Option<(GatewayEui, u32)>) {
+    fn heard(&mut self, at: Duration, key: Key, (gateway, tmst): (GatewayEui, u32), is_live: bool) {
+        let (live, dead) = (is_live.then_some((gateway, tmst)), (!is_live).then_some(gateway));
         let open = self.frames.iter_mut().rev().take_while(|frame| frame.at == at);
         if let Some(frame) = open.into_iter().find(|frame| frame.key == key) {
-            frame.has_dead_path |= live.is_none();
+            frame.dead.extend(dead);
             frame.live.extend(live);
             return;
         }
@@ -177,7 +179,7 @@ impl Windows {
             at,
             until: at + key.delays()[1],
             key,
-            has_dead_path: live.is_none(),
+            dead: dead.into_iter().collect(),
             live: live.into_iter().collect(),
             answers: Vec::new(),
         });
@@ -212,6 +214,7 @@ impl Windows {
                 heard.any(|(_, tmst)| answer.tmst == Some(tmst.wrapping_add(delay_us)))
             });
             in_beacon
+                || self.is_behind_beacon(frame, delay)
                 || said(TxStatus::CollisionPacket).any(|answer| answer.tmst == Some(begin))
                 || self.air.may_be_sending(gateway, frame.at + delay)
                 || self.air.is_taken(gateway, begin, airtime, frame.until)
@@ -224,9 +227,16 @@ impl Windows {
         let [rx1, rx2] = frame.key.delays();
         let lacks_rx2 = said(TxStatus::TxPower).next().is_some();
         let lacks_rx1 = self.slow_network
-            || (frame.has_dead_path && self.disturbances.cuts_a_gateway(frame.at, frame.until));
+            || frame.dead.iter().any(|one| self.disturbances.is_cut(*one, frame.at, frame.until));
         (lacks_rx1 || is_taken(rx1, rx1_hz, rx1_dr))
             && (lacks_rx2 || is_taken(rx2, region.rx2_frequency_hz, Some(region.rx2_dr)))
+    }
+
+    /// Returns whether a gateway has refused for its beacon, and a window opens in the same one.
+    fn is_behind_beacon(&self, frame: &Frame, delay: Duration) -> bool {
+        let opens_at = self.epoch.map(|epoch| epoch.saturating_add(frame.at + delay).to_gps());
+        frame.said(TxStatus::CollisionBeacon).next().is_some()
+            && opens_at.is_some_and(|at| at.as_micros() % BEACON_PERIOD_US < BEACON_RESERVED_US)
     }
 
     fn verdict(&self, frame: &Frame) -> Verdict {
@@ -305,12 +315,12 @@ impl Invariant for Windows {
         match &seen.fact {
             Fact::Begins(setting) => {
                 (self.rough, self.slow_network) = (setting.rough, setting.slow_network);
-                self.region = Some(setting.region);
+                (self.region, self.epoch) = (Some(setting.region), Some(setting.epoch));
             }
             Fact::UplinkSent { reading, .. } => self.sent(reading),
             Fact::GatewayReceived { gateway, tmst, device, reading, wants_answer: true, live } => {
                 if let Some(key) = self.key(*device, reading.as_ref()) {
-                    self.heard(at, key, live.then_some((*gateway, *tmst)));
+                    self.heard(at, key, (*gateway, *tmst), *live);
                 }
             }
             Fact::Logged { proposals, .. } => {

@@ -109,7 +109,7 @@ impl Invariant for Members {
             }
         }
         if let Fact::Rested { core } = &seen.fact {
-            let exemption = Exemption::LostMajority.when(self.membership.is_void);
+            let exemption = Exemption::DamagedLog.when(self.membership.is_void);
             self.cases.count(Rule::Voters, exemption, nodes(core).count());
         }
         if self.membership.is_void {

@@ -11,6 +11,8 @@ pub enum RadioFact {
     Uplink(UplinkOnAir),
     /// A downlink for this device came in its receive window, on another frequency or data rate.
     Mistuned(DevEui),
+    /// A station has restarted its radio, and will not send what it had accepted.
+    QueueCleared(GatewayEui),
     /// A gateway begins to transmit a frame.
     Transmitted {
         /// The gateway.

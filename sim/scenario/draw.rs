@@ -32,7 +32,7 @@ pub struct Draw {
     /// Adds a node that has `schema` in RAM.
     pub in_ram: Share,
     /// Three times as many devices send as often as they can, which is too much for the gateways.
-    /// A seed with class C has no overload.
+    /// In class C they together get as many queue items as before.
     pub overload: Share,
     /// Outside its faults, the network loses nothing, no disk stalls, and gateways have no defect.
     pub quiet: Share,
@@ -81,9 +81,14 @@ impl Scenario {
         if has("in_ram", draw.in_ram) {
             (self.nodes.count, self.nodes.in_ram) = (self.nodes.count + 1, self.nodes.in_ram + 1);
         }
-        // The class C queues of so many devices would keep a station busy long after the run.
-        if has("overload", draw.overload) && !self.devices.class_c {
+        if has("overload", draw.overload) {
             self.devices.count *= 3;
+            // Longer class C queues would keep a station busy long after the run.
+            if let Some(SpanRange(every)) = &mut self.workload.downlink_every
+                && self.devices.class_c
+            {
+                *every = every.start * 3..every.end * 3;
+            }
             self.workload.uplink_every = SpanRange::ms(100, 2_000);
         }
         if has("quiet", draw.quiet) {

@@ -56,7 +56,7 @@ impl World {
     ) {
         let (table, name) = (&self.scenario.multicast, name_of(group.mc_addr));
         let mut rng = self.seed.stream(&format!("items {name}"));
-        let mut is_ready = false;
+        let (mut is_ready, mut next_f_cnt) = (false, 0);
         for number in 0.. {
             sleep_virtual(rng.between(&table.every.0)).await;
             if virtual_now() >= end {
@@ -70,12 +70,14 @@ impl World {
             }
             let work = async {
                 if !is_ready {
-                    self.make_group(&group, &members, number).await?;
+                    self.make_group(&group, &members, next_f_cnt).await?;
                 }
                 self.queue_for_group(group.mc_addr, number).await
             };
             let result = work.await;
             is_ready = result.is_ok();
+            // An item without an answer may have got a counter, too.
+            next_f_cnt = result.as_ref().ok().copied().flatten().unwrap_or(next_f_cnt) + 1;
             crate::sometimes!(self.record, Mark::GroupRecreated, is_deleted && is_ready);
             if let Err(error) = result {
                 self.record.note("oper", &format!("item {number} for {name}: {error}"));
@@ -83,12 +85,13 @@ impl World {
         }
     }
 
-    /// * `items`: how many the group has had. Only a cluster that has lost everything is told.
+    /// * `next_f_cnt`: above all counters that the group has had.
+    ///   Only a cluster that has lost everything is told.
     async fn make_group(
         &self,
         group: &MulticastGroup,
         members: &[String],
-        items: u32,
+        next_f_cnt: u32,
     ) -> Result<(), ApiError> {
         let (group_type, periodicity) = match group.channel.class {
             MulticastClass::B { periodicity } => ("CLASS_B", periodicity),
@@ -104,7 +107,7 @@ impl World {
             mc_addr: group.mc_addr.to_string(),
             mc_nwk_s_key: in_hex(&group.mc_nwk_s_key),
             mc_app_s_key: in_hex(&group.mc_app_s_key),
-            f_cnt: if self.record.was_bootstrapped_again() { items } else { 0 },
+            f_cnt: if self.record.was_bootstrapped_again() { next_f_cnt } else { 0 },
             group_type: group_type.to_owned(),
             dr: group.channel.data_rate.into(),
             class_b_ping_slot_periodicity: periodicity.into(),
@@ -120,7 +123,12 @@ impl World {
         self.operator.try_call(add.into()).await.map(drop)
     }
 
-    async fn queue_for_group(&self, mc_addr: DevAddr, number: u32) -> Result<(), ApiError> {
+    /// Returns the item's counter.
+    async fn queue_for_group(
+        &self,
+        mc_addr: DevAddr,
+        number: u32,
+    ) -> Result<Option<u32>, ApiError> {
         let payload = Bytes::copy_from_slice(&number.to_be_bytes());
         let enqueue = ops::EnqueueMulticast(wire::MulticastQueueItem {
             multicast_group_id: name_of(mc_addr),
@@ -133,7 +141,8 @@ impl World {
             let text = format!("item {number} for {}: FCnt {}", name_of(mc_addr), item.f_cnt);
             let fact = MulticastFact::Queued(mc_addr, payload, item.f_cnt);
             self.record.fact("oper", &text, Fact::Multicast(fact));
+            return Ok(Some(item.f_cnt));
         }
-        Ok(())
+        Ok(None)
     }
 }

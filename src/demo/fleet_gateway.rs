@@ -108,6 +108,7 @@ impl Gateway {
                         self.forwarder.handle_datagram(now, socket, &bytes)
                     }
                     ClientEffect::Beacons(beacons) => self.forwarder.set_beacons(now, beacons),
+                    ClientEffect::RadioRestarted => self.forwarder.clear_queue(),
                     ClientEffect::Dropped(why) => {
                         return Some(FleetEvent::Dropped { gateway, why });
                     }

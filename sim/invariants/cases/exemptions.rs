@@ -49,19 +49,24 @@ impl Exemption {
 exemptions! {
     BusyGateway "busy-gateway" "one frame"
         "Each gateway that heard the frame had no room or no air time in either window, or RX1 may \
-         have been spent on a gateway whose link is cut.";
+         have been spent on one of them whose link is cut.";
     CopiesLost "copies-lost" "what was stored before the loss"
         "The disks that had it have lost their data.";
     CounterJump "counter-jump" "one gateway, for 20 s"
         "The gateway's counter has jumped, so what was scheduled goes out at another time.";
     CountersLost "counters-lost" "one session"
         "The device has lost its frame counters, so its uplinks look like replays.";
+    CrossedUplink "crossed-uplink" "one downlink that has begun within 1.4 s"
+        "The device has sent an uplink while the request was on its way, and the answer was first.";
+    DamagedLog "damaged-log" "one cluster, from the loss on"
+        "A majority of its disks has lost data, and the simulator does not know which entries.";
+    DamagedNode "damaged-node" "one check at rest" "A node has stopped for a corrupted disk.";
     Deleted "deleted" "one device, until it is registered again" "A user has deleted the device.";
     DeviceRestart "device-restart" "one frame" "The device has restarted before its windows.";
     DiskError "disk-error" "all frames, for 45 s"
         "A disk error takes effect at a later read or write, which the simulator cannot foresee.";
-    EarlierFault "earlier-fault" "the rest of the run"
-        "Something else has failed before, or the network loses packets.";
+    EarlierFault "earlier-fault" "one stop, until 5 s after a fault"
+        "Something else has failed, so the node may not reach a majority before it ends.";
     FaultyNode "faulty-node" "the uplinks on one node"
         "The node is still faulty when the run ends, so it cannot hand them on.";
     FormerOwner "former-owner" "one downlink"
@@ -69,8 +74,9 @@ exemptions! {
          know of that one.";
     GatewayMoved "gateway-moved" "one gateway, until its new node knows it"
         "The gateway takes nothing from its old node any more.";
-    HeldBack "held-back" "one downlink"
-        "Its time was left to the gateway, which sent a later downlink first.";
+    HeldBack "held-back"
+        "one `imme` frame, for 8 s after a node's start, a gateway's move, or a late packet"
+        "The node could not know that the gateway would put it behind other frames.";
     HeldInStream "held-in-stream" "one frame"
         "It has waited in a gateway's TCP connection, unknown to any node.";
     InMemory "in-memory" "one uplink, for 1.5 s and while disks are slow or full"
@@ -79,12 +85,14 @@ exemptions! {
     Lagging "lagging" "until 5 s after a fault, and 0.5 s after a slow fsync or a change of node"
         "The node with the old connection may not know of the new one yet.";
     LateCopy "late-copy" "one uplink" "A gateway forwards it a second time, late.";
-    LostMajority "lost-majority" "the rest of the run"
-        "A majority of the disks has lost data, and nobody knows which.";
+    LostMajority "lost-majority" "one session, version, batch, login or event from before the loss"
+        "A majority of the disks has lost data, so what was committed can be undone.";
     LostPacket "lost-packet" "one frame at one gateway"
         "The network has lost or held up a packet of that gateway while the frame was waiting.";
     MissedWindow "missed-window" "one downlink"
         "It has reached the gateway, or the air, when its time was over.";
+    NoAirtime "no-airtime" "one probe"
+        "The gateways at rest have used up the sub-band of RX2, which lasts longer than a run.";
     NoMajority "no-majority" "one stop" "Too few nodes run to commit anything.";
     NoPath "no-path" "one frame"
         "No gateway that heard the frame can be reached by a node. Stations do not count, because \
@@ -109,7 +117,7 @@ exemptions! {
         "A node answers only what is on a disk.";
     SlowLink "slow-link" "all frames, while it lasts, and for 5 s after a fault"
         "A `noise` fault slows down nodes or gateways, or a segment between nodes is lost twice.";
-    SmallBuffer "small-buffer" "the whole run"
+    SmallBuffer "small-buffer" "the uplinks from 2 s before a fault until 10 s after it"
         "The scenario makes the uplink buffer so small that it overflows.";
     Tampered "tampered"
         "30 s after a corrupted or forged datagram; in V5, 5 s after an attack, 45 s after a replay"

@@ -45,7 +45,8 @@ rules! {
     Keystreams "S1" 100 "a data downlink" [];
     FCnts "S2" 90 "a downlink with a new frame counter" [MissedWindow, LostMajority];
     DownlinkOrder "S3" 90 "a downlink whose counter a device has looked at"
-        [MissedWindow, CounterJump, FormerOwner, HeldBack, HeldInStream, Twin, WipedCluster];
+        [MissedWindow, CounterJump, FormerOwner, CrossedUplink, HeldBack, HeldInStream, Twin,
+         WipedCluster];
     DevNonces "S4" 90 "a session in the event log" [NoncesFlushed];
     JoinNonces "S5" 85 "a join-accept" [MissedWindow];
     Acceptances "S6" 90 "an uplink in the event log" [SkipFCntCheck];
@@ -56,8 +57,8 @@ rules! {
          FaultyNode];
     Stops "S7 stops" 25 "an orderly stop" [EarlierFault, NoMajority];
     QueueItems "S8" 90 "a transmission of a queue item under a new counter" [SentLate];
-    Calls "S9" 90 "an answer of the API" [LostMajority];
-    Entries "S10" 90 "a change of a node's log, vote or state" [LostMajority];
+    Calls "S9" 90 "an answer of the API" [DamagedLog];
+    Entries "S10" 90 "a change of a node's log, vote or state" [DamagedLog];
     Owners "S11" 90 "a downlink with a new frame counter" [MissedWindow, LostMajority];
     Effects "S12" 90 "a downlink, acknowledgement or event that has left a node" [WipedCluster];
     LoggedFrames "S13 frames" 100 "an uplink or join-request in a node's log" [];
@@ -65,10 +66,10 @@ rules! {
     Secrets "S14" 100 "a piece of output" [];
     Strangers "S15" 100 "a connection without the cookie" [];
     Cleanings "S16" 100 "a member that is cleaned" [];
-    Healings "S17" 90 "a change of a member's status" [LostMajority];
+    Healings "S17" 90 "a change of a member's status" [DamagedLog];
     Notes "S18" 50 "an answer about a note that has a confirmed write" [Incomplete, CopiesLost];
     Deliveries "S19" 90 "a message or event that a client receives"
-        [LostMajority, WipedCluster, Lagging];
+        [DamagedLog, WipedCluster, Lagging];
     Transmissions "S20 plan" 100 "a transmit request" [];
     Timing "S20 windows" 75 "a transmit request in class A" [Tampered];
     Restarted "S20 restarts" 50 "an accepted class C downlink after a restart of its gateway"
@@ -90,9 +91,11 @@ rules! {
     ClassB "S34 class" 70 "a ping slot of a single device"
         [MissedWindow, Tampered, Twin, PausedNode, LostMajority];
     GroupFrames "S35 counters" 100 "a transmit request for a group" [];
-    GroupTurns "S35 turns" 80 "a group's frame on the air" [Tampered, Twin, HeldBack];
+    GroupTurns "S35 turns" 80 "a group's frame on the air" [Tampered, Twin, HeldBack, HeldInStream];
     GroupReach "S35 members" 80 "a group's item that counts as sent" [Tampered];
     Firmware "S36" 100 "a decoded image, or a report about an update" [];
+    Starts "V1" 90 "the start of the nodes at rest" [DamagedNode];
+    Routes "V2" 90 "a comparison of the route tables" [DamagedNode];
     Failures "V3" 100 "a look at a member's history" [];
     Buffered "V4 buffered" 100 "an uplink that leaves a node's buffer" [];
     Times "V4 times" 75 "an uplink that enters the log"
@@ -103,7 +106,8 @@ rules! {
     WindowsAtRest "V5 at rest" 55 "a frame that wants an answer, after the last fault has begun"
         [NoPath, Deleted, WipedCluster, DeviceRestart, NodeFault, Partition, SlowLink, DiskError,
          SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy];
-    Voters "V6" 90 "a member that must be up at the end" [LostMajority];
+    Voters "V6" 90 "a member that must be up at the end" [DamagedLog];
+    Probes "V7" 90 "a new device at rest" [DamagedNode, NoAirtime];
     Reach "V8 uplinks" 100 "an uplink after 320 on a steady link" [];
     Tuning "V8 downlinks" 100 "a downlink at a time at which its device listens" [];
     Dialogue "V9" 100 "an uplink after 40 on a steady link" [];

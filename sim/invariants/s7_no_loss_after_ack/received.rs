@@ -7,12 +7,17 @@ use lorawan::{DevAddr, DevEui};
 use scenario::FaultKind;
 use store::Command;
 
+use crate::invariants::periods::Periods;
 use crate::invariants::{Cases, Exemption, Rule, Tampering};
 use crate::oracle::{Fact, FrameStep, MemberStep, Observation, RaftStep, Reading};
 
 /// How long an uplink may exist only in memory: the deduplication window of 200 ms, up to 1 s of
 /// waiting for the node that owns the device, and the write to disk.
 const IN_MEMORY_MAX: Duration = Duration::from_millis(1_500);
+
+/// Without a fault, an uplink is in the log by then, and a buffer has emptied after the other.
+const COMMITTED_WITHIN: Duration = Duration::from_secs(2);
+const BUFFER_EMPTY_AFTER: Duration = Duration::from_secs(10);
 
 /// An uplink that a node has received and can verify.
 #[derive(Clone, Debug)]
@@ -40,12 +45,20 @@ pub(super) struct ReceivedUplinks {
     disks_slow_until: Duration,
     tampering: Tampering,
     small_buffer: bool,
+    faults: Periods,
 }
 
 impl ReceivedUplinks {
     pub(super) fn observe(&mut self, seen: &Observation, cases: &mut Cases) {
         self.tampering.observe(seen);
         let Observation { at, fact } = seen;
+        if let Fact::Fault { begins, .. } = fact {
+            self.faults.switch(*at, *begins);
+            for received in self.by_node.values_mut().filter(|_| *begins && self.small_buffer) {
+                let recent = received.extract_if(.., |one| *at < one.at + COMMITTED_WITHIN);
+                cases.count(Rule::Received, Some(Exemption::SmallBuffer), recent.count());
+            }
+        }
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
             Fact::Begins(setting) => self.small_buffer = setting.small_buffer,
@@ -99,11 +112,12 @@ impl ReceivedUplinks {
 
     fn exemption(&self, node: &str, reading: &Reading, at: Duration) -> Option<Exemption> {
         let begun = self.sessions.get(&(reading.device, reading.dev_addr));
+        let is_buffer_in_use = self.faults.touch(at.saturating_sub(BUFFER_EMPTY_AFTER), at);
         Exemption::first([
             (begun.is_none() || self.applied.get(node) < begun, Exemption::UnknownSession),
             (self.latest.get(&reading.device) != Some(reading), Exemption::Overtaken),
             (self.reset.contains(&(reading.device, reading.dev_addr)), Exemption::CountersLost),
-            (self.small_buffer, Exemption::SmallBuffer),
+            (is_buffer_in_use && self.small_buffer, Exemption::SmallBuffer),
         ])
         .or_else(|| self.tampering.at(at))
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use lorawan::{DevEui, GatewayEui};
 use scenario::FaultKind;
 
+use crate::invariants::gateway_queues::GatewayQueues;
 use crate::invariants::periods::Periods;
 use crate::invariants::{Exemption, Tampering};
 use crate::oracle::{Fact, NetworkFact, Observation};
@@ -33,7 +34,7 @@ pub(super) struct Disturbances {
     /// The times at which an exemption covers all frames.
     general: BTreeMap<Exemption, Periods>,
     of_gateways: BTreeMap<(GatewayEui, Exemption), Periods>,
-    gateway_cuts: Periods,
+    queues: GatewayQueues,
     restarts: BTreeMap<DevEui, Periods>,
     /// The gateways that have moved to a node which does not know their address yet.
     moved: BTreeSet<GatewayEui>,
@@ -43,6 +44,7 @@ pub(super) struct Disturbances {
 impl Disturbances {
     pub(super) fn observe(&mut self, seen: &Observation) {
         self.tampering.observe(seen);
+        self.queues.observe(seen);
         let at = seen.at;
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts disturb")]
         match &seen.fact {
@@ -85,9 +87,6 @@ impl Disturbances {
     }
 
     fn fault(&mut self, at: Duration, kind: FaultKind, target: &str, begins: bool) {
-        if kind == FaultKind::Cut && target.split(' ').any(|host| host.starts_with("gw")) {
-            self.gateway_cuts.switch(at, begins);
-        }
         let Some(exemption) = general_exemption(kind, target) else { return };
         self.general.entry(exemption).or_default().switch(at, begins);
         let lasts = match (exemption, kind) {
@@ -115,9 +114,9 @@ impl Disturbances {
         all.min_by_key(|one| *one == Exemption::SlowDisk)
     }
 
-    /// Returns whether the link to some gateway is cut between two times.
-    pub(super) fn cuts_a_gateway(&self, from: Duration, until: Duration) -> bool {
-        self.gateway_cuts.touch(from, until)
+    /// Returns whether the link to a gateway is cut between two times.
+    pub(super) fn is_cut(&self, gateway: GatewayEui, from: Duration, until: Duration) -> bool {
+        self.queues.is_cut(gateway, from, until)
     }
 
     /// Returns why a gateway may be of no use between two times.

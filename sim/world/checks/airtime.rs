@@ -45,13 +45,18 @@ impl World {
         }
     }
 
-    /// Returns whether a gateway has used up the sub-band of RX2, so that it must stay silent for
-    /// longer than a run rests. V10 checks that the nodes' figures are true.
+    /// Returns whether all gateways of the core have used up the sub-band of RX2, so that they must
+    /// stay silent for longer than a run rests. V10 checks that the nodes' figures are true.
     pub(super) async fn lacks_airtime(&self, core: &[String]) -> bool {
         let rx2_hz = region(&self.scenario).rx2_frequency_hz;
-        self.booked(core).await.iter().any(|(.., one)| {
-            (one.min_frequency..=one.max_frequency).contains(&rx2_hz)
-                && one.used >= NEARLY_USED_UP * one.allowed
-        })
+        let booked = self.booked(core).await;
+        let is_used_up = |(_, gateway): &(String, GatewayEui)| {
+            booked.iter().any(|(_, other, one)| {
+                other == gateway
+                    && (one.min_frequency..=one.max_frequency).contains(&rx2_hz)
+                    && one.used >= NEARLY_USED_UP * one.allowed
+            })
+        };
+        self.gateways.iter().filter(|(name, _)| core.contains(name)).all(is_used_up)
     }
 }

@@ -4,8 +4,7 @@
 //! checks linearizability. [`ClientOracle`] checks that a client never reads a value that no client
 //! has written, and never reads an older value after a newer one. A client must also be able to
 //! read its own writes. If more than half of the nodes lose data from their disks, even a correct
-//! server can lose acknowledged writes. The consistency checks are then disabled for the rest of
-//! the run.
+//! server can lose acknowledged writes. Only the calls before that are checked then.
 
 use crate::history::{ClientFact, ClientOracle, History, HistoryEvent, Verdict};
 
@@ -36,7 +35,7 @@ impl Histories {
         self.oracle.observe(&ClientFact::Call(event))
     }
 
-    /// Disables all consistency checks. Call this when the nodes' disks have lost data.
+    /// Ends the history. Call this when the nodes' disks have lost data.
     pub(crate) fn forget(&mut self) {
         self.void = true;
     }
@@ -52,9 +51,6 @@ impl Histories {
     /// hits its search limit before reaching a result.
     pub(crate) fn judge(&self) -> (Vec<String>, Vec<String>) {
         let (mut wrong, mut undecided) = (Vec::new(), Vec::new());
-        if self.void {
-            return (wrong, undecided);
-        }
         for (key, verdict) in self.history.judge() {
             let text = format!("{key}: {verdict}");
             match verdict {

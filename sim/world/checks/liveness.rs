@@ -11,7 +11,7 @@ use madsim::task::NodeId;
 use scenario::{Fault, FaultKind};
 
 use crate::clocks::virtual_now;
-use crate::invariants::Rule;
+use crate::invariants::{Exemption, Rule};
 use crate::marks::Mark;
 use crate::net::Quality;
 use crate::oracle::{Event, Fact};
@@ -53,22 +53,21 @@ impl World {
         nodes.iter().for_each(Machine::start);
         self.operator.stay_with(nodes);
         let inside = |machine: &Machine| core.iter().any(|name| name == machine.name());
-        if let Err(why) = self.serve_within(ready_within, inside).await {
-            self.unmet(&core, format!("V1: {why} after {ready_within:?}"));
+        let served = self.serve_within(ready_within, inside).await;
+        let unserved = served.err().map(|why| format!("{why} after {ready_within:?}"));
+        if !self.conclude(&core, Rule::Starts, unserved, None) {
             return core;
         }
-        if let Err(why) = self.agree_on_routes(&core).await {
-            self.unmet(&core, format!("V2: {why}"));
-        }
+        self.conclude(&core, Rule::Routes, self.agree_on_routes(&core).await.err(), None);
         while self.fleet.is_busy() && virtual_now() < end {
             sleep_virtual(LOOKS).await;
         }
         let tries = self.scenario.bounds.probe_tries;
-        if let Err(step) = self.probe(tries).await
-            && !self.lacks_airtime(&core).await
-        {
-            self.unmet(&core, format!("V7: a fresh device has not {step} within {tries} tries"));
-        }
+        let step = self.probe(tries).await.err();
+        let exemption =
+            Exemption::NoAirtime.when(step.is_some() && self.lacks_airtime(&core).await);
+        let why = step.map(|step| format!("a fresh device has not {step} within {tries} tries"));
+        self.conclude(&core, Rule::Probes, why, exemption);
         let mut waits = self.nobody_waits(&core).await;
         while waits.is_err() && virtual_now() < end {
             sleep_virtual(LOOKS).await;
@@ -84,6 +83,27 @@ impl World {
         }
         self.record.fact("world", "at rest", Fact::Rested { core: core.clone() });
         core
+    }
+
+    /// Counts a check at rest, and reports its failure unless that is excused. Returns whether the
+    /// check has passed.
+    fn conclude(
+        &self,
+        core: &[String],
+        rule: Rule,
+        failure: Option<String>,
+        exemption: Option<Exemption>,
+    ) -> bool {
+        let is_damaged = self.machines_of(core).iter().any(Machine::is_damaged);
+        let exemption = exemption.or(Exemption::DamagedNode.when(is_damaged));
+        self.record.count_case(rule, exemption);
+        let Some(why) = failure else { return true };
+        let text = format!("{}: {why}", rule.name());
+        match exemption {
+            Some(one) => self.record.note("world", &format!("excused as {}: {text}", one.name())),
+            None => self.record.unmet(text),
+        }
+        false
     }
 
     /// Reports that a check at the end of the run has failed. The check is allowed to fail if a

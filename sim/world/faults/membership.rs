@@ -68,10 +68,12 @@ impl World {
     }
 
     /// Returns whether the cluster survives a start of `machine` on a copied disk. Such a node
-    /// needs a majority of the others, or all of them. Beside a wiped disk it may have neither, and
-    /// then rightly waits for an operator. The copy of a damaged disk can lack its last commits.
+    /// needs a majority of the others, or all of them. Beside a wiped or leaving member it may have
+    /// neither, and then rightly waits for an operator. The copy of a damaged disk can lack its
+    /// last commits.
     pub(crate) fn may_copy(&self, machine: &Machine, fault: &Fault) -> bool {
-        let is_whole = !machine.may_be_corrupt() && self.others(machine).all(|one| !one.is_wiped());
+        let is_whole = !machine.may_be_corrupt()
+            && self.others(machine).all(|one| !one.is_wiped() && one.is_settled());
         let has_majority = self.is_majority_without(machine, |one| !one.is_on_copy());
         self.note_unless(is_whole || has_majority, fault)
     }

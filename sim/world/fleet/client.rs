@@ -14,6 +14,7 @@ use super::backhaul::Backhaul;
 use super::connection::{News, Order, Orders};
 use crate::clocks::virtual_now;
 use crate::net::Sent;
+use crate::oracle::{Fact, RadioFact};
 use crate::world::machine::PORT_MQTT;
 use crate::world::machine::settings::PORT_STATIONS;
 use crate::world::record::Record;
@@ -147,6 +148,11 @@ impl SimClient {
                 ClientEffect::Write(bytes) => Order::Write(bytes),
                 ClientEffect::Beacons(beacons) => {
                     radio.set_beacons(now, beacons);
+                    continue;
+                }
+                ClientEffect::RadioRestarted => {
+                    radio.clear_queue();
+                    record.observe(Fact::Radio(RadioFact::QueueCleared(radio.gateway())));
                     continue;
                 }
                 ClientEffect::Close => Order::Close,

@@ -397,7 +397,9 @@ impl SimDevice {
         let rng = &mut self.streams.workload;
         let mut filling = [0; FILLING_LEN_MAX];
         rng.fill(&mut filling);
-        payload.extend(&filling[..rng.index(FILLING_LEN_MAX + 1)]);
+        let len = rng.index(FILLING_LEN_MAX + 1);
+        // The probe has few tries, so its reading must fit beside any MAC answers.
+        payload.extend(&filling[..if self.is_probe { 0 } else { len }]);
         let drawn = AppUplink {
             f_port: Some(PORT),
             payload: payload.into(),

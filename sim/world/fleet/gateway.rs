@@ -18,6 +18,7 @@ use emulator::{
     Signal, Socket,
 };
 use gateway::mqtt::Encoding;
+use gateway::semtech::{Downstream, parse_downstream};
 use lorawan::GatewayEui;
 use madsim::task::NodeId;
 use scenario::{GatewayProtocol, Gateways, Scenario};
@@ -43,6 +44,8 @@ const RADIATED_MAX: usize = 256;
 /// PULL_DATA might have been lost. The simulator then assumes that no node can send downlinks to
 /// the gateway.
 const PULL_ACK_LATE: Duration = Duration::from_millis(500);
+/// The least time in which a real forwarder restarts and sets up its concentrator.
+const RESTART_TAKES: Duration = Duration::from_secs(2);
 /// Number of distinct values of a gateway's 32-bit timestamp counter.
 const COUNTER_VALUES: u64 = 1 << 32;
 
@@ -108,6 +111,8 @@ pub(crate) struct SimGateway {
     /// `has_twin` is true if another gateway uses the same EUI. `is_twin` is true if this gateway
     /// was deliberately misconfigured with the EUI of `gw1`.
     has_twin: bool,
+    /// When the forwarder has set up its concentrator after a restart.
+    radio_ready_at: Instant,
     is_twin: bool,
     wraps_after: Option<Duration>,
     /// The true GPS time at the start of the run, if it has a receiver.
@@ -160,6 +165,7 @@ impl SimGateway {
             radiated: Vec::new(),
             trouble: usual.clone(),
             usual,
+            radio_ready_at: Instant::ZERO,
             has_twin: gateways.twins > 0 && (place == 0 || place >= gateways.count),
             is_twin: place >= gateways.count,
             wraps_after: wraps.map(|_| wraps_after),
@@ -276,6 +282,11 @@ impl SimGateway {
     ) {
         if !self.backhaul.takes(socket, from) {
             return record.note(&self.name, &format!("does not take a datagram from {from}"));
+        }
+        if now < self.radio_ready_at
+            && matches!(parse_downstream(bytes), Ok(Downstream::PullResp { .. }))
+        {
+            return record.note(&self.name, "takes no downlink while it restarts");
         }
         let before = self.forwarder.pull_acked_at();
         self.forwarder.handle_datagram(now, socket, bytes);
@@ -412,6 +423,7 @@ impl SimGateway {
         self.disconnect();
         self.forwarder.reset_counter(now, 0);
         self.forwarder.start(now);
+        self.radio_ready_at = now + RESTART_TAKES;
         let gateway = self.forwarder.gateway();
         record.fact(&self.name, "its counter starts anew", Fact::CounterReset { gateway });
     }

@@ -16,10 +16,22 @@ impl Machine {
         (boot.rotten_read, boot.on_copy) = (None, true);
     }
 
+    /// Stops the node. Returns false, and leaves it alone, if it was started again meanwhile.
+    async fn stop_for_copy(&self) -> bool {
+        let boot = self.boot_number();
+        self.stop().await;
+        let is_same_boot = self.boot_number() == boot;
+        if is_same_boot {
+            self.kill();
+        }
+        is_same_boot
+    }
+
     /// Stops the node, copies its data folder, and starts the node again.
     pub(crate) async fn back_up(&self) {
-        self.stop().await;
-        self.kill();
+        if !self.stop_for_copy().await {
+            return;
+        }
         locked(&self.0.boot).backup = Some(self.0.disk.image());
         self.0.record.note(&self.0.name, "its data folder is copied");
         self.start();
@@ -30,11 +42,9 @@ impl Machine {
     ///
     /// * `may_restore`: asked when the node has stopped. If it says no, the folder stays as it is.
     pub(crate) async fn restore_backup(&self, may_restore: impl Fn() -> bool) {
-        if locked(&self.0.boot).backup.is_none() {
+        if locked(&self.0.boot).backup.is_none() || !self.stop_for_copy().await {
             return;
         }
-        self.stop().await;
-        self.kill();
         let backup = locked(&self.0.boot).backup.take();
         if let Some(backup) = backup.filter(|_| may_restore()) {
             self.0.disk.restore_copies(&backup);

@@ -326,6 +326,7 @@ impl Machine {
                 started => started.map(Ok).map_err(|error| error.to_string()),
             }
         };
+        let mut failed = None;
         let (text, disk_full) = match started.await {
             // The node has detected that its data folder is an outdated copy. The node might have
             // forgotten Raft votes and log entries, so it rejoins the cluster as a new member.
@@ -349,7 +350,11 @@ impl Machine {
                 if ended == StopReason::Again && inner.scenario.nodes.heal_by_reboot {
                     return self.reboot(handle).await;
                 }
-                (handle.failed().await, false)
+                // A node in RAM starts again, empty, when a voter runs on a copied folder.
+                if ended == StopReason::Again && self.is_in_ram() {
+                    self.excuse();
+                }
+                (failed.insert(handle).failed().await, false)
             }
             // A node is allowed to refuse to boot if its disk is full. A running node must survive
             // a full disk.
@@ -369,6 +374,10 @@ impl Machine {
         sometimes!(inner.record, Mark::StoppedByRot, locked(&inner.boot).rotten);
         if !excused {
             inner.record.violate("S22", format!("{} failed without a reason: {text}", inner.name));
+        }
+        // Like the real process, it takes no frames until the supervisor starts it again.
+        if let Some(handle) = failed {
+            handle.stop().await;
         }
     }
 

@@ -273,7 +273,12 @@ impl Record {
 
     /// Counts a case that a check outside the list of invariants has judged.
     pub fn judged(&self, rule: Rule) {
-        locked(&self.0).cases.judge(rule);
+        self.count_case(rule, None);
+    }
+
+    /// Counts one case of such a rule as judged or excused.
+    pub fn count_case(&self, rule: Rule, exemption: Option<Exemption>) {
+        locked(&self.0).cases.count(rule, exemption, 1);
     }
 
     /// Adds a violation to the report of the run.
@@ -433,7 +438,7 @@ impl Record {
             if answer.is_none() {
                 inner.marks.hit(Mark::UnknownOutcome);
             } else {
-                let exemption = Exemption::LostMajority.when(inner.histories.is_void());
+                let exemption = Exemption::DamagedLog.when(inner.histories.is_void());
                 inner.cases.count(Rule::Calls, exemption, 1);
             }
         }

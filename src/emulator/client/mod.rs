@@ -49,6 +49,8 @@ pub enum ClientEffect {
     Datagram(Socket, Vec<u8>),
     /// Pass this to [`crate::Forwarder::set_beacons`].
     Beacons(Option<BeaconConf>),
+    /// The radio has restarted. Call [`crate::Forwarder::clear_queue`].
+    RadioRestarted,
     /// A downlink is dropped without a word to the server.
     Dropped(&'static str),
 }

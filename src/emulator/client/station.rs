@@ -149,6 +149,8 @@ impl Station {
             } else if message["msgtype"] == "router_config" {
                 (self.config, self.session) = (Some((now, message)), 64 + (self.session + 1) % 64);
                 self.blocked.clear();
+                // `ral_config` in `ral_lgw.c` starts the concentrator anew.
+                outbox.effects.push_back(ClientEffect::RadioRestarted);
                 // Without `bcning`, earlier beacons go on.
                 if let Some(beacons) = self.beacons() {
                     self.is_beaconing = true;

@@ -260,6 +260,11 @@ impl Forwarder {
         })
     }
 
+    /// Forgets the downlinks that have not begun.
+    pub fn clear_queue(&mut self) {
+        self.queue.clear();
+    }
+
     /// Simulates a concentrator restart: sets the concentrator's counter to `counter`, and clears
     /// the downlink queue.
     pub fn reset_counter(&mut self, now: Instant, counter: u32) {
