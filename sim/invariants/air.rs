@@ -42,8 +42,7 @@ pub(super) struct RadioTraffic {
     /// When a fault has lost or delayed TX_ACKs.
     ack_faults: Periods,
     uplinks: BTreeMap<(GatewayEui, u32), (u32, Modulation)>,
-    /// Air time of an empty frame in RX2.
-    rx2_airtime: Duration,
+    rx2: Option<Modulation>,
     /// The region, if its duty cycle is enforced.
     limited: Option<&'static Region>,
     /// Time and air time of the downlinks in each limited sub-band.
@@ -58,9 +57,7 @@ impl RadioTraffic {
         match &seen.fact {
             Fact::Begins(setting) => {
                 self.rough = setting.rough;
-                let rx2 = setting.region.modulation(setting.region.rx2_dr);
-                self.rx2_airtime =
-                    rx2.map_or(Duration::ZERO, |one| lorawan::airtime(one, 12, false));
+                self.rx2 = setting.region.modulation(setting.region.rx2_dr);
                 self.limited = setting.duty_cycle.then_some(setting.region);
             }
             Fact::Fault { kind: FaultKind::TxAckLost | FaultKind::TxAckLate, begins, .. } => {
@@ -160,8 +157,11 @@ impl RadioTraffic {
         // While TCP repeats a lost acknowledgement, the node must keep the request's RX2 free.
         let slots = asked.filter_map(|(at, how)| {
             let has_rx2 = self.loses_acks(*at) && how.over_tcp && how.gps.is_none();
-            let rx2 = (how.tmst?.wrapping_add(1_000_000), self.rx2_airtime);
-            Some(has_rx2.then_some(rx2).into_iter().chain([(how.tmst?, how.airtime)]))
+            let begin = how.tmst?;
+            let rx2 = self.rx2.filter(|_| has_rx2).map(|modulation| {
+                (begin.wrapping_add(1_000_000), lorawan::airtime(modulation, how.len, false))
+            });
+            Some(rx2.into_iter().chain([(begin, how.airtime)]))
         });
         slots.flatten().any(|(other, length)| {
             before(tmst, other, airtime + guard()) || before(other, tmst, length + guard())

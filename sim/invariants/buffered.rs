@@ -12,6 +12,8 @@ use crate::oracle::{Fact, FrameStep, RaftStep, UplinkId};
 pub(super) struct BufferedUplinks {
     by_node: BTreeMap<String, BTreeMap<FrameId, UplinkId>>,
     accepted: BTreeSet<UplinkId>,
+    /// The uplinks that were in a buffer when its disk was damaged.
+    spoilt: BTreeSet<UplinkId>,
 }
 
 impl BufferedUplinks {
@@ -34,7 +36,7 @@ impl BufferedUplinks {
                 buffered.retain(|name, _| names.contains(name));
             }
             FrameStep::Lost => {
-                self.by_node.remove(node);
+                self.spoilt.extend(self.by_node.remove(node).unwrap_or_default().into_values());
             }
             FrameStep::Accepted(decision) => {
                 self.accepted.insert(decision.uplink.clone());
@@ -45,6 +47,11 @@ impl BufferedUplinks {
     /// Returns whether any node has applied the Raft log entry that accepts the uplink.
     pub(super) fn is_accepted(&self, uplink: &UplinkId) -> bool {
         self.accepted.contains(uplink)
+    }
+
+    /// Returns whether the uplink was in a buffer when its disk was damaged.
+    pub(super) fn is_spoilt(&self, uplink: &UplinkId) -> bool {
+        self.spoilt.contains(uplink)
     }
 
     /// Returns the nodes that have the uplink buffered on disk.

@@ -81,6 +81,7 @@ pub(super) fn transmission() -> Transmission {
         frequency_hz: 868_100_000,
         power_dbm: 16,
         modulation: SF7,
+        len: 12,
         airtime: Duration::from_millis(50),
         over_tcp: false,
     }

@@ -42,8 +42,8 @@
 //! * A node that is isolated by a network partition cannot learn that one of its clients has
 //!   connected to another node. During a fault, a client is allowed to have two connections at the
 //!   same time, because the node with the old connection might be unreachable.
-//! * A paused node reads its old connections when it resumes. A message that the publisher gave up
-//!   on there, unacknowledged, can follow the messages of the publisher's next connection.
+//! * A node that was paused or cut off passes its messages on late. They can follow those of their
+//!   publisher's next connection.
 //! * Messages and session takeovers take a short time to propagate between nodes, and they take
 //!   longer during a fault or a slow fsync.
 //! * The broker can acknowledge a retained message shortly before every Raft follower has stored
@@ -319,17 +319,17 @@ impl Mqtt {
         }
         // A client can receive an older message after a newer one if the publisher has
         // retransmitted the older message.
-        (published.last <= newest.1 && !is_abandoned).then(|| {
+        let exemption = Exemption::OldConnection.when(is_abandoned);
+        (published.last <= newest.1 && self.cases.applies(Rule::Deliveries, exemption)).then(|| {
             format!("out of order: {name} got {message:?} after a later one of the publisher")
         })
     }
 
     /// Returns whether a node has just resumed or a link has failed, and the publisher has left the
-    /// connection on which it sent the message without an acknowledgement.
+    /// connection on which it sent the message.
     fn is_abandoned(&self, at: Duration, published: &Publication) -> bool {
         let link = self.clients.get(&published.publisher).and_then(|publisher| publisher.link);
-        published.acknowledged.is_none()
-            && link.is_none_or(|link| link.since > published.last)
+        link.is_none_or(|link| link.since > published.last)
             && (self.resumed.is_some_and(|resumed| at <= resumed + READS_BACKLOG)
                 || self.may_lag(at, Duration::ZERO))
     }

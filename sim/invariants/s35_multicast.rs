@@ -159,7 +159,8 @@ impl Multicast {
                 return Some(format!("group {}: {wrong}", frame.mc_addr));
             }
             Fact::TxAcked { pull_resp, status } => {
-                let (mc_addr, f_cnt, is_immediate) = self.handed.remove(pull_resp)?;
+                // A request that the network has doubled gets two answers.
+                let (mc_addr, f_cnt, is_immediate) = *self.handed.get(pull_resp)?;
                 if *status == TxStatus::Ok {
                     self.waiting.insert((pull_resp.1, mc_addr, f_cnt), (seen.at, is_immediate));
                 }

@@ -46,8 +46,6 @@ use super::periods::Periods;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Event, Fact, FrameStep, Observation, Reading, deleted_by};
 
-/// The longest time from buffering an uplink to its acknowledgement in RX2.
-const UNDER_WAY_MAX: Duration = Duration::from_secs(2);
 /// An event that has left its node still reaches a client this long after the node's end.
 const ON_THE_WIRE: Duration = Duration::from_millis(100);
 /// How long after a fault a node may still lack a majority.
@@ -113,8 +111,8 @@ impl NoLossAfterAck {
         self.promise(reading, at, "acknowledged to the device");
         let disks = self.promised.get(reading)?.disks.as_ref()?;
         // A node does not notice that a write has gone astray or a bit has flipped.
-        let is_spoilt = self.spoilt.values().any(|then| at < *then + UNDER_WAY_MAX);
-        (is_first && disks.is_empty() && !is_spoilt)
+        let exemption = Exemption::CopiesLost.when(self.buffered.is_spoilt(&reading.into()));
+        (is_first && self.cases.applies(Rule::EarlyAcks, exemption) && disks.is_empty())
             .then(|| format!("acknowledged, but neither in the log nor on a disk: {reading:?}"))
     }
 

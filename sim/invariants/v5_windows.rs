@@ -99,7 +99,7 @@ struct Frame {
     /// EUI and the time of reception (`tmst`), in microseconds.
     live: Vec<(GatewayEui, u32)>,
     /// The gateways that have received it, and of which no answer is demanded.
-    dead: Vec<GatewayEui>,
+    dead: Vec<(GatewayEui, u32)>,
     /// True if the device's session may have been wiped with the disks.
     is_unknown: bool,
     answers: Vec<Answer>,
@@ -167,7 +167,8 @@ impl Windows {
     }
 
     fn heard(&mut self, at: Duration, key: Key, (gateway, tmst): (GatewayEui, u32), is_live: bool) {
-        let (live, dead) = (is_live.then_some((gateway, tmst)), (!is_live).then_some(gateway));
+        let (live, dead) =
+            (is_live.then_some((gateway, tmst)), (!is_live).then_some((gateway, tmst)));
         let open = self.frames.iter_mut().rev().take_while(|frame| frame.at == at);
         if let Some(frame) = open.into_iter().find(|frame| frame.key == key) {
             frame.dead.extend(dead);
@@ -210,7 +211,8 @@ impl Windows {
             let airtime = lorawan::airtime(modulation, ANSWER_LEN_MAX, false);
             // All gateways send their beacons at the same time.
             let in_beacon = frame.said(TxStatus::CollisionBeacon).any(|answer| {
-                let mut heard = frame.live.iter().filter(|(other, _)| *other == answer.request.1);
+                let all = frame.live.iter().chain(&frame.dead);
+                let mut heard = all.filter(|(other, _)| *other == answer.request.1);
                 heard.any(|(_, tmst)| answer.tmst == Some(tmst.wrapping_add(delay_us)))
             });
             in_beacon
@@ -226,8 +228,8 @@ impl Windows {
         let rx1_dr = dr.and_then(|dr| region.rx1_dr(dr, 0, false));
         let [rx1, rx2] = frame.key.delays();
         let lacks_rx2 = said(TxStatus::TxPower).next().is_some();
-        let lacks_rx1 = self.slow_network
-            || frame.dead.iter().any(|one| self.disturbances.is_cut(*one, frame.at, frame.until));
+        let is_cut = |(one, _): &(_, _)| self.disturbances.is_cut(*one, frame.at, frame.until);
+        let lacks_rx1 = self.slow_network || frame.dead.iter().any(is_cut);
         (lacks_rx1 || is_taken(rx1, rx1_hz, rx1_dr))
             && (lacks_rx2 || is_taken(rx2, region.rx2_frequency_hz, Some(region.rx2_dr)))
     }

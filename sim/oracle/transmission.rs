@@ -52,6 +52,8 @@ pub struct Transmission {
     pub power_dbm: i8,
     /// Modulation of the frame.
     pub modulation: Modulation,
+    /// Length of the frame in bytes.
+    pub len: u8,
     /// Airtime of the frame.
     pub airtime: Duration,
     /// Whether it came over TCP. The simulator then sees it on arrival, and only its first window.

@@ -103,6 +103,8 @@ exemptions! {
         "A node has started between them, and does not know what it had scheduled.";
     NoncesFlushed "nonces-flushed" "one lower DevNonce of one device"
         "A user has deleted the device, its keys or its DevNonces.";
+    OldConnection "old-connection" "one message, until 5 s after a fault"
+        "Its publisher has moved to a new connection, and the old node could not pass it on before.";
     OtherNode "other-node" "two downlinks" "They come from different nodes.";
     Overtaken "overtaken" "one uplink" "The device has sent a newer uplink meanwhile.";
     Partition "partition" "all frames, until 5 s after the fault"

@@ -52,6 +52,8 @@ rules! {
     Acceptances "S6" 90 "an uplink in the event log" [SkipFCntCheck];
     Promised "S7 promised" 90 "an uplink that must be in the event log at the end"
         [Deleted, FaultyNode, CopiesLost];
+    EarlyAcks "S7 buffered" 90 "an uplink that is acknowledged before it is in the log"
+        [CopiesLost];
     Received "S7 received" 40 "a copy of an uplink that a node has acknowledged to a gateway"
         [UnknownSession, Overtaken, CountersLost, Tampered, SmallBuffer, InMemory, CopiesLost,
          FaultyNode];
@@ -69,7 +71,7 @@ rules! {
     Healings "S17" 90 "a change of a member's status" [DamagedLog];
     Notes "S18" 50 "an answer about a note that has a confirmed write" [Incomplete, CopiesLost];
     Deliveries "S19" 90 "a message or event that a client receives"
-        [DamagedLog, WipedCluster, Lagging];
+        [DamagedLog, WipedCluster, Lagging, OldConnection];
     Transmissions "S20 plan" 100 "a transmit request" [];
     Timing "S20 windows" 75 "a transmit request in class A" [Tampered];
     Restarted "S20 restarts" 50 "an accepted class C downlink after a restart of its gateway"

@@ -41,6 +41,8 @@ pub(super) struct ReceivedUplinks {
     reset: BTreeSet<(DevEui, DevAddr)>,
     /// The nodes that end in an orderly way, by a stop or by a restart after a partition.
     orderly: BTreeSet<String>,
+    /// The nodes that have failed. Their sockets answer until the process has ended.
+    failed: BTreeSet<String>,
     disk_faults: u32,
     disks_slow_until: Duration,
     tampering: Tampering,
@@ -85,8 +87,12 @@ impl ReceivedUplinks {
             Fact::Stopped { node } | Fact::Members(MemberStep::Reboots(node)) => {
                 self.orderly.insert(node.clone());
             }
-            Fact::Started { node } => drop(self.orderly.remove(node)),
+            Fact::Started { node } => {
+                self.orderly.remove(node);
+                self.failed.remove(node);
+            }
             Fact::Down { node } => {
+                self.failed.extend((!self.orderly.contains(node)).then(|| node.clone()));
                 cases.count(Rule::Received, Some(Exemption::InMemory), self.down(node, *at));
             }
             Fact::Raft { node, step: RaftStep::Wiped }
@@ -117,6 +123,7 @@ impl ReceivedUplinks {
             (begun.is_none() || self.applied.get(node) < begun, Exemption::UnknownSession),
             (self.latest.get(&reading.device) != Some(reading), Exemption::Overtaken),
             (self.reset.contains(&(reading.device, reading.dev_addr)), Exemption::CountersLost),
+            (self.failed.contains(node), Exemption::InMemory),
             (is_buffer_in_use && self.small_buffer, Exemption::SmallBuffer),
         ])
         .or_else(|| self.tampering.at(at))

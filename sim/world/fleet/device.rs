@@ -145,7 +145,8 @@ impl SimDevice {
             every: None,
             rejoin_every: None,
             confirmed: 1.0,
-            asks: scenario.workload.asks.0,
+            // MAC answers go first, and a dwell time then leaves no room for its downlink.
+            asks: 0.0,
         };
         let who = (scenario.devices.count, "probe".to_owned());
         Self::build(scenario, seed, who, behaviour, record)

@@ -456,6 +456,7 @@ fn how(gateway: GatewayEui, (node, token): (&str, u16), txpk: &Txpk) -> Transmis
         frequency_hz: txpk.frequency_hz,
         power_dbm: txpk.power_dbm,
         modulation: txpk.modulation,
+        len,
         airtime: emulator::airtime(txpk.modulation, len, !txpk.no_crc),
         over_tcp: false,
     }

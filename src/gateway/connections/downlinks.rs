@@ -7,7 +7,9 @@ use clock::{Duration, Instant};
 use lorawan::{Downlink, DownlinkTiming, GatewayEui, Modulation, TxAck, TxStatus};
 
 use super::{Connections, Dialect, Timer};
-use crate::semtech::{IN_FLIGHT_MAX, IN_FLIGHT_PER_GATEWAY_MAX, PHY_PAYLOAD_LEN_MAX};
+use crate::semtech::{
+    IN_FLIGHT_MAX, IN_FLIGHT_PER_GATEWAY_MAX, PHY_PAYLOAD_LEN_MAX, RETRY_LEAD_MIN,
+};
 use crate::station::{self, Line, dnmsg};
 use crate::{GatewaySettings, Output, SendError, mqtt};
 
@@ -63,18 +65,26 @@ impl Connections {
             self.last_flight = self.last_flight.wrapping_add(1).max(1);
         }
         let id = self.last_flight;
+        let round_trip = self.known(gateway).and_then(|known| known.link?.round_trip);
         let path = self.gateways.get_mut(&gateway).and_then(|entry| entry.path.as_mut());
         let path = path.ok_or(SendError::NoPath { path_age: None })?;
         let (stream, powers_dbm) =
             (path.stream, mqtt::powers_dbm(downlink, settings, &path.powers));
         let output = match &mut path.dialect {
             Dialect::Station(station) => {
+                if station.is_stalled(now, round_trip.unwrap_or_default()) {
+                    return Err(SendError::Dropped(TxStatus::QueueFull));
+                }
                 let json = dnmsg::encode(id, downlink, station.region(), station.session);
                 let json = json.map_err(SendError::Dropped)?;
                 station.book(now, id, downlink).map_err(SendError::Dropped)?;
                 let limits = station.bands.limits();
                 self.outputs.extend(limits.then_some(Output::LinkChanged { gateway }));
-                self.output(stream, Line::encode(&json))
+                let mut lines = Line::encode(&json);
+                if station.begin_ping(now) {
+                    lines.extend(Line::PING);
+                }
+                self.output(stream, lines)
             }
             Dialect::Mqtt(forwarder) => {
                 let payload = mqtt::encode_downlink(id, downlink, &powers_dbm, forwarder.encoding);
@@ -187,7 +197,7 @@ impl Connections {
         let last = downlink.second().map_or(downlink.starts_at(), |second| second.starts_at());
         let lower = mqtt::powers_dbm(downlink, *settings, &path.powers);
         if statuses.contains(&Some(TxStatus::Ok))
-            || last.is_some_and(|at| at <= now)
+            || last.is_some_and(|at| at < now + RETRY_LEAD_MIN)
             || !lower.iter().zip(powers_dbm).any(|(next, before)| next < before)
         {
             return false;

@@ -18,6 +18,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const RADIO_STARTS: Duration = Duration::from_secs(5);
 /// A station with this many bytes unread is given up. It has room for 16 KiB of downlinks.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
+/// A connection counts as stalled if a ping is unanswered for this long beyond its round trip.
+const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 enum Stage {
@@ -54,6 +56,7 @@ pub(super) struct Station {
     /// The session byte of its latest uplink.
     pub(super) session: Option<u8>,
     pub(super) bands: Bands,
+    /// When the oldest unanswered ping has left.
     pinged_at: Option<Instant>,
     /// Versions before 2.0.4 never answer a ping.
     has_answered: bool,
@@ -62,6 +65,20 @@ pub(super) struct Station {
 impl Station {
     pub(super) const fn region(&self) -> &'static Region {
         self.plan.region
+    }
+
+    /// Returns whether a downlink would wait in the connection, and go out late or never.
+    pub(super) fn is_stalled(&self, now: Instant, round_trip: Duration) -> bool {
+        let is_overdue = |at| now.since(at) > STALLED_AFTER + round_trip;
+        self.has_answered && self.pinged_at.is_some_and(is_overdue)
+    }
+
+    /// Returns whether a ping must go with a downlink. A station says nothing about one that it
+    /// drops, so only the pong shows that the connection carries anything.
+    pub(super) fn begin_ping(&mut self, now: Instant) -> bool {
+        let is_due = self.has_answered && self.pinged_at.is_none();
+        self.pinged_at = self.pinged_at.or(is_due.then_some(now));
+        is_due
     }
 
     /// Books the band of a downlink, or returns why it must not go to the station.
@@ -356,11 +373,14 @@ impl Connections {
         let Some(entry) = self.gateways.get_mut(&gateway) else { return };
         let heard_at = entry.known.last_seen;
         let Some(station) = entry.station() else { return };
-        if station.pinged_at.replace(now).is_some_and(|at| station.has_answered && heard_at < at) {
+        let interval = self.settings.ping_interval;
+        let silent_since = station.pinged_at.filter(|_| station.has_answered);
+        if silent_since.is_some_and(|at| now.since(at.max(heard_at)) >= interval) {
             return self.end_path(now, gateway, Some(Failure::NoAnswer));
         }
-        self.timers.insert((now + self.settings.ping_interval, Timer::Ping(gateway, stream)));
-        self.write(stream, b"\n".to_vec());
+        station.pinged_at = silent_since.or(Some(now));
+        self.timers.insert((now + interval, Timer::Ping(gateway, stream)));
+        self.write(stream, Line::PING.to_vec());
     }
 
     /// Counts bytes that are to be written.

@@ -1,4 +1,4 @@
-//! Tests class B over connections.
+//! Tests class B over connections, and connections that stall.
 
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
 use lorawan::{Downlink, DownlinkTiming, EU868, GatewayEui, Region, TxAck, TxStatus};
@@ -161,5 +161,23 @@ fn an_mqtt_forwarder_gets_the_time_since_the_gps_epoch() {
         let sent = send(&mut all, 10_000, Some(12_860));
         let Ok(Output::Publish { payload, .. }) = sent else { panic!("{sent:?}") };
         assert!(payload.windows(wanted.len()).any(|it| it == wanted), "{payload:x?}");
+    }
+}
+
+#[test]
+fn a_station_gets_no_downlink_while_the_ping_behind_one_is_overdue() {
+    let (mut all, registry) = (station(false), UsesClassB(false));
+    all.handle_timeout(at(5_000), &registry);
+    all.handle_bytes(at(5_050), 1, Line::PING, &registry);
+    let Ok(Output::Write { bytes, .. }) = send(&mut all, 10_000, None) else { panic!("refused") };
+    assert!(bytes.ends_with(b"}\n\n"), "{bytes:?}");
+    assert_eq!(send(&mut all, 20_000, None), Err(SendError::Dropped(TxStatus::QueueFull)));
+    // Its uplinks may still come, so the connection stays.
+    all.handle_timeout(at(35_000), &registry);
+    all.handle_bytes(at(36_000), 1, Line::PING, &registry);
+    assert!(send(&mut all, 37_000, None).is_ok());
+    for (millis, is_closed) in [(65_000, false), (95_000, true)] {
+        all.handle_timeout(at(millis), &registry);
+        assert_eq!(all.outputs.contains(&Output::Close { stream: 1 }), is_closed);
     }
 }

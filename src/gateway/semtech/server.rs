@@ -41,7 +41,7 @@ pub const UNREGISTERED_MAX: usize = 256;
 /// sooner, it skips the retry. Semtech's packet forwarders reject a PULL_RESP that arrives too
 /// close to the transmission; the strictest require 42.5 ms of lead time. The 80 ms consist of 42.5
 /// ms of lead time for the packet forwarder and 37.5 ms for network latency.
-const RETRY_LEAD_MIN: Duration = Duration::from_millis(80);
+pub(crate) const RETRY_LEAD_MIN: Duration = Duration::from_millis(80);
 /// Longest TX_ACK that is passed on to all other nodes, in bytes. A real one has fewer than 100.
 const STRAY_TX_ACK_LEN_MAX: usize = 512;
 

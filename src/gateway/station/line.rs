@@ -17,6 +17,9 @@ pub enum Line<'a> {
 }
 
 impl<'a> Line<'a> {
+    /// What a node writes for a ping.
+    pub const PING: &'static [u8] = b"\n";
+
     /// Reads a line, with or without its end.
     pub fn parse(line: &'a [u8]) -> Self {
         match line.strip_suffix(b"\n").unwrap_or(line) {

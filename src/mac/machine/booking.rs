@@ -42,11 +42,16 @@ impl Mac {
         };
         match (next.timing, self.class_b_c.counter(now, next.gateway)) {
             (Timing::Window, _) => is_free(next),
-            (Timing::Gps(at), _) => self.gps.counter_at(next.gateway, at).is_none_or(|counter| {
+            (Timing::Gps(at), _) => {
+                let Some(counter) = self.gps.counter_at(next.gateway, at) else {
+                    let begin = next.latest + self.config.gateway_delay;
+                    let span = begin..begin + next.slot(frame.len()).airtime();
+                    return !self.schedule.may_overlap(now, next.gateway, &span, frame);
+                };
                 next.begin_after(counter, Duration::ZERO);
                 is_free(next)
                     && !self.schedule.may_meet_immediate(now, next.gateway, next.slot(frame.len()))
-            }),
+            }
             (Timing::Booked, Some(counter)) => {
                 // The estimate of the counter is behind by the round trip.
                 let lead =
@@ -157,6 +162,11 @@ impl Mac {
                 None => {
                     let Downlink { gateway, downlink_id, .. } = *downlink;
                     let frame = downlink.phy_payload.clone();
+                    let lead = at.since_epoch().saturating_sub(now.wall.to_gps().since_epoch());
+                    let span = now.instant + lead..now.instant + lead + airtime;
+                    if self.schedule.may_overlap(now.instant, gateway, &span, &frame) {
+                        return false;
+                    }
                     self.keep_unbooked(
                         now.instant,
                         Unbooked { gateway, downlink_id, frame, at, airtime },

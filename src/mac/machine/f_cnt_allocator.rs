@@ -38,6 +38,7 @@ pub(super) struct FCntAllocator {
     /// it restarted. Consulted only for devices that are missing from `by_device`. `None` if the
     /// node does not have this information.
     persisted: Option<BTreeMap<DevEui, PersistedFCnt>>,
+    has_evicted: bool,
 }
 
 /// The on-disk record of how far this node has advanced one device's downlink frame counter.
@@ -100,12 +101,16 @@ impl FCntAllocator {
         self.persisted = Some(used);
     }
 
-    /// Discards all of this node's reserved ranges of downlink frame counters. When the cluster
-    /// records that a node has restarted, all downlink frame counters reserved for that node become
-    /// invalid. Any range that the node sees after this call was reserved after the restart, and is
-    /// therefore unused.
+    /// Gives up all of this node's reserved ranges, because the cluster has recorded its restart. A
+    /// range that the node sees after this call was reserved after the restart.
+    ///
+    /// The node can learn of that record late, if it has skipped the entry by a snapshot. It may
+    /// have used such a range by then, so it keeps what it knows about the counters that are used.
     pub(super) fn void(&mut self) {
-        *self = Self { persisted: Some(BTreeMap::new()), ..Self::default() };
+        for local in self.by_device.values_mut() {
+            local.range.hi = local.range.hi.min(local.next);
+        }
+        self.persisted = (!self.has_evicted).then(BTreeMap::new);
     }
 
     /// Starts tracking the device's downlink frame counters, if the cluster has reserved any for
@@ -131,7 +136,7 @@ impl FCntAllocator {
     fn insert(&mut self, dev_eui: DevEui, local: LocalRange) {
         if self.by_device.len() >= DEVICES_MAX && !self.by_device.contains_key(&dev_eui) {
             self.by_device.pop_first();
-            self.persisted = None;
+            (self.persisted, self.has_evicted) = (None, true);
         }
         self.by_device.insert(dev_eui, local);
     }
@@ -338,6 +343,21 @@ mod tests {
         assert_eq!(next(&known, Some((epoch - 1, 4, 40))), Some(16), "other keys again");
         known.n_f_cnt_down.range = Some(FCntRange { owner: NodeId(OWNER.0 + 1), ..reserved });
         assert_eq!(next(&known, None), None, "the range of another node");
+    }
+
+    #[test]
+    fn a_late_reply_to_the_boot_gives_no_counter_a_second_time() {
+        let mut known = session(&profile("EU868"));
+        let reserved = FCntRange { owner: OWNER, ..range(4, 768, 1_024) };
+        known.n_f_cnt_down.range = Some(reserved);
+        let (mut allocator, epoch) = (FCntAllocator::default(), known.epoch);
+        allocator.adopt(DEVICE, epoch, None, epoch, reserved);
+        assert_eq!(allocator.allocate(DEVICE, epoch), Some((768, reserved)));
+        allocator.void();
+        allocator.track(DEVICE, &known, OWNER);
+        assert_eq!(allocator.allocate(DEVICE, epoch), None, "the range may be a revoked one");
+        allocator.adopt(DEVICE, epoch, None, epoch, reserved);
+        assert_eq!(allocator.allocate(DEVICE, epoch), Some((769, reserved)));
     }
 
     #[test]

@@ -18,7 +18,7 @@ const FIRST_CHOICES: [Duration; 2] = [Duration::from_millis(80), Duration::from_
 /// With the round trip, a frame begins within the 1.4 s that a group's turn leaves for it.
 const BEGINS_WITHIN: Duration = Duration::from_millis(1_250);
 /// Allowance for the round trip to the gateway, by which such a frame is late against a [`Slot`].
-const ROUND_TRIP: Duration = Duration::from_millis(150);
+pub(super) const ROUND_TRIP: Duration = Duration::from_millis(150);
 const GUARD: Duration = Duration::from_micros(GUARD_US as u64);
 
 /// A request to send a frame at once.
@@ -75,7 +75,12 @@ impl Immediate {
 
     /// Returns whether the frame may be on the air during `slot`.
     pub(super) fn may_meet(self, slot: Slot) -> bool {
-        self.spans(ROUND_TRIP).any(|span| are_close(&span, &slot.span()))
+        self.may_overlap(&slot.span())
+    }
+
+    /// Returns whether the frame may be on the air during a time on this node's clock.
+    pub(super) fn may_overlap(self, other: &Range<Instant>) -> bool {
+        self.spans(ROUND_TRIP).any(|span| are_close(&span, other))
     }
 
     /// Returns whether the frame may have left the gateway's queue by `now`, and last into `slot`.
@@ -86,7 +91,8 @@ impl Immediate {
     }
 }
 
-fn are_close(one: &Range<Instant>, other: &Range<Instant>) -> bool {
+/// Returns whether two frames leave the radio too little time between them.
+pub(super) fn are_close(one: &Range<Instant>, other: &Range<Instant>) -> bool {
     one.start < other.end + GUARD && other.start < one.end + GUARD
 }
 

@@ -4,7 +4,6 @@
 use std::collections::VecDeque;
 
 use clock::Now;
-use lorawan::TxStatus;
 
 use super::Mac;
 use super::candidates::{Candidate, candidates, no_path, reachable};
@@ -24,17 +23,17 @@ pub(super) struct Withheld {
     pub(super) why: NotSent,
     /// Length of the frame in bytes.
     pub(super) len: usize,
+    /// Whether it has a queue item, and a gateway has not said what became of it.
+    pub(super) may_have_sent_item: bool,
 }
 
 impl Withheld {
-    /// Returns `None` if the frame has nothing to leave out, or has an item that can have gone on
-    /// the air. A bare answer would end the retransmissions that give this item another chance.
+    /// Returns `None` if the frame has not failed, or has nothing to leave out.
     pub(super) fn of(answer: &AnswerTrace, has_item: bool) -> Option<Self> {
         let Some(FrameOutcome::NotSent(why)) = answer.failure else { return None };
-        let is_refusal = |status: TxStatus| status != TxStatus::Ok;
-        let is_unsent = answer.attempts.iter().all(|one| one.status.is_some_and(is_refusal));
+        let may_have_sent_item = has_item && answer.attempts.iter().any(|one| one.status.is_none());
         let len = answer.phy_payload.len();
-        ((is_unsent || !has_item) && len > EMPTY_FRAME_LEN).then_some(Self { why, len })
+        (len > EMPTY_FRAME_LEN).then_some(Self { why, len, may_have_sent_item })
     }
 }
 
@@ -86,7 +85,9 @@ impl Mac {
         context: &DownlinkContext<'_>,
         len: usize,
     ) -> Result<VecDeque<Candidate>, NotSent> {
-        let bare_at = (len <= context.bare_len()).then_some(now.instant);
+        // The item in the answer to a retransmission has had its outcome.
+        let is_repeat = matches!(&flow.body, Body::Data(body) if body.repeat);
+        let bare_at = (is_repeat || len <= context.bare_len()).then_some(now.instant);
         let delay = self.config.gateway_delay;
         candidates(devices, &flow.copies, &context.windows, delay, (len, bare_at))
     }
@@ -128,9 +129,11 @@ impl Mac {
         body.withheld = Some(withheld);
         let (proposal, content) = (self.plan_of(context, body, true), bare(devices, context, body));
         // A gateway that has refused the frame in every window would refuse a shorter one, too. And
-        // the answer to a retransmission is worth another one if all windows can carry it.
+        // a bare answer ends the retransmissions, which give an item that has left another chance.
+        // Neither holds if a window is left that only a bare answer can use.
+        let has_left = body.repeat || withheld.may_have_sent_item;
         let can_help = withheld.len > context.bare_len()
-            && (withheld.why != NotSent::Refused && !body.repeat
+            && (withheld.why != NotSent::Refused && !has_left
                 || context.windows.iter().any(|window| !window.carries(withheld.len)));
         if !context.due || !can_help || self.cannot_send(now, devices, flow, context).is_some() {
             let failed = || AnswerTrace::failed(FrameOutcome::NotSent(withheld.why));

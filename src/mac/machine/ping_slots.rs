@@ -89,8 +89,10 @@ impl GpsReferences {
         let gps = GpsTime::from_micros(gps);
         let known = self.0.get(&reception.gateway);
         let behind = known.and_then(|(_, then)| then.since_epoch().checked_sub(gps.since_epoch()));
-        // A late copy of an earlier uplink would put the gateway's times off by its delay.
-        if behind.is_none_or(|behind| behind > LATE_MAX) {
+        // A late or replayed copy of an earlier uplink would put the gateway's times off by its
+        // delay. A GPS time that has really gone back shows in that no later one comes.
+        let is_stale = known.is_some_and(|(sample, _)| at.since(sample.at) > LATE_MAX);
+        if behind.is_none_or(|behind| behind > LATE_MAX && is_stale) {
             self.0.insert(reception.gateway, (CounterSample { tmst, at }, gps));
         }
     }

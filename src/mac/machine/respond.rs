@@ -105,7 +105,8 @@ impl Mac {
                 self.no_room(now, devices, flow, &context, (len, planned.item.is_some()))
         {
             self.defer(now, body.accept.dev_eui, why, planned.item.is_some());
-            return self.respond_bare(now, devices, flow, &context, Withheld { why, len });
+            let withheld = Withheld { why, len, may_have_sent_item: false };
+            return self.respond_bare(now, devices, flow, &context, withheld);
         }
         if planned.is_empty() {
             let content = DownlinkContent {
@@ -270,7 +271,10 @@ impl Mac {
                 }
                 PlanReply::Gone => self.done(now, &mut flow),
             }
-            if let Some(report) = unsent.filter(|_| !matches!(flow.stage, Stage::Sending)) {
+            // A transmission reports its item itself, also if it has ended at once.
+            let has_begun = matches!(flow.stage, Stage::Sending)
+                || flow.trace.answer.as_ref().is_some_and(|answer| answer.f_cnt_down.is_some());
+            if let Some(report) = unsent.filter(|_| !has_begun) {
                 self.report(now, report);
             }
         }
@@ -375,12 +379,10 @@ impl Mac {
             Err(why) => return self.leave_unanswered(now, flow, why),
         };
         let latest = outgoing.latest();
+        let has_item = outgoing.counter.is_some_and(|counter| counter.item_id.is_some());
         let id = match self.send(now, outgoing) {
             Progress::Underway(id) => id,
-            Progress::Ended(answer) => {
-                flow.trace.answer = Some(answer);
-                return self.done(now, flow);
-            }
+            Progress::Ended(answer) => return self.conclude(now, flow, answer, has_item),
         };
         flow.pending.push(Pending::Sending(id));
         flow.stage = Stage::Sending;
@@ -401,6 +403,13 @@ impl Mac {
         let Some((id, mut flow)) = self.flows.take(Pending::Sending(id)) else {
             return Some(answer);
         };
+        self.conclude(now, &mut flow, answer, has_item);
+        self.flows.put(id, flow);
+        None
+    }
+
+    /// Ends the flow, unless its answer has failed and a bare one can still follow.
+    fn conclude(&mut self, now: Now, flow: &mut Flow, answer: AnswerTrace, has_item: bool) {
         let withheld = Withheld::of(&answer, has_item);
         flow.trace.answer = Some(answer);
         match &mut flow.body {
@@ -408,10 +417,8 @@ impl Mac {
                 body.withheld = withheld;
                 (flow.stage, flow.deadline) = (Stage::Waiting, now.instant);
             }
-            Body::Data(_) | Body::Join(_) => self.done(now, &mut flow),
+            Body::Data(_) | Body::Join(_) => self.done(now, flow),
         }
-        self.flows.put(id, flow);
-        None
     }
 
     /// Marks a frame as fully handled. The node briefly remembers the frame in order to recognise
@@ -492,7 +499,11 @@ impl Mac {
         let guess = with_requested_windows(view.session)
             .filter(|_| devices.queue(accept.dev_eui).is_empty());
         let listener = (guess.as_ref().unwrap_or(view.session), view.profile);
-        let windows = data_windows(region, listener, accept.frequency_hz, accept.dr);
+        let mut windows = data_windows(region, listener, accept.frequency_hz, accept.dr);
+        // A bare answer must not drown out the item.
+        if let Some(withheld) = body.withheld.filter(|one| one.may_have_sent_item) {
+            windows.retain(|window| !window.carries(withheld.len));
+        }
         let end = end_of_uplink(&flow.copies, flow.received_wall);
         let answers =
             answers(view.session, &accept.mac_commands, &flow.copies, accept.modulation, end);

@@ -25,7 +25,7 @@ use clock::{Duration, Instant};
 use lorawan::{CounterSample, GatewayEui};
 use sabotage::Bug;
 
-use super::immediate::Immediate;
+use super::immediate::{Immediate, ROUND_TRIP, are_close};
 
 /// Minimum gap between two transmissions by the same gateway, in microseconds. The packet forwarder
 /// programs the radio ahead of each transmission. The lead time is 40 ms for an SX1302 concentrator
@@ -145,6 +145,23 @@ impl TxSchedule {
         times.any(|time| matches!(time, TxTime::Immediate(other) if other.may_meet(slot)))
     }
 
+    /// Returns whether another frame may be on the air during `span`. This is for a frame whose
+    /// place on the gateway's counter is not known.
+    pub(super) fn may_overlap(
+        &self,
+        now: Instant,
+        gateway: GatewayEui,
+        span: &Range<Instant>,
+        frame: &[u8],
+    ) -> bool {
+        self.others(now, gateway, frame).any(|one| match one.time {
+            TxTime::Slot(slot) => {
+                are_close(span, &(slot.span().start.saturating_sub(ROUND_TRIP)..slot.span().end))
+            }
+            TxTime::Immediate(other) => other.may_overlap(span),
+        })
+    }
+
     /// Returns when the gateway would begin `wanted`; `None` if it is too busy for that.
     pub(super) fn place(
         &self,
@@ -237,6 +254,17 @@ mod tests {
         assert!(!free(900_000, 100) && !free(900_000, 57) && free(900_000, 56));
         assert!(schedule.is_free(at(1), OTHER, slot(1_000_000, 50), &[]), "a radio of its own");
         assert!(schedule.is_free(at(1), GATEWAY, slot(1_500_000, 50), &FRAME), "the same frame");
+    }
+
+    #[test]
+    fn a_frame_without_a_counter_value_is_compared_on_the_node_s_clock() {
+        let mut schedule = TxSchedule::default();
+        schedule.reserve(at(1), at(4), GATEWAY, 7, (&FRAME, slot(1_000_000, 1_000)));
+        let overlaps = |ms| {
+            let begin = Instant::from_millis(ms);
+            schedule.may_overlap(at(1), GATEWAY, &(begin..begin + Duration::from_millis(100)), &[])
+        };
+        assert_eq!([1_500, 1_800, 2_900, 3_100].map(overlaps), [false, true, true, false]);
     }
 
     #[test]

@@ -68,3 +68,31 @@ fn an_item_returns_to_its_queue_if_the_gateway_s_node_has_refused_both_windows()
         assert_eq!(world.seen.records[0].requeue_for.is_some(), returns, "{status:?}");
     }
 }
+
+#[test]
+fn a_bare_answer_takes_rx2_after_silence_if_the_item_fits_only_rx1() {
+    for (len, lens) in [(100, [113, 12]), (1, [14, 14])] {
+        let mut world = World::new("EU868");
+        world.acks.push_back(None);
+        world.enqueue(1, false, &vec![1; len]);
+        world.hear(1_000, GATEWAY, 50, (RX1_HZ, lora(7, 125)), &confirmed_up(10)).unwrap();
+        world.run_to(5_000);
+        assert_eq!(frequencies(&world), [RX1_HZ, RX2_HZ]);
+        let sent: Vec<_> = world.seen.sent.iter().map(|(_, one)| one.phy_payload.len()).collect();
+        assert_eq!(sent, lens);
+    }
+}
+
+#[test]
+fn an_answer_with_an_item_is_repeated_though_the_round_trip_seems_too_long() {
+    let mut world = World::new("EU868");
+    world.enqueue(1, false, &[1]);
+    world.hear_868(1_000, &confirmed_up(10));
+    world.run_to(5_000);
+    let round_trip = Duration::from_secs(3);
+    world.state.link = Some(LinkView { round_trip, acks_on_air: false, takes_both_windows: true });
+    world.hear_868(6_000, &confirmed_up(10));
+    world.run_to(10_000);
+    let [(_, first), (_, second)] = &world.seen.sent[..] else { panic!("not two answers") };
+    assert_eq!(first.phy_payload, second.phy_payload);
+}
