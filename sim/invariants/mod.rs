@@ -20,6 +20,7 @@ mod links;
 #[cfg(test)]
 mod manual;
 mod membership;
+mod paused_jumps;
 mod periods;
 mod rollbacks;
 mod s10_one_log;

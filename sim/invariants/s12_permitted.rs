@@ -45,6 +45,8 @@ pub struct Permitted {
     /// created. `None` if the simulation has not wiped the disks. A client that connected before
     /// the disks were wiped might continue to receive events from the old cluster.
     listening: Option<BTreeSet<String>>,
+    /// The node whose disk was wiped, until it starts. Its last requests may still be on the wire.
+    wiped: Option<String>,
     buffered: BufferedUplinks,
     cases: Cases,
 }
@@ -88,8 +90,14 @@ impl Invariant for Permitted {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.buffered.observe(&seen.fact);
-        #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
+            Fact::DownlinkSent { how, .. } | Fact::JoinAcceptSent { how, .. }
+                if self.wiped.as_ref() == Some(&how.node) =>
+            {
+                self.cases.excuse(Rule::Effects, Exemption::WipedCluster);
+            }
+            Fact::Started { node } => drop(self.wiped.take_if(|wiped| wiped == node)),
             Fact::DownlinkSent { device, dev_addr, f_cnt, counter, acknowledges, .. } => {
                 self.left(seen.at, Effect::FCntDown(*device, *dev_addr, *counter, *f_cnt));
                 if let Some(reading) = acknowledges
@@ -115,7 +123,8 @@ impl Invariant for Permitted {
             {
                 self.left(seen.at, Effect::Delivery(event.clone()));
             }
-            Fact::DiskLost { wiped: true, .. } => {
+            Fact::DiskLost { wiped: true, node } => {
+                self.wiped = Some(node.clone());
                 self.cases.count(Rule::Effects, Some(Exemption::WipedCluster), self.effects.len());
                 self.effects.clear();
                 self.listening = Some(BTreeSet::new());

@@ -20,11 +20,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, FCntKind, GatewayEui, TxStatus};
 
+use super::paused_jumps::PausedJumps;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{Fact, Observation, PullRespId, RadioFact, Transmission};
 
 /// Maximum number of downlinks that the checker remembers for one gateway.
 const TAKEN_MAX: usize = 64;
+/// A node that resumes has answered the uplinks in its sockets within this time.
+const BACKLOG_ANSWERED: Duration = Duration::from_secs(2);
 
 /// Identifies the LoRaWAN frame that a downlink carries. Two transmissions of the same frame get
 /// the same identifier.
@@ -40,6 +43,8 @@ struct Sending {
     frame: Frame,
     how: Transmission,
     boot: u64,
+    /// Whether it may be timed by a counter that has jumped during a pause.
+    is_stale: bool,
 }
 
 /// Checks that a gateway never accepts two overlapping downlinks from one node (invariant S29).
@@ -54,12 +59,14 @@ pub struct OneRadio {
     /// schedule a downlink and have another node send it.
     boots: u64,
     tampering: Tampering,
+    paused_jumps: PausedJumps,
     cases: Cases,
 }
 
 impl OneRadio {
-    fn handed(&mut self, how: &Transmission, frame: Frame) {
-        let sending = Sending { frame, how: how.clone(), boot: self.boots };
+    fn handed(&mut self, at: Duration, how: &Transmission, frame: Frame) {
+        let is_stale = self.paused_jumps.is_recent(how.gateway, at, BACKLOG_ANSWERED);
+        let sending = Sending { frame, how: how.clone(), boot: self.boots, is_stale };
         self.handed.insert(how.id(), sending);
     }
 
@@ -80,6 +87,7 @@ impl OneRadio {
             Exemption::first([
                 (other.how.node != sending.how.node, Exemption::OtherNode),
                 (other.boot != sending.boot, Exemption::NodeRestart),
+                (other.is_stale, Exemption::JumpInPause),
             ])
         };
         let others = taken.iter().filter(|other| other.frame != sending.frame);
@@ -114,16 +122,17 @@ impl Invariant for OneRadio {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.tampering.observe(seen);
+        self.paused_jumps.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, .. } => {
-                self.handed(how, Frame::Data(*device, *dev_addr, *counter, *f_cnt));
+                self.handed(seen.at, how, Frame::Data(*device, *dev_addr, *counter, *f_cnt));
             }
             Fact::JoinAcceptSent { how, bytes, .. } => {
-                self.handed(how, Frame::JoinAccept(bytes.clone()));
+                self.handed(seen.at, how, Frame::JoinAccept(bytes.clone()));
             }
             Fact::MulticastSent(how, frame) => {
-                self.handed(how, Frame::Multicast(frame.mc_addr, frame.f_cnt));
+                self.handed(seen.at, how, Frame::Multicast(frame.mc_addr, frame.f_cnt));
             }
             Fact::Started { .. } => self.boots += 1,
             Fact::CounterReset { gateway } | Fact::Radio(RadioFact::QueueCleared(gateway)) => {

@@ -7,7 +7,7 @@
 //! * The downlink is a duplicate. The device has already accepted the same frame from another
 //!   gateway or in another receive window.
 //! * The gateway's microsecond counter jumped after the downlink was scheduled, so the downlink
-//!   went out at the wrong time.
+//!   went out at the wrong time. A jump during a node's pause counts from the end of the pause.
 //! * The downlink arrives long after the receive windows that it was meant for. For example, a bit
 //!   flip in a gateway EUI can make a node send a downlink to the wrong gateway. Each gateway has
 //!   its own microsecond counter, so a downlink that is sent to the wrong gateway goes out at the
@@ -34,6 +34,7 @@ use lorawan::{DevEui, GatewayEui};
 
 use super::f_cnt_ranges::{FCntRanges, SessionId, owner_of};
 use super::gateway_queues::GatewayQueues;
+use super::paused_jumps::PausedJumps;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{Fact, FramePart, Judgement, Observation};
 
@@ -83,6 +84,7 @@ pub struct DownlinkOrder {
     frames: BTreeMap<(DevEui, Bytes), Frame>,
     queues: GatewayQueues,
     jumped: BTreeMap<GatewayEui, Duration>,
+    paused_jumps: PausedJumps,
     /// When the last downlink that each device has accepted left its node.
     taken_requested_at: BTreeMap<DevEui, Duration>,
     /// When the simulation wipes the disks and creates a new cluster, all known devices are added
@@ -115,6 +117,7 @@ impl DownlinkOrder {
         let frame = self.frames.get(&(device, phy_payload.clone())).filter(|one| !one.taken)?;
         let astray = |gateway| self.jumped.get(gateway).is_some_and(|then| at < *then + ASTRAY_MAX);
         let unknown = |gateway: &GatewayEui| self.queues.is_unknown(*gateway, frame.requested_at);
+        let unseen = |gateway: &GatewayEui| self.paused_jumps.is_recent(*gateway, at, ASTRAY_MAX);
         let is_overtaken = self.taken_requested_at.get(&device) > Some(&frame.requested_at);
         let exemption = Exemption::first([
             (at > frame.requested_at + WINDOWS_OVER, Exemption::MissedWindow),
@@ -130,6 +133,7 @@ impl DownlinkOrder {
                 Exemption::HeldBack,
             ),
             (frame.is_held_in_stream, Exemption::HeldInStream),
+            (frame.gateways.iter().any(unseen), Exemption::JumpInPause),
         ])
         .or_else(|| {
             let misled = |gateway: &GatewayEui| self.tampering.twin(*gateway);
@@ -154,6 +158,7 @@ impl Invariant for DownlinkOrder {
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.tampering.observe(seen);
         self.queues.observe(seen);
+        self.paused_jumps.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {

@@ -11,7 +11,7 @@
 //!   scenario loses packets, it is none if the frame is answered after all.
 //! * A frame may go unanswered if each gateway is busy in both windows. A window is busy if the
 //!   gateway has another downlink then, or has refused the answer for it. So a refusal in RX1 does
-//!   not excuse RX2, unless both windows lie in the time that is reserved for one beacon.
+//!   not excuse RX2, unless that lies in the time that gateways keep free for a beacon.
 //! * RX1 counts as busy if the frame has also reached a gateway whose link is cut, because the
 //!   answer that goes there vanishes. A frame that is to be sent at once may begin 1.4 s later.
 //! * After TX_POWER, RX2 counts as busy. With more than 20 ms of latency, RX1 does. Where the duty
@@ -51,10 +51,16 @@ use crate::oracle::{Fact, Observation, PullRespId, Reading, Transmission, Uplink
 /// The maximum length in bytes of a response to an uplink or join-request. The checker uses this
 /// worst-case length to decide whether a response would fit into a gateway's transmit schedule.
 const ANSWER_LEN_MAX: u8 = 48;
+const ANSWER_LEN_MIN: u8 = 12;
 /// How long the checker waits after a frame's last receive window before it decides whether the
 /// response is missing. A fault might be reported only after it has caused a missed response.
 /// Waiting lets the checker learn of the fault before it blames the server.
 const SETTLES_AFTER: Duration = Duration::from_secs(5);
+
+/// The pause that a forwarder keeps between a frame and its beacon.
+const BEACON_GAP: Duration = Duration::from_millis(45);
+/// A refusal this close to a window is for the same beacon.
+const SAME_BEACON: Duration = Duration::from_secs(20);
 
 /// Identifies a frame that requires a response: either a confirmed uplink or a join-request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,7 +105,7 @@ struct Frame {
     /// EUI and the time of reception (`tmst`), in microseconds.
     live: Vec<(GatewayEui, u32)>,
     /// The gateways that have received it, and of which no answer is demanded.
-    dead: Vec<(GatewayEui, u32)>,
+    dead: Vec<GatewayEui>,
     /// True if the device's session may have been wiped with the disks.
     is_unknown: bool,
     answers: Vec<Answer>,
@@ -139,6 +145,7 @@ pub struct Windows {
     region: Option<&'static Region>,
     epoch: Option<clock::WallTime>,
     air: RadioTraffic,
+    beacon_refused_at: Option<Duration>,
     /// When the simulator stopped injecting faults.
     at_rest_since: Option<Duration>,
     cases: Cases,
@@ -167,8 +174,7 @@ impl Windows {
     }
 
     fn heard(&mut self, at: Duration, key: Key, (gateway, tmst): (GatewayEui, u32), is_live: bool) {
-        let (live, dead) =
-            (is_live.then_some((gateway, tmst)), (!is_live).then_some((gateway, tmst)));
+        let (live, dead) = (is_live.then_some((gateway, tmst)), (!is_live).then_some(gateway));
         let open = self.frames.iter_mut().rev().take_while(|frame| frame.at == at);
         if let Some(frame) = open.into_iter().find(|frame| frame.key == key) {
             frame.dead.extend(dead);
@@ -209,14 +215,9 @@ impl Windows {
             let delay_us = u32::try_from(delay.as_micros()).unwrap_or(u32::MAX);
             let begin = tmst.wrapping_add(delay_us);
             let airtime = lorawan::airtime(modulation, ANSWER_LEN_MAX, false);
-            // All gateways send their beacons at the same time.
-            let in_beacon = frame.said(TxStatus::CollisionBeacon).any(|answer| {
-                let all = frame.live.iter().chain(&frame.dead);
-                let mut heard = all.filter(|(other, _)| *other == answer.request.1);
-                heard.any(|(_, tmst)| answer.tmst == Some(tmst.wrapping_add(delay_us)))
-            });
-            in_beacon
-                || self.is_behind_beacon(frame, delay)
+            let is_refused = frame.said(TxStatus::CollisionBeacon).next().is_some();
+            let shortest = lorawan::airtime(modulation, ANSWER_LEN_MIN, false);
+            self.meets_beacon(frame.at + delay, if is_refused { airtime } else { shortest })
                 || said(TxStatus::CollisionPacket).any(|answer| answer.tmst == Some(begin))
                 || self.air.may_be_sending(gateway, frame.at + delay)
                 || self.air.is_taken(gateway, begin, airtime, frame.until)
@@ -228,17 +229,24 @@ impl Windows {
         let rx1_dr = dr.and_then(|dr| region.rx1_dr(dr, 0, false));
         let [rx1, rx2] = frame.key.delays();
         let lacks_rx2 = said(TxStatus::TxPower).next().is_some();
-        let is_cut = |(one, _): &(_, _)| self.disturbances.is_cut(*one, frame.at, frame.until);
-        let lacks_rx1 = self.slow_network || frame.dead.iter().any(is_cut);
+        let lacks_rx1 = self.slow_network
+            || frame.dead.iter().any(|one| self.disturbances.is_cut(*one, frame.at, frame.until));
         (lacks_rx1 || is_taken(rx1, rx1_hz, rx1_dr))
             && (lacks_rx2 || is_taken(rx2, region.rx2_frequency_hz, Some(region.rx2_dr)))
     }
 
-    /// Returns whether a gateway has refused for its beacon, and a window opens in the same one.
-    fn is_behind_beacon(&self, frame: &Frame, delay: Duration) -> bool {
-        let opens_at = self.epoch.map(|epoch| epoch.saturating_add(frame.at + delay).to_gps());
-        frame.said(TxStatus::CollisionBeacon).next().is_some()
-            && opens_at.is_some_and(|at| at.as_micros() % BEACON_PERIOD_US < BEACON_RESERVED_US)
+    /// Returns whether a frame lies in the time that gateways have just refused for a beacon. All
+    /// gateways send their beacons at the same time.
+    fn meets_beacon(&self, opens_at: Duration, airtime: Duration) -> bool {
+        let Some(epoch) = self.epoch else { return false };
+        // Counted from when a frame of this length would reach the beacon.
+        let place = |at: Duration| {
+            let shifted = epoch.saturating_add(at + airtime + BEACON_GAP).to_gps().as_micros();
+            Duration::from_micros(shifted % BEACON_PERIOD_US)
+        };
+        let reserved = airtime + BEACON_GAP * 2 + Duration::from_micros(BEACON_RESERVED_US);
+        place(opens_at) < reserved
+            && self.beacon_refused_at.is_some_and(|at| at.abs_diff(opens_at) < SAME_BEACON)
     }
 
     fn verdict(&self, frame: &Frame) -> Verdict {
@@ -338,7 +346,12 @@ impl Invariant for Windows {
             Fact::JoinAcceptSent { how, dev_eui, dev_nonce, .. } => {
                 self.handed(at, &Key::Join(*dev_eui, *dev_nonce), how);
             }
-            Fact::TxAcked { pull_resp, status } => self.decided(pull_resp, *status),
+            Fact::TxAcked { pull_resp, status } => {
+                if *status == TxStatus::CollisionBeacon {
+                    self.beacon_refused_at = Some(at);
+                }
+                self.decided(pull_resp, *status);
+            }
             Fact::DiskLost { wiped: true, .. } => {
                 let with_uplinks = self.highest.keys().map(|(device, _)| *device);
                 self.unknown = with_uplinks.chain(self.joins.devices()).collect();

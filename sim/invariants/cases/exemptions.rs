@@ -82,6 +82,8 @@ exemptions! {
     InMemory "in-memory" "one uplink, for 1.5 s and while disks are slow or full"
         "The node was killed before it can have written the uplink.";
     Incomplete "incomplete" "one answer" "The answer says that members are missing.";
+    JumpInPause "jump-in-pause" "one downlink of one gateway, for 20 s after the pause"
+        "The gateway's counter has jumped during a pause, so the node has used the old one.";
     Lagging "lagging" "until 5 s after a fault, and 0.5 s after a slow fsync or a change of node"
         "The node with the old connection may not know of the new one yet.";
     LateCopy "late-copy" "one uplink" "A gateway forwards it a second time, late.";
@@ -104,7 +106,7 @@ exemptions! {
     NoncesFlushed "nonces-flushed" "one lower DevNonce of one device"
         "A user has deleted the device, its keys or its DevNonces.";
     OldConnection "old-connection" "one message, until 5 s after a fault"
-        "Its publisher has moved to a new connection, and the old node could not pass it on before.";
+        "Its publisher has moved to a new connection, and the old node passes it on late.";
     OtherNode "other-node" "two downlinks" "They come from different nodes.";
     Overtaken "overtaken" "one uplink" "The device has sent a newer uplink meanwhile.";
     Partition "partition" "all frames, until 5 s after the fault"

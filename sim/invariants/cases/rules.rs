@@ -46,7 +46,7 @@ rules! {
     FCnts "S2" 90 "a downlink with a new frame counter" [MissedWindow, LostMajority];
     DownlinkOrder "S3" 90 "a downlink whose counter a device has looked at"
         [MissedWindow, CounterJump, FormerOwner, CrossedUplink, HeldBack, HeldInStream, Twin,
-         WipedCluster];
+         WipedCluster, JumpInPause];
     DevNonces "S4" 90 "a session in the event log" [NoncesFlushed];
     JoinNonces "S5" 85 "a join-accept" [MissedWindow];
     Acceptances "S6" 90 "an uplink in the event log" [SkipFCntCheck];
@@ -84,7 +84,7 @@ rules! {
     Gathered "S27" 90 "a call that asks all members" [LostMajority];
     Features "S28" 100 "a logged command that needs a feature level" [];
     Overlaps "S29" 80 "a downlink that a gateway has accepted"
-        [Tampered, Twin, OtherNode, NodeRestart];
+        [Tampered, Twin, OtherNode, NodeRestart, JumpInPause];
     Ledgers "S30" 40 "an uplink that the history should have" [CopiesLost];
     Alerts "S31" 50 "an alert or all-clear in a mail" [UnrecordedMail];
     Arrivals "S32" 90 "an event that reaches an integration's target" [LostMajority];

@@ -10,9 +10,10 @@ use crate::oracle::{Fact, RadioFact};
 use crate::world::World;
 use crate::world::fleet::device_setup::region;
 
-/// The share of a sub-band's air time from which one more frame at the lowest data rate may not
-/// fit. Nodes stop at 90 %.
-const NEARLY_USED_UP: f64 = 0.8;
+/// The shares of a sub-band's air time from which one more frame at the lowest data rate may not
+/// fit. Nodes stop answers at 90 %, and queue items at 75 % (docs/duty-cycle.md).
+pub(super) const USED_UP_FOR_ANSWERS: f64 = 0.8;
+pub(super) const USED_UP_FOR_ITEMS: f64 = 0.7;
 
 impl World {
     /// Returns what each node of the core has booked for each gateway and sub-band.
@@ -47,14 +48,14 @@ impl World {
 
     /// Returns whether all gateways of the core have used up the sub-band of RX2, so that they must
     /// stay silent for longer than a run rests. V10 checks that the nodes' figures are true.
-    pub(super) async fn lacks_airtime(&self, core: &[String]) -> bool {
+    pub(super) async fn lacks_airtime(&self, core: &[String], share: f64) -> bool {
         let rx2_hz = region(&self.scenario).rx2_frequency_hz;
         let booked = self.booked(core).await;
         let is_used_up = |(_, gateway): &(String, GatewayEui)| {
             booked.iter().any(|(_, other, one)| {
                 other == gateway
                     && (one.min_frequency..=one.max_frequency).contains(&rx2_hz)
-                    && one.used >= NEARLY_USED_UP * one.allowed
+                    && one.used >= share * one.allowed
             })
         };
         self.gateways.iter().filter(|(name, _)| core.contains(name)).all(is_used_up)

@@ -10,6 +10,7 @@ use std::time::Duration;
 use madsim::task::NodeId;
 use scenario::{Fault, FaultKind};
 
+use super::airtime::{USED_UP_FOR_ANSWERS, USED_UP_FOR_ITEMS};
 use crate::clocks::virtual_now;
 use crate::invariants::{Exemption, Rule};
 use crate::marks::Mark;
@@ -64,8 +65,10 @@ impl World {
         }
         let tries = self.scenario.bounds.probe_tries;
         let step = self.probe(tries).await.err();
+        let is_acknowledged = self.fleet.look(self.devices.len() - 1).1.acknowledged > 0;
+        let share = if is_acknowledged { USED_UP_FOR_ITEMS } else { USED_UP_FOR_ANSWERS };
         let exemption =
-            Exemption::NoAirtime.when(step.is_some() && self.lacks_airtime(&core).await);
+            Exemption::NoAirtime.when(step.is_some() && self.lacks_airtime(&core, share).await);
         let why = step.map(|step| format!("a fresh device has not {step} within {tries} tries"));
         self.conclude(&core, Rule::Probes, why, exemption);
         let mut waits = self.nobody_waits(&core).await;

@@ -71,7 +71,10 @@ impl RecentFrames {
 
     /// Remembers a retransmission, because it can have late copies, too.
     pub(super) fn note_repeat(&mut self, flow: &Flow) {
-        let Some(known) = self.frames.get_mut(&Key::from(&flow.key)) else { return };
+        let Some(known) = self.frames.get_mut(&Key::from(&flow.key)) else {
+            // A device repeats its frame for longer than it is remembered, and across a restart.
+            return self.note_flow(flow);
+        };
         let reports = flow.copies.iter().map(|copy| origin_of(&copy.reception));
         known.reports = reports.chain(known.reports.iter().copied()).take(REPORTS_MAX).collect();
         known.last_at = flow.opened_at;

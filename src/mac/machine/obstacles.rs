@@ -76,8 +76,26 @@ impl Mac {
         self.no_room(now, devices, flow, context, (EMPTY_FRAME_LEN, true))
     }
 
-    /// Returns the gateways and windows for an answer of `len` bytes.
+    /// Returns the gateways and windows through which to send an answer of `len` bytes. An item
+    /// that leaves its queue for one of them can just as well try the doubtful ones after it.
     pub(super) fn candidates(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &Flow,
+        context: &DownlinkContext<'_>,
+        len: usize,
+    ) -> Result<VecDeque<Candidate>, NotSent> {
+        let all = self.worthwhile(now, devices, flow, context, len)?;
+        if all.iter().all(|one| now.instant > one.latest) {
+            return Ok(all);
+        }
+        let delay = self.config.gateway_delay;
+        candidates(devices, &flow.copies, &context.windows, delay, (len, Some(now.instant)))
+    }
+
+    /// Returns the gateways and windows for which an answer of `len` bytes is worth building.
+    fn worthwhile(
         &self,
         now: Now,
         devices: &impl Devices,
@@ -101,7 +119,7 @@ impl Mac {
         context: &DownlinkContext<'_>,
         (len, has_item): (usize, bool),
     ) -> Option<NotSent> {
-        let all = self.candidates(now, devices, flow, context, len);
+        let all = self.worthwhile(now, devices, flow, context, len);
         let mut why = NotSent::Busy;
         for one in all.iter().flatten() {
             if now.instant > one.latest {

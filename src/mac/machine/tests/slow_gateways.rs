@@ -96,3 +96,16 @@ fn an_answer_with_an_item_is_repeated_though_the_round_trip_seems_too_long() {
     let [(_, first), (_, second)] = &world.seen.sent[..] else { panic!("not two answers") };
     assert_eq!(first.phy_payload, second.phy_payload);
 }
+
+#[test]
+fn a_late_copy_of_a_retransmission_gets_no_answer_after_a_restart_either() {
+    let mut world = World::new("EU868");
+    world.state.gateways.insert(SECOND, true);
+    world.hear_868(1_000, &confirmed_up(10));
+    world.run_to(5_000);
+    world.restart(true, 8);
+    world.hear_868(6_000, &confirmed_up(10));
+    world.hear(7_500, SECOND, 0, (RX1_HZ, lora(12, 125)), &confirmed_up(10)).unwrap();
+    world.run_to(12_000);
+    assert_eq!(frequencies(&world), [RX1_HZ, RX1_HZ]);
+}
