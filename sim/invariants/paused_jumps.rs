@@ -11,6 +11,9 @@ use scenario::FaultKind;
 
 use crate::oracle::{Fact, Observation};
 
+/// A node that resumes has answered the uplinks in its sockets within this time.
+pub(super) const BACKLOG_ANSWERED: Duration = Duration::from_secs(2);
+
 /// When a node has resumed without knowing of a gateway's new counter.
 #[derive(Debug, Default)]
 pub(super) struct PausedJumps {
@@ -34,7 +37,7 @@ impl PausedJumps {
 
     /// Returns whether a node has resumed so within a time before `at`.
     pub(super) fn is_recent(&self, gateway: GatewayEui, at: Duration, within: Duration) -> bool {
-        self.resumed_at.get(&gateway).is_some_and(|then| at < *then + within)
+        self.resumed_at.get(&gateway).is_some_and(|then| (*then..*then + within).contains(&at))
     }
 }
 

@@ -20,14 +20,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, FCntKind, GatewayEui, TxStatus};
 
-use super::paused_jumps::PausedJumps;
+use super::paused_jumps::{BACKLOG_ANSWERED, PausedJumps};
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{Fact, Observation, PullRespId, RadioFact, Transmission};
 
 /// Maximum number of downlinks that the checker remembers for one gateway.
 const TAKEN_MAX: usize = 64;
-/// A node that resumes has answered the uplinks in its sockets within this time.
-const BACKLOG_ANSWERED: Duration = Duration::from_secs(2);
 
 /// Identifies the LoRaWAN frame that a downlink carries. Two transmissions of the same frame get
 /// the same identifier.

@@ -34,7 +34,7 @@ use lorawan::{DevEui, GatewayEui};
 
 use super::f_cnt_ranges::{FCntRanges, SessionId, owner_of};
 use super::gateway_queues::GatewayQueues;
-use super::paused_jumps::PausedJumps;
+use super::paused_jumps::{BACKLOG_ANSWERED, PausedJumps};
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{Fact, FramePart, Judgement, Observation};
 
@@ -117,7 +117,12 @@ impl DownlinkOrder {
         let frame = self.frames.get(&(device, phy_payload.clone())).filter(|one| !one.taken)?;
         let astray = |gateway| self.jumped.get(gateway).is_some_and(|then| at < *then + ASTRAY_MAX);
         let unknown = |gateway: &GatewayEui| self.queues.is_unknown(*gateway, frame.requested_at);
-        let unseen = |gateway: &GatewayEui| self.paused_jumps.is_recent(*gateway, at, ASTRAY_MAX);
+        // A later frame is affected only if the gateway puts it behind the stale ones.
+        let within = if frame.is_immediate { ASTRAY_MAX } else { BACKLOG_ANSWERED };
+        let unseen = |gateway: &GatewayEui| {
+            self.paused_jumps.is_recent(*gateway, frame.requested_at, within)
+                && self.paused_jumps.is_recent(*gateway, at, ASTRAY_MAX)
+        };
         let is_overtaken = self.taken_requested_at.get(&device) > Some(&frame.requested_at);
         let exemption = Exemption::first([
             (at > frame.requested_at + WINDOWS_OVER, Exemption::MissedWindow),

@@ -215,9 +215,14 @@ impl Windows {
             let delay_us = u32::try_from(delay.as_micros()).unwrap_or(u32::MAX);
             let begin = tmst.wrapping_add(delay_us);
             let airtime = lorawan::airtime(modulation, ANSWER_LEN_MAX, false);
-            let is_refused = frame.said(TxStatus::CollisionBeacon).next().is_some();
+            // All gateways send their beacons at the same time.
+            let is_refused = frame.said(TxStatus::CollisionBeacon).any(|answer| {
+                let mut heard = frame.live.iter().filter(|(other, _)| *other == answer.request.1);
+                heard.any(|(_, tmst)| answer.tmst == Some(tmst.wrapping_add(delay_us)))
+            });
             let shortest = lorawan::airtime(modulation, ANSWER_LEN_MIN, false);
-            self.meets_beacon(frame.at + delay, if is_refused { airtime } else { shortest })
+            is_refused
+                || self.meets_beacon(frame.at + delay, shortest)
                 || said(TxStatus::CollisionPacket).any(|answer| answer.tmst == Some(begin))
                 || self.air.may_be_sending(gateway, frame.at + delay)
                 || self.air.is_taken(gateway, begin, airtime, frame.until)

@@ -116,8 +116,11 @@ pub const fn of_status(status: Option<TxStatus>) -> &'static str {
         Some(TxStatus::TooLate | TxStatus::TooEarly) => {
             "the way to the gateway is too slow: look at its network"
         }
-        Some(TxStatus::CollisionPacket | TxStatus::CollisionBeacon | TxStatus::QueueFull) => {
+        Some(TxStatus::CollisionPacket | TxStatus::CollisionBeacon) => {
             "the gateway sends something else at that moment"
+        }
+        Some(TxStatus::QueueFull) => {
+            "the gateway sends something else at that moment, or its connection has stalled"
         }
         Some(TxStatus::Ok | TxStatus::GpsUnlocked | TxStatus::InternalError) => {
             "look at the gateway's own log"

@@ -15,6 +15,9 @@ use crate::oracle::{Fact, FrameStep, MemberStep, Observation, RaftStep, Reading}
 /// waiting for the node that owns the device, and the write to disk.
 const IN_MEMORY_MAX: Duration = Duration::from_millis(1_500);
 
+/// The sockets of a node that has failed answer until its process has ended.
+const ENDS_WITHIN: Duration = Duration::from_millis(100);
+
 /// Without a fault, an uplink is in the log by then, and a buffer has emptied after the other.
 const COMMITTED_WITHIN: Duration = Duration::from_secs(2);
 const BUFFER_EMPTY_AFTER: Duration = Duration::from_secs(10);
@@ -41,8 +44,7 @@ pub(super) struct ReceivedUplinks {
     reset: BTreeSet<(DevEui, DevAddr)>,
     /// The nodes that end in an orderly way, by a stop or by a restart after a partition.
     orderly: BTreeSet<String>,
-    /// The nodes that have failed. Their sockets answer until the process has ended.
-    failed: BTreeSet<String>,
+    failed_at: BTreeMap<String, Duration>,
     disk_faults: u32,
     disks_slow_until: Duration,
     tampering: Tampering,
@@ -89,10 +91,10 @@ impl ReceivedUplinks {
             }
             Fact::Started { node } => {
                 self.orderly.remove(node);
-                self.failed.remove(node);
+                self.failed_at.remove(node);
             }
             Fact::Down { node } => {
-                self.failed.extend((!self.orderly.contains(node)).then(|| node.clone()));
+                self.failed_at.extend((!self.orderly.contains(node)).then(|| (node.clone(), *at)));
                 cases.count(Rule::Received, Some(Exemption::InMemory), self.down(node, *at));
             }
             Fact::Raft { node, step: RaftStep::Wiped }
@@ -118,12 +120,13 @@ impl ReceivedUplinks {
 
     fn exemption(&self, node: &str, reading: &Reading, at: Duration) -> Option<Exemption> {
         let begun = self.sessions.get(&(reading.device, reading.dev_addr));
+        let is_ending = self.failed_at.get(node).is_some_and(|then| at < *then + ENDS_WITHIN);
         let is_buffer_in_use = self.faults.touch(at.saturating_sub(BUFFER_EMPTY_AFTER), at);
         Exemption::first([
             (begun.is_none() || self.applied.get(node) < begun, Exemption::UnknownSession),
             (self.latest.get(&reading.device) != Some(reading), Exemption::Overtaken),
             (self.reset.contains(&(reading.device, reading.dev_addr)), Exemption::CountersLost),
-            (self.failed.contains(node), Exemption::InMemory),
+            (is_ending, Exemption::InMemory),
             (is_buffer_in_use && self.small_buffer, Exemption::SmallBuffer),
         ])
         .or_else(|| self.tampering.at(at))

@@ -43,6 +43,12 @@ impl DownlinkContext<'_> {
         EMPTY_FRAME_LEN + self.answers.bytes.len()
     }
 
+    /// Returns whether a refusal of an answer of `len` bytes loses nothing. The item in the answer
+    /// to a retransmission has had its outcome.
+    fn risks_nothing(&self, flow: &Flow, len: usize) -> bool {
+        len <= self.bare_len() || matches!(&flow.body, Body::Data(body) if body.repeat)
+    }
+
     /// Length of the answer with a plan, in bytes; `None` if the plan adds nothing.
     pub(super) fn planned_len(&self, plan: &Plan) -> Option<usize> {
         let requests: usize = plan.requests.iter().map(|request| request.bytes.len()).sum();
@@ -86,28 +92,16 @@ impl Mac {
         context: &DownlinkContext<'_>,
         len: usize,
     ) -> Result<VecDeque<Candidate>, NotSent> {
-        let all = self.worthwhile(now, devices, flow, context, len)?;
-        if all.iter().all(|one| now.instant > one.latest) {
-            return Ok(all);
+        let delay = self.config.gateway_delay;
+        let find =
+            |bare_at| candidates(devices, &flow.copies, &context.windows, delay, (len, bare_at));
+        if !context.risks_nothing(flow, len) {
+            let sure = find(None)?;
+            if sure.iter().all(|one| now.instant > one.latest) {
+                return Ok(sure);
+            }
         }
-        let delay = self.config.gateway_delay;
-        candidates(devices, &flow.copies, &context.windows, delay, (len, Some(now.instant)))
-    }
-
-    /// Returns the gateways and windows for which an answer of `len` bytes is worth building.
-    fn worthwhile(
-        &self,
-        now: Now,
-        devices: &impl Devices,
-        flow: &Flow,
-        context: &DownlinkContext<'_>,
-        len: usize,
-    ) -> Result<VecDeque<Candidate>, NotSent> {
-        // The item in the answer to a retransmission has had its outcome.
-        let is_repeat = matches!(&flow.body, Body::Data(body) if body.repeat);
-        let bare_at = (is_repeat || len <= context.bare_len()).then_some(now.instant);
-        let delay = self.config.gateway_delay;
-        candidates(devices, &flow.copies, &context.windows, delay, (len, bare_at))
+        find(Some(now.instant))
     }
 
     /// Returns why no gateway has room for a frame of `len` bytes in any window.
@@ -119,7 +113,9 @@ impl Mac {
         context: &DownlinkContext<'_>,
         (len, has_item): (usize, bool),
     ) -> Option<NotSent> {
-        let all = self.worthwhile(now, devices, flow, context, len);
+        let bare_at = context.risks_nothing(flow, len).then_some(now.instant);
+        let delay = self.config.gateway_delay;
+        let all = candidates(devices, &flow.copies, &context.windows, delay, (len, bare_at));
         let mut why = NotSent::Busy;
         for one in all.iter().flatten() {
             if now.instant > one.latest {
