@@ -36,7 +36,7 @@ const CLASS_C_ACK_TIMEOUT: Duration = Duration::from_millis(800);
 /// How much longer than the last one a round trip may be.
 const JITTER: Duration = Duration::from_millis(150);
 /// A station tries a class C downlink for about a second.
-const CLASS_C_TRIES: Duration = Duration::from_millis(1_200);
+pub(super) const CLASS_C_TRIES: Duration = Duration::from_millis(1_200);
 /// What a gateway needs before a window, beside the round trip: 20 ms a station, 43 ms a forwarder.
 const LEAD: Duration = Duration::from_millis(80);
 

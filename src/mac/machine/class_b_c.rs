@@ -11,7 +11,7 @@ use lorawan::{CounterSample, DevEui, GatewayEui, TxStatus};
 use sabotage::Bug;
 
 use super::airtime::Priority;
-use super::candidates::Candidate;
+use super::candidates::{CLASS_C_TRIES, Candidate};
 use super::downlink::{DownlinkContent, Window, build, class_c_window};
 use super::effect::{Effect, NotSent};
 use super::forward::Owner;
@@ -36,7 +36,7 @@ const TURN_GAP: Duration = Duration::from_millis(100);
 /// Pause after a proposal that `apply` found too early, and while an uplink is in progress.
 const SOON: Duration = Duration::from_millis(200);
 /// An item goes back into the queue if its downlink has reached no gateway by then.
-const SEND_WITHIN: Duration = Duration::from_millis(1_500);
+pub(super) const SEND_WITHIN: Duration = Duration::from_millis(1_500);
 /// A crystal that is off by 20 ppm has drifted by 12 ms after this time.
 const COUNTER_AGE_MAX: Duration = Duration::from_secs(600);
 /// A packet forwarder refuses a time that is further ahead: `TX_MAX_ADVANCE_DELAY` in `jitqueue.c`
@@ -63,8 +63,8 @@ pub(super) struct ClassBCScheduler {
     /// The oldest turn that waits for each gateway, and until when it keeps its place unless its
     /// device asks again.
     first_in_line: BTreeMap<GatewayEui, (Instant, Instant)>,
-    /// When the receive windows after a device's last retransmission are over.
-    windows_end: BTreeMap<DevEui, Instant>,
+    /// Until when a device is busy with receive windows or a frame that the log does not know.
+    held_until: BTreeMap<DevEui, Instant>,
     /// The concentrator's counter at the latest uplink of each gateway.
     counters: BTreeMap<GatewayEui, CounterSample>,
 }
@@ -129,11 +129,28 @@ impl ClassBCScheduler {
     /// Keeps a device's items out of the receive windows of a retransmission.
     pub(super) fn note_repeat(&mut self, at: Instant, dev_eui: DevEui, session: &DeviceSession) {
         if session.class_b_c().is_some() {
-            if self.windows_end.len().is_power_of_two() {
-                self.windows_end.retain(|_, end| *end > at);
-            }
-            self.windows_end.insert(dev_eui, at + windows_last(session));
+            self.hold(at, dev_eui, windows_last(session));
         }
+    }
+
+    /// Keeps an item that is on its way to a second gateway out of an uplink's receive windows.
+    pub(super) fn note_uplink(&mut self, at: Instant, dev_eui: DevEui, session: &DeviceSession) {
+        if self.devices.contains_key(&dev_eui) {
+            self.note_repeat(at, dev_eui, session);
+        }
+    }
+
+    /// Keeps the next item behind a frame that has left later than the log expects.
+    pub(super) fn note_late_frame(&mut self, now: Instant, dev_eui: DevEui, airtime: Duration) {
+        self.hold(now, dev_eui, CLASS_C_TRIES + airtime);
+    }
+
+    fn hold(&mut self, from: Instant, dev_eui: DevEui, time: Duration) {
+        if self.held_until.len().is_power_of_two() {
+            self.held_until.retain(|_, end| *end > from);
+        }
+        let end = self.held_until.entry(dev_eui).or_insert(from);
+        *end = (from + time).max(*end);
     }
 
     pub(super) fn forget_counter(&mut self, gateway: GatewayEui) {
@@ -230,7 +247,7 @@ impl Mac {
     /// one that is not committed yet, or a repeated one.
     pub(super) fn is_in_windows(&self, now: Instant, dev_eui: DevEui) -> bool {
         self.flows.has_device(dev_eui)
-            || self.class_b_c.windows_end.get(&dev_eui).is_some_and(|end| now < *end)
+            || self.class_b_c.held_until.get(&dev_eui).is_some_and(|end| now < *end)
     }
 
     pub(super) fn handle_class_b_c_due(&mut self, now: Now, devices: &impl Devices) {

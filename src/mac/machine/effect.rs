@@ -302,8 +302,8 @@ pub enum FrameOutcome {
     /// A queue item or MAC requests wait for a later downlink.
     #[error("a downlink waits: {0}")]
     Deferred(NotSent),
-    /// The cluster chose a queue item for a downlink that reached no gateway.
-    #[error("a queued downlink reached no gateway")]
+    /// The cluster chose a queue item for a downlink that no gateway has taken.
+    #[error("no gateway has taken a queued downlink")]
     ItemUnsent,
     /// The node abandoned a frame because its proposal to the Raft log timed out.
     #[error("not committed in time: frame given up")]

@@ -1,4 +1,4 @@
-//! Returns a queue item to its queue if the downlink that was to carry it reached no gateway.
+//! Returns a queue item to its queue if the downlink that was to carry it has not left.
 //!
 //! Only the node that asked for the item knows that it never left. That node reports it with a
 //! [`RecordTxAck`] whose `requeue_for` is set.
@@ -9,7 +9,7 @@ use clock::{Duration, Instant, Now};
 use lorawan::TxStatus;
 
 use super::Mac;
-use super::effect::{Effect, FrameOutcome};
+use super::effect::{Effect, FrameOutcome, NotSent};
 use super::flow::{Body, Flow};
 use crate::{PlanReply, RecordTxAck, RequestId};
 
@@ -79,12 +79,26 @@ impl Mac {
         }
     }
 
+    /// Tells the application of an item that waits because gateways have refused its windows.
+    pub(super) fn note_refused_window(&mut self, now: Now, record: &mut RecordTxAck) {
+        if record.requeue_for.is_some() {
+            // With the identifier of a request, `apply` would take it for a missed ping slot.
+            record.downlink_id = 0;
+            self.defer(now, record.dev_eui, NotSent::Refused, true);
+        }
+    }
+
     /// Proposes the outcome of a downlink, and repeats the proposal until it is committed.
     pub(super) fn report(&mut self, now: Now, record: RecordTxAck) {
-        if let (Some(_), Some(item_id)) = (record.requeue_for, record.item_id) {
-            // A retransmitted uplink must not get the cached frame, or the item would leave twice.
+        if let Some(item_id) = record.item_id
+            && record.status.is_some_and(|status| status != TxStatus::Ok)
+        {
+            // The item returns to its queue, or is reported as failed and may be queued anew. If a
+            // retransmitted uplink got the cached frame, the item would leave twice.
             self.downlinks.forget_item(record.dev_eui, item_id);
-            self.report_frame(now, record.dev_eui, None, FrameOutcome::ItemUnsent);
+            if record.requeue_for.is_some() {
+                self.report_frame(now, record.dev_eui, None, FrameOutcome::ItemUnsent);
+            }
         }
         let request = self.draw_request();
         self.records.insert(now.instant, request, record.clone());

@@ -33,7 +33,9 @@ use super::trace::AnswerTrace;
 use super::transmit::{Progress, TransmissionId};
 use super::uplink_buffer::FrameId;
 use super::views::{Devices, SessionView};
-use crate::transition::{ItemState, Plan, QueueItem, plan, with_requested_windows};
+use crate::transition::{
+    ItemState, Plan, QueueItem, holds_items_back, plan, with_requested_windows,
+};
 use crate::{DeviceSession, PlanDownlink, PlanReply, RequestId};
 
 /// Maximum length of the MAC answers in a downlink, in bytes.
@@ -84,6 +86,7 @@ impl Mac {
             return self.done(now, flow);
         };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        self.class_b_c.note_uplink(flow.opened_at, body.accept.dev_eui, context.session());
         if let Some(withheld) = body.withheld {
             return self.respond_bare(now, devices, flow, &context, withheld);
         }
@@ -180,7 +183,7 @@ impl Mac {
         }
         // The device takes a DeviceTimeAns for the end of its latest transmission.
         if let Some(RepeatAction::Resend(cached)) = repeat
-            && (!context.answers.tells_time || cached.item_id.is_some())
+            && !context.answers.tells_time
         {
             // A queue item is worth another retransmission of the uplink, unless a dwell time
             // leaves it only one window. MAC requests are not.
@@ -454,7 +457,7 @@ impl Mac {
         };
         if self.downlinks.has_sent_item(dev_eui, epoch, f_cnt) {
             let text = "the device has missed a queue item that a gateway had sent: it has \
-                repeated its uplink, and only a bare answer found a window";
+                repeated its uplink, and the answer with the item could not be repeated";
             self.log(now, dev_eui, LogLevel::Warning, LogCode::DownlinkGateway, text.to_owned());
         }
         self.downlinks.insert(now.instant, dev_eui, answer);
@@ -496,8 +499,10 @@ impl Mac {
         let view = devices.session(accept.dev_eui, accept.session_epoch)?;
         let region = view.profile.region_table().ok()?;
         // A queue item is not risked on a guess.
-        let guess = with_requested_windows(view.session)
-            .filter(|_| devices.queue(accept.dev_eui).is_empty());
+        let guess = with_requested_windows(view.session).filter(|_| {
+            view.session.item_for != Some(accept.f_cnt)
+                && (holds_items_back(view.session) || devices.queue(accept.dev_eui).is_empty())
+        });
         let listener = (guess.as_ref().unwrap_or(view.session), view.profile);
         let mut windows = data_windows(region, listener, accept.frequency_hz, accept.dr);
         // A bare answer must not drown out the item.

@@ -14,7 +14,7 @@ use lorawan::{DevEui, GatewayEui, SecondWindow, TxAck, TxStatus};
 use sabotage::Bug;
 
 use super::Mac;
-use super::candidates::{Candidate, Timing};
+use super::candidates::{CLASS_C_TRIES, Candidate, Timing};
 use super::effect::{CounterKind, Effect, FCntWrite, FrameOutcome, LogLevel, Milestone, NotSent};
 use super::error::LogCode;
 use super::outgoing::{FCntDown, Outgoing};
@@ -61,36 +61,26 @@ impl Transmission {
         self.trace.attempts.iter().all(|one| one.status == Some(TxStatus::DutyCycleOverflow))
     }
 
-    /// Returns whether every gateway has refused the frame for a cause that passes. A collision is
-    /// none, because a duplicated request collides with itself.
-    fn has_found_gateways_busy(&self) -> bool {
-        use TxStatus::{CollisionBeacon, DutyCycleOverflow, QueueFull, TooEarly, TooLate};
-        self.attempts.iter().zip(&self.trace.attempts).all(|((_, attempt), one)| {
-            matches!(one.status, Some(DutyCycleOverflow | QueueFull))
-                || attempt.timing.is_class_c()
-                    && matches!(one.status, Some(CollisionBeacon | TooEarly | TooLate))
+    /// Returns whether the frame has surely not left, and each refusal has a cause that passes.
+    fn is_refused_for_now(&self) -> bool {
+        use TxStatus as S;
+        self.attempts.iter().zip(&self.trace.attempts).all(|((_, attempt), one)| match one.status {
+            // A datagram that the network has doubled collides with itself, and is sent.
+            Some(S::CollisionPacket) => attempt.link.is_some(),
+            Some(S::CollisionBeacon | S::QueueFull | S::DutyCycleOverflow) => true,
+            Some(S::GpsUnlocked | S::TooLate | S::TooEarly) => true,
+            Some(S::Ok | S::TxFreq | S::TxPower | S::InternalError) | None => false,
         })
     }
 
-    /// Returns whether every gateway has refused a ping slot for a cause that passes.
-    fn has_missed_ping_slot(&self) -> bool {
-        use TxStatus as S;
-        const PASSING: [S; 7] = [
-            S::CollisionPacket,
-            S::CollisionBeacon,
-            S::QueueFull,
-            S::DutyCycleOverflow,
-            S::GpsUnlocked,
-            S::TooLate,
-            S::TooEarly,
-        ];
-        self.attempts.iter().zip(&self.trace.attempts).all(|((_, attempt), one)| {
-            // A datagram that the network has doubled collides with itself, and is sent.
-            let may_be_sent = attempt.link.is_none() && one.status == Some(S::CollisionPacket);
-            one.window == 0
-                && !may_be_sent
-                && one.status.is_some_and(|status| PASSING.contains(&status))
-        })
+    /// Lets the other gateways go first after a station has been silent.
+    fn pass_over_station(&mut self, silent: &Candidate) {
+        let rest = self.frame.candidates.make_contiguous();
+        rest.sort_by_key(|other| other.gateway == silent.gateway);
+        // The wait has used up their time. Once keeps the frame within the timeout of its item.
+        if silent.timing.is_class_c() && self.attempts.len() == 1 {
+            rest.iter_mut().for_each(|other| other.latest = other.latest + CLASS_C_TRIES);
+        }
     }
 
     /// Makes the window that was taken along the last attempt. Returns whether there was one.
@@ -315,8 +305,7 @@ impl Mac {
                 sending.status = None;
                 sending.turn_to_second();
                 if attempt.link.is_some_and(|link| link.acks_on_air) {
-                    let rest = sending.frame.candidates.make_contiguous();
-                    rest.sort_by_key(|other| other.gateway == attempt.gateway);
+                    sending.pass_over_station(&attempt);
                 }
                 self.show_refusal(now, &sending, attempt);
                 self.try_next(now, id, sending);
@@ -482,15 +471,17 @@ impl Mac {
     ) -> Option<AnswerTrace> {
         self.transmissions.close(&sending);
         sending.second.iter().for_each(|second| self.release(second));
-        let is_unsent = sending.has_reached_no_gateway()
-            || sending.has_missed_ping_slot()
-            || sending.has_found_gateways_busy();
+        let is_unsent = sending.is_refused_for_now();
         let Outgoing { dev_eui, counter, .. } = sending.frame;
         if let Some((downlink_id, candidate)) = last {
             if status == Some(TxStatus::Ok) {
                 let f_cnt_down = counter.map(|counter| counter.f_cnt_down);
                 let outcome = FrameOutcome::Sent { window: candidate.window.number, f_cnt_down };
                 self.report_frame(now, dev_eui, Some(candidate.gateway), outcome);
+                if candidate.timing.is_class_c() && sending.attempts.len() > 1 {
+                    let airtime = candidate.slot(sending.frame.bytes.len()).airtime();
+                    self.class_b_c.note_late_frame(now.instant, dev_eui, airtime);
+                }
             }
             if let Some(counter) = counter.filter(|counter| !counter.reported) {
                 if status == Some(TxStatus::Ok) {
@@ -498,6 +489,9 @@ impl Mac {
                 }
                 let mut record = candidate.record(dev_eui, counter, status, downlink_id);
                 record.requeue_for = counter.requeue_for.filter(|_| is_unsent);
+                if candidate.timing == Timing::Window && downlink_id != 0 {
+                    self.note_refused_window(now, &mut record);
+                }
                 self.report(now, record);
             }
         }

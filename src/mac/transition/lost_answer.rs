@@ -31,3 +31,10 @@ pub fn with_requested_windows(session: &DeviceSession) -> Option<DeviceSession> 
     }
     moved
 }
+
+/// Returns whether queue items wait, because the next downlink tries the requested windows. Below
+/// feature level 11 the session has no dialogue, and they do not.
+#[must_use]
+pub fn holds_items_back(session: &DeviceSession) -> bool {
+    session.dialogue.is_some() && with_requested_windows(session).is_some()
+}

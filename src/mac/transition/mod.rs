@@ -51,7 +51,7 @@ pub(crate) use class_b_c::{OVERHEAD_LEN, class_b_c_airtime, windows_last};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{fill_gap, note_gap};
-pub use lost_answer::with_requested_windows;
+pub use lost_answer::{holds_items_back, with_requested_windows};
 pub use mac_answers::{DeviceStatus, MacOutcome, apply_mac_answers};
 pub(crate) use pause::is_sticky;
 pub use pause::{Pause, PauseCause, review_requests};

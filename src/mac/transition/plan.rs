@@ -13,6 +13,7 @@ use clock::WallTime;
 
 use super::class_b::awaits_ping_slot;
 use super::f_cnt_range::{own_part, raise_next, reserve_range, reserve_with_plan, skip};
+use super::lost_answer::holds_items_back;
 use super::requests::{
     CID_DEV_STATUS, CID_NEW_CHANNEL, CID_TX_PARAM_SETUP, PORT_0_LEN_MAX, awaits_tx_params,
     never_gives_up, wanted,
@@ -168,11 +169,12 @@ pub fn plan(
             || item.confirmed && item.state == ItemState::Assigned
     });
     let has_one = !proposal.class_b_c && session.item_for == Some(proposal.uplink_f_cnt);
+    let is_held = !proposal.class_b_c && !queue.is_empty() && holds_items_back(session);
     for item in queue.iter().filter(|item| item.state == ItemState::Queued) {
         if !proposal.class_b_c && awaits_ping_slot(session, profile, item.data.len(), max_payload) {
             break;
         }
-        if proposal.f_cnt_only || in_flight || has_one || plan.item.is_some() {
+        if proposal.f_cnt_only || in_flight || has_one || is_held || plan.item.is_some() {
             plan.f_pending = true;
             break;
         }

@@ -163,6 +163,33 @@ fn a_repeated_uplink_is_told_the_time_of_the_repetition() {
 }
 
 #[test]
+fn an_answer_with_an_item_is_not_repeated_with_a_time_that_has_passed() {
+    let mut world = World::new("EU868");
+    world.enqueue(1, false, &[1]);
+    let frame = up(&[UplinkMacCommand::DeviceTimeReq], 10);
+    world.hear(1_000, GATEWAY, 55, EU, &frame).unwrap();
+    world.hear(7_000, GATEWAY, 55, EU, &frame).unwrap();
+    world.run_to(10_000);
+    let time = DownlinkMacCommand::DeviceTimeAns { gps_seconds: 1_474_035_225, fraction: 0 };
+    assert_eq!(f_opts(&world.downlinks()[1].2), [time]);
+    assert!(world.seen.logs.iter().any(|log| log.description.contains("missed a queue item")));
+}
+
+#[test]
+fn queue_items_wait_for_the_downlinks_that_look_for_a_device_in_its_new_windows() {
+    let mut world = World::new("EU868");
+    world.device().profile.rx1_delay_s = 5;
+    world.device().session.as_mut().unwrap().dialogue = Some(Default::default());
+    (1..=8).for_each(|id| world.enqueue(id, false, &[id]));
+    for step in 0..7 {
+        world.hear_868(1_000 + 10_000 * u64::from(step), &plain_up(10 + step));
+    }
+    world.run_to(70_000);
+    let records = world.seen.records.iter().map(|one| (one.delay_s, one.item_id.is_some()));
+    assert_eq!(records.skip(3).collect::<Vec<_>>(), [(1, true), (5, false), (1, true), (5, false)]);
+}
+
+#[test]
 fn requests_of_the_device_are_answered_in_order() {
     let mut world = World::new("EU868");
     world.state.gateways.insert(SECOND, true);
