@@ -123,6 +123,8 @@ struct State {
     /// Maximum total size of all files in bytes.
     capacity: Option<u64>,
     trap: Option<PlannedCut>,
+    /// When a write last cut the power. The task that wrote runs on until it yields.
+    cut_at: Option<Duration>,
     tap: Tapped,
 }
 
@@ -151,6 +153,7 @@ impl State {
             && let Some(trap) = self.trap.take()
         {
             self.lose_power();
+            self.cut_at = Some(virtual_now());
             // The receiver might already have been dropped, so ignore a send error.
             let _ = trap.sprung.send(());
         }
@@ -200,6 +203,7 @@ impl Disk {
             speed,
             capacity: None,
             trap: None,
+            cut_at: None,
             tap: Tapped::default(),
         };
         Self { state: Arc::new(Mutex::new(state)), volume: LOG }
@@ -286,7 +290,9 @@ impl Disk {
     /// a handle that the caller can use to wait for all scheduled fsyncs to complete.
     pub fn enqueue(&self) -> Flush {
         let state = &mut *locked(&self.state);
-        Flush { boot: state.boot, done_at: state.volumes[self.volume].enqueue(&state.speed) }
+        // A machine without power completes no fsync.
+        let boot = state.boot - u64::from(state.cut_at == Some(virtual_now()));
+        Flush { boot, done_at: state.volumes[self.volume].enqueue(&state.speed) }
     }
 
     /// Waits until an fsync is complete. All changes that the fsync covers are then durable.

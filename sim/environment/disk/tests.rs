@@ -176,6 +176,7 @@ fn power_goes_at_the_write_that_was_asked_for() {
         file.put(0, b"first ").unwrap();
         file.put(0, b"second").unwrap();
         assert!(file.put(0, b"third ").is_err(), "a machine without power writes nothing");
+        assert!(disk.flush().await.is_err(), "and completes no fsync");
         assert!(cut.await.is_ok());
         let kept = disk.read_file("f").unwrap();
         assert_ne!(kept, b"third ");
