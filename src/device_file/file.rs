@@ -93,6 +93,8 @@ pub enum FileError {
     OpenQuote { line: usize },
     #[error("line {line}: a JSON object begins here and does not end: the file may be cut off")]
     OpenObject { line: usize },
+    #[error("line {line}: a JSON list begins here and does not end: the file may be cut off")]
+    OpenList { line: usize },
     #[error("line {line}: a JSON object is needed here, like {{\"dev_eui\": \"..\"}}")]
     NotJson { line: usize },
 }

@@ -220,11 +220,13 @@ struct Objects<'a> {
     /// over a whole file. Iteration over a nested array stops at its closing bracket.
     is_inner: bool,
     ended: bool,
+    /// How many arrays have begun and not ended, and the line of the outermost.
+    open_arrays: (usize, usize),
 }
 
 impl<'a> Objects<'a> {
     const fn new(text: &'a str) -> Self {
-        Self { text, at: 0, line: 1, is_inner: false, ended: false }
+        Self { text, at: 0, line: 1, is_inner: false, ended: false, open_arrays: (0, 0) }
     }
 
     fn next(&mut self) -> Result<Option<(usize, &'a str)>, FileError> {
@@ -233,16 +235,24 @@ impl<'a> Objects<'a> {
             match byte {
                 b'{' => return self.object().map(Some),
                 b'\n' => self.line += 1,
-                b'[' | b',' => {}
+                b',' => {}
+                b'[' if self.open_arrays.0 == 0 => self.open_arrays = (1, self.line),
+                b'[' => self.open_arrays.0 += 1,
                 // A top-level array can be followed by another one, because a file can contain
                 // several concatenated API responses.
-                b']' => self.ended = self.is_inner,
+                b']' => {
+                    self.open_arrays.0 = self.open_arrays.0.saturating_sub(1);
+                    self.ended = self.is_inner;
+                }
                 byte if byte.is_ascii_whitespace() => {}
                 _ => return Err(FileError::NotJson { line: self.line }),
             }
             self.at += 1;
         }
-        Ok(None)
+        match self.open_arrays {
+            (1.., line) if !self.ended => Err(FileError::OpenList { line }),
+            _ => Ok(None),
+        }
     }
 
     fn object(&mut self) -> Result<(usize, &'a str), FileError> {

@@ -254,6 +254,7 @@ fn hostile_files_are_refused_or_stay_text() {
     assert!(matches!(error(b"a,b\n1,2\n"), FileError::NoColumns { .. }));
     assert!(matches!(error(b"deveui,dev_eui\n1,2\n"), FileError::TwoColumns { .. }));
     assert_eq!(error(b"[{\"dev_eui\": 1},\n{\"a\": "), FileError::OpenObject { line: 2 });
+    assert_eq!(error(b"[{}]\n[{},\n{},\n"), FileError::OpenList { line: 2 });
     assert_eq!(error(b"{}\nx"), FileError::NotJson { line: 2 });
     let deep = format!("{{\"a\":{}1{}}}", "[".repeat(100_000), "]".repeat(100_000));
     assert!(read(deep).rows[0].device.is_err());
