@@ -91,10 +91,11 @@ impl Passphrase {
         if let Some(path) = &self.passphrase_file {
             let error =
                 |error: io::Error| CliError::File { path: path.clone(), why: error.to_string() };
-            let mut text = String::new();
+            let mut bytes = Vec::new();
             let file = File::open(path).map_err(error)?;
-            io::Read::read_to_string(&mut io::Read::take(file, PASSPHRASE_BYTES_MAX), &mut text)
+            io::Read::read_to_end(&mut io::Read::take(file, PASSPHRASE_BYTES_MAX), &mut bytes)
                 .map_err(error)?;
+            let text = lenient::text(&bytes).map_err(|why| error(io::Error::other(why)))?;
             return Ok(Some(Secret::new(text.lines().next().unwrap_or_default().to_owned())));
         }
         Ok(std::env::var("TERN_PASSPHRASE").ok().map(Secret::new))

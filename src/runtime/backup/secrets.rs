@@ -67,7 +67,7 @@ impl SealedSecrets {
     ///
     /// * Errors: [`BackupError::Passphrase`].
     pub fn open(&self, passphrase: &Secret) -> Result<Secrets, BackupError> {
-        let read = || {
+        let read = |passphrase: &Secret| {
             let salt: [u8; 16] = hex::decode(&self.salt).ok()?.try_into().ok()?;
             let nonce: [u8; 24] = hex::decode(&self.nonce).ok()?.try_into().ok()?;
             let sealed =
@@ -77,7 +77,9 @@ impl SealedSecrets {
             let cookie = Zeroizing::new(core::str::from_utf8(cookie).ok()?.to_owned());
             Some(Secrets { data_key: Zeroizing::new(*data_key), cookie })
         };
-        read().ok_or(BackupError::Passphrase)
+        // Up to 0.3.0, a passphrase file's byte order mark became part of the passphrase.
+        let with_mark = || read(&Secret::new(format!("\u{FEFF}{}", passphrase.expose())));
+        read(passphrase).or_else(with_mark).ok_or(BackupError::Passphrase)
     }
 }
 
@@ -101,6 +103,8 @@ mod tests {
         assert_eq!(sealed.open(&phrase("correct horse")).unwrap(), secrets);
         assert!(!format!("{sealed:?}").contains("0707070707"), "nothing in clear");
         assert!(matches!(sealed.open(&phrase("correct horsf")), Err(BackupError::Passphrase)));
+        let with_mark = secrets.seal(&phrase("\u{FEFF}correct horse"), [1; 16], [2; 24]);
+        assert_eq!(with_mark.open(&phrase("correct horse")).unwrap(), secrets);
         for broken in [
             SealedSecrets { salt: "00".into(), ..sealed.clone() },
             SealedSecrets { nonce: "xyz".into(), ..sealed.clone() },
