@@ -40,6 +40,8 @@ pub(crate) struct Mail {
     pub(crate) security: Security,
     pub(crate) login: Option<(String, Secret)>,
     pub(crate) ca_file: Option<String>,
+    /// What this machine calls itself in EHLO.
+    pub(crate) own_name: String,
     pub(crate) from: Mailbox,
     pub(crate) to: Vec<Mailbox>,
 }
@@ -68,9 +70,9 @@ impl Mail {
         let tcp = TcpStream::connect((self.host.as_str(), self.port)).await;
         let tcp = tcp.map_err(|error| format!("no connection to the server: {error}"))?;
         let (tcp, greeting) = match self.security {
-            Security::None => return greet(tcp).await,
+            Security::None => return greet(tcp, &self.own_name).await,
             Security::Tls => (tcp, &b""[..]),
-            Security::StartTls => (start_tls(tcp).await?, &b"220 \r\n"[..]),
+            Security::StartTls => (start_tls(tcp, &self.own_name).await?, &b"220 \r\n"[..]),
         };
         let config = tls::client_config(self.ca_file.as_deref(), None)?;
         let name = ServerName::try_from(self.host.clone()).map_err(|error| error.to_string())?;
@@ -79,7 +81,7 @@ impl Mail {
             Security::Tls => format!("{} (alerts.mail.security is tls)", tls::explain(&error)),
             Security::StartTls | Security::None => tls::explain(&error),
         })?;
-        greet(Encrypted { greeting, stream }).await
+        greet(Encrypted { greeting, stream }, &self.own_name).await
     }
 
     /// Returns the recipients that the server refuses, each with its reason.
@@ -142,17 +144,20 @@ impl Mail {
     }
 }
 
-async fn greet(stream: impl AsyncTokioStream + 'static) -> Result<AsyncSmtpConnection, String> {
-    let name = ClientId::default();
+async fn greet(
+    stream: impl AsyncTokioStream + 'static,
+    own_name: &str,
+) -> Result<AsyncSmtpConnection, String> {
+    let name = ClientId::Domain(own_name.to_owned());
     let connection = AsyncSmtpConnection::connect_with_transport(Box::new(stream), &name).await;
     connection.map_err(|error| error.to_string())
 }
 
 /// Returns the socket when the server waits for the handshake. What else it has sent is dropped.
-async fn start_tls(tcp: TcpStream) -> Result<TcpStream, String> {
+async fn start_tls(tcp: TcpStream, own_name: &str) -> Result<TcpStream, String> {
     let twice = tcp.into_std().and_then(|tcp| Ok((TcpStream::from_std(tcp.try_clone()?)?, tcp)));
     let (plain, kept) = twice.map_err(|error| error.to_string())?;
-    let mut connection = greet(plain).await?;
+    let mut connection = greet(plain, own_name).await?;
     if !connection.server_info().supports_feature(Extension::StartTls) {
         return Err("the server offers no STARTTLS: check alerts.mail.security".to_owned());
     }

@@ -99,13 +99,28 @@ impl Values<'_> {
             text => mailbox(text),
         })?;
         let (host, port) = (server.host().to_owned(), server.port());
-        Ok(Some(Mail { host, port, security, login, ca_file, from, to }))
+        let own_name = name_in_ehlo(&super::peers::host_name(), from.email.domain());
+        Ok(Some(Mail { host, port, security, login, ca_file, own_name, from, to }))
     }
+}
+
+/// Mail servers refuse a name that is not fully qualified (RFC 5321 §4.1.4). A machine without one
+/// gives the sender's domain.
+fn name_in_ehlo(host_name: &str, sender_domain: &str) -> String {
+    let is_qualified = host_name.contains('.') && !host_name.starts_with("localhost");
+    if is_qualified { host_name } else { sender_domain }.to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use crate::config::RawSettings;
+
+    #[test]
+    fn a_machine_greets_a_mail_server_with_a_qualified_name() {
+        let names = ["n1.example.net", "n1", "localhost.localdomain"];
+        let said = names.map(|name| super::name_in_ehlo(name, "example.org"));
+        assert_eq!(said, ["n1.example.net", "example.org", "example.org"]);
+    }
 
     fn read(settings: &str) -> Result<String, String> {
         let mut source = RawSettings::defaults();

@@ -217,7 +217,7 @@ fn neighbours(routes: &str) -> impl Iterator<Item = IpAddr> {
 }
 
 /// Returns this machine's host name, as reported by the kernel.
-fn host_name() -> String {
+pub(super) fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     match name.trim() {
         "" => "localhost".to_owned(),
