@@ -1,4 +1,4 @@
-// The part of Node.js's Buffer that payload codecs use. Source: nodejs.org/api/buffer.html.
+// Node.js's Buffer, for payload codecs. Source: nodejs.org/api/buffer.html.
 (function () {
   const bytesOf = (text) => Array.from(text, (char) => char.charCodeAt(0));
   const latin1 = (bytes) => String.fromCharCode(...bytes);
@@ -20,7 +20,23 @@
   }
 
   const UTF8 = [(text) => bytesOf(unescape(encodeURIComponent(text))), utf8];
+  const UTF16 = [
+    (text) => text.split('').flatMap((unit) => [unit.charCodeAt(0), unit.charCodeAt(0) >> 8]),
+    (bytes) => latin1(new Uint16Array(Uint8Array.from(bytes).buffer, 0, bytes.length >> 1)),
+  ];
+
+  // Node.js takes both alphabets, skips other characters, and stops at padding.
+  function fromBase64(text) {
+    const digits = text.split('=')[0].replaceAll('-', '+').replaceAll('_', '/');
+    const known = digits.replace(/[^A-Za-z0-9+/]/g, '');
+    return Uint8Array.fromBase64(known.length % 4 === 1 ? known.slice(0, -1) : known);
+  }
+
   const ENCODINGS = {
+    utf16le: UTF16,
+    'utf-16le': UTF16,
+    ucs2: UTF16,
+    'ucs-2': UTF16,
     utf8: UTF8,
     'utf-8': UTF8,
     latin1: [bytesOf, latin1],
@@ -30,9 +46,10 @@
       (text) => Uint8Array.fromHex(/^([0-9a-f]{2})*/i.exec(text)[0]),
       (bytes) => bytes.toHex(),
     ],
-    base64: [
-      (text) => Uint8Array.fromBase64(text.replaceAll('-', '+').replaceAll('_', '/')),
-      (bytes) => bytes.toBase64(),
+    base64: [fromBase64, (bytes) => bytes.toBase64()],
+    base64url: [
+      fromBase64,
+      (bytes) => bytes.toBase64({ alphabet: 'base64url', omitPadding: true }),
     ],
   };
 
@@ -50,14 +67,25 @@
     static from(value, ...more) {
       return new Buffer(value?.type === 'Buffer' ? value.data : value, ...more);
     }
-    static alloc(length, fill = 0) {
-      return new Buffer(length).fill(fill);
+    static alloc(length, fill = 0, name) {
+      return new Buffer(length).fill(fill, 0, length, name);
     }
     static allocUnsafe(length) {
       return new Buffer(length);
     }
-    static concat(list) {
-      return new Buffer(list.flatMap((one) => [...one]));
+    static concat(list, length) {
+      const all = new Buffer(list.flatMap((one) => [...one]));
+      const result = new Buffer(length ?? all.length);
+      all.copy(result);
+      return result;
+    }
+    static compare(one, other) {
+      const at = one.findIndex((byte, place) => byte !== other[place]);
+      const isPrefix = at < 0 || at >= other.length;
+      return Math.sign(isPrefix ? one.length - other.length : one[at] - other[at]);
+    }
+    static isEncoding(name) {
+      return typeof name === 'string' && Object.hasOwn(ENCODINGS, name.toLowerCase());
     }
     static isBuffer(value) {
       return value instanceof Buffer;
@@ -84,6 +112,64 @@
     }
     equals(other) {
       return this.length === other.length && this.every((byte, at) => byte === other[at]);
+    }
+    compare(other, otherStart, otherEnd, start, end) {
+      return Buffer.compare(this.subarray(start, end), other.subarray(otherStart, otherEnd));
+    }
+    fill(value, ...more) {
+      const [start = 0, end = this.length] = more.filter((one) => typeof one === 'number');
+      const pattern = patternOf(value, more);
+      for (let at = start; at < end; at++) this[at] = pattern[(at - start) % pattern.length];
+      return this;
+    }
+    indexOf(value, ...more) {
+      const from = typeof more[0] === 'number' ? more[0] : 0;
+      const pattern = latin1(patternOf(value, more));
+      return latin1(this).indexOf(pattern, from < 0 ? from + this.length : from);
+    }
+    lastIndexOf(value, ...more) {
+      const from = typeof more[0] === 'number' ? more[0] : this.length;
+      if (from < -this.length) return -1;
+      const pattern = latin1(patternOf(value, more));
+      return latin1(this).lastIndexOf(pattern, from < 0 ? from + this.length : from);
+    }
+    includes(...given) {
+      return this.indexOf(...given) >= 0;
+    }
+    swap16() {
+      return swap(this, 2);
+    }
+    swap32() {
+      return swap(this, 4);
+    }
+    swap64() {
+      return swap(this, 8);
+    }
+    toJSON() {
+      return { type: 'Buffer', data: [...this] };
+    }
+  }
+
+  // The bytes of a text, a buffer or a number. `more` may name an encoding.
+  function patternOf(value, more) {
+    const name = more.find((one) => typeof one === 'string');
+    if (typeof value === 'string') return new Buffer(value, name);
+    return ArrayBuffer.isView(value) ? value : Uint8Array.of(value);
+  }
+
+  function swap(buffer, length) {
+    if (buffer.length % length) throw new RangeError(`the size is no multiple of ${length} bytes`);
+    for (let at = 0; at < buffer.length; at += length) buffer.subarray(at, at + length).reverse();
+    return buffer;
+  }
+
+  // A whole number that does not fit would otherwise wrap around, and become another command.
+  function checkRange(name, value, length) {
+    if (!name.includes('Int')) return;
+    const count = 1n << BigInt(8 * length);
+    const min = name.includes('UInt') ? 0n : -count / 2n;
+    if (value < min || value > min + count - 1n) {
+      throw new RangeError(`${value} is out of range: ${min} to ${min + count - 1n}`);
     }
   }
 
@@ -115,6 +201,7 @@
           return view(this)[`get${type}`](at, order === 'LE');
         },
         function (value, at = 0) {
+          checkRange(name, value, length);
           view(this)[`set${type}`](at, value, order === 'LE');
           return at + length;
         },
@@ -135,6 +222,7 @@
         return name.startsWith('Int') && value >= 256 ** length / 2 ? value - 256 ** length : value;
       },
       function (value, at, length) {
+        checkRange(name, value, length);
         for (let digit = 0; digit < length; digit++) {
           view(this).setUint8(place(at, length, digit), Math.floor(value / 256 ** digit));
         }

@@ -1,7 +1,8 @@
 //! One script in a QuickJS runtime of its own.
 //!
 //! The script is compiled once, as the body of a function. Each call runs that body again, and
-//! `prelude.js` then deletes stray globals, so that no variable outlives its frame.
+//! `prelude.js` then deletes stray globals, so that no variable outlives its frame. `modules.js`
+//! turns a module into such a body.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -10,7 +11,9 @@ use codec::{
     Input, OBJECT_BYTES_MAX, OBJECT_DEPTH_MAX, Output, PAYLOAD_BYTES_MAX, Report, Task, shortened,
 };
 use rquickjs::context::EvalOptions;
-use rquickjs::{CatchResultExt as _, CaughtError, Context, Ctx, Function, Persistent, Runtime};
+use rquickjs::{
+    CatchResultExt as _, CaughtError, Context, Ctx, Function, Object, Persistent, Runtime,
+};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -104,13 +107,24 @@ fn compile<'js>(ctx: &Ctx<'js>, script: &str) -> rquickjs::Result<Function<'js>>
     let buffer: Function<'_> = ctx.eval(include_str!("buffer.js"))?;
     let prelude: Function<'_> = ctx.eval(include_str!("prelude.js"))?;
     buffer.call::<_, ()>(())?;
+    let modules: Object<'_> = ctx.eval::<Function<'_>, _>(include_str!("modules.js"))?.call(())?;
+    let script = script.trim_start_matches('\u{FEFF}');
+    // Only a script that is no valid body is searched for `import` and `export`.
+    let body = compile_body(ctx, script).or_else(|_| {
+        ctx.catch();
+        let as_body: Function<'_> = modules.get("asBody")?;
+        compile_body(ctx, &as_body.call::<_, String>((script,))?)
+    })?;
+    prelude.call((body, modules.get::<_, Function<'_>>("load")?))
+}
+
+fn compile_body<'js>(ctx: &Ctx<'js>, script: &str) -> rquickjs::Result<Function<'js>> {
     let entries = ENTRY_POINTS.map(|name| format!("{name}: typeof {name} == 'function' && {name}"));
     // The script begins on the first line, so that errors have its own line numbers.
-    let script = script.trim_start_matches('\u{FEFF}');
     let source = format!("(function () {{{script}\n;return {{{}}};}})", entries.join(", "));
     let mut options = EvalOptions::default();
     (options.strict, options.filename) = (false, Some(FILE.to_owned()));
-    prelude.call((ctx.eval_with_options::<Function<'_>, _>(source, options)?,))
+    ctx.eval_with_options(source, options)
 }
 
 fn uncaught(error: &CaughtError<'_>, polls: &Cell<u32>) -> Report {
@@ -181,7 +195,10 @@ fn object_of(entry: &str, data: Value) -> Result<Output, String> {
 }
 
 fn payload_of(entry: &str, result: &Value) -> Result<Output, String> {
-    let byte = |value: &Value| u8::try_from(value.as_u64()?).ok();
+    // ChirpStack cuts off the fraction, and scripts rely on it: `[n / 256, n % 256]`.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is in range")]
+    let byte =
+        |value: &Value| value.as_f64().filter(|it| (0.0..256.0).contains(it)).map(|it| it as u8);
     let items = result["bytes"].as_array().ok_or(format!("{entry} did not return 'bytes'"))?;
     if items.len() > PAYLOAD_BYTES_MAX {
         let len = items.len();

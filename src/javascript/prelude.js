@@ -1,6 +1,7 @@
 // Sets up the globals of a script, and returns the function that runs it for one input.
-// `body` runs the script's top level and returns its entry points. Source: LoRa Alliance TS013.
-(function (body) {
+// `body` runs the script's top level and returns its entry points; `load` returns a module.
+// Source: LoRa Alliance TS013.
+(function (body, load) {
   const LINES_MAX = 50;
   const CHARS_MAX = 500;
   // A script can replace any of these.
@@ -15,10 +16,12 @@
     apply: () => new RealDate(now).toString(),
   });
 
-  function plain(_, value) {
+  function plain(name, value) {
+    // `value` is what `toJSON` has made of a Buffer.
+    if (ArrayBuffer.isView(this[name])) return Array.from(this[name]);
     if (typeof value === 'string') return value.toWellFormed();
     if (value === undefined || typeof value === 'bigint') return null;
-    return ArrayBuffer.isView(value) ? Array.from(value) : value;
+    return value;
   }
 
   function text(value) {
@@ -67,7 +70,7 @@
     lines = [];
     try {
       // A script can also make its entry points as globals.
-      const script = body();
+      const script = body(load);
       for (const name in script) script[name] ||= globalThis[name];
       const [entry, out, result] = task.decode
         ? decode(script, task.decode, variables)

@@ -121,7 +121,7 @@ fn a_script_that_misbehaves_is_told_why() {
     }
     for (result, why) in [
         ("{bytes: [1, 256]}", "returned 256 in bytes[1]"),
-        ("{bytes: [1.5]}", "returned 1.5 in bytes[0]"),
+        ("{bytes: [-1.5]}", "returned -1.5 in bytes[0]"),
         ("{bytes: Array(243).fill(0)}", "returned 243 bytes"),
         ("{bytes: [], fPort: 0}", "the fPort 0"),
         ("{}", "did not return 'bytes'"),
@@ -129,4 +129,65 @@ fn a_script_that_misbehaves_is_told_why() {
         let error = encode(&format!("encodeDownlink = () => ({result})")).unwrap_err();
         assert!(error.contains(why), "{result}: {error}");
     }
+}
+
+/// The expected values are those of Node.js 20.
+#[test]
+fn buffer_searches_compares_and_fills_as_in_node() {
+    for (expression, expected) in [
+        ("b.swap16().toString('hex')", json!("02014241")),
+        ("b.swap32().toString('hex')", json!("42410201")),
+        ("b.indexOf('AB')", json!(2)),
+        ("b.indexOf(0x42, -1)", json!(3)),
+        ("b.lastIndexOf('41', 'hex')", json!(2)),
+        ("b.includes(Buffer.from([2, 65]))", json!(true)),
+        (
+            "[b.compare(b.slice(0, 2)), b.slice(0, 2).compare(b), b.compare(b, 1)]",
+            json!([1, -1, -1]),
+        ),
+        ("b.toJSON()", json!({"type": "Buffer", "data": [1, 2, 65, 66]})),
+        ("b.toString('utf16le').length", json!(2)),
+        ("Buffer.from('é€', 'ucs2').toString('hex')", json!("e900ac20")),
+        ("Buffer.alloc(3, 'AB').toString()", json!("ABA")),
+        ("b.fill('ff', 1, 3, 'hex').toString('hex')", json!("01ffff42")),
+        ("Buffer.concat([b, b], 5).toString('hex')", json!("0102414201")),
+        ("Buffer.concat([b], 5).toString('hex')", json!("0102414200")),
+        ("Buffer.from('+/ 8\\n=x', 'base64').toString('base64url')", json!("-_8")),
+        (
+            "[b.writeInt8(-128), b.writeUIntBE(65535, 1, 2), b.toString('hex')]",
+            json!([1, 3, "80ffff42"]),
+        ),
+    ] {
+        let report = data(&format!("((b) => ({{v: {expression}}}))(Buffer.from([1, 2, 65, 66]))"));
+        assert_eq!(object(report)["v"], expected, "{expression}");
+    }
+    for call in ["writeUInt8(256)", "writeInt8(-129)", "writeUIntLE(-1, 0, 1)", "swap16()"] {
+        let why = data(&format!("Buffer.alloc(1).{call}")).result.unwrap_err();
+        assert!(why.contains("RangeError"), "{call}: {why}");
+    }
+}
+
+#[test]
+fn a_byte_loses_its_fraction() {
+    let payload = encode("const encodeDownlink = () => ({bytes: [600 / 256, 600 % 256]})");
+    assert_eq!(payload, Ok(Output::Payload { bytes: vec![2, 88], f_port: None }));
+}
+
+#[test]
+fn a_module_runs_with_the_packages_of_chirpstack() {
+    for script in [
+        "export function decodeUplink(i) { return {data: {v: 1}} }",
+        "export default function decodeUplink(i) { return {data: {v: 1}} }",
+        "function a(){return{data:{v:1}}}export{a as decodeUplink};",
+        "import {\n Buffer as B } from 'node:buffer'\n\
+         export const decodeUplink = () => ({data: {v: B.from([1])[0]}}); export default {a: 1}",
+        "import * as ieee from \"ieee754\"; import b from 'base64-js';\n\
+         const v = ieee.read(b.toByteArray('PAA='), 0, false, 10, 2);\n\
+         const decodeUplink = () => ({data: {v}})",
+    ] {
+        assert_eq!(object(run(script, uplink())), json!({"v": 1}), "{script}");
+    }
+    let report = run("import {\n a } from 'buffer';\nimport fs from 'fs';", uplink());
+    assert_eq!(report.line, Some(3));
+    assert!(report.result.unwrap_err().contains("there is no module fs"));
 }
