@@ -75,6 +75,18 @@ groups:
           severity: warning
         annotations:
           summary: "Frames or messages are dropped: {{ $labels.reason }}."
+      - alert: TernIntegrationBehind
+        expr: max by (job, integration) (tern_integration_lag_seconds) > 300
+        labels:
+          severity: warning
+        annotations:
+          summary: "Events have waited for integration {{ $labels.integration }} for {{ $value }} s."
+      - alert: TernEventsSetAside
+        expr: max by (job, integration) (tern_integration_set_aside_events) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Events that integration {{ $labels.integration }} has set aside: {{ $value }}."
       - alert: TernAnswersLate
         expr: |
           histogram_quantile(0.99,

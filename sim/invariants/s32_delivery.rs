@@ -1,8 +1,10 @@
-//! S32, delivery: each event reaches the target of an integration, those of a device first arrive
-//! in their order, and a node repeats nothing below the position at which it has taken over.
+//! S32, delivery: the target of an integration takes each event, and those of a device first in
+//! their order. A node repeats nothing below the position at which it has taken over.
 //!
-//! The checker hears the targets. At rest it compares what they have got with the event log. If a
-//! majority loses its disks, the sequence numbers before that are excused, as they are used again.
+//! An event that the target has refused may be set aside, and then comes out of order. At rest the
+//! targets take everything, an operator sends again what the integrations list, and the checker
+//! compares what the targets have taken with the event log. If a majority loses its disks, the
+//! sequence numbers before that are excused, as they are used again.
 //!
 //! Source: docs/integrations.md.
 
@@ -19,6 +21,7 @@ use crate::oracle::{DeliveryFact, Fact, Observation};
 #[derive(Debug, Default)]
 pub struct Delivery {
     arrived: BTreeSet<(Id, u64)>,
+    refused: BTreeSet<(Id, u64)>,
     newest: BTreeMap<(Id, DevEui), u64>,
     taken_over_at: BTreeMap<(Id, String), u64>,
     repeats: u64,
@@ -35,12 +38,18 @@ impl Delivery {
                 self.taken_over_at.insert((*integration, node.clone()), *position);
                 None
             }
-            DeliveryFact::Arrived { node, integration, device, sequence } => {
+            DeliveryFact::Arrived { integration, sequence, is_taken: false, .. } => {
+                self.refused.insert((*integration, *sequence));
+                None
+            }
+            DeliveryFact::Arrived { node, integration, device, sequence, is_taken: true } => {
                 let is_first = self.arrived.insert((*integration, *sequence));
                 self.repeats += u64::from(!is_first);
                 let newest = self.newest.entry((*integration, *device)).or_default();
                 *newest = (*newest).max(*sequence);
-                if is_first && newest != sequence {
+                if self.refused.contains(&(*integration, *sequence)) {
+                    return None;
+                } else if is_first && newest != sequence {
                     return Some(format!(
                         "event {sequence} of {device} first arrives after {newest}"
                     ));
@@ -54,7 +63,7 @@ impl Delivery {
                 let missing =
                     owed.iter().find(|one| !self.arrived.contains(&(*integration, **one)))?;
                 Some(format!(
-                    "integration {integration} is past event {missing}, which never arrived"
+                    "integration {integration} is past event {missing}, which was never taken"
                 ))
             }
         }
@@ -95,10 +104,13 @@ impl Invariant for Delivery {
 mod tests {
     use super::*;
 
-    fn is_right(claim: u64, arrivals: &[u64], owed: &[u64]) -> bool {
+    /// A negative number is an event that the target refuses.
+    fn is_right(claim: u64, arrivals: &[i64], owed: &[u64]) -> bool {
         let (integration, device, node) = (Id::default(), DevEui::default(), || "n1".to_owned());
-        let arrived =
-            |&sequence| DeliveryFact::Arrived { node: node(), integration, device, sequence };
+        let arrived = |number: &i64| {
+            let (sequence, is_taken) = (number.unsigned_abs(), *number > 0);
+            DeliveryFact::Arrived { node: node(), integration, device, sequence, is_taken }
+        };
         let mut facts = vec![DeliveryFact::Claimed { node: node(), integration, position: claim }];
         facts.extend(arrivals.iter().map(arrived));
         facts.push(DeliveryFact::Finished { integration, owed: owed.to_vec() });
@@ -112,5 +124,11 @@ mod tests {
         assert!(!is_right(1, &[1, 3], &[1, 2, 3]));
         assert!(!is_right(1, &[2, 1], &[1, 2]));
         assert!(!is_right(2, &[1, 2], &[]));
+    }
+
+    #[test]
+    fn a_refused_event_may_come_out_of_order_but_must_come() {
+        assert!(is_right(1, &[-1, 2, 1], &[1, 2]));
+        assert!(!is_right(1, &[-1, 2], &[1, 2]));
     }
 }

@@ -15,7 +15,7 @@ pub enum DeliveryFact {
         /// The position that the log has for it.
         position: u64,
     },
-    /// An event has reached a target, which has taken or refused it.
+    /// An event has reached a target.
     Arrived {
         /// The node that has sent it.
         node: String,
@@ -25,8 +25,10 @@ pub enum DeliveryFact {
         device: DevEui,
         /// Its sequence number in the event log.
         sequence: u64,
+        /// Whether the target has taken it, and not refused it.
+        is_taken: bool,
     },
-    /// At rest, an integration says that it has nothing left to deliver.
+    /// At rest, an integration says that it has nothing left to deliver, and nothing set aside.
     Finished {
         /// The integration.
         integration: Id,

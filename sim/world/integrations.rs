@@ -1,8 +1,9 @@
 //! Simulates the targets of integrations, and the script of the devices' payload codec.
 //!
-//! A target is away now and then, fails before or after it has taken an event, hangs, and refuses
-//! some events for good. It is well again when the workload ends. The script gives the payload as
-//! text, sometimes too late.
+//! A target is away or refuses everything now and then, fails before or after it has taken a
+//! request, hangs, asks for a pause, and refuses some events each time. Every other one takes
+//! batches. It is well again when the workload ends. The script gives the payload as text,
+//! sometimes too late.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use api::{Outcome as Response, ops, wire};
 use codec::{Job, Object, Output, Report, Task};
 use host::integrations::{Batch, Connector, DownlinkSink, TargetClient};
-use integration::delivery::Outcome;
+use integration::delivery::{Cause, Outcome};
 use integration::target::Target;
 use openraft_rt::AsyncRuntime as _;
 use scenario::Scenario;
@@ -32,6 +33,8 @@ const ONE_WAY: Range<Duration> = Duration::from_millis(1)..Duration::from_millis
 const SCRIPT_TAKES: Range<Duration> = Duration::ZERO..Duration::from_millis(220);
 /// One event of so many is refused.
 const REFUSED_EACH: u8 = 40;
+/// Shorter than the default, so that a request that hangs ends within a run.
+const TIMEOUT_S: u32 = 10;
 
 #[derive(Clone, Debug)]
 struct Outside {
@@ -46,7 +49,8 @@ struct Outside {
 struct Client {
     outside: Outside,
     integration: Id,
-    outages: Vec<Range<Duration>>,
+    /// Each with the status that the target answers, or `None` if it is not reached.
+    outages: Vec<(Range<Duration>, Option<u16>)>,
 }
 
 /// Returns what one node reaches, if the scenario has integrations.
@@ -97,7 +101,8 @@ impl Connector for Outside {
         while end < self.well_from {
             let start = end + rng.between(&self.settings.away_every.0);
             end = start + rng.between(&self.settings.away_for.0);
-            outages.push(start..end.min(self.well_from));
+            let status = [None, None, Some(400), Some(500)][rng.index(4)];
+            outages.push((start..end.min(self.well_from), status));
         }
         Box::new(Client { outside: self.clone(), integration: one.id, outages })
     }
@@ -108,42 +113,51 @@ impl TargetClient for Client {
         &'a self,
         batch: Batch<'a>,
     ) -> Pin<Box<dyn Future<Output = Vec<Outcome>> + Send + 'a>> {
-        Box::pin(async move { vec![self.post(&batch.events[0]).await] })
+        Box::pin(async move { vec![self.post(batch.events).await; batch.events.len()] })
     }
 }
 
 impl Client {
-    async fn post(&self, event: &EventRecord) -> Outcome {
+    async fn post(&self, events: &[EventRecord]) -> Outcome {
         let Outside { settings, well_from, rng, .. } = &self.outside;
         let (one_way, failure) = {
             let mut rng = locked(rng);
             let fails = rng.chance(settings.failures.0) && virtual_now() < *well_from;
-            (rng.between(&ONE_WAY), fails.then(|| rng.below(5)))
+            (rng.between(&ONE_WAY), fails.then(|| rng.below(6)))
         };
         MadsimRuntime::sleep(one_way).await;
-        if matches!(failure, Some(0 | 1))
-            || self.outages.iter().any(|it| it.contains(&virtual_now()))
-        {
-            return Outcome::Failed("the connection is refused".to_owned());
+        let now = virtual_now();
+        let outage = self.outages.iter().find(|(time, _)| time.contains(&now)).map(|it| it.1);
+        if matches!(failure, Some(0 | 1)) || outage == Some(None) {
+            return Cause::Unavailable.because("the connection is refused");
+        } else if failure == Some(5) {
+            return Cause::RetryAfter(Duration::from_secs(2)).because("too many requests");
         }
-        self.arrive(event);
+        let is_bad = |event: &EventRecord| event.id.0[0].is_multiple_of(REFUSED_EACH);
+        let has_bad = now < *well_from && events.iter().any(is_bad);
+        let refusal = outage.flatten().or(has_bad.then_some(400));
+        // A batch that is refused blames none of its events.
+        if refusal.is_none() || events.len() == 1 {
+            events.iter().for_each(|event| self.arrive(event, refusal.is_none()));
+        }
         MadsimRuntime::sleep(one_way).await;
         match failure {
             Some(2) => std::future::pending().await,
-            Some(_) => Outcome::Failed("the connection has broken".to_owned()),
-            None if event.id.0[0].is_multiple_of(REFUSED_EACH) => Outcome::of_status(400, ""),
-            None => Outcome::Delivered,
+            Some(_) => Cause::Unavailable.because("the connection has broken"),
+            None => Outcome::of_status(refusal.unwrap_or(200), ""),
         }
     }
 
-    fn arrive(&self, event: &EventRecord) {
+    fn arrive(&self, event: &EventRecord, is_taken: bool) {
         let Outside { node, record, .. } = &self.outside;
         let (integration, device, sequence) =
             (self.integration, event.device.dev_eui, event.sequence);
-        let fact = DeliveryFact::Arrived { node: node.clone(), integration, device, sequence };
+        let fact =
+            DeliveryFact::Arrived { node: node.clone(), integration, device, sequence, is_taken };
+        let verb = if is_taken { "delivers" } else { "fails to deliver" };
         record.fact(
             node,
-            &format!("delivers event {sequence} to {integration}"),
+            &format!("{verb} event {sequence} to {integration}"),
             Fact::Delivery(fact),
         );
         if let Event::Up(up) = &event.event
@@ -159,11 +173,19 @@ impl Client {
 
 /// Returns the calls that create the integrations of an application.
 pub(super) fn creations(scenario: &Scenario, application: &str) -> Vec<api::Operation> {
-    let one = |number| wire::Integration {
-        application_id: application.to_owned(),
-        name: format!("target{number}"),
-        url: "https://example.org".to_owned(),
-        ..wire::Integration::default()
+    let one = |number: u32| {
+        let (kind, url) = match number % 2 {
+            0 => (wire::IntegrationKind::Postgresql, "postgres://tern@example.org"),
+            _ => (wire::IntegrationKind::Http, "https://example.org"),
+        };
+        wire::Integration {
+            application_id: application.to_owned(),
+            name: format!("target{number}"),
+            kind,
+            url: url.to_owned(),
+            timeout_seconds: TIMEOUT_S,
+            ..wire::Integration::default()
+        }
     };
     (1..=scenario.integrations.count)
         .map(|it| ops::CreateIntegration(Box::new(one(it))).into())
@@ -182,11 +204,18 @@ impl World {
         else {
             return Err("integrations were asked for, and something else came".to_owned());
         };
-        for wire::IntegrationDetails { integration: one, position, last_error, .. } in all.result {
+        for status in all.result {
+            let wire::IntegrationDetails { integration: one, position, last_error, .. } = status;
             let own = events.iter().filter(|event| event.topic.contains(&one.application_id));
             let owed: Vec<_> = own.map(|event| event.sequence).collect();
             if owed.last().is_some_and(|last| *last >= position) {
                 return Err(format!("{} is only at event {position}: {last_error}", one.name));
+            }
+            if status.set_aside > 0 {
+                self.record.hit(Mark::SetAsideResent);
+                let resend = ops::ResendSetAside(one.id, wire::SetAsideChoice::default());
+                self.operator.call(resend.into()).await?;
+                return Err(format!("{} has set {} events aside", one.name, status.set_aside));
             }
             let integration = one.id.parse().map_err(|_| "an integration has no id")?;
             self.record.observe(Fact::Delivery(DeliveryFact::Finished { integration, owed }));

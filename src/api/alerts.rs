@@ -9,7 +9,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::wire::{self, AlertSeverity};
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, wire::AlertKind); 13] = [
+pub const KINDS: [(AlertKind, &str, wire::AlertKind); 14] = [
     (AlertKind::NoMajority, "no_majority", wire::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", wire::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", wire::AlertKind::Disk),
@@ -23,6 +23,7 @@ pub const KINDS: [(AlertKind, &str, wire::AlertKind); 13] = [
     (AlertKind::IntegrationBehind, "integration_behind", wire::AlertKind::IntegrationBehind),
     (AlertKind::Overloaded, "overloaded", wire::AlertKind::Overloaded),
     (AlertKind::GatewayAirtime, "gateway_airtime", wire::AlertKind::GatewayAirtime),
+    (AlertKind::IntegrationSetAside, "integration_set_aside", wire::AlertKind::IntegrationSetAside),
 ];
 
 /// An authorised call about alerts, which the I/O layer answers.
@@ -144,6 +145,9 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
         (AlertKind::HistoryCopies, _) => "The history has too few copies".to_owned(),
         (AlertKind::IntegrationBehind, _) => format!("Integrations of {name} that wait: {count}"),
+        (AlertKind::IntegrationSetAside, _) => {
+            format!("Integrations of {name} that have set events aside: {count}")
+        }
         (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
         (AlertKind::GatewayAirtime, false) => format!("Gateway {name} is out of air time"),
         (AlertKind::DeviceSilent, false) => format!("Device {name} is silent"),

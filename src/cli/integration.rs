@@ -9,7 +9,7 @@ use super::network::{ListArgs, change, id, set, text};
 use super::print::{Printer, clean};
 
 const INTEGRATIONS: &str = "/api/v1/integrations";
-const COLUMNS: [(&str, &str); 9] = [
+const COLUMNS: [(&str, &str); 10] = [
     ("ID", "/integration/id"),
     ("NAME", "/integration/name"),
     ("APPLICATION", "/integration/applicationId"),
@@ -17,8 +17,16 @@ const COLUMNS: [(&str, &str); 9] = [
     ("PAUSED", "/integration/isPaused"),
     ("DELIVERED", "/delivered"),
     ("SKIPPED", "/skipped"),
+    ("SET ASIDE", "/setAside"),
     ("LAG (s)", "/lagSeconds"),
     ("ERROR", "/lastError"),
+];
+const SET_ASIDE_COLUMNS: [(&str, &str); 5] = [
+    ("EVENT", "/sequence"),
+    ("TIME", "/time"),
+    ("DEVICE", "/devEui"),
+    ("RESENDING", "/isRequested"),
+    ("REASON", "/reason"),
 ];
 
 #[derive(Debug, Args)]
@@ -44,6 +52,18 @@ pub(super) struct TargetArgs {
     /// The authorities that the target's certificate comes from, as PEM; "" for the system's.
     #[arg(long, value_name = "FILE", value_parser = pem)]
     target_ca: Option<String>,
+    /// The certificate to show to the target, as PEM; "" for none.
+    #[arg(long, value_name = "FILE", value_parser = pem)]
+    target_cert: Option<String>,
+    /// The private key of that certificate, as PEM; "" for none.
+    #[arg(long, value_name = "FILE", value_parser = pem)]
+    target_key: Option<String>,
+    /// How long a request may take, in seconds; 30 by default.
+    #[arg(long, value_name = "SECONDS")]
+    target_timeout: Option<u32>,
+    /// Whether events have only ChirpStack's fields, for parsers that refuse others.
+    #[arg(long, value_name = "true|false")]
+    strict: Option<bool>,
 }
 
 fn pem(path: &str) -> Result<String, String> {
@@ -86,6 +106,10 @@ impl TargetArgs {
             ("topic", text(self.topic.as_ref())),
             ("commandTopic", text(self.command_topic.as_ref())),
             ("caCertificate", text(self.target_ca.as_ref())),
+            ("clientCertificate", text(self.target_cert.as_ref())),
+            ("clientKey", text(self.target_key.as_ref())),
+            ("timeoutSeconds", self.target_timeout.map(Value::from)),
+            ("isStrict", self.strict.map(Value::from)),
         ];
         set(one, &fields);
     }
@@ -142,6 +166,28 @@ pub(super) enum IntegrationCommand {
         #[arg(long, value_name = "TIME")]
         since: String,
     },
+    /// List the events that the target did not take while it took others.
+    SetAside {
+        name: String,
+        #[command(flatten)]
+        list: ListArgs,
+    },
+    /// Send the events that are set aside again.
+    Resend {
+        name: String,
+        /// Only the event with this number.
+        #[arg(long, value_name = "NUMBER")]
+        event: Option<u64>,
+    },
+    /// Give up on the events that are set aside.
+    Discard {
+        name: String,
+        /// Only the event with this number.
+        #[arg(long, value_name = "NUMBER")]
+        event: Option<u64>,
+        #[command(flatten)]
+        sure: Confirmation,
+    },
     /// Give up on the event at which an integration fails.
     Skip { name: String },
     /// Delete an integration.
@@ -158,7 +204,6 @@ pub(super) fn run(
     out: &Printer,
 ) -> Result<(), CliError> {
     use IntegrationCommand as C;
-    let one = |name: &str| format!("{INTEGRATIONS}/{}", part(name));
     let pause = |name: &str, is_paused: bool| {
         change(client, &one(name), "integration", |it| it["isPaused"] = is_paused.into())
     };
@@ -189,15 +234,7 @@ pub(super) fn run(
             })?;
             out.done(&format!("integration {name} changed"), &response)
         }
-        C::Test { name } => {
-            let response = client.post(&(one(&name) + "/test"), &json!({}))?;
-            match response["error"].as_str().filter(|error| !error.is_empty()) {
-                Some(error) => {
-                    Err(CliError::Serve(format!("the test has failed: {}", clean(error))))
-                }
-                None => out.done("the target has taken the event", &response),
-            }
-        }
+        C::Test { name } => test(client, out, &name),
         C::Pause { name } => out.done(&format!("integration {name} paused"), &pause(&name, true)?),
         C::Resume { name } => {
             out.done(&format!("integration {name} resumed"), &pause(&name, false)?)
@@ -211,19 +248,52 @@ pub(super) fn run(
             let response = client.post(&(one(&name) + "/skip"), &json!({"position": position}))?;
             out.done(&format!("integration {name} skips event {position}"), &response)
         }
-        C::Delete { name, sure } => {
-            let status = client.get(&one(&name))?;
-            let waits = (status["lagSeconds"] != 0).then(|| {
-                format!(
-                    "its place in the event log: the events from {} on are not delivered",
-                    status["position"]
-                )
-            });
-            sure.confirm(out, &format!("integration {name}"), || {
-                Ok(waits.iter().cloned().collect())
-            })?;
-            let with = waits.map(|it| format!(", with {it}")).unwrap_or_default();
-            out.done(&format!("integration {name} deleted{with}"), &client.delete(&one(&name))?)
+        C::SetAside { name, list } => {
+            let path = format!("{}/set-aside{}", one(&name), list.query(&[]));
+            out.list(&client.get(&path)?, &SET_ASIDE_COLUMNS)
         }
+        C::Resend { name, event } => {
+            let response = client.post(&(one(&name) + "/resend"), &json!({"sequence": event}))?;
+            out.done(&format!("integration {name} sends {} again", chosen(event)), &response)
+        }
+        C::Discard { name, event, sure } => {
+            sure.confirm(out, &format!("{} of integration {name}", chosen(event)), || Ok(vec![]))?;
+            let response = client.post(&(one(&name) + "/discard"), &json!({"sequence": event}))?;
+            out.done(&format!("integration {name} gives up on {}", chosen(event)), &response)
+        }
+        C::Delete { name, sure } => delete(client, out, &name, sure),
     }
+}
+
+fn one(name: &str) -> String {
+    format!("{INTEGRATIONS}/{}", part(name))
+}
+
+fn chosen(event: Option<u64>) -> String {
+    event.map_or("the set-aside events".to_owned(), |number| format!("event {number}"))
+}
+
+fn test(client: &Client, out: &Printer, name: &str) -> Result<(), CliError> {
+    let response = client.post(&(one(name) + "/test"), &json!({}))?;
+    match response["error"].as_str().filter(|error| !error.is_empty()) {
+        Some(error) => Err(CliError::Serve(format!("the test has failed: {}", clean(error)))),
+        None => out.done("the target has taken the event", &response),
+    }
+}
+
+fn delete(client: &Client, out: &Printer, name: &str, sure: Confirmation) -> Result<(), CliError> {
+    let status = client.get(&one(name))?;
+    let mut lost = Vec::new();
+    if status["lagSeconds"] != 0 {
+        let position = &status["position"];
+        lost.push(format!(
+            "its place in the event log: the events from {position} on are not delivered"
+        ));
+    }
+    if status["setAside"].as_u64().is_some_and(|count| count > 0) {
+        lost.push(format!("its list of {} events that are set aside", status["setAside"]));
+    }
+    sure.confirm(out, &format!("integration {name}"), || Ok(lost.clone()))?;
+    let with: String = lost.iter().map(|it| format!(", with {it}")).collect();
+    out.done(&format!("integration {name} deleted{with}"), &client.delete(&one(name))?)
 }

@@ -8,7 +8,10 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
@@ -21,6 +24,9 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
+
+/// The delay between two connection attempts that RFC 8305 recommends.
+const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// Where a server listens.
 #[derive(Clone, Debug)]
@@ -223,6 +229,21 @@ fn failed(error: io::Error) -> HttpError {
     HttpError::Connect(error.kind(), error.to_string())
 }
 
+/// Tries the addresses in their order, and the next one also while one is silent (RFC 8305 §5).
+async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    let (mut rest, mut attempts) = (addresses.iter(), FuturesUnordered::new());
+    let mut last_error = io::Error::from(io::ErrorKind::AddrNotAvailable);
+    loop {
+        attempts.extend(rest.next().map(TcpStream::connect));
+        match tokio::time::timeout(NEXT_ADDRESS_AFTER, attempts.next()).await {
+            Ok(Some(Ok(stream))) => return Ok(stream),
+            Ok(Some(Err(error))) => last_error = error,
+            Ok(None) => return Err(last_error),
+            Err(_) => {}
+        }
+    }
+}
+
 /// Opens a connection to an address that `admits` allows.
 pub async fn connect(
     transport: Transport,
@@ -232,7 +253,7 @@ pub async fn connect(
         Transport::Unix(path) => Ok(Box::new(UnixStream::connect(path).await.map_err(failed)?)),
         Transport::Tcp { host, port, tls } => {
             let admitted = resolve(&host, port, admits).await?;
-            let stream = TcpStream::connect(&*admitted).await.map_err(failed)?;
+            let stream = connect_to_any(&admitted).await.map_err(failed)?;
             stream.set_nodelay(true).map_err(failed)?;
             let Some(config) = tls else { return Ok(Box::new(stream)) };
             let name = ServerName::try_from(host);
@@ -240,5 +261,28 @@ pub async fn connect(
             let stream = TlsConnector::from(config).connect(name, stream).await;
             Ok(Box::new(stream.map_err(|error| HttpError::Handshake(tls::explain(&error)))?))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    #[test]
+    fn a_second_address_is_tried_while_the_first_is_silent() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            // Linux drops the SYN for a listener whose backlog is full.
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            let silent = socket.listen(0).unwrap();
+            let _waiting = TcpStream::connect(silent.local_addr().unwrap()).await.unwrap();
+            let second = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let addresses = [&silent, &second].map(|one| one.local_addr().unwrap());
+            let stream = connect_to_any(&addresses).await.unwrap();
+            assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
+        });
     }
 }

@@ -15,12 +15,12 @@ use amqprs::{Ack, BasicProperties, Cancel, CloseChannel, Nack, Return};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use host::integrations::{Batch, TargetClient};
-use integration::delivery::Outcome;
+use integration::delivery::{Cause, Outcome};
 use integration::{event_json, topic};
 use store::EventRecord;
 use tokio::sync::{OnceCell, oneshot};
 
-use crate::{OwnTask, Server, explain};
+use crate::{OwnTask, Server, explain, unavailable};
 
 const LOST: &str = "the connection to the broker has ended";
 
@@ -118,14 +118,14 @@ impl Amqp {
     async fn deliver(&self, events: &[EventRecord]) -> Vec<Outcome> {
         let open = match self.open.get_or_init(|| self.connect()).await {
             Ok(open) => open,
-            Err(why) => return vec![Outcome::Failed(why.clone())],
+            Err(why) => return unavailable(why, events),
         };
         let mut all = Vec::new();
         for record in events {
             all.push(self.publish(open, record).await);
         }
         let outcome = async |one: Result<oneshot::Receiver<_>, _>| match one {
-            Ok(confirmed) => confirmed.await.unwrap_or_else(|_| Outcome::Failed(LOST.into())),
+            Ok(confirmed) => confirmed.await.unwrap_or_else(|_| Cause::Unavailable.because(LOST)),
             Err(outcome) => outcome,
         };
         join_all(all.into_iter().map(outcome)).await
@@ -159,7 +159,7 @@ impl Confirms {
 
     fn expect(&self, tag: u64, id: String) -> Result<oneshot::Receiver<Outcome>, Outcome> {
         let ((to, confirmed), mut all) = (oneshot::channel(), self.lock());
-        all.closed.clone().map_or(Ok(()), |why| Err(Outcome::Failed(why)))?;
+        all.closed.clone().map_or(Ok(()), |why| Err(Cause::Unavailable.because(why)))?;
         all.waiting.insert(tag, (id, to));
         Ok(confirmed)
     }
@@ -173,7 +173,7 @@ impl Confirms {
 
     fn fail_all(&self, why: &str) {
         let why = self.lock().closed.get_or_insert_with(|| why.to_owned()).clone();
-        self.settle(&Outcome::Failed(why), |_, _| true);
+        self.settle(&Cause::Unavailable.because(why), |_, _| true);
     }
 }
 
@@ -198,13 +198,13 @@ impl ChannelCallback for Confirms {
     }
 
     async fn publish_nack(&mut self, _: &Channel, nack: Nack) {
-        let (last, failed) =
-            (nack.delivery_tag(), Outcome::Failed("a queue is full or down".into()));
+        let (last, failed) = (nack.delivery_tag(), Cause::Error.because("a queue is full or down"));
         self.settle(&failed, |tag, _| tag == last || nack.multiple() && tag < last);
     }
 
     async fn publish_return(&mut self, _: &Channel, back: Return, of: BasicProperties, _: Vec<u8>) {
-        let refused = Outcome::Refused(format!("no queue is bound for {}", back.routing_key()));
+        let refused =
+            Cause::Refused.because(format!("no queue is bound for {}", back.routing_key()));
         self.settle(&refused, |_, id| of.message_id().is_some_and(|own| own == id));
     }
 }

@@ -1,24 +1,33 @@
 //! Posts events to a web hook, to InfluxDB or to ThingsBoard. Redirects are not followed.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use client::http::HttpClient;
+use clock::WallTime;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, TargetClient};
 use http_body_util::{BodyExt as _, Limited};
-use integration::delivery::Outcome;
+use integration::delivery::{Cause, Outcome};
 use integration::http_request::{Attempt, Request, THINGSBOARD_TOKEN};
+use integration::influxdb;
 use integration::target::Kind;
 
 use crate::{Server, explain};
 
 /// A connection whose answer is longer, or takes longer after its status, is closed.
-const BODY_MAX: (usize, Duration) = (64 << 10, Duration::from_secs(1));
+const BODY_MAX: (usize, Duration) = (1 << 20, Duration::from_secs(1));
 
 pub(crate) struct Http {
     server: Server,
     client: HttpClient,
+}
+
+/// An answer whose status is not one of success.
+struct Refusal {
+    status: u16,
+    location: String,
+    body: Vec<u8>,
 }
 
 impl Http {
@@ -28,51 +37,112 @@ impl Http {
         Self { server, client }
     }
 
-    async fn deliver(&self, batch: Batch<'_>) -> Result<(), Outcome> {
-        let (server, record) = (&self.server, &batch.events[0]);
-        let attempt = Attempt { target: &server.target, url: &server.url, record, now: batch.now };
-        let requests = if server.target.kind == Kind::ThingsBoard {
-            attempt.thingsboard(batch.state).map_err(Outcome::Refused)?
-        } else if server.target.kind == Kind::InfluxDb {
-            vec![attempt.influxdb()]
+    fn attempt<'a>(&'a self, batch: Batch<'a>) -> Attempt<'a> {
+        let Server { target, url, .. } = &self.server;
+        Attempt { target, url, record: &batch.events[0], now: batch.now }
+    }
+
+    async fn deliver(&self, batch: Batch<'_>) -> Vec<Outcome> {
+        let kind = self.server.target.kind;
+        if kind == Kind::InfluxDb {
+            return self.write_to_influxdb(batch).await;
+        }
+        let result = if kind == Kind::ThingsBoard {
+            self.post_to_thingsboard(batch).await
         } else {
-            vec![attempt.web_hook(server.content_type(), server.payload(record)?)]
+            self.post_to_web_hook(batch).await
         };
-        for request in requests {
-            self.post(request).await?;
+        vec![result.err().unwrap_or(Outcome::Delivered)]
+    }
+
+    async fn post_to_web_hook(&self, batch: Batch<'_>) -> Result<(), Outcome> {
+        let payload = self.server.payload(&batch.events[0])?;
+        let request = self.attempt(batch).web_hook(self.server.content_type(), payload);
+        match self.post(request, batch.now).await? {
+            None => Ok(()),
+            // These lead to the result of a POST that was processed (RFC 9110 §15.4.4).
+            Some(Refusal { status: 302 | 303, location, .. }) if !self.is_own_path(&location) => {
+                Ok(())
+            }
+            Some(Refusal { status, .. }) => Err(Outcome::of_status(status, "")),
+        }
+    }
+
+    /// A redirect to the same path under `https` or another name is that of a server in front,
+    /// which has stored nothing.
+    fn is_own_path(&self, location: &str) -> bool {
+        let Some((_, rest)) = location.split_once("://") else { return false };
+        let path_of =
+            |text: &str| text.split('?').next().unwrap_or_default().trim_matches('/').to_owned();
+        let rest = path_of(rest);
+        let path = rest.split_once('/').map_or("", |(_, path)| path);
+        path == path_of(&self.server.url.path_and_query)
+    }
+
+    async fn post_to_thingsboard(&self, batch: Batch<'_>) -> Result<(), Outcome> {
+        let requests = self.attempt(batch).thingsboard(batch.state);
+        for request in requests.map_err(|why| Cause::Refused.because(why))? {
+            match self.post(request, batch.now).await? {
+                None => {}
+                Some(Refusal { status: 401, .. }) => {
+                    let why = format!("ThingsBoard does not know the device's {THINGSBOARD_TOKEN}");
+                    return Err(Cause::Refused.because(why));
+                }
+                Some(Refusal { status, .. }) => return Err(Outcome::of_status(status, "")),
+            }
         }
         Ok(())
     }
 
-    async fn post(&self, Request { path, headers, body }: Request) -> Result<(), Outcome> {
-        let response = self.client.post(&path, headers, body).await;
-        let response = response.map_err(|error| Outcome::Failed(explain(error)))?;
-        let status = response.status().as_u16();
-        let body = Limited::new(response.into_body(), BODY_MAX.0).collect();
-        let body = tokio::time::timeout(BODY_MAX.1, body).await.ok().and_then(Result::ok);
-        let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-        Err(match (self.server.target.kind, status) {
-            (_, 200..300) => return Ok(()),
-            // InfluxDB names the field or the database. Other servers' pages can quote a secret.
-            (Kind::InfluxDb, 400 | 404 | 422) => {
-                let text = String::from_utf8_lossy(&body);
-                let is_own = text.starts_with('{');
-                Outcome::of_status(
-                    status,
-                    &if is_own { format!(": {}", text.trim()) } else { String::new() },
-                )
-            }
-            // The token is one device's, which must not hold up the others.
-            (Kind::ThingsBoard, 401) => Outcome::Refused(format!(
-                "ThingsBoard does not know the device's {THINGSBOARD_TOKEN}"
-            )),
-            _ => Outcome::of_status(status, ""),
-        })
+    async fn write_to_influxdb(&self, batch: Batch<'_>) -> Vec<Outcome> {
+        let (lines, ends) = influxdb::lines(batch.events);
+        match self.post(self.attempt(batch).influxdb(lines), batch.now).await {
+            Ok(None) => vec![Outcome::Delivered; ends.len()],
+            Ok(Some(Refusal { status, body, .. })) => influxdb::outcomes(status, &body, &ends),
+            Err(outcome) => vec![outcome; ends.len()],
+        }
     }
+
+    /// Errors: no answer has come, or one that asks for a pause.
+    async fn post(
+        &self,
+        Request { path, headers, body }: Request,
+        now: WallTime,
+    ) -> Result<Option<Refusal>, Outcome> {
+        let response = self.client.post(&path, headers, body).await;
+        let response = response.map_err(|error| Cause::Unavailable.because(explain(error)))?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, BODY_MAX.0).collect();
+        let body = tokio::time::timeout(BODY_MAX.1, body).await.ok().and_then(Result::ok);
+        let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
+        let status = head.status.as_u16();
+        if let (429 | 503, Some(pause)) =
+            (status, header("retry-after").and_then(|it| retry_after(it, now)))
+        {
+            let seconds = pause.as_secs();
+            let why = format!(
+                "the target has answered with status {status}, and asks for a pause of {seconds} s"
+            );
+            return Err(Cause::RetryAfter(pause).because(why));
+        }
+        Ok((!head.status.is_success()).then(|| Refusal {
+            status,
+            location: header("location").unwrap_or_default().to_owned(),
+            body: body.map(|body| body.to_bytes().into()).unwrap_or_default(),
+        }))
+    }
+}
+
+/// Reads a number of seconds or a date (RFC 9110 §10.2.3). Returns `None` for no pause.
+fn retry_after(value: &str, now: WallTime) -> Option<Duration> {
+    let now = UNIX_EPOCH + now.since(WallTime::UNIX_EPOCH);
+    let until = || httpdate::parse_http_date(value).ok()?.duration_since(now).ok();
+    let pause = value.trim().parse().ok().map(Duration::from_secs).or_else(until);
+    pause.filter(|pause| !pause.is_zero())
 }
 
 impl TargetClient for Http {
     fn send<'a>(&'a self, batch: Batch<'a>) -> BoxFuture<'a, Vec<Outcome>> {
-        self.deliver(batch).map(|result| vec![result.err().unwrap_or(Outcome::Delivered)]).boxed()
+        self.deliver(batch).boxed()
     }
 }

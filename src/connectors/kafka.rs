@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all, try_join_all};
 use host::integrations::{Batch, TargetClient};
-use integration::delivery::Outcome;
+use integration::delivery::{Cause, Outcome};
 use integration::{event_json, topic};
 use rskafka::BackoffConfig;
 use rskafka::chrono::DateTime;
@@ -20,12 +20,10 @@ use rskafka::record::Record;
 use store::EventRecord;
 use tokio::sync::OnceCell;
 
-use crate::Server;
+use crate::{Server, unavailable};
 
 /// The client's own retries end after this, so that the reason shows.
 const RETRIES_FOR: Duration = Duration::from_secs(2);
-/// A broker takes batches of 1 MB by default, and an event has up to some 30 kB.
-const BATCH_MAX: usize = 32;
 
 pub(crate) struct Kafka {
     server: Server,
@@ -79,7 +77,8 @@ impl Kafka {
     async fn produce(&self, to: &PartitionClient, events: &[&EventRecord]) -> Outcome {
         let records = match events.iter().map(|event| self.record(event)).collect() {
             Ok(records) => records,
-            Err(refused) => return refused,
+            Err(Outcome::Failed(_, why)) if events.len() > 1 => return Cause::Refused.because(why),
+            Err(invalid) => return invalid,
         };
         match to.produce(records, Compression::NoCompression).await {
             Ok(_) => Outcome::Delivered,
@@ -88,45 +87,25 @@ impl Kafka {
                     protocol_error: ProtocolError::MessageTooLarge | ProtocolError::InvalidRecord,
                     ..
                 },
-            ) => Outcome::Refused(text(&error)),
-            Err(error) => Outcome::Failed(text(&error)),
+            ) => Cause::Refused.because(text(&error)),
+            Err(error) => Cause::Unavailable.because(text(&error)),
         }
     }
 
     async fn deliver(&self, events: &[EventRecord]) -> Vec<Outcome> {
         let partitions = match self.partitions.get_or_init(|| self.connect()).await {
             Ok(partitions) => partitions,
-            Err(why) => return vec![Outcome::Failed(why.clone())],
+            Err(why) => return unavailable(why, events),
         };
-        let events = &events[..events.len().min(BATCH_MAX)];
         let place = |event: &EventRecord| {
             crc32c::crc32c(&event.device.dev_eui.to_be_bytes()) as usize % partitions.len()
         };
-        let each = partitions.iter().enumerate().map(|(at, partition)| {
-            let own = events.iter().filter(|event| place(event) == at).collect();
-            self.produce_all(partition, own)
+        let each = partitions.iter().enumerate().map(async |(at, partition)| {
+            let own: Vec<_> = events.iter().filter(|event| place(event) == at).collect();
+            self.produce(partition, &own).await
         });
-        let mut outcomes: Vec<_> = join_all(each).await.into_iter().map(Vec::into_iter).collect();
-        events.iter().filter_map(|event| outcomes[place(event)].next()).collect()
-    }
-
-    /// A batch that is refused is sent again one by one, to find the event at fault.
-    async fn produce_all(&self, to: &PartitionClient, events: Vec<&EventRecord>) -> Vec<Outcome> {
-        if events.is_empty() {
-            return Vec::new();
-        }
-        let whole = self.produce(to, &events).await;
-        if events.len() == 1 || !matches!(whole, Outcome::Refused(_)) {
-            return vec![whole; events.len()];
-        }
-        let mut outcomes = Vec::<Outcome>::new();
-        for event in events {
-            outcomes.push(match outcomes.last() {
-                Some(failed @ Outcome::Failed(_)) => failed.clone(),
-                _ => self.produce(to, &[event]).await,
-            });
-        }
-        outcomes
+        let outcomes = join_all(each).await;
+        events.iter().map(|event| outcomes[place(event)].clone()).collect()
     }
 }
 

@@ -1,5 +1,5 @@
 //! The clients with which integrations reach their targets. Each connects when it is first used,
-//! and is replaced after a failure. A tenant's target gets no connection to a private address,
+//! and is replaced after an outage. A tenant's target gets no connection to a private address,
 //! whatever its name resolves to.
 
 mod amqp;
@@ -15,7 +15,7 @@ use client::http::{HttpError, Transport};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, Connector, DownlinkSink, TargetClient};
-use integration::delivery::Outcome;
+use integration::delivery::{Cause, Outcome};
 use integration::event_json;
 use integration::target::{Kind, Target};
 use integration::url::{Url, is_public};
@@ -71,8 +71,19 @@ struct Server {
 impl Server {
     fn new(target: &Target, is_guarded: bool) -> Result<Self, String> {
         let url = target.url()?;
-        let tls =
-            url.is_tls.then(|| tls::client_config_of_pem(&target.ca_certificate)).transpose()?;
+        let identity = (!target.client_key.is_empty())
+            .then_some((&*target.client_certificate, &*target.client_key));
+        let config = || tls::client_config_of_pem(&target.ca_certificate, identity);
+        let mut tls = if url.is_tls || target.has_certificates() {
+            Some(config()?)
+        } else {
+            // A machine without authorities still reaches a database without TLS.
+            url.prefers_tls.then(config).and_then(Result::ok)
+        };
+        if let (Some(tls), Kind::Mqtt, Some(name)) = (&mut tls, target.kind, url.query.get("alpn"))
+        {
+            Arc::make_mut(tls).alpn_protocols = vec![name.clone().into()];
+        }
         Ok(Self { target: target.clone(), url, tls, is_guarded })
     }
 
@@ -90,9 +101,8 @@ impl Server {
 
     fn payload(&self, record: &EventRecord) -> Result<Vec<u8>, Outcome> {
         match proto::event(event_json::kind(&record.event)).filter(|_| self.target.is_protobuf) {
-            Some(message) => {
-                proto::encode(&message, &event_json::body(record)).map_err(Outcome::Refused)
-            }
+            Some(message) => proto::encode(&message, &event_json::body(record))
+                .map_err(|why| Cause::Invalid.because(why)),
             None => Ok(event_json::topic_and_json(record).1),
         }
     }
@@ -105,12 +115,17 @@ fn explain(error: HttpError) -> String {
     error.into_reason()
 }
 
+/// Returns the outcomes of events for which there is no connection.
+fn unavailable(why: &str, events: &[EventRecord]) -> Vec<Outcome> {
+    vec![Cause::Unavailable.because(why); events.len()]
+}
+
 /// A target whose settings cannot work on this node.
 struct Unusable(String);
 
 impl TargetClient for Unusable {
-    fn send<'a>(&'a self, _: Batch<'a>) -> BoxFuture<'a, Vec<Outcome>> {
-        async { vec![Outcome::Failed(self.0.clone())] }.boxed()
+    fn send<'a>(&'a self, batch: Batch<'a>) -> BoxFuture<'a, Vec<Outcome>> {
+        async move { unavailable(&self.0, batch.events) }.boxed()
     }
 }
 

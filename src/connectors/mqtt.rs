@@ -13,7 +13,7 @@ use clock::Instant;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use host::integrations::{Batch, Downlink, DownlinkSink, TargetClient};
-use integration::delivery::Outcome;
+use integration::delivery::{Cause, Outcome};
 use integration::topic;
 use mqtt::{
     Client, ClientConfig, ClientEvent, Delivery, Publish, Qos, ReasonCode, TopicName, Version,
@@ -35,7 +35,7 @@ type Publication = (Publish, oneshot::Sender<Outcome>);
 
 pub(crate) struct Mqtt {
     server: Server,
-    /// The events of one round at most.
+    /// The events of the requests that are under way.
     publications: mpsc::UnboundedSender<Publication>,
     error: Arc<Mutex<Option<String>>>,
     _task: OwnTask,
@@ -51,6 +51,9 @@ struct Link {
     unacknowledged: VecDeque<Publication>,
     error: Arc<Mutex<Option<String>>>,
     began: tokio::time::Instant,
+    /// What the broker's CONNACK allows.
+    packet_bytes_max: usize,
+    qos: Qos,
 }
 
 impl Mqtt {
@@ -84,13 +87,15 @@ impl Mqtt {
             unacknowledged: VecDeque::new(),
             error: Arc::clone(&error),
             began: tokio::time::Instant::now(),
+            packet_bytes_max: usize::MAX,
+            qos: Qos::AtLeastOnce,
         };
         Self { server, publications: to, error, _task: OwnTask(tokio::spawn(link.run())) }
     }
 
     fn publish(&self, record: &EventRecord) -> Result<oneshot::Receiver<Outcome>, Outcome> {
         let name = TopicName::parse(&topic::of_event(&self.server.target, record));
-        let name = name.map_err(|error| Outcome::Failed(error.to_string()))?;
+        let name = name.map_err(|error| Cause::Refused.because(error.to_string()))?;
         let mut publish = Publish::new(name, self.server.payload(record)?);
         publish.properties.user.push(("id".to_owned(), record.id.to_string()));
         let (to, acknowledged) = oneshot::channel();
@@ -104,7 +109,7 @@ impl TargetClient for Mqtt {
         let outcome = |record| {
             let published = self.publish(record);
             async move {
-                let ended = |_| Outcome::Failed("the connection has ended".into());
+                let ended = |_| Cause::Unavailable.because("the connection has ended");
                 match published {
                     Ok(acknowledged) => acknowledged.await.unwrap_or_else(ended),
                     Err(outcome) => outcome,
@@ -133,7 +138,7 @@ impl Link {
             let Err(why) = self.serve().await;
             let queued = std::iter::from_fn(|| self.publications.try_recv().ok());
             for (_, to) in self.unacknowledged.drain(..).chain(queued) {
-                to.send(Outcome::Failed(why.clone())).ok();
+                to.send(Cause::Unavailable.because(&why)).ok();
             }
             self.report(Some(why));
             let next = tokio::time::timeout(RECONNECT_AFTER, self.publications.recv()).await;
@@ -166,9 +171,8 @@ impl Link {
                     0 => client.handle_end(),
                     length => client.handle_bytes(self.now(), &buffer[..length]),
                 },
-                Some((publish, to)) = self.publications.recv(), if client.is_connected() => {
-                    client.publish(self.now(), publish.clone(), Qos::AtLeastOnce).map_err(text)?;
-                    self.unacknowledged.push_back((publish, to));
+                Some(publication) = self.publications.recv(), if client.is_connected() => {
+                    self.publish(&mut client, publication)?;
                 }
                 () = async { downlinks[0].1.as_mut().await }, if has_downlink => {
                     let done = downlinks.pop_front();
@@ -181,6 +185,23 @@ impl Link {
         }
     }
 
+    /// A broker ends the connection at a packet that is too large (MQTT 5 §3.2.2.3.6).
+    fn publish(&mut self, client: &mut Client, (publish, to): Publication) -> Result<(), String> {
+        let (bytes, max) = (packet_bytes(&publish), self.packet_bytes_max);
+        if bytes > max {
+            let why = format!("the event needs {bytes} bytes, and the broker takes {max}");
+            to.send(Cause::Refused.because(why)).ok();
+            return Ok(());
+        }
+        client.publish(self.now(), publish.clone(), self.qos).map_err(text)?;
+        if self.qos == Qos::AtMostOnce {
+            to.send(Outcome::Delivered).ok();
+        } else {
+            self.unacknowledged.push_back((publish, to));
+        }
+        Ok(())
+    }
+
     /// Returns a message that has come.
     fn handle_event(
         &mut self,
@@ -188,13 +209,17 @@ impl Link {
         event: ClientEvent,
     ) -> Result<Option<Publish>, String> {
         match event {
-            ClientEvent::Connected(_) => {
+            ClientEvent::Connected(connack) => {
                 self.report(None);
+                let limit = connack.properties.maximum_packet_size;
+                self.packet_bytes_max = limit.map_or(usize::MAX, |bytes| bytes as usize);
+                let has_qos_1 = connack.properties.maximum_qos != Some(0);
+                self.qos = if has_qos_1 { Qos::AtLeastOnce } else { Qos::AtMostOnce };
                 if let Some((filter, _)) = &self.commands {
                     client.subscribe(self.now(), &[(filter, Qos::AtLeastOnce)]).map_err(text)?;
                 }
-                for (publish, _) in &self.unacknowledged {
-                    client.publish(self.now(), publish.clone(), Qos::AtLeastOnce).map_err(text)?;
+                for publication in core::mem::take(&mut self.unacknowledged) {
+                    self.publish(client, publication)?;
                 }
             }
             ClientEvent::Subscribed(suback) if suback.reasons.iter().any(|it| it.is_error()) => {
@@ -233,14 +258,23 @@ impl Link {
     }
 }
 
+/// Returns the size of the PUBLISH at QoS 1, whose only properties are short user properties.
+fn packet_bytes(publish: &Publish) -> usize {
+    let user = publish.properties.user.iter().map(|(name, value)| 5 + name.len() + value.len());
+    let rest =
+        2 + publish.topic.as_str().len() + 2 + 1 + user.sum::<usize>() + publish.payload.len();
+    let length_bytes = rest.ilog2() as usize / 7 + 1;
+    1 + length_bytes + rest
+}
+
 fn outcome_of(reason: ReasonCode) -> Outcome {
     let why = || format!("the broker has answered with {reason:?}");
     if !reason.is_error() {
         Outcome::Delivered
     } else if matches!(reason, ReasonCode::PayloadFormatInvalid | ReasonCode::PacketTooLarge) {
-        Outcome::Refused(why())
+        Cause::Refused.because(why())
     } else {
-        Outcome::Failed(why())
+        Cause::Error.because(why())
     }
 }
 

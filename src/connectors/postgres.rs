@@ -9,18 +9,18 @@ use client::http::{Stream, Transport, connect};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, TargetClient};
-use integration::delivery::Outcome;
+use integration::delivery::{Cause, Outcome};
 use integration::event_json;
 use serde_json::{Map, Value};
 use store::{Event, EventRecord};
 use tokio::sync::OnceCell;
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Config, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::{OwnTask, Server, explain};
+use crate::{OwnTask, Server, explain, unavailable};
 
 const COMMON: &str = "time timestamptz, tenant_id uuid, tenant_name text, application_id uuid, \
                       application_name text, device_profile_id uuid, device_profile_name text, \
@@ -68,14 +68,37 @@ impl Postgres {
         Self { server, connection: OnceCell::new() }
     }
 
+    /// Like libpq with `sslmode=prefer`, it tries once more without TLS after a failure. It does
+    /// not if the integration has certificates.
     async fn connect(&self) -> Result<(Client, OwnTask), String> {
+        let Server { url, tls, target, .. } = &self.server;
+        if tls.is_none() {
+            return self.connect_with(SslMode::Disable).await;
+        } else if url.is_tls || target.has_certificates() {
+            return self.connect_with(SslMode::Require).await;
+        }
+        let first = match self.connect_with(SslMode::Prefer).await {
+            Ok(connection) => return Ok(connection),
+            Err(why) => why,
+        };
+        let both = |why| if why == first { why } else { format!("{why}; with TLS: {first}") };
+        self.connect_with(SslMode::Disable).await.map_err(both)
+    }
+
+    async fn connect_with(&self, ssl_mode: SslMode) -> Result<(Client, OwnTask), String> {
         let Server { url, tls, .. } = &self.server;
         let mut config = Config::new();
-        config.user(&url.user).password(&url.password).application_name("tern");
+        let name = url.query.get("application_name").map_or("tern", String::as_str);
+        config.user(&url.user).password(&url.password).application_name(name);
         config.dbname(
             Some(url.name()).filter(|it| !it.is_empty()).unwrap_or_else(|| url.user.clone()),
         );
-        config.ssl_mode(if url.is_tls { SslMode::Require } else { SslMode::Disable });
+        config.ssl_mode(ssl_mode);
+        match url.query.get("channel_binding").map(|it| it.to_lowercase()).as_deref() {
+            Some("require") => config.channel_binding(ChannelBinding::Require),
+            Some("disable") => config.channel_binding(ChannelBinding::Disable),
+            _ => config.channel_binding(ChannelBinding::Prefer),
+        };
         if let Some(options) = url.query.get("options") {
             config.options(options);
         }
@@ -88,23 +111,25 @@ impl Postgres {
         open(config, stream, tls).await
     }
 
-    /// Writes the first events that are of one kind, in one statement.
+    /// Writes the events in one statement for each kind. If one fails, all count as failed, and
+    /// their repeat adds no row.
     async fn deliver(&self, events: &[EventRecord]) -> Vec<Outcome> {
         let client = match self.connection.get_or_init(|| self.connect()).await {
             Ok((client, _)) => client,
-            Err(why) => return vec![Outcome::Failed(why.clone())],
+            Err(why) => return unavailable(why, events),
         };
-        let kind = event_json::kind(&events[0].event);
-        let mut count = events.iter().take_while(|it| event_json::kind(&it.event) == kind).count();
-        loop {
-            let rows = events[..count].iter().map(row).collect::<Value>().to_string();
-            match client.query_typed(&insert(kind), &[(&rows, Type::TEXT)]).await {
-                Ok(_) => return vec![Outcome::Delivered; count],
-                Err(error) if !blames_row(&error) => return vec![Outcome::Failed(text(&error))],
-                Err(error) if count == 1 => return vec![Outcome::Refused(text(&error))],
-                Err(_) => count /= 2,
+        for [kind, ..] in TABLES {
+            let own = events.iter().filter(|one| event_json::kind(&one.event) == kind);
+            let rows: Vec<_> = own.map(row).collect();
+            if rows.is_empty() {
+                continue;
+            }
+            let rows = Value::from(rows).to_string();
+            if let Err(error) = client.query_typed(&insert(kind), &[(&rows, Type::TEXT)]).await {
+                return vec![cause_of(&error).because(text(&error)); events.len()];
             }
         }
+        vec![Outcome::Delivered; events.len()]
     }
 }
 
@@ -200,15 +225,20 @@ fn without_nul(value: &Value) -> Value {
     }
 }
 
-/// Data exceptions, limits, named constraints and triggers (PostgreSQL's manual, appendix A). A
-/// missing partition or a new column without a default is a matter of the tables, and waits.
-fn blames_row(error: &tokio_postgres::Error) -> bool {
-    error.as_db_error().is_some_and(|error| {
-        let code = error.code().code();
-        let is_constraint =
-            code.starts_with("23") && code != "23502" && error.constraint().is_some();
-        is_constraint || ["22", "54", "P0001"].iter().any(|class| code.starts_with(class))
-    })
+/// Data exceptions, limits, constraints and triggers blame a row. Other faults of a statement, like
+/// a missing right, may concern one table. See PostgreSQL's manual, appendix A.
+fn cause_of(error: &tokio_postgres::Error) -> Cause {
+    let Some(code) = error.as_db_error().map(|error| error.code().code()) else {
+        return Cause::Unavailable;
+    };
+    if ["22", "23", "54", "P0001"].iter().any(|class| code.starts_with(class)) {
+        Cause::Refused
+    } else if code.starts_with("42") && code != "42P01" {
+        Cause::Error
+    } else {
+        // A new connection finds the new primary, and creates a table that is missing.
+        Cause::Unavailable
+    }
 }
 
 fn text(error: &tokio_postgres::Error) -> String {

@@ -10,11 +10,11 @@ use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
-use store::{Event, EventRecord, State};
+use store::{EventRecord, State};
 
 use crate::target::Target;
 use crate::url::{self, Url};
-use crate::{event_json, line_protocol, thingsboard};
+use crate::{event_json, thingsboard};
 
 /// The device variable that has the device's access token at ThingsBoard.
 pub const THINGSBOARD_TOKEN: &str = "ThingsBoardAccessToken";
@@ -57,11 +57,8 @@ impl Attempt<'_> {
         self.request(format!("{path}{mark}event={kind}"), content_type, body)
     }
 
-    /// Returns the request for InfluxDB. That of a test has no lines.
-    pub fn influxdb(&self) -> Request {
-        let EventRecord { event, time, .. } = self.record;
-        let lines = || line_protocol::lines(&event_json::body(self.record), *time);
-        let lines = if matches!(event, Event::Log { .. }) { String::new() } else { lines() };
+    /// Returns the request that gives InfluxDB these lines, which begin with those of the event.
+    pub fn influxdb(&self, lines: String) -> Request {
         self.request(self.url.path_and_query.clone(), "text/plain; charset=utf-8", lines.into())
     }
 

@@ -5,6 +5,7 @@ pub mod command_down;
 pub mod delivery;
 pub mod event_json;
 pub mod http_request;
+pub mod influxdb;
 mod line_protocol;
 pub mod payload_codec;
 pub mod target;

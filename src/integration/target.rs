@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use clock::Duration;
 use mac::Sealed;
 use secrets::Vault;
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,9 @@ use crate::{event_json, topic};
 
 /// The kinds of event, as in their topics.
 pub const EVENT_KINDS: [&str; 6] = ["up", "join", "ack", "txack", "status", "log"];
+/// The Standard Webhooks specification recommends 15 to 30 s.
+const TIMEOUT_DEFAULT_S: u32 = 30;
+const TIMEOUT_MAX_S: u32 = 300;
 const CERTIFICATE_BYTES_MAX: usize = 32 << 10;
 /// AMQP has one byte for the length of a name.
 const NAME_BYTES_MAX: usize = 200;
@@ -81,6 +85,14 @@ pub struct Target {
     pub command_topic: String,
     /// The authorities to trust, as PEM; empty for those of the system.
     pub ca_certificate: String,
+    /// The certificate to show to the target, with its chain, as PEM; empty for none.
+    pub client_certificate: String,
+    /// Its private key, as PEM.
+    pub client_key: String,
+    /// How long a request may take, in seconds; 0 for the default.
+    pub timeout_s: u32,
+    /// Whether events have only the fields that ChirpStack's have.
+    pub is_strict: bool,
 }
 
 impl core::fmt::Debug for Target {
@@ -114,13 +126,42 @@ impl Target {
         if self.events.len() > EVENT_KINDS.len() || !self.events.iter().all(is_known) {
             return Err(("events", format!("some of {}", kinds.join(", "))));
         }
-        let pem = &self.ca_certificate;
-        if pem.len() > CERTIFICATE_BYTES_MAX
-            || !pem.is_empty() && !pem.contains("BEGIN CERTIFICATE")
-        {
-            return Err(("caCertificate", "up to 32 KiB of certificates in PEM form".into()));
+        if self.timeout_s > TIMEOUT_MAX_S {
+            return Err(("timeoutSeconds", format!("up to {TIMEOUT_MAX_S}")));
         }
+        self.check_certificates()?;
         topic::check(self)
+    }
+
+    fn check_certificates(&self) -> Result<(), (&'static str, String)> {
+        for (field, pem, mark, what) in [
+            ("caCertificate", &self.ca_certificate, "BEGIN CERTIFICATE", "certificates"),
+            ("clientCertificate", &self.client_certificate, "BEGIN CERTIFICATE", "certificates"),
+            ("clientKey", &self.client_key, "PRIVATE KEY", "a private key"),
+        ] {
+            if pem.len() > CERTIFICATE_BYTES_MAX || !pem.is_empty() && !pem.contains(mark) {
+                return Err((field, format!("up to 32 KiB of {what} in PEM form")));
+            }
+        }
+        if self.client_certificate.is_empty() != self.client_key.is_empty() {
+            return Err((
+                "clientKey",
+                "a client certificate and its key are given together".into(),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns whether any setting needs TLS.
+    pub const fn has_certificates(&self) -> bool {
+        !self.ca_certificate.is_empty() || !self.client_certificate.is_empty()
+    }
+
+    /// Returns how long a request may take.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(
+            if self.timeout_s == 0 { TIMEOUT_DEFAULT_S } else { self.timeout_s }.into(),
+        )
     }
 
     fn check_url(&self) -> Result<(), String> {
@@ -135,8 +176,8 @@ impl Target {
             Err("name the user, like postgres://USER:PASSWORD@HOST/DATABASE".into())
         } else if self.kind == Kind::Mqtt && !name.is_empty() {
             Err("this URL has no path: the topic is a setting of its own".into())
-        } else if !url.is_tls && !self.ca_certificate.is_empty() {
-            Err("a CA certificate is given, but this URL does not ask for TLS".into())
+        } else if !url.is_tls && !url.prefers_tls && self.has_certificates() {
+            Err("a certificate is given, but this URL does not ask for TLS".into())
         } else {
             Ok(())
         }
@@ -192,6 +233,11 @@ impl Target {
         } else {
             &EVENT_KINDS
         }
+    }
+
+    /// Returns whether both get the same events in the same form.
+    pub(crate) fn takes_events_of(&self, other: &Self) -> bool {
+        (self.kind, &self.events, self.is_strict) == (other.kind, &other.events, other.is_strict)
     }
 
     /// Returns whether events of this kind are delivered.

@@ -10,6 +10,26 @@ use crate::target::Kind;
 const BYTES_MAX: usize = 2_048;
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
+/// The first are libpq's. Those from `connect_timeout` on are in the URLs that hosted databases
+/// hand out, and change nothing here.
+const POSTGRESQL_PARAMETERS: &[(&str, &[&str])] = &[
+    ("sslmode", &["disable", "allow", "prefer", "require", "verify-ca", "verify-full"]),
+    ("ssl", &["true"]),
+    ("sslrootcert", &["system"]),
+    ("channel_binding", &["disable", "prefer", "require"]),
+    ("options", &[]),
+    ("application_name", &[]),
+    ("connect_timeout", &[]),
+    ("target_session_attrs", &["any", "read-write", "primary"]),
+    ("gssencmode", &["disable", "prefer"]),
+    ("keepalives", &[]),
+    ("keepalives_idle", &[]),
+    ("pgbouncer", &[]),
+    ("supa", &[]),
+    ("connection_limit", &[]),
+    ("pool_timeout", &[]),
+];
+
 /// The parts of a URL.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Url {
@@ -17,6 +37,8 @@ pub struct Url {
     pub scheme: String,
     /// Whether scheme or query ask for TLS.
     pub is_tls: bool,
+    /// Whether PostgreSQL is asked for TLS, and used without it if it has none.
+    pub prefers_tls: bool,
     /// The user, decoded; empty for none.
     pub user: String,
     /// The password, decoded.
@@ -73,11 +95,8 @@ impl Kind {
         Some(match self {
             Self::Http | Self::InfluxDb => return None,
             Self::ThingsBoard => &[],
-            Self::PostgreSql => &[
-                ("sslmode", &["disable", "require", "verify-ca", "verify-full"]),
-                ("options", &[]),
-            ],
-            Self::Mqtt => &[("version", &["5", "3.1.1"]), ("client_id", &[])],
+            Self::PostgreSql => POSTGRESQL_PARAMETERS,
+            Self::Mqtt => &[("version", &["5", "3.1.1"]), ("client_id", &[]), ("alpn", &[])],
             Self::Amqp => &[("exchange", &[])],
             Self::Kafka => &[("mechanism", &["plain", "scram-sha-256", "scram-sha-512"])],
         })
@@ -116,11 +135,13 @@ impl Url {
             pairs.filter(|it| !it.is_empty()).map(|it| it.split_once('=').unwrap_or((it, "")));
         let query: BTreeMap<_, _> = pairs.map(|(name, it)| (decode(name), decode(it))).collect();
         check_query(kind, &query)?;
-        let is_required =
-            kind == Kind::PostgreSql && query.get("sslmode").is_some_and(|it| it != "disable");
+        let ssl_mode = (kind == Kind::PostgreSql).then(|| ssl_mode(&query));
+        let prefers_tls = matches!(ssl_mode.as_deref(), Some("allow" | "prefer"));
+        let is_required = ssl_mode.is_some_and(|mode| mode != "disable") && !prefers_tls;
         Ok(Self {
             scheme,
             is_tls: is_tls || is_required,
+            prefers_tls,
             user: decode(user),
             password: decode(password),
             host,
@@ -150,9 +171,25 @@ impl Url {
     }
 }
 
+/// As in libpq, `prefer` is the default, and `ssl` and `sslrootcert=system` ask for more.
+fn ssl_mode(query: &BTreeMap<String, String>) -> String {
+    let is_implied = query.contains_key("ssl") || query.contains_key("sslrootcert");
+    let unnamed = if is_implied { "require" } else { "prefer" };
+    query.get("sslmode").map_or(unnamed, String::as_str).to_ascii_lowercase()
+}
+
 fn check_query(kind: Kind, query: &BTreeMap<String, String>) -> Result<(), String> {
     if kind == Kind::InfluxDb && query.get("precision").is_some_and(|it| !it.starts_with('n')) {
         return Err("times are sent in nanoseconds: leave out `precision`".into());
+    }
+    let is_file = |name: &&str| query.get(*name).is_some_and(|value| value != "system");
+    if kind == Kind::PostgreSql
+        && let Some(name) = ["sslrootcert", "sslcert", "sslkey"].into_iter().find(is_file)
+    {
+        return Err(format!(
+            "`{name}` names a file, which other nodes lack: give its content as the integration's \
+             CA certificate, client certificate or client key"
+        ));
     }
     let Some(known) = kind.parameters() else { return Ok(()) };
     for (name, value) in query {
@@ -235,6 +272,23 @@ mod tests {
         assert!(Url::parse(Kind::PostgreSql, "postgres://db/x?host=/run").is_err());
         let kafka = Url::parse(Kind::Kafka, "kafka://a:1,b,[::1]/t").unwrap();
         assert_eq!(kafka.servers(), ["a:1", "b:9092", "[::1]:9092"]);
+    }
+
+    #[test]
+    fn the_urls_of_hosted_databases_say_whether_tls_is_required_or_preferred() {
+        for (query, expected) in [
+            ("", Ok((false, true))),
+            ("sslmode=DISABLE", Ok((false, false))),
+            ("sslmode=prefer&connect_timeout=10", Ok((false, true))),
+            ("sslmode=require&channel_binding=require", Ok((true, false))),
+            ("ssl=true", Ok((true, false))),
+            ("sslrootcert=system", Ok((true, false))),
+            ("sslmode=verify-full&sslrootcert=ca.pem", Err(true)),
+        ] {
+            let url = Url::parse(Kind::PostgreSql, &format!("postgres://a@db/x?{query}"));
+            let tls = url.map(|url| (url.is_tls, url.prefers_tls));
+            assert_eq!(tls.map_err(|why| why.contains("CA certificate")), expected, "{query}");
+        }
     }
 
     #[test]

@@ -59,3 +59,12 @@ pub(crate) fn lag_metric(state: &State, now: WallTime) -> Metric {
         .map(|one| ([one.id.to_string()], number(lag(one.progress.waiting_since))));
     catalog::INTEGRATION_LAG.export(each)
 }
+
+/// Returns how many events each integration lists as set aside.
+pub(crate) fn set_aside_metric(state: &State) -> Metric {
+    let each = state.integrations().map(|one| {
+        let count = one.set_aside.as_ref().map_or(0, |list| list.events.len());
+        ([one.id.to_string()], number(count as u64))
+    });
+    catalog::INTEGRATION_SET_ASIDE.export(each)
+}

@@ -303,6 +303,7 @@ impl NodeView for LocalView<'_> {
         metrics.extend(self.alerts.metrics(self.replicated));
         metrics.extend(crate::fuota::metrics::export(self.replicated));
         metrics.push(crate::integrations::lag_metric(self.replicated, self.now.wall));
+        metrics.push(crate::integrations::set_aside_metric(self.replicated));
         metrics.extend(self.metrics.export_times());
         metrics
     }

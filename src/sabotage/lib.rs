@@ -269,6 +269,8 @@ bugs! {
     PositionBeforeDelivery: "position-before-delivery", ["S32"], "integration_failover";
     /// After an event has failed, an integration goes on with the next one of that device.
     SendsAfterFailure: "sends-after-failure", ["S32"], "integration_failover";
+    /// An integration moves past an event that its target refuses, and does not list it.
+    SetAsideForgotten: "set-aside-forgotten", ["S32"], "integration_failover";
     /// A node that takes over an integration begins with the oldest event.
     DeliveryStartsOver: "delivery-starts-over", ["S32"], "integration_failover";
 

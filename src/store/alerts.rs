@@ -62,6 +62,9 @@ pub enum AlertKind {
     /// A gateway has no air time left for answers. Needs [`crate::Feature::AirtimeAlerts`].
     #[n(12)]
     GatewayAirtime = 12,
+    /// Integrations of a tenant have set events aside. Needs [`crate::Feature::SetAside`].
+    #[n(13)]
+    IntegrationSetAside = 13,
 }
 
 /// What an alert is about.

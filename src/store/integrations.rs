@@ -8,6 +8,7 @@ use mac::Sealed;
 use minicbor::{Decode, Encode};
 
 use crate::apply::{ApplyResult, check_put};
+use crate::set_aside::{Changes, SetAside};
 use crate::{Id, NodeId, Put, Refusal, Reply, State};
 
 /// Maximum number of integrations in a cluster. Each reads the whole event log.
@@ -44,6 +45,9 @@ pub struct Integration {
     /// How far it has come. [`crate::Command::PutIntegration`] ignores this.
     #[n(7)]
     pub progress: Progress,
+    /// What it has set aside. That command ignores this, too.
+    #[n(8)]
+    pub set_aside: Option<Box<SetAside>>,
 }
 
 /// How far an integration has come.
@@ -107,6 +111,22 @@ pub enum DeliveryStep {
     /// Give up on this event, which is the next one.
     #[n(3)]
     Skip(#[n(0)] u64),
+    /// The owner tells how far it has come, and what it has set aside or delivered after all.
+    #[n(4)]
+    RecordWith(#[n(0)] Box<Progress>, #[n(1)] Changes),
+    /// Send this event of those that are set aside again, or all of them.
+    #[n(5)]
+    Resend(#[n(0)] Option<u64>),
+    /// Give up on this event of those that are set aside, or on all of them.
+    #[n(6)]
+    Discard(#[n(0)] Option<u64>),
+}
+
+impl DeliveryStep {
+    /// Returns whether it needs [`crate::Feature::SetAside`].
+    pub const fn is_about_set_aside(&self) -> bool {
+        matches!(self, Self::RecordWith(..) | Self::Resend(_) | Self::Discard(_))
+    }
 }
 
 impl State {
@@ -151,7 +171,8 @@ impl State {
             progress.error.clear();
         }
         let updated_at = self.next_updated_at(old.map(|old| old.updated_at));
-        let value = Integration { updated_at, progress, ..value.clone() };
+        let set_aside = old.and_then(|old| old.set_aside.clone());
+        let value = Integration { updated_at, progress, set_aside, ..value.clone() };
         self.integrations.insert(value.id, Arc::new(value));
         Ok(Reply::Done)
     }
@@ -170,15 +191,19 @@ impl State {
     pub(crate) fn step_delivery(&mut self, id: Id, step: &DeliveryStep) -> ApplyResult {
         let mut one = self.integration(id).ok_or_else(|| not_found(id))?.clone();
         let progress = &mut one.progress;
+        let (fence, next) = (progress.fence, progress.next);
+        let follows = |new: &Progress| new.fence == fence && new.next >= next;
         match step {
             DeliveryStep::Claim(node, fence) if *fence == progress.fence + 1 => {
                 (progress.owner, progress.fence) = (Some(*node), *fence);
             }
-            DeliveryStep::Record(new)
-                if new.fence == progress.fence && new.next >= progress.next =>
-            {
+            DeliveryStep::Record(new) if follows(new) => progress.clone_from(new),
+            DeliveryStep::RecordWith(new, changes) if follows(new) => {
                 progress.clone_from(new);
+                one.set_aside.get_or_insert_default().apply(changes);
             }
+            DeliveryStep::Resend(which) => set_aside_of(&mut one.set_aside)?.request(*which)?,
+            DeliveryStep::Discard(which) => set_aside_of(&mut one.set_aside)?.discard(*which)?,
             DeliveryStep::Replay(since) => {
                 // An unfinished replay keeps what it has not delivered yet.
                 let earlier = progress.replay.filter(|(end, _)| *end > progress.next);
@@ -187,6 +212,9 @@ impl State {
                     None => (progress.next, *since),
                 });
                 progress.next = progress.next.min(self.events.first_since(*since));
+                if let Some(list) = &mut one.set_aside {
+                    list.unlisted_since.take_if(|oldest| *since <= *oldest);
+                }
                 // They were those of another event, which a skip must not mistake for this one.
                 (progress.error, progress.waiting_since) = (String::new(), None);
                 (progress.owner, progress.fence) = (None, progress.fence + 1);
@@ -197,13 +225,24 @@ impl State {
                 (progress.next, progress.waiting_since) = (sequence + 1, None);
                 (progress.owner, progress.fence) = (None, progress.fence + 1);
             }
-            DeliveryStep::Claim(..) | DeliveryStep::Record(_) | DeliveryStep::Skip(_) => {
+            DeliveryStep::Claim(..)
+            | DeliveryStep::Record(_)
+            | DeliveryStep::RecordWith(..)
+            | DeliveryStep::Skip(_) => {
                 return Err(Refusal::InUse("the integration has moved on meanwhile".into()));
             }
+        }
+        if let Some(list) = &mut one.set_aside {
+            list.drop_before(self.first_event());
         }
         self.integrations.insert(id, Arc::new(one));
         Ok(Reply::Done)
     }
+}
+
+fn set_aside_of(list: &mut Option<Box<SetAside>>) -> Result<&mut SetAside, Refusal> {
+    let list = list.as_deref_mut().filter(|list| !list.is_empty());
+    list.ok_or_else(|| Refusal::NotFound("an event that is set aside".into()))
 }
 
 fn not_found(id: Id) -> Refusal {

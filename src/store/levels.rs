@@ -158,6 +158,8 @@ features! {
         BusyGateways: "queue items that wait for a gateway that other nodes keep busy",
         /// The timetable of a firmware update uses [`lorawan::Region::duty_cycle`].
         Ru864Timetables: "firmware updates that keep to 0.1 % below 865 MHz in RU864",
+        /// [`crate::set_aside`], and [`crate::alerts::AlertKind::IntegrationSetAside`].
+        SetAside: "listing the events that an integration has set aside, and sending them again",
     }
 }
 

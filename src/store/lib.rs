@@ -60,6 +60,7 @@ mod replies;
 mod reply;
 mod retained;
 mod schema;
+pub mod set_aside;
 mod shares;
 mod snapshot;
 mod state;

@@ -58,6 +58,11 @@ impl Command {
             {
                 (Write, Some(F::AirtimeAlerts), Single)
             }
+            Self::RecordAlerts(steps)
+                if steps.iter().any(|step| step.kind() == AlertKind::IntegrationSetAside) =>
+            {
+                (Write, Some(F::SetAside), Single)
+            }
             Self::RecordAlerts(_) | Self::RecordAlertDelivery(..) => {
                 (Write, Some(F::Alerts), Single)
             }
@@ -105,6 +110,9 @@ impl Command {
             Self::Fuota(_) => (Write, Some(F::Fuota), Single),
             Self::ForceRejoin(..) => (Write, Some(F::LoRaWan1_1), Single),
             Self::PutWithEqualName(_) => (Write, Some(F::EqualNames), Single),
+            Self::StepDelivery(_, step) if step.is_about_set_aside() => {
+                (Maintenance, Some(F::SetAside), Single)
+            }
             Self::DeleteIntegration(_) | Self::StepDelivery(..) => {
                 (Maintenance, Some(F::Integrations), Single)
             }

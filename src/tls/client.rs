@@ -12,7 +12,7 @@ use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
     AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore,
@@ -20,8 +20,10 @@ use tokio_rustls::rustls::{
 };
 use x509_cert::der::Decode as _;
 
-use crate::pem::{certificates, certificates_in, private_key};
+use crate::pem::{certificates, certificates_in, private_key, private_key_in};
 use crate::server::ciphers;
+
+const SYSTEM: &str = "the system's list of authorities";
 
 /// Builds the client configuration for connecting to TLS servers. Each call rereads the certificate
 /// and key files.
@@ -38,21 +40,47 @@ pub fn client_config(
     identity: Option<(&str, &str)>,
 ) -> Result<Arc<ClientConfig>, String> {
     let trusted = ca_file.map_or_else(system_authorities, certificates)?;
-    config_trusting(trusted, ca_file.unwrap_or("the system's list of authorities"), identity)
+    let identity = identity.map(|(certificate, key)| {
+        let places = (certificate.to_owned(), key.to_owned());
+        Ok::<_, String>(Identity {
+            chain: certificates(certificate)?,
+            key: private_key(key)?,
+            places,
+        })
+    });
+    config_trusting(trusted, ca_file.unwrap_or(SYSTEM), identity.transpose()?)
 }
 
-/// The same with the authorities as PEM text, which is empty for those of the system.
-pub fn client_config_of_pem(pem: &str) -> Result<Arc<ClientConfig>, String> {
-    if pem.is_empty() {
-        return client_config(None, None);
-    }
-    config_trusting(certificates_in(pem, "the CA certificate")?, "the CA certificate", None)
+/// The same with PEM texts in the place of files. `ca` is empty for the system's authorities.
+pub fn client_config_of_pem(
+    ca: &str,
+    identity: Option<(&str, &str)>,
+) -> Result<Arc<ClientConfig>, String> {
+    let identity = identity.map(|(certificate, key)| {
+        let places = ("the client certificate".to_owned(), "the client key".to_owned());
+        let (chain, key) =
+            (certificates_in(certificate, &places.0)?, private_key_in(key, &places.1)?);
+        Ok::<_, String>(Identity { chain, key, places })
+    });
+    let (trusted, place) = match ca {
+        "" => (system_authorities()?, SYSTEM),
+        _ => (certificates_in(ca, "the CA certificate")?, "the CA certificate"),
+    };
+    config_trusting(trusted, place, identity.transpose()?)
+}
+
+/// What a client shows to a server.
+struct Identity {
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    /// Where the two come from, for an error.
+    places: (String, String),
 }
 
 fn config_trusting(
     trusted: Vec<CertificateDer<'static>>,
     place: &str,
-    identity: Option<(&str, &str)>,
+    identity: Option<Identity>,
 ) -> Result<Arc<ClientConfig>, String> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
@@ -65,10 +93,10 @@ fn config_trusting(
         .map_err(|error| error.to_string())?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Verifier { chains, trusted }));
-    let Some((certificate, key)) = identity else {
+    let Some(Identity { chain, key: private, places: (certificate, key) }) = identity else {
         return Ok(Arc::new(builder.with_no_client_auth()));
     };
-    let config = builder.with_client_auth_cert(certificates(certificate)?, private_key(key)?);
+    let config = builder.with_client_auth_cert(chain, private);
     config.map(Arc::new).map_err(|error| {
         format!(
             "the first certificate in {certificate} must be X.509 version 3 and belong to the key \

@@ -44,7 +44,12 @@ pub(crate) fn certificates_in(
 
 /// Reads the first private key of a PEM file.
 pub(crate) fn private_key(path: &str) -> Result<PrivateKeyDer<'static>, String> {
-    PrivateKeyDer::from_pem_slice(pem_text(path)?.as_bytes()).map_err(|_| {
+    private_key_in(&pem_text(path)?, path)
+}
+
+/// Reads the first private key of a PEM text that comes from `path`.
+pub(crate) fn private_key_in(pem: &str, path: &str) -> Result<PrivateKeyDer<'static>, String> {
+    PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| {
         format!("{path} has no private key in PEM form without a passphrase: see `openssl pkey`")
     })
 }

@@ -94,33 +94,30 @@ pub(super) fn single() -> Tern {
     node
 }
 
+fn await_alert(node: &Tern, kind: &str, is_open: bool) {
+    eventually("the alert", SOON, || {
+        let alerts = node.call("GET", "/api/v1/alerts?limit=9", "").1["result"].to_string();
+        (alerts.contains(kind) == is_open).then_some(())
+    });
+}
+
 #[test]
 fn an_operator_pauses_skips_and_replays() {
     let node = single();
-    let hook = Webhook::start(|event| match event["fCnt"].as_u64() {
-        Some(2) => 400,
-        Some(3) => 500,
-        _ => 200,
-    });
+    let hook = Webhook::start(|event| if event["fCnt"] == 2 { 503 } else { 200 });
     let secret = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
     add(&node, "hook", &hook.url(), &["--header", "X-Site: north", "--signing-secret", secret]);
     refused(&node, &["integration", "skip", "hook"]);
     node.ok(&["integration", "pause", "hook"]);
-    (1..=4).for_each(|f_cnt| send(&node, 1, f_cnt));
+    (1..=3).for_each(|f_cnt| send(&node, 1, f_cnt));
     status_when(&node, "hook", |status| status["lagSeconds"].as_u64() > Some(0));
     assert_eq!(hook.endpoint().requests, 0);
     node.ok(&["integration", "resume", "hook"]);
-    let stuck = status_when(&node, "hook", has_error("500"));
-    assert_eq!((&stuck["skipped"], counters(&hook)), (&json!(1), vec![json!(1)]));
-    eventually("an alert", SOON, || {
-        node.call("GET", "/api/v1/alerts?limit=9", "")
-            .1
-            .to_string()
-            .contains("integration_behind")
-            .then_some(())
-    });
+    status_when(&node, "hook", has_error("503"));
+    await_alert(&node, "integration_behind", true);
+    assert_eq!(counters(&hook), [1]);
     node.ok(&["integration", "skip", "hook"]);
-    status_when(&node, "hook", |status| status["delivered"] == 2 && status["skipped"] == 2);
+    status_when(&node, "hook", |status| status["delivered"] == 2 && status["skipped"] == 1);
     let last = hook.endpoint().taken[1].clone();
     assert_eq!(last.line, "POST /in?key=1&event=up HTTP/1.1");
     assert!(
@@ -129,15 +126,48 @@ fn an_operator_pauses_skips_and_replays() {
 
     hook.endpoint().rule = |_| 200;
     let second = node.call("GET", "/api/v1/events?after=0&event=up", "").1["events"][1].take();
-    node.ok(&[
-        "integration",
-        "replay",
-        "hook",
-        "--since",
-        second["body"]["time"].as_str().unwrap(),
-    ]);
-    status_when(&node, "hook", |status| status["delivered"] == 5);
-    assert_eq!(counters(&hook), [1, 4, 2, 3, 4]);
+    let since = second["body"]["time"].as_str().unwrap();
+    node.ok(&["integration", "replay", "hook", "--since", since]);
+    status_when(&node, "hook", |status| status["delivered"] == 4);
+    assert_eq!(counters(&hook), [1, 3, 2, 3]);
+}
+
+#[test]
+fn events_that_fail_while_others_pass_are_listed_across_a_restart_and_sent_again() {
+    let mut node = single();
+    let hook = Webhook::start(|event| if event["fCnt"] == 4 { 200 } else { 404 });
+    add(&node, "hook", &hook.url(), &[]);
+    (1..=3).for_each(|f_cnt| send(&node, 1, f_cnt));
+    let down = status_when(&node, "hook", has_error("404"));
+    assert_eq!((&down["skipped"], &down["setAside"]), (&json!(0), &json!(0)));
+    send(&node, 1, 4);
+    status_when(&node, "hook", |status| status["setAside"] == 3 && status["lastError"] == "");
+    await_alert(&node, "integration_set_aside", true);
+    node.stop();
+    node.start_again();
+    let listed = node.json(&["integration", "set-aside", "hook"])["result"].take();
+    assert_eq!(listed[0]["devEui"], traffic::dev_eui(0).to_string());
+    assert!(listed[0]["reason"].as_str().unwrap().contains("404"), "{listed}");
+
+    hook.endpoint().rule = |event| if event["fCnt"] == 2 { 500 } else { 200 };
+    node.ok(&["integration", "discard", "hook", "--event", &listed[0]["sequence"].to_string()]);
+    node.ok(&["integration", "resend", "hook"]);
+    status_when(&node, "hook", |status| status["setAside"] == 1);
+    let left = node.json(&["integration", "set-aside", "hook"])["result"][0].take();
+    assert!(left["reason"].as_str().unwrap().contains("500") && left["isRequested"] == false);
+    hook.endpoint().rule = |_| 200;
+    node.ok(&["integration", "resend", "hook"]);
+    await_alert(&node, "integration_set_aside", false);
+    assert_eq!(counters(&hook), [4, 3, 2]);
+}
+
+#[test]
+fn a_redirect_to_the_result_of_a_post_counts_as_delivered() {
+    let (node, hook) = (single(), Webhook::start(|_| 302));
+    add(&node, "hook", &hook.url(), &[]);
+    send(&node, 1, 1);
+    status_when(&node, "hook", |status| status["delivered"] == 1);
+    assert_eq!(hook.endpoint().requests, 1);
 }
 
 #[test]
@@ -168,21 +198,18 @@ fn a_tenant_reaches_no_private_address_unless_it_is_allowed_and_no_redirect_is_f
 }
 
 #[test]
-fn thingsboard_gets_attributes_and_telemetry_and_a_device_without_a_token_is_skipped() {
+fn thingsboard_gets_attributes_and_telemetry_when_the_device_has_its_token() {
     let (node, board) = (single(), Webhook::start(|_| 200));
     add(&node, "board", &format!("http://127.0.0.1:{}/", board.port), &["--thingsboard"]);
     send(&node, 1, 1);
-    status_when(&node, "board", |it| {
-        it["latestSkipped"].to_string().contains("ThingsBoardAccessToken")
-    });
+    status_when(&node, "board", has_error("ThingsBoardAccessToken"));
     let path = format!("/api/devices/{}", traffic::dev_eui(0));
     let mut device = node.call("GET", &path, "").1;
     device["device"]["variables"] = json!({"ThingsBoardAccessToken": "a/b"});
     assert_eq!(node.call("PUT", &path, &device.to_string()).0, 200);
-    send(&node, 1, 2);
     status_when(&node, "board", |status| status["delivered"] == 1);
     let taken = board.endpoint().taken.clone();
     assert_eq!(taken[0].line, "POST /api/v1/a%2Fb/attributes HTTP/1.1");
     assert_eq!(taken[0].body["application_name"], "load");
-    assert!(taken[1].body["ts"].is_i64() && taken[1].body["values"]["f_cnt"] == 2, "{taken:?}");
+    assert!(taken[1].body["ts"].is_i64() && taken[1].body["values"]["f_cnt"] == 1, "{taken:?}");
 }

@@ -38,3 +38,38 @@ test.firstTier(
     hook.close();
   },
 );
+
+test.firstTier('an event that is set aside is shown and sent again', async (world) => {
+  let isMended = false;
+  let bad: unknown;
+  const taken = new Set<unknown>();
+  const hook = createServer((request, response) => {
+    const id = request.headers['webhook-id'];
+    bad ??= id;
+    const isTaken = isMended || id !== bad;
+    if (isTaken) taken.add(id);
+    response.writeHead(isTaken ? 200 : 400, { connection: 'close' }).end();
+  });
+  await new Promise<void>((done) => hook.listen(0, '127.0.0.1', done));
+  hook.unref();
+  const site = await world.site();
+  const [gateway, device] = [await site.gateway(), await site.activeDevice()];
+  const page = await world.open(`/applications/${site.applicationId}`);
+  const dialog = await openDialog(page, 'Add integration');
+  await field(dialog, 'Name').fill('hook');
+  await field(dialog, 'URL').fill(`http://127.0.0.1:${(hook.address() as AddressInfo).port}`);
+  await finish(dialog, 'Save');
+
+  const radio = world.radio([[gateway, world.node]], [device]);
+  await until('an event is set aside', async () => {
+    await radio.send(device);
+    return (await button(page, 'Show 1').count()) > 0;
+  });
+  await button(page, 'Show 1').click();
+  await page.getByRole('dialog').getByText('status 400').waitFor();
+  await assertAccessible(page);
+  isMended = true;
+  await finish(await openDialog(page, 'Resend all'), 'Resend');
+  await until('the event has arrived', async () => taken.has(bad));
+  hook.close();
+});

@@ -19,10 +19,12 @@ metrics! {
     DECODES: Counter<1> = "tern_decodes_total" ["result"]
         "Uplinks that this node has given to a payload codec: decoded, failed or too_late.";
     INTEGRATION_EVENTS: Counter<1> = "tern_integration_events_total" ["result"]
-        "Tries of this node to deliver an event to an integration: delivered, refused or failed. \
-         Downlinks from other brokers: downlink_queued or downlink_refused.";
+        "Tries of this node to deliver an event to an integration: delivered, failed, or refused \
+         if it was set aside. Downlinks from other brokers: downlink_queued or downlink_refused.";
     INTEGRATION_LAG: Gauge<1> = "tern_integration_lag_seconds" ["integration"]
         "Age of the oldest event that waits for an integration, by the integration's id.";
+    INTEGRATION_SET_ASIDE: Gauge<1> = "tern_integration_set_aside_events" ["integration"]
+        "Events that an integration has set aside, and that can be sent again, by its id.";
     FUOTA_DEVICES: Gauge<1> = "tern_fuota_devices" ["state"]
         "Devices of the running firmware updates, by state.";
     FUOTA_FRAGMENTS_LEFT: Gauge<1> = "tern_fuota_fragments_left" ["deployment"]

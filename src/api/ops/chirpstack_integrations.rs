@@ -1,6 +1,7 @@
 //! ChirpStack's paths for the one integration of each kind that an application has there. Here
 //! these are the integrations named `http`, `influxdb` and `thingsboard`. Further URLs of the first
-//! are `http-2` and so on, so that each has its own position.
+//! are `http-2` and so on, so that each has its own position. Those that are made here send only
+//! ChirpStack's fields.
 //!
 //! Sources: `api/proto/api/application.proto` and `chirpstack/src/integration/influxdb.rs` of
 //! chirpstack/chirpstack.
@@ -172,7 +173,8 @@ impl Endpoint for SetIntegrationOfKind {
         let mut commands = Vec::new();
         for url in urls {
             let at = olds.iter().position(|old| old.url == url).or((!olds.is_empty()).then_some(0));
-            let new = || wire::Integration { name: names.remove(0), ..given.clone() };
+            let new =
+                || wire::Integration { name: names.remove(0), is_strict: true, ..given.clone() };
             let (headers, encoding) = (given.headers.clone(), given.encoding.clone());
             let old = at.map_or_else(new, |at| olds.remove(at));
             let one = Box::new(wire::Integration { url: url.to_owned(), headers, encoding, ..old });

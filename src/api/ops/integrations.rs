@@ -292,6 +292,10 @@ fn target_of_wire(one: &wire::Integration) -> Result<Target, ApiError> {
         topic: one.topic.trim().to_owned(),
         command_topic: one.command_topic.trim().to_owned(),
         ca_certificate: one.ca_certificate.trim().to_owned(),
+        client_certificate: one.client_certificate.trim().to_owned(),
+        client_key: one.client_key.trim().to_owned(),
+        timeout_s: one.timeout_seconds,
+        is_strict: one.is_strict,
     };
     target.check().map_err(|(field, why)| ApiError::invalid(field, why))?;
     Ok(target)
@@ -303,7 +307,7 @@ impl<'a> RequestContext<'a> {
         all.filter(|one| self.application(&one.application_id.to_string()).is_ok())
     }
 
-    fn integration(&self, text: &str) -> Result<&'a Integration, ApiError> {
+    pub(super) fn integration(&self, text: &str) -> Result<&'a Integration, ApiError> {
         let is_named = |one: &&Integration| one.name == text || one.id.to_string() == text;
         match self.integrations().filter(is_named).collect::<Vec<_>>()[..] {
             [] => Err(missing("integration", text)),
@@ -316,7 +320,7 @@ impl<'a> RequestContext<'a> {
         self.view.state.tenant_of(one.application_id).is_some_and(|id| self.rights(id).devices)
     }
 
-    fn integration_to_change(&self, text: &str) -> Result<&'a Integration, ApiError> {
+    pub(super) fn integration_to_change(&self, text: &str) -> Result<&'a Integration, ApiError> {
         let one = Some(self.integration(text)?).filter(|one| self.may_change_integration(one));
         one.ok_or_else(|| denied("a device administrator"))
     }
@@ -342,6 +346,7 @@ impl<'a> RequestContext<'a> {
             is_paused: one.is_paused,
             updated_at: WallTime::UNIX_EPOCH,
             progress: Progress::default(),
+            set_aside: None,
         })
     }
 
@@ -352,7 +357,7 @@ impl<'a> RequestContext<'a> {
         let mut target = self.target(one)?;
         if !self.may_change_integration(one) {
             target.url = target.url().map(|url| url.origin()).unwrap_or_default();
-            (target.headers, target.signing_secret) = Default::default();
+            (target.headers, target.signing_secret, target.client_key) = Default::default();
         }
         let integration = wire::Integration {
             id: one.id.to_string(),
@@ -371,9 +376,14 @@ impl<'a> RequestContext<'a> {
             topic: target.topic,
             command_topic: target.command_topic,
             ca_certificate: target.ca_certificate,
+            client_certificate: target.client_certificate,
+            client_key: target.client_key,
+            timeout_seconds: target.timeout_s,
+            is_strict: target.is_strict,
             is_paused: one.is_paused,
         };
         let Progress { owner, next, waiting_since, delivered, skipped, lost, .. } = one.progress;
+        let list = one.set_aside.as_ref();
         let named = one.progress.latest_skipped.iter().cloned();
         Ok(wire::IntegrationDetails {
             integration,
@@ -384,6 +394,8 @@ impl<'a> RequestContext<'a> {
             last_error: one.progress.error.clone(),
             delivered,
             skipped,
+            set_aside: list.map_or(0, |list| list.events.len().try_into().unwrap_or(u32::MAX)),
+            unlisted_since: list.and_then(|list| list.unlisted_since),
             lost,
             latest_skipped: named
                 .map(|(sequence, reason)| wire::SkippedEvent { sequence, reason })

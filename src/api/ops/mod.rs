@@ -53,6 +53,7 @@ mod profile_radio;
 mod queue;
 mod rejoin;
 mod servers;
+mod set_aside;
 mod summary;
 mod tenant_users;
 mod tenants;
@@ -86,6 +87,7 @@ operations! {
         GetInfluxDbIntegration, GetThingsBoardIntegration, DeleteIntegrationOfKind;
     integrations: CreateIntegration, ListIntegrations, GetIntegration, UpdateIntegration,
         DeleteIntegration, ReplayIntegration, SkipEvent, TestIntegration;
+    set_aside: ListSetAside, ResendSetAside, DiscardSetAside;
     device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile, UpdateDeviceProfile,
         DeleteDeviceProfile;
     device_models: ListVendors, GetVendor, ListDeviceModels, GetDeviceModel;
@@ -168,6 +170,7 @@ outcomes! {
         Batch(wire::BatchReport),
         Summary(wire::Summary),
         Integrations(List<wire::IntegrationDetails>),
+        SetAside(List<wire::SetAsideEvent>),
         IntegrationKinds(List<wire::IntegrationListItem>),
         HttpIntegration(wire::HttpIntegrationDetails),
         ThingsBoardIntegration(wire::ThingsBoardIntegrationDetails),

@@ -37,6 +37,8 @@ pub enum AlertKind {
     Overloaded,
     /// A gateway has no air time left for answers in a sub-band.
     GatewayAirtime,
+    /// Integrations of a tenant have set aside events that their targets did not take.
+    IntegrationSetAside,
 }
 
 /// How urgent an alert is.

@@ -59,6 +59,14 @@ pub struct Integration {
     pub command_topic: String,
     /// The authorities to trust, as PEM. Empty for those of the system.
     pub ca_certificate: String,
+    /// The certificate to show to the target, with its chain, as PEM. Empty for none.
+    pub client_certificate: String,
+    /// Its private key, as PEM. Empty for a caller who may not change it.
+    pub client_key: String,
+    /// How long a request may take, in seconds, up to 300. 0 for 30 s.
+    pub timeout_seconds: u32,
+    /// Whether events have only the fields that ChirpStack's have, for parsers that refuse others.
+    pub is_strict: bool,
     /// Whether events wait in the event log.
     pub is_paused: bool,
 }
@@ -88,8 +96,13 @@ pub struct IntegrationDetails {
     pub last_error: String,
     /// Number of events that the target has taken.
     pub delivered: u64,
-    /// Number of events that the target has refused, or that were skipped on request.
+    /// Number of events that were ever set aside, or skipped on request.
     pub skipped: u64,
+    /// Number of events that are set aside now, and can be sent again.
+    pub set_aside: u32,
+    /// If more were set aside than the list takes: the time since which a replay sends those.
+    #[schemars(with = "Option<Time>")]
+    pub unlisted_since: Option<WallTime>,
     /// Number of events, of any application, that the event log dropped before they were read.
     pub lost: u64,
     /// The latest 20 skipped events, oldest first.
@@ -104,6 +117,31 @@ pub struct SkippedEvent {
     pub sequence: u64,
     /// Why it was skipped.
     pub reason: String,
+}
+
+/// An event that an integration has set aside, because its target did not take it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SetAsideEvent {
+    /// Its sequence number in the event log.
+    pub sequence: u64,
+    /// Its time.
+    #[schemars(with = "Option<Time>")]
+    pub time: Option<WallTime>,
+    /// Its device.
+    pub dev_eui: String,
+    /// Why its last try has failed.
+    pub reason: String,
+    /// Whether it waits to be sent again.
+    pub is_requested: bool,
+}
+
+/// Chooses among the events that an integration has set aside.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SetAsideChoice {
+    /// The sequence number of one event. Leave it out for all.
+    pub sequence: Option<u64>,
 }
 
 /// Asks an integration to deliver events again.

@@ -53,7 +53,8 @@ pub use self::gateway_setup::{
 pub use self::integration::{
     HttpIntegration, HttpIntegrationDetails, InfluxDbIntegration, InfluxDbIntegrationDetails,
     Integration, IntegrationDetails, IntegrationKind, IntegrationListItem, IntegrationTestResult,
-    Replay, Skip, SkippedEvent, ThingsBoardIntegration, ThingsBoardIntegrationDetails,
+    Replay, SetAsideChoice, SetAsideEvent, Skip, SkippedEvent, ThingsBoardIntegration,
+    ThingsBoardIntegrationDetails,
 };
 pub use self::object_import::{ObjectImport, ObjectVerdict};
 pub use account::{

@@ -51,6 +51,13 @@ pub fn body(record: &EventRecord) -> serde_json::Value {
         .expect("text keys and finite numbers always have a JSON")
 }
 
+/// Leaves out what ChirpStack's events lack, for programs that refuse an unknown field.
+pub fn remove_own_fields(record: &mut EventRecord) {
+    if let Event::Up(up) = &mut record.event {
+        up.late = false;
+    }
+}
+
 /// Converts the battery level in a DevStatusAns to percent.
 ///
 /// * `battery`: battery level in the range 1..=254. The values 0 (external power) and 255 (unknown)

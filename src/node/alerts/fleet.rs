@@ -14,6 +14,7 @@ use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
 use mac::AirtimeUse;
 use store::alerts::{ALERTS_MAX, AlertKey, AlertKind, AlertSubject, Alerts};
+use store::integrations::Integration;
 use store::model::Device;
 use store::{Feature, Id, State};
 
@@ -93,6 +94,7 @@ impl Fleet {
         search.airtime();
         search.joins(members);
         search.integrations();
+        search.set_aside();
         search.finish();
     }
 }
@@ -255,14 +257,29 @@ impl Search<'_> {
             } else {
                 &one.progress.error
             };
-            let (tenant, kind) =
-                (state.tenant_of(one.application_id), AlertKind::IntegrationBehind);
-            let name = tenant.and_then(|id| state.tenant(id)).map(|one| one.name.clone());
             let detail = format!("{}: {why}. See `tern integration list`.", one.name);
-            let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
-            let key = AlertKey { tenant, kind, subject: AlertSubject::Group };
-            self.findings.found.entry(key).or_insert(first).count += 1;
+            self.add_integration(AlertKind::IntegrationBehind, one, detail);
         }
+    }
+
+    fn set_aside(&mut self) {
+        for one in self.state.integrations() {
+            let Some(list) = one.set_aside.as_ref().filter(|list| !list.is_empty()) else {
+                continue;
+            };
+            let why = list.events.values().next().map_or("too many to list", |it| &it.reason);
+            let detail = format!("{}: {why}. See `tern integration set-aside`.", one.name);
+            self.add_integration(AlertKind::IntegrationSetAside, one, detail);
+        }
+    }
+
+    /// The integrations of a tenant share one alert of each kind.
+    fn add_integration(&mut self, kind: AlertKind, one: &Integration, detail: String) {
+        let tenant = self.state.tenant_of(one.application_id);
+        let name = tenant.and_then(|id| self.state.tenant(id)).map(|one| one.name.clone());
+        let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
+        let key = AlertKey { tenant, kind, subject: AlertSubject::Group };
+        self.findings.found.entry(key).or_insert(first).count += 1;
     }
 
     fn finish(self) {

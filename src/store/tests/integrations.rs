@@ -4,6 +4,7 @@ use super::snapshots::restore;
 use super::*;
 use crate::integrations::{DeliveryStep, Integration, Progress};
 use crate::limits::FEATURE_LEVEL;
+use crate::set_aside::{Change, Changes, SET_ASIDE_MAX, SetAside, SetAsideEvent};
 
 const HOOK: Id = Id([40; 16]);
 
@@ -19,6 +20,7 @@ pub(super) fn put_hook() -> Command {
             is_paused: false,
             updated_at: WallTime::UNIX_EPOCH,
             progress: Progress::default(),
+            set_aside: None,
         },
     }))
 }
@@ -96,4 +98,55 @@ fn an_event_is_in_danger_after_half_of_its_time() {
     log.pass(4 * 24 * 3_600);
     assert!(log.state.will_drop_event(waiting));
     assert!(!log.state.will_drop_event(log.state.next_event()));
+}
+
+/// A record of the first owner that sets these events aside.
+fn set_aside(log: &Log, first: u64, sequences: impl IntoIterator<Item = u64>) -> Command {
+    let change = |sequence| {
+        let (time, dev_eui) = (log.state.time(), DevEui::default());
+        let reason = "status 400".into();
+        Change::SetAside(SetAsideEvent { sequence, time, dev_eui, reason, is_requested: false })
+    };
+    let progress = Box::new(log.state.integration(HOOK).unwrap().progress.clone());
+    let changes = Changes { first, changes: sequences.into_iter().map(change).collect() };
+    Command::StepDelivery(HOOK, DeliveryStep::RecordWith(progress, changes))
+}
+
+fn list(state: &State) -> &SetAside {
+    state.integration(HOOK).unwrap().set_aside.as_ref().unwrap()
+}
+
+#[test]
+fn a_repeated_record_does_not_undo_what_an_operator_has_decided() {
+    let mut log = log();
+    log.done(claim(1, 1));
+    log.refused(Command::StepDelivery(HOOK, DeliveryStep::Resend(None)));
+    log.done(set_aside(&log, 0, [1, 2]));
+    log.done(Command::StepDelivery(HOOK, DeliveryStep::Discard(Some(1))));
+    log.refused(Command::StepDelivery(HOOK, DeliveryStep::Resend(Some(1))));
+    log.done(Command::StepDelivery(HOOK, DeliveryStep::Resend(None)));
+    log.done(set_aside(&log, 0, [1, 2, 3]));
+    log.done(put_hook());
+    let restored = restore(&log.state);
+    let events = list(&restored).events.values().map(|one| (one.sequence, one.is_requested));
+    assert_eq!(events.collect::<Vec<_>>(), [(2, true), (3, false)]);
+}
+
+#[test]
+fn a_full_list_remembers_since_when_a_replay_is_needed() {
+    let mut log = log();
+    log.done(claim(1, 1));
+    log.done(set_aside(&log, 0, 1..=SET_ASIDE_MAX as u64 + 1));
+    assert_eq!(list(&log.state).events.len(), SET_ASIDE_MAX);
+    let since = list(&log.state).unlisted_since.unwrap();
+    log.done(Command::StepDelivery(HOOK, DeliveryStep::Replay(since)));
+    assert_eq!(list(&log.state).unlisted_since, None);
+}
+
+#[test]
+fn nothing_is_set_aside_before_the_upgrade_is_finished() {
+    let mut log = log();
+    log.state.core.feature_level = Feature::SetAside.level_before();
+    log.done(claim(1, 1));
+    log.refused(set_aside(&log, 0, [1]));
 }

@@ -170,6 +170,7 @@ fn the_limits_stay_as_they_are() {
         crate::integrations::INTEGRATIONS_MAX => 256,
         crate::integrations::OF_APPLICATION_MAX => 8,
         crate::integrations::SKIPPED_KEPT => 20,
+        crate::set_aside::SET_ASIDE_MAX => 5_000,
         crate::alerts::ALERTS_MAX => 5_000,
         crate::alerts::ALERT_CHANGES_MAX => 2_000,
         crate::alerts::ALERT_STEPS_MAX => 128,

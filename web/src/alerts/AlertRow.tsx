@@ -16,6 +16,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   device_silent: link(['devices'], { state: 'SILENT' }),
   battery_low: link(['devices'], { battery: 'LOW' }),
   integration_behind: link(['applications']),
+  integration_set_aside: link(['applications']),
   joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
 };
 

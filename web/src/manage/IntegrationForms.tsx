@@ -2,6 +2,7 @@
 import { api, call, type Schema } from '../api/client.ts';
 import { tern } from '../text/command.ts';
 import {
+  CheckField,
   Dialog,
   Form,
   NumberField,
@@ -41,6 +42,10 @@ const BLANK: Integration = {
   topic: '',
   commandTopic: '',
   caCertificate: '',
+  clientCertificate: '',
+  clientKey: '',
+  timeoutSeconds: 0,
+  isStrict: false,
   isPaused: false,
 };
 
@@ -67,6 +72,8 @@ function commandOf(one: Integration): string {
     encoding: one.encoding === 'PROTOBUF' && 'protobuf',
     topic: one.topic,
     'command-topic': one.commandTopic,
+    'target-timeout': one.timeoutSeconds > 0 && String(one.timeoutSeconds),
+    strict: one.isStrict && 'true',
   };
   if (one.id) return tern('integration update', [one.id], options);
   return tern('integration add', [one.name], {
@@ -119,13 +126,42 @@ function FieldsOfKind({ kind, bind }: { kind: Kind; bind: Bind }) {
           {...bind('signingSecret')}
         />
       )}
+      {hasEncoding(kind) && (
+        <CheckField
+          label="Only ChirpStack's fields"
+          hint="For a receiver that refuses unknown fields, like late."
+          {...bind('isStrict')}
+        />
+      )}
+    </>
+  );
+}
+
+function ConnectionFields({ bind }: { bind: Bind }) {
+  return (
+    <>
+      <NumberField
+        label="Timeout in seconds"
+        hint="0 means 30 s."
+        min={0}
+        max={300}
+        {...bind('timeoutSeconds')}
+      />
       <TextField
         label="CA certificate"
-        hint="As PEM, if TLS needs it. The command below leaves out this, headers and secrets."
+        hint="As PEM, if TLS needs it. The command below leaves out files and secrets."
         isCode
         rows={2}
         {...bind('caCertificate')}
       />
+      <TextField
+        label="Client certificate"
+        hint="As PEM, if the target asks for one."
+        isCode
+        rows={2}
+        {...bind('clientCertificate')}
+      />
+      <TextField label="Client key" isCode rows={2} {...bind('clientKey')} />
     </>
   );
 }
@@ -172,6 +208,7 @@ export function IntegrationDialog(props: {
           {...bind('events')}
         />
         <FieldsOfKind kind={values.kind} bind={bind} />
+        <ConnectionFields bind={bind} />
       </Form>
     </Dialog>
   );

@@ -24,6 +24,7 @@ import {
   write,
 } from './IntegrationForms.tsx';
 import type { Open } from './parts.tsx';
+import { SetAsideDialog } from './SetAside.tsx';
 
 function State({ integration, lastError }: Details) {
   if (integration.isPaused) return <Badge>paused</Badge>;
@@ -143,6 +144,21 @@ export function Integrations({
     kind: 'actions',
     cell: (row) => <Actions row={row} open={open} />,
   };
+  const showSetAside = (row: Details) =>
+    open((close) => (
+      <SetAsideDialog row={row} open={mayChange ? open : undefined} onClose={close} />
+    ));
+  const setAside: Column<Details> = {
+    title: 'Set aside',
+    cell: (row) =>
+      row.setAside > 0 || row.unlistedSince ? (
+        <Button isSmall onClick={() => showSetAside(row)}>
+          {`Show ${number(row.setAside)}`}
+        </Button>
+      ) : (
+        '0'
+      ),
+  };
   return (
     <Card
       title="Integrations"
@@ -158,7 +174,7 @@ export function Integrations({
         {({ result }) => (
           <Table
             label="Integrations"
-            columns={mayChange ? [...COLUMNS, actions] : COLUMNS}
+            columns={[...COLUMNS, setAside, ...(mayChange ? [actions] : [])]}
             rows={result}
             rowKey={(row) => row.integration.id}
             empty={

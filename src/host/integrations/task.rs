@@ -1,0 +1,178 @@
+//! The task of one integration: it reads, sends and proposes what its [`Delivery`] asks for.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, Weak};
+
+use api::alerts::one_line;
+use clock::{Instant, WallTime};
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use integration::delivery::{Cause, Delivery, Outcome, Request, Step};
+use integration::target::Target;
+use node::integrations::DeliveryView;
+use store::integrations::{DeliveryStep, Integration};
+use store::{Command, EventRecord, Id};
+
+use super::{Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, send_in_time};
+use crate::alerts::search::{commit, with_node};
+use crate::env::disk::Disk as _;
+use crate::env::runtime::{AsyncRuntime, detach};
+use crate::env::world::World;
+use crate::peer::rpc::MemberContext;
+use crate::storage::read_records;
+
+/// It holds the node only weakly, so that a target that hangs does not keep the storage open.
+pub(super) struct Task<W: World> {
+    pub(super) world: W,
+    pub(super) context: Weak<MemberContext<W>>,
+    pub(super) latest: Weak<Latest>,
+    pub(super) id: Arc<Id>,
+}
+
+/// The client of a target, with the requests that are under way. They end with it.
+struct Connection {
+    target: Target,
+    client: Arc<dyn TargetClient>,
+    requests: FuturesUnordered<BoxFuture<'static, (u64, Vec<Outcome>)>>,
+}
+
+/// The tries that the node's metrics do not have yet, by result.
+#[derive(Default)]
+struct Counts {
+    results: BTreeMap<&'static str, usize>,
+    flush_at: Instant,
+}
+
+impl Counts {
+    fn add(&mut self, result: &'static str, count: usize) {
+        if count > 0 {
+            *self.results.entry(result).or_default() += count;
+        }
+    }
+}
+
+impl<W: World> Task<W> {
+    fn view(&self) -> Option<Arc<DeliveryView>> {
+        self.latest.upgrade()?.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn now(&self) -> Instant {
+        self.world.now().instant
+    }
+
+    /// Ends when the integration is deleted, or this node no longer leads.
+    pub(super) async fn serve(&self, connector: &dyn Connector) -> Option<()> {
+        let (mut delivery, mut counts) = (Delivery::new(self.view()?.node), Counts::default());
+        let (mut connection, mut settings_of) = (None::<Connection>, WallTime::UNIX_EPOCH);
+        loop {
+            let view = self.view()?;
+            let one = view.state.integration(*self.id)?;
+            if connection.is_none() || settings_of != one.updated_at {
+                let target = Target::open(&view.vault, one)?;
+                // The old connection ends before one with the same MQTT client id begins.
+                let is_kept = |old: &Connection| old.target == target && delivery.error().is_none();
+                connection = connection.filter(is_kept);
+                if connection.is_none() {
+                    delivery.handle_cancelled(self.now());
+                    connection = Some(self.connect(connector, one, target));
+                }
+                settings_of = one.updated_at;
+            }
+            let open = connection.as_mut()?;
+            let error = open.client.connection_error();
+            delivery.handle_connection_error(error.map(|why| one_line(&why)));
+            match delivery.poll(self.now(), &view.state, (one, &open.target)) {
+                Step::Propose(step) => self.propose(step)?,
+                Step::Read(from, limit) => {
+                    let records = self.read(from, limit).await?;
+                    delivery.handle_read(self.now(), one, records);
+                }
+                Step::Send(request) => self.begin(open, &view, request),
+                Step::Wait => {
+                    self.flush(&mut counts).await?;
+                    let Some((request, outcomes)) = next_answer::<W>(open).await else { continue };
+                    // An HTTP client replaces a connection that has broken by itself.
+                    if !open.target.kind.is_http() && outcomes.iter().any(is_unavailable) {
+                        connection = None;
+                    }
+                    self.finish(&mut delivery, &mut counts, one, (request, outcomes));
+                }
+            }
+        }
+    }
+
+    fn connect(&self, connector: &dyn Connector, one: &Integration, target: Target) -> Connection {
+        let downlinks = downlinks::sink(self.context.clone(), one.application_id);
+        let client = connector.client(one, &target, Some(downlinks)).into();
+        Connection { target, client, requests: FuturesUnordered::new() }
+    }
+
+    /// The requests go on meanwhile. The state shows what has become of the proposal.
+    fn propose(&self, step: DeliveryStep) -> Option<()> {
+        let (world, context) = (self.world.clone(), self.context.upgrade()?);
+        let command = Command::StepDelivery(*self.id, step);
+        detach::<W::Runtime>(async move {
+            commit(&world, &context, command).await;
+        });
+        Some(())
+    }
+
+    async fn read(&self, from: u64, limit: usize) -> Option<Vec<EventRecord>> {
+        let disk = self.context.upgrade()?.disk.clone();
+        let read = move || read_records(disk.database().events(from, limit));
+        let records = W::Runtime::spawn_blocking(read).await.ok()?;
+        Some(records.inspect_err(|error| tracing::debug!(%error, "no events")).unwrap_or_default())
+    }
+
+    fn begin(&self, connection: &mut Connection, view: &Arc<DeliveryView>, request: Request) {
+        let (client, view) = (Arc::clone(&connection.client), Arc::clone(view));
+        let (now, timeout) = (self.world.now().wall, connection.target.timeout());
+        let send = async move {
+            let batch = Batch { events: &request.events, state: &view.state, now };
+            (request.id, send_in_time::<W>(&*client, batch, timeout).await)
+        };
+        connection.requests.push(send.boxed());
+    }
+
+    fn finish(
+        &self,
+        delivery: &mut Delivery,
+        counts: &mut Counts,
+        one: &Integration,
+        (request, outcomes): (u64, Vec<Outcome>),
+    ) {
+        let delivered = outcomes.iter().filter(|one| **one == Outcome::Delivered).count();
+        let (failed, was_failing) = (outcomes.len() - delivered, delivery.error().is_some());
+        let set_aside = delivery.handle_sent(self.now(), request, outcomes);
+        counts.add("delivered", delivered);
+        counts.add("refused", set_aside);
+        counts.add("failed", failed.saturating_sub(set_aside));
+        if let Some(why) = delivery.error().filter(|_| !was_failing) {
+            tracing::warn!(integration = one.name, why, "events wait for a target");
+        }
+    }
+
+    async fn flush(&self, counts: &mut Counts) -> Option<()> {
+        if counts.results.is_empty() || self.now() < counts.flush_at {
+            return Some(());
+        }
+        counts.flush_at = self.now() + POLL_EVERY;
+        let (results, context) = (core::mem::take(&mut counts.results), self.context.upgrade()?);
+        let tries = results.into_iter().flat_map(|(it, count)| core::iter::repeat_n(it, count));
+        with_node(&context, |node, _| tries.for_each(|result| node.count_delivery(result))).await
+    }
+}
+
+/// Returns `None` when it is time to look for new events.
+async fn next_answer<W: World>(connection: &mut Connection) -> Option<(u64, Vec<Outcome>)> {
+    if connection.requests.is_empty() {
+        W::Runtime::sleep(POLL_EVERY).await;
+        return None;
+    }
+    W::Runtime::timeout(POLL_EVERY, connection.requests.next()).await.ok()?
+}
+
+const fn is_unavailable(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Failed(Cause::Unavailable, _))
+}

@@ -1,0 +1,197 @@
+//! Tests which events a target gets, and when, if it refuses some of them or all.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clock::{Duration, Instant, WallTime};
+use lorawan::DevEui;
+use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel};
+
+use super::scheduler::{Done, Scheduler};
+use super::{Cause, Outcome};
+use crate::target::Kind;
+
+/// Each request takes so long.
+const TICK: Duration = Duration::from_millis(20);
+
+/// A scheduler, and what it has done.
+struct Bench {
+    scheduler: Scheduler,
+    now: Instant,
+    last_sequence: u64,
+    requests: usize,
+    /// The sequence numbers, by device.
+    delivered: BTreeMap<u8, Vec<u64>>,
+    set_aside: Vec<u64>,
+}
+
+fn device_of(record: &EventRecord) -> u8 {
+    record.device.dev_eui.to_be_bytes()[0]
+}
+
+impl Bench {
+    fn new(kind: Kind) -> Self {
+        let (scheduler, now) = (Scheduler::new(kind), Instant::from_secs(100));
+        let (delivered, set_aside) = Default::default();
+        Self { scheduler, now, last_sequence: 0, requests: 0, delivered, set_aside }
+    }
+
+    fn push(&mut self, devices: impl IntoIterator<Item = u8>) {
+        for device in devices {
+            self.last_sequence += 1;
+            let dev_eui = DevEui::from_be_bytes([device; 8]);
+            let (level, code) = (LogLevel::Info, LogCode::Unknown);
+            let record = EventRecord {
+                sequence: self.last_sequence,
+                id: Id::default(),
+                time: WallTime::UNIX_EPOCH,
+                device: Arc::new(DeviceInfo { dev_eui, ..DeviceInfo::default() }),
+                event: Event::Log { level, code, description: String::new(), context: [].into() },
+                history: None,
+            };
+            self.scheduler.push(record, false);
+        }
+    }
+
+    fn run_with(&mut self, seconds: u64, answer: impl Fn(&[EventRecord]) -> Vec<Outcome>) {
+        let end = self.now + Duration::from_secs(seconds);
+        while self.now < end {
+            let requests: Vec<_> =
+                std::iter::from_fn(|| self.scheduler.next_request(self.now)).collect();
+            self.requests += requests.len();
+            self.now = self.now + TICK;
+            for request in requests {
+                for done in
+                    self.scheduler.handle_outcomes(self.now, request.id, answer(&request.events))
+                {
+                    match done {
+                        Done::Delivered(one) => self
+                            .delivered
+                            .entry(device_of(&one.record))
+                            .or_default()
+                            .push(one.record.sequence),
+                        Done::SetAside(one) => self.set_aside.push(one.record.sequence),
+                    }
+                }
+            }
+        }
+        assert!(self.delivered.values().all(|own| own.is_sorted()), "{:?}", self.delivered);
+    }
+
+    /// A request fails as a whole, with the highest status of its events.
+    fn run(&mut self, seconds: u64, status: impl Fn(&EventRecord) -> u16) {
+        self.run_with(seconds, |events| {
+            vec![Outcome::of_status(events.iter().map(&status).max().unwrap(), ""); events.len()]
+        });
+    }
+
+    fn count(&self) -> usize {
+        self.delivered.values().map(Vec::len).sum()
+    }
+}
+
+const KINDS: [Kind; 3] = [Kind::Http, Kind::InfluxDb, Kind::Mqtt];
+
+#[test]
+fn a_device_whose_events_all_fail_holds_up_no_other() {
+    for status in [400, 404, 500, 503] {
+        let mut bench = Bench::new(Kind::Http);
+        for second in 1..=200 {
+            bench.push(0..20);
+            bench.run(1, |record| if device_of(record) == 7 { status } else { 200 });
+            assert_eq!(bench.count(), 19 * second, "{status}");
+        }
+        let expected = if status == 503 { 1 } else { 200 };
+        assert_eq!(bench.set_aside.len(), expected, "{status}");
+    }
+}
+
+#[test]
+fn a_target_that_refuses_everything_gets_few_requests_and_loses_nothing() {
+    for kind in KINDS {
+        for (status, devices) in [(400, 1), (400, 3), (404, 200), (500, 200), (503, 200)] {
+            let mut bench = Bench::new(kind);
+            bench.push(0..devices);
+            bench.run(1, |_| 200);
+            bench.requests = 0;
+            (0..10).for_each(|_| bench.push(0..devices));
+            bench.run(600, |_| status);
+            assert!(bench.requests < 500, "{kind:?} {status}: {} requests", bench.requests);
+            assert!(bench.scheduler.error().is_some());
+            bench.run(65, |_| 200);
+            let expected = (11 * usize::from(devices), 0, None);
+            let seen = (bench.count(), bench.set_aside.len(), bench.scheduler.error());
+            assert_eq!(seen, expected, "{kind:?} {status}");
+        }
+    }
+}
+
+#[test]
+fn the_only_device_gets_past_its_bad_events_by_probes() {
+    let mut bench = Bench::new(Kind::Http);
+    bench.push([1, 1, 1]);
+    let status = |record: &EventRecord| if record.sequence % 4 > 1 { 404 } else { 200 };
+    bench.run(60, status);
+    assert_eq!((bench.count(), bench.scheduler.oldest().unwrap().0), (1, 2), "no proof yet");
+    bench.push([1]);
+    bench.run(31, status);
+    assert_eq!((&bench.delivered[&1][..], &bench.set_aside[..]), (&[1, 4][..], &[2, 3][..]));
+}
+
+#[test]
+fn a_bad_event_at_the_head_of_every_device_is_no_outage() {
+    let mut bench = Bench::new(Kind::Http);
+    bench.push((0..100).chain(0..100));
+    bench.run(120, |record| if record.sequence <= 100 { 404 } else { 200 });
+    assert_eq!((bench.count(), bench.set_aside.len()), (100, 100));
+}
+
+#[test]
+fn a_batch_is_halved_until_the_event_at_fault_is_alone() {
+    let mut bench = Bench::new(Kind::PostgreSql);
+    (0..40).for_each(|_| bench.push(0..100));
+    bench.run(10, |record| if record.sequence == 1_234 { 400 } else { 200 });
+    assert_eq!((bench.count(), &bench.set_aside[..]), (3_999, &[1_234][..]));
+    assert!(bench.requests < 100, "{}", bench.requests);
+}
+
+#[test]
+fn no_event_overtakes_one_that_a_full_queue_has_refused() {
+    let mut bench = Bench::new(Kind::Amqp);
+    bench.push([1, 2, 1, 2]);
+    bench.run_with(1, |events| {
+        assert!(events.iter().all(|record| record.sequence != 3));
+        let status = |record: &EventRecord| if record.sequence == 1 { 500 } else { 200 };
+        events.iter().map(|record| Outcome::of_status(status(record), "")).collect()
+    });
+    bench.run(3, |_| 200);
+    assert_eq!(bench.count(), 4);
+}
+
+#[test]
+fn retry_after_holds_back_every_device() {
+    let mut bench = Bench::new(Kind::Http);
+    bench.push([1]);
+    bench.run_with(1, |_| vec![Cause::RetryAfter(Duration::from_secs(20)).because("429")]);
+    bench.push([2]);
+    bench.run(18, |_| 200);
+    assert_eq!(bench.requests, 1);
+    bench.run(2, |_| 200);
+    assert_eq!(bench.count(), 2);
+}
+
+#[test]
+fn a_request_that_hangs_holds_up_only_its_device() {
+    let mut bench = Bench::new(Kind::Http);
+    bench.push([1, 1]);
+    let hanging = bench.scheduler.next_request(bench.now).unwrap();
+    (0..20).for_each(|_| bench.push(2..102));
+    bench.run(1, |_| 200);
+    assert_eq!((bench.count(), bench.scheduler.oldest().unwrap().0), (2_000, 1));
+    bench.scheduler.cancel_requests(bench.now);
+    assert!(
+        bench.scheduler.handle_outcomes(bench.now, hanging.id, vec![Outcome::Delivered]).is_empty()
+    );
+    bench.run(1, |_| 200);
+    assert_eq!(bench.delivered[&1], [1, 2]);
+}
